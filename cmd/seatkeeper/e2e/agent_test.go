@@ -30,7 +30,7 @@ import (
 // agentProcess is a running agent and an HTTP client for it. The tests use plain HTTP and JSON, without any Seatkeeper package.
 type agentProcess struct {
 	*process
-	s           *story
+	s           *testCluster
 	dir, socket string
 	extraArgs   []string
 	http        *http.Client
@@ -44,7 +44,7 @@ func unixSocketClient(socket string) *http.Client {
 }
 
 // startAgent starts an agent with its own state directory.
-func (s *story) startAgent(t *testing.T, extra ...string) *agentProcess {
+func (s *testCluster) startAgent(t *testing.T, extra ...string) *agentProcess {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "skagent") // a socket's path must be short
 	if err != nil {
@@ -66,7 +66,7 @@ func (a *agentProcess) borrowDir() string { return filepath.Join(a.dir, "borrowe
 func (a *agentProcess) launch(t *testing.T) {
 	t.Helper()
 	args := append([]string{"agent", "--socket", a.socket, "--socket-mode", "0666", "--state-dir", filepath.Join(a.dir, "state"), "--host", "ws1"}, a.extraArgs...)
-	a.process = start(t, []string{"SEATKEEPER_ADDR=" + a.s.Address(), "SEATKEEPER_BORROW_FOLDER=" + a.borrowDir()}, args...)
+	a.process = start(t, append(environment(a.s.clientEnv()), "SEATKEEPER_BORROW_FOLDER="+a.borrowDir()), args...)
 	eventually(t, "the agent to respond", func() error {
 		resp, err := a.http.Get("http://agent/livez")
 		if err != nil {
@@ -172,7 +172,7 @@ func TestAgentKeepsSeatsAcrossRestartsAndFreesSeatsOfExitedPrograms(t *testing.T
 	skipIfShort(t)
 	t.Parallel()
 	slow := lease.Profile{Lifespan: 30 * time.Second, Grace: 60 * time.Second}
-	s := startStory(t, unsharedFeature("cad", 5, slow))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 5, slow)))
 	a := s.startAgent(t)
 	first, second, third := startSleeper(t), startSleeper(t), startSleeper(t)
 	one := a.mustRequest(t, "/v1/checkout", checkoutForPID("cad", first.Process.Pid)).onlySeat(t)
@@ -236,7 +236,7 @@ func TestAgentKeepsSeatsAcrossRestartsAndFreesSeatsOfExitedPrograms(t *testing.T
 }
 
 // assertReleased checks that exactly want leases of a feature have ended, and that none of them expired.
-func (s *story) assertReleased(t *testing.T, feature string, want int) {
+func (s *testCluster) assertReleased(t *testing.T, feature string, want int) {
 	t.Helper()
 	records := s.endedLeases(t, feature)
 	for _, r := range records {
@@ -252,8 +252,8 @@ func (s *story) assertReleased(t *testing.T, feature string, want int) {
 func TestAgentAPIServesEachKindOfCaller(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unsharedFeature("held", 2, longGraceProfile), unsharedFeature("timed", 2, longGraceProfile), unsharedFeature("told", 2, longGraceProfile),
-		unsharedFeature("mine", 2, longGraceProfile), unsharedFeature("many", 300, longGraceProfile), unsharedFeature("shell", 1, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("held", 2, longGraceProfile), unsharedFeature("timed", 2, longGraceProfile), unsharedFeature("told", 2, longGraceProfile),
+		unsharedFeature("mine", 2, longGraceProfile), unsharedFeature("many", 300, longGraceProfile), unsharedFeature("shell", 1, longGraceProfile)))
 	a := s.startAgent(t)
 	runConcurrently(t, map[string]func(*testing.T){
 		"seat held by a connection": func(t *testing.T) { testAgentHold(t, s, a) },
@@ -266,7 +266,7 @@ func TestAgentAPIServesEachKindOfCaller(t *testing.T) {
 	})
 }
 
-func testAgentHold(t *testing.T, s *story, a *agentProcess) {
+func testAgentHold(t *testing.T, s *testCluster, a *agentProcess) {
 	ctx, hangUp := context.WithCancel(t.Context())
 	defer hangUp()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://agent/v1/hold", strings.NewReader(`{"feature":"held"}`))
@@ -290,7 +290,7 @@ func testAgentHold(t *testing.T, s *story, a *agentProcess) {
 	s.assertReleased(t, "held", 1)
 }
 
-func testAgentTTL(t *testing.T, s *story, a *agentProcess) {
+func testAgentTTL(t *testing.T, s *testCluster, a *agentProcess) {
 	long := a.mustRequest(t, "/v1/checkout", `{"feature":"timed","ttl_ms":600000}`)
 	asked := func() agentResponse { return a.mustRequest(t, "/v1/session?session_id="+long.Session.ID, "") }
 	eventually(t, "the remaining TTL to decrease", func() error {
@@ -324,7 +324,7 @@ func testAgentTTL(t *testing.T, s *story, a *agentProcess) {
 	}
 }
 
-func testAgentReportsLoss(t *testing.T, s *story, a *agentProcess) {
+func testAgentReportsLoss(t *testing.T, s *testCluster, a *agentProcess) {
 	p := startSleeper(t)
 	held := a.mustRequest(t, "/v1/checkout", checkoutForPID("told", p.Process.Pid))
 	held.onlySeat(t)
@@ -375,7 +375,7 @@ func clientAsUser(t *testing.T, socket string, uid int) *http.Client {
 	}}}
 }
 
-func testAgentIsolatesUsers(t *testing.T, s *story, a *agentProcess) {
+func testAgentIsolatesUsers(t *testing.T, s *testCluster, a *agentProcess) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to act as two users")
 	}
@@ -477,19 +477,10 @@ func testAgentMalformedRequests(t *testing.T, a *agentProcess) {
 }
 
 // rpcCount returns the number of successful calls of an RPC method, summed over all nodes.
-func (s *story) rpcCount(t *testing.T, method string) (n int) {
+func (s *testCluster) rpcCount(t *testing.T, method string) (n int) {
 	t.Helper()
 	for _, node := range s.Nodes {
-		resp, err := http.Get("http://" + node.API + "/metrics")
-		if err != nil {
-			t.Fatal(err)
-		}
-		data, err := io.ReadAll(resp.Body)
-		resp.Body.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(string(data)) {
+		for line := range strings.Lines(s.get(t, node, "/metrics")) {
 			if strings.HasPrefix(line, "seatkeeper_rpc_requests_total{code=\"OK\",method=\"") && strings.Contains(line, method+`"`) {
 				f := strings.Fields(line)
 				x, err := strconv.ParseFloat(f[len(f)-1], 64)
@@ -504,7 +495,7 @@ func (s *story) rpcCount(t *testing.T, method string) (n int) {
 }
 
 // Each of 100 sessions needs one heartbeat per second. Without batching, the agent would make 100 calls per second.
-func testAgentBatchesRenewals(t *testing.T, s *story, a *agentProcess) {
+func testAgentBatchesRenewals(t *testing.T, s *testCluster, a *agentProcess) {
 	const sessions = 100
 	ids := make([]string, sessions)
 	var all sync.WaitGroup
@@ -538,7 +529,7 @@ func testAgentBatchesRenewals(t *testing.T, s *story, a *agentProcess) {
 }
 
 // testAgentShellExample runs deploy/examples/client.sh unmodified.
-func testAgentShellExample(t *testing.T, s *story, a *agentProcess) {
+func testAgentShellExample(t *testing.T, s *testCluster, a *agentProcess) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("curl is missing")
 	}

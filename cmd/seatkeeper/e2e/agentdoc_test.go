@@ -131,7 +131,7 @@ func TestAgentQuickStartWorksAsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	port, socket := takePorts(t), filepath.Join(dir, "agent.sock")
+	port, socket := reservePorts(t), filepath.Join(dir, "agent.sock")
 	ours := map[string]string{"/tmp/agent.sock": socket, "seatkeeper dev &": fmt.Sprintf("seatkeeper dev --port %d &", port)}
 	var addresses []string
 	for i := range 3 {
@@ -276,7 +276,7 @@ func TestSidecarExampleHoldsASeatAsLongAsItsProgramRuns(t *testing.T) {
 		"/tmp/seat": dir + "/seat", "/usr/bin/seatkeeper": programUnderTest(t), "/data/input.dat": dir + "/input.dat"})), &pod); err != nil {
 		t.Fatal(err)
 	}
-	s := startStory(t, unsharedFeature("solver", 1, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("solver", 1, longGraceProfile)))
 	sidecar, program := pod.Spec.InitContainers[0], pod.Spec.Containers[0]
 	_, known, _ := run(t, nil, "config", "show", "-o", "json")
 	for _, e := range sidecar.Env {
@@ -288,7 +288,7 @@ func TestSidecarExampleHoldsASeatAsLongAsItsProgramRuns(t *testing.T) {
 			t.Errorf("the variable %s does not match any setting", e.Name)
 		}
 	}
-	agent := start(t, []string{"SEATKEEPER_ADDR=" + s.Address(), "SEATKEEPER_AGENT_HOST=pod-1"}, sidecar.Args...)
+	agent := start(t, append(environment(s.clientEnv()), "SEATKEEPER_AGENT_HOST=pod-1"), sidecar.Args...)
 	eventually(t, "the startup probe", func() error {
 		probe := sidecar.StartupProbe.Exec.Command
 		out, err := exec.Command(probe[0], probe[1:]...).CombinedOutput()

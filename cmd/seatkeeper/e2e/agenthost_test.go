@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -21,7 +20,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/tokens"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
 // The subtests cover common ways to run agents on a host: two agents side by side, an agent on a TCP port, an agent
@@ -29,8 +27,8 @@ import (
 func TestAgentKeepsSeatsInCommonHostSetups(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unsharedFeature("two", 4, longGraceProfile), unsharedFeature("tcp", 2, longGraceProfile), unsharedFeature("few", 9, longGraceProfile),
-		unsharedFeature("kept", 2, longGraceProfile), unsharedFeature("led", 2, longGraceProfile), unsharedFeature("own", 2, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("two", 4, longGraceProfile), unsharedFeature("tcp", 2, longGraceProfile), unsharedFeature("few", 9, longGraceProfile),
+		unsharedFeature("kept", 2, longGraceProfile), unsharedFeature("led", 2, longGraceProfile), unsharedFeature("own", 2, longGraceProfile)))
 	runConcurrently(t, map[string]func(*testing.T){
 		"two agents side by side":     func(t *testing.T) { testTwoAgentsAreIndependent(t, s) },
 		"TCP listener":                func(t *testing.T) { testAgentOnTCP(t, s) },
@@ -54,7 +52,7 @@ func TestAgentKeepsSeatsInCommonHostSetups(t *testing.T) {
 	}
 }
 
-func testTwoAgentsAreIndependent(t *testing.T, s *story) {
+func testTwoAgentsAreIndependent(t *testing.T, s *testCluster) {
 	first, second := s.startAgent(t), s.startAgent(t)
 	p, q := startSleeper(t), startSleeper(t)
 	one := first.mustRequest(t, "/v1/checkout", checkoutForPID("two", p.Process.Pid)).onlySeat(t)
@@ -69,7 +67,7 @@ func testTwoAgentsAreIndependent(t *testing.T, s *story) {
 		"another agent is listening on " + first.socket: {"--socket", first.socket, "--state-dir", filepath.Join(t.TempDir(), "s")},
 		"is used by another agent":                      {"--socket", first.socket + "2", "--state-dir", filepath.Join(first.dir, "state")},
 	} {
-		code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address()}, append([]string{"agent"}, args...)...)
+		code, _, stderr := run(t, s.clientEnv(), append([]string{"agent"}, args...)...)
 		if code != cli.ExitError1 || !strings.Contains(stderr, want) || !strings.Contains(stderr, "--state-dir") {
 			t.Errorf("%v: exit code %d, %q, want %q and a hint about --state-dir", args, code, stderr, want)
 		}
@@ -88,22 +86,11 @@ func testTwoAgentsAreIndependent(t *testing.T, s *story) {
 	}
 }
 
-func freeTCPAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
-func testAgentOnTCP(t *testing.T, s *story) {
-	dir, address := t.TempDir(), freeTCPAddress(t)
+func testAgentOnTCP(t *testing.T, s *testCluster) {
+	dir, address := t.TempDir(), unusedAddress(t)
 	tokenFile := filepath.Join(dir, "token")
 	args := []string{"--socket", "none", "--listen", address, "--token-file", tokenFile}
-	env := []string{"SEATKEEPER_ADDR=" + s.Address()}
-	p := start(t, env, append([]string{"agent", "--state-dir", filepath.Join(dir, "state")}, args...)...)
+	p := start(t, environment(s.clientEnv()), append([]string{"agent", "--state-dir", filepath.Join(dir, "state")}, args...)...)
 	status := func() (int, string, string) { return run(t, nil, append([]string{"agent", "status"}, args...)...) }
 	eventually(t, "the agent to respond", func() error {
 		if code, _, stderr := status(); code != 0 {
@@ -169,7 +156,7 @@ func testAgentOnTCP(t *testing.T, s *story) {
 	}
 }
 
-func testAgentReloadsConfig(t *testing.T, s *story) {
+func testAgentReloadsConfig(t *testing.T, s *testCluster) {
 	file := filepath.Join(t.TempDir(), "agent.yaml")
 	config := func(text string) {
 		if err := os.WriteFile(file, []byte("agent: {"+text+"}\n"), 0o600); err != nil {
@@ -221,7 +208,7 @@ func testAgentReloadsConfig(t *testing.T, s *story) {
 
 // While the agent restarts, callers get the correct state, an "unreachable" error or no response. They must never be
 // told that a seat is lost while the agent still holds it.
-func testAgentRestartKeepsSeats(t *testing.T, s *story) {
+func testAgentRestartKeepsSeats(t *testing.T, s *testCluster) {
 	a := s.startAgent(t)
 	p := startSleeper(t)
 	before := a.mustRequest(t, "/v1/checkout", checkoutForPID("kept", p.Process.Pid)).onlySeat(t)
@@ -297,7 +284,7 @@ func testAgentRestartKeepsSeats(t *testing.T, s *story) {
 }
 
 // A caller that generates its own session ID can safely repeat a checkout whose response was lost.
-func testAgentCallerSessionID(t *testing.T, s *story) {
+func testAgentCallerSessionID(t *testing.T, s *testCluster) {
 	a := s.startAgent(t)
 	own := `{"feature":"own","ttl_ms":60000,"session_id":"` + strings.Repeat("0a", 16) + `"}`
 	one := a.mustRequest(t, "/v1/checkout", own)
@@ -319,12 +306,8 @@ func testAgentCallerSessionID(t *testing.T, s *story) {
 func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startSecure(t, func(c *config.Config) { c.ACL.Required = true })
-	secret := s.bootstrap()
-	asAdmin := s.clientEnv("ann", secret)
-	s.waitForLeader(asAdmin)
-	s.applyLicense(asAdmin, unsharedFeature("cad", 3, longGraceProfile))
-	out, _ := s.cli(0, asAdmin, "token", "create", "--role", "client", "-o", "json")
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 3, longGraceProfile)))
+	out := s.mustSucceed(t, "token", "create", "--role", "client", "-o", "json")
 	var made tokens.NewToken
 	if err := json.Unmarshal([]byte(out), &made); err != nil {
 		t.Fatal(err)
@@ -334,10 +317,7 @@ func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	var env []string
-	for k, v := range s.clientEnv("ann", made.Token) {
-		env = append(env, k+"="+v)
-	}
+	env := environment(s.envWithToken(made.Token))
 	socket, state := filepath.Join(dir, "a.sock"), filepath.Join(dir, "state")
 	speak := unixSocketClient(socket)
 	begin := func() *process {
@@ -374,7 +354,7 @@ func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
 	if after := got.onlySeat(t); after.FencingToken != before.FencingToken {
 		t.Errorf("after the agent was killed and restarted, the fencing token is %s, want %s", after.FencingToken, before.FencingToken)
 	}
-	s.cli(0, asAdmin, "token", "revoke", made.ID)
+	s.mustSucceed(t, "token", "revoke", made.ID)
 	status, got := requestAgent(t, speak, "/v1/checkout", `{"feature":"cad","ttl_ms":60000}`)
 	if status != http.StatusUnauthorized || got.Reason != "unauthenticated" || got.Message == "" {
 		t.Errorf("checkout with a revoked access token: %d %+v", status, got)
@@ -389,18 +369,4 @@ func TestAgentWorksOnASecureClusterWithoutLeakingSecrets(t *testing.T) {
 			}
 		}
 	}
-}
-
-// bootstrap creates the first admin access token and returns it.
-func (s *secureStory) bootstrap() (secret string) {
-	s.t.Helper()
-	eventually(s.t, "the first token", func() error {
-		code, out, stderr := run(s.t, s.clientEnv("ann", ""), "acl", "bootstrap")
-		if code != 0 {
-			return errors.New(stderr)
-		}
-		secret = strings.TrimSpace(out)
-		return nil
-	})
-	return secret
 }

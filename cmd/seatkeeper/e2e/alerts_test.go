@@ -3,11 +3,9 @@
 package e2e
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,17 +33,15 @@ type sample struct {
 }
 
 // scrape reads the metrics of all nodes. Like Prometheus, it sets "up" to 0 for a node that does not respond.
-func (s *secureStory) scrape() scrapedSeries {
+func (s *testCluster) scrape() scrapedSeries {
 	s.t.Helper()
 	all := scrapedSeries{}
-	c := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: s.roots()}}}
 	for _, n := range s.Nodes {
 		own := map[string]string{"job": "seatkeeper", "namespace": "licences", "cluster": "production", "instance": n.Name}
 		up := 0.0
-		if resp, err := c.Get("https://" + n.API + "/metrics"); err == nil {
+		if text, err := s.tryGet(n, "/metrics"); err == nil {
 			p := expfmt.NewTextParser(model.UTF8Validation)
-			families, err := p.TextToMetricFamilies(resp.Body)
-			resp.Body.Close()
+			families, err := p.TextToMetricFamilies(strings.NewReader(text))
 			if err != nil {
 				s.t.Fatal(err)
 			}
@@ -147,12 +143,9 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 	if err != nil {
 		t.Skip("promtool is missing: apt-get install prometheus")
 	}
-	s := startSecure(t, func(c *config.Config) {
-		c.TLS.ClientCerts, c.Backups.Dir = config.ClientCertsNone, t.TempDir()
-	})
-	anybody := s.clientEnv("", "")
-	s.waitForLeader(anybody)
-	s.applyExpiringLicense(anybody)
+	// One of the faults is the loss of a node's key file, which a cluster from init does not have.
+	s := startCluster(t, withManualTLS(), withConfig(func(c *config.Config) { c.Backups.Dir = t.TempDir() }))
+	s.applyExpiringLicense()
 	var well scrapedSeries
 	eventually(t, "the leader to report a healthy cluster", func() error {
 		if well = s.scrape(); !well.hasValue("seatkeeper_cluster_failure_tolerance", 1) || !well.hasValue("seatkeeper_cluster_healthy", 1) || !well.hasValue("seatkeeper_cluster_voters", 3) {
@@ -160,15 +153,15 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 		}
 		return nil
 	})
-	wait := start(t, environment(anybody), "run", "full", "--", "sleep", "600")
+	wait := s.startCommand(t, "run", "full", "--", "sleep", "600")
 	eventually(t, "the seat to be taken", func() error {
 		if !s.scrape().hasValue("seatkeeper_pool_seats_in_use", 1) {
 			return errors.New(wait.stderr.String())
 		}
 		return nil
 	})
-	start(t, environment(anybody), "run", "full", "--wait", "10m", "--", "true")
-	leader := s.waitForLeader(anybody)
+	s.startCommand(t, "run", "full", "--wait", "10m", "--", "true")
+	leader := s.waitForVoters(t)
 	for _, n := range s.Nodes {
 		if n != leader {
 			n.Kill()
@@ -239,7 +232,7 @@ func (all scrapedSeries) hasValue(name string, value float64) bool {
 }
 
 // applyExpiringLicense installs a license with one seat of "full", and three seats of "ends" that expire in five days.
-func (s *secureStory) applyExpiringLicense(env map[string]string) {
+func (s *testCluster) applyExpiringLicense() {
 	s.t.Helper()
 	text := string(dev.SampleLicense("L-1", s.Vendor.Name, []dev.SampleFeature{unsharedFeature("ends", 3, longGraceProfile), unsharedFeature("full", 1, longGraceProfile)}, time.Now().AddDate(0, 0, -1)))
 	text = strings.Replace(text, "expiry: never", "expiry: "+time.Now().AddDate(0, 0, 5).Format(time.DateOnly), 1)
@@ -247,8 +240,8 @@ func (s *secureStory) applyExpiringLicense(env map[string]string) {
 	if err := os.WriteFile(document, []byte(text), 0o600); err != nil {
 		s.t.Fatal(err)
 	}
-	s.cli(0, nil, "license", "sign", document, "--key", s.Vendor.SignerFile, "--out", signed)
-	s.cli(0, env, "license", "apply", signed)
+	s.mustSucceed(s.t, "license", "sign", document, "--key", s.Vendor.SignerFile, "--out", signed)
+	s.mustSucceed(s.t, "license", "apply", signed)
 }
 
 // checkRuleLabels checks that every metric and label that a rule refers to exists in the scraped series.

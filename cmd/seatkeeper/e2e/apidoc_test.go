@@ -33,10 +33,11 @@ func TestAPIGuideExamplesMatchRealResponses(t *testing.T) {
 	if blocks := strings.Count(page, "```json"); len(examples) != blocks || blocks == 0 {
 		t.Fatalf("only %d of the %d responses follow a command", len(examples), blocks)
 	}
-	s := startStory(t, // the license of "seatkeeper dev"
+	// The examples use neither TLS nor access tokens.
+	s := startCluster(t, plain(), withFeatures( // the license of "seatkeeper dev"
 		dev.SampleFeature{Name: "cad", Version: "2026.0", Count: 10, Profile: "default", Borrow: "168h"},
 		dev.SampleFeature{Name: "solver", Version: "2026.0", Count: 5, Profile: "default"},
-		dev.SampleFeature{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"})
+		dev.SampleFeature{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"}))
 	render := []dev.SampleFeature{{Name: "render", Version: "1.0", Count: 4, Profile: "default"}}
 	signed, err := license.Sign(dev.SampleLicense("L-2", s.Vendor.Name, render, time.Now().AddDate(0, 0, -1)), string(readAll(t, s.Vendor.SignerFile)))
 	if err != nil {
@@ -48,7 +49,7 @@ func TestAPIGuideExamplesMatchRealResponses(t *testing.T) {
 	}
 	// The examples go to the leader, because a follower's usage history can lag.
 	ours := strings.NewReplacer(client.DefaultAddress, s.leader(t).API, "render.lic", file)
-	sh := startShell(t)
+	sh := startShell(t, "no_proxy=*")
 	for _, example := range examples {
 		command := example[1]
 		if strings.Count(command, "http://") != strings.Count(command, "http://"+client.DefaultAddress+"/") {

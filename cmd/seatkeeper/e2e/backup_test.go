@@ -3,10 +3,7 @@
 package e2e
 
 import (
-	"bytes"
 	"encoding/json"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +12,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/backups"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -26,7 +22,7 @@ import (
 func TestBackupRestoreWithActiveClientsNeverGrantsASeatTwice(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unsharedFeature("cad", 2, shortProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, shortProfile)))
 	_, early := s.newSDKSession(t, "early", nil, client.SessionConfig{})
 	if _, err := early.Checkout(t.Context(), client.Item{Feature: "cad", Count: 1}); err != nil {
 		t.Fatal(err)
@@ -86,7 +82,7 @@ func TestBackupRestoreWithActiveClientsNeverGrantsASeatTwice(t *testing.T) {
 
 // saveAndCheckBackup saves a backup. It also checks the file, "snapshot inspect", the rejection of damaged files, and
 // the download over HTTP.
-func saveAndCheckBackup(t *testing.T, s *story, file string) {
+func saveAndCheckBackup(t *testing.T, s *testCluster, file string) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "snapshot", "save", file)
 	if code != cli.ExitOK || !strings.Contains(stdout, "sha256 ") || strings.Count(stdout, "\n") != 1 {
@@ -126,12 +122,7 @@ func saveAndCheckBackup(t *testing.T, s *story, file string) {
 			t.Errorf("%v: %d, %s", args, code, stderr)
 		}
 	}
-	web, err := http.Get("http://" + config.SplitList(s.Address())[0] + "/v1/snapshot") // follows the redirect
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer web.Body.Close()
-	if body, err := io.ReadAll(web.Body); err != nil || web.StatusCode != http.StatusOK || !bytes.HasPrefix(body, data[:8]) {
-		t.Errorf("GET /v1/snapshot: %s, %d bytes, %v", web.Status, len(body), err)
+	if body := s.get(t, s.Nodes[0], "/v1/snapshot"); !strings.HasPrefix(body, string(data[:8])) { // follows the redirect
+		t.Errorf("GET /v1/snapshot returns %d bytes that are not a backup", len(body))
 	}
 }

@@ -5,7 +5,6 @@ package e2e
 import (
 	"bytes"
 	"crypto/rand"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -28,13 +27,13 @@ import (
 func TestBadInputIsRejectedAndTheClusterStaysAvailable(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, sampleFeature("cad", 10, longGraceProfile))
+	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 10, longGraceProfile))) // TLS would hide the parsers from raw sockets
 	_, session := s.newSDKSession(t, "holder", nil, client.SessionConfig{})
 	held := mustCheckout(t, session, "cad", 1)
 	ref := held.Ref()
 	for _, part := range []struct {
 		name string
-		do   func(*testing.T, *story)
+		do   func(*testing.T, *testCluster)
 	}{
 		{"requests", testBadRequests}, {"commands", testBadCommands}, {"oversized", testOversizedInput}, {"garbage on the API port", testGarbageOnAPIPort},
 		{"garbage on the Raft port", testGarbageOnRaftPort}, {"garbage on the gossip port", testGarbageOnGossipPort}, {"licenses", testBadLicenses}, {"servers", testBadServerConfigs},
@@ -61,8 +60,8 @@ func TestBadInputIsRejectedAndTheClusterStaysAvailable(t *testing.T) {
 	s.waitForSameState(t)
 }
 
-func testBadRequests(t *testing.T, s *story) {
-	leader := s.leader(t).API
+func testBadRequests(t *testing.T, s *testCluster) {
+	leader := s.url(s.leader(t))
 	checkout := func(more string) string { return `{"user":"u","host":"h",` + more + `}` }
 	long := strings.Repeat("x", 200)
 	for _, c := range []struct {
@@ -110,7 +109,7 @@ func testBadRequests(t *testing.T, s *story) {
 	}
 }
 
-func testBadCommands(t *testing.T, s *story) {
+func testBadCommands(t *testing.T, s *testCluster) {
 	for _, c := range []struct {
 		want int
 		args []string
@@ -143,14 +142,14 @@ func testBadCommands(t *testing.T, s *story) {
 	}
 }
 
-func testOversizedInput(t *testing.T, s *story) {
-	leader := s.leader(t).API
+func testOversizedInput(t *testing.T, s *testCluster) {
+	leader := s.url(s.leader(t))
 	big := strings.Repeat("x", 3<<20)
 	refusal, err := post(t.Context(), http.DefaultClient, leader, "/v1/checkout", `{"feature":"`+big+`"}`, &pb.CheckoutResponse{})
 	if err != nil || refusal == nil || refusal.Status != http.StatusRequestEntityTooLarge || refusal.Reason != "invalid" || !refusal.Final {
 		t.Errorf("3 MiB by HTTP: %+v %v, want 413", refusal, err)
 	}
-	resp, err := http.Get("http://" + leader + "/v1/status?" + strings.Repeat("y", 1<<20))
+	resp, err := http.Get(leader + "/v1/status?" + strings.Repeat("y", 1<<20))
 	if err != nil || resp.StatusCode < 400 {
 		t.Errorf("a request line of 1 MiB: %v %v", resp, err)
 	} else {
@@ -183,7 +182,7 @@ func randomBytes(n int) []byte {
 	return b
 }
 
-func testGarbageOnAPIPort(t *testing.T, s *story) {
+func testGarbageOnAPIPort(t *testing.T, s *testCluster) {
 	for _, n := range s.Nodes {
 		for _, data := range [][]byte{
 			randomBytes(64 << 10), bytes.Repeat([]byte{0}, 4096), {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}, // TLS
@@ -200,7 +199,7 @@ func testGarbageOnAPIPort(t *testing.T, s *story) {
 	}
 }
 
-func testGarbageOnRaftPort(t *testing.T, s *story) {
+func testGarbageOnRaftPort(t *testing.T, s *testCluster) {
 	for _, n := range s.Nodes {
 		sendRaw(t, "tcp", n.Raft, randomBytes(64<<10)).Close()
 		sendRaw(t, "tcp", n.Raft, []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")).Close()
@@ -215,7 +214,7 @@ func testGarbageOnRaftPort(t *testing.T, s *story) {
 	}
 }
 
-func testGarbageOnGossipPort(t *testing.T, s *story) {
+func testGarbageOnGossipPort(t *testing.T, s *testCluster) {
 	for _, n := range s.Nodes {
 		for _, size := range []int{1, 2, 100, 1400, 65000} {
 			sendRaw(t, "udp", n.Gossip, randomBytes(size)).Close()
@@ -229,7 +228,7 @@ func testGarbageOnGossipPort(t *testing.T, s *story) {
 	}
 }
 
-func testBadLicenses(t *testing.T, s *story) {
+func testBadLicenses(t *testing.T, s *testCluster) {
 	good, err := os.ReadFile(s.Vendor.LicenseFile)
 	if err != nil {
 		t.Fatal(err)
@@ -257,12 +256,12 @@ func testBadLicenses(t *testing.T, s *story) {
 }
 
 // testBadServerConfigs starts additional servers whose configs must be rejected with a one-line error.
-func testBadServerConfigs(t *testing.T, s *story) {
+func testBadServerConfigs(t *testing.T, s *testCluster) {
 	configOf := func(change func(*config.Config)) string {
-		port := takePorts(t)
+		ip := reserveIP(t)
 		c := config.Default()
 		c.Name, c.DataDir, c.ClusterName = "extra", filepath.Join(t.TempDir(), "data"), "extra"
-		c.API.Bind, c.Raft.Bind, c.Gossip.Bind = fmt.Sprintf("127.0.0.1:%d", port), fmt.Sprintf("127.0.0.1:%d", port+1), fmt.Sprintf("127.0.0.1:%d", port+2)
+		c.API.Bind, c.Raft.Bind, c.Gossip.Bind = hostPort(ip, nodePort), hostPort(ip, nodePort+1), hostPort(ip, nodePort+2)
 		change(&c)
 		data, err := yaml.Marshal(c)
 		if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // benchReport runs a benchmark as a process, which starts its own servers.
@@ -131,17 +132,8 @@ func firstCPU(t *testing.T) string {
 
 func TestBenchFleetFailsIfAProgramGetsNoSeat(t *testing.T) {
 	skipIfShort(t)
-	var ready dev.Ready
-	port, err := dev.FreePorts(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cluster := start(t, nil, "dev", "--nodes", "1", "--port", strconv.Itoa(port), "--data-dir", t.TempDir(), "-o", "json")
-	if err := json.NewDecoder(cluster.stdout).Decode(&ready); err != nil {
-		t.Fatal(err)
-	}
-	// The sample license has 10 seats of cad.
-	p := start(t, nil, append([]string{"bench", "fleet", "--addr", ready.Addresses[0], "--feature", "cad", "--phases", "hold"}, smallFleet...)...)
+	s := startCluster(t, plain(), withNodes(1), withFeatures(sampleFeature("cad", 10, lease.DefaultProfile))) // "bench --addr" does not support TLS
+	p := start(t, nil, append([]string{"bench", "fleet", "--addr", s.Address(), "--feature", "cad", "--phases", "hold"}, smallFleet...)...)
 	out := new(strings.Builder)
 	_, _ = p.stdout.WriteTo(out)
 	<-p.exited

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,19 +25,21 @@ import (
 
 // borrower is a test cluster together with a client machine's directory of borrowed seats.
 type borrower struct {
-	*story
+	*testCluster
 	borrowDir string
 }
 
 func newBorrower(t *testing.T, name string, count int) *borrower {
 	f := unsharedFeature(name, count, longGraceProfile)
 	f.Borrow = "24h"
-	return &borrower{startStory(t, f), t.TempDir()}
+	return &borrower{startCluster(t, withFeatures(f)), t.TempDir()}
 }
 
 func (v *borrower) cli(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	return run(t, map[string]string{"SEATKEEPER_ADDR": v.Address(), "SEATKEEPER_BORROW_FOLDER": v.borrowDir}, args...)
+	env := v.envFor(args)
+	env["SEATKEEPER_BORROW_FOLDER"] = v.borrowDir
+	return run(t, env, args...)
 }
 
 // mustRun runs a command that must succeed, and decodes its JSON output unless into is nil.
@@ -64,16 +65,6 @@ func (v *borrower) mustFail(t *testing.T, code int, words string, args ...string
 	}
 }
 
-// powerOff kills all servers at once.
-func (v *borrower) powerOff() {
-	for _, n := range v.Nodes {
-		n.Signal(os.Kill)
-	}
-	for _, n := range v.Nodes {
-		<-n.Exited
-	}
-}
-
 // A borrowed seat outlives its session and a leader failure, and the new leader keeps the key that signs borrow tokens.
 func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	skipIfShort(t)
@@ -82,8 +73,9 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	v.mustRun(t, &got, "borrow", "van", "--for", "1h")
 	v.mustRun(t, nil, "borrow", "van", "--for", "1h", "--folder", t.TempDir())
 	v.mustFail(t, cli.ExitNoSeat, "borrow_none_left", "borrow", "van", "--for", "1h")
+	anybody := v.httpClient("", nil)
 	keysOf := func(n *dev.Node) string {
-		r, err := http.Get("http://" + n.API + "/.well-known/jwks.json")
+		r, err := anybody.Get(v.url(n) + "/.well-known/jwks.json")
 		if err != nil {
 			return err.Error()
 		}
@@ -173,13 +165,13 @@ func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
 		t.Errorf("online, with all seats borrowed by ourselves: %d %s", code, stderr)
 	}
 
-	first := start(t, []string{"SEATKEEPER_ADDR=" + v.Address(), "SEATKEEPER_BORROW_FOLDER=" + v.borrowDir}, "run", "van", "--", "sh", "-c", "echo up; while :; do sleep 0.02; done")
+	first := start(t, append(environment(v.clientEnv()), "SEATKEEPER_BORROW_FOLDER="+v.borrowDir), "run", "van", "--", "sh", "-c", "echo up; while :; do sleep 0.02; done")
 	first.line()
 	v.mustFail(t, cli.ExitNoSeat, "another program on this machine is using the borrowed seat of van", "run", "van", "--", "true")
 	first.signal(syscall.SIGTERM)
 	first.exitCode()
 
-	v.powerOff()
+	v.killAll()
 	code, stdout, stderr := v.cli(t, "run", "van", "--wait", "1h", "--", "sh", "-c", "echo $SEATKEEPER_LEASE_ID $SEATKEEPER_FENCING_TOKEN $SEATKEEPER_BORROWED_UNTIL")
 	if code != 0 || strings.TrimSpace(stdout) != got.Lease+" "+got.Token+" "+got.Until || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "using seats that are borrowed") {
 		t.Errorf("offline: exit code %d, %q, %q", code, stdout, stderr)
@@ -194,12 +186,17 @@ func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
 	v.leader(t)
 	v.mustRun(t, nil, "return", "van")
 	v.mustRun(t, &got, "borrow", "van", "--for", "5s")
-	v.powerOff()
+	v.killAll()
 	until, err := time.Parse(time.RFC3339, got.Until)
 	if err != nil {
 		t.Fatal(err)
 	}
-	elapse(t, time.Until(until))
+	eventually(t, "the end of the borrow period", func() error { // the token is checked against the wall clock, unlike a timer
+		if time.Now().Before(until) {
+			return errNotYet
+		}
+		return nil
+	})
 	v.mustFail(t, cli.ExitNotAllowed, "the borrowed seat of van expired at", "borrow", "verify", "van", "--offline")
 	v.mustFail(t, cli.ExitUnreachable, "the borrowed seat of van expired at", "run", "van", "--", "true")
 
@@ -288,7 +285,7 @@ func (v *borrower) checkTamperedTokens(t *testing.T) {
 func TestBorrowedSeatIsRenewedAcrossALeaderKill(t *testing.T) {
 	skipIfShort(t)
 	v := newBorrower(t, "van", 1)
-	c := v.conn.Client
+	c := v.clientConn.Client
 	cfg := client.BorrowConfig{Item: client.Item{Feature: "van"}, For: 30 * time.Second, Folder: v.borrowDir, Principal: lease.Principal{User: "ann", Host: "laptop"}}
 	seat, err := c.Borrow(t.Context(), cfg)
 	if err != nil {

@@ -34,7 +34,7 @@ type page struct {
 	downAddress     string // the address of a node that is down; network errors for it are expected
 }
 
-// openBrowser opens a tab, or skips the test where there is no browser.
+// openBrowser opens a tab, or skips the test where there is no browser. The browser accepts the CA of any test cluster.
 func openBrowser(t *testing.T) *page {
 	t.Helper()
 	var binary string
@@ -48,7 +48,7 @@ func openBrowser(t *testing.T) *page {
 		t.Skip("no Chromium found: apt-get install chromium")
 	}
 	alloc, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(binary), chromedp.NoSandbox, chromedp.WindowSize(1360, 900), chromedp.Flag("lang", "en"))...)
+		chromedp.ExecPath(binary), chromedp.NoSandbox, chromedp.IgnoreCertErrors, chromedp.WindowSize(1360, 900), chromedp.Flag("lang", "en"))...)
 	t.Cleanup(stop)
 	ctx, cancel := chromedp.NewContext(alloc)
 	t.Cleanup(cancel)

@@ -11,6 +11,9 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/rpc/console"
 )
 
 // run runs a subtest on this page.
@@ -125,4 +128,24 @@ func (p *page) checkAccessibility(name string) {
 			t.Error(found)
 		}
 	})
+}
+
+// openDashboard loads a node's dashboard with a URL fragment, and signs in with the admin token unless the browser already has
+// an access token for that node. It returns the dashboard's URL without the fragment.
+func (p *page) openDashboard(s *testCluster, n *dev.Node, fragment string) string {
+	p.t.Helper()
+	ui := s.url(n) + console.Path
+	p.do(chromedp.Navigate(ui + fragment))
+	if !eval[bool](p, `Boolean(localStorage.getItem('seatkeeper-token'))`) {
+		p.signIn(s.adminToken, "admin")
+	}
+	return ui
+}
+
+// signIn enters an access token in the sign-in dialog, and waits until the dashboard shows its role.
+func (p *page) signIn(token, role string) {
+	p.t.Helper()
+	p.fill("token", token)
+	p.press("Sign in")
+	p.waitForText("#source", "signed in as "+role)
 }

@@ -22,17 +22,15 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A test cluster consists of three server processes, each with its own config file and data directory. Tests reach it
-// over sockets, as users do. Its license uses a short lease TTL and grace period, so that a test does not wait minutes
-// for a missed heartbeat.
+// Test licenses use a short lease TTL and grace period, so that a test does not wait minutes for a missed heartbeat.
 const (
 	shortTTL       = 3 * time.Second
 	shortGrace     = 3 * time.Second
@@ -49,7 +47,7 @@ func reclaimedWithin(p lease.Profile, terms uint64) time.Duration {
 
 // endedLeases returns the usage records of a feature. Each record says how long a lease was held, in cluster time, and
 // why it ended.
-func (s *story) endedLeases(t *testing.T, feature string) []*pb.UsageRecord {
+func (s *testCluster) endedLeases(t *testing.T, feature string) []*pb.UsageRecord {
 	t.Helper()
 	answer, err := s.conn.Cluster.Usage(t.Context(), &pb.UsageRequest{Feature: feature})
 	if err != nil {
@@ -59,7 +57,7 @@ func (s *story) endedLeases(t *testing.T, feature string) []*pb.UsageRecord {
 }
 
 // onlyEndedLease returns the duration and the end reason of a feature's only usage record.
-func (s *story) onlyEndedLease(t *testing.T, feature string) (held time.Duration, reason string) {
+func (s *testCluster) onlyEndedLease(t *testing.T, feature string) (held time.Duration, reason string) {
 	t.Helper()
 	records := s.endedLeases(t, feature)
 	if len(records) != 1 {
@@ -91,117 +89,8 @@ func unsharedFeature(name string, count int, p lease.Profile) dev.SampleFeature 
 	return f
 }
 
-// story is a test cluster, usually of three nodes, with a client connection to it.
-type story struct {
-	*dev.Cluster
-	t    testing.TB
-	conn *cli.Conn
-}
-
-var reservedPorts struct {
-	sync.Mutex
-	taken map[int]bool
-}
-
-// takePorts reserves a range of ports for one cluster and returns the first port, so that tests can run in parallel.
-func takePorts(t testing.TB) int {
-	t.Helper()
-	reservedPorts.Lock()
-	defer reservedPorts.Unlock()
-	if reservedPorts.taken == nil {
-		reservedPorts.taken = map[int]bool{}
-	}
-	for {
-		port, err := dev.FreePorts(3)
-		if err != nil {
-			t.Fatal(err)
-		}
-		clash := false
-		for i := -2; i <= 2; i++ {
-			clash = clash || reservedPorts.taken[port+i*dev.PortsPerNode]
-		}
-		if !clash {
-			reservedPorts.taken[port] = true
-			return port
-		}
-	}
-}
-
-// newCluster writes the config files of a cluster, with the Raft timeout that the manual recommends for a busy machine.
-// Several clusters run at once under the race detector, so the default timeout would cause elections at random times.
-func newCluster(t testing.TB, binary string, nodes int) *dev.Cluster {
-	t.Helper()
-	d, err := dev.NewCluster(binary, t.TempDir(), nodes, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range d.Nodes {
-		text, err := os.ReadFile(n.Config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		before, after, found := strings.Cut(string(text), "  timeout: "+cluster.DefaultRaftTimeout.String())
-		if !found {
-			t.Fatalf("%s does not set the default Raft timeout:\n%s", n.Config, text)
-		}
-		if err := os.WriteFile(n.Config, []byte(before+"  timeout: 1s"+after), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return d
-}
-
-// startStory starts three servers from three config files and installs the license.
-func startStory(t testing.TB, features ...dev.SampleFeature) *story {
-	t.Helper()
-	return startConfigured(t, newCluster(t, programUnderTest(t), 3), features)
-}
-
-// startConfigured starts the servers of a cluster whose config files are ready, and installs the license.
-func startConfigured(t testing.TB, d *dev.Cluster, features []dev.SampleFeature) *story {
-	t.Helper()
-	var err error
-	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.shutDown)
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.WaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.InstallLicense(t.Context(), features); err != nil {
-		t.Fatal(err)
-	}
-	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-func (s *story) shutDown() {
-	if s.conn != nil {
-		s.conn.Close()
-	}
-	if err := s.Stop(); err != nil {
-		s.t.Error(err)
-	}
-	if !s.t.Failed() {
-		return
-	}
-	for _, n := range s.Nodes {
-		log, _ := os.ReadFile(n.LogPath())
-		var told []string
-		for line := range strings.Lines(string(log)) {
-			if !strings.Contains(line, "failed to ") { // skip the repeated errors about a peer that is down
-				told = append(told, line)
-			}
-		}
-		s.t.Logf("log of %s:\n%s", n.Name, strings.Join(told[max(0, len(told)-50):], ""))
-	}
-}
-
 // status returns the cluster's status from the leader.
-func (s *story) status(t *testing.T) *pb.StatusResponse {
+func (s *testCluster) status(t *testing.T) *pb.StatusResponse {
 	t.Helper()
 	st, err := s.conn.Cluster.Status(t.Context(), &pb.StatusRequest{})
 	if err != nil {
@@ -210,13 +99,13 @@ func (s *story) status(t *testing.T) *pb.StatusResponse {
 	return st
 }
 
-func (s *story) inUse(t *testing.T, feature string) int32 {
+func (s *testCluster) inUse(t *testing.T, feature string) int32 {
 	t.Helper()
 	return inUse(s.status(t), feature)
 }
 
 // waitInUse waits until exactly want seats of a feature are in use.
-func (s *story) waitInUse(t *testing.T, feature string, want int32) {
+func (s *testCluster) waitInUse(t *testing.T, feature string, want int32) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%d seats of %s in use", want, feature), func() error {
 		st, err := s.StatusNow(t.Context(), s.conn)
@@ -231,7 +120,7 @@ func (s *story) waitInUse(t *testing.T, feature string, want int32) {
 }
 
 // leases returns the current leases of a feature.
-func (s *story) leases(t *testing.T, feature string) []*pb.LeaseEntry {
+func (s *testCluster) leases(t *testing.T, feature string) []*pb.LeaseEntry {
 	t.Helper()
 	list, err := s.conn.Cluster.Leases(t.Context(), &pb.LeasesRequest{Feature: feature})
 	if err != nil {
@@ -240,23 +129,8 @@ func (s *story) leases(t *testing.T, feature string) []*pb.LeaseEntry {
 	return list.Leases
 }
 
-// cli runs a command against the cluster and returns its output and exit code. A busy machine can cause an election at
-// any time, so a license or policy is applied again if the outcome is unknown, as an administrator would do.
-func (s *story) cli(t testing.TB, args ...string) (code int, stdout, stderr string) {
-	t.Helper()
-	const attempts = 5
-	repeatable := len(args) > 1 && args[1] == "apply"
-	for range attempts {
-		code, stdout, stderr = run(t, map[string]string{"SEATKEEPER_ADDR": s.Address()}, args...)
-		if !repeatable || !strings.Contains(stderr, "unknown_outcome") {
-			break
-		}
-	}
-	return code, stdout, stderr
-}
-
 // leader waits until the cluster has a leader, and returns that node.
-func (s *story) leader(t *testing.T) *dev.Node {
+func (s *testCluster) leader(t *testing.T) *dev.Node {
 	t.Helper()
 	var n *dev.Node
 	eventually(t, "a leader", func() error {
@@ -273,7 +147,7 @@ func (s *story) leader(t *testing.T) *dev.Node {
 }
 
 // waitForSameState waits until all nodes report the same state hash at the same log index.
-func (s *story) waitForSameState(t *testing.T) {
+func (s *testCluster) waitForSameState(t *testing.T) {
 	t.Helper()
 	eventually(t, "the same state on all nodes", func() error {
 		st, err := s.StatusNow(t.Context(), s.conn)
@@ -285,11 +159,13 @@ func (s *story) waitForSameState(t *testing.T) {
 	})
 }
 
-// newSDKSession creates an SDK client and opens a session for a user on the host "USER-ws". If dial is nil, the client
-// connects directly over TCP.
-func (s *story) newSDKSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error), cfg client.SessionConfig) (*client.Client, *client.Session) {
+// newSDKSession creates an SDK client with the client's token, and opens a session for a user on the host "USER-ws". If dial
+// is nil, the client connects directly over TCP.
+func (s *testCluster) newSDKSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error), cfg client.SessionConfig) (*client.Client, *client.Session) {
 	t.Helper()
-	c, err := client.New(client.Config{Addresses: config.SplitList(s.Address()), Dial: dial})
+	settings := s.sdkConfig()
+	settings.Dial = dial
+	c, err := client.New(settings)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -318,9 +194,9 @@ func mustCheckout(t testing.TB, s *client.Session, feature string, count int) *c
 	return leases[0]
 }
 
-// webSession is a client that sends JSON over HTTP without the SDK, like a script that uses curl.
+// webSession is a client that sends JSON over HTTP with the client's token, like a script that uses curl.
 type webSession struct {
-	s          *story
+	s          *testCluster
 	http       *http.Client
 	id, secret string
 	seq        uint64
@@ -328,25 +204,20 @@ type webSession struct {
 }
 
 // newWebSession generates a session that the cluster does not know yet. If dial is nil, the client connects directly over TCP.
-func (s *story) newWebSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error)) *webSession {
+func (s *testCluster) newWebSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error)) *webSession {
 	t.Helper()
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	w := &webSession{s: s, id: minted.ID, secret: minted.Secret, user: user}
-	w.reconnect(t, dial)
+	w.reconnect(dial)
 	return w
 }
 
 // reconnect switches to new connections without closing the old ones.
-func (w *webSession) reconnect(t *testing.T, dial func(context.Context, string) (net.Conn, error)) {
-	transport := &http.Transport{}
-	if dial != nil {
-		transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }
-	}
-	t.Cleanup(transport.CloseIdleConnections)
-	w.http = &http.Client{Transport: transport}
+func (w *webSession) reconnect(dial func(context.Context, string) (net.Conn, error)) {
+	w.http = w.s.httpClient(w.s.clientToken, dial)
 }
 
 // errorResponse is an error from the JSON API, together with its HTTP status.
@@ -363,8 +234,8 @@ type errorResponse struct {
 
 // post sends a request once and follows redirects, like curl -L. It returns an error if an error response does not have
 // the API's standard error format.
-func post(ctx context.Context, hc *http.Client, address, path, body string, into proto.Message) (*errorResponse, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+path, strings.NewReader(body))
+func post(ctx context.Context, hc *http.Client, nodeURL, path, body string, into proto.Message) (*errorResponse, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, nodeURL+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -385,7 +256,7 @@ func post(ctx context.Context, hc *http.Client, address, path, body string, into
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(r); err != nil || r.Reason == "" || r.Message == "" || r.Code == "" {
-		return nil, fmt.Errorf("%s %s returned %d with a malformed error body: %s (%v)", address, path, resp.StatusCode, data, err)
+		return nil, fmt.Errorf("%s %s returned %d with a malformed error body: %s (%v)", nodeURL, path, resp.StatusCode, data, err)
 	}
 	return r, nil
 }
@@ -404,7 +275,7 @@ func (w *webSession) call(ctx context.Context, path string, req, into proto.Mess
 		defer cancel()
 		node := w.s.Nodes[try%len(w.s.Nodes)]
 		try++
-		refusal, err = post(ctx, w.http, node.API, path, string(body), into)
+		refusal, err = post(ctx, w.http, w.s.url(node), path, string(body), into)
 		if err == nil && refusal != nil {
 			switch refusal.Reason {
 			case "not_leader", "unknown_outcome", "overloaded":
@@ -470,12 +341,9 @@ func (w *webSession) verify(t *testing.T, id, token uint64) bool {
 
 // trackPeakUsage polls the cluster until stop is called. The stop function returns the highest number of seats that
 // were in use for each feature.
-func (s *story) trackPeakUsage(t *testing.T) (stop func() map[string]int32) {
+func (s *testCluster) trackPeakUsage(t *testing.T) (stop func() map[string]int32) {
 	t.Helper()
-	c, err := cli.DialCluster(config.Client{Addr: s.Address()}, cli.CallTimeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := s.dial(t, s.adminToken)
 	ctx, cancel := context.WithCancel(t.Context())
 	most, polls, ended := map[string]int32{}, 0, make(chan struct{})
 	go func() {
@@ -524,4 +392,28 @@ func elapse(t *testing.T, d time.Duration) {
 	case <-timer.C:
 	case <-t.Context().Done():
 	}
+}
+
+// signLicense writes a license with these features from the cluster's vendor to Vendor.LicenseFile, and returns that path.
+func (s *testCluster) signLicense(t testing.TB, features ...dev.SampleFeature) string {
+	t.Helper()
+	document := dev.SampleLicense("sample-1", s.Vendor.Name, features, time.Now().AddDate(0, 0, -1))
+	signed, err := license.Sign(document, string(readAll(t, s.Vendor.SignerFile)))
+	if err == nil {
+		err = os.WriteFile(s.Vendor.LicenseFile, signed, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s.Vendor.LicenseFile
+}
+
+// installLicense signs and applies the cluster's first license.
+func (s *testCluster) installLicense(t testing.TB, features ...dev.SampleFeature) {
+	t.Helper()
+	args := []string{"license", "apply", s.signLicense(t, features...)}
+	if s.options.kind == kindInit { // the other kinds have the key in their config files
+		args = append(args, "--trust", s.Vendor.VerifierKey)
+	}
+	s.mustSucceed(t, args...)
 }

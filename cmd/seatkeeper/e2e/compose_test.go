@@ -4,13 +4,11 @@ package e2e
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -218,7 +216,7 @@ func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 	if err := vendor.MakeVendor(); err != nil {
 		t.Fatal(err)
 	}
-	port, dir := takePorts(t), t.TempDir()
+	port, dir := reservePorts(t), t.TempDir()
 	moved := map[string]string{"$(hostname -f)": "127.0.0.1", "VENDOR_KEY=acme+1b2c3d4e+AbCd": "VENDOR_KEY=" + vendor.Vendor.VerifierKey}
 	for i := range 3 {
 		moved[fmt.Sprintf(":%d", config.APIPort+dev.PortsPerNode*i)] = fmt.Sprintf(":%d", port+dev.PortsPerNode*i)
@@ -346,8 +344,6 @@ func (c *localCompose) toHost(name string, i int, texts []string) []string {
 	}
 	return out
 }
-
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // mount copies a container's secrets and configs to the directory in which its node looks for them.
 func (c *localCompose) mount(name, place string, moved map[string]string) {

@@ -23,7 +23,7 @@ func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, sampleFeature("cad", 10, longTTLProfile), sampleFeature("mesh", 1, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longTTLProfile), sampleFeature("mesh", 1, longTTLProfile)))
 	defer p.leave()
 	for _, user := range []string{"jürgen", "jürgen", "jürgen", "ann", "=1+1"} {
 		s.checkout(t, "cad", user, "ws1")
@@ -38,13 +38,8 @@ func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
 		_, err := pb.NewQueueClient(s.conn.Client).BookingCreate(t.Context(), &pb.BookingCreateRequest{Id: "ci/nightly#7", Feature: "cad", ForMs: 3_600_000})
 		return err
 	})
-	ui := "http://" + s.follower(t).API + "/ui/"
-	_, admin, _ := s.cli(t, "acl", "bootstrap")
 	p.setDisplay(1366, 768, false)
-	p.do(chromedp.Navigate(ui))
-	p.fill("token", strings.TrimSpace(admin))
-	p.press("Sign in")
-	p.waitForText("#source", "signed in as admin")
+	p.openDashboard(s, s.follower(t), "")
 
 	p.run("license", func(t *testing.T) { testConsoleLicense(t, p, s) })
 	p.run("policy", func(*testing.T) { testConsolePolicy(p) })
@@ -66,13 +61,10 @@ func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
 		p.waitForText(".empty", "No bookings")
 	})
 	p.run("a queued booking is canceled", func(t *testing.T) {
-		env := map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}
-		if code, _, stderr := run(t, env, "checkout", "mesh", "--user", "kim"); code != 0 {
-			t.Fatal(stderr)
-		}
+		s.mustSucceed(t, "checkout", "mesh", "--user", "kim")
 		ended := make(chan string, 1)
 		go func() {
-			_, _, stderr := run(t, env, "booking", "create", "job-8", "mesh", "--for", "1h", "--wait", "5m")
+			_, _, stderr := s.cli(t, "booking", "create", "job-8", "mesh", "--for", "1h", "--wait", "5m")
 			ended <- stderr
 		}()
 		p.press("Cancel booking job-8")
@@ -96,7 +88,7 @@ func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
 }
 
 // cadLicense returns a signed license for ten more seats of cad.
-func (s *story) cadLicense(t *testing.T, id, tenant, dates string) string {
+func (s *testCluster) cadLicense(t *testing.T, id, tenant, dates string) string {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)
 	if err != nil {
@@ -117,7 +109,7 @@ func (p *page) dropFile(text string) {
 		document.querySelector('.drop').dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }))`, quoteJS(text))
 }
 
-func testConsoleLicense(t *testing.T, p *page, s *story) {
+func testConsoleLicense(t *testing.T, p *page, s *testCluster) {
 	last := time.Now().UTC().AddDate(0, 0, 4)
 	file := s.cadLicense(t, "short", "default", "expiry: "+last.Format(time.DateOnly))
 	p.dropFile(strings.Replace(file, "count: 10", "count: 99", 1))
@@ -250,9 +242,7 @@ func testConsoleTokens(p *page) {
 
 	secret := create("build farm", "client")
 	p.press("Sign out")
-	p.fill("token", secret)
-	p.press("Sign in")
-	p.waitForText("#source", "signed in as client")
+	p.signIn(secret, "client")
 	for _, section := range []string{"leases", "queue", "denials", "usage", "renewal", "licenses", "mirrors", "policy", "tokens"} {
 		p.open(section)
 		p.waitForText(".empty:not(.error)", "The client role cannot view")

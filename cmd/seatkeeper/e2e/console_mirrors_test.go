@@ -11,7 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -31,18 +31,18 @@ func TestDashboardShowsMirrorsAndImportedLogs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	_, ready := startDevProcess(t)
+	s := startCluster(t, withFeatures(sampleFeature("solver", 5, lease.DefaultProfile), sampleFeature("mesh", 2, lease.DefaultProfile)))
 	defer p.leave()
 	foreign := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 2}
 	foreign.setHolders("eve ws9")
-	foreign.startMirror(ready)
-	foreign.awaitInUse(ready, 1)
+	foreign.startMirror(s)
+	foreign.awaitInUse(s, 1)
 	first := time.Now().UTC().AddDate(0, 0, -20)
 	date := func(days int) string { return first.AddDate(0, 0, days).Format(time.DateOnly) }
-	runAt(ready, t, 0, "usage", "import", "--zone", "UTC", "--server", "27000@eu", writeTempFile(t, "long.log", dailyLog("sigma", "draw", "jürgen", first, 15)))
-	runAt(ready, t, 0, "usage", "import", "--zone", "UTC", writeTempFile(t, "short.log", dailyLog("omega", "fea", "<b>kim</b>", first, 2)))
+	s.mustSucceed(t, "usage", "import", "--zone", "UTC", "--server", "27000@eu", writeTempFile(t, "long.log", dailyLog("sigma", "draw", "jürgen", first, 15)))
+	s.mustSucceed(t, "usage", "import", "--zone", "UTC", writeTempFile(t, "short.log", dailyLog("omega", "fea", "<b>kim</b>", first, 2)))
 	p.setDisplay(1440, 900, false)
-	p.do(chromedp.Navigate(ready.Dashboard))
+	ui := p.openDashboard(s, s.Nodes[0], "")
 
 	p.run("mirrors and logs", func(t *testing.T) {
 		p.open("mirrors")
@@ -52,13 +52,13 @@ func TestDashboardShowsMirrorsAndImportedLogs(t *testing.T) {
 		p.waitForCell("Periods that debug logs cover", "sigma", "Server", "27000@eu")
 		p.waitForCell("Periods that debug logs cover", "omega", "To", date(1)+" 17:00")
 		p.checkDesktopAndPhone("mirrors")
-		out := strings.Join(strings.Fields(runAt(ready, t, 0, "mirror", "list", "-o", "csv")), " ")
+		out := strings.Join(strings.Fields(s.mustSucceed(t, "mirror", "list", "-o", "csv")), " ")
 		if !strings.Contains(out, "old,running,current,") || !strings.Contains(out, "sigma,27000@eu,") {
 			t.Errorf("mirror list prints %s", out)
 		}
 	})
 	p.run("time not covered by a log is gray", func(*testing.T) {
-		p.do(chromedp.Navigate(ready.Dashboard + "#feature?name=fea"))
+		p.do(chromedp.Navigate(ui + "#feature?name=fea"))
 		p.waitForText(".coverage", "Not covered by a debug log: no data from "+date(1))
 		p.waitFor("no data in the middle of the other log", `((field) => field &&
 			field.dispatchEvent(new PointerEvent('pointermove', { clientX: field.getBoundingClientRect().left + field.offsetWidth * 0.4 })) &&
@@ -76,15 +76,15 @@ func TestDashboardShowsMirrorsAndImportedLogs(t *testing.T) {
 		p.waitForText("h1", "jürgen")
 	})
 	p.run("a feature's page lists its bookings", func(t *testing.T) {
-		runAt(ready, t, 0, "booking", "create", "job-1", "solver=2", "--for", "1h", "--job-user", "ann", "--job-project", "wing")
-		runAt(ready, t, 0, "booking", "create", "job-2", "mesh", "--for", "1h", "--job-user", "bob")
-		p.do(chromedp.Navigate(ready.Dashboard + "#feature?name=solver"))
+		s.mustSucceed(t, "booking", "create", "job-1", "solver=2", "--for", "1h", "--job-user", "ann", "--job-project", "wing")
+		s.mustSucceed(t, "booking", "create", "job-2", "mesh", "--for", "1h", "--job-user", "bob")
+		p.do(chromedp.Navigate(ui + "#feature?name=solver"))
 		p.waitForCell("Bookings", "2 × solver", "User", "ann")
 		p.waitForCount("[aria-label=Bookings] tbody tr", "", 1)
 		p.waitForText("[data-label=Reserved]", "2 booked")
 		p.checkDesktopAndPhone("feature-booked")
 	})
-	p.run("a key is trusted", func(t *testing.T) { testConsoleTrust(t, p, ready) })
+	p.run("a key is trusted", func(t *testing.T) { testConsoleTrust(t, p, s) })
 	p.run("the last license is removed", func(t *testing.T) {
 		for range 2 {
 			p.press("Remove license")
@@ -112,7 +112,7 @@ func (p *page) checkDesktopAndPhone(name string) {
 	p.setDisplay(1440, 900, false)
 }
 
-func testConsoleTrust(t *testing.T, p *page, ready dev.Ready) {
+func testConsoleTrust(t *testing.T, p *page, s *testCluster) {
 	private, public, err := license.GenerateKey("zeta")
 	if err != nil {
 		t.Fatal(err)
@@ -134,7 +134,7 @@ func testConsoleTrust(t *testing.T, p *page, ready dev.Ready) {
 		document.getElementById('key-file').files = chosen.files`, quoteJS(public))
 	p.confirmDialog("trust")
 	p.waitForText("#said", "is now trusted")
-	if keys := runAt(ready, t, 0, "license", "keys"); !strings.Contains(keys, "zeta") {
+	if keys := s.mustSucceed(t, "license", "keys"); !strings.Contains(keys, "zeta") {
 		t.Errorf("the trusted keys are %s", keys)
 	}
 	p.dropFile(string(file))

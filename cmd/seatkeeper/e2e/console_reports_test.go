@@ -45,7 +45,7 @@ func TestDashboardShowsRenewalFeatureAndUserReports(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, unsharedFeature("cad", 2, longTTLProfile), sampleFeature("Unused/#1", 50, longTTLProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, longTTLProfile), sampleFeature("Unused/#1", 50, longTTLProfile)))
 	defer p.leave()
 	s.applyLicenseFile(t, s.signFeatures(t, "tokens", tokenFeatures))
 	for _, c := range [][2]string{{"cad", oddName}, {"cam", "ann"}, {"cam", "bob"}, {"paint", "kim"}, {"cad", "ann"}} {
@@ -60,7 +60,7 @@ func TestDashboardShowsRenewalFeatureAndUserReports(t *testing.T) {
 		}
 	}
 	p.setDisplay(1366, 768, false)
-	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/"))
+	p.openDashboard(s, s.follower(t), "")
 
 	p.run("only a full pool that is in demand raises a warning", func(t *testing.T) {
 		p.waitForCell("Seats by feature", "render", "Free", "0 limited by studio")
@@ -105,7 +105,7 @@ func TestDashboardShowsRenewalFeatureAndUserReports(t *testing.T) {
 	p.run("roles", func(t *testing.T) { testReportRoles(t, p, s) })
 }
 
-func testUserPage(t *testing.T, p *page, s *story) {
+func testUserPage(t *testing.T, p *page, s *testCluster) {
 	p.open("denials")
 	p.press(oddName)
 	p.waitFor("the name as text", `document.querySelector('h1').textContent === `+quoteJS(oddName)+` && !document.querySelector('main b')`)
@@ -138,7 +138,7 @@ func testUserPage(t *testing.T, p *page, s *story) {
 	p.waitForText(".empty", "No requests are waiting")
 }
 
-func testRenewalPage(t *testing.T, p *page, s *story) {
+func testRenewalPage(t *testing.T, p *page, s *testCluster) {
 	setPrice := func(price string) {
 		p.script(`document.querySelector('[aria-label^="Annual price per seat of Unused"]').id = 'price'`)
 		p.do(typeInto("price", price), chromedp.KeyEvent(kb.Enter))
@@ -171,24 +171,16 @@ func testRenewalPage(t *testing.T, p *page, s *story) {
 	p.waitForCell("Pools", "cad", "Last use", "unknown")
 }
 
-func testReportRoles(t *testing.T, p *page, s *story) {
-	_, admin, _ := s.cli(t, "acl", "bootstrap")
-	signIn := func(args ...string) {
+func testReportRoles(t *testing.T, p *page, s *testCluster) {
+	signIn := func(role string, flags ...string) {
 		t.Helper()
-		env := map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}
-		code, token, stderr := run(t, env, append([]string{"token", "create", "--role"}, args...)...)
-		if code != 0 {
-			t.Fatal(stderr)
-		}
-		p.fill("token", strings.TrimSpace(token))
-		p.press("Sign in")
-		p.waitForText("#source", "signed in as "+args[0])
+		p.press("Sign out")
+		p.signIn(s.newToken(t, append(flags, "--role", role)...), role)
 	}
 	signIn("viewer")
 	p.open("renewal")
 	p.waitForCell("Pools", "Unused/#1", "Price per seat", "1,200.50")
 	p.waitForCount("input.price", "", 0)
-	p.press("Sign out")
 
 	signIn("client", "--user", "ann")
 	p.open("user")

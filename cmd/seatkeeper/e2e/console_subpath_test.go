@@ -3,12 +3,10 @@
 package e2e
 
 import (
-	"errors"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -20,7 +18,7 @@ func TestDashboardWorksUnderAReverseProxySubpath(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startLogged(t, sampleFeature("cad", 3, longTTLProfile))
+	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 3, longTTLProfile))) // the test enables authentication later
 	node := &url.URL{Scheme: "http", Host: s.Nodes[0].API}
 	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(node) },
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }}
@@ -47,15 +45,8 @@ func TestDashboardWorksUnderAReverseProxySubpath(t *testing.T) {
 	}
 	p.leave()
 
-	_, admin, _ := s.cli(t, "acl", "bootstrap")
+	s.bootstrapACL(t)
 	turnOnSignIn(t, s, issuer)
-	eventually(t, "all nodes to be back", func() error {
-		code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}, "status")
-		if code != 0 || strings.Contains(out, "unreachable") {
-			return errors.New(out + stderr)
-		}
-		return nil
-	})
 	const signedOut = `document.getElementById('door')?.open`
 	p.do(chromedp.Navigate(proxy.URL + "/licenses/ui/#leases"))
 	p.waitFor("the sign-in dialog", signedOut)

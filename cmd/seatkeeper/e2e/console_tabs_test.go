@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/chromedp/cdproto/security"
 	"github.com/chromedp/chromedp"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
@@ -131,18 +130,14 @@ func TestDashboardUsesHTTP2OverTLS(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startSecure(t, func(c *config.Config) { c.TLS.ClientCerts = config.ClientCertsOptional })
+	s := startCluster(t, withConfig(func(c *config.Config) { c.TLS.ClientCerts = config.ClientCertsOptional }))
 	defer p.leave()
-	s.waitForLeader(s.clientEnv("", ""))
-	// The browser does not know the CA that this test has made.
-	if _, err := chromedp.Call(p.ctx, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true}); err != nil {
-		t.Fatal(err)
-	}
-	p.do(chromedp.Navigate("https://" + s.Nodes[0].API + "/ui/"))
+	p.openDashboard(s, s.Nodes[0], "")
 	p.waitForText("#link", "Live")
 	if got := eval[string](p, `performance.getEntriesByType('navigation')[0].nextHopProtocol`); got != "h2" {
 		t.Fatalf("the browser uses the protocol %s", got)
 	}
-	p.script(`Promise.all(Array.from({ length: 12 }, () => fetch('events', { cache: 'no-store' }))).then((all) => { window.streams = all; })`)
+	p.script(`const headers = { Authorization: 'Bearer ' + localStorage.getItem('seatkeeper-token') };
+		Promise.all(Array.from({ length: 12 }, () => fetch('events', { cache: 'no-store', headers }))).then((all) => { window.streams = all; })`)
 	p.waitFor("twelve more streams at once", `window.streams?.every((s) => s.ok)`)
 }

@@ -38,7 +38,7 @@ var hostileNames = []string{
 }
 
 // checkout checks out one seat in a new session, for a user on a host.
-func (s *story) checkout(t *testing.T, feature, user, host string) {
+func (s *testCluster) checkout(t *testing.T, feature, user, host string) {
 	t.Helper()
 	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: host, Display: ":0"}); err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func (s *story) checkout(t *testing.T, feature, user, host string) {
 
 // tryCheckout sends a checkout request in a new session, and returns the denial if there is one. It retries transient
 // errors, because on a busy machine the cluster can briefly have no leader at any time.
-func (s *story) tryCheckout(ctx context.Context, req *pb.CheckoutRequest) (refused error) {
+func (s *testCluster) tryCheckout(ctx context.Context, req *pb.CheckoutRequest) (refused error) {
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (s *story) tryCheckout(ctx context.Context, req *pb.CheckoutRequest) (refus
 }
 
 // follower returns a node that is not the leader.
-func (s *story) follower(t *testing.T) *dev.Node {
+func (s *testCluster) follower(t *testing.T) *dev.Node {
 	t.Helper()
 	leader := s.leader(t)
 	for _, n := range s.Nodes {
@@ -84,22 +84,22 @@ func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, sampleFeature("cad", 10, longTTLProfile), sampleFeature("solver", 5, longTTLProfile), sampleFeature("mesh", 2, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longTTLProfile), sampleFeature("solver", 5, longTTLProfile), sampleFeature("mesh", 2, longTTLProfile)))
 	defer p.leave()
 	at := s.follower(t)
-	ui := "http://" + at.API + "/ui/"
 	p.setDisplay(1360, 900, false)
+	ui := p.openDashboard(s, at, "")
 
 	t.Run("loads and shows the leader", func(t *testing.T) {
 		p.t = t
-		resp, err := chromedp.Run(p.ctx, chromedp.NavigateResponse("http://"+at.API+"/"))
+		resp, err := chromedp.Run(p.ctx, chromedp.NavigateResponse(s.url(at)+"/"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if resp.URL != ui {
 			t.Errorf("/ redirects to %s, want %s", resp.URL, ui)
 		}
-		csp := fmt.Sprint(resp.Headers["Content-Security-Policy"])
+		csp := fmt.Sprint(resp.Headers["content-security-policy"]) // HTTP/2 has lowercase header names
 		for _, want := range []string{"default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "require-trusted-types-for 'script'"} {
 			if !strings.Contains(csp, want) {
 				t.Errorf("Content-Security-Policy is %q, want %s in it", csp, want)
@@ -166,7 +166,7 @@ func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 	t.Run("the leader dies", func(t *testing.T) { p.t = t; testConsoleLeaderDies(t, p, s) })
 }
 
-func testHostileNames(t *testing.T, p *page, s *story) {
+func testHostileNames(t *testing.T, p *page, s *testCluster) {
 	for _, name := range hostileNames {
 		s.checkout(t, "cad", name, name)
 	}
@@ -213,7 +213,7 @@ func typeInto(id, text string) chromedp.Action[chromedp.Void] {
 	}
 }
 
-func testConsoleKill(t *testing.T, p *page, s *story) {
+func testConsoleKill(t *testing.T, p *page, s *testCluster) {
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.waitForText("#kill", "mesh")
 	p.waitForText("#kill button.danger", "Revoke from user")
@@ -259,7 +259,7 @@ var pressSlash = chromedp.Func(func(ctx context.Context, tab *chromedp.Target) e
 })
 
 // testConsoleKeyboard navigates from the top of the page and revokes a lease, using only the keyboard.
-func testConsoleKeyboard(t *testing.T, p *page, s *story, ui string) {
+func testConsoleKeyboard(t *testing.T, p *page, s *testCluster, ui string) {
 	s.checkout(t, "solver", "kim", "ws9")
 	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui))
 	p.waitForText("#link", "Live")
@@ -297,7 +297,7 @@ func testConsoleKeyboard(t *testing.T, p *page, s *story, ui string) {
 	}
 }
 
-func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
+func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *testCluster, ui string) {
 	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "solver", Count: proto.Int32(9), User: "<b>greedy</b>", Host: "ws7"}); client.ReasonOf(err) != lease.TooManyRequested {
 		t.Fatalf("nine seats of five: %v", err)
 	}
@@ -315,7 +315,7 @@ func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
 	}
 	body := `{"policy":{"groups":[{"name":"staff","members":["ann","<i>bob</i>"]}],"rules":[{"kind":"max","feature":"cad","who_type":"user","who":"ann","seats":3}]}}`
 	eventually(t, "a policy", func() error {
-		refused, err := post(t.Context(), http.DefaultClient, s.leader(t).API, "/v1/policy", body, &pb.PolicyApplyResponse{})
+		refused, err := post(t.Context(), s.adminHTTP, s.url(s.leader(t)), "/v1/policy", body, &pb.PolicyApplyResponse{})
 		if refused != nil {
 			err = errors.New(refused.Message)
 		}
@@ -339,7 +339,7 @@ func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
 }
 
 // causeDenial requests more seats than are licensed. It returns an error unless the request is denied for that reason.
-func (s *story) causeDenial(ctx context.Context, user string) error {
+func (s *testCluster) causeDenial(ctx context.Context, user string) error {
 	err := s.tryCheckout(ctx, &pb.CheckoutRequest{Feature: "solver", Count: proto.Int32(99), User: user, Host: user})
 	if client.ReasonOf(err) != lease.TooManyRequested {
 		return fmt.Errorf("99 of five seats: %v", err)
@@ -347,11 +347,11 @@ func (s *story) causeDenial(ctx context.Context, user string) error {
 	return nil
 }
 
-func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
+func testConsoleLeaderDies(t *testing.T, p *page, s *testCluster) {
 	// The leader may have changed since the test began, so load the page from a node that is a follower now.
 	old := s.leader(t)
 	serving := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != old })]
-	p.do(chromedp.Navigate("http://" + serving.API + "/ui/"))
+	p.openDashboard(s, serving, "")
 	p.waitForText(".chips", old.Name+" leader")
 	eval[bool](p, `(window.sameDocument = true)`)
 	old.Kill()
@@ -390,11 +390,11 @@ func TestDashboardPaginatesTenThousandLeases(t *testing.T) {
 	t.Parallel()
 	p := openBrowser(t)
 	const many = 10_000
-	s := startStory(t, unsharedFeature("cad", many+500, longTTLProfile), sampleFeature("solver", 5, longTTLProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", many+500, longTTLProfile), sampleFeature("solver", 5, longTTLProfile)))
 	defer p.leave()
 	s.checkoutMany(t, "cad", many)
 	p.setDisplay(1360, 900, false)
-	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/#leases"))
+	p.openDashboard(s, s.follower(t), "#leases")
 	p.waitForText(".card .head", "1–50 of 10,000")
 	testConsolePagination(t, p)
 	if n := eval[int](p, `document.querySelectorAll('tbody tr').length`); n != 50 {
@@ -414,7 +414,7 @@ func TestDashboardPaginatesTenThousandLeases(t *testing.T) {
 }
 
 // checkoutMany checks out one seat for each of n users, each in its own session.
-func (s *story) checkoutMany(t *testing.T, feature string, n int) {
+func (s *testCluster) checkoutMany(t *testing.T, feature string, n int) {
 	t.Helper()
 	var g errgroup.Group
 	g.SetLimit(24)
@@ -432,7 +432,7 @@ func (s *story) checkoutMany(t *testing.T, feature string, n int) {
 func TestCrossSiteRequestsCannotRevokeLeases(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, sampleFeature("cad", 3, longTTLProfile))
+	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 3, longTTLProfile))) // another site has no access token
 	s.checkout(t, "cad", "ann", "ws1")
 	for name, headers := range map[string][]string{
 		"a form on another site":                     {"Sec-Fetch-Site", "cross-site"},
@@ -440,7 +440,7 @@ func TestCrossSiteRequestsCannotRevokeLeases(t *testing.T) {
 		"same origin without the dashboard's header": {"Sec-Fetch-Site", "same-origin"},
 		"another origin with the dashboard's header": {"Sec-Fetch-Site", "same-site", "X-Seatkeeper-Console", "1"},
 	} {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.leader(t).API+"/v1/kill", strings.NewReader(`{"user":"ann"}`))
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url(s.leader(t))+"/v1/kill", strings.NewReader(`{"user":"ann"}`))
 		if err != nil {
 			t.Fatal(err)
 		}

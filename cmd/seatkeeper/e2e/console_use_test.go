@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -112,24 +111,12 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, sampleFeature("cad", 10, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longTTLProfile)))
 	defer p.leave()
 	s.checkout(t, "cad", "ann", "ws1")
 	s.checkout(t, "cad", "bob", "ws2")
-	admin := map[string]string{"SEATKEEPER_ADDR": s.Address()}
-	cli := func(args ...string) (token, id string) {
-		t.Helper()
-		code, out, stderr := run(t, admin, append(args, "-o", "json")...)
-		var answer struct{ ID, Token string }
-		if code != 0 || json.Unmarshal([]byte(out), &answer) != nil || answer.Token == "" {
-			t.Fatalf("%v: exit code %d, %s", args, code, stderr)
-		}
-		return answer.Token, answer.ID
-	}
-	admin["SEATKEEPER_TOKEN"], _ = cli("acl", "bootstrap")
-	viewer, viewerID := cli("token", "create", "--role", "viewer")
-	operator, _ := cli("token", "create", "--role", "operator")
-	client, _ := cli("token", "create", "--role", "client")
+	viewer, operator, client := s.newToken(t, "--role", "viewer"), s.newToken(t, "--role", "operator"), s.clientToken
+	viewerID := strings.Split(viewer, "_")[1]
 	signIn := func(token string) {
 		t.Helper()
 		p.waitFor("the sign-in dialog", `document.getElementById('door').open && document.activeElement.id === 'token'`)
@@ -141,7 +128,7 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 		p.waitFor("the sign-in dialog", `document.getElementById('door').open && !localStorage.getItem('seatkeeper-token')`)
 	}
 
-	p.do(chromedp.Navigate("http://" + s.Nodes[0].API + "/ui/#leases?search=ann"))
+	p.do(chromedp.Navigate(s.url(s.Nodes[0]) + "/ui/#leases?search=ann"))
 	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
 	p.screenshot("door")
 	p.checkAccessibleNames("the sign-in dialog", 3)
@@ -163,9 +150,7 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 	p.screenshot("viewer")
 
 	// Revoking the access token clears the page.
-	if code, _, stderr := run(t, admin, "token", "revoke", viewerID); code != 0 {
-		t.Fatal(stderr)
-	}
+	s.mustSucceed(t, "token", "revoke", viewerID)
 	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
 	p.waitForText("#door", "The access token was rejected")
 	p.waitFor("the page to be cleared", `!document.getElementById('main').checkVisibility() && !document.body.innerText.includes('ws1') && !document.getElementById('source').innerText`)
@@ -191,11 +176,11 @@ func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, sampleFeature("cad", 10, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longTTLProfile)))
 	defer p.leave()
 	s.checkout(t, "cad", "ann", "ws1")
 	serving := s.follower(t)
-	p.do(chromedp.Navigate("http://" + serving.API + "/ui/#leases"))
+	ui := p.openDashboard(s, serving, "#leases")
 	p.waitForText("tbody tr", "ann")
 	p.waitFor("normal colors while the data is current", `getComputedStyle(document.getElementById('main')).filter === 'none'`)
 	var others []*dev.Node
@@ -210,7 +195,7 @@ func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
 	p.waitFor("stale data to turn gray", `getComputedStyle(document.getElementById('main')).filter === 'grayscale(1)'`)
 	p.waitForText("tbody tr", "ann") // from the node's local state
 	p.screenshot("no-leader")
-	p.do(chromedp.Navigate("http://" + serving.API + "/ui/#overview"))
+	p.do(chromedp.Navigate(ui + "#overview"))
 	p.waitForText(".findings", "No leader")
 	p.waitForText(".tile .value", "No leader")
 	p.screenshot("no-leader-overview")

@@ -5,12 +5,12 @@ package e2e
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -31,7 +31,7 @@ import (
 )
 
 // eventually retries check until it returns nil, and fails the test after a timeout.
-func eventually(t *testing.T, what string, check func() error) {
+func eventually(t testing.TB, what string, check func() error) {
 	t.Helper()
 	if err := cli.WaitFor(t.Context(), what, waitTimeout, func(context.Context) error { return check() }); err != nil {
 		t.Fatal(err)
@@ -150,12 +150,22 @@ func (p *process) exitCode() int {
 	}
 }
 
-// startDevProcess runs seatkeeper dev and waits for its ready line.
-func startDevProcess(t *testing.T) (*process, dev.Ready) {
+// A devCommand is an invocation of "seatkeeper dev". By default, it runs the program under test on newly reserved ports.
+type devCommand struct {
+	binary     string
+	port       int
+	env, flags []string
+}
+
+// startDev runs "seatkeeper dev" and waits for its ready line. It is only for tests whose subject is that command.
+func startDev(t *testing.T, c devCommand) (*process, dev.Ready) {
 	t.Helper()
-	port := takePorts(t)
+	if c.port == 0 {
+		c.port = reservePorts(t)
+	}
+	args := append([]string{"dev", "--port", strconv.Itoa(c.port), "-o", "json"}, c.flags...)
 	others := []string{"SEATKEEPER_CACERT=another-cluster.pem", "SEATKEEPER_TOKEN=of another cluster"} // dev must ignore these
-	p := start(t, others, "dev", "--port", strconv.Itoa(port), "-o", "json")
+	p := startProcess(t, append(others, c.env...), exec.Command(cmp.Or(c.binary, programUnderTest(t)), args...))
 	var ready dev.Ready
 	if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
 		t.Fatal(err)
@@ -202,12 +212,12 @@ func findReadyNode(r dev.Ready, id string) dev.ReadyNode {
 
 // The subtests share one dev cluster, because none of them kills a node.
 func TestDevClusterServesCommandsAndCurl(t *testing.T) {
-	cluster, ready := startDevProcess(t)
+	cluster, ready := startDev(t, devCommand{})
 	t.Run("curl gets a seat from each node", func(t *testing.T) { testCurl(t, ready) })
 	t.Run("checkout, renew and checkin commands", func(t *testing.T) { testSessionCommands(t, ready) })
 	t.Run("monitor skips an unreachable address", func(t *testing.T) {
 		nobody := ready
-		nobody.Addresses = append([]string{"127.0.0.1:1"}, ready.Addresses...)
+		nobody.Addresses = append([]string{unusedAddress(t)}, ready.Addresses...)
 		if lines := runAt(nobody, t, 0, "monitor", "--follow=false"); !strings.Contains(lines, "ready: node=node-1-") {
 			t.Errorf("with an unreachable first address, monitor printed %q", lines)
 		}
@@ -226,7 +236,6 @@ func TestDevClusterServesCommandsAndCurl(t *testing.T) {
 		}
 	})
 	t.Run("metrics match the documented list", func(t *testing.T) { testMetrics(t, ready) })
-	t.Run("garbage on every port", func(t *testing.T) { testGarbage(t, ready) })
 
 	cluster.signal(syscall.SIGINT)
 	if code := cluster.exitCode(); code != 0 {
@@ -370,7 +379,7 @@ func testSessionCommands(t *testing.T, ready dev.Ready) {
 	testParallelCheckouts(t, ready, state)
 }
 
-func mustJSON(t *testing.T, text string, into proto.Message) {
+func mustJSON(t testing.TB, text string, into proto.Message) {
 	t.Helper()
 	if err := protojson.Unmarshal([]byte(text), into); err != nil {
 		t.Fatalf("%v in %s", err, text)
@@ -541,30 +550,9 @@ func testTransfer(t *testing.T, ready dev.Ready) {
 	runAt(ready, t, 0, "operator", "raft", "transfer-leader", "--id", old)
 }
 
-func testGarbage(t *testing.T, ready dev.Ready) {
-	for _, n := range ready.Nodes {
-		for _, address := range []string{n.Address, n.RaftAddress, n.GossipAddress} {
-			c, err := net.DialTimeout("tcp", address, waitTimeout)
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, _ = c.Write(bytes.Repeat([]byte{0xff, 0, 'x', '\n'}, 4096))
-			c.Close()
-		}
-		u, err := net.Dial("udp", n.GossipAddress)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, _ = u.Write([]byte("garbage"))
-		u.Close()
-	}
-	runAt(ready, t, 0, "checkout", "mesh", "--user", "after", "--host", "garbage")
-	runAt(ready, t, 0, "kill", "--user", "after")
-}
-
 func TestLeasesAndStateSurviveALeaderKillAndRestart(t *testing.T) {
 	skipIfShort(t)
-	cluster, ready := startDevProcess(t)
+	cluster, ready := startDev(t, devCommand{})
 	state := filepath.Join(t.TempDir(), "s")
 	var before pb.CheckoutResponse
 	mustJSON(t, runAt(ready, t, 0, "checkout", "cad", "-n", "3", "--state", state, "-o", "json"), &before)
@@ -615,7 +603,7 @@ func TestLeasesAndStateSurviveALeaderKillAndRestart(t *testing.T) {
 }
 
 func TestDevServersExitWhenTheirParentIsKilled(t *testing.T) {
-	cluster, ready := startDevProcess(t)
+	cluster, ready := startDev(t, devCommand{})
 	t.Cleanup(func() { os.RemoveAll(ready.DataDir) })
 	cluster.signal(os.Kill)
 	<-cluster.exited
@@ -640,8 +628,9 @@ func TestDemoRunsToCompletionAndCleansUp(t *testing.T) {
 }
 
 func TestServerReportsAStartupFailureInOneLine(t *testing.T) {
-	port := takePorts(t)
-	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
+	const port = nodePort
+	ip := reserveIP(t)
+	address := func(p int) string { return hostPort(ip, p) }
 	config := func(dir string, first int) string {
 		return writeTempFile(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\n",
 			dir, address(first), address(first+1), address(first+2)))
@@ -689,11 +678,7 @@ func TestDevPassesOnlyAValidRaftTimeoutToItsServers(t *testing.T) {
 	t.Parallel()
 	for value, valid := range map[string]bool{"300ms": true, "soon": false} {
 		setting := "SEATKEEPER_RAFT_TIMEOUT=" + value
-		p := start(t, []string{setting}, "dev", "--nodes", "1", "--port", strconv.Itoa(takePorts(t)), "--data-dir", t.TempDir(), "-o", "json")
-		var ready dev.Ready
-		if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
-			t.Fatal(err)
-		}
+		p, ready := startDev(t, devCommand{env: []string{setting}, flags: []string{"--nodes", "1", "--data-dir", t.TempDir()}})
 		passed := bytes.Contains(readAll(t, fmt.Sprintf("/proc/%d/environ", ready.PIDs[0])), []byte(setting))
 		p.signal(syscall.SIGINT)
 		code := p.exitCode()

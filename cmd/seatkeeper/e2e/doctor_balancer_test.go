@@ -26,9 +26,10 @@ import (
 
 // startLoadBalancer starts a load balancer that terminates TLS and distributes requests round-robin. It uses as many
 // nodes as live specifies, starting with the first. It returns the load balancer's host:port.
-func (s *secureStory) startLoadBalancer(live *atomic.Int32) string {
-	base := filepath.Join(s.pki, s.Nodes[0].Name)
-	settings, err := cli.ClientTLS(config.Client{CACert: filepath.Join(s.pki, "ca.pem"), ClientCert: base + ".pem", ClientKey: base + "-key.pem"})
+func (s *testCluster) startLoadBalancer(live *atomic.Int32) string {
+	s.runTLSCommand(s.t, "cert", "create", "balancer")
+	cert, key := s.certificateFiles("balancer")
+	settings, err := cli.ClientTLS(config.Client{CACert: s.caFile(), ClientCert: cert, ClientKey: key})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -55,10 +56,8 @@ func (s *secureStory) startLoadBalancer(live *atomic.Int32) string {
 // The client is confined to a proxy that allows only the load balancer, so the nodes' own addresses are unreachable.
 func TestDoctorAndDebugBundleWorkThroughALoadBalancer(t *testing.T) {
 	skipIfShort(t)
-	s := startSecure(t, func(c *config.Config) { c.ACL.Required = true })
-	env := s.clientEnv("ann", s.bootstrap())
-	s.waitForLeader(env)
-	s.applyLicense(env, sampleFeature("cad", 10, longGraceProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longGraceProfile)))
+	env := s.adminEnv()
 	var live atomic.Int32
 	live.Store(3)
 	balancer := s.startLoadBalancer(&live)
@@ -81,7 +80,7 @@ func TestDoctorAndDebugBundleWorkThroughALoadBalancer(t *testing.T) {
 	}
 
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
-	if out, _ := s.cli(0, env, "debug", "bundle", "--output", file, "--duration", "1s"); !strings.Contains(out, "from 3 nodes, 0 missing") {
+	if out, _ := runExpecting(t, 0, env, "debug", "bundle", "--output", file, "--duration", "1s"); !strings.Contains(out, "from 3 nodes, 0 missing") {
 		t.Errorf("the bundle is incomplete: %s", out)
 	}
 	files := readBundle(t, file)

@@ -7,22 +7,17 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
-	"crypto/tls"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/goccy/go-yaml"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
@@ -32,45 +27,15 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// editNodeConfig changes the config file of a node.
-func editNodeConfig(n *dev.Node, t *testing.T, change func(c *config.Config)) {
-	t.Helper()
-	l, err := config.Load(n.Config, clitest.NoEnv, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	change(&l.Config)
-	text, err := yaml.Marshal(l.Config)
-	if err == nil {
-		err = os.WriteFile(n.Config, text, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // The test causes three faults in a cluster of real processes. First one node's Raft port is unreachable from the others. Then
 // another node restarts with a different gossip key and Raft timeout. Finally, two of the three nodes are killed.
 func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 3, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := d.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	first, second, third := d.Nodes[0], d.Nodes[1], d.Nodes[2]
-	_, raft, _ := net.SplitHostPort(first.Raft)
-	port, _ := strconv.Atoi(raft)
-	nobody := net.JoinHostPort("127.0.0.1", strconv.Itoa(port+4)) // an unused port in this cluster's range
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	env := map[string]string{"SEATKEEPER_ADDR": d.Address()}
+	s := startCluster(t)
+	first, second, third := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+	nobody := hostPort(ipOf(first), nodePort+4)
+	env := s.adminEnv()
 	eventually(t, "all nodes to join", func() error {
 		if _, r := clitest.RunDoctor(t, env); r.Failed > 0 || !clitest.HasFinding(r, doctor.LevelOK, "quorum", "all voters (3) are reachable", "") {
 			return errors.New(r.String())
@@ -79,7 +44,7 @@ func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 	})
 	// The fault is introduced only now, because a node cannot join the cluster while its Raft port is unreachable.
 	first.Kill()
-	editNodeConfig(first, t, func(c *config.Config) { c.Raft.Advertise = nobody })
+	editNodeConfig(t, first, func(c *config.Config) { c.Raft.Advertise = nobody })
 	if err := first.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -113,12 +78,12 @@ func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	editNodeConfig(third, t, func(c *config.Config) { c.Gossip.Key, c.Raft.Timeout = key, "400ms" })
+	editNodeConfig(t, third, func(c *config.Config) { c.Gossip.Key, c.Raft.Timeout = key, "400ms" })
 	if err := third.Start(); err != nil {
 		t.Fatal(err)
 	}
-	wait("doctor to see the other gossip key and the longer timeout",
-		[4]string{doctor.LevelWarn, "raft/timeout", "200ms on node-1, node-2; 400ms on node-3", "same raft.timeout"},
+	wait("doctor to see the other gossip key and the other timeout",
+		[4]string{doctor.LevelWarn, "raft/timeout", "1s on node-1, node-2; 400ms on node-3", "same raft.timeout"},
 		[4]string{doctor.LevelFail, "gossip/key", "on node-1, node-2", "same gossip.key"},
 		[4]string{doctor.LevelFail, "reach/gossip_udp", "node-3 cannot reach", "gossip.key and cluster_name"})
 
@@ -136,25 +101,21 @@ func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 
 func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
 	skipIfShort(t)
-	s := startSecure(t, func(c *config.Config) { c.ACL.Required, c.Log.Level = true, "trace" })
-	secret := s.bootstrap()
-	admin := s.clientEnv("ann", secret)
-	s.waitForLeader(admin)
-	s.applyLicense(admin, sampleFeature("cad", 10, longGraceProfile))
-	tokens := map[string]string{"admin": secret}
-	for _, role := range []string{"viewer", "operator"} {
-		out, _ := s.cli(0, admin, "token", "create", "--role", role)
-		tokens[role] = strings.TrimSpace(out)
+	// The secrets include the key files of the nodes and of a client.
+	s := startCluster(t, withManualTLS(), withFeatures(sampleFeature("cad", 10, longGraceProfile)), withConfig(func(c *config.Config) { c.Log.Level = "trace" }))
+	tokens := map[string]string{
+		"admin":    s.adminToken,
+		"viewer":   s.newToken(t, "--role", "viewer"),
+		"operator": s.newToken(t, "--role", "operator"),
+		"client":   s.newToken(t, "--role", "client", "--expires-in", "240h30m"),
 	}
-	out, _ := s.cli(0, admin, "token", "create", "--role", "client", "--expires-in", "240h30m")
-	tokens["client"] = strings.TrimSpace(out)
-	viewer, operator := s.clientEnv("ann", tokens["viewer"]), s.clientEnv("ann", tokens["operator"])
-	out, _ = s.cli(0, admin, "checkout", "cad", "-o", "json")
+	viewer, operator := s.envWithToken(tokens["viewer"]), s.envWithToken(tokens["operator"])
+	out := s.mustSucceed(t, "checkout", "cad", "-o", "json")
 	var held pb.CheckoutResponse
 	mustJSON(t, out, &held)
 
 	// Check which credentials doctor and monitor require.
-	if code, r := clitest.RunDoctor(t, s.clientEnv("ann", "")); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "requires an access token", "SEATKEEPER_TOKEN") {
+	if code, r := clitest.RunDoctor(t, s.envWithToken("")); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "requires an access token", "SEATKEEPER_TOKEN") {
 		t.Errorf("without a token: %d\n%s", code, r)
 	}
 	if code, r := clitest.RunDoctor(t, viewer); code != 0 || !clitest.HasFinding(r, doctor.LevelSkip, "cluster", "role operator", "") {
@@ -170,15 +131,15 @@ func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
 			t.Errorf("no %v in\n%s", want, r)
 		}
 	}
-	s.cli(cli.ExitNotAllowed, viewer, "monitor", "--follow=false")
-	if lines, _ := s.cli(0, operator, "monitor", "--follow=false", "--node", "node-2", "--recent", "1000"); !strings.Contains(lines, "node=node-2-") {
+	runExpecting(t, cli.ExitNotAllowed, viewer, "monitor", "--follow=false")
+	if lines, _ := runExpecting(t, 0, operator, "monitor", "--follow=false", "--node", "node-2", "--recent", "1000"); !strings.Contains(lines, "node=node-2-") {
 		t.Errorf("the log of node-2 is\n%s", lines)
 	}
 
 	// The debug bundle must be complete and contain no secrets.
 	t.Setenv("SOMEBODYS_NOTE", "of-who-makes-the-bundle")
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
-	s.cli(0, operator, "debug", "bundle", "--output", file, "--duration", "1s")
+	runExpecting(t, 0, operator, "debug", "bundle", "--output", file, "--duration", "1s")
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v: want mode 0600", info, err)
 	}
@@ -208,17 +169,17 @@ func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
 	assertNoSecrets(t, files, secrets)
 	assertNoSecrets(t, s.exposedData(tokens), secrets)
 	// A second bundle must not overwrite the first.
-	if _, stderr := s.cli(1, operator, "debug", "bundle", "--output", file); !strings.Contains(stderr, "choose another file name") {
+	if _, stderr := runExpecting(t, 1, operator, "debug", "bundle", "--output", file); !strings.Contains(stderr, "choose another file name") {
 		t.Errorf("debug bundle printed %q", stderr)
 	}
 	other := filepath.Join(t.TempDir(), "c.tar.gz")
-	if _, stderr := s.cli(cli.ExitUnreachable, operator, "debug", "bundle", "--output", other, "--duration", "1s", "--node", "node-1,node-9"); !strings.Contains(stderr, "--node node-9: the node is unreachable or does not exist") {
+	if _, stderr := runExpecting(t, cli.ExitUnreachable, operator, "debug", "bundle", "--output", other, "--duration", "1s", "--node", "node-1,node-9"); !strings.Contains(stderr, "--node node-9: the node is unreachable or does not exist") {
 		t.Errorf("an unknown node: %q", stderr)
 	}
 }
 
 // secrets returns the secrets in the cluster's key files, by description.
-func (s *secureStory) secrets() map[string]string {
+func (s *testCluster) secrets() map[string]string {
 	s.t.Helper()
 	list := map[string]string{}
 	keys, err := filepath.Glob(filepath.Join(s.pki, "*-key.pem"))
@@ -307,13 +268,9 @@ func readBundle(t *testing.T, file string) map[string][]byte {
 
 // exposedData sends access tokens to each node in the wrong places, such as the URL. It then returns what other users
 // of the host could read: each node's command line, environment and log.
-func (s *secureStory) exposedData(tokens map[string]string) map[string][]byte {
+func (s *testCluster) exposedData(tokens map[string]string) map[string][]byte {
 	s.t.Helper()
-	pair, err := tls.LoadX509KeyPair(filepath.Join(s.pki, "ann.pem"), filepath.Join(s.pki, "ann-key.pem"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	c := &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: s.roots(), Certificates: []tls.Certificate{pair}}}}
+	c := &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: s.tlsConfig()}}
 	places := map[string][]byte{}
 	for i, n := range s.Nodes {
 		for _, token := range tokens {

@@ -15,27 +15,18 @@ func TestDashboardSignInExplainsRejectedTokens(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startStory(t, sampleFeature("cad", 3, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 3, longTTLProfile)))
 	defer p.leave()
 	at := s.follower(t)
-	_, admin, _ := s.cli(t, "acl", "bootstrap")
-	create := func(args ...string) string {
-		t.Helper()
-		code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}, append([]string{"token", "create"}, args...)...)
-		if code != 0 {
-			t.Fatal(stderr)
-		}
-		return strings.TrimSpace(out)
-	}
-	short, viewer := create("--role", "viewer", "--expires-in", "1s"), create("--role", "viewer")
+	short, viewer := s.newToken(t, "--role", "viewer", "--expires-in", "1s"), s.newToken(t, "--role", "viewer")
 	eventually(t, "the token to expire", func() error {
-		if code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": short}, "leases"); code == 0 || !strings.Contains(stderr, "expired") {
+		if code, _, stderr := run(t, s.envWithToken(short), "leases"); code == 0 || !strings.Contains(stderr, "expired") {
 			return errors.New(stderr)
 		}
 		return nil
 	})
 	p.setDisplay(1360, 900, false)
-	p.do(chromedp.Navigate("http://"+at.API+"/ui/"), chromedp.WaitVisible(chromedp.ID("door")))
+	p.do(chromedp.Navigate(s.url(at)+"/ui/"), chromedp.WaitVisible(chromedp.ID("door")))
 	p.screenshot("door-light")
 	enter := func(text string) {
 		t.Helper()

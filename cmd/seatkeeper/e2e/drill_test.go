@@ -3,25 +3,21 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
-
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -35,10 +31,10 @@ var drillProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 2 * time.Minu
 // drillHolders is the number of clients that hold a seat throughout the drill.
 const drillHolders = 4
 
-// drill is a cluster with TLS and access tokens on which the operating procedures are tested.
+// drill is a cluster with certificate files and access tokens on which the operating procedures are tested.
 type drill struct {
-	*secureStory
-	admin map[string]string // the settings of the operator
+	*testCluster
+	t *testing.T
 }
 
 // This test runs the manual's operating procedures on one cluster under client load. It replaces a failed node, rotates
@@ -54,7 +50,7 @@ func TestRunbookDrill(t *testing.T) {
 		next = buildNextPackage(t, next)
 	}
 	d := startDrill(t)
-	d.applyLicense(d.admin, unsharedFeature("crowd", workloadSeats, drillProfile))
+	d.installLicense(t, unsharedFeature("crowd", workloadSeats, drillProfile))
 
 	held := &workload{t: t, stop: make(chan struct{}), seatHolders: map[int]string{}, held: map[string]*client.Lease{}}
 	var holders, passers sync.WaitGroup
@@ -81,10 +77,10 @@ func TestRunbookDrill(t *testing.T) {
 	// Stop the short-lived clients, because the restored cluster would not know about their checkouts after the backup.
 	stopPassers()
 	backup := filepath.Join(t.TempDir(), "cluster.snap")
-	d.cli(cli.ExitOK, d.admin, "snapshot", "save", backup)
+	d.mustSucceed(t, "snapshot", "save", backup)
 	d.destroyAndRestore(backup)
 	d.waitForActiveLeases(held)
-	if code, _, stderr := run(t, d.admin, "checkout", "crowd", "--user", "early"); code != cli.ExitNoSeat || !strings.Contains(stderr, "restored from a backup") {
+	if code, _, stderr := run(t, d.adminEnv(), "checkout", "crowd", "--user", "early"); code != cli.ExitNoSeat || !strings.Contains(stderr, "restored from a backup") {
 		t.Errorf("a checkout during the restore fence: %d %s", code, stderr)
 	}
 
@@ -115,8 +111,8 @@ func TestRunbookDrill(t *testing.T) {
 // was installed from a package.
 func startDrill(t *testing.T) *drill {
 	t.Helper()
-	s := startSecureOf(t, os.Getenv("SEATKEEPER_DRILL_BINARY"), func(c *config.Config) { c.ACL.Required = true })
-	d := &drill{secureStory: s}
+	binary := cmp.Or(os.Getenv("SEATKEEPER_DRILL_BINARY"), programUnderTest(t))
+	d := &drill{startCluster(t, withManualTLS(), withBinary(binary), withoutWaiting()), t}
 	d.bootstrap()
 	return d
 }
@@ -125,19 +121,18 @@ func startDrill(t *testing.T) *drill {
 func (d *drill) bootstrap() {
 	d.t.Helper()
 	eventually(d.t, "a leader that requires access tokens", func() error {
-		if code, _, stderr := run(d.t, d.clientEnv("ann", ""), "leases"); code != cli.ExitNotAllowed || !strings.Contains(stderr, "acl bootstrap") {
+		if code, _, stderr := run(d.t, d.envWithToken(""), "leases"); code != cli.ExitNotAllowed || !strings.Contains(stderr, "acl bootstrap") {
 			return fmt.Errorf("%d %s", code, stderr)
 		}
 		return nil
 	})
-	token, _ := d.cli(cli.ExitOK, d.clientEnv("ann", ""), "acl", "bootstrap")
-	d.admin = d.clientEnv("ann", strings.TrimSpace(token))
-	d.waitForLeader(d.admin)
+	d.bootstrapACL(d.t)
+	d.waitForVoters(d.t)
 }
 
 // status returns the cluster's status from the leader.
 func (d *drill) status() (*pb.StatusResponse, error) {
-	code, out, stderr := run(d.t, d.admin, "status", "-o", "json")
+	code, out, stderr := run(d.t, d.adminEnv(), "status", "-o", "json")
 	if code != cli.ExitOK {
 		return nil, errors.New(stderr)
 	}
@@ -151,7 +146,7 @@ func (d *drill) status() (*pb.StatusResponse, error) {
 func (d *drill) waitForActiveLeases(c *workload) {
 	d.t.Helper()
 	eventually(d.t, "heartbeats from all holders", func() error {
-		code, out, stderr := run(d.t, d.admin, "leases", "-o", "json")
+		code, out, stderr := run(d.t, d.adminEnv(), "leases", "-o", "json")
 		if code != cli.ExitOK {
 			return errors.New(stderr)
 		}
@@ -178,10 +173,7 @@ func (d *drill) waitForActiveLeases(c *workload) {
 // startClient creates a client with its own access token, and runs act in a goroutine.
 func (d *drill) startClient(wg *sync.WaitGroup, c *workload, user string, act func(string, *client.Session)) {
 	d.t.Helper()
-	token, _ := d.cli(cli.ExitOK, d.admin, "token", "create", "--role", "client", "--description", user)
-	env := d.clientEnv("ann", strings.TrimSpace(token))
-	cl, err := cli.NewClient(config.Client{Addr: env["SEATKEEPER_ADDR"], CACert: env["SEATKEEPER_CACERT"],
-		ClientCert: env["SEATKEEPER_CLIENT_CERT"], ClientKey: env["SEATKEEPER_CLIENT_KEY"], Token: env["SEATKEEPER_TOKEN"]}, waitTimeout)
+	cl, err := cli.NewClient(d.clientSettings(d.newToken(d.t, "--role", "client", "--description", user)), waitTimeout)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -212,63 +204,34 @@ func (c *workload) cycleAsGuest(host *workload, user string, s *client.Session) 
 	})
 }
 
-// changeConfig reads the config of the node from, changes it, and writes it as the config of the node n.
-func (d *drill) changeConfig(n, from *dev.Node, change func(*config.Config)) {
-	d.t.Helper()
-	l, err := config.Load(from.Config, clitest.NoEnv, nil)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	change(&l.Config)
-	text, err := yaml.Marshal(l.Config)
-	if err == nil {
-		err = os.WriteFile(n.Config, text, 0o600)
-	}
-	if err != nil {
-		d.t.Fatal(err)
-	}
-}
-
 // loseAndReplace follows "Replace a node" in docs/operate/membership.md.
 func (d *drill) loseAndReplace() {
 	d.t.Helper()
-	leader := d.waitForLeader(d.admin)
+	leader := d.waitForVoters(d.t)
 	lost := d.Nodes[0]
 	if lost == leader {
 		lost = d.Nodes[1]
 	}
 	lost.Kill()
-	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
-	p := takePorts(d.t)
-	fresh := &dev.Node{Name: "node-4", API: address(p), Raft: address(p + 1), Gossip: address(p + 2),
-		Dir: filepath.Join(d.Dir, "node-4"), Config: filepath.Join(d.Dir, "node-4.yaml"), Binary: lost.Binary}
-	d.runTLSCommand("tls", "cert", "create", fresh.Name)
-	d.changeConfig(fresh, lost, func(c *config.Config) {
-		c.Name, c.DataDir, c.API.Bind, c.Raft.Bind, c.Gossip.Bind = fresh.Name, fresh.Dir, fresh.API, fresh.Raft, fresh.Gossip
-		c.TLS.Cert, c.TLS.Key = filepath.Join(d.pki, fresh.Name+".pem"), filepath.Join(d.pki, fresh.Name+"-key.pem")
-	})
-	if err := fresh.Start(); err != nil {
-		d.t.Fatal(err)
-	}
-	d.Nodes = append(d.Nodes, fresh)
+	fresh := d.addNode(d.t, "node-4")
 	eventually(d.t, "the new node to be ready", func() error {
 		if !strings.Contains(d.logOf(fresh), "ready") {
 			return errors.New(fresh.LastLog())
 		}
 		return nil
 	})
-	d.cli(cli.ExitOK, d.admin, "operator", "raft", "replace-peer", lost.Name, fresh.Name)
+	d.mustSucceed(d.t, "operator", "raft", "replace-peer", lost.Name, fresh.Name)
 	d.Nodes = withoutNode(d.Nodes, lost)
 	for _, n := range d.Nodes { // update the join lists, so that a restarted node finds the current members
-		d.changeConfig(n, n, func(c *config.Config) {
+		editNodeConfig(d.t, n, func(c *config.Config) {
 			c.Join = nil
 			for _, other := range withoutNode(d.Nodes, n) {
 				c.Join = append(c.Join, other.Gossip)
 			}
 		})
 	}
-	d.admin = d.clientEnv("ann", d.admin["SEATKEEPER_TOKEN"])
-	d.waitForLeader(d.admin)
+	d.connect(d.t)
+	d.waitForVoters(d.t)
 }
 
 // rotateCertificates gives every node a new certificate.
@@ -291,18 +254,14 @@ func (d *drill) rotateCertificates() {
 // rotateGossipKey adds a new key, makes it the primary key, and removes the old key.
 func (d *drill) rotateGossipKey() {
 	d.t.Helper()
-	l, err := config.Load(d.Nodes[0].Config, clitest.NoEnv, nil)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	old := l.Gossip.Key
+	old := loadConfig(d.t, d.Nodes[0].Config).Gossip.Key
 	fresh, err := dev.NewGossipKey()
 	if err != nil {
 		d.t.Fatal(err)
 	}
 	for _, keys := range [][]string{{old, fresh}, {fresh, old}, {fresh}} {
 		for _, n := range d.Nodes {
-			d.changeConfig(n, n, func(c *config.Config) { c.Gossip.Key, c.Gossip.Keys = "", keys })
+			editNodeConfig(d.t, n, func(c *config.Config) { c.Gossip.Key, c.Gossip.Keys = "", keys })
 			heard := strings.Count(d.logOf(n), "config reloaded")
 			n.Signal(syscall.SIGHUP)
 			eventually(d.t, n.Name+" to reload the keys", func() error {
@@ -314,7 +273,7 @@ func (d *drill) rotateGossipKey() {
 		}
 	}
 	eventually(d.t, "the cluster to be healthy with only the new key", func() error {
-		code, out, stderr := run(d.t, d.admin, "operator", "autopilot", "state", "-o", "json")
+		code, out, stderr := run(d.t, d.adminEnv(), "operator", "autopilot", "state", "-o", "json")
 		var state pb.AutopilotStateResponse
 		if code != cli.ExitOK {
 			return errors.New(stderr)
@@ -351,10 +310,10 @@ func (d *drill) destroyAndRestore(backup string) {
 			d.t.Fatal(err)
 		}
 	}
-	before := d.admin
+	before := d.adminEnv()
 	d.bootstrap()
-	d.cli(cli.ExitOK, d.admin, "snapshot", "restore", "--yes", "--force-cluster-id", backup)
-	d.cli(cli.ExitOK, before, "token", "list") // the access tokens in the backup are valid again
+	d.mustSucceed(d.t, "snapshot", "restore", "--yes", "--force-cluster-id", backup)
+	runExpecting(d.t, cli.ExitOK, before, "token", "list") // the access tokens in the backup are valid again
 }
 
 // upgrade restarts a node with the next build and waits until it has caught up.
@@ -370,7 +329,7 @@ func (d *drill) upgrade(n *dev.Node, next string) {
 		d.t.Fatal(err)
 	}
 	eventually(d.t, n.Name+" is back with the next build", func() error {
-		code, out, stderr := run(d.t, d.admin, "operator", "upgrade", "-o", "json")
+		code, out, stderr := run(d.t, d.adminEnv(), "operator", "upgrade", "-o", "json")
 		if code != cli.ExitOK {
 			return errors.New(stderr)
 		}
@@ -388,5 +347,5 @@ func (d *drill) upgrade(n *dev.Node, next string) {
 		}
 		return fmt.Errorf("%v", st.Nodes)
 	})
-	d.waitForLeader(d.admin)
+	d.waitForVoters(d.t)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // pool returns the leader's status of a feature's pool.
-func (s *story) pool(t *testing.T, feature string) *pb.PoolStatus {
+func (s *testCluster) pool(t *testing.T, feature string) *pb.PoolStatus {
 	t.Helper()
 	for _, p := range s.status(t).Pools {
 		if p.Feature == feature {
@@ -28,7 +28,7 @@ func (s *story) pool(t *testing.T, feature string) *pb.PoolStatus {
 }
 
 // signFeatures signs a license from the sample vendor with the given feature entries, and returns the file's path.
-func (s *story) signFeatures(t *testing.T, id, features string) string {
+func (s *testCluster) signFeatures(t *testing.T, id, features string) string {
 	t.Helper()
 	document := filepath.Join(t.TempDir(), id+".txt")
 	head := "seatkeeper-license/1\nlicense: " + id + "\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"
@@ -38,7 +38,7 @@ func (s *story) signFeatures(t *testing.T, id, features string) string {
 	return s.signDocument(t, document)
 }
 
-func (s *story) signDocument(t *testing.T, document string) string {
+func (s *testCluster) signDocument(t *testing.T, document string) string {
 	t.Helper()
 	file := document + ".lic"
 	if code, _, stderr := s.cli(t, "license", "sign", document, "--key", s.Vendor.SignerFile, "--out", file); code != 0 {
@@ -47,7 +47,7 @@ func (s *story) signDocument(t *testing.T, document string) string {
 	return file
 }
 
-func (s *story) applyLicenseFile(t *testing.T, args ...string) {
+func (s *testCluster) applyLicenseFile(t *testing.T, args ...string) {
 	t.Helper()
 	if code, _, stderr := s.cli(t, append([]string{"license", "apply"}, args...)...); code != 0 {
 		t.Fatalf("apply %v: %s", args, stderr)
@@ -86,7 +86,7 @@ share: none
 func TestTokenPoolsAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, sampleFeature("cad", 1, shortProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 1, shortProfile)))
 	s.applyLicenseFile(t, s.signFeatures(t, "tokens-1", tokenFeatures))
 	_, ann := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
 	_, bob := s.newSDKSession(t, "bob", nil, client.SessionConfig{})
@@ -147,7 +147,7 @@ WHATEVER this is
 func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, sampleFeature("cad", 1, shortProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 1, shortProfile)))
 	folder := t.TempDir()
 	file, document := filepath.Join(folder, "license.dat"), filepath.Join(folder, "site.txt")
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(flexFile, "sample", s.Vendor.Name)), 0o600); err != nil {
@@ -216,7 +216,7 @@ func TestLicenseWithTooManyFeaturesIsRejectedInOneLine(t *testing.T) {
 		if args[0] == "sign" {
 			args[3] = signerFile(t)
 		}
-		code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": "127.0.0.1:1"}, append([]string{"license"}, args...)...)
+		code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": unusedAddress(t)}, append([]string{"license"}, args...)...)
 		if code != 1 || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "2000 features") {
 			t.Errorf("%s (%d): %s", args[0], code, stderr)
 		}

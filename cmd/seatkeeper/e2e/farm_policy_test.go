@@ -7,39 +7,27 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// secureFarm is a farm whose cluster requires TLS and access tokens. Its scripts use the scheduler role, and know only
+// policyFarm is a farm for comparing jobs with "seatkeeper run". Its users have the client role, and its scripts know only
 // the address of a follower.
-type secureFarm struct {
+type policyFarm struct {
 	*farm
-	secure      *secureStory
-	admin, user map[string]string
+	user map[string]string
 }
 
-func startSecureFarm(t *testing.T) *secureFarm {
-	s := startSecure(t, func(c *config.Config) { c.ACL.Required = true })
-	f := &secureFarm{farm: &farm{dir: t.TempDir(), story: &story{Cluster: s.Cluster, t: t}}, secure: s, admin: s.clientEnv("ann", s.bootstrap())}
-	follower := withoutNode(s.Nodes, s.waitForLeader(f.admin))[0]
-	withRole := func(role string) map[string]string {
-		token, _ := s.cli(0, f.admin, "token", "create", "--role", role)
-		env := s.clientEnv("ann", strings.TrimSpace(token))
-		env["SEATKEEPER_ADDR"] = "https://" + follower.API
-		return env
-	}
+func startPolicyFarm(t *testing.T) *policyFarm {
 	solver := unsharedFeature("solver", farmSeats, lease.DefaultProfile)
 	solver.Profile += "\noverdraft: 1"
-	s.applyLicense(f.admin, solver, unsharedFeature("mesh", 4, lease.DefaultProfile))
-	f.user = withRole("client")
-	f.scriptEnv, f.userEnv = environment(withRole("scheduler")), environment(f.user)
-	f.install(t)
-	return f
+	s := startCluster(t, withManualTLS(), withFeatures(solver, unsharedFeature("mesh", 4, lease.DefaultProfile)))
+	follower := s.follower(t)
+	user := s.clientEnv(follower)
+	return &policyFarm{newFarm(t, s, s.envWithRole(t, "scheduler", follower), user), user}
 }
 
-func (f *secureFarm) applyPolicy(t *testing.T, policy string) {
-	f.secure.cli(0, f.admin, "policy", "apply", writeTempFile(t, "policy.yaml", policy))
+func (f *policyFarm) applyPolicy(t *testing.T, policy string) {
+	f.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", policy))
 }
 
 // realScheduler holds the shell commands that operate a job scheduler. They can use $SEATS and $JOB.
@@ -84,7 +72,7 @@ var policyCases = []struct {
 }
 
 // comparePolicies expects a job to get the same result as "seatkeeper run" under each policy.
-func (f *secureFarm) comparePolicies(t *testing.T, s realScheduler) {
+func (f *policyFarm) comparePolicies(t *testing.T, s realScheduler) {
 	const identity = " --user root --host localhost --project wing"
 	for i, c := range policyCases {
 		t.Run(c.policy, func(t *testing.T) {

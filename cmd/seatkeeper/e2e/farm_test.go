@@ -24,7 +24,7 @@ const farmSeats = 5
 // the scheduler integration scripts. The mock program "solve COMMAND…" runs a command with a seat, and fails
 // immediately if none is free.
 type farm struct {
-	*story
+	*testCluster
 	dir      string
 	mirrored bool
 	// scriptEnv and userEnv hold the variables with which the scripts and the users reach the cluster.
@@ -49,29 +49,31 @@ func onBothFarms(t *testing.T, test func(*testing.T, *farm)) {
 	}
 }
 
-func startFarm(t *testing.T, mirrored bool) *farm {
+// startFarm returns a farm whose scripts have the scheduler role. Its users are operators, because the tests also run
+// administrative commands in their shell.
+func startFarm(t *testing.T, mirrored bool, options ...clusterOption) *farm {
 	features := []dev.SampleFeature{unsharedFeature("mesh", 1, lease.DefaultProfile)}
 	if !mirrored {
 		features = append(features, unsharedFeature("solver", farmSeats, lease.DefaultProfile))
 	}
-	f := &farm{dir: t.TempDir(), story: startStory(t, features...), mirrored: mirrored}
-	f.scriptEnv = []string{"SEATKEEPER_ADDR=" + f.Address()}
-	f.userEnv = f.scriptEnv
-	f.install(t)
+	s := startCluster(t, append(options, withFeatures(features...))...)
+	f := newFarm(t, s, s.envWithRole(t, "scheduler"), s.envWithRole(t, "operator"))
+	f.mirrored = mirrored
 	f.mockProgram("solve", `exec seatkeeper run solver -- "$@"`)
 	if mirrored {
 		f.mockProgram("solve", thirdPartySolve)
 		f.writeScript("seats/total", fmt.Sprintln("total solver", farmSeats))
 		f.mockProgram("report", `cat "$FARM"/seats/* 2>/dev/null; exit 0`)
 		f.writeScript("mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [%s/bin/report], format: list, key: %s, every: 1s}\n", f.dir, f.Vendor.SignerFile))
-		start(t, []string{"SEATKEEPER_ADDR=" + f.Address()}, "mirror", "--config", f.dir+"/mirror.yaml")
+		start(t, environment(s.envWithRole(t, "mirror")), "mirror", "--config", f.dir+"/mirror.yaml")
 	}
 	f.waitFree(t, farmSeats)
 	return f
 }
 
-// install copies the scripts to the farm's directory and writes their settings.
-func (f *farm) install(t *testing.T) {
+// newFarm copies the scripts to a new directory and writes their settings.
+func newFarm(t *testing.T, s *testCluster, scriptEnv, userEnv map[string]string) *farm {
+	f := &farm{testCluster: s, dir: t.TempDir(), scriptEnv: environment(scriptEnv), userEnv: environment(userEnv)}
 	examples := os.DirFS("../../../deploy/examples")
 	moved := strings.NewReplacer("/usr/share/seatkeeper", f.dir, "/etc/seatkeeper-jobs.env", f.dir+"/settings", "/etc/seatkeeper-job-prefix", f.dir+"/prefix")
 	if err := fs.WalkDir(examples, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -86,6 +88,7 @@ func (f *farm) install(t *testing.T) {
 	}
 	f.writeSettings("")
 	f.mockProgram("logger", `echo "$@" >>"$FARM/syslog"`)
+	return f
 }
 
 // writeScript writes an executable file in the farm's directory.

@@ -234,15 +234,8 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 func TestDoctorDetectsARaftPortOrHTTPSAddressUsedByMistake(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
-	if err == nil {
-		err = d.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Stop()
-	for address, want := range map[string]string{d.Nodes[0].Raft: "is a Raft port", "https://" + d.Nodes[0].API: "does not use TLS, but its address has https://"} {
+	n := startCluster(t, plain(), withNodes(1)).Nodes[0] // https:// is a mistake only without TLS
+	for address, want := range map[string]string{n.Raft: "is a Raft port", "https://" + n.API: "does not use TLS, but its address has https://"} {
 		eventually(t, want, func() error {
 			if _, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": address}); r.Failed != 1 || !strings.Contains(r.String(), want) {
 				return fmt.Errorf("doctor reports %s", r)

@@ -36,7 +36,7 @@ func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
 	page.run(strings.ReplaceAll(blocks[0], "acme+1b2c3d4e+AbCd", vendor.Vendor.VerifierKey))
 	page.run(blocks[1])
 
-	port := takePorts(t)
+	port := reservePorts(t)
 	moved := map[string]string{}
 	for i := range 3 {
 		host := fmt.Sprintf("node-%d.example.com", i+1)

@@ -14,24 +14,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// expectOutput runs a command, checks its exit code and that its output contains each of the pieces, and returns its stdout.
-func (s *story) expectOutput(t *testing.T, line string, wantCode int, pieces ...string) string {
-	t.Helper()
-	code, out, stderr := s.cli(t, strings.Fields(line)...)
-	for _, piece := range append(pieces, "") {
-		if code != wantCode || !strings.Contains(out+stderr, piece) {
-			t.Fatalf("%s: exit %d, want %d and %q in\n%s%s", line, code, wantCode, piece, out, stderr)
-		}
-	}
-	return out
-}
-
 // A site that migrates from FlexNet imports its license and options files. Its lmutil monitoring scripts must keep
 // working, even while nodes are down.
 func TestFlexNetFilesAndMonitoringScriptsWorkAfterMigration(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unsharedFeature("units", 100, lease.DefaultProfile))
+	// A search path names two clusters, which cannot share a CA and an access token.
+	s := startCluster(t, plain(), withFeatures(unsharedFeature("units", 100, lease.DefaultProfile)))
 	installUncountedAndExpired(t, s)
 	s.applyLicenseFile(t, s.signFeatures(t, "tokens", "feature: ansa\nversion: 9\ncount: uncounted\ntokens: 30 of units\nexpiry: never\nserial: t1\n"))
 	t.Run("files", func(t *testing.T) { testFlexNetFiles(t, s) })
@@ -40,30 +29,30 @@ func TestFlexNetFilesAndMonitoringScriptsWorkAfterMigration(t *testing.T) {
 	t.Run("nodes down", func(t *testing.T) { testFlexNetWithNodesDown(t, s) })
 }
 
-func testFlexNetFiles(t *testing.T, s *story) {
+func testFlexNetFiles(t *testing.T, s *testCluster) {
 	line := "INCREMENT A/B:c " + s.Vendor.Name + " 1.0 permanent "
 	file := writeTempFile(t, "site.dat", line+"1\n"+line+"5\n asset_info=7\n")
 	options := writeTempFile(t, "site.opt", "GROUPCASEINSENSITIVE ON\nEXCLUDE A/B:c:asset_info=7 USER Eve\nMAX 2 A/B:c USER ALL_USERS\nGROUP g x\n")
-	s.expectOutput(t, "license import --strict --id site --options "+options+" --out "+file+".txt "+file, 0)
+	s.expect(t, 0, "license import --strict --id site --options "+options+" --out "+file+".txt "+file)
 	s.applyLicenseFile(t, s.signDocument(t, file+".txt"))
-	s.expectOutput(t, "policy apply --from-options "+options, 0, "of vendor "+s.Vendor.Name)
+	s.expect(t, 0, "policy apply --from-options "+options, "of vendor "+s.Vendor.Name)
 
 	other := writeTempFile(t, "other.opt", "INCLUDEALL USER nobody\nTIMEOUT f1 900\n")
-	s.expectOutput(t, "policy apply --from-options "+other, 78, "--vendor NAME")
-	s.expectOutput(t, "policy apply --vendor other --from-options "+other, 0)
-	s.expectOutput(t, "policy check --vendor other --from-options "+writeTempFile(t, "none.opt", "#"), 0, "would remove: user nobody")
-	s.expectOutput(t, "policy apply "+writeTempFile(t, "shown.yaml", s.expectOutput(t, "policy show", 0)), 0)
+	s.expect(t, 78, "policy apply --from-options "+other, "--vendor NAME")
+	s.expect(t, 0, "policy apply --vendor other --from-options "+other)
+	s.expect(t, 0, "policy check --vendor other --from-options "+writeTempFile(t, "none.opt", "#"), "would remove: user nobody")
+	s.expect(t, 0, "policy apply "+writeTempFile(t, "shown.yaml", s.expect(t, 0, "policy show")))
 
-	s.expectOutput(t, "checkout A/B:c --user eve", 0)
-	s.expectOutput(t, "checkout A/B:c:1.0 --user eve", 75)
-	s.expectOutput(t, "checkout A/B:c -n 2 --user ann", 0)
-	s.expectOutput(t, "checkout A/B:c --user ann", 75)
+	s.expect(t, 0, "checkout A/B:c --user eve")
+	s.expect(t, 75, "checkout A/B:c:1.0 --user eve")
+	s.expect(t, 0, "checkout A/B:c -n 2 --user ann")
+	s.expect(t, 75, "checkout A/B:c --user ann")
 }
 
-func testFlexNetMonitoring(t *testing.T, s *story) {
-	s.expectOutput(t, "checkout ansa:7.1 --user müller --host cn01 --display :0", 0)
-	s.expectOutput(t, "checkout ansa --user tina --host cn02", 0)
-	out := s.expectOutput(t, "lmutil lmstat -a -i", 0, "m_ller cn01 :0 (v7.1) ", "m_ller cn01 :0 units:ansa (v", "relic:  (Error: 4 licenses, unsupported", "\nNOTE:")
+func testFlexNetMonitoring(t *testing.T, s *testCluster) {
+	s.expect(t, 0, "checkout ansa:7.1 --user müller --host cn01 --display :0")
+	s.expect(t, 0, "checkout ansa --user tina --host cn02")
+	out := s.expect(t, 0, "lmutil lmstat -a -i", "m_ller cn01 :0 (v7.1) ", "m_ller cn01 :0 units:ansa (v", "relic:  (Error: 4 licenses, unsupported", "\nNOTE:")
 	usage, _, _ := strings.Cut(out, "NOTE:")
 	if _, err := consumer.Read(usage); err != nil {
 		t.Error(err)
@@ -91,35 +80,35 @@ print({w[0][1:-1]: seats[w[0][1:-1], w[1]] for w in usage if len(w) == 6 and w[2
 			t.Errorf("%s: %q (%v), want %q of\n%s", c.who, got, err, c.want, out)
 		}
 	}
-	if totals := s.expectOutput(t, "lmutil lmstat -f units --no-user-info", 0, "60 licenses in use"); strings.Contains(totals, "tina") {
+	if totals := s.expect(t, 0, "lmutil lmstat -f units --no-user-info", "60 licenses in use"); strings.Contains(totals, "tina") {
 		t.Error(totals)
 	}
-	s.expectOutput(t, "lmutil lmdiag units -n", 0, "\nThis license can be checked out\n")
-	s.expectOutput(t, "lmutil lmremove units m_ller cn01 :0", 0, "ansa: removed m_ller")
-	s.expectOutput(t, "lmutil lmremove -h units node-1 1 "+regexp.MustCompile(`tina .* units:ansa .* (\d+)\)`).FindStringSubmatch(out)[1], 0, "ansa: removed tina")
+	s.expect(t, 0, "lmutil lmdiag units -n", "\nThis license can be checked out\n")
+	s.expect(t, 0, "lmutil lmremove units m_ller cn01 :0", "ansa: removed m_ller")
+	s.expect(t, 0, "lmutil lmremove -h units node-1 1 "+regexp.MustCompile(`tina .* units:ansa .* (\d+)\)`).FindStringSubmatch(out)[1], "ansa: removed tina")
 
 	stale := s.signFeatures(t, "tokens", "feature: old\nversion: 1\ncount: 1\nexpiry: never\nserial: t1\n")
-	s.expectOutput(t, "lmutil lmreread -c "+stale, 256-13, "license apply")
-	s.expectOutput(t, "lmutil lmreread -c "+writeTempFile(t, "net.lic", "SERVER "+strings.Replace(s.Nodes[0].API, ":", " ANY ", 1)), 0, "license import")
+	s.expect(t, 256-13, "lmutil lmreread -c "+stale, "license apply")
+	s.expect(t, 0, "lmutil lmreread -c "+writeTempFile(t, "net.lic", "SERVER "+strings.Replace(s.Nodes[0].API, ":", " ANY ", 1)), "license import")
 	s.pool(t, "ansa")
 }
 
-func testFlexNetSearchPath(t *testing.T, s *story) {
-	second := startOneNode(t).Addresses[0]
+func testFlexNetSearchPath(t *testing.T, s *testCluster) {
+	second := startCluster(t, plain(), withNodes(1), withFeatures(briefSeat)).Address()
 	path := second + ":/no/such.lic:" + strings.ReplaceAll(flexNetServerList(s), ",", ":")
-	out := s.expectOutput(t, "lmutil lmstat -a -c "+path, 0, "Users of cad:", "Users of units:", "(-1,359)\nLicense path: /no/such.lic")
+	out := s.expect(t, 0, "lmutil lmstat -a -c "+path, "Users of cad:", "Users of units:", "(-1,359)\nLicense path: /no/such.lic")
 	if strings.Count(out, "License server status:") != 2 {
 		t.Errorf("want one report for each cluster:\n%s", out)
 	}
-	s.expectOutput(t, "lmutil lmstat -f units -c "+path, 0)
-	s.expectOutput(t, "lmutil lmstat -c /no/such.lic", 255)
+	s.expect(t, 0, "lmutil lmstat -f units -c "+path)
+	s.expect(t, 255, "lmutil lmstat -c /no/such.lic")
 
-	s.expectOutput(t, "checkout cad --addr "+second, 0)
-	s.expectOutput(t, "lmutil lmremove -h cad elsewhere 1 101 -c "+path, 256-41)
+	s.expect(t, 0, "checkout cad --addr "+second)
+	s.expect(t, 256-41, "lmutil lmremove -h cad elsewhere 1 101 -c "+path)
 }
 
-func testFlexNetWithNodesDown(t *testing.T, s *story) {
-	servers := regexp.MustCompile(`License server status: .*\n`).FindString(s.expectOutput(t, "lmutil lmstat", 0))
+func testFlexNetWithNodesDown(t *testing.T, s *testCluster) {
+	servers := regexp.MustCompile(`License server status: .*\n`).FindString(s.expect(t, 0, "lmutil lmstat"))
 	for _, n := range s.Nodes {
 		n.Kill()
 	}
@@ -140,8 +129,8 @@ func testFlexNetWithNodesDown(t *testing.T, s *story) {
 	} else {
 		s.Nodes[0].Kill()
 	}
-	s.expectOutput(t, "lmutil lmstat -a", 256-97, servers)
+	s.expect(t, 256-97, "lmutil lmstat -a", servers)
 	began := time.Now()
-	s.expectOutput(t, "lmutil lmstat -i", 0, "\nunits ")
+	s.expect(t, 0, "lmutil lmstat -i", "\nunits ")
 	t.Logf("lmstat -i without a leader took %v", time.Since(began))
 }

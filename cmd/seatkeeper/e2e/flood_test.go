@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -21,18 +20,9 @@ import (
 
 // memoryMiB returns the memory that a node's Go runtime has obtained from the operating system. The value never
 // decreases, and does not include the race detector's overhead.
-func memoryMiB(t *testing.T, n *dev.Node) int {
+func (s *testCluster) memoryMiB(t *testing.T, n *dev.Node) int {
 	t.Helper()
-	resp, err := http.Get("http://" + n.API + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	taken, err := strconv.ParseFloat(strings.TrimSpace(textBetween(string(text), "\ngo_memstats_sys_bytes ", "\n")), 64)
+	taken, err := strconv.ParseFloat(strings.TrimSpace(textBetween(s.get(t, n, "/metrics"), "\ngo_memstats_sys_bytes ", "\n")), 64)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +35,7 @@ func memoryMiB(t *testing.T, n *dev.Node) int {
 const floodMemory = 256
 
 // startNormalClient starts a well-behaved client that checks a seat out and in until stop is called. A denial fails the test.
-func (s *story) startNormalClient(t *testing.T) (stop func() (cycles int, slowest time.Duration)) {
+func (s *testCluster) startNormalClient(t *testing.T) (stop func() (cycles int, slowest time.Duration)) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
@@ -58,7 +48,7 @@ func (s *story) startNormalClient(t *testing.T) (stop func() (cycles int, slowes
 			begun := time.Now()
 			var held pb.CheckoutResponse
 			ask := fmt.Sprintf(`{"feature":"cad","user":"quiet","host":"ws-%d"}`, cycles+try) // a lost response still holds a seat
-			refusal, err := post(ctx, w.http, s.Nodes[try%3].API, "/v1/checkout", ask, &held)
+			refusal, err := post(ctx, w.http, s.url(s.Nodes[try%3]), "/v1/checkout", ask, &held)
 			if ctx.Err() != nil {
 				return
 			}
@@ -71,7 +61,7 @@ func (s *story) startNormalClient(t *testing.T) (stop func() (cycles int, slowes
 				return
 			}
 			body := fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, held.Session.Id, held.Session.Secret)
-			if refusal, err := post(ctx, w.http, s.Nodes[try%3].API, "/v1/checkin", body, &pb.CheckinResponse{}); refusal != nil && refusal.Reason == "overloaded" {
+			if refusal, err := post(ctx, w.http, s.url(s.Nodes[try%3]), "/v1/checkin", body, &pb.CheckinResponse{}); refusal != nil && refusal.Reason == "overloaded" {
 				t.Errorf("the normal client's check-in was denied: %+v %v", refusal, err)
 			}
 			cycles++
@@ -89,9 +79,9 @@ func (s *story) startNormalClient(t *testing.T) (stop func() (cycles int, slowes
 // gigabyte bodies, all at once. The leader's memory must stay bounded, and a normal client must still be served.
 func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
 	skipIfShort(t)
-	s := startStory(t, sampleFeature("cad", 100, longTTLProfile))
+	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 100, longTTLProfile))) // the floods use raw sockets
 	target := s.leader(t)
-	before := memoryMiB(t, target)
+	before := s.memoryMiB(t, target)
 	stop := s.startNormalClient(t)
 	stopSlow := []func(){
 		startSlowSenders(t, target.API, 200, "POST /v1/checkout HTTP/1.1\r\nHost: x\r\nX-Slow: "),
@@ -148,7 +138,7 @@ func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
 	}
 	cycles, slowest := stop()
 	lasted := time.Since(began)
-	peak := memoryMiB(t, target)
+	peak := s.memoryMiB(t, target)
 	t.Logf("%d malformed requests; %d MiB before, %d MiB at most; the normal client made %d rounds in %s, the slowest took %s", sent.Load(), before, peak, cycles, lasted, slowest)
 	if n := sent.Load(); n < 100_000 {
 		t.Errorf("%d malformed requests were sent, want 100,000", n)

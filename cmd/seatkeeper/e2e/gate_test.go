@@ -32,15 +32,16 @@ var (
 func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 	skipIfShort(t)
 	const seats, killEvery, seed = 20, 20, 1
-	_, ready := startDevProcess(t)
+	s := startCluster(t)
 	foreign, outsiders := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), seats + 3}, []string{"ann ws1", "bob ws2", "eve ws3"}
 	foreign.setHolders(outsiders...)
-	foreign.startMirror(ready)
-	foreign.awaitInUse(ready, 3)
+	foreign.startMirror(s)
+	foreign.awaitInUse(s, 3)
 	kube := kubetest.Start(t, *kubernetes)
 	changes := kube.Watch(10 * *gatePods)
-	flags := append([]string{"gate", "kubernetes", "--name", "test", "--namespace", "default", "--addr", strings.Join(ready.Addresses, ",")}, kube.GateFlags...)
-	gate := start(t, nil, flags...)
+	flags := append([]string{"gate", "kubernetes", "--name", "test", "--namespace", "default"}, kube.GateFlags...)
+	gateEnv := environment(s.envWithRole(t, "scheduler"))
+	gate := start(t, gateEnv, flags...)
 	for i := range *gatePods {
 		kube.Create(fmt.Sprintf("job-%04d", i), "flow=1")
 	}
@@ -67,15 +68,15 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 	awaitRunning(0)
 	for listing, pod := range map[string]string{"booking list": "job-0000", "queue": fmt.Sprintf("job-%04d", seats)} {
 		eventually(t, "the pod's name in "+listing, func() error {
-			_, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, strings.Fields(listing)...)
+			_, out, stderr := s.cli(t, strings.Fields(listing)...)
 			if !strings.Contains(out, "pod default/"+pod) {
 				return errors.New(out + stderr)
 			}
 			return nil
 		})
 	}
-	runAt(ready, t, cli.ExitNoSeat, "run", "flow", "--", "true")
-	inPod := start(t, []string{"SEATKEEPER_BOOKING=" + running[0].Metadata.Annotations["seatkeeper.dev/booking"]}, "run", "flow", "--addr", ready.Addresses[0], "--", "true")
+	s.mustExit(t, cli.ExitNoSeat, "run", "flow", "--", "true")
+	inPod := start(t, append(environment(s.clientEnv()), "SEATKEEPER_BOOKING="+running[0].Metadata.Annotations["seatkeeper.dev/booking"]), "run", "flow", "--", "true")
 	if inPod.exitCode() != 0 {
 		t.Error("a program in the pod: ", inPod.stderr.String())
 	}
@@ -99,7 +100,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		if killed {
 			elapse(t, time.Duration(random.Int64N(int64(gap)))) // kill the gate at a random point during the handover of a seat
 			gate.signal(os.Kill)
-			gate = start(t, nil, flags...)
+			gate = start(t, gateEnv, flags...)
 		}
 		awaitRunning(ended)
 		gap = time.Since(since)
@@ -109,25 +110,25 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		slices.Sort(list)
 		t.Logf("seed %d, %d pods, gate killed %v; between two users of a seat: median %v, longest %v", seed, len(list), killed, list[len(list)/2], list[len(list)-1])
 	}
-	runAt(ready, t, 0, "run", "flow", "-n", fmt.Sprint(seats), "--wait", waitTimeout.String(), "--", "true") // no booking is left
-	foreign.awaitInUse(ready, 3)
+	s.mustSucceed(t, "run", "flow", "-n", fmt.Sprint(seats), "--wait", waitTimeout.String(), "--", "true") // no booking is left
+	foreign.awaitInUse(s, 3)
 }
 
 func TestKubernetesGateReportsWhyItCannotStart(t *testing.T) {
 	skipIfShort(t)
-	_, ready := startDevProcess(t)
+	s := startCluster(t, withNodes(1))
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
 	defer refusing.Close()
-	runAt(ready, t, cli.ExitUsage, "gate", "kubernetes", "--server", refusing.URL)
-	runAt(ready, t, cli.ExitConfig, "gate", "kubernetes", "--server", refusing.URL, "--name", "test", "--server-cacert", writeTempFile(t, "ca", "text"))
+	s.mustExit(t, cli.ExitUsage, "gate", "kubernetes", "--server", refusing.URL)
+	s.mustExit(t, cli.ExitConfig, "gate", "kubernetes", "--server", refusing.URL, "--name", "test", "--server-cacert", writeTempFile(t, "ca", "text"))
 	flags := []string{"gate", "kubernetes", "--server", refusing.URL, "--name", "test"}
 	for _, invalid := range []string{"--user-from=label", "--project-from=label", "--start-timeout=1ms", "--before-gate=example.com/gpu",
 		"--leader-election=", "--leader-election=gate", "--leader-election=a/../b", "--leader-election=a/" + strings.Repeat("b", 254)} {
-		runAt(ready, t, cli.ExitUsage, append(flags, invalid)...)
+		s.mustExit(t, cli.ExitUsage, append(flags, invalid)...)
 	}
-	runAt(ready, t, cli.ExitConfig, append(flags, "--listen", refusing.Listener.Addr().String())...)
+	s.mustExit(t, cli.ExitConfig, append(flags, "--listen", refusing.Listener.Addr().String())...)
 
-	gate := start(t, nil, append(flags, "--addr", ready.Addresses[0], "--listen", "127.0.0.1:0")...)
+	gate := s.startCommand(t, append(flags, "--listen", "127.0.0.1:0")...)
 	readiness := readinessOf(t, gate)
 	eventually(t, "a second attempt", func() error {
 		if text := readiness(); !strings.Contains(text, "503 *: the Kubernetes API returned 403") || strings.Count(gate.stderr.String(), "retrying") < 2 {
@@ -140,8 +141,8 @@ func TestKubernetesGateReportsWhyItCannotStart(t *testing.T) {
 func TestKubernetesGateWithTheWrongRoleWaitsForANewAccessToken(t *testing.T) {
 	skipIfShort(t)
 	s := startKubeSite(t, "")
-	s.applyLicense(s.admin, unsharedFeature("cad", 2, longGraceProfile))
-	viewer, _ := s.cli(0, s.admin, "token", "create", "--role", "viewer")
+	s.installLicense(t, unsharedFeature("cad", 2, longGraceProfile))
+	viewer := s.newToken(t, "--role", "viewer")
 	for name, flags := range map[string][]string{"alone": nil, "elected": {"--leader-election", "default/gate"}} {
 		c, env := &kubeCase{s.kube.In(name), s}, maps.Clone(s.gateEnv)
 		delete(env, "SEATKEEPER_TOKEN")
@@ -164,7 +165,7 @@ func TestKubernetesGateWithTheWrongRoleWaitsForANewAccessToken(t *testing.T) {
 func TestOrphanedBookingsAreListedAndCanceled(t *testing.T) {
 	skipIfShort(t)
 	s := startKubeSite(t, "")
-	s.applyLicense(s.admin, unsharedFeature("cad", 3, longGraceProfile))
+	s.installLicense(t, unsharedFeature("cad", 3, longGraceProfile))
 	c := &kubeCase{s.kube.In("removed"), s}
 	c.Create("finished", "cad")
 	c.Create("running", "cad")
@@ -173,9 +174,9 @@ func TestOrphanedBookingsAreListedAndCanceled(t *testing.T) {
 	gate.signal(os.Kill)
 	gate.exitCode()
 	c.Finish("finished", "Succeeded")
-	s.cli(0, s.gateEnv, "booking", "create", "k8s:elsewhere:removed:1", "cad", "--for", "1h")
+	runExpecting(t, 0, s.gateEnv, "booking", "create", "k8s:elsewhere:removed:1", "cad", "--for", "1h")
 	orphans := func(flags ...string) string {
-		out, _ := s.cli(0, s.gateEnv, slices.Concat([]string{"gate", "orphans", "--name", "old"}, s.kube.GateFlags, flags)...)
+		out, _ := runExpecting(t, 0, s.gateEnv, slices.Concat([]string{"gate", "orphans", "--name", "old"}, s.kube.GateFlags, flags)...)
 		return out
 	}
 	if out := orphans("--namespace", "default", "--cancel"); strings.Contains(out, "k8s:") {
@@ -186,10 +187,10 @@ func TestOrphanedBookingsAreListedAndCanceled(t *testing.T) {
 			t.Errorf("want only the booking of the finished pod:\n%s", out)
 		}
 	}
-	if out, _ := s.cli(0, s.gateEnv, "booking", "list"); strings.Count(out, "k8s:") != 2 || strings.Contains(out, "finished") {
+	if out, _ := runExpecting(t, 0, s.gateEnv, "booking", "list"); strings.Count(out, "k8s:") != 2 || strings.Contains(out, "finished") {
 		t.Errorf("want the bookings of the running pod and of the other cluster:\n%s", out)
 	}
-	s.cli(cli.ExitUsage, s.gateEnv, append([]string{"gate", "orphans", "--cancel"}, s.kube.GateFlags...)...)
+	runExpecting(t, cli.ExitUsage, s.gateEnv, append([]string{"gate", "orphans", "--cancel"}, s.kube.GateFlags...)...)
 }
 
 // readinessOf returns a function that fetches the status code and the text of a gate's /readyz.

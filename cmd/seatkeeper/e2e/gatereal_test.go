@@ -13,7 +13,6 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
 )
@@ -34,33 +33,22 @@ var gateRules = []struct {
 // A kubeSite is a Kubernetes control plane and a Seatkeeper cluster with TLS and access tokens. The tests play the
 // part of the kubelet.
 type kubeSite struct {
-	*secureStory
-	kube           *kubetest.Cluster
-	admin, gateEnv map[string]string
+	*testCluster
+	kube    *kubetest.Cluster
+	gateEnv map[string]string
 }
 
 // startKubeSite gives the gate the address of a follower. Without a directory of programs, it uses the fake API server.
-func startKubeSite(t *testing.T, programs string) *kubeSite {
-	s := &kubeSite{secureStory: startSecure(t, func(c *config.Config) { c.ACL.Required = true }), kube: kubetest.Start(t, programs)}
-	eventually(t, "the first access token", func() error {
-		code, out, stderr := run(t, s.clientEnv("ann", ""), "acl", "bootstrap")
-		if s.admin = s.clientEnv("ann", strings.TrimSpace(out)); code != 0 {
-			return fmt.Errorf("%s", stderr)
-		}
-		return nil
-	})
-	leader := s.waitForLeader(s.admin)
-	token, _ := s.cli(0, s.admin, "token", "create", "--role", "scheduler")
-	s.gateEnv = s.clientEnv("ann", strings.TrimSpace(token))
-	s.gateEnv["SEATKEEPER_ADDR"] = "https://" + s.Nodes[(slices.Index(s.Nodes, leader)+1)%len(s.Nodes)].API
-	return s
+func startKubeSite(t *testing.T, programs string, options ...clusterOption) *kubeSite {
+	s := startCluster(t, options...)
+	return &kubeSite{s, kubetest.Start(t, programs), s.envWithRole(t, "scheduler", s.follower(t))}
 }
 
 func TestGateWithARealControlPlane(t *testing.T) {
 	if *kubernetes == "" {
 		t.Skip("run make test-kubernetes")
 	}
-	s := startKubeSite(t, *kubernetes)
+	s := startKubeSite(t, *kubernetes, withManualTLS())
 	s.kube.StartControllers()
 	features := []dev.SampleFeature{unsharedFeature("cad", 10, longGraceProfile), unsharedFeature("mesh", 2, longGraceProfile)}
 	for i := range gateRules {
@@ -70,7 +58,7 @@ func TestGateWithARealControlPlane(t *testing.T) {
 			features = append(features, f)
 		}
 	}
-	s.applyLicense(s.admin, features...)
+	s.installLicense(t, features...)
 	for _, step := range []struct {
 		name string
 		test func(*kubeCase)
@@ -139,7 +127,7 @@ func (c *kubeCase) awaitEvent(name, pattern string) {
 }
 
 func (c *kubeCase) output(args ...string) string {
-	_, out, stderr := run(c.T, c.site.admin, args...)
+	_, out, stderr := run(c.T, c.site.adminEnv(), args...)
 	return out + stderr
 }
 
@@ -387,13 +375,13 @@ func testGatePolicy(c *kubeCase) {
 	for section, rules := range sections {
 		policy += section + ":\n" + rules
 	}
-	c.site.cli(0, c.site.admin, "policy", "apply", writeTempFile(c.T, "policy.yaml", policy))
+	c.site.mustSucceed(c.T, "policy", "apply", writeTempFile(c.T, "policy.yaml", policy))
 	c.startGate()
 	for i, r := range gateRules {
 		for user, want := range map[string]int{"ann": r.ann, "bob": r.bob} {
 			feature, direct, gated := fmt.Sprint(user, i), 0, 0
 			for n := 1; n <= pods; n++ {
-				if code, _, _ := run(c.T, c.site.admin, "run", feature, "-n", fmt.Sprint(n), "--user", user, "--project", projects[user], "--", "true"); code == 0 {
+				if code, _, _ := run(c.T, c.site.adminEnv(), "run", feature, "-n", fmt.Sprint(n), "--user", user, "--project", projects[user], "--", "true"); code == 0 {
 					direct = n
 				}
 			}
@@ -407,7 +395,7 @@ func testGatePolicy(c *kubeCase) {
 				}
 				if p.MayRun() { // the program in the container has another user name, and keeps its seat
 					gated++
-					if code, _, stderr := run(c.T, c.site.admin, "checkout", feature, "--user", "root", "--booking", p.Metadata.Annotations["seatkeeper.dev/booking"]); code != 0 {
+					if code, _, stderr := run(c.T, c.site.adminEnv(), "checkout", feature, "--user", "root", "--booking", p.Metadata.Annotations["seatkeeper.dev/booking"]); code != 0 {
 						c.T.Errorf("the checkout in pod %s failed: %s", p.Metadata.Name, stderr)
 					}
 				}

@@ -48,7 +48,7 @@ func TestGridEngineAppliesThePolicyLikeSeatkeeperRun(t *testing.T) {
 		return
 	}
 	t.Setenv("PATH", "/usr/lib/gridengine:"+os.Getenv("PATH"))
-	f := startSecureFarm(t)
+	f := startPolicyFarm(t)
 	cell := []string{"SGE_ROOT=" + f.dir, "SGE_CELL=default", "SGE_QMASTER_PORT=6444", "SGE_EXECD_PORT=6445", "LD_LIBRARY_PATH=/usr/lib/gridengine"}
 	f.scriptEnv, f.userEnv = append(f.scriptEnv, cell...), append(f.userEnv, append(cell, "SGE_ND=1", "PACKAGES="+packages)...)
 	f.writeSettings("WAIT=10ms")

@@ -117,16 +117,14 @@ func listenForReadiness(t *testing.T) (socket string, ready func() error) {
 // systemd does not send a reload before a service has reported that it is ready. From then on, every reload must take effect.
 func TestServerAndAgentNotifySystemdAndThenAcceptReloads(t *testing.T) {
 	t.Parallel()
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := startCluster(t, withNodes(1))
+	stopNode(s.Nodes[0])
 	for name, args := range map[string][]string{
-		"server": {"server", "--config", d.Nodes[0].Config},
-		"agent":  {"agent", "--addr", d.Nodes[0].API, "--socket", filepath.Join(t.TempDir(), "s"), "--state-dir", filepath.Join(t.TempDir(), "state")},
+		"server": {"server", "--config", s.Nodes[0].Config},
+		"agent":  {"agent", "--socket", filepath.Join(t.TempDir(), "s"), "--state-dir", filepath.Join(t.TempDir(), "state")},
 	} {
 		socket, ready := listenForReadiness(t)
-		p := start(t, []string{"NOTIFY_SOCKET=" + socket}, args...)
+		p := start(t, append(environment(s.clientEnv()), "NOTIFY_SOCKET="+socket), args...)
 		if err := ready(); err != nil {
 			t.Fatalf("%s: %v: %s", name, err, p.stderr.String())
 		}
@@ -146,15 +144,16 @@ func TestServerAndAgentNotifySystemdAndThenAcceptReloads(t *testing.T) {
 
 func TestReloadSwitchesCertificatesAndLogsSettingsThatNeedARestart(t *testing.T) {
 	t.Parallel()
-	dir, port := t.TempDir(), takePorts(t)
-	for _, args := range [][]string{{"ca", "create"}, {"cert", "create", "old", "--host", "127.0.0.1"}, {"cert", "create", "new", "--host", "127.0.0.1"}} {
+	dir, ip := t.TempDir(), reserveIP(t)
+	for _, args := range [][]string{{"ca", "create"}, {"cert", "create", "old", "--host", ip}, {"cert", "create", "new", "--host", ip}} {
 		if code, _, stderr := run(t, nil, append(append([]string{"tls"}, args...), "--dir", dir)...); code != cli.ExitOK {
 			t.Fatal(stderr)
 		}
 	}
 	config := func(pair string, connections int) string {
-		return fmt.Sprintf("name: n1\ndata_dir: %[1]s/data\napi: {bind: 127.0.0.1:%[2]d}\nraft: {bind: 127.0.0.1:%[3]d}\ngossip: {bind: 127.0.0.1:%[4]d}\n"+
-			"tls: {cert: %[1]s/%[5]s.pem, key: %[1]s/%[5]s-key.pem, ca: %[1]s/ca.pem}\nlimits: {connections: %[6]d}\n", dir, port, port+1, port+2, pair, connections)
+		return fmt.Sprintf("name: n1\ndata_dir: %[1]s/data\napi: {bind: %[2]s}\nraft: {bind: %[3]s}\ngossip: {bind: %[4]s}\n"+
+			"tls: {cert: %[1]s/%[5]s.pem, key: %[1]s/%[5]s-key.pem, ca: %[1]s/ca.pem}\nlimits: {connections: %[6]d}\n",
+			dir, hostPort(ip, nodePort), hostPort(ip, nodePort+1), hostPort(ip, nodePort+2), pair, connections)
 	}
 	file := writeTempFile(t, "node.yaml", config("old", 100))
 	socket, ready := listenForReadiness(t)
@@ -175,7 +174,7 @@ func TestReloadSwitchesCertificatesAndLogsSettingsThatNeedARestart(t *testing.T)
 	if log := p.stderr.String(); !strings.Contains(log, "restart of this node: keys=limits.connections\n") {
 		t.Errorf("the log must name only limits.connections as requiring a restart: %s", log)
 	}
-	conn, err := tls.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port), &tls.Config{InsecureSkipVerify: true})
+	conn, err := tls.Dial("tcp", hostPort(ip, nodePort), &tls.Config{InsecureSkipVerify: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,10 +4,8 @@ package e2e
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,15 +16,14 @@ import (
 )
 
 func TestHealthCommandReportsWhetherTheLocalNodeIsReady(t *testing.T) {
-	port := takePorts(t)
-	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
+	port := reservePorts(t)
 	// The node tries to join a cluster that does not exist, so it is live but not ready.
 	config := writeTempFile(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: 0.0.0.0:%d, advertise: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\nbootstrap_expect: 0\njoin: [%s]\ninsecure: true\n",
-		filepath.Join(t.TempDir(), "n1"), port, address(port), address(port+1), address(port+2), address(port+dev.PortsPerNode)))
+		filepath.Join(t.TempDir(), "n1"), port, loopback(port), loopback(port+1), loopback(port+2), loopback(port+dev.PortsPerNode)))
 	health := func(args ...string) (int, string, string) {
 		return run(t, nil, append([]string{"health", "--config", config}, args...)...)
 	}
-	if code, _, stderr := health(); code != cli.ExitUnreachable || !strings.Contains(stderr, "no node responds at "+address(port)) || strings.Count(stderr, "\n") != 1 {
+	if code, _, stderr := health(); code != cli.ExitUnreachable || !strings.Contains(stderr, "no node responds at "+loopback(port)) || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("without a node: exit code %d, %q", code, stderr)
 	}
 	node := start(t, nil, "server", "--config", config)

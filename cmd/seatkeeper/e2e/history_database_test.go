@@ -4,12 +4,10 @@ package e2e
 
 import (
 	"database/sql"
-	"encoding/json"
 	"math"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,20 +27,13 @@ func TestSampleHistoryIsLoadedOnceAndMatchesItsSQLiteExport(t *testing.T) {
 	// Under the race detector, SQLite would take many minutes to store and summarize a year.
 	binary := filepath.Join(t.TempDir(), "seatkeeper")
 	goBuild(t, "..", "-o", binary, ".")
-	args := []string{"dev", "--sample-history", "--nodes", "1", "--port", strconv.Itoa(takePorts(t)), "--data-dir", t.TempDir(), "-o", "json"}
-	startDev := func() (p *process, ready dev.Ready) {
-		p = startProcess(t, nil, exec.Command(binary, args...))
-		if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
-			t.Fatal(err)
-		}
-		return p, ready
-	}
+	command := devCommand{binary: binary, port: reservePorts(t), flags: []string{"--sample-history", "--nodes", "1", "--data-dir", t.TempDir()}}
 	sums := func(ready dev.Ready) *pb.UsageSumsResponse {
 		var r pb.UsageSumsResponse
 		mustJSON(t, runAt(ready, t, cli.ExitOK, "usage", "--by", "feature", "-o", "json"), &r)
 		return &r
 	}
-	p, ready := startDev()
+	p, ready := startDev(t, command)
 	before := sums(ready)
 	if !slices.ContainsFunc(before.Sums, func(x *pb.UsageSum) bool { return x.Feature == "solver" }) || before.Coverage.GetSampleUntil() == "" {
 		t.Fatalf("want sums that are labeled as sample data, got %v", before)
@@ -82,7 +73,7 @@ func TestSampleHistoryIsLoadedOnceAndMatchesItsSQLiteExport(t *testing.T) {
 
 	p.signal(syscall.SIGTERM)
 	p.exitCode()
-	_, ready = startDev()
+	_, ready = startDev(t, command)
 	after := sums(ready)
 	if !proto.Equal(&pb.UsageSumsResponse{Sums: after.Sums}, &pb.UsageSumsResponse{Sums: before.Sums}) || after.Coverage.GetSampleUntil() != before.Coverage.GetSampleUntil() {
 		t.Errorf("a second start changed the sums from %v to %v", before, after)

@@ -1,4 +1,4 @@
-//go:build unix
+//go:build linux
 
 package e2e
 
@@ -6,8 +6,6 @@ import (
 	"os"
 	"syscall"
 	"testing"
-
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
 func TestOverwrittenUsageDatabaseExportKeepsItsOwnerAndGroup(t *testing.T) {
@@ -21,7 +19,7 @@ func TestOverwrittenUsageDatabaseExportKeepsItsOwnerAndGroup(t *testing.T) {
 	if err := os.Chown(file, owner, group); err != nil {
 		t.Fatal(err)
 	}
-	runAt(startOneNode(t), t, cli.ExitOK, "usage", "database", file, "--force")
+	startCluster(t, withNodes(1)).mustSucceed(t, "usage", "database", file, "--force")
 	info, err := os.Stat(file)
 	if err != nil {
 		t.Fatal(err)

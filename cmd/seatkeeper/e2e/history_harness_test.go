@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -30,12 +29,11 @@ var historyProfile = lease.Profile{Lifespan: 30 * time.Minute, Grace: time.Minut
 
 var historyFeatures = []dev.SampleFeature{unsharedFeature("cad", 4, historyProfile), unsharedFeature("solver", 1, historyProfile)}
 
-// historyCluster is a cluster together with the periods in which the test has used it.
-type historyCluster struct {
-	*story
-	settings config.Client // for TLS and authentication; the address is not set
-	periods  []*closedPeriod
-	denied   int // how many users have been denied
+// A historyTest is a cluster together with the periods in which the test has used it.
+type historyTest struct {
+	*testCluster
+	periods []*closedPeriod
+	denied  int // how many users have been denied
 }
 
 // closedPeriod is a finished period in which the test knows every checkout, together with the reports taken at its end.
@@ -44,75 +42,32 @@ type closedPeriod struct {
 	reports  *historyReports
 }
 
-// startHistoryCluster starts servers that take snapshots as often as possible.
-func startHistoryCluster(t *testing.T, nodes int) *historyCluster {
+// withFrequentSnapshots makes the nodes take snapshots as often as possible.
+func withFrequentSnapshots() clusterOption {
+	return withConfig(func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries })
+}
+
+// newHistoryTest starts a cluster with the features and the groups that recordPeriod uses.
+func newHistoryTest(t *testing.T, options ...clusterOption) *historyTest {
 	t.Helper()
-	d := newCluster(t, programUnderTest(t), nodes)
-	for _, n := range d.Nodes {
-		updateNodeConfig(n, t, func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries })
-	}
-	h := &historyCluster{story: startConfigured(t, d, historyFeatures)}
+	h := &historyTest{testCluster: startCluster(t, append(options, withFrequentSnapshots(), withFeatures(historyFeatures...))...)}
 	h.defineGroups(t)
 	return h
 }
 
-func (h *historyCluster) defineGroups(t *testing.T) {
+func (h *historyTest) defineGroups(t *testing.T) {
 	t.Helper()
 	h.mustRun(t, h.Nodes, "policy", "apply", writeTempFile(t, "policy.yaml", "groups:\n  - {name: design, members: [ann, bob]}\n  - {name: analysis, members: [cy, keeper]}\n"))
 }
 
-func (h *historyCluster) settingsFor(nodes []*dev.Node) config.Client {
-	var list []string
-	for _, n := range nodes {
-		if list = append(list, n.API); h.settings.CACert != "" {
-			list[len(list)-1] = "https://" + n.API
-		}
-	}
-	c := h.settings
-	c.Addr = strings.Join(list, ",")
-	return c
-}
-
-// dial connects to some nodes. The caller closes the connection.
-func (h *historyCluster) dial(t *testing.T, nodes ...*dev.Node) *cli.Conn {
+// mustRun runs a command that must succeed, with the addresses of some nodes. It returns stdout followed by stderr.
+func (h *historyTest) mustRun(t *testing.T, nodes []*dev.Node, args ...string) string {
 	t.Helper()
-	c, err := cli.DialCluster(h.settingsFor(nodes), cli.CallTimeout)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// reconnect replaces the connection to the cluster, after its nodes or the access token have changed.
-func (h *historyCluster) reconnect(t *testing.T) {
-	t.Helper()
-	if h.conn != nil {
-		h.conn.Close()
-	}
-	h.conn = h.dial(t, h.Nodes...)
-}
-
-// try runs a command with the addresses of some nodes.
-func (h *historyCluster) try(t *testing.T, nodes []*dev.Node, args ...string) (code int, stdout, stderr string) {
-	t.Helper()
-	c := h.settingsFor(nodes)
-	env := map[string]string{"SEATKEEPER_ADDR": c.Addr, "SEATKEEPER_CACERT": c.CACert, "SEATKEEPER_TOKEN": c.Token,
-		"SEATKEEPER_CLIENT_CERT": c.ClientCert, "SEATKEEPER_CLIENT_KEY": c.ClientKey}
-	maps.DeleteFunc(env, func(_, value string) bool { return value == "" })
-	return run(t, env, args...)
-}
-
-// mustRun is like try for a command that must succeed. It returns stdout followed by stderr.
-func (h *historyCluster) mustRun(t *testing.T, nodes []*dev.Node, args ...string) string {
-	t.Helper()
-	code, stdout, stderr := h.try(t, nodes, args...)
-	if code != cli.ExitOK {
-		t.Fatalf("seatkeeper %s: exit code %d\n%s%s", strings.Join(args, " "), code, stdout, stderr)
-	}
+	stdout, stderr := runExpecting(t, cli.ExitOK, h.adminEnv(nodes...), args...)
 	return stdout + stderr
 }
 
-func (h *historyCluster) followers(t *testing.T) []*dev.Node {
+func (h *historyTest) followers(t *testing.T) []*dev.Node {
 	t.Helper()
 	leader := h.leader(t)
 	return slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == leader })
@@ -123,7 +78,7 @@ func stopNode(n *dev.Node) {
 	<-n.Exited
 }
 
-func startNode(t *testing.T, n *dev.Node) {
+func startNode(t testing.TB, n *dev.Node) {
 	t.Helper()
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
@@ -151,7 +106,7 @@ func seatSeconds(leases ...heldSeat) (bounds [2]float64) {
 
 // request asks for seats in a new session, and returns a lease ID of 0 if none is free. Requests are numbered, so a retry has
 // no second effect.
-func (h *historyCluster) request(t *testing.T, user, feature string, count int32) heldSeat {
+func (h *historyTest) request(t *testing.T, user, feature string, count int32) heldSeat {
 	t.Helper()
 	session, err := seats.OpenSession(&cli.App{}, seats.SessionFlags{})
 	if err != nil {
@@ -173,7 +128,7 @@ func (h *historyCluster) request(t *testing.T, user, feature string, count int32
 	return seat
 }
 
-func (h *historyCluster) hold(t *testing.T, user, feature string, count int32) heldSeat {
+func (h *historyTest) hold(t *testing.T, user, feature string, count int32) heldSeat {
 	t.Helper()
 	seat := h.request(t, user, feature, count)
 	if seat.id == 0 {
@@ -183,7 +138,7 @@ func (h *historyCluster) hold(t *testing.T, user, feature string, count int32) h
 }
 
 // release checks a lease in, and returns a lower and an upper bound on the time at which it ended.
-func (h *historyCluster) release(t *testing.T, seat heldSeat) [2]time.Time {
+func (h *historyTest) release(t *testing.T, seat heldSeat) [2]time.Time {
 	t.Helper()
 	before := time.Now()
 	eventually(t, "the check-in of "+seat.user, func() error {
@@ -194,7 +149,7 @@ func (h *historyCluster) release(t *testing.T, seat heldSeat) [2]time.Time {
 }
 
 // assertStillHeld checks that seat is active and is the only lease of solver.
-func (h *historyCluster) assertStillHeld(t *testing.T, seat heldSeat) {
+func (h *historyTest) assertStillHeld(t *testing.T, seat heldSeat) {
 	t.Helper()
 	if got := h.leases(t, "solver"); len(got) != 1 || got[0].Id != seat.id || got[0].State != "active" {
 		t.Errorf("the leases of solver are %v, want lease %d", got, seat.id)
@@ -211,7 +166,7 @@ func parseTime(t *testing.T, text string) time.Time {
 }
 
 // date returns the cluster's date.
-func (h *historyCluster) date(t *testing.T) (now time.Time) {
+func (h *historyTest) date(t *testing.T) (now time.Time) {
 	t.Helper()
 	eventually(t, "the cluster's date", func() error {
 		st, err := h.StatusNow(t.Context(), h.conn)
@@ -224,7 +179,7 @@ func (h *historyCluster) date(t *testing.T) (now time.Time) {
 }
 
 // nextSecond waits until the cluster's date has passed a full second, and returns that second.
-func (h *historyCluster) nextSecond(t *testing.T) time.Time {
+func (h *historyTest) nextSecond(t *testing.T) time.Time {
 	t.Helper()
 	next := h.date(t).Truncate(time.Second).Add(time.Second)
 	eventually(t, "the next second", func() error {
@@ -237,7 +192,7 @@ func (h *historyCluster) nextSecond(t *testing.T) time.Time {
 }
 
 // writeEntry adds a log entry that leaves no record in the history.
-func (h *historyCluster) writeEntry(t *testing.T) {
+func (h *historyTest) writeEntry(t *testing.T) {
 	_, _ = h.conn.Seats.Renew(t.Context(), &pb.RenewRequest{SessionId: strings.Repeat("0", 31) + "1", SessionSecret: "none"})
 }
 
@@ -261,7 +216,7 @@ func awaitSnapshots(t *testing.T, index uint64, nodes []*dev.Node, write func())
 }
 
 // useAllSeats checks out all four seats of cad, causes denials for two more users, and checks the seats in again.
-func (h *historyCluster) useAllSeats(t *testing.T) (used []heldSeat, denied []string) {
+func (h *historyTest) useAllSeats(t *testing.T) (used []heldSeat, denied []string) {
 	t.Helper()
 	used = []heldSeat{h.hold(t, "ann", "cad", 2), h.hold(t, "bob", "cad", 1), h.hold(t, "cy", "cad", 1)}
 	for i := range 2 {
@@ -280,7 +235,7 @@ func (h *historyCluster) useAllSeats(t *testing.T) (used []heldSeat, denied []st
 
 // recordPeriod generates usage in a new period, and checks that the leader's reports on that period match it. The
 // argument kept is the number of seats of solver that the user "keeper" holds throughout the period.
-func (h *historyCluster) recordPeriod(t *testing.T, kept int32) *closedPeriod {
+func (h *historyTest) recordPeriod(t *testing.T, kept int32) *closedPeriod {
 	t.Helper()
 	p := &closedPeriod{from: h.nextSecond(t)}
 	used, denied := h.useAllSeats(t)
@@ -387,9 +342,9 @@ func (r *historyReports) differFrom(want *historyReports) error {
 }
 
 // reportsOf asks one node for its reports.
-func (h *historyCluster) reportsOf(t *testing.T, n *dev.Node, start, end time.Time) (*historyReports, error) {
+func (h *historyTest) reportsOf(t *testing.T, n *dev.Node, start, end time.Time) (*historyReports, error) {
 	t.Helper()
-	c := h.dial(t, n)
+	c := h.dial(t, h.adminToken, n)
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -407,7 +362,7 @@ func (h *historyCluster) reportsOf(t *testing.T, n *dev.Node, start, end time.Ti
 
 // checkUnchanged waits until every node reports on each closed period exactly as the leader did at the time, and until
 // all nodes agree on the whole time since the first period. It returns the reports on that whole time.
-func (h *historyCluster) checkUnchanged(t *testing.T) (whole *historyReports) {
+func (h *historyTest) checkUnchanged(t *testing.T) (whole *historyReports) {
 	t.Helper()
 	for _, n := range h.Nodes {
 		for i, p := range h.periods {
@@ -440,7 +395,7 @@ func (h *historyCluster) checkUnchanged(t *testing.T) (whole *historyReports) {
 }
 
 // checkComplete is like checkUnchanged, and also waits until no report lacks any period.
-func (h *historyCluster) checkComplete(t *testing.T) (whole *historyReports) {
+func (h *historyTest) checkComplete(t *testing.T) (whole *historyReports) {
 	t.Helper()
 	eventually(t, "reports without gaps", func() error {
 		if whole = h.checkUnchanged(t); len(whole.gaps()) > 0 {
@@ -452,7 +407,7 @@ func (h *historyCluster) checkComplete(t *testing.T) (whole *historyReports) {
 }
 
 // awaitHistoryAlarm waits until the alarm "history" about a node is raised or cleared.
-func (h *historyCluster) awaitHistoryAlarm(t *testing.T, n *dev.Node, raised bool) {
+func (h *historyTest) awaitHistoryAlarm(t *testing.T, n *dev.Node, raised bool) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("the history alarm of %s (raised: %t)", n.Name, raised), func() error {
 		st, err := h.StatusNow(t.Context(), h.conn)
@@ -464,7 +419,7 @@ func (h *historyCluster) awaitHistoryAlarm(t *testing.T, n *dev.Node, raised boo
 }
 
 // historyFile returns the path of a node's history database.
-func (h *historyCluster) historyFile(t *testing.T, n *dev.Node) string {
+func (h *historyTest) historyFile(t *testing.T, n *dev.Node) string {
 	t.Helper()
 	return filepath.Join(n.Dir, "history", "usage-"+h.status(t).ClusterId+".db")
 }

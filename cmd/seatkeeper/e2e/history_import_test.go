@@ -1,16 +1,16 @@
+//go:build linux
+
 package e2e
 
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -18,11 +18,7 @@ import (
 func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startSecure(t, nil)
-	h := &historyCluster{story: &story{Cluster: s.Cluster, t: t}, settings: config.Client{CACert: filepath.Join(s.pki, "ca.pem"),
-		ClientCert: filepath.Join(s.pki, "ann.pem"), ClientKey: filepath.Join(s.pki, "ann-key.pem")}}
-	t.Cleanup(func() { h.conn.Close() })
-	h.awaitFirstStart(t)
+	h := &historyTest{testCluster: startCluster(t)}
 	day := time.Now().UTC().AddDate(0, 0, -30)
 	log := writeTempFile(t, "lmgrd.log", fmt.Sprintf(` 8:00:00 (lmgrd) TIMESTAMP %s
  9:00:00 (flex) OUT: "fem" ann@ws1  (2 licenses)
@@ -32,28 +28,24 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 `, day.Format("1/2/2006")))
 	followers := h.followers(t)
 	up, down := followers[:1], followers[1]
-	admin := h.settings.Token
-	withToken := func(role string) {
-		h.settings.Token = admin
-		_, secret, _ := h.try(t, up, "token", "create", "--role", role, "--tenant", "lab")
-		h.settings.Token = strings.TrimSpace(secret)
+	withRole := func(role string) map[string]string {
+		return h.envWithToken(h.newToken(t, "--role", role, "--tenant", "lab"), up...)
 	}
 	stopNode(down)
-	withToken("viewer")
-	if code, _, stderr := h.try(t, up, "usage", "import", "--tenant", "lab", log); code == cli.ExitOK || !strings.Contains(stderr, "viewer") {
+	if code, _, stderr := run(t, withRole("viewer"), "usage", "import", "--tenant", "lab", log); code == cli.ExitOK || !strings.Contains(stderr, "viewer") {
 		t.Errorf("a viewer's import exits with %d: %s", code, stderr)
 	}
-	withToken("mirror")
+	mirror := withRole("mirror")
 	for _, want := range []string{"lmgrd.log:4: not understood", "had been imported before: 3"} {
-		if out := h.mustRun(t, up, "usage", "import", "--tenant", "lab", log, "--zone", "UTC"); !strings.Contains(out, want) || !strings.Contains(out, down.Name) {
+		stdout, stderr := runExpecting(t, cli.ExitOK, mirror, "usage", "import", "--tenant", "lab", log, "--zone", "UTC")
+		if out := stdout + stderr; !strings.Contains(out, want) || !strings.Contains(out, down.Name) {
 			t.Errorf("the summary lacks %q or the node that is down:\n%s", want, out)
 		} else {
 			t.Log(out)
 		}
 	}
-	h.settings.Token = admin
 	check := func(n *dev.Node) error {
-		_, out, stderr := h.try(t, []*dev.Node{n}, "usage", "renewal", "--tenant", "lab", "-o", "csv")
+		_, out, stderr := run(t, h.adminEnv(n), "usage", "renewal", "--tenant", "lab", "-o", "csv")
 		if want := "\nlab,flex,fem,,,,2,2,,1,1," + day.Format(time.DateOnly) + "T10:00:00"; !strings.Contains(out, want) || !strings.Contains(out, ",1,2.00,no") {
 			return fmt.Errorf("the renewal report of %s:\n%s%s", n.Name, out, stderr)
 		}
@@ -73,7 +65,7 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 	startNode(t, down)
 	for _, n := range h.Nodes {
 		eventually(t, "the removal on "+n.Name, func() error {
-			code, out, stderr := h.try(t, []*dev.Node{n}, "usage", "--tenant", "lab", "--since", "40d", "--by", "feature")
+			code, out, stderr := run(t, h.adminEnv(n), "usage", "--tenant", "lab", "--since", "40d", "--by", "feature")
 			if code != cli.ExitOK || strings.Contains(out, "fem") {
 				return fmt.Errorf("%s%s", out, stderr)
 			}
@@ -85,7 +77,7 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 func TestDebugLogImportCanBePreviewedListedAndRemovedAfterDataLoss(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	h := startHistoryCluster(t, 1)
+	h := newHistoryTest(t, withNodes(1))
 	node := h.Nodes[0]
 	logOf := func(daysAgo int) string {
 		start := " 8:00:00 (lmgrd) TIMESTAMP " + time.Now().UTC().AddDate(0, 0, -daysAgo).Format("1/2/2006") + "\n"
@@ -93,7 +85,7 @@ func TestDebugLogImportCanBePreviewedListedAndRemovedAfterDataLoss(t *testing.T)
 	}
 	want := func(wantCode int, line string, texts ...string) string {
 		t.Helper()
-		code, stdout, stderr := h.try(t, h.Nodes, strings.Fields(line)...)
+		code, stdout, stderr := h.cli(t, strings.Fields(line)...)
 		missing := slices.DeleteFunc(texts, func(text string) bool { return strings.Contains(stdout+stderr, text) })
 		if code != wantCode || len(missing) > 0 {
 			t.Fatalf("%s exits with %d, and does not print %q:\n%s%s", line, code, missing, stdout, stderr)

@@ -26,7 +26,7 @@ import (
 func TestHistorySurvivesTheLossOfNodesAndFiles(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	h := startHistoryCluster(t, 3)
+	h := newHistoryTest(t)
 	kept := h.hold(t, "keeper", "solver", 1)
 	h.recordPeriod(t, 1)
 	for _, step := range []struct {
@@ -55,7 +55,7 @@ func TestHistorySurvivesTheLossOfNodesAndFiles(t *testing.T) {
 	t.Run("recover", func(t *testing.T) { h.recoverAfterKill(t, kept) })
 }
 
-func (h *historyCluster) missManyEntries(t *testing.T) {
+func (h *historyTest) missManyEntries(t *testing.T) {
 	down := h.followers(t)[0]
 	down.Kill()
 	h.recordPeriod(t, 1)
@@ -99,7 +99,7 @@ func overwrite(t *testing.T, path string, part func(size int64) (from, to int64)
 	}
 }
 
-func (h *historyCluster) damageDatabase(t *testing.T, part func(size int64) (from, to int64)) {
+func (h *historyTest) damageDatabase(t *testing.T, part func(size int64) (from, to int64)) {
 	n := h.followers(t)[0]
 	file := h.historyFile(t, n)
 	stopNode(n)
@@ -121,7 +121,7 @@ func (h *historyCluster) damageDatabase(t *testing.T, part func(size int64) (fro
 }
 
 // fillHistoryDisk moves a node's history to a small file system, and keeps that file system full for one period.
-func (h *historyCluster) fillHistoryDisk(t *testing.T) {
+func (h *historyTest) fillHistoryDisk(t *testing.T) {
 	const size = 16 << 20
 	n := h.followers(t)[0]
 	dir := filepath.Join(n.Dir, "history")
@@ -150,7 +150,7 @@ func (h *historyCluster) fillHistoryDisk(t *testing.T) {
 }
 
 // replaceEveryNode replaces the nodes one by one, and stops each old node as soon as the previous replace-peer has returned.
-func (h *historyCluster) replaceEveryNode(t *testing.T) {
+func (h *historyTest) replaceEveryNode(t *testing.T) {
 	for i, old := range slices.Clone(h.Nodes) {
 		id := serverID(h.readAutopilotState(t), old.Name)
 		stopNode(old)
@@ -162,12 +162,12 @@ func (h *historyCluster) replaceEveryNode(t *testing.T) {
 		if err != nil {
 			t.Errorf("replace-peer finished before %s had the history: %v", fresh.Name, err)
 		}
-		h.reconnect(t)
+		h.connect(t)
 	}
 }
 
 // recoverAfterKill kills all nodes right after a check-in, whose record is probably still in memory.
-func (h *historyCluster) recoverAfterKill(t *testing.T, kept heldSeat) {
+func (h *historyTest) recoverAfterKill(t *testing.T, kept heldSeat) {
 	left, lost := h.leader(t), h.followers(t)
 	h.recordPeriod(t, 1)
 	h.release(t, kept)
@@ -184,7 +184,7 @@ func (h *historyCluster) recoverAfterKill(t *testing.T, kept heldSeat) {
 		if err := os.RemoveAll(n.Dir); err != nil {
 			t.Fatal(err)
 		}
-		updateNodeConfig(n, t, func(c *config.Config) { c.Join = []string{left.Gossip} })
+		editNodeConfig(t, n, func(c *config.Config) { c.Join = []string{left.Gossip} })
 		startNode(t, n)
 	}
 	h.waitForSameState(t)
@@ -194,7 +194,7 @@ func (h *historyCluster) recoverAfterKill(t *testing.T, kept heldSeat) {
 }
 
 // destroyHistory overwrites the databases of running nodes, and waits until the nodes have replaced them.
-func (h *historyCluster) destroyHistory(t *testing.T, nodes ...*dev.Node) {
+func (h *historyTest) destroyHistory(t *testing.T, nodes ...*dev.Node) {
 	t.Helper()
 	files := map[*dev.Node]string{}
 	for _, n := range nodes {
@@ -223,7 +223,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 	for _, command := range []string{"remove-peer", "replace-peer", "retire-peer"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			h := startHistoryCluster(t, 3)
+			h := newHistoryTest(t)
 			p := h.addPastDays(t, 2)
 			h.checkComplete(t)
 			last := h.followers(t)[0]
@@ -243,7 +243,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 
 			args := []string{"operator", "raft", command, id}
 			if command == "replace-peer" {
-				args = append(args, h.startNewNode(t, "node-4").Name)
+				args = append(args, h.addNode(t, "node-4").Name)
 			}
 			eventually(t, "a refusal", func() error {
 				code, stdout, stderr := h.cli(t, args...)
@@ -283,7 +283,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 func TestAFollowerReportsAPriceThatWasJustSet(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	h := startHistoryCluster(t, 3)
+	h := newHistoryTest(t)
 	for i, n := range slices.Repeat(h.followers(t), 4) {
 		price := fmt.Sprintf("%d.25", 100+i)
 		h.mustRun(t, h.Nodes, "price", "set", "solver", price)

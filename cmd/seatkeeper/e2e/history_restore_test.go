@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,59 +22,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// awaitFirstStart waits until a new cluster has all its voters and this build's log version. With TLS, it creates the
-// first access token.
-func (h *historyCluster) awaitFirstStart(t *testing.T) {
-	t.Helper()
-	h.settings.Token = ""
-	h.reconnect(t)
-	eventually(t, "a new cluster", func() error {
-		st, err := h.StatusNow(t.Context(), h.conn)
-		if err == nil && (st.LogVersion != currentLogVersion || len(st.Nodes) != len(h.Nodes)) {
-			err = fmt.Errorf("%v", st)
-		}
-		return err
-	})
-	if h.settings.CACert != "" {
-		code, token, stderr := h.try(t, h.Nodes, "acl", "bootstrap")
-		if code != cli.ExitOK {
-			t.Fatal(stderr)
-		}
-		h.settings.Token = strings.TrimSpace(token)
-		h.reconnect(t)
-	}
-}
-
-// loseAllData replaces the cluster with a new, empty one on the same machines.
-func (h *historyCluster) loseAllData(t *testing.T) {
-	t.Helper()
-	for _, n := range h.Nodes {
-		n.Kill()
-		if err := os.RemoveAll(n.Dir); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := h.Start(); err != nil {
-		t.Fatal(err)
-	}
-	h.awaitFirstStart(t)
-}
-
-// The cluster has TLS and access tokens, and the commands are given only a follower's address.
+// The commands are given only a follower's address.
 func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startSecure(t, nil)
-	h := &historyCluster{story: &story{Cluster: s.Cluster, t: t}, settings: config.Client{CACert: filepath.Join(s.pki, "ca.pem"),
-		ClientCert: filepath.Join(s.pki, "ann.pem"), ClientKey: filepath.Join(s.pki, "ann-key.pem")}}
-	t.Cleanup(func() { h.conn.Close() })
-	h.awaitFirstStart(t)
-	signed, err := license.Sign(dev.SampleLicense("L-1", s.Vendor.Name, historyFeatures, time.Now().AddDate(0, 0, -1)), strings.TrimSpace(string(readAll(t, s.Vendor.SignerFile))))
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.mustRun(t, h.Nodes, "license", "apply", writeTempFile(t, "site.lic", string(signed)))
-	h.defineGroups(t)
+	h := newHistoryTest(t)
 	kept := h.hold(t, "keeper", "solver", 1)
 	first := h.recordPeriod(t, 1)
 
@@ -83,7 +34,7 @@ func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 	h.mustRun(t, h.followers(t)[:1], "snapshot", "save", file)
 	saved := h.nextSecond(t)
 	h.release(t, h.hold(t, "forgotten", "cad", 1))
-	h.loseAllData(t)
+	h.replaceWithNewCluster(t)
 	beforeRestore := h.date(t)
 	restore := func() {
 		t.Helper()
@@ -127,12 +78,12 @@ func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	h := startHistoryCluster(t, 1)
+	h := newHistoryTest(t, withNodes(1))
 	p := h.recordPeriod(t, 0)
 	state, full := filepath.Join(t.TempDir(), "state.backup"), filepath.Join(t.TempDir(), "full.backup")
 	h.mustSucceed(t, "snapshot", "save", "--no-history", state)
 	h.mustSucceed(t, "snapshot", "save", full)
-	h.loseAllData(t)
+	h.replaceWithNewCluster(t)
 	h.mustSucceed(t, "snapshot", "restore", state, "--yes", "--force-cluster-id")
 	got, err := h.reportsOf(t, h.Nodes[0], p.from, p.to)
 	if err != nil {
@@ -153,7 +104,7 @@ func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
 
 // addPastDays gives the cluster a history in which ann used cad for an hour on each of some days before it started.
 // These records never pass through the log.
-func (h *historyCluster) addPastDays(t *testing.T, days int) *closedPeriod {
+func (h *historyTest) addPastDays(t *testing.T, days int) *closedPeriod {
 	t.Helper()
 	until := h.nextSecond(t)
 	h.mustSucceed(t, "snapshot", "restore", "--history-only", pastDaysBackup(t, h.status(t).ClusterId, until, days))
@@ -203,7 +154,7 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const days = 4
-	h := startHistoryCluster(t, 1)
+	h := newHistoryTest(t, withNodes(1), withConfig(func(c *config.Config) { c.Backups.Dir = "" })) // the test counts the backups
 	past := h.addPastDays(t, days)
 	h.recordPeriod(t, 0)
 
@@ -214,7 +165,7 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 	}
 	restartWith := func(backups string) {
 		stopNode(h.Nodes[0])
-		updateNodeConfig(h.Nodes[0], t, func(c *config.Config) { c.Backups.Dir, c.Backups.Keep = backups, 2 })
+		editNodeConfig(t, h.Nodes[0], func(c *config.Config) { c.Backups.Dir, c.Backups.Keep = backups, 2 })
 		startNode(t, h.Nodes[0])
 	}
 	awaitBackup := func(n int) (newest string) {
@@ -258,9 +209,9 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 	}
 
 	restartWith("")
-	h.loseAllData(t)
+	h.replaceWithNewCluster(t)
 	alone := writeTempFile(t, "copy.snap", string(readAll(t, second)))
-	if code, _, stderr := h.try(t, h.Nodes, "snapshot", "inspect", alone); code != cli.ExitError1 || !strings.Contains(stderr, "state is intact") {
+	if code, _, stderr := h.cli(t, "snapshot", "inspect", alone); code != cli.ExitError1 || !strings.Contains(stderr, "state is intact") {
 		t.Errorf("inspecting a backup without its past days: exit code %d, %s", code, stderr)
 	}
 	if out := h.mustRun(t, h.Nodes, "snapshot", "restore", alone, "--yes", "--force-cluster-id"); !strings.Contains(out, `needs the directory "history"`) {
@@ -274,7 +225,7 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 		t.Errorf("the backup alone gives %v, %v; want the past days to be missing", got.usage, err)
 	}
 
-	h.loseAllData(t)
+	h.replaceWithNewCluster(t)
 	h.mustSucceed(t, "snapshot", "restore", second, "--yes", "--force-cluster-id")
 	h.checkUnchanged(t)
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // releasedListings returns a node's usage records and denials, in the fields that all releases have.
-func (h *historyCluster) releasedListings(t *testing.T, n *dev.Node) (lines []string, err error) {
-	c := h.dial(t, n)
+func (h *historyTest) releasedListings(t *testing.T, n *dev.Node) (lines []string, err error) {
+	c := h.dial(t, h.adminToken, n)
 	defer c.Close()
 	usage, err := c.Cluster.Usage(t.Context(), &pb.UsageRequest{})
 	if err != nil {
@@ -52,7 +52,7 @@ func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 	for _, commit := range []string{firstRelease, version4Release} {
 		t.Run(commit[:7], func(t *testing.T) {
 			t.Parallel()
-			h := &historyCluster{story: startRelease(t, commit, fmt.Sprintf("snapshots: {entries: %d}\n", config.MinSnapshotEntries))}
+			h := &historyTest{testCluster: startCluster(t, withRelease(releasedBuild(t, commit)), withFrequentSnapshots())}
 			terms := "version: 1\nshare: none\nprofile: " + formatProfile(historyProfile) + "\nexpiry: never\n"
 			h.applyLicense(t, "site", "feature: cad\ncount: 4\nserial: 1\n"+terms+"\nfeature: solver\ncount: 1\nserial: 2\n"+terms)
 			kept := h.hold(t, "keeper", "solver", 1)

@@ -21,7 +21,7 @@ func TestIdleTimeoutReclaimsSeatsAfterVendorMinimum(t *testing.T) {
 	t.Parallel()
 	quick, slow := unsharedFeature("quick", 2, longGraceProfile), unsharedFeature("slow", 2, longGraceProfile)
 	quick.Profile += "\nidle-floor: 2s"
-	s := startStory(t, quick, slow) // slow has the default idle-floor of 15 minutes
+	s := startCluster(t, withFeatures(quick, slow)) // slow has the default idle-floor of 15 minutes
 	policy := writeTempFile(t, "policy.yaml", "groups:\n  - {name: designers, members: [ann]}\nidle_timeout:\n  - {time: 1s}\n")
 	if code, _, stderr := s.cli(t, "policy", "apply", policy); code != cli.ExitOK {
 		t.Fatalf("apply: %d %s", code, stderr)
@@ -45,7 +45,7 @@ func TestIdleTimeoutReclaimsSeatsAfterVendorMinimum(t *testing.T) {
 	if err := os.Chtimes(stale, time.Now(), time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	p := start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, "run", "quick", "--user", "zoe", "--idle-file", stale, "--on-lost=term", "--", "sleep", "60")
+	p := s.startCommand(t, "run", "quick", "--user", "zoe", "--idle-file", stale, "--on-lost=term", "--", "sleep", "60")
 	if code, stderr := p.exitCode(), p.stderr.String(); code == cli.ExitOK || !strings.Contains(stderr, "lost the seat of quick") || !strings.Contains(stderr, "timeout (the seat was idle") {
 		t.Errorf("run with a stale file: %d %s", code, stderr)
 	}
@@ -53,7 +53,7 @@ func TestIdleTimeoutReclaimsSeatsAfterVendorMinimum(t *testing.T) {
 	if code, _, stderr := s.cli(t, "checkout", "slow", "-n", "2", "--user", "ann"); code != cli.ExitOK {
 		t.Fatalf("checkout: %d %s", code, stderr)
 	}
-	p = start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, "run", "slow", "--user", "late", "--wait", "1s", "--", "true")
+	p = s.startCommand(t, "run", "slow", "--user", "late", "--wait", "1s", "--", "true")
 	if code, stderr := p.exitCode(), p.stderr.String(); code != cli.ExitNoSeat || !strings.Contains(stderr, "waiting at position 1\n") {
 		t.Errorf("run --wait: %d %s", code, stderr)
 	}

@@ -31,17 +31,20 @@ func (p *process) waitForStderr(text string) {
 func TestBookingsQueueForSeatsAndAreSelectedByEnvironment(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("mesh", 1, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("mesh", 1, longGraceProfile)))
 	in := func(job string, want int, line string) string {
 		t.Helper()
-		code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_BOOKING": job}, strings.Fields(line)...)
+		args := strings.Fields(line)
+		env := s.envFor(args)
+		env["SEATKEEPER_BOOKING"] = job
+		code, out, stderr := run(t, env, args...)
 		if code != want {
 			t.Fatalf("%s: exit code %d, want %d: %s", line, code, want, stderr)
 		}
 		return out
 	}
 	waiter := func(job string, position int) *process {
-		p := start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, "booking", "create", job, "cad=2", "--for", "1h", "--wait", "2h")
+		p := s.startCommand(t, "booking", "create", job, "cad=2", "--for", "1h", "--wait", "2h")
 		p.waitForStderr(fmt.Sprint("position ", position))
 		return p
 	}
@@ -95,17 +98,17 @@ func TestBookingsQueueForSeatsAndAreSelectedByEnvironment(t *testing.T) {
 func TestRunQueuesForItsSeatAgainAfterLeaseExpires(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	ready := startOneNode(t)
-	p := start(t, []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}, "run", "cad", "--", "sh", "-c", "echo up; exec sleep 600")
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
+	p := s.startCommand(t, "run", "cad", "--", "sh", "-c", "echo up; exec sleep 600")
 	p.line()
 	p.signalJob(syscall.SIGSTOP)
-	runAt(ready, t, 0, "booking", "create", "other", "cad", "--for", "1h", "--wait", waitTimeout.String())
+	s.mustSucceed(t, "booking", "create", "other", "cad", "--for", "1h", "--wait", waitTimeout.String())
 	p.signalJob(syscall.SIGCONT)
 	p.waitForStderr("waiting at position 1")
-	runAt(ready, t, 0, "booking", "cancel", "other")
+	s.mustSucceed(t, "booking", "cancel", "other")
 	p.waitForStderr("checked out a seat of cad again")
 	p.signal(syscall.SIGTERM)
-	if code, used := p.exitCode(), inUse(statusAt(ready, t), "cad"); code != cli.ExitSignal+int(syscall.SIGTERM) || used != 0 {
+	if code, used := p.exitCode(), s.inUse(t, "cad"); code != cli.ExitSignal+int(syscall.SIGTERM) || used != 0 {
 		t.Errorf("exit code %d, %d seats in use: %s", code, used, p.stderr.String())
 	}
 }

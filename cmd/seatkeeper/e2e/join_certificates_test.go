@@ -45,6 +45,7 @@ func TestJoinAndDoctorWorkWithClientAndAPICertificates(t *testing.T) {
 	t.Parallel()
 	hosts := newHosts(t, 3)
 	first, second, third := hosts[0], hosts[1], hosts[2]
+	second.ip, second.port = "127.0.0.1", reservePorts(t) // the client reaches it as localhost
 	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
 	first.replaceInConfig(`client_certs: "none"`, `client_certs: "required"`)
 	first.replaceInConfig("  timeout: ", "  timeout: 1s # ") // a busy machine must not cause elections
@@ -66,7 +67,7 @@ func TestJoinAndDoctorWorkWithClientAndAPICertificates(t *testing.T) {
 	second.replaceInConfig("  peer_name:", fmt.Sprintf("  api_cert: %s\n  api_key: %s\n  peer_name:", apiCert, apiKey))
 	second.start()
 	first.waitForStdout("add a third node", admin("operator", "autopilot", "state")...)
-	third.mustRun(withCertificate(third.setupArgs("join", token, "--addr", loopback(second.port))...)...)
+	third.mustRun(withCertificate(third.setupArgs("join", token, "--addr", second.apiAddress())...)...)
 	third.start()
 	first.waitForStdout("Healthy: true\nFailure Tolerance: 1", admin("operator", "autopilot", "state")...)
 
@@ -83,7 +84,7 @@ func TestJoinAndDoctorWorkWithClientAndAPICertificates(t *testing.T) {
 		return nil
 	})
 	third.server.signal(syscall.SIGKILL)
-	if _, report, _ := run(t, client, "doctor"); !strings.Contains(report, "FAIL  api: nothing is listening on "+loopback(third.port)) {
+	if _, report, _ := run(t, client, "doctor"); !strings.Contains(report, "FAIL  api: nothing is listening on "+third.apiAddress()) {
 		t.Errorf("doctor does not report the node that is down:\n%s", report)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build linux
+
 package e2e
 
 import (
@@ -19,11 +21,6 @@ type workstation struct {
 	env map[string]string
 }
 
-func (h *nodeHost) workstation(token string) workstation {
-	return workstation{h.t, map[string]string{"SEATKEEPER_ADDR": "https://" + loopback(h.port), "SEATKEEPER_CACERT": h.file("ca.pem"),
-		"SEATKEEPER_TOKEN": strings.TrimSpace(token)}}
-}
-
 // checkCommand runs a command, and checks its exit code and that its output contains the texts. A text that begins with "!" must
 // be absent instead.
 func (w workstation) checkCommand(code int, command string, texts ...string) {
@@ -39,17 +36,14 @@ func (w workstation) checkCommand(code int, command string, texts ...string) {
 	}
 }
 
-// installLabLicense installs three seats of cad for the tenant lab.
-func (h *nodeHost) installLabLicense() {
-	vendor := &dev.Cluster{Dir: h.t.TempDir()}
-	if err := vendor.MakeVendor(); err != nil {
-		h.t.Fatal(err)
-	}
+// installLabLicense installs three seats of cad for the tenant lab, with the given settings of an admin.
+func installLabLicense(t *testing.T, admin map[string]string) {
+	vendor := newKeyPair(t, dev.DevVendorName)
 	document := dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{unsharedFeature("cad", 3, lease.DefaultProfile)}, time.Now().AddDate(0, 0, -1))
-	unsigned := writeTempFile(h.t, "lab.txt", strings.Replace(string(document), "tenant: default", "tenant: lab", 1))
-	h.mustRun("license", "sign", unsigned, "--key", vendor.Vendor.SignerFile, "--out", h.file("lab.lic"))
-	h.runAsAdmin("license", "trust", vendor.Vendor.VerifierKey)
-	h.runAsAdmin("license", "apply", h.file("lab.lic"))
+	unsigned := writeTempFile(t, "lab.txt", strings.Replace(string(document), "tenant: default", "tenant: lab", 1))
+	runExpecting(t, 0, nil, "license", "sign", unsigned, "--key", vendor.signerFile, "--out", unsigned+".lic")
+	runExpecting(t, 0, admin, "license", "trust", vendor.public)
+	runExpecting(t, 0, admin, "license", "apply", unsigned+".lic")
 }
 
 // An access token that is scoped to a user shows only that user's leases, queue entries and denials. A client token without a
@@ -57,14 +51,12 @@ func (h *nodeHost) installLabLicense() {
 func TestUserScopedTokenShowsOnlyOwnLeasesAndDenials(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	h := newHosts(t, 1)[0]
-	h.mustRun(h.setupArgs("init")...)
-	h.start()
-	h.waitForTolerance(0)
-	h.installLabLicense()
-	lab := h.workstation(h.runAsAdmin("token", "create", "--role", "admin", "--tenant", "lab"))
-	ann := h.workstation(h.runAsAdmin("token", "create", "--role", "client", "--tenant", "lab", "--user", "ann"))
-	farm := h.workstation(h.runAsAdmin("token", "create", "--role", "client", "--tenant", "lab"))
+	s := startCluster(t, withNodes(1))
+	installLabLicense(t, s.adminEnv())
+	inLab := func(flags ...string) workstation {
+		return workstation{t, s.envWithToken(s.newToken(t, append(flags, "--tenant", "lab")...))}
+	}
+	lab, ann, farm := inLab("--role", "admin"), inLab("--role", "client", "--user", "ann"), inLab("--role", "client")
 
 	lab.checkCommand(0, "status", "cad")
 	lab.checkCommand(cli.ExitNotAllowed, "status --tenant default", `scoped to tenant "lab"`)
@@ -87,7 +79,7 @@ func TestUserScopedTokenShowsOnlyOwnLeasesAndDenials(t *testing.T) {
 	ann.checkCommand(0, "doctor", "skip  cluster", "for user ann", "is the leader", "no seats available", "!seatkeeper leases")
 	farm.checkCommand(0, "lmutil lmstat -a -i", "Total of 3 licenses in use", "!ann ", "!zoltan")
 	farm.checkCommand(cli.ExitNotAllowed, "leases", "it needs the role viewer")
-	h.workstation("").checkCommand(cli.ExitError1, "doctor -q", "none was given", "!rejected")
+	workstation{t, s.envWithToken("")}.checkCommand(cli.ExitError1, "doctor -q", "none was given", "!rejected")
 }
 
 func TestClientsInAllowedNetworksNeedNoAccessToken(t *testing.T) {
@@ -100,12 +92,12 @@ func TestClientsInAllowedNetworksNeedNoAccessToken(t *testing.T) {
 	first.replaceInConfig("tls:", "tls:\n  min_version: 1.3")
 	first.start()
 	first.waitForTolerance(0)
-	first.installLabLicense()
+	installLabLicense(t, map[string]string{"SEATKEEPER_CONFIG": first.file("admin.yaml")})
 	second.mustRun(second.setupArgs("join", token)...)
 	second.start()
 	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 
-	anyone := second.workstation("")
+	anyone := workstation{t, map[string]string{"SEATKEEPER_ADDR": "https://" + second.apiAddress(), "SEATKEEPER_CACERT": second.file("ca.pem")}}
 	anyone.checkCommand(0, "checkout cad --user zoltan")
 	anyone.checkCommand(0, "run cad -- echo started", "started")
 	anyone.checkCommand(0, "doctor", "no access token was given", "for tenant lab", "reaches all nodes (2)")
@@ -116,12 +108,12 @@ func TestClientsInAllowedNetworksNeedNoAccessToken(t *testing.T) {
 	for _, h := range hosts {
 		h.replaceInConfig("networks", "show_holders: true\n  networks")
 		h.server.signal(syscall.SIGHUP)
-		h.waitForStdout("zoltan", "leases", "--stale", "--addr", "https://"+loopback(h.port), "--cacert", h.file("ca.pem"))
+		h.waitForStdout("zoltan", "leases", "--stale", "--addr", "https://"+h.apiAddress(), "--cacert", h.file("ca.pem"))
 	}
 	anyone.checkCommand(0, "lmutil lmstat -a", "zoltan ")
 
 	roots, _ := certs.ReadRoots(second.file("ca.pem"))
-	if conn, err := tls.Dial("tcp", loopback(second.port), &tls.Config{RootCAs: roots, MaxVersion: tls.VersionTLS12}); err == nil {
+	if conn, err := tls.Dial("tcp", second.apiAddress(), &tls.Config{RootCAs: roots, MaxVersion: tls.VersionTLS12}); err == nil {
 		conn.Close()
 		t.Error("the joined node accepts TLS 1.2")
 	}

@@ -31,7 +31,7 @@ func TestDoctorFindsWrongRaftPortInClusterCreatedByInit(t *testing.T) {
 	// The second node advertises a Raft port at which nothing listens.
 	second.mustRun(second.setupArgs("join", token)...)
 	config := readAll(t, second.file("seatkeeper.yaml"))
-	right, wrong := loopback(second.port+1), loopback(unused.port+1)
+	right, wrong := second.raftAddress(), unused.raftAddress()
 	second.replaceInConfig(`advertise: "`+right, `advertise: "`+wrong)
 	second.start()
 	first.waitForStdout(wrong, "operator", "autopilot", "state", "--config", first.file("admin.yaml"))

@@ -58,7 +58,7 @@ func TestJoinedNodesInheritClusterSettings(t *testing.T) {
 	first.replaceInConfig("acl:", fmt.Sprintf(`audit: {file: %s}
 notify: {command: %s, template: %s}
 oidc: {issuer: "https://%s", client_id: seats, client_secret: "a&b: c", admins: [it], scopes: [], ca: %s}
-acl:`, first.file("data/audit.log"), command, template, loopback(first.port), first.file("ca.pem")))
+acl:`, first.file("data/audit.log"), command, template, first.apiAddress(), first.file("ca.pem")))
 	first.replaceInConfig("backups:", "backups:\n  every: 1m")
 	first.start()
 	first.waitForTolerance(0)

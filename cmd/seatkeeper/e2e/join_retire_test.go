@@ -39,7 +39,7 @@ func TestRetiringRunningLeaderDoesNotInterruptLeases(t *testing.T) {
 	}
 	install("cad")
 	token := strings.TrimSpace(out.runAsAdmin("token", "create", "--role", "client"))
-	client := []string{"--addr", "https://" + loopback(out.port), "--cacert", out.file("ca.pem")}
+	client := []string{"--addr", "https://" + out.apiAddress(), "--cacert", out.file("ca.pem")}
 	holder := start(t, []string{"SEATKEEPER_TOKEN=" + token}, append(client, "run", "cad", "--user", "holder", "--on-lost", "term", "--", "sleep", "1d")...)
 	out.waitForStdout("holder", "leases", "--config", out.file("admin.yaml"))
 	if code, _, stderr := run(t, map[string]string{"SEATKEEPER_TOKEN": token}, append(client, "operator", "raft", "retire-peer", out.name)...); code != cli.ExitNotAllowed {
@@ -55,7 +55,7 @@ func TestRetiringRunningLeaderDoesNotInterruptLeases(t *testing.T) {
 	}
 	out.waitForStdout("retired: node-1-", "operator", "autopilot", "state", "--config", out.file("admin.yaml"))
 	rebuilt.name = out.name
-	rebuilt.wantFailure(cli.ExitUsage, "admit-peer", rebuilt.setupArgs("join", joinToken, "--addr", loopback(member.port))...)
+	rebuilt.wantFailure(cli.ExitUsage, "admit-peer", rebuilt.setupArgs("join", joinToken, "--addr", member.apiAddress())...)
 	out.runAsAdmin("operator", "gossip", "rotate-key")
 	install("confidential")
 	for _, h := range []*nodeHost{member, out} {

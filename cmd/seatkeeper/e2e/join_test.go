@@ -26,30 +26,33 @@ import (
 
 var certLifetime = flag.Duration("cert-lifetime", 10*time.Second, "lifetime of the certificates in TestCertificatesRenewUnderLoad")
 
-// A nodeHost simulates a machine on which init or join sets up a node. It consists of a directory and three loopback ports.
+// A nodeHost simulates a machine on which init or join sets up a node. It consists of a directory and a loopback address.
+// It is only for tests whose subject is one of those commands.
 type nodeHost struct {
 	t         *testing.T
 	name, dir string
+	ip        string
 	port      int
 	server    *process
 }
 
 func newHosts(t *testing.T, n int) (hosts []*nodeHost) {
-	var port int
+	addresses := reserveAddresses(t)
 	for i := range n {
-		if i%3 == 0 { // each reservation has the ports of three nodes
-			port = takePorts(t)
-		}
-		hosts = append(hosts, &nodeHost{t: t, name: fmt.Sprint("node-", i+1), dir: t.TempDir(), port: port + dev.PortsPerNode*(i%3)})
+		hosts = append(hosts, &nodeHost{t: t, name: fmt.Sprint("node-", i+1), dir: t.TempDir(), ip: addresses.nextIP(), port: nodePort})
 	}
 	return hosts
 }
 
+func (h *nodeHost) apiAddress() string { return hostPort(h.ip, h.port) }
+
+func (h *nodeHost) raftAddress() string { return hostPort(h.ip, h.port+1) }
+
 func (h *nodeHost) file(name string) string { return filepath.Join(h.dir, name) }
 
-// setupArgs appends the flags that make init or join use this host's directory, name and ports.
+// setupArgs appends the flags that make init or join use this host's directory, name and address.
 func (h *nodeHost) setupArgs(args ...string) []string {
-	return append(args, "--config", h.file("seatkeeper.yaml"), "--data-dir", h.file("data"), "--name", h.name, "--advertise", "127.0.0.1", "--port", strconv.Itoa(h.port))
+	return append(args, "--config", h.file("seatkeeper.yaml"), "--data-dir", h.file("data"), "--name", h.name, "--advertise", h.ip, "--port", strconv.Itoa(h.port))
 }
 
 // mustRun runs a command that must succeed, and returns its standard output.
@@ -117,7 +120,7 @@ func (h *nodeHost) certificate() (leaf *x509.Certificate) {
 		if err != nil {
 			return err
 		}
-		conn, err := tls.Dial("tcp", loopback(h.port), &tls.Config{RootCAs: roots})
+		conn, err := tls.Dial("tcp", h.apiAddress(), &tls.Config{RootCAs: roots})
 		if err != nil {
 			return err
 		}
@@ -152,9 +155,9 @@ func TestJoinRefusesBadTokens(t *testing.T) {
 	second.wantFailure(cli.ExitNotAllowed, "has expired", second.setupArgs("join", expired)...)
 	second.wantFailure(cli.ExitNotAllowed, "revoked", second.setupArgs("join", revoked.Token)...)
 	second.wantFailure(cli.ExitUsage, "altered", second.setupArgs("join", token[:len(token)-3])...)
-	second.wantFailure(cli.ExitNotAllowed, "another cluster", second.setupArgs("join", foreign, "--addr", loopback(first.port))...)
+	second.wantFailure(cli.ExitNotAllowed, "another cluster", second.setupArgs("join", foreign, "--addr", first.apiAddress())...)
 	second.wantFailure(cli.ExitNotAllowed, "needs a valid join token", second.setupArgs("join", withAdmin.Text())...)
-	second.wantFailure(cli.ExitUsage, "same name", (&nodeHost{name: first.name, dir: second.dir, port: second.port}).setupArgs("join", token)...)
+	second.wantFailure(cli.ExitUsage, "same name", (&nodeHost{name: first.name, dir: second.dir, ip: second.ip, port: second.port}).setupArgs("join", token)...)
 	if left, _ := filepath.Glob(second.file("*.*")); len(left) > 0 {
 		t.Errorf("the refused joins left %v", left)
 	}
@@ -169,7 +172,7 @@ func TestJoinRefusesBadTokens(t *testing.T) {
 	second.start()
 	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 	eventually(t, "the join in the audit log", func() error {
-		if audit := string(readAll(t, first.file("audit"))); !strings.Contains(audit, "node-2 at "+loopback(second.port+1)+" from 127.0.0.1") {
+		if audit := string(readAll(t, first.file("audit"))); !strings.Contains(audit, "node-2 at "+second.raftAddress()+" from 127.0.0.1") {
 			return errors.New(audit)
 		}
 		return nil
@@ -258,9 +261,9 @@ func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 	}
 	hosts[1].start()
 	hosts[2].start()
-	first.waitForStdout(loopback(hosts[2].port), "members", "--config", first.file("admin.yaml"), "--addr", "https://"+loopback(hosts[1].port))
+	first.waitForStdout(hosts[2].apiAddress(), "members", "--config", first.file("admin.yaml"), "--addr", "https://"+hosts[1].apiAddress())
 	eventually(t, "gossip between the two nodes", func() error {
-		if _, out, _ := run(t, nil, "members", "--config", first.file("admin.yaml"), "--addr", "https://"+loopback(hosts[1].port)); strings.Count(out, " alive ") != 2 {
+		if _, out, _ := run(t, nil, "members", "--config", first.file("admin.yaml"), "--addr", "https://"+hosts[1].apiAddress()); strings.Count(out, " alive ") != 2 {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
@@ -276,11 +279,11 @@ func TestCertificatesRenewUnderLoad(t *testing.T) {
 	first.replaceInConfig("  peer_name:", fmt.Sprintf("  cert_lifetime: %v\n  peer_name:", *certLifetime))
 	first.replaceInConfig("  timeout: ", "  timeout: 1s # ") // a busy machine must not cause elections
 	first.start()
-	addresses := "https://" + loopback(first.port)
+	addresses := "https://" + first.apiAddress()
 	for _, h := range hosts[1:] {
 		h.mustRun(h.setupArgs("join", token, "--timeout", "1m")...)
 		h.start()
-		addresses += ",https://" + loopback(h.port)
+		addresses += ",https://" + h.apiAddress()
 	}
 	first.waitForTolerance(1)
 	vendor := &dev.Cluster{Dir: t.TempDir()}

@@ -35,7 +35,7 @@ var allowedDenials = map[lease.Reason]bool{lease.NoSeats: true, lease.ReservedFo
 // after a checkout, and removes them before it checks in.
 type workload struct {
 	t           *testing.T
-	s           *story
+	s           *testCluster
 	stop        chan struct{}
 	operations  atomic.Int64 // successful checkouts, check-ins and renewals
 	mu          sync.Mutex
@@ -153,7 +153,7 @@ func (c *workload) checkOutAndIn(user string, s *client.Session, n int) {
 }
 
 func TestFiftyClientsSurviveALeaderKill(t *testing.T) {
-	s := startStory(t, unsharedFeature("crowd", workloadSeats, workloadProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("crowd", workloadSeats, workloadProfile)))
 	c := &workload{t: t, s: s, stop: make(chan struct{}), seatHolders: map[int]string{}, held: map[string]*client.Lease{}}
 	var wg sync.WaitGroup
 	for i := range workloadHolders + workloadRenewers + workloadChurners {

@@ -13,13 +13,10 @@ import (
 )
 
 // applyOnTerminal runs "license apply" on a terminal, types an answer, and returns the exit code.
-func (c *customer) applyOnTerminal(file, answer string) int {
+func (c *licensee) applyOnTerminal(file, answer string) int {
 	keyboard, attach := openTerminal(c.t)
 	cmd := exec.CommandContext(c.t.Context(), programUnderTest(c.t), "license", "apply", "--replace", file)
-	cmd.Env = dev.WithoutSettings(os.Environ())
-	for name, value := range c.adminEnv {
-		cmd.Env = append(cmd.Env, name+"="+value)
-	}
+	cmd.Env = append(dev.WithoutSettings(os.Environ()), environment(c.adminEnv())...)
 	attach(cmd)
 	cmd.Stderr = cmd.Stdin.(*os.File)
 	fmt.Fprintln(keyboard, answer)
@@ -32,14 +29,14 @@ func (c *customer) applyOnTerminal(file, answer string) int {
 func TestReplacementLicenseThatLocksOutProgramsCausesWarnings(t *testing.T) {
 	t.Parallel()
 	old, rotated := newKeyPair(t, "acme"), newKeyPair(t, "acme")
-	c := startCustomer(t, old.public, rotated.public)
+	c := newLicensee(t, old.public, rotated.public)
 	const entry = "\nfeature: draw\nversion: 1.0\ncount: 2\nexpiry: never\nserial: s1\n"
 	installed := c.sign("order", 1, entry, old, rotated)
 	c.apply(0, installed)
 	sign := func(day int, more ...string) (file, warnings string) {
 		document := writeTempFile(t, "order.txt", fmt.Sprintf("seatkeeper-license/1\nlicense: order\nvendor: acme\ntenant: default\ncluster: any\nissued: 2026-02-%02d\nfinal: yes\n%s", day, entry))
 		args := []string{"license", "sign", document, "--previous", installed, "--key", rotated.signerFile}
-		signed, warnings := c.cli(0, nil, append(args, more...)...)
+		signed, warnings := runExpecting(t, 0, nil, append(args, more...)...)
 		return writeTempFile(t, "order.lic", signed), warnings
 	}
 	lockouts := []string{"is not signed with acme+", "is not bound to the cluster's key"}
@@ -49,7 +46,7 @@ func TestReplacementLicenseThatLocksOutProgramsCausesWarnings(t *testing.T) {
 	}
 	careless, warnings := sign(1)
 	wantWords(t, "license sign", warnings, lockouts...)
-	_, warnings = c.cli(0, c.adminEnv, "license", "apply", "--replace", "--dry-run", careless)
+	_, warnings = runExpecting(t, 0, c.adminEnv(), "license", "apply", "--replace", "--dry-run", careless)
 	wantWords(t, "the dry run", warnings, lockouts...)
 
 	if code := c.applyOnTerminal(careless, "no"); code != cli.ExitError1 {
@@ -57,7 +54,7 @@ func TestReplacementLicenseThatLocksOutProgramsCausesWarnings(t *testing.T) {
 	}
 	c.wantCheckout("order", old)
 
-	_, warnings = c.cli(0, c.adminEnv, "license", "apply", "--replace", careless)
+	_, warnings = runExpecting(t, 0, c.adminEnv(), "license", "apply", "--replace", careless)
 	wantWords(t, "license apply in a script", warnings, lockouts...)
 	c.wantCheckout("not_genuine", old)
 }

@@ -9,8 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -43,26 +41,23 @@ func newKeyPair(t *testing.T, vendor string) keyPair {
 	return keyPair{writeTempFile(t, "signer.key", signer), public}
 }
 
-// customer is a cluster with TLS and authentication, of which programs can reach only one follower.
-type customer struct {
-	*secureStory
-	adminEnv, programEnv map[string]string
-	licenseRequestFile   string
-	releasedPrograms     map[string]string // the path of a program, by the commit of its SDK
+// A licensee is a vendor's customer. Its programs can reach only one follower of its cluster.
+type licensee struct {
+	*testCluster
+	t                  *testing.T
+	reachable          *dev.Node
+	programEnv         map[string]string
+	licenseRequestFile string
+	releasedPrograms   map[string]string // the path of a program, by the commit of its SDK
 }
 
-func startCustomer(t *testing.T, trusted ...string) *customer {
-	c := &customer{releasedPrograms: map[string]string{}}
-	c.secureStory = startSecure(t, func(cfg *config.Config) { cfg.TrustedKeys = trusted })
-	leader := c.waitForLeader(c.clientEnv("ann", ""))
-	token, _ := c.cli(0, c.clientEnv("ann", ""), "acl", "bootstrap")
-	c.adminEnv = c.clientEnv("ann", strings.TrimSpace(token))
-	token, _ = c.cli(0, c.adminEnv, "token", "create", "--role", "client")
-	c.programEnv = c.clientEnv("ann", strings.TrimSpace(token))
-	c.programEnv["SEATKEEPER_ADDR"] = "https://" + c.Nodes[slices.IndexFunc(c.Nodes, func(n *dev.Node) bool { return n != leader })].API
+func newLicensee(t *testing.T, trustedKeys ...string) *licensee {
+	s := startCluster(t, withConfig(func(c *config.Config) { c.TrustedKeys = trustedKeys }))
+	c := &licensee{testCluster: s, t: t, reachable: s.follower(t), releasedPrograms: map[string]string{}}
+	c.programEnv = s.clientEnv(c.reachable)
 	c.programEnv["SEATKEEPER_FORWARD"], c.programEnv["XDG_CONFIG_HOME"] = "true", t.TempDir()
 	eventually(t, "the cluster's key", func() error {
-		code, out, stderr := run(t, c.adminEnv, "license", "request")
+		code, out, stderr := run(t, c.adminEnv(), "license", "request")
 		if c.licenseRequestFile = writeTempFile(t, "request.txt", out); code != 0 {
 			return errors.New(stderr)
 		}
@@ -73,7 +68,7 @@ func startCustomer(t *testing.T, trusted ...string) *customer {
 
 // sign signs a license and returns the name of its file. The license is bound to the cluster unless its ID is "trial". The text
 // argument follows the required lines of the header.
-func (c *customer) sign(id string, day int, text string, keys ...keyPair) string {
+func (c *licensee) sign(id string, day int, text string, keys ...keyPair) string {
 	c.t.Helper()
 	vendor, _ := license.VendorOf(keys[0].public)
 	document := writeTempFile(c.t, id+".txt", fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: default\ncluster: any\nissued: 2026-01-%02d\n%s\n", id, vendor, day, text))
@@ -84,21 +79,21 @@ func (c *customer) sign(id string, day int, text string, keys ...keyPair) string
 	for _, k := range keys {
 		args = append(args, "--key", k.signerFile)
 	}
-	c.cli(0, nil, args...)
+	runExpecting(c.t, 0, nil, args...)
 	return document + ".lic"
 }
 
-func (c *customer) apply(want int, file string, words ...string) {
+func (c *licensee) apply(want int, file string, words ...string) {
 	c.t.Helper()
-	out, stderr := c.cli(want, c.adminEnv, "license", "apply", "--replace", file)
+	out, stderr := runExpecting(c.t, want, c.adminEnv(), "license", "apply", "--replace", file)
 	wantWords(c.t, "license apply", out+stderr, words...)
 }
 
 // checkout acts as a program that is built with the current SDK. The seat is held until the test ends.
-func (c *customer) checkout(key keyPair, more ...client.Option) (*client.Lease, error) {
-	cfg := client.Config{Addresses: []string{c.programEnv["SEATKEEPER_ADDR"]}, Forward: true, Token: c.programEnv["SEATKEEPER_TOKEN"], CACert: c.programEnv["SEATKEEPER_CACERT"],
-		ClientCert: c.programEnv["SEATKEEPER_CLIENT_CERT"], ClientKey: c.programEnv["SEATKEEPER_CLIENT_KEY"],
-		VendorKeys: []string{key.public}, MarkFile: filepath.Join(c.t.TempDir(), "marks"), CheckInterval: time.Second}
+func (c *licensee) checkout(key keyPair, more ...client.Option) (*client.Lease, error) {
+	cfg := c.sdkConfig(c.reachable)
+	cfg.Forward, cfg.CheckInterval = true, time.Second
+	cfg.VendorKeys, cfg.MarkFile = []string{key.public}, filepath.Join(c.t.TempDir(), "marks")
 	l, err := client.Checkout(c.t.Context(), "draw", client.WithConfig(cfg), client.WithSession(client.SessionConfig{BorrowFolder: c.t.TempDir()}), client.Options(more...))
 	if err == nil {
 		c.t.Cleanup(func() { _ = l.Close() })
@@ -107,7 +102,7 @@ func (c *customer) checkout(key keyPair, more ...client.Option) (*client.Lease, 
 }
 
 // wantCheckout checks out a seat. The want argument is the expected license ID, or the expected error reason.
-func (c *customer) wantCheckout(want string, key keyPair, more ...client.Option) *client.Lease {
+func (c *licensee) wantCheckout(want string, key keyPair, more ...client.Option) *client.Lease {
 	c.t.Helper()
 	l, err := c.checkout(key, more...)
 	got := string(client.ReasonOf(err))
@@ -121,14 +116,11 @@ func (c *customer) wantCheckout(want string, key keyPair, more ...client.Option)
 }
 
 // wantReleasedCheckouts is like wantCheckout, for programs that were built with the released SDKs and exit immediately.
-func (c *customer) wantReleasedCheckouts(want string, key keyPair) {
+func (c *licensee) wantReleasedCheckouts(want string, key keyPair) {
 	c.t.Helper()
 	for commit, program := range c.releasedPrograms {
 		cmd := exec.CommandContext(c.t.Context(), program, "draw", key.public)
-		cmd.Env = dev.WithoutSettings(os.Environ())
-		for name, value := range c.programEnv {
-			cmd.Env = append(cmd.Env, name+"="+value)
-		}
+		cmd.Env = append(dev.WithoutSettings(os.Environ()), environment(c.programEnv)...)
 		if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
 			c.t.Fatalf("a program of release %.7s got %s, want %s (%v)", commit, out, want, err)
 		}
@@ -139,7 +131,7 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	acme, rotated, zeta := newKeyPair(t, "acme"), newKeyPair(t, "acme"), newKeyPair(t, "zeta")
-	c := startCustomer(t, acme.public, zeta.public)
+	c := newLicensee(t, acme.public, zeta.public)
 	for _, commit := range sdkReleases {
 		c.releasedPrograms[commit] = buildAgainstRelease(t, commit, "shippedprogram")
 	}
@@ -154,7 +146,7 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	// A second vendor sells a feature of the same name.
 	c.apply(0, c.sign("zeta-1", 1, entry("z", "pro", 1, "never", "linger: 30m"), zeta))
 	c.wantCheckout("not_genuine", acme)
-	if free, _ := c.cli(0, c.adminEnv, "free", "draw"); free != "1\n" {
+	if free, _ := runExpecting(t, 0, c.adminEnv(), "free", "draw"); free != "1\n" {
 		t.Errorf("the failed start left the other vendor's seat in use: free prints %q", free)
 	}
 	c.apply(0, c.sign("trial", 1, entry("t", "trial", 5, "2099-01-31", ""), acme))
@@ -175,7 +167,7 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	}
 	second := c.wantCheckout("order", acme, bound)
 	c.wantCheckout("no_seats", acme, pro)
-	c.cli(0, c.adminEnv, "license", "remove", "trial")
+	runExpecting(t, 0, c.adminEnv(), "license", "remove", "trial")
 	waitForLicenseExpired(t, trial)
 
 	// The customer adds a seat, and later renews all seats in one file.
@@ -209,7 +201,7 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 
 	// The vendor rotates its key. The customer's configuration stays the same, and the seats count once.
 	c.wantCheckout("not_genuine", rotated)
-	c.cli(0, c.adminEnv, "license", "apply", c.sign("order", 5, downgrade, acme, rotated))
+	runExpecting(t, 0, c.adminEnv(), "license", "apply", c.sign("order", 5, downgrade, acme, rotated))
 	c.wantReleasedCheckouts("order", acme)
 	c.wantReleasedCheckouts("order", rotated)
 	c.wantCheckout("order", rotated)
@@ -224,10 +216,10 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	if err := cmp.Or(c.Stop(), c.Start()); err != nil {
 		t.Fatal(err)
 	}
-	c.waitForLeader(c.adminEnv)
+	c.waitForVoters(t)
 	c.apply(cli.ExitNotAllowed, c.sign("order", 5, downgrade, acme), "revoked")
 	c.wantCheckout("not_genuine", acme)
-	_, note := c.cli(0, c.adminEnv, "license", "list")
+	_, note := runExpecting(t, 0, c.adminEnv(), "license", "list")
 	wantWords(t, "license list", note, "license order was revoked", "final")
 }
 

@@ -13,32 +13,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-// updateNodeConfig changes the config file of a node for its next start.
-func updateNodeConfig(n *dev.Node, t *testing.T, change func(*config.Config)) {
-	t.Helper()
-	l, err := config.Load(n.Config, clitest.NoEnv, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	change(&l.Config)
-	text, err := yaml.Marshal(l.Config)
-	if err == nil {
-		err = os.WriteFile(n.Config, text, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // supervise restarts a node one second after each exit, as systemd does. If the node exits with a code for which the systemd unit
 // does not restart it, supervise returns that code.
@@ -66,13 +47,13 @@ func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const total = 10
-	s := startStory(t, unsharedFeature("cad", total, shortProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", total, shortProfile)))
 	for _, n := range s.Nodes {
 		n.Kill()
 	}
 	old, left := s.Nodes[:2], s.Nodes[2]
 	for _, n := range s.Nodes {
-		updateNodeConfig(n, t, func(c *config.Config) { c.Join = []string{old[0].Gossip, old[1].Gossip} })
+		editNodeConfig(t, n, func(c *config.Config) { c.Join = []string{old[0].Gossip, old[1].Gossip} })
 	}
 	if code, _, stderr := recoverNode(t, left, "--yes", "--fence", "1s"); code != cli.ExitOK {
 		t.Fatalf("recover: %d %s", code, stderr)
@@ -81,7 +62,7 @@ func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the recovered node leads", func() error { // otherwise the old nodes would continue without it
-		if code, _, stderr := run(t, nil, "status", "--addr", left.API); code != cli.ExitOK {
+		if code, _, stderr := run(t, s.adminEnv(left), "status"); code != cli.ExitOK {
 			return errors.New(stderr)
 		}
 		return nil
@@ -95,7 +76,7 @@ func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		var got pb.CheckoutResponse
-		r, err := post(ctx, web.http, n.API, "/v1/checkout", string(body), &got)
+		r, err := post(ctx, web.http, s.url(n), "/v1/checkout", string(body), &got)
 		return err == nil && r == nil && len(got.Leases) > 0
 	}
 
@@ -138,7 +119,7 @@ func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
 func TestOldDataDirectoryIsRejectedAfterRestoreIntoNewCluster(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unsharedFeature("cad", 1, shortProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 1, shortProfile)))
 	backup := filepath.Join(s.Dir, "cluster.snap")
 	must := func(args ...string) {
 		t.Helper()
@@ -158,9 +139,7 @@ func TestOldDataDirectoryIsRejectedAfterRestoreIntoNewCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.Start(); err != nil {
-		t.Fatal(err)
-	}
+	s.replaceWithNewCluster(t)
 	must("snapshot", "restore", backup, "--yes", "--force-cluster-id")
 	program.mustRenewWithProof(t)
 
@@ -169,7 +148,7 @@ func TestOldDataDirectoryIsRejectedAfterRestoreIntoNewCluster(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(old.Dir), os.Rename(old.Dir+".old", old.Dir)); err != nil {
 		t.Fatal(err)
 	}
-	updateNodeConfig(old, t, func(c *config.Config) { c.Join = []string{old.Gossip} })
+	editNodeConfig(t, old, func(c *config.Config) { c.Join = []string{old.Gossip} })
 	for range 2 {
 		wantPermanentExit(old, t, "replaced from a backup")
 	}

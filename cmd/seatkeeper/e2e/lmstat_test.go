@@ -47,7 +47,7 @@ func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 	old.Version, cad.Version = "2025.0", "2026.0"
 	van := unsharedFeature("van", 2, p)
 	van.Borrow = "24h"
-	s := startStory(t, old, cad, sampleFeature("shared", 3, p), unsharedFeature("sticky", 2, p), van)
+	s := startCluster(t, withFeatures(old, cad, sampleFeature("shared", 3, p), unsharedFeature("sticky", 2, p), van))
 	installUncountedAndExpired(t, s)
 	options := filepath.Join(t.TempDir(), "acme.opt")
 	text := "GROUP designers zoe kim\nRESERVE 2 cad GROUP designers\nRESERVE 1 cad USER max\nLINGER sticky 3600\n"
@@ -74,7 +74,8 @@ func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 	if _, err := s.conn.Seats.Checkin(t.Context(), &pb.CheckinRequest{SessionId: gone.Session.Id, SessionSecret: gone.Session.Secret}); err != nil {
 		t.Fatal(err)
 	}
-	borrowed := map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_BORROW_FOLDER": t.TempDir()}
+	borrowed := s.clientEnv()
+	borrowed["SEATKEEPER_BORROW_FOLDER"] = t.TempDir()
 	if code, out, stderr := run(t, borrowed, "borrow", "van", "--for", "8h", "--user", "tom", "--host", "laptop"); code != cli.ExitOK {
 		t.Fatalf("borrow: %d %s%s", code, out, stderr)
 	}
@@ -168,7 +169,7 @@ func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 }
 
 // installUncountedAndExpired installs a license with an uncounted feature and an expired feature.
-func installUncountedAndExpired(t *testing.T, s *story) {
+func installUncountedAndExpired(t *testing.T, s *testCluster) {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)
 	if err != nil {

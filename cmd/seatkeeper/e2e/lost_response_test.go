@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"sync/atomic"
 	"testing"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
@@ -23,8 +21,8 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // loseFirstLargeResponse starts a TCP proxy to a node. The first connection that carries a large request gets no further
 // responses, and is sent to the returned channel so that the test can close it.
-func loseFirstLargeResponse(t *testing.T, node string) (address string, muted <-chan net.Conn) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+func loseFirstLargeResponse(t *testing.T, node *dev.Node) (address string, muted <-chan net.Conn) {
+	l, err := net.Listen("tcp", hostPort(ipOf(node), 0)) // the node's certificate is valid for this address
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +31,7 @@ func loseFirstLargeResponse(t *testing.T, node string) (address string, muted <-
 	var chosen atomic.Bool
 	relay := func(client net.Conn) {
 		defer client.Close()
-		server, err := net.Dial("tcp", node)
+		server, err := net.Dial("tcp", node.API)
 		if err != nil {
 			return
 		}
@@ -63,26 +61,21 @@ func TestLicenseApplyThroughAFollowerSurvivesALostResponse(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	zeta := newKeyPair(t, "zeta")
-	s := startSecure(t, func(c *config.Config) { c.TrustedKeys = append(c.TrustedKeys, zeta.public) })
-	leader := s.waitForLeader(s.clientEnv("ann", ""))
-	token := s.bootstrap()
+	s := startCluster(t)
+	s.mustSucceed(t, "license", "trust", zeta.public)
 	text := "seatkeeper-license/1\nlicense: zeta-1\nvendor: zeta\ntenant: lab\ncluster: any\nissued: 2026-01-01\n"
 	for i := 0; len(text) < largeRequest; i++ {
 		text += fmt.Sprintf("\nfeature: f%d\nversion: 1.0\ncount: 3\nexpiry: never\nserial: z%[1]d\n", i)
 	}
 	document := writeTempFile(t, "zeta.txt", text)
-	s.cli(0, nil, "license", "sign", document, "--key", zeta.signerFile, "--out", document+".lic")
+	runExpecting(t, 0, nil, "license", "sign", document, "--key", zeta.signerFile, "--out", document+".lic")
 
-	address, muted := loseFirstLargeResponse(t, s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })].API)
-	env := []string{"SEATKEEPER_FORWARD=true"}
-	settings := s.clientEnv("ann", token)
-	settings["SEATKEEPER_ADDR"] = "https://" + address
-	for name, value := range settings {
-		env = append(env, name+"="+value)
-	}
-	apply := start(t, env, "license", "apply", document+".lic")
+	address, muted := loseFirstLargeResponse(t, s.follower(t))
+	env := s.adminEnv()
+	env["SEATKEEPER_ADDR"], env["SEATKEEPER_FORWARD"] = "https://"+address, "true"
+	apply := start(t, environment(env), "license", "apply", document+".lic")
 	eventually(t, "the license to be installed", func() error {
-		if _, free, stderr := run(t, s.clientEnv("ann", token), "free", "f0", "--tenant", "lab"); free != "3\n" {
+		if _, free, stderr := s.cli(t, "free", "f0", "--tenant", "lab"); free != "3\n" {
 			return fmt.Errorf("free prints %q: %s", free, stderr)
 		}
 		return nil

@@ -6,11 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -24,33 +21,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// startNewNode starts a node that is not a member yet. It has a new name, new addresses and an empty data directory.
-func (s *story) startNewNode(t *testing.T, name string) *dev.Node {
-	t.Helper()
-	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
-	p, old := takePorts(t), s.Nodes[0]
-	n := &dev.Node{Name: name, API: address(p), Raft: address(p + 1), Gossip: address(p + 2),
-		Dir: filepath.Join(s.Dir, name), Config: filepath.Join(s.Dir, name+".yaml"), Binary: old.Binary}
-	var kept [2]string
-	for i, file := range []string{"cluster.name", "gossip.key"} {
-		data, err := os.ReadFile(filepath.Join(s.Dir, file))
-		if err != nil {
-			t.Fatal(err)
-		}
-		kept[i] = strings.TrimSpace(string(data))
-	}
-	if err := s.WriteNodeConfig(n, kept[0], kept[1]); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
-	s.Nodes = append(s.Nodes, n)
-	return n
-}
-
 // readAutopilotState returns the output of "operator autopilot state".
-func (s *story) readAutopilotState(t *testing.T) *pb.AutopilotStateResponse {
+func (s *testCluster) readAutopilotState(t *testing.T) *pb.AutopilotStateResponse {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "operator", "autopilot", "state", "-o", "json")
 	if code != cli.ExitOK {
@@ -78,18 +50,18 @@ func TestReplacingNodesUnderLoadLosesNoSeats(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const total = 4
-	s := startStory(t, unsharedFeature("cad", total, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", total, longGraceProfile)))
 	_, holder := s.newSDKSession(t, "holder", nil, client.SessionConfig{})
 	held := mustCheckout(t, holder, "cad", 1)
 	program := s.startVerifyingProgram(t)
 	most := s.trackPeakUsage(t)
 	var workers sync.WaitGroup
 	ended := make(chan struct{})
-	known := *s.Cluster // the HTTP clients never learn of the new nodes
-	known.Nodes = slices.Clone(s.Nodes)
+	known := *s // the HTTP clients never learn of the new nodes
+	known.Cluster = &dev.Cluster{Nodes: slices.Clone(s.Nodes)}
 	for i := range 3 { // each worker checks out and in until the replacements are done
 		web := s.newWebSession(t, fmt.Sprintf("worker%d", i), nil)
-		web.s = &story{Cluster: &known, t: t}
+		web.s = &known
 		workers.Go(func() {
 			for !dev.IsClosed(ended) {
 				var got pb.CheckoutResponse
@@ -160,9 +132,9 @@ func TestReplacingNodesUnderLoadLosesNoSeats(t *testing.T) {
 }
 
 // replaceVoter replaces a stopped node with a new one, and waits until the cluster is healthy.
-func (s *story) replaceVoter(t *testing.T, old *dev.Node, id, name string) *dev.Node {
+func (s *testCluster) replaceVoter(t *testing.T, old *dev.Node, id, name string) *dev.Node {
 	t.Helper()
-	fresh := s.startNewNode(t, name)
+	fresh := s.addNode(t, name)
 	eventually(t, name+" replaces "+old.Name, func() error {
 		if code, stdout, stderr := s.cli(t, "operator", "raft", "replace-peer", old.Name, name); code != cli.ExitOK || !strings.Contains(stdout, "has replaced "+id+" as a voter") {
 			return errors.New(stderr + stdout)
@@ -191,7 +163,7 @@ func recoverNode(t *testing.T, n *dev.Node, args ...string) (code int, stdout, s
 func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unsharedFeature("cad", 2, shortProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, shortProfile)))
 	early := s.newWebSession(t, "early", nil)
 	earlyLease := early.checkout(t, "cad", 1)
 	s.waitForSameState(t)
@@ -251,8 +223,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "third"); code != cli.ExitNoSeat || !strings.Contains(stderr, "recovered without a quorum") {
 		t.Errorf("checkout within the fence: %d, %s", code, stderr)
 	}
-	old := others[0]
-	s.wantOldNodeRejected(t, old)
+	s.wantOldNodeRejected(t, others[0])
 
 	third := s.newWebSession(t, "third", nil)
 	got := third.checkout(t, "cad", 1)
@@ -268,15 +239,15 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	if third.verify(t, uint64(lateLease.Ref().ID), uint64(lateLease.Token())) {
 		t.Error("the fencing token of the lost lease is still valid")
 	}
-	if err := os.RemoveAll(old.Dir); err != nil {
-		t.Fatal(err)
+	for _, n := range others {
+		if err := os.RemoveAll(n.Dir); err != nil {
+			t.Fatal(err)
+		}
+		startNode(t, n)
 	}
-	if err := old.Start(); err != nil {
-		t.Fatal(err)
-	}
-	s.Nodes = append(s.Nodes, old)
-	eventually(t, "the old node to join as a voter with an empty data directory", func() error {
-		if state := s.readAutopilotState(t); len(state.Voters) != 2 {
+	s.Nodes = append(s.Nodes, others...)
+	eventually(t, "the old nodes to join as voters with empty data directories", func() error {
+		if state := s.readAutopilotState(t); len(state.Voters) != 3 {
 			return fmt.Errorf("%v", state)
 		}
 		return nil
@@ -285,7 +256,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 }
 
 // wantOldNodeRejected starts a lost node with its old data. The node must exit permanently without joining the cluster.
-func (s *story) wantOldNodeRejected(t *testing.T, old *dev.Node) {
+func (s *testCluster) wantOldNodeRejected(t *testing.T, old *dev.Node) {
 	t.Helper()
 	wantPermanentExit(old, t, "recovered without this node")
 	if state := s.readAutopilotState(t); len(state.Servers) != 1 {

@@ -3,20 +3,17 @@
 package e2e
 
 import (
-	"cmp"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
-	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -41,15 +38,12 @@ func lmstatUsersLine(feature string, total, inUse int) string {
 	return fmt.Sprintf("Users of %s:  (Total of %d licenses issued;  Total of %d licenses in use)", feature, total, inUse)
 }
 
-// startDevWith starts a development cluster with the given binary.
-func startDevWith(t *testing.T, binary string, flags ...string) (*process, dev.Ready) {
-	t.Helper()
-	p := startProcess(t, nil, exec.Command(binary, append([]string{"dev", "--port", strconv.Itoa(takePorts(t)), "-o", "json"}, flags...)...))
-	var ready dev.Ready
-	if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
-		t.Fatal(err)
+// withSitesBinary makes a cluster run the binary that -sites-binary names, if there is one.
+func withSitesBinary() clusterOption {
+	if *sitesBinary == "" {
+		return func(*clusterOptions) {}
 	}
-	return p, ready
+	return withRelease(*sitesBinary)
 }
 
 // replaceReport replaces a file atomically, so that a mirror never reads a part of it.
@@ -65,9 +59,8 @@ func replaceReport(t *testing.T, name, text string) {
 func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	binary := cmp.Or(*sitesBinary, programUnderTest(t))
-	_, ready := startDevWith(t, binary)
-	env := []string{"SEATKEEPER_ADDR=" + strings.Join(ready.Addresses, ",")}
+	s := startCluster(t, withSitesBinary(), withFeatures(sampleFeature("cad", 10, lease.DefaultProfile)))
+	binary, env, mirrorEnv := s.Nodes[0].Binary, environment(s.adminEnv()), environment(s.envWithRole(t, "mirror"))
 	const holder = "    u1 ws1 ws1 (v8.0) (lic1/27000 101), start Mon 2/16/2026 8:00"
 	busy := func(feature string) string {
 		return lmstatReport("lic1", lmstatUsersLine(feature, 1, 1), `  "`+feature+`" v9.0, vendor: flex, expiry: 30-jun-2099`, holder, "    u3 ws3 ws3 9.0 (v9.0) (lic1/27000 301) queued for 1 license")
@@ -126,8 +119,8 @@ func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			report := writeTempFile(t, "report.txt", c.report)
-			config := writeTempFile(t, "mirror.yaml", fmt.Sprintf("mirror: {name: %s, command: [cat, %q], key: %q%s}", name, report, ready.SignerFile, c.config))
-			startProcess(t, env, exec.Command(binary, "mirror", "--config", config))
+			config := writeTempFile(t, "mirror.yaml", fmt.Sprintf("mirror: {name: %s, command: [cat, %q], key: %q%s}", name, report, s.Vendor.SignerFile, c.config))
+			startProcess(t, mirrorEnv, exec.Command(binary, "mirror", "--config", config))
 			await := func(steps []mirrorStep) {
 				for _, step := range steps {
 					eventually(t, step.command, func() error { return step.run(binary, env) })
@@ -145,20 +138,16 @@ func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
 func TestMirrorWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	binary, audit := cmp.Or(*sitesBinary, programUnderTest(t)), writeTempFile(t, "audit.log", "")
-	// A development cluster has no audit log, so the test restarts its node with one.
-	cluster, ready := startDevWith(t, binary, "--nodes", "1", "--data-dir", t.TempDir())
-	cluster.signal(syscall.SIGTERM)
-	cluster.exitCode()
-	startProcess(t, []string{"SEATKEEPER_AUDIT_FILE=" + audit}, exec.Command(binary, "server", "--config", ready.Nodes[0].Config))
-
+	audit := writeTempFile(t, "audit.log", "")
+	s := startCluster(t, withSitesBinary(), withNodes(1), withConfig(func(c *config.Config) { c.Audit.File = audit }))
+	binary := s.Nodes[0].Binary
 	var steady strings.Builder
 	for i := range 100 {
 		fmt.Fprintf(&steady, "total steady%d 50\nann ws steady%[1]d 1\n", i)
 	}
 	report := writeTempFile(t, "report.txt", steady.String())
-	startProcess(t, []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}, exec.Command(binary, "mirror", "--config", writeTempFile(t, "mirror.yaml",
-		fmt.Sprintf("mirror: {name: old, format: list, command: [cat, %q], key: %q, every: 1s, headroom_percent: 4}", report, ready.SignerFile))))
+	startProcess(t, environment(s.envWithRole(t, "mirror")), exec.Command(binary, "mirror", "--config", writeTempFile(t, "mirror.yaml",
+		fmt.Sprintf("mirror: {name: old, format: list, command: [cat, %q], key: %q, every: 1s, headroom_percent: 4}", report, s.Vendor.SignerFile))))
 	// change reports one more user, and returns the audit log once it names that user.
 	change := func(user string, seats int) (log string) {
 		replaceReport(t, report, fmt.Sprintf("%stotal busy 50\n%s ws busy %d\n", &steady, user, seats))

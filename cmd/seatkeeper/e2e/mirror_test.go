@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
 // lmstatFile mocks a third-party license server. It is a file with the lmstat output for the feature "flow".
@@ -34,15 +33,15 @@ func (f lmstatFile) setHolders(holders ...string) {
 	}
 }
 
-func (f lmstatFile) startMirror(ready dev.Ready) *process {
-	return start(f.t, nil, "mirror", "--addr", strings.Join(ready.Addresses, ","), "--config",
+func (f lmstatFile) startMirror(s *testCluster) *process {
+	return start(f.t, environment(s.envWithRole(f.t, "mirror")), "mirror", "--config",
 		writeTempFile(f.t, "mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [cat, %q], every: 1s}", f.name)))
 }
 
-func (f lmstatFile) awaitInUse(ready dev.Ready, want int32) {
+func (f lmstatFile) awaitInUse(s *testCluster, want int32) {
 	f.t.Helper()
 	eventually(f.t, "the mirror's leases", func() error {
-		if st := statusAt(ready, f.t); inUse(st, "flow") != want {
+		if st := s.status(f.t); inUse(st, "flow") != want {
 			return fmt.Errorf("%d in use, want %d; alarms %q", inUse(st, "flow"), want, st.Alarms)
 		}
 		return nil
@@ -52,23 +51,23 @@ func (f lmstatFile) awaitInUse(ready dev.Ready, want int32) {
 func TestWaitingJobGetsMirroredSeatAfterMirrorFailover(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	_, ready := startDevProcess(t)
+	s := startCluster(t)
 	foreign := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 2}
 	foreign.setHolders("eve ws9", "dan ws8")
-	first := foreign.startMirror(ready)
-	foreign.awaitInUse(ready, 2)
-	second := foreign.startMirror(ready)
-	runAt(ready, t, cli.ExitNoSeat, "run", "flow", "--", "true")
+	first := foreign.startMirror(s)
+	foreign.awaitInUse(s, 2)
+	second := foreign.startMirror(s)
+	s.mustExit(t, cli.ExitNoSeat, "run", "flow", "--", "true")
 
-	killed := statusAt(ready, t).ClusterTimeMs
+	killed := s.status(t).ClusterTimeMs
 	first.signal(os.Kill)
 	foreign.setHolders("eve ws9")
-	runAt(ready, t, 0, "run", "flow", "--wait", "5m", "--", "true")
-	t.Logf("the job ran %d ms after the kill", statusAt(ready, t).ClusterTimeMs-killed)
-	if out := runAt(ready, t, 0, "lmutil", "lmstat", "-f", "flow"); strings.Count(out, "eve ws9") != 1 || !strings.Contains(out, "Total of 1 license in use") {
+	s.mustSucceed(t, "run", "flow", "--wait", "5m", "--", "true")
+	t.Logf("the job ran %d ms after the kill", s.status(t).ClusterTimeMs-killed)
+	if out := s.mustSucceed(t, "lmutil", "lmstat", "-f", "flow"); strings.Count(out, "eve ws9") != 1 || !strings.Contains(out, "Total of 1 license in use") {
 		t.Error(out)
 	}
-	if out := runAt(ready, t, 0, "usage", "--feature", "flow", "-o", "json"); !strings.Contains(out, `"dan"`) {
+	if out := s.mustSucceed(t, "usage", "--feature", "flow", "-o", "json"); !strings.Contains(out, `"dan"`) {
 		t.Error(out)
 	}
 
@@ -76,12 +75,12 @@ func TestWaitingJobGetsMirroredSeatAfterMirrorFailover(t *testing.T) {
 	if code := second.exitCode(); code != 0 {
 		t.Errorf("exit code %d: %s", code, second.stderr.String())
 	}
-	code, out, warning := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, "mirror", "remove", "odl")
+	code, out, warning := s.cli(t, "mirror", "remove", "odl")
 	if code != 0 || out != "" || !strings.Contains(warning, "existing mirrors: old") {
 		t.Errorf("removing a misspelled mirror: exit code %d: %s%s", code, out, warning)
 	}
-	runAt(ready, t, 0, "mirror", "remove", "old")
-	foreign.awaitInUse(ready, -1)
+	s.mustSucceed(t, "mirror", "remove", "old")
+	foreign.awaitInUse(s, -1)
 }
 
 func TestMirrorCheckSummarizesReportsAndExplainsErrors(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 func TestReleasedMirrorSurvivesClusterUpgradeAndHandsOver(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startRelease(t, version4Release)
+	s := startCluster(t, withRelease(releasedBuild(t, version4Release)))
 	server := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 10}
 	server.setHolders("eve ws9")
 	args := []string{"mirror", "--addr", s.Address(), "--config", writeTempFile(t, "mirror.yaml",
@@ -34,7 +34,7 @@ func TestReleasedMirrorSurvivesClusterUpgradeAndHandsOver(t *testing.T) {
 		})
 	}
 	await("the released mirror", 1, 7, "9999.0")
-	s.expectOutput(t, "booking create job flow --for 1h --user ann", cli.ExitOK)
+	s.expect(t, cli.ExitOK, "booking create job flow --for 1h --user ann")
 
 	_, version, _ := run(t, nil, "version")
 	for _, n := range s.Nodes {

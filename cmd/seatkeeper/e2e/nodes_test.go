@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -29,8 +28,9 @@ import (
 // The test sets up a cluster manually, as an operator would: it creates keys, a license and three config files, and starts three
 // servers. It then calls the JSON API of each node as curl would.
 func TestManuallyConfiguredClusterServesJSONAPIOnEveryNode(t *testing.T) {
-	dir, port := t.TempDir(), takePorts(t)
-	address := func(i, k int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port+dev.PortsPerNode*i+k)) }
+	dir, block := t.TempDir(), reserveAddresses(t)
+	ips := []string{block.nextIP(), block.nextIP(), block.nextIP()}
+	address := func(i, k int) string { return hostPort(ips[i], nodePort+k) }
 	must := func(args ...string) string {
 		t.Helper()
 		code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": address(1, 0)}, args...)
@@ -53,7 +53,7 @@ func TestManuallyConfiguredClusterServesJSONAPIOnEveryNode(t *testing.T) {
 	for i, name := range names {
 		file := writeTempFile(t, name+".yaml", fmt.Sprintf(`# Node %[1]s
 name: %[1]s
-cluster_name: stories
+cluster_name: by-hand
 data_dir: %[2]s
 api: {bind: "%[3]s"}
 raft: {bind: "%[4]s"}
@@ -244,7 +244,7 @@ func checkFollowerRedirect(t *testing.T, address, leader string) {
 func TestLeasesSurviveFullOutageLongerThanTheirTTL(t *testing.T) {
 	profile := lease.Profile{Lifespan: 2 * time.Second, Grace: 3 * time.Second}
 	patient := lease.Profile{Lifespan: profile.Lifespan, Grace: longGraceProfile.Grace}
-	s := startStory(t, sampleFeature("kept", 10, patient), sampleFeature("late", 10, patient), sampleFeature("silent", 10, profile))
+	s := startCluster(t, withFeatures(sampleFeature("kept", 10, patient), sampleFeature("late", 10, patient), sampleFeature("silent", 10, profile)))
 
 	// The holders are programs that use the SDK, HTTP clients with active leases, an HTTP client whose lease is in its grace
 	// period, and an HTTP client that never renews.
@@ -272,12 +272,7 @@ func TestLeasesSurviveFullOutageLongerThanTheirTTL(t *testing.T) {
 		before[a.Ref()] = true
 	}
 
-	for _, n := range s.Nodes {
-		n.Signal(os.Kill)
-	}
-	for _, n := range s.Nodes {
-		<-n.Exited
-	}
+	s.killAll()
 	elapse(t, 3*profile.Lifespan)
 	back := time.Now()
 	if err := s.Start(); err != nil {

@@ -8,8 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
@@ -27,42 +25,35 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	if *openAPITools == "" {
 		t.Skip("needs Python packages: make test-openapi runs it")
 	}
-	s := startSecure(t, func(c *config.Config) {
-		c.TLS.ClientCerts = config.ClientCertsNone
-	})
-	s.waitForLeader(s.clientEnv("", ""))
-	out, _ := s.cli(0, s.clientEnv("", ""), "acl", "bootstrap")
-	adminToken := strings.TrimSpace(out)
-	admin := s.clientEnv("", adminToken)
-	clientToken, _ := s.cli(0, admin, "token", "create", "--role", "client")
 	cad := sampleFeature("cad", 10, lease.DefaultProfile)
 	cad.Borrow = "168h"
-	s.applyLicense(admin, cad, unsharedFeature("mesh", 1, lease.DefaultProfile))
+	s := startCluster(t, withManualTLS(), withFeatures(cad, unsharedFeature("mesh", 1, lease.DefaultProfile)),
+		withConfig(func(c *config.Config) { c.TLS.ClientCerts = config.ClientCertsNone }))
 
 	tests, err := filepath.Abs("../../../tools/openapi/test")
 	if err != nil {
 		t.Fatal(err)
 	}
 	follower := func() string { // the programs transfer leadership, so look up a follower each time
-		leader := s.waitForLeader(admin)
-		return "https://" + s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })].API
+		s.waitForVoters(t)
+		return s.url(s.follower(t))
 	}
 	runTool := func(node, token, program string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(*openAPITools, program), args...)
 		cmd.Dir = t.TempDir() // schemathesis would otherwise replay the examples of earlier runs
-		cmd.Env = append(dev.WithoutSettings(os.Environ()), "NO_PROXY=127.0.0.1", "no_proxy=127.0.0.1", "PYTHONDONTWRITEBYTECODE=1",
+		cmd.Env = append(dev.WithoutSettings(os.Environ()), "NO_PROXY=*", "no_proxy=*", "PYTHONDONTWRITEBYTECODE=1",
 			"PYTHONPATH="+tests+":"+filepath.Join(tests, "../../../bin/openapi"),
-			"SEATKEEPER_ADDR="+node, "SEATKEEPER_CACERT="+admin["SEATKEEPER_CACERT"], "SEATKEEPER_TOKEN="+token)
+			"SEATKEEPER_ADDR="+node, "SEATKEEPER_CACERT="+s.caFile(), "SEATKEEPER_TOKEN="+token)
 		out, err := cmd.CombinedOutput()
 		t.Logf("%s", out)
 		if err != nil {
 			t.Fatalf("%s %s: %v", program, args, err)
 		}
 	}
-	runTool(follower(), strings.TrimSpace(clientToken), "python", "-m", "generated_client")
-	runTool(follower(), adminToken, "python", "-m", "valid_requests", filepath.Join(s.Dir, "story.lic"))
+	runTool(follower(), s.clientToken, "python", "-m", "generated_client")
+	runTool(follower(), s.adminToken, "python", "-m", "valid_requests", s.Vendor.LicenseFile)
 	node := follower()
-	runTool(node, adminToken, "schemathesis", "--config-file", filepath.Join(tests, "schemathesis.toml"),
+	runTool(node, s.adminToken, "schemathesis", "--config-file", filepath.Join(tests, "schemathesis.toml"),
 		"run", node+"/v1/openapi.json", "--seed", fmt.Sprint(*openAPISeed))
-	s.waitForLeader(admin) // if a request had revoked the access token, the remaining requests would have tested nothing
+	s.waitForVoters(t) // if a request had revoked the access token, the remaining requests would have tested nothing
 }

@@ -3,48 +3,35 @@
 package e2e
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// An operator can cancel a waiting checkout, and an admin can lift the fence that blocks checkouts after a restore. The cluster
-// uses TLS and access tokens, and every client knows only the address of a follower.
+// An operator can cancel a waiting checkout, and an admin can lift the fence that blocks checkouts after a restore. Every client
+// knows only the address of a follower.
 func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 	t.Parallel()
-	audit := t.TempDir()
-	s := startSecure(t, func(c *config.Config) { c.Audit.File = filepath.Join(audit, c.Name) })
-	leader := s.waitForLeader(s.clientEnv("ann", ""))
-	follower := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })]
-	as := func(token string) map[string]string {
-		env := s.clientEnv("ann", token)
-		env["SEATKEEPER_ADDR"] = "https://" + follower.API
-		return env
-	}
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 1, longTTLProfile), unsharedFeature("mesh", 1, longTTLProfile)), withLogs())
+	leader, follower := s.leader(t), s.follower(t)
 	says := func(token string, want int, command string, words ...string) string {
 		t.Helper()
-		out, stderr := s.cli(want, as(token), strings.Fields(command)...)
+		out, stderr := runExpecting(t, want, s.envWithToken(token, follower), strings.Fields(command)...)
 		wantWords(t, command, out+stderr, words...)
 		return strings.TrimSpace(out)
 	}
-	admin := says("", 0, "acl bootstrap")
-	user, operator := says(admin, 0, "token create --role client"), says(admin, 0, "token create --role operator")
-	labAdmin := says(admin, 0, "token create --role admin --only-tenant lab")
-	s.applyLicense(as(admin), unsharedFeature("cad", 1, longTTLProfile), unsharedFeature("mesh", 1, longTTLProfile))
+	admin, user, operator := s.adminToken, s.clientToken, s.newToken(t, "--role", "operator")
+	labAdmin := s.newToken(t, "--role", "admin", "--only-tenant", "lab")
 	says(user, 0, "checkout cad")
 
 	cancel := func() {
@@ -76,15 +63,8 @@ func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 		}
 	}
 
-	env := as(user)
-	certificate, err := tls.LoadX509KeyPair(env["SEATKEEPER_CLIENT_CERT"], env["SEATKEEPER_CLIENT_KEY"])
-	if err != nil {
-		t.Fatal(err)
-	}
-	secure := &tls.Config{RootCAs: s.roots(), Certificates: []tls.Certificate{certificate}}
 	go func() {
-		cfg := client.Config{Addresses: []string{env["SEATKEEPER_ADDR"]}, Token: user, TLS: secure.Clone()}
-		c, err := client.New(cfg)
+		c, err := client.New(s.sdkConfig(follower))
 		if err != nil {
 			ended <- err.Error()
 			return
@@ -101,10 +81,10 @@ func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 	wantEnd("the SDK", "final: true")
 
 	post := func(token, path, request string) string {
-		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, env["SEATKEEPER_ADDR"]+path, strings.NewReader(request))
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url(follower)+path, strings.NewReader(request))
 		req.Header.Set("Authorization", "Bearer "+token)
 		req.Header.Set("X-Seatkeeper-Forward", "1")
-		resp, err := (&http.Transport{TLSClientConfig: secure.Clone(), DisableKeepAlives: true}).RoundTrip(req)
+		resp, err := (&http.Transport{TLSClientConfig: s.tlsConfig(), DisableKeepAlives: true}).RoundTrip(req)
 		if err != nil {
 			return err.Error()
 		}
@@ -117,7 +97,7 @@ func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 	wantEnd("the HTTP request", "409", `"final":true`)
 
 	go func() {
-		_, _, stderr := run(t, env, "checkout", "cad", "--wait", "1h")
+		_, _, stderr := run(t, s.clientEnv(follower), "checkout", "cad", "--wait", "1h")
 		ended <- stderr
 	}()
 	cancel()
@@ -143,7 +123,7 @@ func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 	says(user, cli.ExitNoSeat, "checkout cad --user bob", "no_seats")
 
 	eventually(t, "the audit log names who asked", func() error {
-		text, _ := os.ReadFile(filepath.Join(audit, leader.Name))
+		text, _ := os.ReadFile(auditFile(leader))
 		for _, kind := range []string{"cancel_waiter", "lift_fence"} {
 			if _, rest, _ := strings.Cut(string(text), `"`+kind+`"`); !strings.Contains(strings.SplitN(rest, "\n", 2)[0], `"by":"`) {
 				return fmt.Errorf("no %s with an author", kind)

@@ -12,7 +12,7 @@ import (
 func TestPlanAndReportCommandsPrintExpectedResults(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, sampleFeature("cad", 2, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 2, longTTLProfile)))
 	s.mustCheckoutAs(t, "cad", "ann")
 	s.mustCheckoutAs(t, "cad", "Jürgen")
 	if _, err := s.tryCheckoutAs(t, "cad", "eve"); err == nil {

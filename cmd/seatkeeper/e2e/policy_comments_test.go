@@ -1,3 +1,5 @@
+//go:build linux
+
 package e2e
 
 import (
@@ -10,7 +12,7 @@ import (
 func TestPolicyShowPreservesYAMLComments(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unsharedFeature("cad", 3, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 3, longGraceProfile)))
 	const commented = "# Ann\thas left the company.\nexclude:\n  - {user: ann} # since März\n"
 	s.expect(t, cli.ExitOK, "policy apply --tenant lab "+writeTempFile(t, "lab.yaml", commented), "version 1")
 	shown := s.expect(t, cli.ExitOK, "policy show --tenant lab", commented)

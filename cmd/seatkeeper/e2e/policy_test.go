@@ -25,7 +25,7 @@ max:
 func TestPolicySurvivesALeaderKill(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, unsharedFeature("cad", 3, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 3, longGraceProfile)))
 	file := writeTempFile(t, "policy.yaml", samplePolicy)
 	if code, stdout, stderr := s.cli(t, "policy", "apply", file); code != cli.ExitOK || !strings.Contains(stdout, "(version 1): 1 group, 3 rules") {
 		t.Fatalf("apply: %d, %s%s", code, stdout, stderr)
@@ -66,7 +66,7 @@ func TestPolicySurvivesALeaderKill(t *testing.T) {
 }
 
 // checkPolicyDenials checks that each of the three rules of samplePolicy denies a checkout.
-func (s *story) checkPolicyDenials(t *testing.T) {
+func (s *testCluster) checkPolicyDenials(t *testing.T) {
 	t.Helper()
 	for user, want := range map[string]string{"mallory": "excluded", "zoe": "max_reached", "yan": "reserved_for_others"} {
 		if code, _, stderr := s.cli(t, "checkout", "cad", "--user", user); code == cli.ExitOK || !strings.Contains(stderr, want) {
@@ -76,7 +76,7 @@ func (s *story) checkPolicyDenials(t *testing.T) {
 }
 
 // showPolicy returns the first line of "policy show", which has the version, and the remaining lines.
-func (s *story) showPolicy(t *testing.T) (version, text string, err error) {
+func (s *testCluster) showPolicy(t *testing.T) (version, text string, err error) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "policy", "show")
 	if code != cli.ExitOK {

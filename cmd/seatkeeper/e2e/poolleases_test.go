@@ -16,7 +16,7 @@ import (
 func TestPoolListingIncludesLeasesThatDrawFromIt(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, sampleFeature("cad", 1, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 1, longTTLProfile)))
 	s.applyLicenseFile(t, s.signFeatures(t, "tokens", tokenFeatures))
 	for _, c := range [][2]string{{"cam", "ann"}, {"cam", "bob"}, {"units", "eve"}, {"paint", "kim"}, {"cad", "zoe"}} {
 		if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: c[0], User: c[1], Host: "ws1", Project: "apollo"}); err != nil {

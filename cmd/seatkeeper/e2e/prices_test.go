@@ -10,7 +10,7 @@ import (
 
 func TestPriceCommandsSetImportAndRemovePricesAndProducts(t *testing.T) {
 	t.Parallel()
-	s := startStory(t, sampleFeature("cad", 2, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 2, longTTLProfile)))
 	s.applyLicenseFile(t, s.signFeatures(t, "office", "package: office\nversion: 1\ncount: 3\nexpiry: never\nserial: o-1\ncomponent: write\ncomponent: sheet\n"))
 	s.mustSucceed(t, "usage", "import", "--zone", "UTC", writeTempFile(t, "lmgrd.log", ` 8:00:00 (lmgrd) TIMESTAMP 12/1/2026
  9:00:00 (flex) OUT: "mesh" ann@ws1

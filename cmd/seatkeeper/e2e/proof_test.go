@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
@@ -31,7 +29,7 @@ type verifyingProgram struct {
 	marks    map[string]proof.Mark
 }
 
-func (s *story) newVerifyingProgram(t *testing.T, user string, requireBound bool) *verifyingProgram {
+func (s *testCluster) newVerifyingProgram(t *testing.T, user string, requireBound bool) *verifyingProgram {
 	t.Helper()
 	verifier, err := proof.NewVerifier([]string{string(readAll(t, filepath.Join(s.Dir, "vendor.verifier.key")))}, requireBound)
 	if err != nil {
@@ -41,9 +39,9 @@ func (s *story) newVerifyingProgram(t *testing.T, user string, requireBound bool
 }
 
 // startVerifyingProgram installs a license that is bound to the cluster, and returns a program that holds its seat.
-func (s *story) startVerifyingProgram(t *testing.T) *verifyingProgram {
+func (s *testCluster) startVerifyingProgram(t *testing.T) *verifyingProgram {
 	t.Helper()
-	s.mustSucceed(t, "license", "apply", s.signForCluster(t, s.licenseRequest(t), s.Vendor.SignerFile, "bought", provedFeature))
+	s.mustSucceed(t, "license", "apply", "--trust", s.Vendor.VerifierKey, s.signForCluster(t, s.licenseRequest(t), s.Vendor.SignerFile, "bought", provedFeature))
 	p := s.newVerifyingProgram(t, "prover", true)
 	if err := p.checkoutWithProof(t, 0); err != nil {
 		t.Fatal(err)
@@ -51,7 +49,7 @@ func (s *story) startVerifyingProgram(t *testing.T) *verifyingProgram {
 	return p
 }
 
-func (s *story) licenseRequest(t *testing.T) string {
+func (s *testCluster) licenseRequest(t *testing.T) string {
 	t.Helper()
 	code, request, stderr := s.cli(t, "license", "request")
 	if code != cli.ExitOK {
@@ -61,7 +59,7 @@ func (s *story) licenseRequest(t *testing.T) string {
 }
 
 // signForCluster signs a license that is bound to the cluster of a license request, and returns the name of its file.
-func (s *story) signForCluster(t *testing.T, request, keyFile, id, blocks string) string {
+func (s *testCluster) signForCluster(t *testing.T, request, keyFile, id, blocks string) string {
 	t.Helper()
 	document := writeTempFile(t, id+".txt", "seatkeeper-license/1\nlicense: "+id+"\nvendor: "+s.Vendor.Name+
 		"\ntenant: default\ncustomer: Miller & Sons\ncluster: any\nissued: 2026-01-01\n\n"+blocks)
@@ -130,36 +128,14 @@ func wantRefusalReason(t *testing.T, what string, err error, reason lease.Reason
 	}
 }
 
-// startTrusting starts a one-node test cluster that trusts the given vendor keys in addition to the default one.
-func startTrusting(t *testing.T, keys func(s *story) []string) *story {
-	t.Helper()
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &story{Cluster: d, t: t}
-	if keys != nil {
-		updateNodeConfig(d.Nodes[0], t, func(c *config.Config) { c.TrustedKeys = append(c.TrustedKeys, keys(s)...) })
-	}
-	t.Cleanup(s.shutDown)
-	if err := errors.Join(d.Start(), d.WaitReady(t.Context())); err != nil {
-		t.Fatal(err)
-	}
-	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
 // A customer who bought one seat creates a key in the vendor's name, makes the cluster trust it, and signs a license for a
 // million seats. The vendor's program must reject those seats, and still accept the purchased one.
 func TestProofRejectsSeatsFromForgedLicense(t *testing.T) {
 	t.Parallel()
 	own := filepath.Join(t.TempDir(), "own")
-	s := startTrusting(t, func(s *story) []string {
-		s.mustSucceed(t, "license", "keygen", s.Vendor.Name, "--out", own)
-		return []string{strings.TrimSpace(string(readAll(t, own+".verifier.key")))}
-	})
+	s := startCluster(t, withNodes(1))
+	s.mustSucceed(t, "license", "keygen", s.Vendor.Name, "--out", own)
+	s.mustSucceed(t, "license", "trust", own+".verifier.key")
 	first, ann := s.startVerifyingProgram(t), s.newVerifyingProgram(t, "ann", true)
 	if _, out, _ := s.cli(t, "leases"); !strings.Contains(out, "bought") || !strings.Contains(out, "Miller & Sons") {
 		t.Errorf("leases does not show the seat's license and customer:\n%s", out)
@@ -196,7 +172,7 @@ func TestProofRejectsSeatsFromForgedLicense(t *testing.T) {
 func TestProofDetectsCopiedDataDirectory(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startTrusting(t, nil)
+	s := startCluster(t, withNodes(1))
 	program, n := s.startVerifyingProgram(t), s.Nodes[0]
 	n.Kill()
 	mustExec(t, "cp", "-a", n.Dir, n.Dir+".copy")

@@ -20,7 +20,7 @@ import (
 //
 //	go test ./cmd/seatkeeper/e2e -run '^$' -bench CheckoutProof -benchtime 3000x
 func BenchmarkCheckoutProof(b *testing.B) {
-	s := startStory(b, unsharedFeature("cad", 1, lease.DefaultProfile))
+	s := startCluster(b, plain(), withFeatures(unsharedFeature("cad", 1, lease.DefaultProfile))) // TLS would add to both latencies
 	var sessions [2]*client.Session
 	for i, keys := range [][]string{nil, {string(readAll(b, filepath.Join(s.Dir, "vendor.verifier.key")))}} {
 		c, err := client.New(client.Config{Addresses: config.SplitList(s.Address()), VendorKeys: keys, MarkFile: filepath.Join(s.Dir, "marks.json")})

@@ -24,7 +24,7 @@ var queuedUsers = []struct {
 // the queue keeps its order, the user who needs two seats is not starved, and the job can check out its booked seats.
 func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 	t.Parallel()
-	s := startStory(t, unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("solver", 2, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("solver", 2, longGraceProfile)))
 	_, holder := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
 	mustCheckout(t, holder, "cad", 2)
 
@@ -85,7 +85,7 @@ func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 }
 
 // checkQueue returns an error unless the queue consists of the first n queuedUsers, in order.
-func (s *story) checkQueue(n int) error {
+func (s *testCluster) checkQueue(n int) error {
 	code, out, text := s.cli(s.t, "queue", "cad", "-o", "json")
 	if code != 0 {
 		return fmt.Errorf("exit %d: %s", code, text)

@@ -21,7 +21,7 @@ import (
 // double count would be visible.
 func TestReconnectTakesNoSecondSeat(t *testing.T) {
 	counts := map[string]int{"one": 1, "five": 5}
-	parts := map[string]func(*testing.T, *story, string, int){
+	parts := map[string]func(*testing.T, *testCluster, string, int){
 		"sdk": testSDKReconnect, "curl": testHTTPReconnect, "sdk-unheard": testSDKLostResponse, "curl-unheard": testHTTPLostResponse,
 	}
 	features := []dev.SampleFeature{unsharedFeature("gone", 2, shortProfile), unsharedFeature("gone-sdk", 2, shortProfile), unsharedFeature("gone-election", 2, shortProfile)}
@@ -30,15 +30,15 @@ func TestReconnectTakesNoSecondSeat(t *testing.T) {
 			features = append(features, unsharedFeature(part+"-"+name, 4*n, longGraceProfile))
 		}
 	}
-	s := startStory(t, features...)
+	s := startCluster(t, withFeatures(features...))
 	stop := s.trackPeakUsage(t)
 	run := map[string]func(*testing.T){
 		"HTTP client never reconnects": func(t *testing.T) { testVanishedClient(t, s, "gone", nil) },
 		"SDK client never reconnects":  func(t *testing.T) { testSDKCutOff(t, s) },
 	}
-	for part, story := range parts {
+	for part, test := range parts {
 		for name, n := range counts {
-			run[part+"-"+name] = func(t *testing.T) { story(t, s, part+"-"+name, n) }
+			run[part+"-"+name] = func(t *testing.T) { test(t, s, part+"-"+name, n) }
 		}
 	}
 	runConcurrently(t, run)
@@ -57,7 +57,7 @@ func TestReconnectTakesNoSecondSeat(t *testing.T) {
 
 // testSDKReconnect repeats a checkout with the SDK, once while the link is cut and once after it is restored. Both must return
 // the existing lease.
-func testSDKReconnect(t *testing.T, s *story, feature string, count int) {
+func testSDKReconnect(t *testing.T, s *testCluster, feature string, count int) {
 	w := newFaultyLink(t, s)
 	c, session := s.newSDKSession(t, feature, w.dial, client.SessionConfig{})
 	first := mustCheckout(t, session, feature, count)
@@ -100,7 +100,7 @@ func testSDKReconnect(t *testing.T, s *story, feature string, count int) {
 
 // testHTTPReconnect repeats a checkout over new HTTP connections, with the session's ID and secret. It must return the existing
 // lease.
-func testHTTPReconnect(t *testing.T, s *story, feature string, count int) {
+func testHTTPReconnect(t *testing.T, s *testCluster, feature string, count int) {
 	w := newFaultyLink(t, s)
 	web := s.newWebSession(t, feature, w.dial)
 	first := web.checkout(t, feature, count)
@@ -109,7 +109,7 @@ func testHTTPReconnect(t *testing.T, s *story, feature string, count int) {
 	}
 	elapse(t, shortHeartbeat*3/2)
 	before := w.allowNewConnections()
-	web.reconnect(t, w.dial)
+	web.reconnect(w.dial)
 	for range 2 { // each checkout has a new sequence number
 		if again := web.checkout(t, feature, count); again.Id != first.Id || again.FencingToken != first.FencingToken {
 			t.Errorf("lease %d token %d, want %d token %d", again.Id, again.FencingToken, first.Id, first.FencingToken)
@@ -133,7 +133,7 @@ func testHTTPReconnect(t *testing.T, s *story, feature string, count int) {
 }
 
 // testSDKLostResponse drops the response to a checkout. The SDK's retry must not take more seats.
-func testSDKLostResponse(t *testing.T, s *story, feature string, count int) {
+func testSDKLostResponse(t *testing.T, s *testCluster, feature string, count int) {
 	w := newFaultyLink(t, s)
 	c, session := s.newSDKSession(t, feature, w.dial, client.SessionConfig{})
 	if _, err := c.Status(t.Context(), false); err != nil { // connects to the leader
@@ -165,16 +165,20 @@ func testSDKLostResponse(t *testing.T, s *story, feature string, count int) {
 }
 
 // testHTTPLostResponse drops the response to a checkout. A retry with the same sequence number must get the original result.
-func testHTTPLostResponse(t *testing.T, s *story, feature string, count int) {
+func testHTTPLostResponse(t *testing.T, s *testCluster, feature string, count int) {
 	w := newFaultyLink(t, s)
 	web := s.newWebSession(t, feature, w.dial)
 	request := web.checkoutRequest(&pb.Item{Feature: feature, Count: int32(count)})
+	leader := s.url(s.leader(t)) // a follower's redirect would be dropped too
+	// This request completes the TLS handshake, which needs responses.
+	if _, err := post(t.Context(), web.http, leader, "/v1/preview", `{"feature":"`+feature+`"}`, &pb.PreviewResponse{}); err != nil {
+		t.Fatal(err)
+	}
 	w.dropResponses()
 	body, err := protojson.Marshal(request)
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader := s.leader(t).API // a follower's redirect would be dropped too
 	ctx, hangUp := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
@@ -187,7 +191,7 @@ func testHTTPLostResponse(t *testing.T, s *story, feature string, count int) {
 		t.Fatal("the response was not dropped")
 	}
 	w.allowNewConnections()
-	web.reconnect(t, w.dial)
+	web.reconnect(w.dial)
 	var answer pb.CheckoutResponse
 	if r := web.do(t, "/v1/checkout", request, &answer); r != nil {
 		t.Fatalf("%+v", r)
@@ -208,7 +212,7 @@ func testHTTPLostResponse(t *testing.T, s *story, feature string, count int) {
 
 // testVanishedClient checks that the seats of a client that sends no heartbeats are reclaimed within the guaranteed cluster time,
 // but not before the grace period is over. It calls meanwhile, if set, while the seats are still in use.
-func testVanishedClient(t *testing.T, s *story, feature string, meanwhile func()) {
+func testVanishedClient(t *testing.T, s *testCluster, feature string, meanwhile func()) {
 	web, term := s.newWebSession(t, feature, nil), s.status(t).Term
 	sent := time.Now()
 	web.checkout(t, feature, 2)
@@ -227,7 +231,7 @@ func testVanishedClient(t *testing.T, s *story, feature string, meanwhile func()
 }
 
 // testSDKCutOff checks that an SDK client that is cut off permanently considers its lease lost before the cluster frees the seat.
-func testSDKCutOff(t *testing.T, s *story) {
+func testSDKCutOff(t *testing.T, s *testCluster) {
 	const feature = "gone-sdk"
 	w := newFaultyLink(t, s)
 	_, session := s.newSDKSession(t, feature, w.dial, client.SessionConfig{})

@@ -9,13 +9,11 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -60,36 +58,12 @@ max:
   - {feature: "gis/map:SN=4711", vendor: acme, per: user, seats: 1}
 `
 
-// startReleased starts a one-node test cluster in a directory that may contain the data of an earlier release.
-func startReleased(t *testing.T, dir, store string) *story {
-	t.Helper()
-	d, err := dev.NewCluster(programUnderTest(t), dir, 1, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	settings, err := os.ReadFile(d.Nodes[0].Config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	settings = bytes.Replace(settings, []byte("log_store: bolt"), []byte("log_store: "+store), 1)
-	settings = bytes.Replace(settings, []byte("entries: 32768"), fmt.Appendf(nil, "entries: %d", config.MinSnapshotEntries), 1)
-	// The history in a set must not expire as the set gets older.
-	settings = regexp.MustCompile(`(record|summary)_days: \d+`).ReplaceAll(settings, []byte("${1}_days: 36600"))
-	if err := os.WriteFile(d.Nodes[0].Config, settings, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.shutDown)
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.WaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {
-		t.Fatal(err)
-	}
-	return s
+// withReleasedFiles runs one node in a directory that may contain the data of an earlier release, which is that of a plain cluster.
+func withReleasedFiles(dir, logStore string) []clusterOption {
+	return []clusterOption{plainIn(dir), withNodes(1), withFrequentSnapshots(), withConfig(func(c *config.Config) {
+		c.LogStore = logStore
+		c.History.RecordDays, c.History.SummaryDays = 36600, 36600 // the history in a set must not expire as the set gets older
+	})}
 }
 
 // The current build must read the files of every release. A server starts from each data directory, regardless of the log_store
@@ -120,7 +94,7 @@ func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 func checkReleasedDataDir(t *testing.T, set, store string) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(set, store+".tar.gz"), dir)
-	s := startReleased(t, dir, store)
+	s := startCluster(t, withReleasedFiles(dir, store)...)
 	st := s.status(t)
 	if st.ClusterId == "" || st.Leases < 3 || st.Nodes[0].LogVersion < 1 {
 		t.Errorf("unexpected status after the start: %v", st)
@@ -281,8 +255,8 @@ func TestWriteReleasedSet(t *testing.T) {
 	}
 	must(os.WriteFile(filepath.Join(set, "seatkeeper.yaml"), []byte(settings), 0o644))
 	dir := t.TempDir()
-	s := startReleased(t, dir, "bolt")
-	must(s.InstallLicense(t.Context(), releasedFeatures))
+	s := startCluster(t, withReleasedFiles(dir, "bolt")...)
+	s.installLicense(t, releasedFeatures...)
 	request, path := s.licenseRequest(t), filepath.Join(dir, "floating.lic")
 	must(os.WriteFile(filepath.Join(dir, "request.txt"), []byte(request), 0o600))
 	l, _, err := license.Inspect(readAll(t, path))
@@ -326,7 +300,7 @@ func versionOfSet(set string) int {
 }
 
 // writeVersion4 stores the kinds of data that log version 4 added. readVersion4 checks that they are still there.
-func (s *story) writeVersion4(t *testing.T) {
+func (s *testCluster) writeVersion4(t *testing.T) {
 	s.mustSucceed(t, "checkout", "gis/map:0.9", "--user", "bob", "--host", "ws-2")
 	s.mustSucceed(t, "booking", "create", "job-1", "gis/map", "--for", "1h", "--user", "ann")
 	waiting := &pb.BookingHoldRequest{Id: "job-2", User: "eve", Items: []*pb.Item{{Feature: "gis/map", Count: 1}}, ForMs: 60_000, QueueMs: 240_000}
@@ -338,7 +312,7 @@ func (s *story) writeVersion4(t *testing.T) {
 	}
 }
 
-func (s *story) readVersion4(t *testing.T) {
+func (s *testCluster) readVersion4(t *testing.T) {
 	s.mustSucceed(t, "booking", "cancel", "job-1")
 	for command, want := range map[string]string{
 		"booking list": `"job-2"`, "leases": `"requested_version": "0.9"`, "policy show": `"per": "user"`, "license list": `"SN=4711"`,
@@ -353,15 +327,8 @@ func (s *story) readVersion4(t *testing.T) {
 	}
 }
 
-func (s *story) mustSucceed(t *testing.T, args ...string) {
-	t.Helper()
-	if code, out, stderr := s.cli(t, args...); code != cli.ExitOK {
-		t.Fatalf("seatkeeper %v: %d %s%s", args, code, out, stderr)
-	}
-}
-
 // forceSnapshot writes log entries until the node has taken a snapshot.
-func (s *story) forceSnapshot(t *testing.T) {
+func (s *testCluster) forceSnapshot(t *testing.T) {
 	t.Helper()
 	for range config.MinSnapshotEntries + 100 {
 		if _, err := s.conn.Seats.Renew(t.Context(), &pb.RenewRequest{SessionId: strings.Repeat("0", 31) + "1", SessionSecret: "none"}); client.ReasonOf(err) != lease.SessionUnknown {

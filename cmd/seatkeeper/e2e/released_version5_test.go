@@ -11,14 +11,13 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
 // withdrawnLicense is installed and then revoked. It is stored in the released set, so that applying it can be refused.
 const withdrawnLicense = "withdrawn.lic"
 
 // writeVersion5 stores the kinds of data that log version 5 added. readVersion5 checks that they are still there.
-func (s *story) writeVersion5(t *testing.T) {
+func (s *testCluster) writeVersion5(t *testing.T) {
 	oldKey, newKey := newKeyPair(t, "zeta"), newKeyPair(t, "zeta")
 	sign := func(name, id string, day int, text string) string {
 		document := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: zeta\ntenant: default\ncluster: any\nissued: 2026-01-%02d\n%s\n", id, day, text)
@@ -35,7 +34,7 @@ func (s *story) writeVersion5(t *testing.T) {
 
 	server := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 10}
 	server.setHolders("eve ws9")
-	mirror := server.startMirror(dev.Ready{Addresses: []string{s.Address()}})
+	mirror := server.startMirror(s)
 	s.waitInUse(t, "flow", 1)
 	mirror.signal(syscall.SIGKILL)
 	mirror.exitCode()
@@ -45,7 +44,7 @@ func (s *story) writeVersion5(t *testing.T) {
 `))
 }
 
-func (s *story) readVersion5(t *testing.T) {
+func (s *testCluster) readVersion5(t *testing.T) {
 	for command, want := range map[string][]string{
 		"license keys": {`"zeta+`}, "license list": {`"Z-1"`, `"Z-2"`}, "price list": {"1299.5"}, "booking list": {`"wing flutter"`, `"cn01"`},
 		"leases": {`"ws9"`}, "usage": {`"imported"`},
@@ -67,11 +66,11 @@ func (s *story) readVersion5(t *testing.T) {
 // initializedHost is the archive of a host after "seatkeeper init".
 const initializedHost = "init.tgz"
 
-// relocate replaces the directory and the ports in the host's settings.
+// relocate replaces the directory and the addresses in the host's settings.
 func (h *nodeHost) relocate(t *testing.T, from, to *nodeHost) {
 	pairs := []string{from.dir, to.dir}
 	for i := range 3 {
-		pairs = append(pairs, loopback(from.port+i), loopback(to.port+i))
+		pairs = append(pairs, hostPort(from.ip, from.port+i), hostPort(to.ip, to.port+i))
 	}
 	for _, name := range []string{"seatkeeper.yaml", "admin.yaml"} {
 		if err := os.WriteFile(h.file(name), []byte(strings.NewReplacer(pairs...).Replace(string(readAll(t, h.file(name))))), 0o600); err != nil {
@@ -81,7 +80,7 @@ func (h *nodeHost) relocate(t *testing.T, from, to *nodeHost) {
 }
 
 // archivedHost is the location that the archived settings refer to.
-var archivedHost = &nodeHost{dir: "/etc/seatkeeper", port: 7800}
+var archivedHost = &nodeHost{dir: "/etc/seatkeeper", ip: "127.0.0.1", port: 7800}
 
 func writeInitializedHost(t *testing.T, set string) {
 	h := newHosts(t, 1)[0]

@@ -6,8 +6,6 @@ import (
 	"encoding/csv"
 	"fmt"
 	"math"
-	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,12 +14,11 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // reportRows runs a report as CSV and returns its rows by column name.
-func (s *story) reportRows(t *testing.T, command string) (rows []map[string]string) {
+func (s *testCluster) reportRows(t *testing.T, command string) (rows []map[string]string) {
 	t.Helper()
 	lines, err := csv.NewReader(strings.NewReader(s.expect(t, cli.ExitOK, command+" -o csv"))).ReadAll()
 	if err != nil {
@@ -38,7 +35,7 @@ func (s *story) reportRows(t *testing.T, command string) (rows []map[string]stri
 }
 
 // waitForReportRows waits until a report has exactly the wanted rows, in any order. Each row consists of the named columns.
-func (s *story) waitForReportRows(t *testing.T, command, columns string, want ...string) {
+func (s *testCluster) waitForReportRows(t *testing.T, command, columns string, want ...string) {
 	t.Helper()
 	slices.Sort(want)
 	eventually(t, command, func() error {
@@ -73,32 +70,10 @@ func reportedFeature(name, count, more string) string {
 	return fmt.Sprintf("feature: %s\nversion: 1\ncount: %s\nexpiry: never\nserial: %[1]s-1\nprofile: wan\n%[3]s\n\n", name, count, more)
 }
 
-// startWithTwoVendors starts a test cluster whose servers also trust the vendor umbra. It returns the file of umbra's signing key.
-func startWithTwoVendors(t *testing.T, features ...dev.SampleFeature) (s *story, keyFile string) {
-	t.Helper()
-	signer, public, err := license.GenerateKey("umbra")
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := newCluster(t, programUnderTest(t), 3)
-	for _, n := range d.Nodes {
-		data, err := os.ReadFile(n.Config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		trusted := fmt.Sprintf("trusted_keys: [%q, %q]\n", d.Vendor.VerifierKey, public)
-		data = regexp.MustCompile(`(?m)^trusted_keys:.*\n( *- .*\n)*`).ReplaceAllLiteral(data, []byte(trusted))
-		if err := os.WriteFile(n.Config, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return startConfigured(t, d, features), writeTempFile(t, "umbra.key", signer)
-}
-
 // The test checks the usage, denial and cost reports that a site uses to decide how many seats to renew.
 func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 	t.Parallel()
-	s, umbraKey := startWithTwoVendors(t, sampleFeature("cad", 2, longTTLProfile), unsharedFeature("one", 1, longTTLProfile), unsharedFeature("hpc", 2, longTTLProfile), sampleFeature("idle", 50, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 2, longTTLProfile), unsharedFeature("one", 1, longTTLProfile), unsharedFeature("hpc", 2, longTTLProfile), sampleFeature("idle", 50, longTTLProfile)))
 	s.applyLicenseFile(t, s.signFeatures(t, "tokens", reportedFeature("units", "100", "")+reportedFeature("cfd", "uncounted", "tokens: 20 of units")))
 	hold := func(req *pb.CheckoutRequest) (release func()) {
 		t.Helper()
@@ -196,9 +171,10 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 	})
 
 	t.Run("two vendors of one feature get separate rows", func(t *testing.T) {
+		umbra := newKeyPair(t, "umbra")
 		document := writeTempFile(t, "umbra.txt", string(dev.SampleLicense("second", "umbra", []dev.SampleFeature{unsharedFeature("hpc", 3, longTTLProfile)}, time.Now().AddDate(0, 0, -1))))
-		s.expect(t, cli.ExitOK, "license sign "+document+" --key "+umbraKey+" --out "+document+".lic")
-		s.applyLicenseFile(t, document+".lic")
+		s.expect(t, cli.ExitOK, "license sign "+document+" --key "+umbra.signerFile+" --out "+document+".lic")
+		s.applyLicenseFile(t, document+".lic", "--trust", umbra.public)
 		for i := range 5 {
 			hold(&pb.CheckoutRequest{Feature: "hpc", User: fmt.Sprint("u", i), Host: "ws"})
 		}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -21,31 +20,18 @@ import (
 func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, sampleFeature("cad", 3, longTTLProfile))
-	code, lost, stderr := s.cli(t, "acl", "bootstrap")
-	if code != 0 {
-		t.Fatal(stderr)
-	}
+	s := startCluster(t, withFeatures(sampleFeature("cad", 3, longTTLProfile)))
+	lost := s.adminToken
 	as := func(token string, args ...string) (int, string, string) {
 		t.Helper()
-		return run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(token)}, args...)
+		return run(t, s.envWithToken(strings.TrimSpace(token)), args...)
 	}
-	leader := func() *dev.Node { // the test cluster's own connection has no access token
-		t.Helper()
-		code, out, stderr := as(lost, "status", "-o", "json")
-		var st pb.StatusResponse
-		if code == 0 {
-			mustJSON(t, out, &st)
-		}
-		n := s.Node(st.Leader)
-		if n == nil {
-			t.Fatal("there is no leader: ", stderr)
-		}
-		return n
-	}
+	anonymous := s.dial(t, "")
+	defer anonymous.Close()
+	tokensBefore := strings.Count(s.mustSucceed(t, "token", "list"), "\n")
 	refused := func(want string, args ...string) {
 		t.Helper()
-		if code, _, stderr := s.cli(t, append([]string{"acl", "bootstrap"}, args...)...); code != cli.ExitNotAllowed && code != cli.ExitError1 && code != cli.ExitUsage ||
+		if code, _, stderr := as("", append([]string{"acl", "bootstrap"}, args...)...); code != cli.ExitNotAllowed && code != cli.ExitError1 && code != cli.ExitUsage ||
 			!strings.Contains(stderr, want) || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("acl bootstrap %s: %d %q, want one line with %q", strings.Join(args, " "), code, stderr, want)
 		}
@@ -55,7 +41,7 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 	refused("is not the data directory of a node", "--reset", "--data-dir", t.TempDir())
 
 	// Access to a follower's data directory is not enough, and the failed attempt leaves no reset file there.
-	leads := leader()
+	leads := s.leader(t)
 	for _, n := range s.Nodes {
 		if n == leads {
 			continue
@@ -74,7 +60,7 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask := func(id string, sum []byte) error {
-		_, err := s.accessClient().AclBootstrap(t.Context(), &pb.AclBootstrapRequest{TokenId: id, TokenDigest: sum, ResetAdmin: true})
+		_, err := anonymous.Client.Access().AclBootstrap(t.Context(), &pb.AclBootstrapRequest{TokenId: id, TokenDigest: sum, ResetAdmin: true})
 		return err
 	}
 	if err := ask(mine, mySum); err == nil || !strings.Contains(err.Error(), "a different access token") {
@@ -95,16 +81,16 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 	}
 
 	// The reset succeeds in the data directory of the current leader, which may have changed.
-	leads = leader()
+	leads = s.leader(t)
 	path = filepath.Join(leads.Dir, localnode.ResetFile)
-	code, out, stderr := s.cli(t, "acl", "bootstrap", "--reset", "--data-dir", leads.Dir)
+	code, out, stderr := as("", "acl", "bootstrap", "--reset", "--data-dir", leads.Dir)
 	if code != 0 {
 		t.Fatal(code, stderr)
 	}
 	if _, err := os.Stat(path); err == nil {
 		t.Error("the reset file was not removed")
 	}
-	if code, list, stderr := as(out, "token", "list"); code != 0 || strings.Count(list, "\n") != 3 || !strings.Contains(list, "admin token by reset") {
+	if code, list, stderr := as(out, "token", "list"); code != 0 || strings.Count(list, "\n") != tokensBefore+1 || !strings.Contains(list, "admin token by reset") {
 		t.Errorf("the new token: %d %s%s", code, list, stderr)
 	}
 	if code, _, stderr := as(lost, "token", "list"); code != 0 {
@@ -127,10 +113,8 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 		t.Error("the token is in a log")
 	}
 	// The HTTP route also needs no access token, so it must reject a reset without a reset file too.
-	refusal, err := post(t.Context(), http.DefaultClient, leads.API, "/v1/acl/bootstrap", `{"reset_admin":true}`, &pb.AclBootstrapResponse{})
+	refusal, err := post(t.Context(), s.httpClient("", nil), s.url(leads), "/v1/acl/bootstrap", `{"reset_admin":true}`, &pb.AclBootstrapResponse{})
 	if err != nil || refusal == nil || refusal.Status != http.StatusForbidden {
 		t.Errorf("a reset by HTTP: %+v %v", refusal, err)
 	}
 }
-
-func (s *story) accessClient() pb.AccessClient { return s.conn.Client.Access() }

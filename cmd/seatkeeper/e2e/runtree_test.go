@@ -69,18 +69,18 @@ func TestRunHoldsSeatForWholeProcessTree(t *testing.T) {
 		}
 		features = append(features, dev.SampleFeature{Name: c.feature, Version: "1.0", Count: 2, Profile: profile + "\nshare: none"})
 	}
-	ready := startOneNodeWith(t, features...)
+	s := startCluster(t, withNodes(1), withFeatures(features...))
 	for _, c := range runCases {
 		t.Run(c.feature, func(t *testing.T) {
 			t.Parallel()
-			c.test(runCase{t, ready, c.feature})
+			c.test(runCase{t, s, c.feature})
 		})
 	}
 }
 
 type runCase struct {
 	*testing.T
-	ready   dev.Ready
+	cluster *testCluster
 	feature string
 }
 
@@ -95,8 +95,8 @@ func (c runCase) shell(script string, prepare ...func(*exec.Cmd)) *process {
 		f(cmd)
 	}
 	races := filepath.Join(c.TempDir(), "race") // a detached supervisor has neither stderr nor an exit code to report them
-	p := startProcess(c.T, []string{"SEATKEEPER_ADDR=" + c.ready.Addresses[0], "RUN=" + programUnderTest(c) + " run " + c.feature,
-		"GORACE=" + os.Getenv("GORACE") + " log_path=" + races}, cmd)
+	p := startProcess(c.T, append(environment(c.cluster.clientEnv()), "RUN="+programUnderTest(c)+" run "+c.feature,
+		"GORACE="+os.Getenv("GORACE")+" log_path="+races), cmd)
 	c.Cleanup(func() {
 		reports, _ := filepath.Glob(races + ".*")
 		for _, report := range reports {
@@ -142,7 +142,7 @@ func (c runCase) awaitExit(p *os.Process) {
 	})
 }
 
-func (c runCase) seats() int32 { return inUse(statusAt(c.ready, c.T), c.feature) }
+func (c runCase) seats() int32 { return c.cluster.inUse(c.T, c.feature) }
 
 func (c runCase) wantSeats(want int32) {
 	c.Helper()
@@ -165,9 +165,9 @@ func (c runCase) awaitSeats(want int32) {
 // expired.
 func (c runCase) wantRenewed() {
 	c.Helper()
-	runAt(c.ready, c.T, 0, "checkout", c.feature, "--user", "clock")
+	c.cluster.mustSucceed(c.T, "checkout", c.feature, "--user", "clock")
 	eventually(c.T, "the other lease to expire", func() error {
-		if strings.Contains(runAt(c.ready, c.T, 0, "leases", "--feature", c.feature), "clock") {
+		if strings.Contains(c.cluster.mustSucceed(c.T, "leases", "--feature", c.feature), "clock") {
 			return errNotYet
 		}
 		return nil
@@ -248,7 +248,7 @@ func (c runCase) revoke(p *process) {
 		if strings.Contains(p.stderr.String(), "lost the seat") {
 			return nil
 		}
-		run(c.T, nil, "kill", "--feature", c.feature, "--addr", c.ready.Addresses[0])
+		c.cluster.cli(c.T, "kill", "--feature", c.feature)
 		return errNotYet
 	})
 }
@@ -319,12 +319,12 @@ func (c runCase) terminatesDescendantsAfterSIGKILL() {
 }
 
 func (c runCase) leavesQueueAfterSIGKILL() {
-	runAt(c.ready, c.T, 0, "checkout", c.feature+"=2")
+	c.cluster.mustSucceed(c.T, "checkout", c.feature+"=2")
 	p := c.run("--wait 1h", "echo started")
 	p.waitForStderr("waiting at position")
 	p.signal(syscall.SIGKILL)
 	eventually(c.T, "the queue to be empty", func() error {
-		if out := runAt(c.ready, c.T, 0, "queue", c.feature); strings.Contains(out, c.feature) {
+		if out := c.cluster.mustSucceed(c.T, "queue", c.feature); strings.Contains(out, c.feature) {
 			return errors.New(out)
 		}
 		return nil
@@ -502,7 +502,7 @@ func (c runCase) findsScripts() {
 }
 
 func (c runCase) retakesSeatAfterSuspension() {
-	runAt(c.ready, c.T, 0, "booking", "create", "job", c.feature+"=2", "--for", "1h")
+	c.cluster.mustSucceed(c.T, "booking", "create", "job", c.feature+"=2", "--for", "1h")
 	p := c.run("-n 2 --booking job --on-lost term", `echo $$; exec sleep 600`)
 	program := c.program(p)
 	p.signalJob(syscall.SIGSTOP)
@@ -525,14 +525,14 @@ func (c runCase) terminatesIfSeatIsGoneAfterSuspension() {
 	c.program(p)
 	p.signalJob(syscall.SIGSTOP)
 	c.awaitSeats(0)
-	runAt(c.ready, c.T, 0, "booking", "create", "other", c.feature+"=2", "--for", "1h")
+	c.cluster.mustSucceed(c.T, "booking", "create", "other", c.feature+"=2", "--for", "1h")
 	p.signalJob(syscall.SIGCONT)
 	c.wantExit(p, 128+int(syscall.SIGTERM))
 }
 
 func TestWaitingCommandsReportAnUnreachableCluster(t *testing.T) {
 	t.Parallel()
-	addr := fmt.Sprint("127.0.0.1:", takePorts(t))
+	addr := unusedAddress(t)
 	var waiting []*process
 	for _, line := range []string{"run cad --wait 1h -- true", "checkout cad --wait 1h", "booking create job cad --for 1h --wait 1h"} {
 		waiting = append(waiting, start(t, []string{"SEATKEEPER_ADDR=" + addr}, strings.Fields(line)...))
@@ -544,7 +544,7 @@ func TestWaitingCommandsReportAnUnreachableCluster(t *testing.T) {
 
 func TestRunRejectsInvalidKillAfter(t *testing.T) {
 	for _, value := range []string{"-1s", "25h"} {
-		code, _, stderr := run(t, nil, "run", "cad", "--addr", fmt.Sprint("127.0.0.1:", takePorts(t)), "--kill-after="+value, "--", "true")
+		code, _, stderr := run(t, nil, "run", "cad", "--addr", unusedAddress(t), "--kill-after="+value, "--", "true")
 		if code != cli.ExitUsage || !strings.Contains(stderr, "--kill-after") {
 			t.Errorf("--kill-after=%s: exit code %d: %s", value, code, stderr)
 		}

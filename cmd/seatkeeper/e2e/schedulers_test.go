@@ -225,10 +225,8 @@ func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	n := *extendedBookings
-	f := &farm{dir: t.TempDir(), story: startStory(t, unsharedFeature("solver", n+1, lease.DefaultProfile))}
-	f.scriptEnv = []string{"SEATKEEPER_ADDR=" + f.Address()}
-	f.userEnv = f.scriptEnv
-	f.install(t)
+	s := startCluster(t, withFeatures(unsharedFeature("solver", n+1, lease.DefaultProfile)))
+	f := newFarm(t, s, s.envWithRole(t, "scheduler"), s.adminEnv())
 	var requests errgroup.Group
 	requests.SetLimit(16)
 	for job := range n + 1 {

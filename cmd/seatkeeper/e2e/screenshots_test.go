@@ -22,7 +22,7 @@ func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
 	p := openBrowser(t)
 	cad, solver, mesh := unsharedFeature("cad", 10, longTTLProfile), unsharedFeature("solver", 5, longTTLProfile), unsharedFeature("mesh", 2, longTTLProfile)
 	cad.Version, solver.Version, mesh.Version = "2026.0", "2026.0", "1.0" // as in the sample history
-	s := startStory(t, cad, solver, mesh)
+	s := startCluster(t, plain(), withFeatures(cad, solver, mesh))        // LoadSampleHistory does not support TLS
 	defer p.leave()
 	// Under the race detector, loading a year takes many minutes, so the test does it only for the pictures.
 	label, sample := "cad", os.Getenv("SEATKEEPER_SCREENSHOTS") != ""
@@ -54,7 +54,7 @@ func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
 	if sample {
 		p.setTimeZone(os.Getenv("TZ"))
 	}
-	p.do(chromedp.Navigate("http://" + s.follower(t).API + "/ui/"))
+	p.do(chromedp.Navigate(s.url(s.follower(t)) + "/ui/"))
 	for _, page := range []struct{ url, file, shows string }{
 		{"overview", "overview", "solver: no seats available"},
 		{"leases", "", "design-05"},

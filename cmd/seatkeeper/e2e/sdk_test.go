@@ -17,8 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
@@ -27,31 +25,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// startSite starts a one-node test cluster in dir. Its vendor is called acme, and has a different key in each directory. Each
-// feature has ten seats, which may be borrowed for a year.
-func startSite(t *testing.T, dir string, features ...string) *story {
+// borrowableFeature returns a feature with ten seats, which may be borrowed for a year.
+func borrowableFeature(name string) dev.SampleFeature {
+	f := unsharedFeature(name, 10, longGraceProfile)
+	f.Borrow = "8784h"
+	return f
+}
+
+// startProvingNode starts a cluster of one node, and waits until it has the key with which it signs proofs.
+func startProvingNode(t *testing.T, options ...clusterOption) *testCluster {
 	t.Helper()
-	d, err := dev.NewCluster(programUnderTest(t), dir, 1, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.shutDown)
-	var lines []dev.SampleFeature
-	for _, name := range features {
-		f := unsharedFeature(name, 10, longGraceProfile)
-		f.Borrow = "8784h"
-		lines = append(lines, f)
-	}
-	s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout)
-	if err := cmp.Or(err, d.Start(), d.WaitReady(t.Context()), d.InstallLicense(t.Context(), lines)); err != nil {
-		t.Fatal(err)
-	}
+	s := startCluster(t, append(options, withNodes(1))...)
 	s.awaitClusterKey(t)
 	return s
 }
 
-func (s *story) awaitClusterKey(t *testing.T) {
+func (s *testCluster) awaitClusterKey(t *testing.T) {
 	t.Helper()
 	eventually(t, "the cluster's key", func() error {
 		if s.status(t).ClusterKey == "" {
@@ -62,13 +51,14 @@ func (s *story) awaitClusterKey(t *testing.T) {
 }
 
 // vendorClientConfig returns the SDK configuration of a program that has the public key of the test cluster's vendor built in.
-func (s *story) vendorClientConfig(t *testing.T) client.Config {
-	return client.Config{Addresses: config.SplitList(s.Address()), VendorKeys: []string{s.Vendor.VerifierKey},
-		RefuseForked: true, MarkFile: filepath.Join(t.TempDir(), "clusters.json")}
+func (s *testCluster) vendorClientConfig(t *testing.T) client.Config {
+	cfg := s.sdkConfig()
+	cfg.VendorKeys, cfg.RefuseForked, cfg.MarkFile = []string{s.Vendor.VerifierKey}, true, filepath.Join(t.TempDir(), "clusters.json")
+	return cfg
 }
 
 // runProgramOnce checks out a seat of cad and checks it in, as a program would whose address list has the given clusters.
-func runProgramOnce(t *testing.T, cfg client.Config, session client.SessionConfig, sites ...*story) error {
+func runProgramOnce(t *testing.T, cfg client.Config, session client.SessionConfig, sites ...*testCluster) error {
 	cfg.Addresses, session.BorrowFolder = nil, cmp.Or(session.BorrowFolder, t.TempDir())
 	for _, s := range sites {
 		cfg.Addresses = append(cfg.Addresses, s.Address())
@@ -95,12 +85,14 @@ func (a *agentProcess) postWithNonce(t *testing.T, path, fields string) (body []
 	return body, nonce
 }
 
+// A program has one CA and one access token, so the tests that give it two clusters use plain ones.
+
 // A customer has created a key in the vendor's name and made a cluster trust it. Programs must reject that cluster's seats
 // online, offline and through the agent. The same steps must succeed on a cluster with the vendor's real license.
 func TestSDKRejectsForgedLicenseOnlineOfflineAndThroughAgent(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	honest, forged := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "cad")
+	honest, forged := startProvingNode(t, plain(), withFeatures(borrowableFeature("cad"))), startProvingNode(t, plain(), withFeatures(borrowableFeature("cad")))
 	cfg := honest.vendorClientConfig(t)
 	if err := runProgramOnce(t, cfg, client.SessionConfig{}, forged, honest); err != nil {
 		t.Errorf("with both clusters in the address list: %v", err)
@@ -110,7 +102,7 @@ func TestSDKRejectsForgedLicenseOnlineOfflineAndThroughAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	behind := verify.Program{Verifier: verifier, Holder: offline.Holder{User: "ann", Host: "ws1"}, Item: lease.Item{Feature: "cad"}}
-	for s, verdict := range map[*story]lease.Reason{honest: "", forged: lease.NotGenuine} {
+	for s, verdict := range map[*testCluster]lease.Reason{honest: "", forged: lease.NotGenuine} {
 		expect := func(what string, want lease.Reason, err error) {
 			t.Helper()
 			got := client.ReasonOf(err)
@@ -158,7 +150,7 @@ func TestSDKRejectsForgedLicenseOnlineOfflineAndThroughAgent(t *testing.T) {
 func TestSDKDetectsTwoCopiesOfOneCluster(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	first := startSite(t, t.TempDir(), "cad")
+	first := startProvingNode(t, plain(), withFeatures(borrowableFeature("cad")))
 	if err := first.Stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -166,8 +158,8 @@ func TestSDKDetectsTwoCopiesOfOneCluster(t *testing.T) {
 	if out, err := exec.Command("cp", "-a", first.Dir, dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	one, other := startSite(t, first.Dir), startSite(t, dir)
-	for _, order := range [][2]*story{{one, other}, {other, one}} {
+	one, other := startProvingNode(t, plainIn(first.Dir)), startProvingNode(t, plainIn(dir))
+	for _, order := range [][2]*testCluster{{one, other}, {other, one}} {
 		cfg := first.vendorClientConfig(t)
 		if err := runProgramOnce(t, cfg, client.SessionConfig{}, order[0]); err != nil {
 			t.Fatal(err)
@@ -190,7 +182,7 @@ func TestSDKNeverMistakesOneClusterForACopy(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const sessions = 8
-	s := startStory(t, unsharedFeature("cad", sessions, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("cad", sessions, longGraceProfile)))
 	s.awaitClusterKey(t)
 	cfg := s.vendorClientConfig(t)
 	cfg.CallTimeout = waitTimeout
@@ -244,7 +236,7 @@ func TestSDKNeverMistakesOneClusterForACopy(t *testing.T) {
 func TestClientsFindFeatureAmongTwoClustersInOneAddressList(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	ours, theirs := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "mesh")
+	ours, theirs := startProvingNode(t, plain(), withFeatures(borrowableFeature("cad"))), startProvingNode(t, plain(), withFeatures(borrowableFeature("mesh")))
 	both := []string{ours.Address(), theirs.Address()}
 	env := map[string]string{"SEATKEEPER_ADDR": strings.Join(both, ","), "SEATKEEPER_BORROW_FOLDER": t.TempDir()}
 	state := " --state " + filepath.Join(t.TempDir(), "state")
@@ -278,7 +270,7 @@ func TestClientsFindFeatureAmongTwoClustersInOneAddressList(t *testing.T) {
 func TestProgramWrittenForFirstSDKWorksUnchanged(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startSite(t, t.TempDir(), "cad")
+	s := startProvingNode(t, plain(), withFeatures(borrowableFeature("cad"))) // the program knows only an address
 	const source = "./testdata/released/sdk"
 	works := func(t *testing.T, dir string) {
 		binary := filepath.Join(t.TempDir(), "program")

@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -19,11 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
-
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -31,136 +26,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// secureStory is a three-node test cluster with TLS on every port, and the certificates that its clients need.
-type secureStory struct {
-	*dev.Cluster
-	t   *testing.T
-	pki string
-}
-
-// runTLSCommand runs a "seatkeeper tls" command in the directory of the cluster's certificates.
-func (s *secureStory) runTLSCommand(args ...string) {
-	s.t.Helper()
-	if code, out, stderr := run(s.t, nil, append(args, "--dir", s.pki)...); code != 0 {
-		s.t.Fatalf("seatkeeper %s: %d %s%s", strings.Join(args, " "), code, out, stderr)
-	}
-}
-
-// clientEnv returns the environment of a client with the named certificate and an access token. Either may be empty.
-func (s *secureStory) clientEnv(name, token string) map[string]string {
-	var list []string
-	for _, n := range s.Nodes {
-		list = append(list, "https://"+n.API)
-	}
-	env := map[string]string{"SEATKEEPER_ADDR": strings.Join(list, ","), "SEATKEEPER_CACERT": filepath.Join(s.pki, "ca.pem")}
-	if name != "" {
-		env["SEATKEEPER_CLIENT_CERT"], env["SEATKEEPER_CLIENT_KEY"] = filepath.Join(s.pki, name+".pem"), filepath.Join(s.pki, name+"-key.pem")
-	}
-	if token != "" {
-		env["SEATKEEPER_TOKEN"] = token
-	}
-	return env
-}
-
-// cli runs a command and checks its exit code.
-func (s *secureStory) cli(want int, env map[string]string, args ...string) (stdout, stderr string) {
-	s.t.Helper()
-	code, out, errOut := run(s.t, env, args...)
-	if code != want {
-		s.t.Fatalf("seatkeeper %s: exit code %d, want %d\n%s%s", strings.Join(args, " "), code, want, out, errOut)
-	}
-	return out, errOut
-}
-
-func startSecure(t *testing.T, change func(*config.Config)) *secureStory {
-	t.Helper()
-	return startSecureOf(t, programUnderTest(t), change)
-}
-
-// startSecureOf is like startSecure, but runs the given binary. An empty name selects the program under test.
-func startSecureOf(t *testing.T, binary string, change func(*config.Config)) *secureStory {
-	t.Helper()
-	if binary == "" {
-		binary = programUnderTest(t)
-	}
-	d := newCluster(t, binary, 3)
-	s := &secureStory{Cluster: d, t: t, pki: filepath.Join(d.Dir, "pki")}
-	s.runTLSCommand("tls", "ca", "create")
-	for _, n := range d.Nodes {
-		s.runTLSCommand("tls", "cert", "create", n.Name)
-		l, err := config.Load(n.Config, clitest.NoEnv, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		base := filepath.Join(s.pki, n.Name)
-		l.TLS.Cert, l.TLS.Key, l.TLS.CA, l.TLS.ClientCerts = base+".pem", base+"-key.pem", filepath.Join(s.pki, "ca.pem"), config.ClientCertsRequired
-		if change != nil {
-			change(&l.Config)
-		}
-		text, err := yaml.Marshal(l.Config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(n.Config, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.runTLSCommand("tls", "cert", "create", "ann", "--client")
-	t.Cleanup(func() {
-		if err := s.Stop(); err != nil {
-			t.Error(err)
-		}
-		if t.Failed() {
-			for _, n := range s.Nodes {
-				log, _ := os.ReadFile(n.LogPath())
-				t.Logf("log of %s:\n%s", n.Name, log[max(0, len(log)-4000):])
-			}
-		}
-	})
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-// waitForLeader waits until all three nodes are voters and one is the leader, and returns the leader.
-func (s *secureStory) waitForLeader(env map[string]string) *dev.Node {
-	s.t.Helper()
-	var leader *dev.Node
-	eventually(s.t, "three voters and a leader", func() error {
-		code, out, stderr := run(s.t, env, "status", "-o", "json")
-		if code != 0 {
-			return errors.New(stderr)
-		}
-		var st pb.StatusResponse
-		mustJSON(s.t, out, &st)
-		voters := 0
-		for _, n := range st.Nodes {
-			if n.Role == "leader" || n.Role == "follower" {
-				voters++
-			}
-		}
-		if st.Leader == "" || voters != len(s.Nodes) {
-			return fmt.Errorf("%v", st.Nodes)
-		}
-		for _, n := range s.Nodes {
-			if strings.HasPrefix(st.Leader, n.Name+"-") {
-				leader = n
-			}
-		}
-		return nil
-	})
-	return leader
-}
-
 // certificateSerial returns the serial number of the certificate that a node presents.
-func (s *secureStory) certificateSerial(n *dev.Node) string {
+func (s *testCluster) certificateSerial(n *dev.Node) string {
 	s.t.Helper()
-	pair, err := tls.LoadX509KeyPair(filepath.Join(s.pki, "ann.pem"), filepath.Join(s.pki, "ann-key.pem"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	conn, err := tls.Dial("tcp", n.API, &tls.Config{RootCAs: s.roots(), Certificates: []tls.Certificate{pair}})
+	conn, err := tls.Dial("tcp", n.API, s.tlsConfig())
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -168,17 +37,8 @@ func (s *secureStory) certificateSerial(n *dev.Node) string {
 	return conn.ConnectionState().PeerCertificates[0].SerialNumber.Text(16)
 }
 
-func (s *secureStory) roots() *x509.CertPool {
-	s.t.Helper()
-	roots, err := certs.ReadRoots(filepath.Join(s.pki, "ca.pem"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return roots
-}
-
 // replaceCertificate replaces a node's certificate and key files with new ones.
-func (s *secureStory) replaceCertificate(n *dev.Node) {
+func (s *testCluster) replaceCertificate(n *dev.Node) {
 	s.t.Helper()
 	fresh := filepath.Join(s.pki, "fresh")
 	if err := os.MkdirAll(fresh, 0o700); err != nil {
@@ -193,7 +53,7 @@ func (s *secureStory) replaceCertificate(n *dev.Node) {
 			s.t.Fatal(err)
 		}
 	}
-	s.cli(0, nil, "tls", "cert", "create", n.Name, "--dir", fresh)
+	runExpecting(s.t, 0, nil, "tls", "cert", "create", n.Name, "--host", ipOf(n), "--dir", fresh)
 	for _, f := range []string{n.Name + "-key.pem", n.Name + ".pem"} {
 		if err := os.Rename(filepath.Join(fresh, f), filepath.Join(s.pki, f)); err != nil {
 			s.t.Fatal(err)
@@ -203,10 +63,10 @@ func (s *secureStory) replaceCertificate(n *dev.Node) {
 
 func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 	t.Parallel()
-	s := startSecure(t, nil)
-	ann := s.clientEnv("ann", "")
-	s.waitForLeader(ann)
-	s.applyLicense(ann, sampleFeature("cad", 10, longGraceProfile))
+	s := startCluster(t, withManualTLS(), withFeatures(sampleFeature("cad", 10, longGraceProfile)))
+	ann, withoutCertificate := s.clientEnv(), s.clientEnv()
+	delete(withoutCertificate, "SEATKEEPER_CLIENT_CERT")
+	delete(withoutCertificate, "SEATKEEPER_CLIENT_KEY")
 
 	// A client without a certificate or without TLS is rejected, with a one-line error that gives the reason.
 	var turned sync.WaitGroup
@@ -215,7 +75,7 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 		env  map[string]string
 		want string
 	}{
-		"no certificate": {s.clientEnv("", ""), "certificate required"},
+		"no certificate": {withoutCertificate, "certificate required"},
 		"plain text":     {map[string]string{"SEATKEEPER_ADDR": s.Nodes[0].API}, "https://"},
 	} {
 		turned.Go(func() {
@@ -227,7 +87,7 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 	}
 
 	// An SDK client holds a seat throughout the test.
-	cl, err := cli.NewClient(config.Client{Addr: ann["SEATKEEPER_ADDR"], CACert: ann["SEATKEEPER_CACERT"], ClientCert: ann["SEATKEEPER_CLIENT_CERT"], ClientKey: ann["SEATKEEPER_CLIENT_KEY"]}, 20*time.Second)
+	cl, err := cli.NewClient(s.clientSettings(s.clientToken), 20*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -262,7 +122,7 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 	}
 
 	turned.Wait()
-	leader := s.waitForLeader(ann) // elections happen on a busy machine
+	leader := s.waitForVoters(t) // elections happen on a busy machine
 	// After the leader is killed, the other nodes connect to each other with their new certificates.
 	if err := leader.Cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -272,7 +132,7 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 		if !held[0].Valid() {
 			return errors.New("it is lost")
 		}
-		code, out, stderr := run(t, ann, "status", "-o", "json")
+		code, out, stderr := s.cli(t, "status", "-o", "json")
 		if code != 0 {
 			return errors.New(stderr)
 		}
@@ -289,13 +149,9 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 }
 
 // checkoutOverHTTP checks out a seat with the JSON API through each node, and checks it in again.
-func (s *secureStory) checkoutOverHTTP(env map[string]string) {
+func (s *testCluster) checkoutOverHTTP(env map[string]string) {
 	s.t.Helper()
-	pair, err := tls.LoadX509KeyPair(env["SEATKEEPER_CLIENT_CERT"], env["SEATKEEPER_CLIENT_KEY"])
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.roots(), Certificates: []tls.Certificate{pair}}, ForceAttemptHTTP2: true}
+	transport := &http.Transport{TLSClientConfig: s.tlsConfig(), ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
 	for _, n := range s.Nodes {
 		var answer pb.CheckoutResponse
@@ -304,12 +160,12 @@ func (s *secureStory) checkoutOverHTTP(env map[string]string) {
 		for k, v := range env {
 			back[k] = v
 		}
-		s.cli(0, back, "checkin", "--session", answer.Session.Id, "--all")
+		runExpecting(s.t, 0, back, "checkin", "--session", answer.Session.Id, "--all")
 	}
 }
 
 // postCheckout sends a checkout to a node. It returns an error only if there was no leader, in which case nothing has changed.
-func (s *secureStory) postCheckout(transport http.RoundTripper, token string, n *dev.Node, answer *pb.CheckoutResponse) error {
+func (s *testCluster) postCheckout(transport http.RoundTripper, token string, n *dev.Node, answer *pb.CheckoutResponse) error {
 	s.t.Helper()
 	req, err := http.NewRequest("POST", "https://"+n.API+"/v1/checkout", strings.NewReader(`{"feature":"cad","user":"ann","host":"h"}`))
 	if err != nil {
@@ -341,25 +197,13 @@ func (s *secureStory) postCheckout(transport http.RoundTripper, token string, n 
 	return nil
 }
 
-// applyLicense signs and applies a license with these features.
-func (s *secureStory) applyLicense(env map[string]string, features ...dev.SampleFeature) {
-	s.t.Helper()
-	document, signed := filepath.Join(s.Dir, "floating.txt"), filepath.Join(s.Dir, "story.lic")
-	if err := os.WriteFile(document, dev.SampleLicense("L-1", s.Vendor.Name, features, time.Now().AddDate(0, 0, -1)), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-	s.cli(0, nil, "license", "sign", document, "--key", s.Vendor.SignerFile, "--out", signed)
-	s.cli(0, env, "license", "apply", signed)
-}
-
 func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startSecure(t, func(c *config.Config) {
-		c.ACL.Required, c.TLS.BindUser = true, true
-		c.Audit.File, c.Log.Level = c.DataDir+".jsonl", "debug"
-	})
-	ann := func(token string) map[string]string { return s.clientEnv("ann", token) }
+	s := startCluster(t, withManualTLS(), withoutWaiting(), withConfig(func(c *config.Config) {
+		c.TLS.BindUser, c.Audit.File, c.Log.Level = true, c.DataDir+".jsonl", "debug"
+	}))
+	ann := s.envWithToken
 	eventually(t, "a leader that requires access tokens", func() error {
 		if code, _, stderr := run(t, ann(""), "leases"); code != cli.ExitNotAllowed || !strings.Contains(stderr, "acl bootstrap") {
 			return fmt.Errorf("%d %s", code, stderr)
@@ -371,35 +215,37 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 		secrets[name] = strings.TrimSpace(out)
 		return secrets[name]
 	}
-	out, _ := s.cli(0, ann(""), "acl", "bootstrap")
-	admin := keep("admin token", out)
-	s.waitForLeader(ann(admin))
-	if _, stderr := s.cli(77, ann(""), "acl", "bootstrap"); !strings.Contains(stderr, "authentication is already enabled") {
+	s.bootstrapACL(t)
+	admin := keep("admin token", s.adminToken)
+	s.waitForVoters(t)
+	if _, stderr := runExpecting(t, 77, ann(""), "acl", "bootstrap"); !strings.Contains(stderr, "authentication is already enabled") {
 		t.Errorf("a second bootstrap: %s", stderr)
 	}
 	create := func(args ...string) string {
-		out, _ := s.cli(0, ann(admin), append([]string{"token", "create"}, args...)...)
+		out, _ := runExpecting(t, 0, ann(admin), append([]string{"token", "create"}, args...)...)
 		return keep(strings.Join(args, " "), out)
 	}
 	client, viewer := create("--role", "client", "--user", "ann"), create("--role", "viewer")
 	vendor := create("--role", "vendor", "--description", "acme's robot")
-	s.applyLicense(ann(vendor), sampleFeature("cad", 10, longGraceProfile))
+	runExpecting(t, 0, ann(vendor), "license", "apply", s.signLicense(t, sampleFeature("cad", 10, longGraceProfile)))
 
 	// Requests outside a token's role or user are rejected with an explanation.
-	s.cli(77, ann(""), "status")
-	s.cli(77, ann(viewer), "checkout", "cad", "--user", "ann")
-	s.cli(77, ann(client), "kill", "--user", "ann")
-	s.cli(77, ann(client), "token", "list")
-	if _, stderr := s.cli(77, ann(client), "checkout", "cad", "--user", "bob"); !strings.Contains(stderr, `your credentials are scoped to user "ann"`) {
+	runExpecting(t, 77, ann(""), "status")
+	runExpecting(t, 77, ann(viewer), "checkout", "cad", "--user", "ann")
+	runExpecting(t, 77, ann(client), "kill", "--user", "ann")
+	runExpecting(t, 77, ann(client), "token", "list")
+	if _, stderr := runExpecting(t, 77, ann(client), "checkout", "cad", "--user", "bob"); !strings.Contains(stderr, `your credentials are scoped to user "ann"`) {
 		t.Errorf("a checkout for another user: %s", stderr)
 	}
-	s.runTLSCommand("tls", "cert", "create", "bob", "--client")
-	if _, stderr := s.cli(77, s.clientEnv("bob", client), "checkout", "cad"); !strings.Contains(stderr, "use a token and a certificate of the same user") {
+	s.runTLSCommand(t, "cert", "create", "bob", "--client")
+	bob := ann(client)
+	bob["SEATKEEPER_CLIENT_CERT"], bob["SEATKEEPER_CLIENT_KEY"] = s.certificateFiles("bob")
+	if _, stderr := runExpecting(t, 77, bob, "checkout", "cad"); !strings.Contains(stderr, "use a token and a certificate of the same user") {
 		t.Errorf("ann's token with bob's certificate: %s", stderr)
 	}
 	s.checkoutOverHTTP(ann(client))
 	state := filepath.Join(s.Dir, "ann.seat")
-	s.cli(0, ann(client), "checkout", "cad", "--state", state, "--user", "ann")
+	runExpecting(t, 0, ann(client), "checkout", "cad", "--state", state, "--user", "ann")
 	held, err := os.ReadFile(state)
 	if err != nil {
 		t.Fatal(err)
@@ -408,8 +254,8 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 
 	// A new leader knows every access token, and which ones were revoked.
 	id := strings.Split(viewer, "_")[1]
-	s.cli(0, ann(admin), "token", "revoke", id)
-	leader := s.waitForLeader(ann(admin))
+	runExpecting(t, 0, ann(admin), "token", "revoke", id)
+	leader := s.waitForVoters(t)
 	if err := leader.Cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -420,11 +266,11 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 		}
 		return nil
 	})
-	if _, stderr := s.cli(77, ann(viewer), "leases"); strings.Contains(stderr, viewer) {
+	if _, stderr := runExpecting(t, 77, ann(viewer), "leases"); strings.Contains(stderr, viewer) {
 		t.Errorf("the refusal shows the token: %s", stderr)
 	}
-	s.cli(0, ann(client), "checkin", "--state", state, "--all")
-	if _, stderr := s.cli(2, ann(admin), "token", "revoke", client); strings.Contains(stderr, client) {
+	runExpecting(t, 0, ann(client), "checkin", "--state", state, "--all")
+	if _, stderr := runExpecting(t, 2, ann(admin), "token", "revoke", client); strings.Contains(stderr, client) {
 		t.Errorf("the refusal shows the token: %s", stderr)
 	}
 	s.checkNoLeaks(secrets)
@@ -437,7 +283,7 @@ func textBetween(text, before, after string) string {
 }
 
 // checkNoLeaks checks that no secret appears in logs, data directories, the output of "config show" or process arguments.
-func (s *secureStory) checkNoLeaks(secrets map[string]string) {
+func (s *testCluster) checkNoLeaks(secrets map[string]string) {
 	s.t.Helper()
 	key, err := os.ReadFile(filepath.Join(s.Dir, "gossip.key"))
 	if err != nil {
@@ -470,7 +316,7 @@ func (s *secureStory) checkNoLeaks(secrets map[string]string) {
 			args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", n.PID()))
 			places["arguments of "+n.Name] = string(args)
 		}
-		places["config show of "+n.Name], _ = s.cli(0, map[string]string{"SEATKEEPER_TOKEN": secrets["admin token"]}, "config", "show", "--config", n.Config, "-o", "json")
+		places["config show of "+n.Name], _ = runExpecting(s.t, 0, map[string]string{"SEATKEEPER_TOKEN": secrets["admin token"]}, "config", "show", "--config", n.Config, "-o", "json")
 	}
 	if !strings.Contains(places["audit of node-2"], "create_token") {
 		s.t.Error("the audit log does not record the creation of tokens, so searching it proves nothing")

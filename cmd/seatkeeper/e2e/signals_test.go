@@ -3,11 +3,9 @@
 package e2e
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,56 +13,29 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// startOneNode starts a one-node test cluster, which is enough to test how a process handles signals.
-func startOneNode(t *testing.T) dev.Ready {
-	t.Helper()
-	return startOneNodeWith(t, dev.SampleFeature{Name: "cad", Version: "1.0", Count: 1, Profile: "lifespan 2s grace 1s"})
-}
-
-func startOneNodeWith(t *testing.T, features ...dev.SampleFeature) dev.Ready {
-	t.Helper()
-	port := takePorts(t)
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, port)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := d.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.WaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.InstallLicense(t.Context(), features); err != nil {
-		t.Fatal(err)
-	}
-	return dev.Ready{Addresses: []string{d.Nodes[0].API}, DataDir: d.Dir, SignerFile: d.Vendor.SignerFile,
-		Nodes: []dev.ReadyNode{{Name: d.Nodes[0].Name, PID: d.Nodes[0].PID(), Config: d.Nodes[0].Config, Log: d.Nodes[0].LogPath()}}}
-}
+// briefSeat is a single seat of cad that expires three seconds after its last heartbeat.
+var briefSeat = sampleFeature("cad", 1, lease.Profile{Lifespan: 2 * time.Second, Grace: time.Second})
 
 func TestRunReportsLostSeatAndAppliesOnLostAction(t *testing.T) {
 	t.Parallel()
-	ready := startOneNode(t)
-	env := []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
 	// The shell would report on stderr that SIGTERM has also reached its sleep command.
 	script := `exec 2>/dev/null; trap "exit 43" TERM; echo up; while :; do sleep 0.02; done`
 	for onLost, wantCode := range map[string]int{"term": 43, "warn": 128 + int(syscall.SIGKILL)} {
 		t.Run(onLost, func(t *testing.T) {
-			p := start(t, env, "run", "cad", "--on-lost", onLost, "--", "sh", "-c", "echo $$; "+script)
+			p := s.startCommand(t, "run", "cad", "--on-lost", onLost, "--", "sh", "-c", "echo $$; "+script)
 			child := p.line()
 			if up := p.line(); up != "up" {
 				t.Fatalf("the command says %q", up)
 			}
-			runAt(ready, t, 0, "kill", "--feature", "cad")
+			s.mustSucceed(t, "kill", "--feature", "cad")
 			if onLost == "warn" {
 				// With --on-lost warn, the command keeps running without its seat until the test kills it.
 				eventually(t, "the line about the lost seat", func() error {
@@ -91,17 +62,12 @@ func TestRunReportsLostSeatAndAppliesOnLostAction(t *testing.T) {
 
 func TestRunInterruptedWhileWaitingTakesNoSeat(t *testing.T) {
 	t.Parallel()
-	ready := startOneNode(t)
-	runAt(ready, t, 0, "checkout", "cad", "--user", "hog", "--host", "h")
-	p := start(t, []string{"SEATKEEPER_ADDR=" + ready.Addresses[0]}, "run", "cad", "--user", "me", "--wait", "1h", "--", "true")
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
+	s.mustSucceed(t, "checkout", "cad", "--user", "hog", "--host", "h")
+	p := s.startCommand(t, "run", "cad", "--user", "me", "--wait", "1h", "--", "true")
 	eventually(t, "the request to wait at the node", func() error {
-		resp, err := http.Get("http://" + ready.Addresses[0] + "/metrics")
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		data, err := io.ReadAll(resp.Body)
-		if err == nil && !strings.Contains(string(data), "\nseatkeeper_rpc_waiting 1\n") {
+		metrics, err := s.tryGet(s.Nodes[0], "/metrics")
+		if err == nil && !strings.Contains(metrics, "\nseatkeeper_rpc_waiting 1\n") {
 			err = errors.New("nobody waits")
 		}
 		return err
@@ -110,14 +76,14 @@ func TestRunInterruptedWhileWaitingTakesNoSeat(t *testing.T) {
 	if code := p.exitCode(); code != 128+int(syscall.SIGTERM) {
 		t.Errorf("exit code %d, want 143: %s", code, p.stderr.String())
 	}
-	if out := runAt(ready, t, 0, "leases", "--user", "me"); strings.Contains(out, "cad") {
+	if out := s.mustSucceed(t, "leases", "--user", "me"); strings.Contains(out, "cad") {
 		t.Errorf("the interrupted command took a seat: %s", out)
 	}
 }
 
 func TestSIGHUPReloadsTrustedKeysAndLogLevel(t *testing.T) {
 	t.Parallel()
-	ready := startOneNode(t)
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
 	signer, verifier, err := license.GenerateKey("zenith")
 	if err != nil {
 		t.Fatal(err)
@@ -127,40 +93,37 @@ func TestSIGHUPReloadsTrustedKeysAndLogLevel(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := writeTempFile(t, "z.lic", string(signed))
-	runAt(ready, t, 77, "license", "apply", file)
+	s.mustExit(t, 77, "license", "apply", file)
 
-	config, err := os.ReadFile(ready.Nodes[0].Config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	reload := func(text string) {
-		if err := os.WriteFile(ready.Nodes[0].Config, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := syscall.Kill(ready.Nodes[0].PID, syscall.SIGHUP); err != nil {
+	node := s.Nodes[0]
+	valid := readAll(t, node.Config)
+	write := func(text []byte) {
+		if err := os.WriteFile(node.Config, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	logged := func(want string) {
 		eventually(t, want+" in the log", func() error {
-			data, err := os.ReadFile(ready.Nodes[0].Log)
+			data, err := os.ReadFile(node.LogPath())
 			if err == nil && !strings.Contains(string(data), want) {
-				err = fmt.Errorf("not yet in %s", filepath.Base(ready.Nodes[0].Log))
+				err = fmt.Errorf("not yet in %s", filepath.Base(node.LogPath()))
 			}
 			return err
 		})
 	}
-	reload("nmae: typo\n")
+	write([]byte("nmae: typo\n"))
+	node.Signal(syscall.SIGHUP)
 	logged("failed to reload the config file")
-	runAt(ready, t, 77, "license", "apply", file)
+	s.mustExit(t, 77, "license", "apply", file)
 
-	text := strings.Replace(string(config), "trusted_keys:\n", "trusted_keys:\n- "+verifier+"\n", 1)
-	reload(strings.Replace(text, "level: info", "level: debug", 1))
+	write(valid)
+	editNodeConfig(t, node, func(c *config.Config) { c.TrustedKeys, c.Log.Level = []string{verifier}, "debug" })
+	node.Signal(syscall.SIGHUP)
 	logged("config reloaded")
-	runAt(ready, t, 0, "license", "apply", file)
-	runAt(ready, t, 0, "checkout", "zoom")
+	s.mustSucceed(t, "license", "apply", file)
+	s.mustSucceed(t, "checkout", "zoom")
 	// The API logs malformed requests at debug level.
-	c, err := net.Dial("tcp", ready.Addresses[0])
+	c, err := tls.Dial("tcp", node.API, s.tlsConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,50 +136,36 @@ func TestSIGHUPReloadsTrustedKeysAndLogLevel(t *testing.T) {
 
 func TestSIGHUPReloadsPerTenantInFlightLimit(t *testing.T) {
 	t.Parallel()
-	ready := startOneNode(t)
-	node := ready.Nodes[0]
-	config, err := os.ReadFile(node.Config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text := strings.Replace(string(config), "limits:\n", "limits:\n  in_flight_of: {default: 200}\n", 1)
-	if err := os.WriteFile(node.Config, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Kill(node.PID, syscall.SIGHUP); err != nil {
-		t.Fatal(err)
-	}
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
+	node := s.Nodes[0]
+	editNodeConfig(t, node, func(c *config.Config) { c.Limits.InFlightOf = map[string]int{"default": 200} })
+	node.Signal(syscall.SIGHUP)
 	eventually(t, "the tenant to have its own in-flight limit", func() error {
-		if out := runAt(ready, t, 0, "tenant", "show", "default"); !strings.Contains(out, "in flight 200 (") {
+		if out := s.mustSucceed(t, "tenant", "show", "default"); !strings.Contains(out, "in flight 200 (") {
 			return errors.New(out)
 		}
 		return nil
 	})
 	var list pb.TenantListResponse
-	mustJSON(t, runAt(ready, t, 0, "tenant", "list", "-o", "json"), &list)
+	mustJSON(t, s.mustSucceed(t, "tenant", "list", "-o", "json"), &list)
 	if got := list.GetLimits().GetInFlight(); got != 60 {
 		t.Errorf("the limit of the other tenants is %d, want 60", got)
 	}
-	if log, err := os.ReadFile(node.Log); err != nil || strings.Contains(string(log), "restart of this node") {
+	if log, err := os.ReadFile(node.LogPath()); err != nil || strings.Contains(string(log), "restart of this node") {
 		t.Errorf("the log says that a setting needs a restart: %v %s", err, log)
 	}
 }
 
 func TestDevClusterKeepsLeasesAcrossRestart(t *testing.T) {
 	skipIfShort(t)
-	port := takePorts(t)
-	dir := t.TempDir()
-	args := []string{"dev", "--nodes", "1", "--port", fmt.Sprint(port), "--data-dir", dir, "-o", "json"}
-	first := start(t, nil, args...)
-	first.line()
-	ready := dev.Ready{Addresses: []string{fmt.Sprintf("127.0.0.1:%d", port)}}
+	command := devCommand{port: reservePorts(t), flags: []string{"--nodes", "1", "--data-dir", t.TempDir()}}
+	first, ready := startDev(t, command)
 	runAt(ready, t, 0, "checkout", "cad", "--user", "ann", "--host", "h")
 	first.signal(syscall.SIGTERM)
 	if code := first.exitCode(); code != 0 {
 		t.Fatalf("dev exits with %d: %s", code, first.stderr.String())
 	}
-	again := start(t, nil, args...)
-	again.line()
+	again, _ := startDev(t, command)
 	if out := runAt(ready, t, 0, "leases"); !strings.Contains(out, "ann") {
 		t.Errorf("the lease did not survive: %s", out)
 	}

@@ -17,17 +17,15 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
-	"github.com/goccy/go-yaml"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
 )
 
 // startProvider runs a real OpenID provider that accepts the test cluster's dashboards as redirect URLs, and returns its issuer
 // URL. The provider has no groups, so the given name serves as the group and the family name as the tenant.
-func startProvider(t *testing.T, s *story, otherPages ...string) string {
+func startProvider(t *testing.T, s *testCluster, otherPages ...string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "provider")
 	goBuild(t, "../../../tools/provider", "-o", binary, ".")
@@ -35,7 +33,7 @@ func startProvider(t *testing.T, s *story, otherPages ...string) string {
 		"1": {"ID": "1", "Username": "zoë", "Password": "pw", "FirstName": "cad-team", "LastName": "default"},
 		"2": {"ID": "2", "Username": "eve", "Password": "pw", "FirstName": "guests", "LastName": "default"}}`))
 	for _, n := range s.Nodes {
-		cmd.Args = append(cmd.Args, "http://"+n.API+"/ui/")
+		cmd.Args = append(cmd.Args, s.url(n)+"/ui/")
 	}
 	cmd.Args = append(cmd.Args, otherPages...)
 	out, err := cmd.StdoutPipe()
@@ -51,44 +49,33 @@ func startProvider(t *testing.T, s *story, otherPages ...string) string {
 }
 
 // turnOnSignIn configures single sign-on (SSO) with a provider and restarts the nodes, as an operator would.
-func turnOnSignIn(t *testing.T, s *story, issuer string) {
+func turnOnSignIn(t *testing.T, s *testCluster, issuer string) {
 	t.Helper()
 	for _, n := range s.Nodes {
-		l, err := config.Load(n.Config, func(string) (string, bool) { return "", false }, map[string]string{
-			"acl.required": "true", "oidc.issuer": issuer, "oidc.client_id": "seatkeeper", "oidc.client_secret": "secret",
-			"oidc.roles_claim": "given_name", "oidc.operators": "cad-team", "oidc.tenant_claim": "family_name",
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, err := yaml.Marshal(l.Config)
 		n.Kill()
-		if err = cmp.Or(err, os.WriteFile(n.Config, text, 0o600), n.Start()); err != nil {
-			t.Fatal(err)
-		}
+		editNodeConfig(t, n, func(c *config.Config) {
+			c.ACL.Required = true
+			c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.ClientSecret = issuer, "seatkeeper", "secret"
+			c.OIDC.RolesClaim, c.OIDC.TenantClaim, c.OIDC.Operators = "given_name", "family_name", []string{"cad-team"}
+		})
+		startNode(t, n)
 	}
+	s.waitForVoters(t)
 }
 
 func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startLogged(t, sampleFeature("cad", 3, longTTLProfile))
+	s := startCluster(t, withLogs(), withFeatures(sampleFeature("cad", 3, longTTLProfile)))
 	defer p.leave()
 	issuer := startProvider(t, s)
 	s.mustCheckoutAs(t, "cad", "ann")
-	_, admin, _ := s.cli(t, "acl", "bootstrap")
 	turnOnSignIn(t, s, issuer)
 	as := func(token string, args ...string) (int, string) {
-		code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(token)}, args...)
+		code, out, stderr := run(t, s.envWithToken(token), args...)
 		return code, out + stderr
 	}
-	eventually(t, "all nodes to be back", func() error {
-		if code, out := as(admin, "status"); code != 0 || strings.Contains(out, "unreachable") {
-			return errors.New(out)
-		}
-		return nil
-	})
 	const signedOut = `document.getElementById('door')?.open && !localStorage.getItem('seatkeeper-token')`
 	signIn := func(user string) {
 		t.Helper()
@@ -98,7 +85,7 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 		p.do(typeInto("username", user), typeInto("password", "pw"), chromedp.Click(chromedp.CSS("button")))
 	}
 
-	p.do(chromedp.Navigate("http://" + s.Nodes[0].API + "/ui/?code=planted&state=guessed"))
+	p.do(chromedp.Navigate(s.url(s.Nodes[0]) + "/ui/?code=planted&state=guessed"))
 	p.waitForText("#door .error", "was not started in this tab")
 	signIn("eve")
 	p.waitForText("#door .error", "eve has no role in this cluster")
@@ -106,7 +93,7 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 
 	var page string
 	for _, n := range s.Nodes { // two of them forward to the leader
-		page = "http://" + n.API + "/ui/#leases?search=ann"
+		page = s.url(n) + "/ui/#leases?search=ann"
 		p.do(chromedp.Navigate(page))
 		signIn("zoë")
 		p.waitForText("tbody tr", "ann")
@@ -151,28 +138,10 @@ func TestDoctorFailsIfNodeHasWrongOIDCIssuer(t *testing.T) {
 	t.Parallel()
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, `{"issuer": "http://%s"}`, r.Host) }))
 	defer provider.Close()
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.shutDown)
-	editNodeConfig(d.Nodes[0], t, func(c *config.Config) {
-		c.ACL.Required, c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.Admins = true, provider.URL+"/", "seatkeeper", []string{"it"}
-	})
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	env := map[string]string{"SEATKEEPER_ADDR": d.Address()}
-	eventually(t, "the first access token", func() error {
-		code, out, stderr := run(t, env, "acl", "bootstrap")
-		if code != 0 {
-			return errors.New(stderr)
-		}
-		env["SEATKEEPER_TOKEN"] = strings.TrimSpace(out)
-		return nil
-	})
-	if code, r := clitest.RunDoctor(t, env); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "sso/issuer", provider.URL, "trailing slash") {
+	s := startCluster(t, withNodes(1), withConfig(func(c *config.Config) {
+		c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.Admins = provider.URL+"/", "seatkeeper", []string{"it"}
+	}))
+	if code, r := clitest.RunDoctor(t, s.adminEnv()); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "sso/issuer", provider.URL, "trailing slash") {
 		t.Errorf("doctor exits with %d:\n%s", code, r)
 	}
 }

@@ -182,7 +182,7 @@ func TestSlurmAppliesSamePolicyAsRunCommand(t *testing.T) {
 		rerunInNamespaces(t, slurmPrograms...)
 		return
 	}
-	f := startSecureFarm(t)
+	f := startPolicyFarm(t)
 	startSlurm(t, f.farm)
 	f.writeSettings("WAIT=10ms")
 	f.comparePolicies(t, realScheduler{

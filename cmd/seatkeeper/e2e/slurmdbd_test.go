@@ -45,7 +45,7 @@ func TestSlurmRemoteLicensesAreBookedAndSynced(t *testing.T) {
 		rerunInNamespaces(t, append([]string{"slurmdbd", "mariadbd", "mariadb-install-db"}, slurmPrograms...)...)
 		return
 	}
-	f := startFarm(t, false)
+	f := startFarm(t, false, plain())
 	const entry = "version: 1.0\ncount: 10\nexpiry: never\n\n"
 	f.applyLicense(t, "remote", "feature: FlowSim\nserial: flow\n"+entry+"feature: shared\nserial: shared\n"+entry)
 	startSlurmWithDatabase(t, f)

@@ -44,7 +44,7 @@ var commandCases = []struct {
 	{"new tenant resembles another", `echo {} | seatkeeper policy apply - --tenant Beta`, 0, []string{`"Beta" is new: did you mean beta\?`}},
 	{"repeated selector", `seatkeeper kill --user ann --user bob --dry-run`, 2, []string{"--user was given twice"}},
 	{"bulk revocation asks", `echo no | script -qec 'seatkeeper kill --feature cad' /dev/null`, 1, []string{"revokes 3 leases", "nothing was changed"}},
-	{"removal of a used license asks", `echo no | script -qec 'seatkeeper license remove L-1' /dev/null`, 1, []string{"seats in use", "nothing was changed"}},
+	{"removal of a used license asks", `echo no | script -qec 'seatkeeper license remove sample-1' /dev/null`, 1, []string{"seats in use", "nothing was changed"}},
 
 	{"piped backup", `seatkeeper snapshot save - | gzip >b.gz; gunzip <b.gz | seatkeeper snapshot inspect - && test ! -e ./-`,
 		0, []string{"err: saved -", `^sessions +\d`}},
@@ -54,7 +54,7 @@ var commandCases = []struct {
 	{"two inputs on stdin", `seatkeeper license sign - --key - <"$KEY"`, 2, []string{"only once"}},
 	{"config on stdin as JSON", `seatkeeper config validate - -o json <"$CONFIG"`, 0, []string{`"valid": true`}},
 	{"every table as CSV", `for command in leases "license list" members "token list" status; do seatkeeper $command -o csv || exit; done`,
-		0, []string{"^HANDLE,FEATURE,", "^L-1,", "^node-3,", `^\w+,admin,beta,,`, "^cad,", "err: .*leader"}},
+		0, []string{"^HANDLE,FEATURE,", "^sample-1,", "^node-3,", `^\w+,admin,beta,,`, "^cad,", "err: .*leader"}},
 	{"format of a bundle's summary", `seatkeeper -o json debug bundle b.tar.gz --duration 1s && test -s b.tar.gz`, 0, []string{`"file": "b.tar.gz"`}},
 	{"health with a connection string", `s=$(seatkeeper connection-string); SEATKEEPER_CACERT= seatkeeper health --addr "$s"`, 0, []string{"^ok$"}},
 	{"json alias", `seatkeeper token ls --json`, 0, []string{`"tokens": \[`}},
@@ -69,7 +69,7 @@ var commandCases = []struct {
 	{"misspelled tenant", `seatkeeper leases --tenant defualt`, 1, []string{`did you mean default\?`}},
 	{"misspelled checkout", `seatkeeper checkout cad,mseh`, 1, []string{`no_feature: .*did you mean mesh\?`}},
 	{"unknown handle", `seatkeeper kill 14`, 1, []string{"no lease matches handle 14; the handles in use include 101"}},
-	{"same license again", `seatkeeper license apply "$LICENSE"`, 0, []string{"err: .*already installed", "^L-1"}},
+	{"same license again", `seatkeeper license apply "$LICENSE"`, 0, []string{"err: .*already installed", "^sample-1"}},
 	{"license dry run", `seatkeeper license apply "$LICENSE" --dry-run`, 0, []string{`^cad +\S+ +\S+ +3 +10 +10`, "nothing changed"}},
 	{"missing policy is applied again", `seatkeeper policy show | seatkeeper policy apply -`, 0, []string{"policy of tenant default"}},
 	{"policy is applied again", `echo 'max: [{feature: cad, user: "007", seats: 1}]' | seatkeeper policy apply - >/dev/null
@@ -83,7 +83,7 @@ var commandCases = []struct {
 
 	{"table fits a terminal", `script -qec 'stty cols 80; seatkeeper leases' /dev/null | awk '{print} length > 81 {exit 1}'`, 0, []string{"HANDLE.*USER", "-o wide"}},
 	{"wide table", `script -qec 'stty cols 80; seatkeeper leases -o wide' /dev/null`, 0, []string{"HANDLE.*CUSTOMER"}},
-	{"unreachable server", `seatkeeper token revoke 00 --addr https://127.0.0.1:1 --timeout 6s`, 69, []string{"err: seatkeeper: cannot reach https://127.0.0.1:1, retrying"}},
+	{"unreachable server", `seatkeeper token revoke 00 --addr https://$UNUSED_ADDRESS --timeout 6s`, 69, []string{`err: seatkeeper: cannot reach https://127[.\d]+:\d+, retrying`}},
 
 	{"restore from stdin", `gunzip <b.gz | seatkeeper restore - --yes`, 0, []string{"^restored - "}},
 }
@@ -94,26 +94,19 @@ func TestCLIHandlesFlagPipeAndTypoEdgeCases(t *testing.T) {
 	if _, err := exec.LookPath("script"); err != nil {
 		t.Skip("the terminal cases need script, from util-linux")
 	}
-	s := startSecure(t, nil)
-	settings := s.clientEnv("ann", "")
-	leader := s.waitForLeader(settings)
-	token, _ := s.cli(0, settings, "acl", "bootstrap")
-	settings["SEATKEEPER_TOKEN"] = strings.TrimSpace(token)
 	laptop := sampleFeature("laptop", 2, lease.Profiles["default"])
 	laptop.Borrow = "168h"
-	s.applyLicense(settings, laptop, sampleFeature("cad", 10, lease.Profiles["default"]), sampleFeature("mesh", 2, lease.Profiles["default"]))
-	follower := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })]
-	settings["SEATKEEPER_ADDR"], settings["LICENSE"], settings["CONFIG"] = "https://"+follower.API, filepath.Join(s.Dir, "story.lic"), follower.Config
-
-	settings["KEY"] = s.Vendor.SignerFile
+	s := startCluster(t, withFeatures(laptop, sampleFeature("cad", 10, lease.Profiles["default"]), sampleFeature("mesh", 2, lease.Profiles["default"])))
+	follower := s.follower(t)
+	settings := s.adminEnv(follower)
+	settings["LICENSE"], settings["KEY"] = s.Vendor.LicenseFile, s.Vendor.SignerFile
+	settings["CONFIG"], settings["UNUSED_ADDRESS"] = follower.Config, unusedAddress(t)
 	dir := t.TempDir()
 	for _, user := range []string{"ann", "bob", "eve"} {
-		s.cli(0, settings, "checkout", "cad", "--user", user, "--state", filepath.Join(dir, user))
+		runExpecting(t, 0, settings, "checkout", "cad", "--user", user, "--state", filepath.Join(dir, user))
 	}
 	env := append(dev.WithoutSettings(os.Environ()), "PATH="+filepath.Dir(programUnderTest(t))+":"+os.Getenv("PATH"))
-	for name, value := range settings {
-		env = append(env, name+"="+value)
-	}
+	env = append(env, environment(settings)...)
 	for _, c := range commandCases {
 		var stderr strings.Builder
 		cmd := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c", c.script)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/tenants"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -23,7 +22,7 @@ import (
 )
 
 // installUmbraLicense installs a license with seats of mesh for a second tenant, umbra.
-func (s *story) installUmbraLicense(t *testing.T, count int) {
+func (s *testCluster) installUmbraLicense(t *testing.T, count int) {
 	t.Helper()
 	document := dev.SampleLicense("lic-umbra", s.Vendor.Name, []dev.SampleFeature{sampleFeature("mesh", count, longTTLProfile)}, time.Now().AddDate(0, 0, -1))
 	umbra := strings.Replace(string(document), "tenant: "+lease.DefaultTenant, "tenant: umbra", 1)
@@ -35,13 +34,13 @@ func (s *story) installUmbraLicense(t *testing.T, count int) {
 func TestFiftyClientsOfOneTenantAreNeverThrottled(t *testing.T) {
 	skipIfShort(t)
 	const clients, each = 50, 60
-	s := startStory(t, sampleFeature("cad", 10, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longTTLProfile)))
 	s.installUmbraLicense(t, clients)
 	leader := s.leader(t)
 	var served atomic.Int64
 	// asks repeatedly checks out a seat of a tenant and checks it in.
 	asks := func(tenant, feature, user string, more func(n int) bool) error {
-		c, err := cli.DialCluster(config.Client{Addr: leader.API}, cli.CallTimeout)
+		c, err := cli.DialCluster(s.clientSettings(s.clientToken, leader), cli.CallTimeout)
 		if err != nil {
 			return err
 		}
@@ -102,7 +101,7 @@ func TestFiftyClientsOfOneTenantAreNeverThrottled(t *testing.T) {
 // be rejected meanwhile, and the tenant commands must show the unknown tenants separately from the real ones.
 func TestRequestsForUnknownTenantsDoNotBlockRealTenant(t *testing.T) {
 	skipIfShort(t)
-	s := startStory(t, sampleFeature("cad", 100, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 100, longTTLProfile)))
 	s.installUmbraLicense(t, 3)
 	leader := s.leader(t)
 
@@ -112,7 +111,7 @@ func TestRequestsForUnknownTenantsDoNotBlockRealTenant(t *testing.T) {
 	var g errgroup.Group
 	for i := range askers {
 		g.Go(func() error {
-			c, err := cli.DialCluster(config.Client{Addr: leader.API}, cli.CallTimeout)
+			c, err := cli.DialCluster(s.clientSettings(s.clientToken, leader), cli.CallTimeout)
 			if err != nil {
 				return err
 			}

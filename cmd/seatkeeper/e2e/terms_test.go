@@ -23,7 +23,7 @@ func unsharedEntry(feature string, count int, lines ...string) string {
 }
 
 // expect runs a command, checks its exit code and that its output contains the words, and returns its standard output.
-func (s *story) expect(t *testing.T, want int, command string, words ...string) string {
+func (s *testCluster) expect(t *testing.T, want int, command string, words ...string) string {
 	t.Helper()
 	code, out, stderr := s.cli(t, strings.Fields(command)...)
 	if code != want {
@@ -55,7 +55,7 @@ func TestReleasedSDKsAcceptNewLicenseTerms(t *testing.T) {
 }
 
 func acceptsTheNewVendorTerms(t *testing.T, program string) {
-	s := startSite(t, t.TempDir(), "other")
+	s := startProvingNode(t, plain()) // the program knows only an address
 	s.applyLicense(t, "terms", unsharedEntry("cad", 1, newTerms))
 	s.expect(t, 0, "license list", "maximum lease time 10m", "no reclaim of borrowed seats")
 	s.expect(t, 0, "policy apply "+writeTempFile(t, "policy.yaml", "profile: [{feature: cad, lifespan: 24h, grace: 24h}]\n"))
@@ -73,7 +73,7 @@ func acceptsTheNewVendorTerms(t *testing.T, program string) {
 func TestUpgradedLeaderRejectsNewFeaturesAtLogVersion4(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startRelease(t, version4Release)
+	s := startCluster(t, withRelease(releasedBuild(t, version4Release)))
 	s.applyLicense(t, "plain", unsharedEntry("cad", 10, "borrow: 96h"))
 	_, version, _ := run(t, nil, "version")
 	upgraded := s.nodesLeaderLast(t)[0]
@@ -94,7 +94,7 @@ func TestUpgradedLeaderRejectsNewFeaturesAtLogVersion4(t *testing.T) {
 }
 
 // checkInKeepsABorrowedSeat checks that a check-in does not release borrowed seats. It needs 10 free seats of cad.
-func (s *story) checkInKeepsABorrowedSeat(t *testing.T) {
+func (s *testCluster) checkInKeepsABorrowedSeat(t *testing.T) {
 	state := " --state " + filepath.Join(t.TempDir(), "state")
 	s.expect(t, 0, "checkout cad -n 10"+state)
 	s.expect(t, 0, "borrow cad -n 10 --for 72h --folder "+t.TempDir()+state)
@@ -107,7 +107,7 @@ func (s *story) checkInKeepsABorrowedSeat(t *testing.T) {
 
 func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 	t.Parallel()
-	s := startSite(t, t.TempDir(), "cad")
+	s := startProvingNode(t, withFeatures(borrowableFeature("cad")))
 	s.applyLicense(t, "terms", unsharedEntry("lingers", 9, "linger: 1h", "borrow: 24h")+unsharedEntry("plain", 9)+unsharedEntry("capped", 9)+
 		unsharedEntry("twice", 4)+strings.NewReplacer("version: 1", "version: 2", "serial: ", "serial: 2").Replace(unsharedEntry("twice", 4))+
 		unsharedEntry("solver", 5, "profile: lifespan 4s grace 2s"))
@@ -156,7 +156,7 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 		holder, w := s.newWebSession(t, "ann", nil), s.newWebSession(t, "ann", nil)
 		holder.checkout(t, "capped", 1)
 		ask := func(waitMs int) (*errorResponse, error) {
-			return post(t.Context(), w.http, s.Address(), "/v1/checkout", fmt.Sprintf(`{"feature":"capped","user":"ann","wait_ms":%d}`, waitMs), &pb.CheckoutResponse{})
+			return post(t.Context(), w.http, s.url(s.Nodes[0]), "/v1/checkout", fmt.Sprintf(`{"feature":"capped","user":"ann","wait_ms":%d}`, waitMs), &pb.CheckoutResponse{})
 		}
 		began := time.Now()
 		if r, err := ask(500); r == nil || r.Reason != "max_reached" || time.Since(began) < 500*time.Millisecond {
@@ -180,7 +180,7 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 		const step = "run solver=4 --booking job "
 		state := "--state " + filepath.Join(t.TempDir(), "state")
 		crash := func() {
-			p := start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, append(strings.Fields(step+state+" --on-lost term --"), "sh", "-c", "echo up; exec sleep 60")...)
+			p := s.startCommand(t, append(strings.Fields(step+state+" --on-lost term --"), "sh", "-c", "echo up; exec sleep 60")...)
 			p.line()
 			p.signal(os.Kill)
 			<-p.exited
@@ -200,7 +200,7 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 
 func TestCommandsSelectSeatsByVariantAndVendor(t *testing.T) {
 	t.Parallel()
-	s := startSite(t, t.TempDir(), "other")
+	s := startProvingNode(t, withFeatures(borrowableFeature("other")))
 	edition := func(name string) string {
 		return strings.Replace(unsharedEntry("cad", 3, "borrow: 24h", "variant: "+name), "serial: ", "serial: "+name, 1)
 	}

@@ -11,36 +11,21 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// threat is a test cluster that requires access tokens. Its default connection uses the admin token.
-type threat struct {
-	*story
-	adminAccessToken string
-}
-
 // connectWithNewToken creates an access token with the given "token create" flags, and returns a connection that uses it.
-func (s *threat) connectWithNewToken(t *testing.T, args ...string) *cli.Conn {
+func (s *testCluster) connectWithNewToken(t *testing.T, flags ...string) *cli.Conn {
 	t.Helper()
-	code, out, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": s.adminAccessToken},
-		append([]string{"token", "create"}, args...)...)
-	if code != 0 {
-		t.Fatal(stderr)
-	}
-	return s.connectWithToken(t, strings.TrimSpace(out))
+	return s.connectWithToken(t, s.newToken(t, flags...))
 }
 
-func (s *threat) connectWithToken(t *testing.T, token string) *cli.Conn {
+func (s *testCluster) connectWithToken(t *testing.T, token string) *cli.Conn {
 	t.Helper()
-	c, err := cli.DialCluster(config.Client{Addr: s.Address(), Token: token}, cli.CallTimeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := s.dial(t, token)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -64,26 +49,20 @@ func TestStolenForgedOrReplayedCredentialsChangeNothing(t *testing.T) {
 	t.Parallel()
 	lendable := unsharedFeature("laptop", 2, longTTLProfile)
 	lendable.Borrow = "24h"
-	s := &threat{story: startStory(t, unsharedFeature("cad", 5, longTTLProfile), unsharedFeature("solver", 2, longTTLProfile), lendable)}
-	code, out, stderr := s.cli(t, "acl", "bootstrap")
-	if code != 0 {
-		t.Fatal(stderr)
-	}
-	s.adminAccessToken = strings.TrimSpace(out)
-	s.conn.Close()
-	s.conn = s.connectWithToken(t, s.adminAccessToken)
-	t.Run("a session is hijacked", s.testSessionHijack)
-	t.Run("requests are replayed", s.testRequestReplay)
-	t.Run("a borrow token is replayed", s.testBorrowTokenReplay)
-	t.Run("the wrong tenant", s.testWrongTenant)
-	t.Run("the wrong role", s.testWrongRole)
-	t.Run("an access token is guessed", s.testGuessedTokens)
-	t.Run("a license is forged", s.testForgedLicenses)
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 5, longTTLProfile), unsharedFeature("solver", 2, longTTLProfile), lendable))
+
+	t.Run("a session is hijacked", func(t *testing.T) { testSessionHijack(t, s) })
+	t.Run("requests are replayed", func(t *testing.T) { testRequestReplay(t, s) })
+	t.Run("a borrow token is replayed", func(t *testing.T) { testBorrowTokenReplay(t, s) })
+	t.Run("the wrong tenant", func(t *testing.T) { testWrongTenant(t, s) })
+	t.Run("the wrong role", func(t *testing.T) { testWrongRole(t, s) })
+	t.Run("an access token is guessed", func(t *testing.T) { testGuessedTokens(t, s) })
+	t.Run("a license is forged", func(t *testing.T) { testForgedLicenses(t, s) })
 }
 
 // testSessionHijack checks that session and lease IDs are useless without the session secret. The IDs are not secret, because
 // operators can list them.
-func (s *threat) testSessionHijack(t *testing.T) {
+func testSessionHijack(t *testing.T, s *testCluster) {
 	ann, eve := s.connectWithNewToken(t, "--role", "client", "--user", "ann"), s.connectWithNewToken(t, "--role", "client", "--user", "eve")
 	mine, err := ann.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", Host: "ws1"})
 	if err != nil {
@@ -123,7 +102,7 @@ func (s *threat) testSessionHijack(t *testing.T) {
 
 // testRequestReplay repeats complete requests, including their session secret and access token, as an eavesdropper could without
 // TLS. Recorded TLS traffic needs no test, because each connection has its own keys and early data is not accepted.
-func (s *threat) testRequestReplay(t *testing.T) {
+func testRequestReplay(t *testing.T, s *testCluster) {
 	ann := s.connectWithNewToken(t, "--role", "client", "--user", "ann")
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
 	if err != nil {
@@ -174,7 +153,7 @@ func (s *threat) testRequestReplay(t *testing.T) {
 }
 
 // testBorrowTokenReplay checks that a returned borrow token cannot be used again, and does not affect other users' seats.
-func (s *threat) testBorrowTokenReplay(t *testing.T) {
+func testBorrowTokenReplay(t *testing.T, s *testCluster) {
 	ann, bob := s.connectWithNewToken(t, "--role", "client", "--user", "ann"), s.connectWithNewToken(t, "--role", "client", "--user", "bob")
 	lend := func(c *cli.Conn, host string) *pb.BorrowResponse {
 		t.Helper()
@@ -213,7 +192,7 @@ func (s *threat) testBorrowTokenReplay(t *testing.T) {
 	}
 }
 
-func (s *threat) testWrongTenant(t *testing.T) {
+func testWrongTenant(t *testing.T, s *testCluster) {
 	ann := s.connectWithNewToken(t, "--role", "client", "--user", "ann")
 	other, boss := s.connectWithNewToken(t, "--role", "client", "--only-tenant", "other"), s.connectWithNewToken(t, "--role", "operator", "--only-tenant", "other")
 	mine, err := ann.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", Host: "ws1"})
@@ -242,7 +221,7 @@ func (s *threat) testWrongTenant(t *testing.T) {
 	}
 }
 
-func (s *threat) testWrongRole(t *testing.T) {
+func testWrongRole(t *testing.T, s *testCluster) {
 	ann, viewer, vendor := s.connectWithNewToken(t, "--role", "client"), s.connectWithNewToken(t, "--role", "viewer"), s.connectWithNewToken(t, "--role", "vendor")
 	_, err := ann.Cluster.Kill(t.Context(), &pb.KillRequest{User: "ann"})
 	wantReason(t, "a client kills", err, lease.Forbidden)
@@ -250,14 +229,14 @@ func (s *threat) testWrongRole(t *testing.T) {
 	wantReason(t, "a viewer checks out", err, lease.Forbidden)
 	_, err = vendor.Client.Access().TokenCreate(t.Context(), &pb.TokenCreateRequest{Role: "admin"})
 	wantReason(t, "a vendor creates a token", err, lease.Forbidden)
-	_, err = ann.Cluster.LicenseRemove(t.Context(), &pb.LicenseRemoveRequest{Id: "L-1"})
+	_, err = ann.Cluster.LicenseRemove(t.Context(), &pb.LicenseRemoveRequest{Id: "sample-1"})
 	wantReason(t, "a client removes a license", err, lease.Forbidden)
 	_, err = pb.NewPoliciesClient(viewer.Client).PolicyApply(t.Context(), &pb.PolicyApplyRequest{Policy: &pb.Policy{}})
 	wantReason(t, "a viewer changes the policy", err, lease.Forbidden)
 }
 
-func (s *threat) testGuessedTokens(t *testing.T) {
-	id := strings.Split(s.adminAccessToken, "_")[1]
+func testGuessedTokens(t *testing.T, s *testCluster) {
+	id := strings.Split(s.adminToken, "_")[1]
 	guesses := map[string]string{
 		"an admin's id, another secret": "skt_" + id + "_" + strings.Repeat("0", 64),
 		"an admin's id alone":           id,
@@ -275,7 +254,7 @@ func (s *threat) testGuessedTokens(t *testing.T) {
 	wantReason(t, "no token", err, "unauthenticated")
 }
 
-func (s *threat) testForgedLicenses(t *testing.T) {
+func testForgedLicenses(t *testing.T, s *testCluster) {
 	before := s.status(t).Pools
 	features := "feature: cad\nversion: 1.0\ncount: 5\nexpiry: never\nserial: F-1\n"
 	good := s.signFeatures(t, "L-forged", features)
@@ -301,7 +280,7 @@ func (s *threat) testForgedLicenses(t *testing.T) {
 		"signed for another cluster":            s.signDocument(t, bound),
 	}
 	for what, file := range files {
-		code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": s.adminAccessToken}, "license", "apply", file)
+		code, _, stderr := s.cli(t, "license", "apply", file)
 		if code == 0 || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%s: exit code %d, %q", what, code, stderr)
 		}
@@ -313,7 +292,7 @@ func (s *threat) testForgedLicenses(t *testing.T) {
 }
 
 // signWithUnknownKey signs a license with a new key that the cluster does not trust.
-func (s *threat) signWithUnknownKey(t *testing.T, document, vendor string) string {
+func (s *testCluster) signWithUnknownKey(t *testing.T, document, vendor string) string {
 	t.Helper()
 	key, out := filepath.Join(t.TempDir(), "key"), document+".lic"
 	if code, _, stderr := s.cli(t, "license", "keygen", vendor, "--out", key); code != 0 {

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
 // Benchmarks use development servers, so these must have the same timer slack as the systemd service. That applies to every
@@ -19,14 +17,7 @@ func TestDevServersUseSameTimerSlackAsSystemdService(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root may look at the timer slack of another process")
 	}
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = d.Stop() })
-	if err := d.Nodes[0].Start(); err != nil {
-		t.Fatal(err)
-	}
+	node := startCluster(t, withNodes(1)).Nodes[0] // the fixture starts its servers as "seatkeeper dev" does
 	unit, err := os.ReadFile("../../../deploy/systemd/seatkeeper.service")
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +26,7 @@ func TestDevServersUseSameTimerSlackAsSystemdService(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the timer slack", func() error { return checkTimerSlack(d.Nodes[0].PID(), want) })
+	eventually(t, "the timer slack", func() error { return checkTimerSlack(node.PID(), want) })
 }
 
 // checkTimerSlack returns an error if a thread of a running process does not have the wanted timer slack.

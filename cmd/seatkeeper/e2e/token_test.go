@@ -29,9 +29,9 @@ type application struct {
 }
 
 // startApplication starts a program that holds one seat until it is terminated.
-func (s *story) startApplication(t *testing.T, feature, state string) *application {
+func (s *testCluster) startApplication(t *testing.T, feature, state string) *application {
 	t.Helper()
-	p := start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, "run", feature, "--state", state, "--user", feature, "--host", "ws", "--",
+	p := s.startCommand(t, "run", feature, "--state", state, "--user", feature, "--host", "ws", "--",
 		"sh", "-c", "echo $$ $SEATKEEPER_SESSION_ID $SEATKEEPER_LEASE_ID $SEATKEEPER_FENCING_TOKEN; exec sleep 600")
 	a := &application{process: p}
 	if _, err := fmt.Sscan(p.line(), &a.programPID, &a.session, &a.id, &a.token); err != nil {
@@ -59,7 +59,7 @@ func (a *application) quit() {
 }
 
 // waitForLeaseState waits until a feature's only lease is in the wanted state, and returns the lease.
-func (s *story) waitForLeaseState(t *testing.T, feature string, want lease.State) *pb.LeaseEntry {
+func (s *testCluster) waitForLeaseState(t *testing.T, feature string, want lease.State) *pb.LeaseEntry {
 	t.Helper()
 	var found *pb.LeaseEntry
 	eventually(t, fmt.Sprintf("a lease of %s that is %s", feature, want), func() error {
@@ -75,14 +75,8 @@ func (s *story) waitForLeaseState(t *testing.T, feature string, want lease.State
 
 // The subtests follow a lease and its fencing token through missed heartbeats, crashes, seat sharing and revocation.
 func TestLeaseLifecycleCoversExpiryCrashSharingAndKill(t *testing.T) {
-	s := startStory(t, unsharedFeature("beat", 2, lease.Profile{Lifespan: shortTTL, Grace: 3 * shortGrace}), unsharedFeature("app", 2, longGraceProfile),
-		unsharedFeature("crash", 2, longGraceProfile), sampleFeature("shared", 2, lease.DefaultProfile), sampleFeature("loop", 2, lease.DefaultProfile), unsharedFeature("killed", 2, longGraceProfile))
-	eventually(t, "the latest log version", func() error {
-		if st, err := s.conn.Cluster.Status(t.Context(), &pb.StatusRequest{}); err != nil || st.LogVersion < lease.LatestLogVersion {
-			return fmt.Errorf("log version %d, %v", st.GetLogVersion(), err)
-		}
-		return nil
-	})
+	s := startCluster(t, withFeatures(unsharedFeature("beat", 2, lease.Profile{Lifespan: shortTTL, Grace: 3 * shortGrace}), unsharedFeature("app", 2, longGraceProfile),
+		unsharedFeature("crash", 2, longGraceProfile), sampleFeature("shared", 2, lease.DefaultProfile), sampleFeature("loop", 2, lease.DefaultProfile), unsharedFeature("killed", 2, longGraceProfile)))
 	stop := s.trackPeakUsage(t)
 	runConcurrently(t, map[string]func(*testing.T){
 		"missed heartbeats":            func(t *testing.T) { testMissedHeartbeats(t, s) },
@@ -102,7 +96,7 @@ func TestLeaseLifecycleCoversExpiryCrashSharingAndKill(t *testing.T) {
 
 // testMissedHeartbeats checks that a lease without heartbeats enters its grace period, in which its seat stays in use. A
 // heartbeat in the grace period makes the lease active again. Without one, the lease expires.
-func testMissedHeartbeats(t *testing.T, s *story) {
+func testMissedHeartbeats(t *testing.T, s *testCluster) {
 	web := s.newWebSession(t, "beat", nil)
 	held := web.checkout(t, "beat", 1)
 	entry := s.waitForLeaseState(t, "beat", lease.Expiring)
@@ -133,7 +127,7 @@ func testMissedHeartbeats(t *testing.T, s *story) {
 }
 
 // testSDKMissedHeartbeats checks the state changes that the SDK reports when its link is cut for longer than the lease TTL.
-func testSDKMissedHeartbeats(t *testing.T, s *story) {
+func testSDKMissedHeartbeats(t *testing.T, s *testCluster) {
 	w := newFaultyLink(t, s)
 	changes := make(chan client.Change, 10)
 	_, session := s.newSDKSession(t, "app", w.dial, client.SessionConfig{OnStateChange: func(c client.Change) { changes <- c }})
@@ -164,7 +158,7 @@ func testSDKMissedHeartbeats(t *testing.T, s *story) {
 
 // testCrashAndRestart checks that an application that crashes and restarts in time resumes the same lease, with the same fencing
 // token.
-func testCrashAndRestart(t *testing.T, s *story) {
+func testCrashAndRestart(t *testing.T, s *testCluster) {
 	state := filepath.Join(t.TempDir(), "crash.json")
 	first := s.startApplication(t, "crash", state)
 	first.crash()
@@ -188,7 +182,7 @@ func testCrashAndRestart(t *testing.T, s *story) {
 
 // testRepeatedCrashes crashes an application four times, with a new session each time. The four abandoned leases share one seat,
 // and the fifth start immediately gets a second seat.
-func testRepeatedCrashes(t *testing.T, s *story) {
+func testRepeatedCrashes(t *testing.T, s *testCluster) {
 	for range 4 {
 		s.startApplication(t, "loop", filepath.Join(t.TempDir(), "state.json")).crash()
 	}
@@ -203,7 +197,7 @@ func testRepeatedCrashes(t *testing.T, s *story) {
 }
 
 // testSeatSharing checks that four sessions of one user on one host share one seat, and that a fifth takes another seat.
-func testSeatSharing(t *testing.T, s *story) {
+func testSeatSharing(t *testing.T, s *testCluster) {
 	ann := client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "ws1"}}
 	var clients []*client.Client
 	for i := range 4 {
@@ -241,7 +235,7 @@ func testSeatSharing(t *testing.T, s *story) {
 }
 
 // testKillFreesSeat checks that "seatkeeper kill" frees a seat immediately, and that the next heartbeat notifies the holder.
-func testKillFreesSeat(t *testing.T, s *story) {
+func testKillFreesSeat(t *testing.T, s *testCluster) {
 	_, session := s.newSDKSession(t, "eve", nil, client.SessionConfig{})
 	held := mustCheckout(t, session, "killed", 1)
 	lost, token := held.Lost(), held.Token()
@@ -285,7 +279,7 @@ func leaseRefOf(l *pb.Lease) *pb.LeaseRef {
 // A zombie is a client that was paused while its seat was granted to another client, and that does not know it. Its requests must
 // be rejected, and must not affect the new holder.
 func TestClientThatLostItsLeaseCannotAffectNewHolder(t *testing.T) {
-	s := startStory(t, unsharedFeature("process", 1, shortProfile), unsharedFeature("short", 1, shortProfile), unsharedFeature("long", 1, lease.DefaultProfile), unsharedFeature("older", 2, longGraceProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("process", 1, shortProfile), unsharedFeature("short", 1, shortProfile), unsharedFeature("long", 1, lease.DefaultProfile), unsharedFeature("older", 2, longGraceProfile)))
 	stop := s.trackPeakUsage(t)
 	runConcurrently(t, map[string]func(*testing.T){
 		"a paused process":                          func(t *testing.T) { testPausedProcess(t, s) },
@@ -293,14 +287,14 @@ func TestClientThatLostItsLeaseCannotAffectNewHolder(t *testing.T) {
 		"an older run of a session":                 func(t *testing.T) { testSessionTakeover(t, s) },
 	})
 	for feature, most := range stop() {
-		if want := map[string]int32{"shared": 2, "loop": 2}[feature]; most != max(1, want) {
-			t.Errorf("%s: up to %d seats were in use, want %d", feature, most, max(1, want))
+		if most != 1 {
+			t.Errorf("%s: up to %d seats were in use, want 1", feature, most)
 		}
 	}
 }
 
 // testPausedProcess stops a client with SIGSTOP until its lease has expired and a successor has the seat, and then resumes it.
-func testPausedProcess(t *testing.T, s *story) {
+func testPausedProcess(t *testing.T, s *testCluster) {
 	state := filepath.Join(t.TempDir(), "zombie.json")
 	zombie := s.startApplication(t, "process", state)
 	saved, err := os.ReadFile(state)
@@ -357,7 +351,7 @@ func testPausedProcess(t *testing.T, s *story) {
 
 // testSessionOutlivesLease lets one lease of a session expire and go to a successor, while another lease keeps the session open.
 // No request of that session may affect the successor.
-func testSessionOutlivesLease(t *testing.T, s *story) {
+func testSessionOutlivesLease(t *testing.T, s *testCluster) {
 	zombie, next := s.newWebSession(t, "slow", nil), s.newWebSession(t, "next", nil)
 	var both pb.CheckoutResponse
 	if r := zombie.do(t, "/v1/checkout", zombie.checkoutRequest(&pb.Item{Feature: "short"}, &pb.Item{Feature: "long"}), &both); r != nil {
@@ -406,7 +400,7 @@ func testSessionOutlivesLease(t *testing.T, s *story) {
 }
 
 // testSessionTakeover lets a second process take over the session of a paused one. The first process is fenced when it resumes.
-func testSessionTakeover(t *testing.T, s *story) {
+func testSessionTakeover(t *testing.T, s *testCluster) {
 	dir := t.TempDir()
 	state, moved := filepath.Join(dir, "state.json"), filepath.Join(dir, "moved.json")
 	old := s.startApplication(t, "older", state)

@@ -16,7 +16,7 @@ import (
 func TestTopFollowsAClusterOverALeaderChange(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startStory(t, sampleFeature("cad", 10, longTTLProfile), sampleFeature("mesh", 2, longTTLProfile))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longTTLProfile), sampleFeature("mesh", 2, longTTLProfile)))
 	old := s.leader(t)
 	screen := clitest.OpenTop(t, &top.Cluster{Conn: s.conn})
 	screen.See("leader "+old.Name, "3 of 3 nodes online", "no seats are checked out")

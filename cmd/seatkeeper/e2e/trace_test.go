@@ -9,13 +9,11 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	collectorpb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
@@ -24,7 +22,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -120,39 +117,22 @@ func (c *collector) waitForTrace(t *testing.T, trace string, want ...string) {
 	})
 }
 
-// startTraced starts a test cluster whose nodes send their spans to the collector, but never start a trace themselves.
-func startTraced(t *testing.T, to *collector) *story {
-	t.Helper()
-	d := newCluster(t, programUnderTest(t), 3)
-	for _, n := range d.Nodes {
-		l, err := config.Load(n.Config, clitest.NoEnv, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		l.Tracing = config.Tracing{OTLPEndpoint: to.address, SampleRatio: 0, Insecure: true}
-		text, err := yaml.Marshal(l.Config)
-		if err == nil {
-			err = os.WriteFile(n.Config, text, 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	return startConfigured(t, d, []dev.SampleFeature{sampleFeature("cad", 10, longGraceProfile)})
-}
-
 func TestCheckoutProducesOneTraceFromClientToStateMachine(t *testing.T) {
 	skipIfShort(t)
 	to := startCollector(t)
 	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "100") // milliseconds
-	s := startTraced(t, to)
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longGraceProfile)), withConfig(func(c *config.Config) {
+		c.Tracing = config.Tracing{OTLPEndpoint: to.address, SampleRatio: 0, Insecure: true} // the nodes never start a trace themselves
+	}))
 	exporter, err := otlptracegrpc.New(t.Context(), otlptracegrpc.WithEndpoint(to.address), otlptracegrpc.WithInsecure())
 	if err != nil {
 		t.Fatal(err)
 	}
 	provider := sdktrace.NewTracerProvider(sdktrace.WithSyncer(exporter))
 	defer provider.Shutdown(context.Background())
-	cl, err := client.New(client.Config{Addresses: strings.Split(s.Address(), ","), Tracer: oteltrace.New(provider), CallTimeout: 20 * time.Second})
+	settings := s.sdkConfig()
+	settings.Tracer, settings.CallTimeout = oteltrace.New(provider), 20*time.Second
+	cl, err := client.New(settings)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,14 +158,13 @@ func TestCheckoutProducesOneTraceFromClientToStateMachine(t *testing.T) {
 		if n == leader {
 			continue
 		}
-		req, err := http.NewRequest("POST", "http://"+n.API+"/v1/checkout", strings.NewReader(`{"feature":"cad","user":"bob","host":"ws2"}`))
+		req, err := http.NewRequest("POST", s.url(n)+"/v1/checkout", strings.NewReader(`{"feature":"cad","user":"bob","host":"ws2"}`))
 		if err != nil {
 			t.Fatal(err)
 		}
 		req.Header.Set("X-Seatkeeper-Forward", "1")
-		req.Header.Set("Authorization", "Bearer token-of-the-traces")
 		req.Header.Set("traceparent", "00-"+trace+"-b7ad6b7169203331-01")
-		mustJSON(t, mustSend(t, req), &answer)
+		mustJSON(t, mustSend(t, s.httpClient(s.clientToken, nil), req), &answer)
 		break
 	}
 	const forwarded = call + " < seatkeeper.forward < " + call + " < (far)"
@@ -204,7 +183,7 @@ func TestCheckoutProducesOneTraceFromClientToStateMachine(t *testing.T) {
 	if len(to.spans) != 2 {
 		t.Errorf("%d traces, want the two that were asked for", len(to.spans))
 	}
-	for _, secret := range []string{answer.Session.Secret, answer.Session.Id, "ann-of-the-traces", "bob", "ws1", "token-of-the-traces"} {
+	for _, secret := range []string{answer.Session.Secret, answer.Session.Id, "ann-of-the-traces", "bob", "ws1", s.clientToken} {
 		if secret == "" || strings.Contains(to.text.String(), secret) {
 			t.Errorf("%q is in the spans", secret)
 		}
@@ -212,9 +191,9 @@ func TestCheckoutProducesOneTraceFromClientToStateMachine(t *testing.T) {
 }
 
 // mustSend sends a request, checks that the status is 200, and returns the response body.
-func mustSend(t *testing.T, req *http.Request) string {
+func mustSend(t *testing.T, hc *http.Client, req *http.Request) string {
 	t.Helper()
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := hc.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

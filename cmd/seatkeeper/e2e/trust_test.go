@@ -10,32 +10,17 @@ import (
 	"unicode/utf16"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// startWithoutKeys starts a cluster with TLS and authentication whose configs have no trusted keys. The returned settings
-// hold an admin token and the address of a follower.
-func startWithoutKeys(t *testing.T) (s *secureStory, admin map[string]string) {
-	s = startSecure(t, func(c *config.Config) { c.TrustedKeys = nil })
-	leader := s.waitForLeader(s.clientEnv("ann", ""))
-	token, _ := s.cli(0, s.clientEnv("ann", ""), "acl", "bootstrap")
-	admin = s.clientEnv("ann", strings.TrimSpace(token))
-	for _, n := range s.Nodes {
-		if n != leader {
-			admin["SEATKEEPER_ADDR"] = "https://" + n.API
-		}
-	}
-	return s, admin
-}
-
 func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
-	s, admin := startWithoutKeys(t)
+	s := startCluster(t)
+	admin := s.adminEnv(s.follower(t))
 	says := func(code int, env map[string]string, want string, args ...string) string {
 		t.Helper()
-		out, stderr := s.cli(code, env, args...)
+		out, stderr := runExpecting(t, code, env, args...)
 		if !strings.Contains(out+stderr, want) {
 			t.Fatalf("seatkeeper %s does not say %q:\n%s%s", strings.Join(args, " "), want, out, stderr)
 		}
@@ -43,7 +28,7 @@ func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
 	}
 	trustsNothing := func() {
 		t.Helper()
-		if out, _ := s.cli(0, admin, "license", "keys"); strings.Contains(out, "+") {
+		if out, _ := runExpecting(t, 0, admin, "license", "keys"); strings.Contains(out, "+") {
 			t.Fatalf("a key is trusted:\n%s", out)
 		}
 	}
@@ -80,8 +65,7 @@ func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
 		}
 	}
 	for _, scope := range [][]string{{"--role", "operator"}, {"--role", "vendor", "--vendor", "acme"}, {"--role", "admin", "--tenant", "default"}} {
-		token, _ := s.cli(0, admin, append([]string{"token", "create"}, scope...)...)
-		env := s.clientEnv("ann", strings.TrimSpace(token))
+		env := s.envWithToken(s.newToken(t, scope...))
 		says(77, env, "may not make", "license", "trust", key)
 		says(77, env, "may not make", "license", "untrust", key)
 		says(77, env, "may not make", "license", "apply", file, "--trust", key)
@@ -91,7 +75,7 @@ func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
 	says(0, admin, "key "+id+" is now trusted", "license", "apply", file, "--trust", keyFile)
 	says(0, admin, "already installed", "license", "apply", file, "--trust", key)
 	says(0, admin, "already trusted", "license", "trust", key)
-	if out, _ := s.cli(0, admin, "license", "keys"); !strings.HasSuffix(strings.Join(strings.Fields(out), " "), "acme "+id+" cluster "+key) {
+	if out, _ := runExpecting(t, 0, admin, "license", "keys"); !strings.HasSuffix(strings.Join(strings.Fields(out), " "), "acme "+id+" cluster "+key) {
 		t.Errorf("license keys:\n%s", out)
 	}
 	if _, r := clitest.RunDoctor(t, admin, "--config", s.Nodes[0].Config, file); !clitest.HasFinding(r, doctor.LevelOK, "licence/file", "can be applied", "") {
@@ -99,20 +83,21 @@ func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
 	}
 
 	backup := filepath.Join(t.TempDir(), "backup")
-	s.cli(0, admin, "snapshot", "save", backup)
+	runExpecting(t, 0, admin, "snapshot", "save", backup)
 	says(0, admin, "1 installed license", "license", "untrust", id)
 	says(2, admin, "not trusted", "license", "untrust", keyFile)
 	says(0, admin, "L-1", "license", "list")
 	renewal := sign("L-1", "count: 10", "count: 20")
 	says(77, admin, "does not trust", "license", "apply", renewal, "--replace")
 	says(2, admin, "add --replace", "license", "apply", renewal, "--trust", key)
-	s.cli(0, admin, "snapshot", "restore", backup, "--yes")
+	runExpecting(t, 0, admin, "snapshot", "restore", backup, "--yes")
 	trustsNothing()
 
 	if err := s.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	s, admin = startWithoutKeys(t)
+	s = startCluster(t)
+	admin = s.adminEnv(s.follower(t))
 	says(0, admin, "also trusts these vendor keys from the backup: "+id, "snapshot", "restore", backup, "--yes", "--force-cluster-id")
-	s.cli(0, admin, "license", "apply", renewal, "--replace")
+	runExpecting(t, 0, admin, "license", "apply", renewal, "--replace")
 }

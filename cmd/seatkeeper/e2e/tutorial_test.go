@@ -25,7 +25,7 @@ func runPageCommands(t *testing.T, commands string) string {
 			t.Skip("the page needs ", tool)
 		}
 	}
-	dir, devPort, ownPort := t.TempDir(), takePorts(t), takePorts(t)
+	dir, devPort, ownPort := t.TempDir(), reservePorts(t), reservePorts(t)
 	// The manual recommends this Raft timeout for a busy machine. An election would change what the commands print.
 	const patient = "SEATKEEPER_RAFT_TIMEOUT=1s"
 	startShell(t, patient).execute(fmt.Sprintf("seatkeeper dev --port %d --data-dir %[2]q/dev >%[2]q/dev.log 2>&1 &", devPort, dir))

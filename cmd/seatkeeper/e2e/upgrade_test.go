@@ -42,9 +42,9 @@ func buildNextVersion(t *testing.T) string {
 }
 
 // postNote sends a node the command that only the next version supports.
-func postNote(t *testing.T, n *dev.Node) (status int, r errorResponse) {
+func (s *testCluster) postNote(t *testing.T, n *dev.Node) (status int, r errorResponse) {
 	t.Helper()
-	resp, err := http.Post("http://"+n.API+"/v1/note?text=hello", "", nil) // follows redirects
+	resp, err := s.adminHTTP.Post(s.url(n)+"/v1/note?text=hello", "", nil) // follows redirects
 	if err != nil {
 		return 0, r
 	}
@@ -66,7 +66,7 @@ func TestRollingUpgradeUnderLoadLosesNoSeats(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	next := buildNextVersion(t)
-	s := startStory(t, unsharedFeature("crowd", workloadSeats, workloadProfile))
+	s := startCluster(t, withFeatures(unsharedFeature("crowd", workloadSeats, workloadProfile)))
 	c, end := s.startWorkload(t, upgradeClients)
 	defer end() // even if the test fails
 	c.waitForOperations(t, 100)
@@ -77,7 +77,7 @@ func TestRollingUpgradeUnderLoadLosesNoSeats(t *testing.T) {
 		left = withoutNode(left, n)
 		c.waitForOperations(t, 50)
 		if len(left) > 0 {
-			waitForNotUpgraded(t, n, left)
+			s.waitForNotUpgraded(t, n, left)
 			if st := s.status(t); st.LogVersion != currentLogVersion {
 				t.Errorf("the cluster is at log version %d while %d nodes do not understand the next", st.LogVersion, len(left))
 			}
@@ -90,7 +90,7 @@ func TestRollingUpgradeUnderLoadLosesNoSeats(t *testing.T) {
 		return nil
 	})
 	eventually(t, "the new command", func() error {
-		if code, r := postNote(t, order[0]); code != http.StatusOK {
+		if code, r := s.postNote(t, order[0]); code != http.StatusOK {
 			return fmt.Errorf("%d %s", code, r.Message)
 		}
 		return nil
@@ -106,7 +106,7 @@ func TestRollingUpgradeUnderLoadLosesNoSeats(t *testing.T) {
 }
 
 // startWorkload starts clients that hold, renew, or repeatedly check out and in, until end is called.
-func (s *story) startWorkload(t *testing.T, clients int) (c *workload, end func()) {
+func (s *testCluster) startWorkload(t *testing.T, clients int) (c *workload, end func()) {
 	t.Helper()
 	c = &workload{t: t, s: s, stop: make(chan struct{}), seatHolders: map[int]string{}, held: map[string]*client.Lease{}}
 	var wg sync.WaitGroup
@@ -128,14 +128,14 @@ func (s *story) startWorkload(t *testing.T, clients int) (c *workload, end func(
 }
 
 // nodesLeaderLast returns the nodes in the order of a rolling upgrade: the followers first, and then the leader.
-func (s *story) nodesLeaderLast(t *testing.T) []*dev.Node {
+func (s *testCluster) nodesLeaderLast(t *testing.T) []*dev.Node {
 	t.Helper()
 	leader := s.leader(t)
 	return append(withoutNode(s.Nodes, leader), leader)
 }
 
 // upgradeNode follows the runbook: it stops a node, starts it with another binary, and waits until it has caught up.
-func (s *story) upgradeNode(t *testing.T, n *dev.Node, binary, version string, understands uint32) {
+func (s *testCluster) upgradeNode(t *testing.T, n *dev.Node, binary, version string, understands uint32) {
 	t.Helper()
 	n.Signal(cli.TerminateSignal)
 	<-n.Exited
@@ -165,10 +165,10 @@ func (s *story) upgradeNode(t *testing.T, n *dev.Node, binary, version string, u
 }
 
 // waitForNotUpgraded sends the new command until it is rejected with an error that names exactly the nodes that are not upgraded.
-func waitForNotUpgraded(t *testing.T, n *dev.Node, old []*dev.Node) {
+func (s *testCluster) waitForNotUpgraded(t *testing.T, n *dev.Node, old []*dev.Node) {
 	t.Helper()
 	eventually(t, "an error that names the nodes to upgrade", func() error {
-		code, r := postNote(t, n)
+		code, r := s.postNote(t, n)
 		if code == http.StatusOK {
 			t.Fatalf("a command that %s does not know was served", old[0].Name)
 		}
@@ -209,7 +209,7 @@ func (c *workload) waitForOperations(t *testing.T, more int64) {
 }
 
 // checkUpgradeReported checks that the commands and metrics that show versions report the completed upgrade.
-func (s *story) checkUpgradeReported(t *testing.T) {
+func (s *testCluster) checkUpgradeReported(t *testing.T) {
 	t.Helper()
 	code, stdout, stderr := s.cli(t, "operator", "upgrade", "-o", "json")
 	var state operator.UpgradeState
@@ -224,13 +224,8 @@ func (s *story) checkUpgradeReported(t *testing.T) {
 	}
 	for _, n := range s.Nodes {
 		eventually(t, "the metric of "+n.Name, func() error {
-			resp, err := http.Get("http://" + n.API + "/metrics")
-			if err != nil {
-				return err
-			}
-			defer resp.Body.Close()
-			text, err := io.ReadAll(resp.Body)
-			if err == nil && (!strings.Contains(string(text), fmt.Sprintf("\nseatkeeper_cluster_log_version %d\n", nextLogVersion)) || !strings.Contains(string(text), fmt.Sprintf("\nseatkeeper_cluster_log_version_understood %d\n", nextLogVersion))) {
+			text, err := s.tryGet(n, "/metrics")
+			if err == nil && (!strings.Contains(text, fmt.Sprintf("\nseatkeeper_cluster_log_version %d\n", nextLogVersion)) || !strings.Contains(text, fmt.Sprintf("\nseatkeeper_cluster_log_version_understood %d\n", nextLogVersion))) {
 				err = fmt.Errorf("no log version of %d in it", nextLogVersion)
 			}
 			return err
@@ -239,7 +234,7 @@ func (s *story) checkUpgradeReported(t *testing.T) {
 }
 
 // checkDowngradeRejected checks that the old build rejects an upgraded node's data directory and the upgraded cluster's backups.
-func (s *story) checkDowngradeRejected(t *testing.T, n *dev.Node, next string) {
+func (s *testCluster) checkDowngradeRejected(t *testing.T, n *dev.Node, next string) {
 	t.Helper()
 	old := programUnderTest(t)
 	eventually(t, "the log-version file in the data directory", func() error {
@@ -257,7 +252,9 @@ func (s *story) checkDowngradeRejected(t *testing.T, n *dev.Node, next string) {
 		t.Errorf("the old build exits with %d: %s", code, line)
 	}
 	file := filepath.Join(t.TempDir(), "next.backup")
-	if out, err := exec.CommandContext(t.Context(), next, "--addr", s.Address(), "snapshot", "save", file).CombinedOutput(); err != nil {
+	save := exec.CommandContext(t.Context(), next, "snapshot", "save", file)
+	save.Env = environment(s.adminEnv())
+	if out, err := save.CombinedOutput(); err != nil {
 		t.Fatalf("snapshot save: %v\n%s", err, out)
 	}
 	for _, args := range [][]string{{"inspect", file}, {"restore", "--yes", file}} {

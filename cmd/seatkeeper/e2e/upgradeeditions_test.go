@@ -19,7 +19,7 @@ import (
 //	basic  3 seats: bob, the booking "plain" and the booking "both"; fay waits
 //	pro    4 seats: cy, two of the booking "job" and the booking "both"; dan waits, and then the booking "late"
 type busyEditions struct {
-	s           *story
+	s           *testCluster
 	held        map[string]*client.Lease
 	waiters     map[string]chan *client.Lease
 	lateBooking *process
@@ -30,7 +30,7 @@ func seatOfEdition(name string) client.Item {
 	return client.Item{Feature: "cad", Count: 1, Accept: client.Accept{Variant: name}}
 }
 
-func (s *story) occupyEditions(t *testing.T) *busyEditions {
+func (s *testCluster) occupyEditions(t *testing.T) *busyEditions {
 	const entry = "feature: cad\nversion: 1\nvariant: %s\nserial: %[1]s\ncount: %d\nshare: none\nprofile: %s\nexpiry: never\n\n"
 	s.applyLicense(t, "editions", fmt.Sprintf(entry, "basic", 3, formatProfile(workloadProfile))+fmt.Sprintf(entry, "pro", 4, formatProfile(workloadProfile)))
 	s.mustSucceed(t, "booking", "create", "plain", "cad", "--variant", "basic", "--for", "1h", "--user", "ida")
@@ -49,8 +49,7 @@ func (s *story) occupyEditions(t *testing.T) *busyEditions {
 	e.take(t, "app", "pro", "job")
 	e.wait(t, "dan", "pro")
 	e.awaitQueue(t, 1)
-	e.lateBooking = start(t, []string{"SEATKEEPER_ADDR=" + s.Address()},
-		"booking", "create", "late", "cad", "--variant", "pro", "--for", "1h", "--wait", "1h", "--job-user", "eve")
+	e.lateBooking = s.startCommand(t, "booking", "create", "late", "cad", "--variant", "pro", "--for", "1h", "--wait", "1h", "--job-user", "eve")
 	e.awaitQueue(t, 2)
 	e.wait(t, "fay", "basic")
 	e.awaitQueue(t, 3)

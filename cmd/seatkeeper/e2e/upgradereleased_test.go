@@ -11,11 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
-
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
@@ -71,67 +67,11 @@ func goBuild(t *testing.T, dir string, args ...string) {
 	}
 }
 
-// firstReleaseConfigKeys are the config keys of the first release that a small cluster needs.
-var firstReleaseConfigKeys = []string{"name", "cluster_name", "data_dir", "api", "raft", "gossip", "join", "bootstrap_expect", "trusted_keys"}
-
-// writeForRelease reduces a node's config file to keys that the first release knows, and appends some lines.
-func writeForRelease(t *testing.T, n *dev.Node, lines ...string) {
-	t.Helper()
-	text, err := os.ReadFile(n.Config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	all, few := map[string]any{}, map[string]any{}
-	if err := yaml.Unmarshal(text, &all); err != nil {
-		t.Fatal(err)
-	}
-	for _, key := range firstReleaseConfigKeys {
-		few[key] = all[key]
-	}
-	for section, keys := range map[string][]string{"api": {"bind"}, "raft": {"bind"}, "gossip": {"bind", "key"}} {
-		of := map[string]any{}
-		for _, key := range keys {
-			of[key] = all[section].(map[string]any)[key]
-		}
-		few[section] = of
-	}
-	if text, err = yaml.Marshal(few); err == nil {
-		err = os.WriteFile(n.Config, append(text, strings.Join(lines, "")...), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// startRelease starts a three-node cluster of a release, without a license.
-func startRelease(t *testing.T, commit string, configLines ...string) *story {
-	t.Helper()
-	d, err := dev.NewCluster(releasedBuild(t, commit), t.TempDir(), 3, takePorts(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range d.Nodes {
-		writeForRelease(t, n, configLines...)
-	}
-	s := &story{Cluster: d, t: t}
-	t.Cleanup(s.shutDown)
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.WaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
 // A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have bookings.
 func TestRollingUpgradeFromLatestReleaseKeepsQueueAndBookings(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startRelease(t, latestRelease)
+	s := startCluster(t, withRelease(releasedBuild(t, latestRelease)))
 	editions := s.occupyEditions(t)
 	s.rollingUpgradeFrom(t, latestReleaseLogVersion)
 	editions.checkNothingWasLost(t)
@@ -143,10 +83,10 @@ func TestRollingUpgradeFromLatestReleaseKeepsQueueAndBookings(t *testing.T) {
 func TestRollingUpgradeFromLogVersion4LosesNoSeats(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	startRelease(t, version4Release).rollingUpgradeFrom(t, 4)
+	startCluster(t, withRelease(releasedBuild(t, version4Release))).rollingUpgradeFrom(t, 4)
 }
 
-func (s *story) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
+func (s *testCluster) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
 	s.applyLicense(t, "crowd", fmt.Sprintf("feature: crowd\nversion: 1\ncount: %d\nserial: 1\nshare: none\nprofile: %s\nexpiry: never\n", workloadSeats, formatProfile(workloadProfile)))
 	s.applyLicense(t, "proved", provedFeature)
 	program := s.newVerifyingProgram(t, "prover", false)
@@ -160,7 +100,7 @@ func (s *story) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
 func TestUpgradeFromFirstReleaseSwitchesRulesOnAllNodesAtOnce(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startRelease(t, firstRelease)
+	s := startCluster(t, withRelease(releasedBuild(t, firstRelease)))
 	profile := "profile: " + formatProfile(workloadProfile) + "\nexpiry: never\n"
 	s.applyLicense(t, "first", "feature: other\nversion: 1\ncount: 1\nserial: 1\n"+profile)
 	s.applyLicense(t, "suite", "suite: crowd\nversion: 1\ncount: 30\nserial: 2\ncomponent: paint\n"+profile)
@@ -186,7 +126,7 @@ func TestUpgradeFromFirstReleaseSwitchesRulesOnAllNodesAtOnce(t *testing.T) {
 // upgradeUnderLoad replaces the nodes of a cluster at log version from with this build, one at
 // a time, while clients check the feature "crowd" out and in. No seat may be lost or granted
 // twice, and program must still be able to verify its seat afterwards.
-func (s *story) upgradeUnderLoad(t *testing.T, from uint32, program *verifyingProgram) {
+func (s *testCluster) upgradeUnderLoad(t *testing.T, from uint32, program *verifyingProgram) {
 	c, end := s.startWorkload(t, upgradeClients)
 	defer end()
 	c.waitForOperations(t, 100)
@@ -214,7 +154,7 @@ func (s *story) upgradeUnderLoad(t *testing.T, from uint32, program *verifyingPr
 }
 
 // applyLicense signs and installs a license with the given entries.
-func (s *story) applyLicense(t *testing.T, id, blocks string) {
+func (s *testCluster) applyLicense(t *testing.T, id, blocks string) {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)
 	if err != nil {

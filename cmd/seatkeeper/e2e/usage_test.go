@@ -6,8 +6,6 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/consumer"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -24,36 +23,15 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// startLogged starts a test cluster whose nodes write an audit log and a FlexNet debug log, and take a snapshot every 1,000
-// entries.
-func startLogged(t *testing.T, features ...dev.SampleFeature) *story {
-	t.Helper()
-	d := newCluster(t, programUnderTest(t), 3)
-	for _, n := range d.Nodes {
-		data, err := os.ReadFile(n.Config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text := string(data)
-		for from, to := range map[string]string{
-			`debug_log: ""`: "debug_log: flexnet", "file: \"\"": "file: " + auditFile(n), "entries: 32768": "entries: 1000",
-		} {
-			if !strings.Contains(text, from) {
-				t.Fatalf("no %s in\n%s", from, text)
-			}
-			text = strings.Replace(text, from, to, 1)
-		}
-		if err := os.WriteFile(n.Config, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return startConfigured(t, d, features)
+// withLogs makes the nodes write an audit log and a FlexNet debug log.
+func withLogs() clusterOption {
+	return withConfig(func(c *config.Config) { c.Audit.File, c.DebugLog = c.DataDir+".jsonl", "flexnet" })
 }
 
 func auditFile(n *dev.Node) string { return n.Dir + ".jsonl" }
 
 // tryCheckoutAs checks out a seat in a new session, and returns a function that checks it in.
-func (s *story) tryCheckoutAs(t *testing.T, feature, user string) (giveBack func(), err error) {
+func (s *testCluster) tryCheckoutAs(t *testing.T, feature, user string) (giveBack func(), err error) {
 	t.Helper()
 	answer, err := s.conn.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: user + "-host", Project: "p-" + user})
 	if err != nil {
@@ -67,7 +45,7 @@ func (s *story) tryCheckoutAs(t *testing.T, feature, user string) (giveBack func
 	}, nil
 }
 
-func (s *story) mustCheckoutAs(t *testing.T, feature, user string) func() {
+func (s *testCluster) mustCheckoutAs(t *testing.T, feature, user string) func() {
 	t.Helper()
 	giveBack, err := s.tryCheckoutAs(t, feature, user)
 	if err != nil {
@@ -81,7 +59,7 @@ func (s *story) mustCheckoutAs(t *testing.T, feature, user string) func() {
 func TestUsageDenialsAndLogsMatchOnAllNodesAfterLeaderKill(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startLogged(t, unsharedFeature("cad", 10, lease.DefaultProfile), unsharedFeature("mesh", 1, lease.DefaultProfile))
+	s := startCluster(t, withLogs(), withFrequentSnapshots(), withFeatures(unsharedFeature("cad", 10, lease.DefaultProfile), unsharedFeature("mesh", 1, lease.DefaultProfile)))
 	churn := func(n int) {
 		for i := range n {
 			s.mustCheckoutAs(t, "cad", "user"+strconv.Itoa(i%7))()
@@ -137,8 +115,8 @@ func TestUsageDenialsAndLogsMatchOnAllNodesAfterLeaderKill(t *testing.T) {
 	var first []string
 	for i, n := range s.Nodes {
 		told := []string{
-			httpGet(t, n, "/v1/usage?page_size=1000"), httpGet(t, n, "/v1/denials"),
-			httpGet(t, n, "/v1/usage/sums?by=user"), debugLogEvents(t, filepath.Join(n.Dir, "debug.log"), used),
+			s.get(t, n, "/v1/usage?page_size=1000"), s.get(t, n, "/v1/denials"),
+			s.get(t, n, "/v1/usage/sums?by=user"), debugLogEvents(t, filepath.Join(n.Dir, "debug.log"), used),
 		}
 		if got := strings.Count(told[0], `"lease_id"`); got != used {
 			t.Errorf("%s has %d usage records, want %d", n.Name, got, used)
@@ -162,7 +140,7 @@ func TestUsageDenialsAndLogsMatchOnAllNodesAfterLeaderKill(t *testing.T) {
 	verifyAuditLogs(t, s)
 }
 
-func verifyAuditLogs(t *testing.T, s *story) {
+func verifyAuditLogs(t *testing.T, s *testCluster) {
 	t.Helper()
 	args := []string{"audit", "verify"}
 	for _, n := range s.Nodes {
@@ -185,7 +163,7 @@ func verifyAuditLogs(t *testing.T, s *story) {
 }
 
 // checkLmstatWithNodeDown parses the output of "lmstat -a" as monitoring tools do, while one node is down.
-func checkLmstatWithNodeDown(t *testing.T, s *story, down *dev.Node) {
+func checkLmstatWithNodeDown(t *testing.T, s *testCluster, down *dev.Node) {
 	t.Helper()
 	var out string
 	eventually(t, "lmstat -a with "+down.Name+" down", func() error {
@@ -212,27 +190,13 @@ func checkLmstatWithNodeDown(t *testing.T, s *story, down *dev.Node) {
 }
 
 // flexNetServerList returns the nodes as a port@host list, which is the format of FlexNet's -c option.
-func flexNetServerList(s *story) string {
+func flexNetServerList(s *testCluster) string {
 	var list []string
 	for _, n := range s.Nodes {
 		host, port, _ := strings.Cut(n.API, ":")
 		list = append(list, port+"@"+host)
 	}
 	return strings.Join(list, ",")
-}
-
-func httpGet(t *testing.T, n *dev.Node, path string) string {
-	t.Helper()
-	answer, err := http.Get("http://" + n.API + path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer answer.Body.Close()
-	data, err := io.ReadAll(answer.Body)
-	if err != nil || answer.StatusCode != http.StatusOK {
-		t.Fatalf("%s%s: %d %s %v", n.API, path, answer.StatusCode, data, err)
-	}
-	return string(data)
 }
 
 var flexLine = regexp.MustCompile(`^(\d{1,2}):(\d\d):(\d\d) \((\w+)\) (OUT|IN|DENIED|QUEUED|DEQUEUED|TIMESTAMP)(?:: (.+)| (\d{1,2}/\d{1,2}/\d{4}))$`)

@@ -32,7 +32,7 @@ func TestVendorPageCommandsWorkAsDocumented(t *testing.T) {
 	}
 	// TestVendorGuide in sdk/conformance runs this section, because it needs the native library.
 	page = regexp.MustCompile(`(?s)\n## Programs in Python and C\n.*?\n## `).ReplaceAll(page, []byte("\n## "))
-	dir, port := t.TempDir(), takePorts(t)
+	dir, port := t.TempDir(), reservePorts(t)
 	site := dev.Ready{Addresses: []string{loopback(port)}}
 	ours := strings.NewReplacer("seatkeeper dev ", fmt.Sprintf("seatkeeper dev --port %d ", port), client.DefaultAddress, loopback(port),
 		"/path/to/seatkeeper", strconv.Quote(root),

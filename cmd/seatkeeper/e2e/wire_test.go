@@ -31,7 +31,7 @@ type proxiedConn struct {
 	closed                      bool
 }
 
-func newFaultyLink(t *testing.T, s *story) *faultyLink {
+func newFaultyLink(t *testing.T, s *testCluster) *faultyLink {
 	t.Helper()
 	w := &faultyLink{proxyAddrs: map[string]string{}}
 	for _, n := range s.Nodes {
