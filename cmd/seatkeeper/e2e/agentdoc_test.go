@@ -3,12 +3,9 @@
 package e2e
 
 import (
-	"bufio"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -22,76 +19,9 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
-
-// shell is a bash process that runs commands from the manual.
-type shell struct {
-	t   *testing.T
-	in  io.Writer
-	out *bufio.Reader
-	err lockedBuffer
-}
-
-// startShell starts a shell. The shell and its child processes are terminated when the test ends.
-func startShell(t *testing.T, env ...string) *shell {
-	t.Helper()
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		t.Skip("bash is missing")
-	}
-	s := &shell{t: t}
-	cmd := exec.Command(bash, "--norc")
-	cmd.Env = append(dev.WithoutSettings(os.Environ()), append(env, "PATH="+filepath.Dir(programUnderTest(t))+":"+os.Getenv("PATH"))...)
-	cmd.Stderr = &s.err
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s.in, err = cmd.StdinPipe(); err != nil {
-		t.Fatal(err)
-	}
-	s.out = bufio.NewReader(out)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
-		_ = cli.WaitFor(context.Background(), "the exit of the shell's processes", dev.DevStopTimeout, func(context.Context) error {
-			if syscall.Kill(-cmd.Process.Pid, 0) != nil {
-				return nil
-			}
-			_, _ = io.Copy(io.Discard, out) // returns when all writers have exited
-			_, _ = syscall.Wait4(cmd.Process.Pid, nil, syscall.WNOHANG, nil)
-			return errNotYet
-		})
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-	})
-	return s
-}
-
-// execute runs some lines in the shell and returns their output.
-func (s *shell) execute(lines string) string {
-	s.t.Helper()
-	const mark = "<that was it>"
-	if _, err := fmt.Fprintf(s.in, "%s\necho; echo '%s'\n", lines, mark); err != nil {
-		s.t.Fatal(err)
-	}
-	var text strings.Builder
-	for {
-		line, err := s.out.ReadString('\n')
-		if err != nil {
-			s.t.Fatalf("after %s: %v\n%s%s", lines, err, text.String(), s.err.String())
-		}
-		if strings.TrimSpace(line) == mark {
-			return text.String()
-		}
-		text.WriteString(line)
-	}
-}
 
 // executeJSON runs some lines and decodes the agent's JSON response in their output.
 func (s *shell) executeJSON(lines string) (got agentResponse, keys map[string]any) {
@@ -102,14 +32,6 @@ func (s *shell) executeJSON(lines string) (got agentResponse, keys map[string]an
 		s.t.Fatalf("%s printed no JSON response:\n%s%s", lines, text, s.err.String())
 	}
 	return got, keys
-}
-
-// indentedBlocks returns the code blocks of a Markdown page that are indented by four spaces, without the indentation.
-func indentedBlocks(page string) (blocks []string) {
-	for _, m := range regexp.MustCompile(`(?m)(?:^    .*\n)+`).FindAllString(page, -1) {
-		blocks = append(blocks, regexp.MustCompile(`(?m)^    `).ReplaceAllString(m, ""))
-	}
-	return blocks
 }
 
 // The test runs the quick start in docs/integrate/agent.md as written, except that it uses its own ports and directories.

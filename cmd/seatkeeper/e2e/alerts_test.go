@@ -219,13 +219,6 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 	}
 }
 
-func environment(settings map[string]string) (env []string) {
-	for k, v := range settings {
-		env = append(env, k+"="+v)
-	}
-	return env
-}
-
 // hasValue reports whether any sample of the named metric has the given value.
 func (all scrapedSeries) hasValue(name string, value float64) bool {
 	return slices.ContainsFunc(all[name], func(s sample) bool { return s.value == value })

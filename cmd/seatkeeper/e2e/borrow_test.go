@@ -312,3 +312,73 @@ func TestBorrowedSeatIsRenewedAcrossALeaderKill(t *testing.T) {
 	default:
 	}
 }
+
+// Borrowing a seat that is already checked out converts its lease in one step, so a waiting client cannot get the seat in
+// between. The test borrows with the SDK first, and then with the CLI.
+func TestBorrowingAHeldSeatNeverFreesItForWaiters(t *testing.T) {
+	v := newBorrower(t, "van", 1)
+	_, ann := v.newSDKSession(t, "ann", nil, client.SessionConfig{})
+	held, err := ann.Checkout(t.Context(), client.Item{Feature: "van", Count: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error, 1)
+	_, bob := v.newSDKSession(t, "bob", nil, client.SessionConfig{})
+	go func() {
+		_, err := bob.CheckoutWait(t.Context(), time.Minute, client.Item{Feature: "van", Count: 1})
+		served <- err
+	}()
+	eventually(t, "bob waits", func() error {
+		if v.pool(t, "van").Queued != 1 {
+			return errNotYet
+		}
+		return nil
+	})
+	seat, err := held[0].Borrow(t.Context(), time.Hour, v.borrowDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if held[0].Valid() || held[0].Reason() != "borrowed" || seat.Claims.LeaseID != held[0].ID() || seat.Claims.FencingToken != held[0].Token() {
+		t.Errorf("the lease is valid: %v (%s); borrowed %+v of %d", held[0].Valid(), held[0].Reason(), seat.Claims, held[0].ID())
+	}
+	if err := seat.Verify(client.Here("")); err == nil {
+		t.Error("ann's borrowed seat is valid for another user")
+	}
+	if _, err := held[0].Borrow(t.Context(), time.Hour, v.borrowDir); client.ReasonOf(err) != "fenced" {
+		t.Errorf("borrowed twice: %v", err)
+	}
+	// Neither a heartbeat nor closing the session releases the borrowed seat.
+	for range 2 {
+		if err := ann.Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := held[0].Close(); err != nil {
+		t.Error(err)
+	}
+	if err := ann.Close(t.Context()); err != nil {
+		t.Error(err)
+	}
+	var list struct {
+		Leases []struct{ ID, User, State string }
+	}
+	v.mustRun(t, &list, "leases")
+	if len(list.Leases) != 1 || list.Leases[0].State != "borrowed" || list.Leases[0].User != "ann" || list.Leases[0].ID != held[0].ID().String() {
+		t.Errorf("leases: %+v", list)
+	}
+	v.mustRun(t, nil, "return", "van")
+	if err := <-served; err != nil {
+		t.Errorf("bob was not served after the return: %v", err)
+	}
+	_ = bob.Close(t.Context())
+
+	state := filepath.Join(t.TempDir(), "job.seat")
+	v.mustRun(t, nil, "checkout", "van", "--state", state)
+	var got seats.Shown
+	v.mustRun(t, &got, "borrow", "van", "--for", "1h", "--state", state)
+	v.mustRun(t, nil, "checkin", "--state", state)
+	v.mustRun(t, &list, "leases")
+	if len(list.Leases) != 1 || list.Leases[0].State != "borrowed" || list.Leases[0].ID != got.Lease || got.State != "valid" {
+		t.Errorf("leases: %+v, borrowed %+v", list, got)
+	}
+}

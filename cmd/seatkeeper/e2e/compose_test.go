@@ -5,7 +5,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -130,79 +129,6 @@ func TestComposeFileUsesSafeSettings(t *testing.T) {
 	}
 }
 
-// installBlocks returns the shell blocks in a section of docs/deploy/install-by-hand.md.
-func installBlocks(t *testing.T, title string) []string {
-	t.Helper()
-	return shellBlocks(sectionOf(t, "docs/deploy/install-by-hand.md", title))
-}
-
-// containerBlocks returns the shell blocks in a section of docs/deploy/containers.md.
-func containerBlocks(t *testing.T, title string) []string {
-	t.Helper()
-	return shellBlocks(sectionOf(t, "docs/deploy/containers.md", title))
-}
-
-func sectionOf(t *testing.T, document, title string) string {
-	t.Helper()
-	text, err := os.ReadFile("../../../" + document)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, page, found := strings.Cut(string(text), "\n## "+title+"\n")
-	if !found {
-		t.Fatalf("%s has no section %q", document, title)
-	}
-	page, _, _ = strings.Cut(page, "\n## ")
-	return page
-}
-
-func shellBlocks(page string) []string {
-	var blocks []string
-	for _, m := range regexp.MustCompile("(?s)\n( *)```sh\n(.*?)\n *```").FindAllStringSubmatch(page, -1) {
-		blocks = append(blocks, strings.ReplaceAll("\n"+m[2], "\n"+m[1], "\n")) // remove the block's indentation
-	}
-	return blocks
-}
-
-// docRunner runs shell blocks from the manual as written. All blocks run in the same directory, and each block sees the
-// variables that earlier blocks exported.
-type docRunner struct {
-	t     *testing.T
-	dir   string
-	bin   string // the directory of mock programs
-	state string
-}
-
-func newDocRunner(t *testing.T, dir string) *docRunner {
-	t.Helper()
-	f := &docRunner{t: t, dir: dir, bin: t.TempDir(), state: filepath.Join(t.TempDir(), "exported")}
-	return f
-}
-
-// mockProgram puts a shell script into the PATH in place of a program.
-func (f *docRunner) mockProgram(name, script string) {
-	f.t.Helper()
-	if err := os.WriteFile(filepath.Join(f.bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
-		f.t.Fatal(err)
-	}
-}
-
-func (f *docRunner) run(block string) string {
-	f.t.Helper()
-	script := "set -eu\n" + block + "\nexport -p > " + f.state + "\nset | grep -E '^(SEATKEEPER_[A-Z]*|VERSION|VENDOR_KEY|NODES)=' >> " + f.state + " || true\n"
-	if _, err := os.Stat(f.state); err == nil {
-		script = ". " + f.state + "\n" + script
-	}
-	cmd := exec.Command("sh", "-c", script)
-	cmd.Dir = f.dir
-	cmd.Env = append(dev.WithoutSettings(os.Environ()), "PATH="+f.bin+":"+filepath.Dir(programUnderTest(f.t))+":"+os.Getenv("PATH"))
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		f.t.Fatalf("the documented commands fail: %v\n%s\n%s", err, block, out)
-	}
-	return string(out)
-}
-
 // The test runs the Docker Compose section of docs/deploy/containers.md as written, with two exceptions. The nodes use
 // loopback addresses, and each container is replaced by a local process with the same command line and environment.
 func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
@@ -276,14 +202,6 @@ func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 			t.Errorf("%s exited with %d: %s", names[i], code, n.stderr.String())
 		}
 	}
-}
-
-func replaceAll(text string, by map[string]string) string {
-	var list []string
-	for from, to := range by {
-		list = append(list, from, to)
-	}
-	return strings.NewReplacer(list...).Replace(text)
 }
 
 // localCompose translates the services of the Compose file into local processes on loopback addresses.

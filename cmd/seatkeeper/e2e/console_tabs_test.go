@@ -7,12 +7,15 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"sync/atomic"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
 // firewall is a listener that simulates a firewall that loses its connection state. After generation is incremented,
@@ -140,4 +143,111 @@ func TestDashboardUsesHTTP2OverTLS(t *testing.T) {
 	p.script(`const headers = { Authorization: 'Bearer ' + localStorage.getItem('seatkeeper-token') };
 		Promise.all(Array.from({ length: 12 }, () => fetch('events', { cache: 'no-store', headers }))).then((all) => { window.streams = all; })`)
 	p.waitFor("twelve more streams at once", `window.streams?.every((s) => s.ok)`)
+}
+
+// When the cluster loses its quorum or the serving node is down, the dashboard marks its data as stale and shows since
+// when. It recovers once the nodes are back.
+func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longTTLProfile)))
+	defer p.leave()
+	s.checkout(t, "cad", "ann", "ws1")
+	serving := s.follower(t)
+	ui := p.openDashboard(s, serving, "#leases")
+	p.waitForText("tbody tr", "ann")
+	p.waitFor("normal colors while the data is current", `getComputedStyle(document.getElementById('main')).filter === 'none'`)
+	var others []*dev.Node
+	for _, n := range s.Nodes {
+		if n != serving {
+			others = append(others, n)
+			n.Kill()
+		}
+	}
+	p.waitForText("#link", "No leader")
+	p.waitFor("the time since which there is no leader", `/has had no leader since \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText) && /^for \d+ s$/.test(document.getElementById('age').innerText)`)
+	p.waitFor("stale data to turn gray", `getComputedStyle(document.getElementById('main')).filter === 'grayscale(1)'`)
+	p.waitForText("tbody tr", "ann") // from the node's local state
+	p.screenshot("no-leader")
+	p.do(chromedp.Navigate(ui + "#overview"))
+	p.waitForText(".findings", "No leader")
+	p.waitForText(".tile .value", "No leader")
+	p.screenshot("no-leader-overview")
+
+	for _, n := range others {
+		if err := n.Start(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.waitForText("#link", "Live")
+	p.waitFor("normal colors again", `getComputedStyle(document.getElementById('main')).filter === 'none' && document.getElementById('banner').hidden`)
+
+	p.waitForText(".tile", "all 3 nodes online")
+	p.allowNetworkErrors(serving.API)
+	serving.Kill()
+	p.waitForText("#link", "Reconnecting")
+	p.waitFor("the time of the last update", `/is unreachable\. Last updated at \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText)`)
+	p.waitForText(".tile .value", "Unknown")
+	p.waitFor("the title to show the disconnection", `document.title.startsWith('Disconnected: ')`)
+	for _, n := range others {
+		p.waitForText("#banner a", n.Name)
+	}
+	p.screenshot("node-lost")
+	if err := serving.Start(); err != nil {
+		t.Fatal(err)
+	}
+	p.waitForText("#link", "Live")
+	p.waitFor("no banner", `document.getElementById('banner').hidden && !document.title.startsWith('Disconnected')`)
+	p.allowNetworkErrors("")
+}
+
+// The proxy behaves like nginx with "location /licenses/ { proxy_pass http://node/; }". It removes the prefix, replaces
+// the Host header, and rewrites nothing in the responses.
+func TestDashboardWorksUnderAReverseProxySubpath(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 3, longTTLProfile))) // the test enables authentication later
+	node := &url.URL{Scheme: "http", Host: s.Nodes[0].API}
+	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(node) },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }}
+	routes := http.NewServeMux()
+	routes.Handle("/licenses/", http.StripPrefix("/licenses", forward))
+	routes.Handle("/other-cluster/", http.StripPrefix("/other-cluster", forward))
+	routes.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/favicon.ico" { // the browser may ask for this by itself
+			t.Errorf("the page requested %s, which is outside its subpath", r.URL)
+		}
+		http.NotFound(w, r)
+	})
+	proxy := httptest.NewServer(routes)
+	defer proxy.Close()
+	defer proxy.CloseClientConnections()
+	defer p.leave()
+
+	issuer := startProvider(t, s, proxy.URL+"/licenses/ui/")
+	s.mustCheckoutAs(t, "cad", "ann")
+	for _, start := range []string{"/licenses/", "/licenses/ui"} {
+		p.do(chromedp.Navigate(proxy.URL + start + "?tenant=default"))
+		p.waitForText("#link", "Live")
+		p.waitFor("the dashboard's URL", `location.pathname + location.search === '/licenses/ui/?tenant=default'`)
+	}
+	p.leave()
+
+	s.bootstrapACL(t)
+	turnOnSignIn(t, s, issuer)
+	const signedOut = `document.getElementById('door')?.open`
+	p.do(chromedp.Navigate(proxy.URL + "/licenses/ui/#leases"))
+	p.waitFor("the sign-in dialog", signedOut)
+	p.do(chromedp.Click(chromedp.ID("provider")))
+	p.waitFor("the provider's form", `document.readyState === 'complete' && document.getElementById('password')`)
+	p.do(typeInto("username", "zoë"), typeInto("password", "pw"), chromedp.Click(chromedp.CSS("button")))
+	p.waitForText("tbody tr", "ann")
+	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
+	p.confirmKill()
+	p.waitFor("the lease to be revoked", `!document.querySelector('tbody tr button.kill')`)
+
+	p.do(chromedp.Navigate(proxy.URL + "/other-cluster/ui/"))
+	p.waitFor("another subpath to ask for its own access token", signedOut)
 }

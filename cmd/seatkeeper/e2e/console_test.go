@@ -11,18 +11,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/chromedp/cdproto/accessibility"
 	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -36,48 +35,6 @@ var hostileNames = []string{
 	`${window.owned=4} %s %c`,
 	"\u202eevil\u2066 أحمد", // bidirectional control characters, which reverse the surrounding text
 }
-
-// checkout checks out one seat in a new session, for a user on a host.
-func (s *testCluster) checkout(t *testing.T, feature, user, host string) {
-	t.Helper()
-	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: host, Display: ":0"}); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// tryCheckout sends a checkout request in a new session, and returns the denial if there is one. It retries transient
-// errors, because on a busy machine the cluster can briefly have no leader at any time.
-func (s *testCluster) tryCheckout(ctx context.Context, req *pb.CheckoutRequest) (refused error) {
-	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
-	if err != nil {
-		return err
-	}
-	req.SessionId, req.SessionSecret, req.Seq = minted.ID, minted.Secret, 1
-	err = cli.WaitFor(ctx, "a response", waitTimeout, func(ctx context.Context) error {
-		_, refused = s.conn.Seats.Checkout(ctx, req)
-		switch client.ReasonOf(refused) {
-		case client.NotLeader, client.UnknownOutcome, client.Unreachable, lease.Overloaded:
-			return refused
-		}
-		return nil
-	})
-	return errors.Join(err, refused)
-}
-
-// follower returns a node that is not the leader.
-func (s *testCluster) follower(t *testing.T) *dev.Node {
-	t.Helper()
-	leader := s.leader(t)
-	for _, n := range s.Nodes {
-		if n != leader {
-			return n
-		}
-	}
-	t.Fatal("no follower")
-	return nil
-}
-
-var longTTLProfile = lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute}
 
 // The subtests cover an operator's tasks and share one cluster and one browser. The last subtest kills the leader.
 func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
@@ -459,4 +416,122 @@ func TestCrossSiteRequestsCannotRevokeLeases(t *testing.T) {
 	if n := s.inUse(t, "cad"); n != 1 {
 		t.Errorf("%d seats in use, want 1", n)
 	}
+}
+
+// announcedRoles are the ARIA roles whose elements a screen reader announces by name.
+var announcedRoles = []string{"button", "link", "textbox", "searchbox", "combobox", "slider", "region", "dialog", "alertdialog", "navigation", "img", "image"}
+
+// checkAccessibleNames fails for every element that a screen reader would announce without a name. It also fails if too
+// few elements are announced.
+func (p *page) checkAccessibleNames(where string, least int) {
+	p.t.Helper()
+	tree, err := chromedp.Call(p.ctx, accessibility.GetFullAXTree, accessibility.GetFullAXTreeParams{})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	seen := 0
+	for _, n := range tree.Nodes {
+		if n.Ignored || n.Role == nil || !slices.Contains(announcedRoles, strings.Trim(string(n.Role.Value), `"`)) {
+			continue
+		}
+		seen++
+		if n.Name == nil || strings.Trim(string(n.Name.Value), `" `) == "" {
+			p.t.Errorf("%s: a %s has no name", where, n.Role.Value)
+		}
+	}
+	if seen < least {
+		p.t.Errorf("%s: only %d elements are announced", where, seen)
+	}
+}
+
+// moveMouse moves the mouse without clicking.
+func moveMouse(x, y float64) chromedp.Action[chromedp.Void] {
+	return chromedp.MouseEvent(input.DispatchMouseEventTypeMouseMoved, x, y)
+}
+
+// testConsolePlots reads values from a chart with the mouse and with the arrow keys.
+func testConsolePlots(t *testing.T, p *page, ui string) {
+	p.do(chromedp.Navigate(ui))
+	p.waitForText(".card .head", "from usage records") // the records add charts, which moves the others
+	p.waitForText(".plot .now", "of 10, peak")
+	x := eval[float64](p, `(() => { const f = document.querySelector('.field'); f.scrollIntoView({ block: 'center' }); return f.getBoundingClientRect().right - 2; })()`)
+	y := eval[float64](p, `(() => { const r = document.querySelector('.field').getBoundingClientRect(); return r.top + r.height / 2; })()`)
+	p.do(moveMouse(x, y))
+	p.waitFor("what the plot shows at the pointer", `/^[\d:]+: \d+ of \d+ seats$/.test(document.querySelector('.tip').innerText)`)
+	p.screenshot("plot-pointer")
+	p.do(moveMouse(1, 1))
+	p.waitFor("the tooltip to disappear after the mouse leaves", `document.querySelector('.tip').hidden`)
+	eval[bool](p, `(document.querySelector('.field').focus(), true)`)
+	p.do(chromedp.KeyEvent(kb.ArrowLeft))
+	p.waitFor("a value by the keyboard", `!document.querySelector('.tip').hidden && document.querySelector('.field').getAttribute('aria-valuetext') === document.querySelector('.tip').innerText`)
+	p.do(chromedp.KeyEvent(kb.Escape))
+	p.waitFor("no value after Esc", `document.querySelector('.tip').hidden`)
+	if words := eval[string](p, `[...document.querySelectorAll('.plot .top, .plot .zero, .legend')].map((e) => e.innerText).join(' ')`); !strings.Contains(words, "seats in use") || !strings.Contains(words, "10") {
+		t.Errorf("the plots have the scale and legend %q, want numbers and a unit", words)
+	}
+}
+
+// testConsoleSortOrder checks that the sort order survives a reload, and that the Back button restores the previous view.
+func testConsoleSortOrder(t *testing.T, p *page, ui string) {
+	first := func() string { return eval[string](p, `document.querySelector('tbody tr td a').textContent`) }
+	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui))
+	p.waitForText("tbody tr", "cad")
+	p.do(chromedp.Click("//button[text()='In use']"), chromedp.Click("//button[text()='In use']"))
+	p.waitFor("the order by seats in use, the most first", `document.querySelector('th[aria-sort=descending]')?.innerText.startsWith('In use')`)
+	most := first()
+	p.do(chromedp.Reload())
+	p.waitForText("tbody tr", "cad")
+	if got := first(); got != most || !eval[bool](p, `Boolean(document.querySelector('th[aria-sort=descending]'))`) {
+		t.Errorf("after a reload the first feature is %s, want %s and the same order", got, most)
+	}
+	p.do(chromedp.Click("//nav//a[text()='Leases']"))
+	p.waitForText("tbody tr", "cad")
+	p.do(chromedp.Click("//button[text()='User']"))
+	p.waitFor("the order by user", `(() => { const users = [...document.querySelectorAll('tbody td:nth-child(2)')].map((e) => e.textContent); return users.length > 2 && users.every((u, i) => !i || users[i - 1] <= u); })()`)
+	p.do(chromedp.NavigateBack())
+	p.waitFor("the overview again, as it was", `document.querySelector('nav a[aria-current]')?.text === 'Overview' && document.querySelector('th[aria-sort=descending]')`)
+}
+
+// testConsoleMotion checks that nothing is animated if the user prefers reduced motion.
+func testConsoleMotion(t *testing.T, p *page) {
+	emulate := func(value string) {
+		if _, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+			Features: []*emulation.MediaFeature{{Name: "prefers-reduced-motion", Value: value}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	emulate("reduce")
+	defer emulate("")
+	if n := eval[int](p, `[...document.querySelectorAll('*')].filter((e) => getComputedStyle(e).transitionDuration !== '0s' || getComputedStyle(e).animationName !== 'none').length`); n != 0 {
+		t.Errorf("%d elements move", n)
+	}
+}
+
+// testConsolePagination checks the CSV download, pagination, sorting and the Back button with 10,000 leases.
+func testConsolePagination(t *testing.T, p *page) {
+	if rows := strings.Count(p.download(), "user-"); rows != 10_000 {
+		t.Errorf("the CSV file has %d leases, want 10,000", rows)
+	}
+	p.do(chromedp.Click("//button[text()='Next']"))
+	p.waitForText(".card .head", "51–100 of 10,000")
+	p.do(chromedp.Reload())
+	p.waitForText(".card .head", "51–100 of 10,000")
+	p.do(chromedp.NavigateBack())
+	p.waitForText(".card .head", "1–50 of 10,000")
+	p.do(chromedp.Click("//button[text()='User']"))
+	p.do(chromedp.Click("//button[text()='User']"))
+	p.waitForText("tbody tr:first-child", "user-9999") // the sort covers all leases, not only the current page
+	p.open("leases?page=3")
+	p.waitForText(".card .head", "101–150 of 10,000")
+	p.setDisplay(360, 740, false)
+	p.script(`document.querySelector('.orders select').id = 'order'`)
+	p.fill("order", "-user")
+	p.waitForText("tbody tr:first-child", "user-9999")
+	p.setDisplay(1360, 900, false)
+	p.do(chromedp.Evaluate[chromedp.Void](`(() => { const s = document.getElementById('size'); s.value = '250'; s.dispatchEvent(new Event('change')) })()`))
+	p.waitForText(".card .head", "1–250 of 10,000")
+	p.do(chromedp.Reload())
+	p.waitForText(".card .head", "1–250 of 10,000")
+	p.do(chromedp.Evaluate[chromedp.Void](`(() => { const s = document.getElementById('size'); s.value = '50'; s.dispatchEvent(new Event('change')) })()`))
+	p.waitForText(".card .head", "1–50 of 10,000")
 }

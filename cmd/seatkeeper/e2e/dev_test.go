@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,132 +23,11 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-// eventually retries check until it returns nil, and fails the test after a timeout.
-func eventually(t testing.TB, what string, check func() error) {
-	t.Helper()
-	if err := cli.WaitFor(t.Context(), what, waitTimeout, func(context.Context) error { return check() }); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// process is a seatkeeper child process.
-type process struct {
-	t      *testing.T
-	cmd    *exec.Cmd
-	stdout *bufio.Reader
-	stderr lockedBuffer
-	exited chan struct{}
-}
-
-// lockedBuffer may be read while the process writes.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
-// programUnderTest is the copy of this test binary that TestMain put into the PATH.
-func programUnderTest(t testing.TB) string {
-	t.Helper()
-	binary, err := exec.LookPath("seatkeeper")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return binary
-}
-
-// start starts the program as a process.
-func start(t *testing.T, env []string, args ...string) *process {
-	t.Helper()
-	cmd := exec.Command(programUnderTest(t), args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: len(args) > 0 && args[0] == "run"} // for signalJob
-	return startProcess(t, env, cmd)
-}
-
-// startProcess starts a command, and captures its stdout and stderr.
-func startProcess(t *testing.T, env []string, cmd *exec.Cmd) *process {
-	t.Helper()
-	p := &process{t: t, cmd: cmd, exited: make(chan struct{})}
-	p.cmd.Env = append(dev.WithoutSettings(os.Environ()), env...)
-	p.cmd.Stderr = &p.stderr
-	out, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.cmd.Stdout, p.stdout = w, bufio.NewReader(out)
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	w.Close()
-	go func() { _ = p.cmd.Wait(); close(p.exited) }()
-	t.Cleanup(func() {
-		// Send SIGTERM first, so that a dev cluster removes its data directory even if the test failed.
-		p.signal(syscall.SIGTERM)
-		select {
-		case <-p.exited:
-		case <-time.After(dev.DevStopTimeout):
-			p.signal(os.Kill)
-			<-p.exited
-		}
-		out.Close()
-	})
-	return p
-}
-
-// line returns the next line of the process's output.
-func (p *process) line() string {
-	p.t.Helper()
-	line, err := p.stdout.ReadString('\n')
-	if err != nil {
-		p.signal(os.Kill)
-		<-p.exited
-		p.t.Fatalf("%v exited without printing a line: %s", p.cmd.Args, p.stderr.String())
-	}
-	return strings.TrimSuffix(line, "\n")
-}
-
-func (p *process) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
-
-// signalJob sends a signal to the process group of "seatkeeper run", as a shell or a scheduler does.
-func (p *process) signalJob(s syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.Pid, s) }
-
-// exitSignal returns the signal that terminated the process, or -1. The process must have exited.
-func (p *process) exitSignal() syscall.Signal {
-	return p.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal()
-}
-
-// exitCode waits until the process exits, and returns its exit code as a shell reports it.
-func (p *process) exitCode() int {
-	p.t.Helper()
-	select {
-	case <-p.exited:
-		if s := p.exitSignal(); s > 0 {
-			return cli.ExitSignal + int(s)
-		}
-		return p.cmd.ProcessState.ExitCode()
-	case <-time.After(waitTimeout):
-		p.t.Fatalf("%v did not exit", p.cmd.Args)
-		return -1
-	}
-}
 
 // A devCommand is an invocation of "seatkeeper dev". By default, it runs the program under test on newly reserved ports.
 type devCommand struct {
@@ -190,15 +69,6 @@ func statusAt(r dev.Ready, t *testing.T) *pb.StatusResponse {
 		t.Fatal(err)
 	}
 	return &st
-}
-
-func inUse(st *pb.StatusResponse, feature string) int32 {
-	for _, p := range st.Pools {
-		if p.Feature == feature {
-			return p.InUse
-		}
-	}
-	return -1
 }
 
 func findReadyNode(r dev.Ready, id string) dev.ReadyNode {
@@ -377,13 +247,6 @@ func testSessionCommands(t *testing.T, ready dev.Ready) {
 		t.Error("a closed session is renewed with a wrong secret")
 	}
 	testParallelCheckouts(t, ready, state)
-}
-
-func mustJSON(t testing.TB, text string, into proto.Message) {
-	t.Helper()
-	if err := protojson.Unmarshal([]byte(text), into); err != nil {
-		t.Fatalf("%v in %s", err, text)
-	}
 }
 
 func testFormats(t *testing.T, ready dev.Ready) {
@@ -627,53 +490,6 @@ func TestDemoRunsToCompletionAndCleansUp(t *testing.T) {
 	}
 }
 
-func TestServerReportsAStartupFailureInOneLine(t *testing.T) {
-	const port = nodePort
-	ip := reserveIP(t)
-	address := func(p int) string { return hostPort(ip, p) }
-	config := func(dir string, first int) string {
-		return writeTempFile(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\n",
-			dir, address(first), address(first+1), address(first+2)))
-	}
-	dir := t.TempDir()
-	server := start(t, nil, "server", "--config", config(filepath.Join(dir, "n1"), port))
-	eventually(t, "a leader", func() error {
-		if code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": address(port)}, "status"); code != 0 {
-			return errors.New(stderr)
-		}
-		return nil
-	})
-	notADir, old := writeTempFile(t, "file", "x"), t.TempDir()
-	if err := os.WriteFile(filepath.Join(old, "spent"), []byte("its cluster went on\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	spent := config(old, port)
-	for _, c := range []struct{ name, config, want string }{
-		{"API port in use", config(filepath.Join(dir, "n2"), port), "api.bind " + address(port) + " is in use"},
-		{"Raft port in use", config(filepath.Join(dir, "n3"), port-1), address(port)},
-		{"data in use", config(filepath.Join(dir, "n1"), port+dev.PortsPerNode), "in use"},
-		{"no parent directory", config(filepath.Join(dir, "no", "such"), port+dev.PortsPerNode), filepath.Join(dir, "no")},
-		{"data directory is a file", config(notADir, port+dev.PortsPerNode), notADir},
-		{"invalidated data directory and API port in use", spent, "its cluster went on; data directory " + old + " can no longer be used: move it away"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			p := start(t, nil, "server", "--config", c.config)
-			code := p.exitCode()
-			lines := strings.Split(strings.TrimSpace(p.stderr.String()), "\n")
-			if last := lines[len(lines)-1]; code == 0 || !strings.HasPrefix(last, "seatkeeper: ") || !strings.Contains(last, c.want) {
-				t.Errorf("exit code %d, last line %q, want %q in it", code, last, c.want)
-			}
-			if c.config == spent && code != cli.ExitConfig {
-				t.Errorf("exit code %d: a supervisor would start it again", code)
-			}
-		})
-	}
-	server.signal(syscall.SIGTERM)
-	if code := server.exitCode(); code != 0 {
-		t.Errorf("the server exited with %d: %s", code, server.stderr.String())
-	}
-}
-
 func TestDevPassesOnlyAValidRaftTimeoutToItsServers(t *testing.T) {
 	t.Parallel()
 	for value, valid := range map[string]bool{"300ms": true, "soon": false} {
@@ -686,4 +502,124 @@ func TestDevPassesOnlyAValidRaftTimeoutToItsServers(t *testing.T) {
 			t.Errorf("%s: passed to the server: %t, exit code %d, stderr %q", setting, passed, code, p.stderr.String())
 		}
 	}
+}
+
+func TestDevClusterKeepsLeasesAcrossRestart(t *testing.T) {
+	skipIfShort(t)
+	command := devCommand{port: reservePorts(t), flags: []string{"--nodes", "1", "--data-dir", t.TempDir()}}
+	first, ready := startDev(t, command)
+	runAt(ready, t, 0, "checkout", "cad", "--user", "ann", "--host", "h")
+	first.signal(syscall.SIGTERM)
+	if code := first.exitCode(); code != 0 {
+		t.Fatalf("dev exits with %d: %s", code, first.stderr.String())
+	}
+	again, _ := startDev(t, command)
+	if out := runAt(ready, t, 0, "leases"); !strings.Contains(out, "ann") {
+		t.Errorf("the lease did not survive: %s", out)
+	}
+	again.signal(syscall.SIGTERM)
+	if code := again.exitCode(); code != 0 {
+		t.Fatalf("dev exits with %d: %s", code, again.stderr.String())
+	}
+}
+
+func testCompletion(t *testing.T, ready dev.Ready) {
+	for typed, want := range map[string]string{
+		"run ":              "cad mesh solver :4",
+		"run cad,s":         "cad,solver :4",
+		"run cad -- ":       ":0", // the shell's default completion
+		"checkout cad m":    "mesh :4",
+		"preview c":         "cad :4",
+		"leases --feature ": "cad mesh solver :4",
+	} {
+		out := runAt(ready, t, cli.ExitOK, append([]string{"__complete"}, strings.Split(typed, " ")...)...)
+		if got := strings.Join(strings.Fields(out), " "); got != want {
+			t.Errorf("%q is completed with %q, not %q", typed, got, want)
+		}
+	}
+}
+
+// testMetrics compares the metrics of a node that has served requests with docs/reference/metrics.md, on which alert rules and
+// dashboards rely.
+func testMetrics(t *testing.T, ready dev.Ready) {
+	text, err := os.ReadFile("../../../docs/reference/metrics.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed, always := map[string]string{}, 0
+	for _, m := range regexp.MustCompile("(?m)^\\| `(seatkeeper_[a-z_]+)` \\| ([a-z]+) \\| ([a-z_, ]*)\\|").FindAllStringSubmatch(string(text), -1) {
+		listed[m[1]] = m[2]
+	}
+	resp, err := http.Get("http://" + ready.Addresses[0] + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	told := map[string]string{}
+	for in := bufio.NewScanner(resp.Body); in.Scan(); {
+		if f := strings.Fields(in.Text()); len(f) == 4 && f[1] == "TYPE" && strings.HasPrefix(f[2], "seatkeeper_") {
+			told[f[2]] = f[3]
+		}
+	}
+	for name, kind := range told {
+		library := strings.HasPrefix(name, "seatkeeper_raft_") || strings.HasPrefix(name, "seatkeeper_memberlist_")
+		if listed[name] != kind && !(library && listed[name] == "") {
+			t.Errorf("%s is a %s, docs/reference/metrics.md has %q", name, kind, listed[name])
+		}
+	}
+	for name, kind := range listed {
+		plain := regexp.MustCompile("`" + name + "` \\| " + kind + " \\| +\\|").MatchString(string(text))
+		if !plain {
+			continue // a metric with labels appears only after its first use
+		}
+		always++
+		if _, ok := told[name]; !ok && !strings.HasPrefix(name, "seatkeeper_raft_") {
+			t.Errorf("the node does not export %s; if it is optional or belongs to another process, its labels in docs/reference/metrics.md must be (none)", name)
+		}
+	}
+	if always < 20 {
+		t.Errorf("the reference lists only %d metrics without labels", always)
+	}
+	for _, name := range []string{"seatkeeper_pool_seats", "seatkeeper_pool_seats_in_use", "seatkeeper_rpc_requests_total"} {
+		if told[name] == "" {
+			t.Errorf("%s is not exported", name)
+		}
+	}
+}
+
+// Benchmarks use development servers, so these must have the same timer slack as the systemd service. That applies to every
+// thread, including the Go runtime's monitor thread.
+func TestDevServersUseSameTimerSlackAsSystemdService(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("only root may look at the timer slack of another process")
+	}
+	node := startCluster(t, withNodes(1)).Nodes[0] // the fixture starts its servers as "seatkeeper dev" does
+	unit, err := os.ReadFile("../../../deploy/systemd/seatkeeper.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, err := time.ParseDuration(string(regexp.MustCompile(`TimerSlackNSec=(.*)`).FindSubmatch(unit)[1]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the timer slack", func() error { return checkTimerSlack(node.PID(), want) })
+}
+
+// checkTimerSlack returns an error if a thread of a running process does not have the wanted timer slack.
+func checkTimerSlack(pid int, want time.Duration) error {
+	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid))
+	if err != nil || len(threads) < 3 {
+		return fmt.Errorf("threads %v, %v", threads, err)
+	}
+	for _, thread := range threads {
+		slack, err := os.ReadFile(filepath.Join("/proc", filepath.Base(thread), "timerslack_ns"))
+		if err != nil {
+			continue // the thread has exited
+		}
+		if got := strings.TrimSpace(string(slack)); got != fmt.Sprint(want.Nanoseconds()) {
+			return fmt.Errorf("thread %s has a slack of %s ns, want %d", filepath.Base(thread), got, want.Nanoseconds())
+		}
+	}
+	return nil
 }

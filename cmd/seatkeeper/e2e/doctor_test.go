@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -318,5 +319,33 @@ func assertNoSecrets(t *testing.T, files map[string][]byte, secrets map[string]s
 				t.Errorf("%s has the %s", name, what)
 			}
 		}
+	}
+}
+
+func TestDoctorFailsIfNodeHasWrongOIDCIssuer(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, `{"issuer": "http://%s"}`, r.Host) }))
+	defer provider.Close()
+	s := startCluster(t, withNodes(1), withConfig(func(c *config.Config) {
+		c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.Admins = provider.URL+"/", "seatkeeper", []string{"it"}
+	}))
+	if code, r := clitest.RunDoctor(t, s.adminEnv()); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "sso/issuer", provider.URL, "trailing slash") {
+		t.Errorf("doctor exits with %d:\n%s", code, r)
+	}
+}
+
+// The node uses non-default ports, so doctor must identify each port by its response.
+func TestDoctorDetectsARaftPortOrHTTPSAddressUsedByMistake(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	n := startCluster(t, plain(), withNodes(1)).Nodes[0] // https:// is a mistake only without TLS
+	for address, want := range map[string]string{n.Raft: "is a Raft port", "https://" + n.API: "does not use TLS, but its address has https://"} {
+		eventually(t, want, func() error {
+			if _, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": address}); r.Failed != 1 || !strings.Contains(r.String(), want) {
+				return fmt.Errorf("doctor reports %s", r)
+			}
+			return nil
+		})
 	}
 }

@@ -3,9 +3,10 @@
 package e2e
 
 import (
-	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,45 +15,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-// pool returns the leader's status of a feature's pool.
-func (s *testCluster) pool(t *testing.T, feature string) *pb.PoolStatus {
-	t.Helper()
-	for _, p := range s.status(t).Pools {
-		if p.Feature == feature {
-			return p
-		}
-	}
-	t.Fatalf("no pool of %s", feature)
-	return nil
-}
-
-// signFeatures signs a license from the sample vendor with the given feature entries, and returns the file's path.
-func (s *testCluster) signFeatures(t *testing.T, id, features string) string {
-	t.Helper()
-	document := filepath.Join(t.TempDir(), id+".txt")
-	head := "seatkeeper-license/1\nlicense: " + id + "\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"
-	if err := os.WriteFile(document, []byte(head+features), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return s.signDocument(t, document)
-}
-
-func (s *testCluster) signDocument(t *testing.T, document string) string {
-	t.Helper()
-	file := document + ".lic"
-	if code, _, stderr := s.cli(t, "license", "sign", document, "--key", s.Vendor.SignerFile, "--out", file); code != 0 {
-		t.Fatalf("sign: %s", stderr)
-	}
-	return file
-}
-
-func (s *testCluster) applyLicenseFile(t *testing.T, args ...string) {
-	t.Helper()
-	if code, _, stderr := s.cli(t, append([]string{"license", "apply"}, args...)...); code != 0 {
-		t.Fatalf("apply %v: %s", args, stderr)
-	}
-}
 
 const tokenFeatures = `feature: units
 version: 1
@@ -132,75 +94,6 @@ func TestTokenPoolsAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 	s.waitForSameState(t)
 }
 
-const flexFile = `SERVER lic1 ANY 27000
-VENDOR sample
-Feature drill sample 2026.0 31-dec-2097 4 BORROW=48 SIGN="00"
-INCREMENT drill sample 2026.0 31-dec-2097 2 BORROW=48 SIGN="01"
-PACKAGE shop sample 1.0 COMPONENTS="lathe \
-	press:1.0:2" OPTIONS=SUITE SIGN="02"
-INCREMENT shop sample 1.0 permanent 1 SIGN="03"
-WHATEVER this is
-`
-
-// The test imports a FlexNet license file, signs it with the site's own key, applies it and checks out its features,
-// using the commands that the help text names.
-func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	s := startCluster(t, withFeatures(sampleFeature("cad", 1, shortProfile)))
-	folder := t.TempDir()
-	file, document := filepath.Join(folder, "license.dat"), filepath.Join(folder, "site.txt")
-	if err := os.WriteFile(file, []byte(strings.ReplaceAll(flexFile, "sample", s.Vendor.Name)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	code, _, account := s.cli(t, "license", "import", file, "--id", "site-1", "--out", document)
-	if code != 0 || !strings.Contains(account, "license.dat:8:1: WHATEVER this: unknown") || !strings.Contains(account, "7 lines: 4 imported, 2 not needed, 0 replaced by others, 0 rejected, 1 unknown") {
-		t.Errorf("import report (exit code %d):\n%s", code, account)
-	}
-	if code, _, _ := s.cli(t, "license", "import", file, "--id", "site-1", "--strict", "--out", document+"2"); code != 1 {
-		t.Errorf("--strict exited with %d", code)
-	}
-	s.applyLicenseFile(t, s.signDocument(t, document))
-	if p := s.pool(t, "drill"); p.Total != 6 || p.BorrowHours != 48 {
-		t.Errorf("drill: %v", p)
-	}
-	code, list, _ := s.cli(t, "license", "list", "-o", "json")
-	var answer struct {
-		Licenses []struct {
-			ID       string `json:"id"`
-			Features []struct {
-				Feature     string `json:"feature"`
-				BorrowHours int    `json:"borrow_hours"`
-				Package     *struct {
-					Suite      bool             `json:"suite"`
-					Components []map[string]any `json:"components"`
-				} `json:"package"`
-			} `json:"features"`
-		} `json:"licenses"`
-	}
-	if err := json.Unmarshal([]byte(list), &answer); err != nil || code != 0 {
-		t.Fatalf("list (%d): %v", code, err)
-	}
-	found := map[string]bool{}
-	for _, l := range answer.Licenses {
-		for _, f := range l.Features {
-			if f.Feature == "shop" && f.Package != nil && f.Package.Suite && len(f.Package.Components) == 2 || f.Feature == "drill" && f.BorrowHours == 48 {
-				found[f.Feature] = true
-			}
-		}
-	}
-	if !found["shop"] || !found["drill"] {
-		t.Errorf("list: %s", list)
-	}
-	_, ann := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
-	mustCheckout(t, ann, "lathe", 1)
-	mustCheckout(t, ann, "press", 2)
-	mustCheckout(t, ann, "drill", 6)
-	if n := s.inUse(t, "shop"); n != 1 {
-		t.Errorf("%d of shop in use", n)
-	}
-}
-
 // A license with 100,000 features is refused in one line that names the limit.
 func TestLicenseWithTooManyFeaturesIsRejectedInOneLine(t *testing.T) {
 	var b strings.Builder
@@ -234,4 +127,49 @@ func signerFile(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return file
+}
+
+// Listing the leases of a license token pool or a suite can include the leases of other features that draw from it. Revoking by
+// feature never includes those leases, and neither does the listing that older clients use to choose what they revoke.
+func TestPoolListingIncludesLeasesThatDrawFromIt(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startCluster(t, withFeatures(sampleFeature("cad", 1, longTTLProfile)))
+	s.applyLicenseFile(t, s.signFeatures(t, "tokens", tokenFeatures))
+	for _, c := range [][2]string{{"cam", "ann"}, {"cam", "bob"}, {"units", "eve"}, {"paint", "kim"}, {"cad", "zoe"}} {
+		if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: c[0], User: c[1], Host: "ws1", Project: "apollo"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for want, req := range map[string]*pb.LeasesRequest{
+		"[ann/apollo bob/apollo eve/apollo] 11": {Feature: "units", IncludeDrawn: true, Vendor: s.Vendor.Name},
+		"[kim/apollo] 1":                        {Feature: "studio", IncludeDrawn: true},
+		"[ann/apollo bob/apollo] 2":             {Feature: "cam", IncludeDrawn: true},
+		"[eve/apollo] 1":                        {Feature: "units"},
+		"[] 0":                                  {Feature: "units", IncludeDrawn: true, Vendor: "another"},
+	} {
+		req.Totals = true
+		var answer *pb.LeasesResponse
+		eventually(t, "a listing", func() (err error) {
+			answer, err = s.conn.Cluster.Leases(t.Context(), req)
+			return err
+		})
+		var holders []string
+		for _, l := range answer.Leases {
+			holders = append(holders, l.User+"/"+l.Project)
+		}
+		slices.Sort(holders)
+		if got := fmt.Sprint(holders, answer.Totals.Seats); got != want {
+			t.Errorf("%v: holders and seats are %s, want %s", req, got, want)
+		}
+	}
+	if _, out, stderr := s.cli(t, "leases", "--feature", "units"); !strings.Contains(out, "ann") {
+		t.Errorf("the leases of units lack ann's lease of cam:\n%s%s", out, stderr)
+	}
+	if code, _, stderr := s.cli(t, "kill", "--feature", "units", "--yes"); code != 0 {
+		t.Fatal(stderr)
+	}
+	if cam, units := s.inUse(t, "cam"), s.inUse(t, "units"); cam != 2 || units != 10 {
+		t.Errorf("after revoking the leases of units, %d seats of cam and %d units are in use, want 2 and 10", cam, units)
+	}
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify"
 )
@@ -226,21 +225,6 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 				}
 				return nil
 			})
-		})
-	}
-}
-
-// The node uses non-default ports, so doctor must identify each port by its response.
-func TestDoctorDetectsARaftPortOrHTTPSAddressUsedByMistake(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	n := startCluster(t, plain(), withNodes(1)).Nodes[0] // https:// is a mistake only without TLS
-	for address, want := range map[string]string{n.Raft: "is a Raft port", "https://" + n.API: "does not use TLS, but its address has https://"} {
-		eventually(t, want, func() error {
-			if _, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": address}); r.Failed != 1 || !strings.Contains(r.String(), want) {
-				return fmt.Errorf("doctor reports %s", r)
-			}
-			return nil
 		})
 	}
 }

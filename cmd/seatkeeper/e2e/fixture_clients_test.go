@@ -4,21 +4,20 @@ package e2e
 
 import (
 	"context"
-	"crypto/tls"
-	"fmt"
-	"io"
+	"errors"
 	"maps"
 	"net"
-	"net/http"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // url returns the URL of a node's API, without a path.
@@ -176,70 +175,99 @@ func (s *testCluster) sdkConfig(nodes ...*dev.Node) client.Config {
 	return client.Config{Addresses: config.SplitList(c.Addr), Token: c.Token, CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey}
 }
 
-// tlsConfig returns the TLS configuration of a client, or nil for a plain cluster.
-func (s *testCluster) tlsConfig() *tls.Config {
-	if s.options.kind == kindPlain {
-		return nil
-	}
-	roots, err := certs.ReadRoots(s.caFile())
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	c := &tls.Config{RootCAs: roots}
-	if s.options.kind == kindManualTLS {
-		pair, err := tls.LoadX509KeyPair(s.certificateFiles("ann"))
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		c.Certificates = []tls.Certificate{pair}
-	}
-	return c
-}
-
-// httpClient returns an HTTP client that sends an access token, unless that is empty. If dial is nil, it connects directly.
-func (s *testCluster) httpClient(token string, dial func(context.Context, string) (net.Conn, error)) *http.Client {
-	transport := &http.Transport{TLSClientConfig: s.tlsConfig()}
-	if dial != nil {
-		transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }
-	}
-	s.t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: bearerTransport{token, transport}}
-}
-
-// bearerTransport adds an access token to every request, even after a redirect, like "curl --location-trusted".
-type bearerTransport struct {
-	token string
-	next  http.RoundTripper
-}
-
-func (b bearerTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if b.token != "" {
-		req = req.Clone(req.Context())
-		req.Header.Set("Authorization", "Bearer "+b.token)
-	}
-	return b.next.RoundTrip(req)
-}
-
-// tryGet sends a GET request with the admin token to a node. It returns the body, or an error unless the status is 200.
-func (s *testCluster) tryGet(n *dev.Node, path string) (string, error) {
-	resp, err := s.adminHTTP.Get(s.url(n) + path)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("GET %s on %s: %s: %s", path, n.Name, resp.Status, body)
-	}
-	return string(body), err
-}
-
-// get is like tryGet, but fails the test if there is an error.
-func (s *testCluster) get(t testing.TB, n *dev.Node, path string) string {
+// expect runs a command, checks its exit code and that its output contains the words, and returns its standard output.
+func (s *testCluster) expect(t *testing.T, want int, command string, words ...string) string {
 	t.Helper()
-	body, err := s.tryGet(n, path)
+	code, out, stderr := s.cli(t, strings.Fields(command)...)
+	if code != want {
+		t.Fatalf("%s: exit code %d, want %d\n%s%s", command, code, want, out, stderr)
+	}
+	wantWords(t, command, out+stderr, words...)
+	return out
+}
+
+// newSDKSession creates an SDK client with the client's token, and opens a session for a user on the host "USER-ws". If dial
+// is nil, the client connects directly over TCP.
+func (s *testCluster) newSDKSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error), cfg client.SessionConfig) (*client.Client, *client.Session) {
+	t.Helper()
+	settings := s.sdkConfig()
+	settings.Dial = dial
+	c, err := client.New(settings)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return body
+	t.Cleanup(func() {
+		ended, cancel := context.WithCancel(context.Background())
+		cancel()
+		_ = c.Close(ended)
+	})
+	if cfg.Principal.User == "" {
+		cfg.Principal = lease.Principal{User: user, Host: user + "-ws"}
+	}
+	session, err := c.OpenSession(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, session
+}
+
+// mustCheckout checks out seats of one feature and returns the lease.
+func mustCheckout(t testing.TB, s *client.Session, feature string, count int) *client.Lease {
+	t.Helper()
+	leases, err := s.Checkout(t.Context(), client.Item{Feature: feature, Count: count})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return leases[0]
+}
+
+// checkout checks out one seat in a new session, for a user on a host.
+func (s *testCluster) checkout(t *testing.T, feature, user, host string) {
+	t.Helper()
+	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: host, Display: ":0"}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// tryCheckout sends a checkout request in a new session, and returns the denial if there is one. It retries transient
+// errors, because on a busy machine the cluster can briefly have no leader at any time.
+func (s *testCluster) tryCheckout(ctx context.Context, req *pb.CheckoutRequest) (refused error) {
+	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})
+	if err != nil {
+		return err
+	}
+	req.SessionId, req.SessionSecret, req.Seq = minted.ID, minted.Secret, 1
+	err = cli.WaitFor(ctx, "a response", waitTimeout, func(ctx context.Context) error {
+		_, refused = s.conn.Seats.Checkout(ctx, req)
+		switch client.ReasonOf(refused) {
+		case client.NotLeader, client.UnknownOutcome, client.Unreachable, lease.Overloaded:
+			return refused
+		}
+		return nil
+	})
+	return errors.Join(err, refused)
+}
+
+// tryCheckoutAs checks out a seat in a new session, and returns a function that checks it in.
+func (s *testCluster) tryCheckoutAs(t *testing.T, feature, user string) (giveBack func(), err error) {
+	t.Helper()
+	answer, err := s.conn.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: user + "-host", Project: "p-" + user})
+	if err != nil {
+		return nil, err
+	}
+	return func() {
+		t.Helper()
+		if _, err := s.conn.Seats.Checkin(t.Context(), &pb.CheckinRequest{SessionId: answer.Session.Id, SessionSecret: answer.Session.Secret}); err != nil {
+			t.Fatal(err)
+		}
+	}, nil
+}
+
+func (s *testCluster) mustCheckoutAs(t *testing.T, feature, user string) func() {
+	t.Helper()
+	giveBack, err := s.tryCheckoutAs(t, feature, user)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return giveBack
 }

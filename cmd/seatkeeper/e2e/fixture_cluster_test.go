@@ -425,3 +425,43 @@ func (s *testCluster) caFile() string { return filepath.Join(s.pki, "ca.pem") }
 func (s *testCluster) certificateFiles(name string) (cert, key string) {
 	return filepath.Join(s.pki, name+".pem"), filepath.Join(s.pki, name+"-key.pem")
 }
+
+func startNode(t testing.TB, n *dev.Node) {
+	t.Helper()
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func stopNode(n *dev.Node) {
+	n.Signal(cli.TerminateSignal)
+	<-n.Exited
+}
+
+func withoutNode(list []*dev.Node, n *dev.Node) (out []*dev.Node) {
+	for _, x := range list {
+		if x != n {
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// nodesLeaderLast returns the nodes in the order of a rolling upgrade: the followers first, and then the leader.
+func (s *testCluster) nodesLeaderLast(t *testing.T) []*dev.Node {
+	t.Helper()
+	leader := s.leader(t)
+	return append(withoutNode(s.Nodes, leader), leader)
+}
+
+// withLogs makes the nodes write an audit log and a FlexNet debug log.
+func withLogs() clusterOption {
+	return withConfig(func(c *config.Config) { c.Audit.File, c.DebugLog = c.DataDir+".jsonl", "flexnet" })
+}
+
+func auditFile(n *dev.Node) string { return n.Dir + ".jsonl" }
+
+// withFrequentSnapshots makes the nodes take snapshots as often as possible.
+func withFrequentSnapshots() clusterOption {
+	return withConfig(func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries })
+}

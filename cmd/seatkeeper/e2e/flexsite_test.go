@@ -3,8 +3,11 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,6 +15,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/consumer"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 // A site that migrates from FlexNet imports its license and options files. Its lmutil monitoring scripts must keep
@@ -133,4 +137,73 @@ func testFlexNetWithNodesDown(t *testing.T, s *testCluster) {
 	began := time.Now()
 	s.expect(t, 0, "lmutil lmstat -i", "\nunits ")
 	t.Logf("lmstat -i without a leader took %v", time.Since(began))
+}
+
+const flexFile = `SERVER lic1 ANY 27000
+VENDOR sample
+Feature drill sample 2026.0 31-dec-2097 4 BORROW=48 SIGN="00"
+INCREMENT drill sample 2026.0 31-dec-2097 2 BORROW=48 SIGN="01"
+PACKAGE shop sample 1.0 COMPONENTS="lathe \
+	press:1.0:2" OPTIONS=SUITE SIGN="02"
+INCREMENT shop sample 1.0 permanent 1 SIGN="03"
+WHATEVER this is
+`
+
+// The test imports a FlexNet license file, signs it with the site's own key, applies it and checks out its features,
+// using the commands that the help text names.
+func TestAFlexNetFileIsImportedSignedAndUsed(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startCluster(t, withFeatures(sampleFeature("cad", 1, shortProfile)))
+	folder := t.TempDir()
+	file, document := filepath.Join(folder, "license.dat"), filepath.Join(folder, "site.txt")
+	if err := os.WriteFile(file, []byte(strings.ReplaceAll(flexFile, "sample", s.Vendor.Name)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	code, _, account := s.cli(t, "license", "import", file, "--id", "site-1", "--out", document)
+	if code != 0 || !strings.Contains(account, "license.dat:8:1: WHATEVER this: unknown") || !strings.Contains(account, "7 lines: 4 imported, 2 not needed, 0 replaced by others, 0 rejected, 1 unknown") {
+		t.Errorf("import report (exit code %d):\n%s", code, account)
+	}
+	if code, _, _ := s.cli(t, "license", "import", file, "--id", "site-1", "--strict", "--out", document+"2"); code != 1 {
+		t.Errorf("--strict exited with %d", code)
+	}
+	s.applyLicenseFile(t, s.signDocument(t, document))
+	if p := s.pool(t, "drill"); p.Total != 6 || p.BorrowHours != 48 {
+		t.Errorf("drill: %v", p)
+	}
+	code, list, _ := s.cli(t, "license", "list", "-o", "json")
+	var answer struct {
+		Licenses []struct {
+			ID       string `json:"id"`
+			Features []struct {
+				Feature     string `json:"feature"`
+				BorrowHours int    `json:"borrow_hours"`
+				Package     *struct {
+					Suite      bool             `json:"suite"`
+					Components []map[string]any `json:"components"`
+				} `json:"package"`
+			} `json:"features"`
+		} `json:"licenses"`
+	}
+	if err := json.Unmarshal([]byte(list), &answer); err != nil || code != 0 {
+		t.Fatalf("list (%d): %v", code, err)
+	}
+	found := map[string]bool{}
+	for _, l := range answer.Licenses {
+		for _, f := range l.Features {
+			if f.Feature == "shop" && f.Package != nil && f.Package.Suite && len(f.Package.Components) == 2 || f.Feature == "drill" && f.BorrowHours == 48 {
+				found[f.Feature] = true
+			}
+		}
+	}
+	if !found["shop"] || !found["drill"] {
+		t.Errorf("list: %s", list)
+	}
+	_, ann := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
+	mustCheckout(t, ann, "lathe", 1)
+	mustCheckout(t, ann, "press", 2)
+	mustCheckout(t, ann, "drill", 6)
+	if n := s.inUse(t, "shop"); n != 1 {
+		t.Errorf("%d of shop in use", n)
+	}
 }

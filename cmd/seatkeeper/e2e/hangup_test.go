@@ -17,7 +17,10 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // SIGHUP must not terminate a server that is still starting. The config file is a named pipe, so once the test can open
@@ -181,5 +184,80 @@ func TestReloadSwitchesCertificatesAndLogsSettingsThatNeedARestart(t *testing.T)
 	defer conn.Close()
 	if shown, want := conn.ConnectionState().PeerCertificates[0], certs.ReadCertificates(dir + "/new.pem")[0]; !shown.Equal(want) {
 		t.Errorf("the server presents the certificate of %s", shown.Subject)
+	}
+}
+
+func TestSIGHUPReloadsTrustedKeysAndLogLevel(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
+	signer, verifier, err := license.GenerateKey("zenith")
+	if err != nil {
+		t.Fatal(err)
+	}
+	signed, err := license.Sign(dev.SampleLicense("z-1", "zenith", []dev.SampleFeature{{Name: "zoom", Version: "1.0", Count: 1, Profile: "ci", Borrow: ""}}, time.Now()), signer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := writeTempFile(t, "z.lic", string(signed))
+	s.mustExit(t, 77, "license", "apply", file)
+
+	node := s.Nodes[0]
+	valid := readAll(t, node.Config)
+	write := func(text []byte) {
+		if err := os.WriteFile(node.Config, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	logged := func(want string) {
+		eventually(t, want+" in the log", func() error {
+			data, err := os.ReadFile(node.LogPath())
+			if err == nil && !strings.Contains(string(data), want) {
+				err = fmt.Errorf("not yet in %s", filepath.Base(node.LogPath()))
+			}
+			return err
+		})
+	}
+	write([]byte("nmae: typo\n"))
+	node.Signal(syscall.SIGHUP)
+	logged("failed to reload the config file")
+	s.mustExit(t, 77, "license", "apply", file)
+
+	write(valid)
+	editNodeConfig(t, node, func(c *config.Config) { c.TrustedKeys, c.Log.Level = []string{verifier}, "debug" })
+	node.Signal(syscall.SIGHUP)
+	logged("config reloaded")
+	s.mustSucceed(t, "license", "apply", file)
+	s.mustSucceed(t, "checkout", "zoom")
+	// The API logs malformed requests at debug level.
+	c, err := tls.Dial("tcp", node.API, s.tlsConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Write([]byte("garbage\r\n\r\n, more than a preface of HTTP/2 is long\n")); err != nil {
+		t.Fatal(err)
+	}
+	logged("[DEBUG]")
+}
+
+func TestSIGHUPReloadsPerTenantInFlightLimit(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
+	node := s.Nodes[0]
+	editNodeConfig(t, node, func(c *config.Config) { c.Limits.InFlightOf = map[string]int{"default": 200} })
+	node.Signal(syscall.SIGHUP)
+	eventually(t, "the tenant to have its own in-flight limit", func() error {
+		if out := s.mustSucceed(t, "tenant", "show", "default"); !strings.Contains(out, "in flight 200 (") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	var list pb.TenantListResponse
+	mustJSON(t, s.mustSucceed(t, "tenant", "list", "-o", "json"), &list)
+	if got := list.GetLimits().GetInFlight(); got != 60 {
+		t.Errorf("the limit of the other tenants is %d, want 60", got)
+	}
+	if log, err := os.ReadFile(node.LogPath()); err != nil || strings.Contains(string(log), "restart of this node") {
+		t.Errorf("the log says that a setting needs a restart: %v %s", err, log)
 	}
 }

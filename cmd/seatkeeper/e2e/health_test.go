@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -78,5 +79,52 @@ func TestSecretsAreReadFromFilesNamedInEnvironmentVariables(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "SEATKEEPER_GOSSIP_KEY_FILE") {
 			t.Errorf("%s: %v, want the file, its variable and %q", name, err, want)
 		}
+	}
+}
+
+func TestServerReportsAStartupFailureInOneLine(t *testing.T) {
+	const port = nodePort
+	ip := reserveIP(t)
+	address := func(p int) string { return hostPort(ip, p) }
+	config := func(dir string, first int) string {
+		return writeTempFile(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\n",
+			dir, address(first), address(first+1), address(first+2)))
+	}
+	dir := t.TempDir()
+	server := start(t, nil, "server", "--config", config(filepath.Join(dir, "n1"), port))
+	eventually(t, "a leader", func() error {
+		if code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": address(port)}, "status"); code != 0 {
+			return errors.New(stderr)
+		}
+		return nil
+	})
+	notADir, old := writeTempFile(t, "file", "x"), t.TempDir()
+	if err := os.WriteFile(filepath.Join(old, "spent"), []byte("its cluster went on\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	spent := config(old, port)
+	for _, c := range []struct{ name, config, want string }{
+		{"API port in use", config(filepath.Join(dir, "n2"), port), "api.bind " + address(port) + " is in use"},
+		{"Raft port in use", config(filepath.Join(dir, "n3"), port-1), address(port)},
+		{"data in use", config(filepath.Join(dir, "n1"), port+dev.PortsPerNode), "in use"},
+		{"no parent directory", config(filepath.Join(dir, "no", "such"), port+dev.PortsPerNode), filepath.Join(dir, "no")},
+		{"data directory is a file", config(notADir, port+dev.PortsPerNode), notADir},
+		{"invalidated data directory and API port in use", spent, "its cluster went on; data directory " + old + " can no longer be used: move it away"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := start(t, nil, "server", "--config", c.config)
+			code := p.exitCode()
+			lines := strings.Split(strings.TrimSpace(p.stderr.String()), "\n")
+			if last := lines[len(lines)-1]; code == 0 || !strings.HasPrefix(last, "seatkeeper: ") || !strings.Contains(last, c.want) {
+				t.Errorf("exit code %d, last line %q, want %q in it", code, last, c.want)
+			}
+			if c.config == spent && code != cli.ExitConfig {
+				t.Errorf("exit code %d: a supervisor would start it again", code)
+			}
+		})
+	}
+	server.signal(syscall.SIGTERM)
+	if code := server.exitCode(); code != 0 {
+		t.Errorf("the server exited with %d: %s", code, server.stderr.String())
 	}
 }

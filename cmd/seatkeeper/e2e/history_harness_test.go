@@ -16,7 +16,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -40,11 +39,6 @@ type historyTest struct {
 type closedPeriod struct {
 	from, to time.Time
 	reports  *historyReports
-}
-
-// withFrequentSnapshots makes the nodes take snapshots as often as possible.
-func withFrequentSnapshots() clusterOption {
-	return withConfig(func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries })
 }
 
 // newHistoryTest starts a cluster with the features and the groups that recordPeriod uses.
@@ -71,18 +65,6 @@ func (h *historyTest) followers(t *testing.T) []*dev.Node {
 	t.Helper()
 	leader := h.leader(t)
 	return slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == leader })
-}
-
-func stopNode(n *dev.Node) {
-	n.Signal(cli.TerminateSignal)
-	<-n.Exited
-}
-
-func startNode(t testing.TB, n *dev.Node) {
-	t.Helper()
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // heldSeat is a lease in its own session.

@@ -5,152 +5,15 @@ package e2e
 import (
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-// These constants define the workload of the leader kill test. There are enough seats for all clients that keep a seat, and for
-// most of the clients that repeatedly check out and in.
-const (
-	workloadHolders  = 10
-	workloadRenewers = 10
-	workloadChurners = 30
-	workloadSeats    = 40
-	workloadInterval = 20 * time.Millisecond // between two operations of one client
-)
-
-// workloadProfile outlasts even the slowest election on a busy machine. Other tests check that waiting loses no seats.
-var workloadProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 24 * time.Second}
-
-// allowedDenials are the only errors that a client may see during a leader failover. Both mean that no seat is free for it. The
-// SDK must handle leader changes, unknown outcomes and overload by itself.
-var allowedDenials = map[lease.Reason]bool{lease.NoSeats: true, lease.ReservedForOthers: true}
-
-// A workload is a group of concurrent clients that detects whether a seat is granted twice. Each client records its seat numbers
-// after a checkout, and removes them before it checks in.
-type workload struct {
-	t           *testing.T
-	s           *testCluster
-	stop        chan struct{}
-	operations  atomic.Int64 // successful checkouts, check-ins and renewals
-	mu          sync.Mutex
-	seatHolders map[int]string
-	held        map[string]*client.Lease
-	denied      int
-}
-
-func (c *workload) recordCheckout(user string, l *client.Lease) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, seat := range l.Seats() {
-		if other := c.seatHolders[seat]; other != "" {
-			c.t.Errorf("seat %d is held by %s and by %s", seat, other, user)
-		}
-		c.seatHolders[seat] = user
-	}
-	c.held[user] = l
-	c.operations.Add(1)
-}
-
-func (c *workload) recordCheckin(user string, l *client.Lease) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, seat := range l.Seats() {
-		delete(c.seatHolders, seat)
-	}
-	delete(c.held, user)
-}
-
-// failed reports whether err is not nil. It fails the test unless the error is one of the allowedDenials.
-func (c *workload) failed(user, what string, err error) bool {
-	if err == nil {
-		return false
-	}
-	if !allowedDenials[client.ReasonOf(err)] {
-		c.t.Errorf("%s: %s: %v", user, what, err)
-	}
-	c.mu.Lock()
-	c.denied++
-	c.mu.Unlock()
-	return true
-}
-
-// tryCheckout checks out seats and records them. It returns nil if the checkout is denied.
-func (c *workload) tryCheckout(user string, s *client.Session, count int) *client.Lease {
-	leases, err := s.Checkout(c.t.Context(), client.Item{Feature: "crowd", Count: count})
-	if c.failed(user, "checkout", err) {
-		return nil
-	}
-	if !leases[0].Valid() || len(leases[0].Seats()) != count {
-		c.t.Errorf("%s asked for %d seats and got %v, %s", user, count, leases[0].Seats(), leases[0].State())
-	}
-	c.recordCheckout(user, leases[0])
-	return leases[0]
-}
-
-// repeatUntilStopped calls act every workloadInterval until the test stops the workload.
-func (c *workload) repeatUntilStopped(act func()) {
-	pace := time.NewTicker(workloadInterval)
-	defer pace.Stop()
-	for {
-		select {
-		case <-c.stop:
-			return
-		case <-pace.C:
-			act()
-		}
-	}
-}
-
-func (c *workload) keepHolding(user string, s *client.Session) {
-	if l := c.tryCheckout(user, s, 1); l != nil {
-		c.repeatUntilStopped(func() {
-			if !l.Valid() {
-				c.t.Errorf("%s lost its seat: %s", user, l.Reason())
-			}
-		})
-	}
-}
-
-func (c *workload) keepRenewing(user string, s *client.Session) {
-	if l := c.tryCheckout(user, s, 1); l != nil {
-		ref := l.Ref()
-		c.repeatUntilStopped(func() {
-			if c.failed(user, "renew", s.Renew(c.t.Context())) {
-				return
-			}
-			c.operations.Add(1)
-			if !l.Valid() || l.Ref() != ref {
-				c.t.Errorf("%s renewed and holds %v (%s), want %v", user, l.Ref(), l.Reason(), ref)
-			}
-		})
-	}
-}
-
-// checkOutAndIn repeatedly checks out one or two seats and checks them in. A client that holds seats when the workload stops
-// keeps them.
-func (c *workload) checkOutAndIn(user string, s *client.Session, n int) {
-	var l *client.Lease
-	c.repeatUntilStopped(func() {
-		if l == nil {
-			l = c.tryCheckout(user, s, 1+n%2)
-			return
-		}
-		if !l.Valid() {
-			c.t.Errorf("%s lost its seat: %s", user, l.Reason())
-		}
-		c.recordCheckin(user, l)
-		if !c.failed(user, "checkin", l.CheckIn(c.t.Context())) {
-			c.operations.Add(1)
-		}
-		l = nil
-	})
-}
 
 func TestFiftyClientsSurviveALeaderKill(t *testing.T) {
 	s := startCluster(t, withFeatures(unsharedFeature("crowd", workloadSeats, workloadProfile)))
@@ -193,28 +56,87 @@ func TestFiftyClientsSurviveALeaderKill(t *testing.T) {
 	t.Logf("%d operations, %d denials because no seat was free", c.operations.Load(), c.denied)
 }
 
-// checkSeatsInUse checks that the cluster has exactly the leases that the clients hold.
-func (c *workload) checkSeatsInUse(t *testing.T) {
-	t.Helper()
-	believed, refs := 0, map[lease.Ref]string{}
-	for user, l := range c.held {
-		if !l.Valid() {
-			t.Errorf("%s lost its seat: %s", user, l.Reason())
+// All nodes are killed at once, and stay down for longer than a lease's TTL plus grace period. Clients could not renew during the
+// outage, so it must not count against their leases.
+func TestLeasesSurviveFullOutageLongerThanTheirTTL(t *testing.T) {
+	profile := lease.Profile{Lifespan: 2 * time.Second, Grace: 3 * time.Second}
+	patient := lease.Profile{Lifespan: profile.Lifespan, Grace: longGraceProfile.Grace}
+	s := startCluster(t, withFeatures(sampleFeature("kept", 10, patient), sampleFeature("late", 10, patient), sampleFeature("silent", 10, profile)))
+
+	// The holders are programs that use the SDK, HTTP clients with active leases, an HTTP client whose lease is in its grace
+	// period, and an HTTP client that never renews.
+	var apps []*client.Lease
+	for i := range 4 {
+		_, session := s.newSDKSession(t, fmt.Sprintf("app%d", i), nil, client.SessionConfig{})
+		apps = append(apps, mustCheckout(t, session, "kept", 1))
+	}
+	late := s.newWebSession(t, "late", nil)
+	lateLease := late.checkout(t, "late", 1)
+	eventually(t, "a lease in its grace period", func() error {
+		if got := s.leases(t, "late"); len(got) != 1 || got[0].State != "expiring" {
+			return fmt.Errorf("%v", got)
 		}
-		believed += l.Count()
-		refs[l.Ref()] = user
+		return nil
+	})
+	scripts, scriptLeases := []*webSession{}, []*pb.Lease{}
+	for i := range 4 {
+		web := s.newWebSession(t, fmt.Sprintf("script%d", i), nil)
+		scripts, scriptLeases = append(scripts, web), append(scriptLeases, web.checkout(t, "kept", 1))
 	}
-	if got := c.s.inUse(t, "crowd"); int(got) != believed {
-		t.Errorf("the cluster has %d seats in use, but the clients hold %d", got, believed)
+	s.newWebSession(t, "silent", nil).checkout(t, "silent", 1)
+	before, was := map[lease.Ref]bool{}, s.status(t)
+	for _, a := range apps {
+		before[a.Ref()] = true
 	}
-	for _, l := range c.s.leases(t, "crowd") {
-		ref := lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}
-		if refs[ref] != l.User {
-			t.Errorf("the cluster lists lease %v for %s, but the client that holds it is %q", ref, l.User, refs[ref])
-		}
-		delete(refs, ref)
+
+	s.killAll()
+	elapse(t, 3*profile.Lifespan)
+	back := time.Now()
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
 	}
-	for ref, user := range refs {
-		t.Errorf("%s holds lease %v, which the cluster does not list", user, ref)
+	s.leader(t)
+	moved := time.Duration(s.status(t).ClusterTimeMs-was.ClusterTimeMs) * time.Millisecond
+	if most := cluster.MaxStep + time.Since(back); moved > most {
+		t.Errorf("cluster time advanced by %s while there was no leader, want at most %s", moved, most)
 	}
+
+	var wg sync.WaitGroup
+	scripts, scriptLeases = append(scripts, late), append(scriptLeases, lateLease)
+	for i, web := range scripts {
+		wg.Go(func() {
+			var answer pb.RenewResponse
+			r, err := web.call(t.Context(), "/v1/renew", &pb.RenewRequest{SessionId: web.id, SessionSecret: web.secret}, &answer)
+			if err != nil || r != nil || len(answer.Leases) != 1 || answer.Leases[0].Id != scriptLeases[i].Id ||
+				answer.Leases[0].FencingToken != scriptLeases[i].FencingToken || answer.Leases[0].State != "active" {
+				t.Errorf("%s renews and gets %v %+v %v, want lease %d", web.user, &answer, r, err, scriptLeases[i].Id)
+			}
+		})
+	}
+	wg.Wait()
+	for i, a := range apps {
+		eventually(t, "an application's heartbeat", func() error {
+			if a.State() != client.Active {
+				return fmt.Errorf("app%d: %s %s", i, a.State(), a.Reason())
+			}
+			return nil
+		})
+	}
+	for _, l := range s.leases(t, "kept") {
+		delete(before, lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)})
+	}
+	if len(before) > 0 {
+		t.Errorf("leases lost in the outage: %v", before)
+	}
+	st := s.status(t)
+	if inUse(st, "kept") != 8 || inUse(st, "late") != 1 {
+		t.Errorf("%d and %d seats in use, want 8 and 1", inUse(st, "kept"), inUse(st, "late"))
+	}
+	// A lease that is never renewed still expires, because its remaining time continues to run after the restart.
+	s.waitInUse(t, "silent", 0)
+	held, _ := s.onlyEndedLease(t, "silent")
+	if bound := reclaimedWithin(profile, s.status(t).Term-was.Term); held > bound {
+		t.Errorf("the silent client's seat was reclaimed after %s, want within %s", held, bound)
+	}
+	s.waitForSameState(t)
 }

@@ -4,20 +4,24 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -169,5 +173,118 @@ func wantPermanentExit(n *dev.Node, t *testing.T, why string) {
 	code, last := n.Cmd.ProcessState.ExitCode(), n.LastLog()
 	if code != cli.ExitConfig || !strings.Contains(last, why) || !strings.Contains(last, n.Dir+" can no longer be used: move it away and restart with an empty one") {
 		t.Errorf("%s exits with %d: %s", n.Name, code, last)
+	}
+}
+
+// recoverNode runs operator recover on a node's config.
+func recoverNode(t *testing.T, n *dev.Node, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	return run(t, nil, append([]string{"operator", "recover", "--config", n.Config}, args...)...)
+}
+
+// Two of three nodes are lost permanently, together with a lease that the third node never received. The third node is recovered
+// and continues alone. It must block checkouts until the lost lease has expired, so that its seat is not granted twice. An old
+// node that restarts with its data exits, but it can join with an empty data directory.
+func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, shortProfile)))
+	early := s.newWebSession(t, "early", nil)
+	earlyLease := early.checkout(t, "cad", 1)
+	s.waitForSameState(t)
+	leader := s.leader(t)
+	left := s.Nodes[0]
+	if left == leader {
+		left = s.Nodes[1]
+	}
+	var others []*dev.Node
+	for _, n := range s.Nodes {
+		if n != left {
+			others = append(others, n)
+		}
+	}
+	if code, _, stderr := recoverNode(t, left, "--yes"); code != cli.ExitError1 || !strings.Contains(stderr, "stop the server first") || strings.Count(stderr, "\n") != 1 {
+		t.Errorf("while the server runs: %d, %s", code, stderr)
+	}
+	left.Signal(syscall.SIGSTOP) // it never resumes, so it misses everything that is committed from now on
+	_, late := s.newSDKSession(t, "late", nil, client.SessionConfig{})
+	lateLease := mustCheckout(t, late, "cad", 1)
+	for _, n := range others {
+		n.Kill()
+	}
+	left.Kill()
+	if code, _, stderr := recoverNode(t, left); code != cli.ExitUsage || !strings.Contains(stderr, "--yes") {
+		t.Errorf("without --yes: %d, %s", code, stderr)
+	}
+	code, stdout, stderr := recoverNode(t, left, "--dry-run", "-o", "json")
+	var plan cluster.RecoveryPlan
+	if err := json.Unmarshal([]byte(stdout), &plan); code != cli.ExitOK || err != nil {
+		t.Fatalf("dry run: %d, %v, %s", code, err, stderr)
+	}
+	if plan.Sessions != 1 || plan.Leases != 1 || len(plan.Members) != 3 || plan.LastIndex == 0 || plan.FenceMs < 240_000 {
+		t.Errorf("dry run shows %+v", plan)
+	}
+	fence := shortProfile.Lifespan + shortProfile.Grace
+	code, stdout, stderr = recoverNode(t, left, "--yes", "--fence", fence.String())
+	if code != cli.ExitOK || !strings.Contains(stdout, "only voter") {
+		t.Fatalf("recover: %d, %s%s", code, stdout, stderr)
+	}
+	if err := left.Start(); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	s.Nodes = []*dev.Node{left}
+	eventually(t, "the recovered node to be the leader and only member", func() error {
+		st, err := s.StatusNow(t.Context(), s.conn)
+		if err == nil && (s.Node(st.Leader) != left || len(st.Nodes) != 1) {
+			err = fmt.Errorf("%v", st)
+		}
+		return err
+	})
+	if got := s.leases(t, "cad"); len(got) != 1 || got[0].Id != earlyLease.Id || got[0].FencingToken != earlyLease.FencingToken {
+		t.Errorf("the recovered node has the leases %v, want only the early one", got)
+	}
+	// The recovered state shows the seat of the lost lease as free, but the fence must block its checkout.
+	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "third"); code != cli.ExitNoSeat || !strings.Contains(stderr, "recovered without a quorum") {
+		t.Errorf("checkout within the fence: %d, %s", code, stderr)
+	}
+	s.wantOldNodeRejected(t, others[0])
+
+	third := s.newWebSession(t, "third", nil)
+	got := third.checkout(t, "cad", 1)
+	if waited := time.Since(began); waited < fence {
+		t.Errorf("a seat was granted %v after the recovery", waited)
+	}
+	if lateLease.Valid() {
+		t.Error("the lost lease is still valid for its client, although its seat was granted again")
+	}
+	if got.FencingToken <= uint64(lateLease.Token()) || got.FencingToken <= earlyLease.FencingToken {
+		t.Errorf("token %d after %d and %d", got.FencingToken, lateLease.Token(), earlyLease.FencingToken)
+	}
+	if third.verify(t, uint64(lateLease.Ref().ID), uint64(lateLease.Token())) {
+		t.Error("the fencing token of the lost lease is still valid")
+	}
+	for _, n := range others {
+		if err := os.RemoveAll(n.Dir); err != nil {
+			t.Fatal(err)
+		}
+		startNode(t, n)
+	}
+	s.Nodes = append(s.Nodes, others...)
+	eventually(t, "the old nodes to join as voters with empty data directories", func() error {
+		if state := s.readAutopilotState(t); len(state.Voters) != 3 {
+			return fmt.Errorf("%v", state)
+		}
+		return nil
+	})
+	s.waitForSameState(t)
+}
+
+// wantOldNodeRejected starts a lost node with its old data. The node must exit permanently without joining the cluster.
+func (s *testCluster) wantOldNodeRejected(t *testing.T, old *dev.Node) {
+	t.Helper()
+	wantPermanentExit(old, t, "recovered without this node")
+	if state := s.readAutopilotState(t); len(state.Servers) != 1 {
+		t.Errorf("the old node has joined the cluster: %v", state)
 	}
 }

@@ -15,8 +15,6 @@ import (
 	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
@@ -423,27 +421,6 @@ func (c runCase) keepsSignalsIgnored() {
 	c.wantSeats(0)
 }
 
-// openTerminal opens a pseudo-terminal. It returns the keyboard, and a function that makes a command the foreground job.
-func openTerminal(t *testing.T) (keyboard *os.File, attach func(*exec.Cmd)) {
-	must := func(err error) {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
-	must(err)
-	t.Cleanup(func() { keyboard.Close() })
-	must(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
-	number, err := unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN)
-	must(err)
-	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0)
-	must(err)
-	t.Cleanup(func() { tty.Close() })
-	return keyboard, func(cmd *exec.Cmd) {
-		cmd.Stdin, cmd.SysProcAttr = tty, &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	}
-}
-
 const ctrlC, ctrlZ = "\x03", "\x1a"
 
 func (c runCase) stopsScriptOnCtrlC() {
@@ -548,5 +525,81 @@ func TestRunRejectsInvalidKillAfter(t *testing.T) {
 		if code != cli.ExitUsage || !strings.Contains(stderr, "--kill-after") {
 			t.Errorf("--kill-after=%s: exit code %d: %s", value, code, stderr)
 		}
+	}
+}
+
+func TestRunReportsLostSeatAndAppliesOnLostAction(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
+	// The shell would report on stderr that SIGTERM has also reached its sleep command.
+	script := `exec 2>/dev/null; trap "exit 43" TERM; echo up; while :; do sleep 0.02; done`
+	for onLost, wantCode := range map[string]int{"term": 43, "warn": 128 + int(syscall.SIGKILL)} {
+		t.Run(onLost, func(t *testing.T) {
+			p := s.startCommand(t, "run", "cad", "--on-lost", onLost, "--", "sh", "-c", "echo $$; "+script)
+			child := p.line()
+			if up := p.line(); up != "up" {
+				t.Fatalf("the command says %q", up)
+			}
+			s.mustSucceed(t, "kill", "--feature", "cad")
+			if onLost == "warn" {
+				// With --on-lost warn, the command keeps running without its seat until the test kills it.
+				eventually(t, "the line about the lost seat", func() error {
+					if !strings.Contains(p.stderr.String(), "lost the seat of cad") {
+						return fmt.Errorf("stderr: %q", p.stderr.String())
+					}
+					return nil
+				})
+				var pid int
+				if _, err := fmt.Sscan(child, &pid); err != nil {
+					t.Fatal(err)
+				}
+				_ = syscall.Kill(pid, syscall.SIGKILL)
+			}
+			if code := p.exitCode(); code != wantCode {
+				t.Errorf("exit code %d, want %d: %s", code, wantCode, p.stderr.String())
+			}
+			if got := p.stderr.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "removed_by_admin") {
+				t.Errorf("stderr %q, want one line with the reason", got)
+			}
+		})
+	}
+}
+
+func TestRunInterruptedWhileWaitingTakesNoSeat(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
+	s.mustSucceed(t, "checkout", "cad", "--user", "hog", "--host", "h")
+	p := s.startCommand(t, "run", "cad", "--user", "me", "--wait", "1h", "--", "true")
+	eventually(t, "the request to wait at the node", func() error {
+		metrics, err := s.tryGet(s.Nodes[0], "/metrics")
+		if err == nil && !strings.Contains(metrics, "\nseatkeeper_rpc_waiting 1\n") {
+			err = errors.New("nobody waits")
+		}
+		return err
+	})
+	p.signal(syscall.SIGTERM)
+	if code := p.exitCode(); code != 128+int(syscall.SIGTERM) {
+		t.Errorf("exit code %d, want 143: %s", code, p.stderr.String())
+	}
+	if out := s.mustSucceed(t, "leases", "--user", "me"); strings.Contains(out, "cad") {
+		t.Errorf("the interrupted command took a seat: %s", out)
+	}
+}
+
+func TestRunQueuesForItsSeatAgainAfterLeaseExpires(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
+	p := s.startCommand(t, "run", "cad", "--", "sh", "-c", "echo up; exec sleep 600")
+	p.line()
+	p.signalJob(syscall.SIGSTOP)
+	s.mustSucceed(t, "booking", "create", "other", "cad", "--for", "1h", "--wait", waitTimeout.String())
+	p.signalJob(syscall.SIGCONT)
+	p.waitForStderr("waiting at position 1")
+	s.mustSucceed(t, "booking", "cancel", "other")
+	p.waitForStderr("checked out a seat of cad again")
+	p.signal(syscall.SIGTERM)
+	if code, used := p.exitCode(), s.inUse(t, "cad"); code != cli.ExitSignal+int(syscall.SIGTERM) || used != 0 {
+		t.Errorf("exit code %d, %d seats in use: %s", code, used, p.stderr.String())
 	}
 }

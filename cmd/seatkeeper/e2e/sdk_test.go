@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
@@ -25,29 +24,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// borrowableFeature returns a feature with ten seats, which may be borrowed for a year.
-func borrowableFeature(name string) dev.SampleFeature {
-	f := unsharedFeature(name, 10, longGraceProfile)
-	f.Borrow = "8784h"
-	return f
-}
-
 // startProvingNode starts a cluster of one node, and waits until it has the key with which it signs proofs.
 func startProvingNode(t *testing.T, options ...clusterOption) *testCluster {
 	t.Helper()
 	s := startCluster(t, append(options, withNodes(1))...)
 	s.awaitClusterKey(t)
 	return s
-}
-
-func (s *testCluster) awaitClusterKey(t *testing.T) {
-	t.Helper()
-	eventually(t, "the cluster's key", func() error {
-		if s.status(t).ClusterKey == "" {
-			return errors.New("there is none")
-		}
-		return nil
-	})
 }
 
 // vendorClientConfig returns the SDK configuration of a program that has the public key of the test cluster's vendor built in.

@@ -276,12 +276,6 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 	s.checkNoLeaks(secrets)
 }
 
-func textBetween(text, before, after string) string {
-	_, rest, _ := strings.Cut(text, before)
-	found, _, _ := strings.Cut(rest, after)
-	return found
-}
-
 // checkNoLeaks checks that no secret appears in logs, data directories, the output of "config show" or process arguments.
 func (s *testCluster) checkNoLeaks(secrets map[string]string) {
 	s.t.Helper()

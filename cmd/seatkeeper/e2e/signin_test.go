@@ -6,9 +6,6 @@ import (
 	"bufio"
 	"cmp"
 	"errors"
-	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,10 +14,9 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
 )
 
 // startProvider runs a real OpenID provider that accepts the test cluster's dashboards as redirect URLs, and returns its issuer
@@ -133,19 +129,6 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 	})
 }
 
-func TestDoctorFailsIfNodeHasWrongOIDCIssuer(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, `{"issuer": "http://%s"}`, r.Host) }))
-	defer provider.Close()
-	s := startCluster(t, withNodes(1), withConfig(func(c *config.Config) {
-		c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.Admins = provider.URL+"/", "seatkeeper", []string{"it"}
-	}))
-	if code, r := clitest.RunDoctor(t, s.adminEnv()); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "sso/issuer", provider.URL, "trailing slash") {
-		t.Errorf("doctor exits with %d:\n%s", code, r)
-	}
-}
-
 func secondTab(first *page) *page {
 	ctx, cancel := chromedp.NewContext(first.ctx)
 	first.t.Cleanup(cancel)
@@ -153,4 +136,109 @@ func secondTab(first *page) *page {
 		first.t.Fatal(err)
 	}
 	return &page{t: first.t, ctx: ctx}
+}
+
+// The cluster requires access tokens. If a user enters an invalid or expired token, the sign-in dialog says what to do.
+func TestDashboardSignInExplainsRejectedTokens(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startCluster(t, withFeatures(sampleFeature("cad", 3, longTTLProfile)))
+	defer p.leave()
+	at := s.follower(t)
+	short, viewer := s.newToken(t, "--role", "viewer", "--expires-in", "1s"), s.newToken(t, "--role", "viewer")
+	eventually(t, "the token to expire", func() error {
+		if code, _, stderr := run(t, s.envWithToken(short), "leases"); code == 0 || !strings.Contains(stderr, "expired") {
+			return errors.New(stderr)
+		}
+		return nil
+	})
+	p.setDisplay(1360, 900, false)
+	p.do(chromedp.Navigate(s.url(at)+"/ui/"), chromedp.WaitVisible(chromedp.ID("door")))
+	p.screenshot("door-light")
+	enter := func(text string) {
+		t.Helper()
+		p.do(typeInto("token", text), chromedp.Click(chromedp.CSS("#door button.main")))
+	}
+	for _, c := range []struct{ text, want, do string }{
+		{"letmein", "is not a valid access token", "Paste the complete token"},
+		{short, "has expired", "ask an administrator to create a new one"},
+	} {
+		enter(c.text)
+		p.waitForText("#door .error", c.want)
+		p.waitForText("#door .error", c.do)
+		if shown := p.visibleText(); strings.Contains(shown, c.text) {
+			t.Errorf("the page shows what was typed: %s", shown)
+		}
+	}
+	p.setDisplay(1360, 900, true)
+	p.screenshot("door-refused-dark")
+	p.setDisplay(1360, 900, false)
+	enter(viewer)
+	p.waitForText("#link", "Live")
+}
+
+// The cluster requires access tokens. The test checks which roles can view and revoke leases, and that no data stays on
+// the screen after a token is revoked or the user signs out.
+func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longTTLProfile)))
+	defer p.leave()
+	s.checkout(t, "cad", "ann", "ws1")
+	s.checkout(t, "cad", "bob", "ws2")
+	viewer, operator, client := s.newToken(t, "--role", "viewer"), s.newToken(t, "--role", "operator"), s.clientToken
+	viewerID := strings.Split(viewer, "_")[1]
+	signIn := func(token string) {
+		t.Helper()
+		p.waitFor("the sign-in dialog", `document.getElementById('door').open && document.activeElement.id === 'token'`)
+		p.do(typeInto("token", token), chromedp.KeyEvent(kb.Enter))
+	}
+	signOut := func() {
+		t.Helper()
+		p.do(chromedp.Click(chromedp.ID("leave")))
+		p.waitFor("the sign-in dialog", `document.getElementById('door').open && !localStorage.getItem('seatkeeper-token')`)
+	}
+
+	p.do(chromedp.Navigate(s.url(s.Nodes[0]) + "/ui/#leases?search=ann"))
+	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
+	p.screenshot("door")
+	p.checkAccessibleNames("the sign-in dialog", 3)
+	signIn("skt_wrong")
+	p.waitForText("#door", "The access token was rejected")
+	p.screenshot("door-wrong")
+	if eval[bool](p, `document.body.innerText.includes('cad')`) {
+		t.Error("the page shows data before sign-in")
+	}
+
+	signIn(viewer)
+	p.waitForText("tbody tr", "ann")
+	p.waitForText("#source", "signed in as viewer")
+	p.waitForText(".card .empty", "requires the operator role. You are signed in as viewer")
+	p.waitFor("the revoke buttons to be hidden", `![...document.querySelectorAll('button.kill')].some((e) => e.checkVisibility())`)
+	if n := eval[int](p, `document.querySelectorAll('tbody tr').length`); n != 1 {
+		t.Errorf("%d rows: the search in the URL was lost during sign-in", n)
+	}
+	p.screenshot("viewer")
+
+	// Revoking the access token clears the page.
+	s.mustSucceed(t, "token", "revoke", viewerID)
+	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
+	p.waitForText("#door", "The access token was rejected")
+	p.waitFor("the page to be cleared", `!document.getElementById('main').checkVisibility() && !document.body.innerText.includes('ws1') && !document.getElementById('source').innerText`)
+
+	signIn(client)
+	p.waitForText(".empty", "The client role cannot view leases")
+	signOut()
+	signIn(operator)
+	p.waitForText("tbody tr", "ann")
+	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
+	p.confirmKill()
+	p.waitForText(".empty", "No results")
+	p.waitForText("#said", "Revoked cad from ann")
+	signOut()
+	if eval[bool](p, `document.body.innerText.includes('bob')`) {
+		t.Error("the page still shows leases after sign-out")
+	}
 }

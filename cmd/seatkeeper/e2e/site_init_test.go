@@ -14,8 +14,6 @@ import (
 
 const adminConfig = "/etc/seatkeeper/admin.yaml"
 
-var joinTokenText = regexp.MustCompile(`skj_\S+`)
-
 // asClient makes a script that runs commands with a client's access token.
 func asClient(script string) string {
 	return "(unset SEATKEEPER_CONFIG; export SEATKEEPER_TOKEN_FILE=/mnt/admin/client.token; " + script + "\n)"

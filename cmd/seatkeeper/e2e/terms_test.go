@@ -17,31 +17,6 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// unsharedEntry returns a license entry for a feature that never expires and whose seats are not shared.
-func unsharedEntry(feature string, count int, lines ...string) string {
-	return fmt.Sprintf("feature: %s\nversion: 1\ncount: %d\nexpiry: never\nserial: %[1]s\nshare: none\n%[3]s\n", feature, count, strings.Join(lines, "\n"))
-}
-
-// expect runs a command, checks its exit code and that its output contains the words, and returns its standard output.
-func (s *testCluster) expect(t *testing.T, want int, command string, words ...string) string {
-	t.Helper()
-	code, out, stderr := s.cli(t, strings.Fields(command)...)
-	if code != want {
-		t.Fatalf("%s: exit code %d, want %d\n%s%s", command, code, want, out, stderr)
-	}
-	wantWords(t, command, out+stderr, words...)
-	return out
-}
-
-func wantWords(t *testing.T, what, text string, words ...string) {
-	t.Helper()
-	for _, word := range words {
-		if !strings.Contains(text, word) {
-			t.Errorf("%s does not say %q:\n%s", what, word, text)
-		}
-	}
-}
-
 const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off\nend-at-expiry: yes"
 
 func TestReleasedSDKsAcceptNewLicenseTerms(t *testing.T) {

@@ -11,14 +11,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/operator"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/fsm"
-	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -105,35 +103,6 @@ func TestRollingUpgradeUnderLoadLosesNoSeats(t *testing.T) {
 	t.Logf("%d operations, %d denials because no seat was free", c.operations.Load(), c.denied)
 }
 
-// startWorkload starts clients that hold, renew, or repeatedly check out and in, until end is called.
-func (s *testCluster) startWorkload(t *testing.T, clients int) (c *workload, end func()) {
-	t.Helper()
-	c = &workload{t: t, s: s, stop: make(chan struct{}), seatHolders: map[int]string{}, held: map[string]*client.Lease{}}
-	var wg sync.WaitGroup
-	for i := range clients {
-		user := fmt.Sprintf("user%d", i)
-		_, session := s.newSDKSession(t, user, nil, client.SessionConfig{})
-		wg.Go(func() {
-			switch i % 3 {
-			case 0:
-				c.keepHolding(user, session)
-			case 1:
-				c.keepRenewing(user, session)
-			default:
-				c.checkOutAndIn(user, session, i)
-			}
-		})
-	}
-	return c, sync.OnceFunc(func() { close(c.stop); wg.Wait() })
-}
-
-// nodesLeaderLast returns the nodes in the order of a rolling upgrade: the followers first, and then the leader.
-func (s *testCluster) nodesLeaderLast(t *testing.T) []*dev.Node {
-	t.Helper()
-	leader := s.leader(t)
-	return append(withoutNode(s.Nodes, leader), leader)
-}
-
 // upgradeNode follows the runbook: it stops a node, starts it with another binary, and waits until it has caught up.
 func (s *testCluster) upgradeNode(t *testing.T, n *dev.Node, binary, version string, understands uint32) {
 	t.Helper()
@@ -182,27 +151,6 @@ func (s *testCluster) waitForNotUpgraded(t *testing.T, n *dev.Node, old []*dev.N
 			if !strings.Contains(r.Message, "node "+o.Name+"-") {
 				return fmt.Errorf("%s is not named: %s", o.Name, r.Message)
 			}
-		}
-		return nil
-	})
-}
-
-func withoutNode(list []*dev.Node, n *dev.Node) (out []*dev.Node) {
-	for _, x := range list {
-		if x != n {
-			out = append(out, x)
-		}
-	}
-	return out
-}
-
-// waitForOperations waits until the clients have completed the given number of additional operations.
-func (c *workload) waitForOperations(t *testing.T, more int64) {
-	t.Helper()
-	goal := c.operations.Load() + more
-	eventually(t, fmt.Sprintf("%d more operations", more), func() error {
-		if n := c.operations.Load(); n < goal {
-			return fmt.Errorf("%d to go", goal-n)
 		}
 		return nil
 	})

@@ -9,10 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
 // Releases are named by commit, because a clone may lack the tags.
@@ -54,17 +52,6 @@ func releasedBuild(t *testing.T, commit string) string {
 	binary := filepath.Join(dir, "seatkeeper-"+commit[:7])
 	goBuild(t, dir, "-ldflags", "-X main.version="+commit[:7], "-o", binary, "./cmd/seatkeeper")
 	return binary
-}
-
-// goBuild runs "go build" in a directory. It uses the lowest priority, because a compiler that occupies every core
-// causes elections in the clusters of other tests.
-func goBuild(t *testing.T, dir string, args ...string) {
-	t.Helper()
-	build := exec.CommandContext(t.Context(), "nice", append([]string{"-n", "19", "go", "build", "-C", dir}, args...)...)
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build %q in %s: %v\n%s", args, dir, err, out)
-	}
 }
 
 // A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have bookings.
@@ -151,25 +138,4 @@ func (s *testCluster) upgradeUnderLoad(t *testing.T, from uint32, program *verif
 	end()
 	s.waitForSameState(t)
 	c.checkSeatsInUse(t)
-}
-
-// applyLicense signs and installs a license with the given entries.
-func (s *testCluster) applyLicense(t *testing.T, id, blocks string) {
-	t.Helper()
-	key, err := os.ReadFile(s.Vendor.SignerFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	doc := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: default\ncluster: any\nissued: %s\n\n%s", id, s.Vendor.Name, time.Now().AddDate(0, 0, -1).UTC().Format(time.DateOnly), blocks)
-	signed, err := license.Sign([]byte(doc), string(key))
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), id+".lic")
-	if err := os.WriteFile(file, signed, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if code, _, stderr := s.cli(t, "license", "apply", file); code != cli.ExitOK {
-		t.Fatalf("license apply: %d, %s", code, stderr)
-	}
 }

@@ -15,44 +15,12 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/consumer"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-// withLogs makes the nodes write an audit log and a FlexNet debug log.
-func withLogs() clusterOption {
-	return withConfig(func(c *config.Config) { c.Audit.File, c.DebugLog = c.DataDir+".jsonl", "flexnet" })
-}
-
-func auditFile(n *dev.Node) string { return n.Dir + ".jsonl" }
-
-// tryCheckoutAs checks out a seat in a new session, and returns a function that checks it in.
-func (s *testCluster) tryCheckoutAs(t *testing.T, feature, user string) (giveBack func(), err error) {
-	t.Helper()
-	answer, err := s.conn.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: user + "-host", Project: "p-" + user})
-	if err != nil {
-		return nil, err
-	}
-	return func() {
-		t.Helper()
-		if _, err := s.conn.Seats.Checkin(t.Context(), &pb.CheckinRequest{SessionId: answer.Session.Id, SessionSecret: answer.Session.Secret}); err != nil {
-			t.Fatal(err)
-		}
-	}, nil
-}
-
-func (s *testCluster) mustCheckoutAs(t *testing.T, feature, user string) func() {
-	t.Helper()
-	giveBack, err := s.tryCheckoutAs(t, feature, user)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return giveBack
-}
 
 // All nodes must report the same usage, denials and debug log, with each event exactly once, even though the leader is killed and
 // another node is restarted during the test.
