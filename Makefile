@@ -96,7 +96,7 @@ test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long var
 	@$(if $(RACE),$(RACE_TEST),echo 'running WITHOUT the race detector'; tools/gotest) $(TEST_FLAGS) $(E2E)
 
 # The commits that the upgrade tests build.
-RELEASES = $(shell grep -oE '\b[0-9a-f]{40}\b' $(E2E)/upgradereleased_test.go)
+RELEASES = $(shell grep -oE '\b[0-9a-f]{40}\b' $(E2E)/upgrade_releases_test.go)
 
 # "go list -export" compiles packages without linking them.
 .PHONY: precompile
