@@ -182,7 +182,7 @@ func sendGigabyte(ctx context.Context, addr string) error {
 	return nil
 }
 
-// This file has helpers that simulate abusive clients. Each one either finishes by itself or returns a function that stops it.
+// The helpers below simulate abusive clients. Each one either finishes by itself or returns a function that stops it.
 
 func dialWithDeadline(addr string) (net.Conn, error) {
 	conn, err := net.DialTimeout("tcp", addr, waitTimeout)
