@@ -50,7 +50,7 @@ func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
 	if code, _, stderr := s.cli(t, "kill", "--user", "analysis-07", "--yes"); code != 0 {
 		t.Fatal(stderr)
 	}
-	p.setDisplay(1500, 640, false) // wide enough for the costs of 13 months
+	p.setDisplay(1400, 640, false) // wide enough for the costs of 13 months
 	if sample {
 		p.setTimeZone(os.Getenv("TZ"))
 	}

@@ -188,6 +188,11 @@ func (p *page) screenshot(name string) {
 	if dir == "" {
 		return
 	}
+	// The picture has the height that the page had when the capture began, so wait until no chart makes the page grow.
+	p.await(`new Promise((done) => {
+		let timer;
+		new ResizeObserver(() => { clearTimeout(timer); timer = setTimeout(() => done(''), 2000); }).observe(document.body);
+	})`)
 	data, err := chromedp.Run(p.ctx, chromedp.FullScreenshot(100))
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, name+".png"), data, 0o644)
