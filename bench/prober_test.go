@@ -50,8 +50,8 @@ func (f *lossyServer) Checkin(_ context.Context, r *pb.CheckinRequest) (*pb.Chec
 	return &pb.CheckinResponse{}, f.next("checkin", r.Seq, r.SessionId)
 }
 
-// A prober must retry with the same sequence number. Otherwise each response that is lost when a node is killed would leak
-// a seat, until no seats are left.
+// The benchmark's probing client must retry a request with its original sequence number. Otherwise each response that is lost
+// when a node is killed would leak a seat, until no seats are left.
 func TestProberRetriesWithTheSameSequenceNumber(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -80,7 +80,8 @@ func TestFailoverTimeoutListsTheErrorsThatClientsReceived(t *testing.T) {
 	a := newFirstAck()
 	a.failed(&load.Reasoned{Reason: "before_the_kill"})
 	a.expect(time.Now())
-	a.acked(time.Now().Add(-time.Minute)) // sent before the kill
+	// This request was sent before the node was killed, so its response does not end the failover.
+	a.acked(time.Now().Add(-time.Minute))
 	for range 3 {
 		a.failed(&load.Reasoned{Reason: "sessions_exceeded", Err: errors.New("as many as may share it do")})
 	}

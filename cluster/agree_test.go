@@ -62,8 +62,8 @@ func TestDivergedNodeExitsAndNeverBecomesLeader(t *testing.T) {
 	})
 }
 
-// The two running nodes of three have different states. Neither may serve, because it could grant a seat again that only the
-// other one knows to be in use. The third node breaks the tie when it comes back.
+// Two of three nodes are running, and their states differ. Neither may serve, because it could grant a seat that only its peer
+// knows to be in use. The third node breaks the tie when it comes back.
 func TestNoNodeServesUntilAQuorumAgreesOnTheState(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		ended := &exitReasons{}
@@ -100,8 +100,9 @@ func TestCompareLedgersDecidesByAQuorumOfVoters(t *testing.T) {
 	same, other, third := says(50, 1), says(50, 2), says(50, 3)
 	old, silent := report{}, report{err: raft.ErrTransportShutdown}
 	for _, c := range []struct {
-		name                                     string
-		reports                                  []report // from the other voters; this node is an additional voter
+		name string
+		// The reports of the other voters. The comparing node is a voter too, but has no report here.
+		reports                                  []report
 		quorumAgrees, quorumDisagrees, undecided bool
 	}{
 		{name: "single node", quorumAgrees: true},

@@ -310,7 +310,7 @@ func TestNewClusterContinuesTimeAndTokensFromABackup(t *testing.T) {
 	})
 }
 
-// pausedReader blocks its first Read until the resume channel is closed. It closes began when that Read starts.
+// pausedReader blocks its first Read until the resume channel is closed. It closes the channel began when that Read starts.
 type pausedReader struct {
 	io.Reader
 	began, resume chan struct{}
@@ -357,7 +357,8 @@ func TestLargeBackupExtendsTheRestoreTimeout(t *testing.T) {
 			o.must(lease.InstallLicense{Licence: aLargeLicense(i)})
 		}
 		hold := func(entry []byte) {
-			if bytes.Contains(entry, []byte("ann")) { // only the final entry of the restore contains the requester's name
+			// Of the log entries that a restore writes, only the last contains the requester's name, "ann".
+			if bytes.Contains(entry, []byte("ann")) {
 				time.Sleep(restoreTimeout + time.Second)
 			}
 		}
@@ -440,8 +441,8 @@ func TestReplacementClusterRejectsNodesOfTheLostCluster(t *testing.T) {
 		_, err := Start(joining)
 		wantOneLineError(t, err, "replaced from a backup")
 		wantOneLineError(t, err, "restart with an empty one")
-		// Without that join address and without the file that invalidates its directory, the old node serves as the lost
-		// cluster until it learns of the new one.
+		// The new node is no longer among the old node's join addresses, and the file that invalidates the old node's data
+		// directory is removed. The old node therefore serves as the lost cluster until it learns of the new cluster.
 		must(t, os.Remove(filepath.Join(lost.cfg.DataDir, "spent")))
 		fatal := make(chan string, 1)
 		cfg := restartConfig(lost)
@@ -467,8 +468,8 @@ func TestReplacementClusterRejectsNodesOfTheLostCluster(t *testing.T) {
 		if now := taker.FSM().Status(); now.Recoveries != 1 || now.Lineage != st.Lineage {
 			t.Errorf("after restoring its own backup: %+v", now)
 		}
-		// The new lineage must be on disk. Before a restarted node votes or serves, it needs its lineage to check whether its
-		// cluster was recovered without it.
+		// The new lineage (the ID of the cluster's latest recovery) must be on disk. Before a restarted node votes or serves, it
+		// needs that ID to check whether its cluster was recovered without it.
 		eventually(t, "a snapshot with the new lineage is written", func() bool {
 			list, err := filepath.Glob(filepath.Join(taker.cfg.DataDir, "snapshots", "*", "state.bin"))
 			return err == nil && len(list) > 0

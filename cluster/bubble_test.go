@@ -92,7 +92,7 @@ func newTestClusterWith(t *testing.T, size, nonVoters int, set func(*Config)) *t
 	return b
 }
 
-// add starts one of the initial members on an empty disk.
+// add starts s, one of the cluster's initial members, on an empty disk.
 func (b *testCluster) add(t *testing.T, s raft.Server, trans raft.Transport, first raft.Configuration, set func(*Config)) {
 	t.Helper()
 	name, _, _ := storage.SplitID(string(s.ID))
@@ -287,7 +287,8 @@ func TestLeaderThatReachesOnlyANonVoterServesNoReads(t *testing.T) {
 		if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err != nil {
 			t.Fatal(err)
 		}
-		b.partition(b.index(leader), 3) // Raft's VerifyLeader counts the non-voter's response
+		// The leader still reaches node 3, a non-voter whose response Raft's VerifyLeader counts.
+		b.partition(b.index(leader), 3)
 		for leader.Leading() {
 			if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err == nil {
 				t.Fatal("a read was served without a quorum of voters")
@@ -356,7 +357,8 @@ func TestCrashWithRequestsInFlightLeaksNoGoroutines(t *testing.T) {
 					go func() { _, err := leader.Read(context.Background(), func(*lease.Ledger) {}); answers <- err }()
 				}
 				time.Sleep(20 * time.Microsecond)
-				free() // a simulated disk must be released before its node is stopped
+				// The hung simulated disk must be unblocked before its node is stopped.
+				free()
 				crash(t, leader)
 				for range cap(answers) {
 					<-answers

@@ -118,7 +118,7 @@ func TestClockJumpIsDisputedByNodesThatObservedIt(t *testing.T) {
 	}
 }
 
-// clockedCluster is a cluster of three nodes whose wall clocks have the same error.
+// clockedCluster is a cluster of three nodes whose wall clocks are all wrong by one adjustable offset.
 type clockedCluster struct {
 	t     *testing.T
 	nodes []*Node
@@ -156,8 +156,8 @@ func (c *clockedCluster) restartAll(clockError time.Duration) {
 	}
 }
 
-// waitFor waits until the cluster's date is off by calendarError and the leader's calendar alarm contains the given text. If
-// alarm is empty, there must be no calendar alarm.
+// waitFor waits until the cluster's date is off by calendarError, and the leader's alarm about the date contains the text in
+// alarm. If that text is empty, the leader must have no alarm about the date.
 func (c *clockedCluster) waitFor(what string, calendarError time.Duration, alarm string) {
 	c.t.Helper()
 	eventually(c.t, what, func() (ok bool) {

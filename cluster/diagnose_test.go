@@ -62,7 +62,8 @@ func TestReachProbesEveryPortOfEveryPeer(t *testing.T) {
 		}
 		return len(list) == 6
 	})
-	for _, n := range nodes[1:] { // a completed join shows that the peer has handled the earlier probes
+	// A completed gossip join shows that peer n has handled the port probes that were sent before the join.
+	for _, n := range nodes[1:] {
 		if err := a.gossip.Join(gossipAddr(n)); err != nil {
 			t.Error(err)
 		}

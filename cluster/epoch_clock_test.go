@@ -12,9 +12,9 @@ func TestClusterClockComputesTimestampsAndLostTime(t *testing.T) {
 	const base = lease.Time(1000 * time.Second)
 	const anchor = 77 * time.Hour
 	type step struct {
-		at     time.Duration // since the anchor
+		at     time.Duration // real time since the cluster clock was started
 		commit bool          // whether the timestamp is committed immediately
-		want   time.Duration // the expected timestamp, relative to base
+		want   time.Duration // the expected timestamp, relative to the clock's starting value
 	}
 	for _, tc := range []struct {
 		name  string
@@ -27,8 +27,8 @@ func TestClusterClockComputesTimestampsAndLostTime(t *testing.T) {
 		{"is not moved by a clock that goes back", []step{{time.Second, true, 998 * time.Millisecond}, {500 * time.Millisecond, true, 998 * time.Millisecond}, {-time.Hour, true, 998 * time.Millisecond}}, 0},
 		{"is held at MaxStep past the last commit", []step{{time.Minute, false, MaxStep}, {2 * time.Minute, false, MaxStep}}, 120*time.Second - 240*time.Millisecond - MaxStep},
 		{"never catches up", []step{
-			{10 * time.Second, true, MaxStep},               // 6.98 s are dropped
-			{11 * time.Second, true, MaxStep + 998_000_000}, // one more second, not eight
+			{10 * time.Second, true, MaxStep},               // cluster time advances by only MaxStep and loses 6.98 s
+			{11 * time.Second, true, MaxStep + 998_000_000}, // cluster time advances 1 s and does not make up the lost 7 s
 			{12 * time.Second, true, MaxStep + 1_996_000_000},
 		}, 6980 * time.Millisecond},
 	} {
@@ -50,8 +50,8 @@ func TestClusterClockComputesTimestampsAndLostTime(t *testing.T) {
 	}
 }
 
-// Two entries are stuck in the same outage, and the second got its timestamp during the outage. Committing both must not
-// advance cluster time by MaxStep twice.
+// Two log entries cannot commit during an outage, and the second got its timestamp during that outage. Committing both must not
+// advance cluster time twice by MaxStep, the limit for one outage.
 func TestOneOutageAdvancesClusterTimeByAtMostMaxStep(t *testing.T) {
 	c := newClock(0, 0)
 	first, second := c.stamp(time.Second), c.stamp(4*time.Second)

@@ -7,7 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// A script may bootstrap a cluster to replace a lost one, and restore the backup immediately.
+// A script may bootstrap a cluster to replace a lost one, and restore a backup immediately. The new cluster must already be at
+// the latest log version by then.
 func TestNewClusterUsesTheLatestLogVersionFromTheStart(t *testing.T) {
 	t.Parallel()
 	lost := start(t, testConfig(t, "lost", t.TempDir(), 1))

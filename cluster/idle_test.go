@@ -69,18 +69,19 @@ func TestIdleNodesReuseConnectionsAndStayWithinATrafficBudget(t *testing.T) {
 		const seconds = 20
 		time.Sleep(seconds * time.Second)
 
-		// The leader may need a second connection to each follower when two of its queries first overlap.
+		// The leader may open a second connection to a follower the first time that two status queries to that follower overlap.
 		if n := traffic.conns.Load() - conns; n > 2 {
 			t.Errorf("idle nodes opened %d connections in %d s, want at most 2", n, seconds)
 		}
-		// Each second, 67 heartbeats need two TLS records of under 200 bytes, 12 queries need under 250 bytes, and a
-		// tick needs four exchanges of under 500 bytes.
+		// The budget is in bytes per second. Each second has 67 Raft heartbeats (two TLS records of under 200 bytes each), 12
+		// status queries (under 250 bytes each), and one log entry that advances cluster time (four exchanges of under 500 bytes
+		// each).
 		const budget = 67*2*200 + 12*250 + 4*500
 		if rate := (traffic.bytes.Load() - bytes) / seconds; rate > budget {
 			t.Errorf("idle nodes exchanged %d bytes per second, want at most %d", rate, budget)
 		}
 
-		// Followers learn of a commit without waiting for the next tick.
+		// Followers learn that an entry is committed without waiting for the leader's next periodic entry.
 		propose(t, leader)
 		want := leader.FSM().Status().AppliedIndex
 		time.Sleep(3 * DefaultCommitTimeout)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// runReplacement calls ReplacePeer on the current leader among the living nodes until the replacement is done. After each step,
-// it checks that a quorum of voters responds.
+// runReplacement calls ReplacePeer on the leader of the living nodes until the node next has replaced the node old. After each
+// call, it checks that a quorum of voters responds.
 func runReplacement(t *testing.T, living []*Node, old, next string) (steps []string) {
 	t.Helper()
 	begun := false
@@ -120,7 +120,8 @@ func TestAddPeerByIDAndAddressWorksWithoutGossip(t *testing.T) {
 	leader := start(t, testConfig(t, "n1", filepath.Join(t.TempDir(), "n1"), 1))
 	leaderOf(t, leader)
 	cfg := testConfig(t, "n2", filepath.Join(t.TempDir(), "n2"), 0)
-	cfg.ClusterName = "elsewhere" // the name is the gossip label, so the nodes never discover each other
+	// Gossip ignores nodes with another cluster name, so the nodes never discover each other.
+	cfg.ClusterName = "elsewhere"
 	quiet := start(t, cfg)
 	for ref, address := range map[string]string{"n2": quiet.raftAddress, quiet.ID(): "nonsense"} {
 		if _, err := leader.AddPeer(t.Context(), ref, address); err == nil {

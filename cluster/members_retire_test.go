@@ -24,7 +24,8 @@ func retire(t *testing.T, leader *Node, ref string) {
 	must(t, err)
 }
 
-// wantLockedOut checks that the running node out is not a member, receives no log entries, and raises the retired alarm.
+// wantLockedOut checks that out, a running node that was retired from the cluster, is not a member, receives no log entries, and
+// raises an alarm about its retirement.
 func wantLockedOut(t *testing.T, out *Node, members ...*Node) {
 	t.Helper()
 	time.Sleep(5 * time.Second)

@@ -261,7 +261,7 @@ func TestWipedNodeNeverActsUnderItsOldServerID(t *testing.T) {
 		if err := os.RemoveAll(lost.cfg.DataDir); err != nil {
 			t.Fatal(err)
 		}
-		cfg := lost.cfg // the same name, addresses and bootstrap_expect
+		cfg := lost.cfg // the wiped node keeps its name, addresses and bootstrap_expect setting
 		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = lost.raftAddress, gossipAddr(lost), []string{gossipAddr(leader)}
 		again := start(t, cfg)
 		if again.ID() == old {
@@ -374,8 +374,8 @@ func TestLeaderUpdatesTheAddressOfAMovedNode(t *testing.T) {
 		leader := leaderOf(t, nodes...)
 		moved := others(nodes, leader)[0]
 		stop(t, moved)
-		// The move takes a second of virtual time. Raft logs the broken pipeline without the lock that
-		// guards the address, which the race detector reports if the address changes at that moment.
+		// Wait a second of virtual time before the node restarts at a new address. Raft logs the broken connection to the stopped
+		// node without locking the node's address, so changing the address at that moment would be reported as a data race.
 		time.Sleep(time.Second)
 		cfg := moved.cfg
 		cfg.Join = []string{gossipAddr(leader)}

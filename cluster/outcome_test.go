@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader that loses its leadership cannot know whether the next leader will commit the change.
+// A leader that loses its leadership during a membership change cannot know whether the next leader will commit that change.
 func TestInterruptedMembershipChangeReportsUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

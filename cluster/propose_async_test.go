@@ -104,7 +104,8 @@ func TestAbandonedSubmissionReportsEachCommandsOutcome(t *testing.T) {
 		synctest.Wait()
 		r.sent()[0].out, r.sent()[0].err = nil, raft.ErrEnqueueTimeout
 		close(r.sent()[0].done)
-		synctest.Wait() // the failed entry has freed a slot, so the third entry is now in flight
+		// The first entry has failed, so the limit on entries in flight now allows the third entry to be proposed.
+		synctest.Wait()
 		if n := len(r.sent()); n != 3 {
 			t.Fatalf("%d entries, want 3", n)
 		}
@@ -134,7 +135,8 @@ func TestAbandonedSubmissionReportsEachCommandsOutcome(t *testing.T) {
 	})
 }
 
-// The checkout is refused immediately because the disk is full. The other commands of the same submission are still applied.
+// Several commands are submitted together. The checkout among them is refused immediately because the disk is full, but the other
+// commands are still applied.
 func TestRefusedCommandDoesNotAffectTheRestOfItsSubmission(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		full := &fullError{"full"}
@@ -160,7 +162,8 @@ func TestRefusedCommandDoesNotAffectTheRestOfItsSubmission(t *testing.T) {
 		if len(got) != 3 || got[0].Err != nil || got[2].Applied.Index != 5 {
 			t.Errorf("%v", got)
 		}
-		p.giveUp(w, context.Canceled) // must not deliver any more outcomes
+		// Abandoning a completed submission must not deliver its commands' results again.
+		p.giveUp(w, context.Canceled)
 		if err := p.enqueue(&submission{answered: told}, ticks(4001)...); !errors.Is(err, ErrOverloaded) || len(got) != 3 {
 			t.Errorf("a full queue: %v, %v", err, got)
 		}

@@ -127,7 +127,7 @@ func TestFullBatchOfHeartbeatsIsProposedImmediately(t *testing.T) {
 }
 
 // Each client waits for a response before it sends its next command. Batching must not slow such clients down, regardless of
-// their number. With regroupThreshold clients or more, they must share entries.
+// their number. With regroupThreshold clients or more, their commands must share log entries.
 func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 	t.Parallel()
 	for name, cmd := range map[string]lease.Command{"check-ins": lease.CheckIn{}, "checkouts": lease.Checkout{}} {
@@ -149,7 +149,8 @@ func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 					})
 				}
 				all.Wait()
-				// With two entries in flight, a client waits for its own entry and for half of another.
+				// Two log entries can be in flight at once, so a command waits for its own entry and for half the latency of
+				// another.
 				if rounds := float64(done.Load()) / float64(clients); rounds < float64(span/r.latency)/2 {
 					t.Errorf("%d clients: %.0f %s each in %v", clients, rounds, name, span)
 				}
@@ -234,7 +235,8 @@ func TestQueuedCommandsWaitForCallersOfThePreviousEntry(t *testing.T) {
 	})
 }
 
-// A checkout that joins a batch of waiting heartbeats is proposed at its own deadline, not at their later one.
+// A checkout that joins a batch of waiting heartbeats is proposed after the short batching delay of a checkout, not after the
+// longer delay of heartbeats.
 func TestCheckoutBatchedWithHeartbeatsKeepsItsShorterDelay(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = time.Millisecond
@@ -276,7 +278,7 @@ func TestBatchWaitsAtMostMaxEntryWaitForAnEntryInFlight(t *testing.T) {
 	})
 }
 
-// A large command justifies an entry of its own, even if many more commands are expected.
+// A large command gets its own log entry without waiting for a batch, even if the proposer expects many more commands.
 func TestLargeCommandIsProposedImmediately(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.setLatency(0) // entries never complete
@@ -292,7 +294,7 @@ func TestLargeCommandIsProposedImmediately(t *testing.T) {
 	})
 }
 
-// Heartbeats are proposed after heartbeatTick, no matter how long the previous entry takes.
+// Heartbeats wait for a batch no longer than the interval heartbeatTick, no matter how long the previous log entry takes.
 func TestSlowEntryDoesNotExtendTheHeartbeatDelay(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = 2 * time.Millisecond
@@ -370,7 +372,7 @@ func TestMinLatencyTracksTheFastestRecentEntry(t *testing.T) {
 		{time.Second, 3, 3},
 		{2 * time.Second, 70, 3},                     // a slow entry does not raise the minimum
 		{minLatencyWindow + time.Second, 60, 3},      // the minimum of the previous window still counts
-		{2*minLatencyWindow + 2*time.Second, 61, 60}, // that minimum has expired, so the higher network latency shows
+		{2*minLatencyWindow + 2*time.Second, 61, 60}, // the old minimum of 3 has expired, so the minimum rises to 60
 		{2*minLatencyWindow + 3*time.Second, 40, 40},
 		{9 * minLatencyWindow, 80, 80}, // after a long idle period, all earlier samples have expired
 	} {

@@ -162,8 +162,8 @@ func TestProposerBatchesCommandsWhileEntriesAreInFlight(t *testing.T) {
 	})
 }
 
-// A small entry that is proposed alongside a large one costs more than it saves its commands, so they wait. Commands do not
-// wait if nothing is in flight, or if there are as many of them as are already in flight.
+// While a large log entry is in flight, a few new commands wait, because a separate small entry would cost more than it saves.
+// New commands do not wait if nothing is in flight, or if they are at least as numerous as the commands in flight.
 func TestSmallBatchWaitsWhileALargerBatchIsInFlight(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		sizes := func(want ...int) {
@@ -217,8 +217,8 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		// Heartbeats in the compact RenewAt form, which omits session IDs, are as much work to apply as those that include the
-		// IDs.
+		// Heartbeats in the compact RenewAt form omit session IDs. They take fewer bytes, but are as much work to apply as
+		// heartbeats that include the IDs.
 		p.located = func(cmd lease.Command) lease.Command {
 			return lease.RenewAt{Sessions: make([]lease.SessionAt, len(cmd.(lease.RenewMany).Sessions))}
 		}
@@ -334,7 +334,7 @@ func TestEndOfEpochFailsQueuedCommandsButNotEntriesInFlight(t *testing.T) {
 func TestInternalCommandsBypassTheQueueLimit(t *testing.T) {
 	withProposer(t, 1, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		for range 3 {
-			proposeTicks(t.Context(), p, 1) // two in flight, one waits
+			proposeTicks(t.Context(), p, 1) // of the three commands, two go in flight and one stays queued
 		}
 		own := make(chan error, 1)
 		go func() { own <- p.submitOwn(t.Context(), []lease.Command{lease.Tick{}, lease.Tick{}}) }()

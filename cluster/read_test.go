@@ -38,8 +38,8 @@ func (c *fakeChecker) begun() int {
 	return len(c.checks)
 }
 
-// withVerifier runs test with a verifier on virtual time. confirmed reports whether a quorum of voters has responded since the
-// given mark.
+// withVerifier runs test on virtual time with a verifier, which confirms leadership for reads. confirmed reports whether a quorum
+// of voters has responded to requests that were sent after the request with the sequence number mark.
 func withVerifier(t *testing.T, confirmed func(mark uint64) bool, test func(t *testing.T, v *verifier, c *fakeChecker)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -140,7 +140,7 @@ func TestLeaderCheckRepeatsUntilAQuorumOfVotersResponds(t *testing.T) {
 	answered := false
 	withVerifier(t, func(uint64) bool { return answered }, func(t *testing.T, v *verifier, c *fakeChecker) {
 		errs := verifyAll(t.Context(), v, 1)
-		c.checks[0] <- nil // Raft's check succeeds even if only a non-voter responded
+		c.checks[0] <- nil // Raft's leadership check succeeds even if only a non-voter responded
 		synctest.Wait()
 		if len(errs) != 0 {
 			t.Fatal("the read succeeded without a quorum of voters")

@@ -25,8 +25,9 @@ func recoverNode(t *testing.T, o RecoverOptions) RecoveryPlan {
 	return r.Plan
 }
 
-// Two old nodes come back and at first reach only each other. They are a quorum of the old configuration, so they elect a
-// leader. However they later come into contact with the recovered cluster, they must exit and refuse to restart.
+// After a cluster was recovered from one node, its two other nodes come back and at first reach only each other. They are a
+// quorum of the old configuration, so they elect a leader. No matter how they later come into contact with the recovered cluster,
+// they must exit and refuse to restart.
 func TestOldNodesExitOnAnyContactWithTheRecoveredCluster(t *testing.T) {
 	t.Parallel()
 	for name, meet := range map[string]struct {
@@ -87,8 +88,8 @@ func TestOldNodesExitOnAnyContactWithTheRecoveredCluster(t *testing.T) {
 	}
 }
 
-// The old nodes' join addresses do not include the recovered node. They find it through the member addresses that they have
-// stored.
+// The cluster was recovered from one node, which is not among the join addresses of the other, old nodes. The old nodes find the
+// recovered node through the member addresses that they have stored.
 func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)
@@ -104,7 +105,8 @@ func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// For a while, gossip still lists the node that refused to start as a member at this address.
+	// A node with an empty data directory reuses the address of an old node that refused to start. For a while, gossip still
+	// lists the old node at that address.
 	empty := start(t, restartConfig(nodes[1], gossipAddr(recovered)))
 	eventually(t, "the wiped node joins and becomes a voter", func() bool { return listsAsVoter(recovered, empty.ID()) })
 	if a, b := recovered.FSM().Status().Lineage, empty.FSM().Status().Lineage; a == "" || a != b {

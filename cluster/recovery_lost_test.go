@@ -49,8 +49,8 @@ func TestRecoveryRefusesACopyOfARunningNode(t *testing.T) {
 	commitTick(t, first, second)
 }
 
-// The other nodes were down during the recovery, but have since formed a healthy cluster again. If the recovered node started
-// to serve, it would shut that cluster down.
+// A cluster was recovered from one node while its other two nodes were down. Those two have since formed a healthy cluster again.
+// If the recovered node started to serve, it would shut that healthy cluster down.
 func TestRecoveredNodeRefusesFirstStartIfOldQuorumIsBack(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)
@@ -74,7 +74,7 @@ func TestRecoveredNodeRefusesFirstStartIfOldQuorumIsBack(t *testing.T) {
 	recoverNode(t, o) // the files that were kept from before the recovery are still usable
 }
 
-// Both nodes were recovered while neither was running, so the second recovery could not detect the first.
+// A recovery was run on each of two stopped nodes of one cluster, so the second recovery could not detect the first.
 func TestOnlyTheFirstOfTwoRecoveredNodesServes(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)
@@ -88,7 +88,8 @@ func TestOnlyTheFirstOfTwoRecoveredNodesServes(t *testing.T) {
 	propose(t, first)
 }
 
-// Nodes with empty data directories wait at the old addresses for a cluster to join. They do not count toward the old quorum.
+// Nodes with empty data directories run at the addresses of the lost members and wait for a cluster to join. They must not be
+// taken for a surviving quorum, which would block the recovery.
 func TestWipedNodesDoNotBlockRecovery(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)
@@ -108,7 +109,8 @@ func TestWipedNodesDoNotBlockRecovery(t *testing.T) {
 	}
 }
 
-// Nodes of the first release respond only to queries for their own server ID, and do not report a cluster ID.
+// A recovery is refused if a quorum of the old voters still responds. Voters of the first release must count, although they
+// respond only to queries for their own server ID and do not report a cluster ID.
 func TestFirstReleaseVotersCountTowardTheOldQuorum(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)

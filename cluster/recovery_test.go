@@ -74,7 +74,9 @@ func TestRecoveryRefusesCheckoutsAndKeepsExistingLeases(t *testing.T) {
 	last := propose(t, n)
 	crash(t, n)
 	o := recoverOptionsOf(n)
-	o.Fence = 1 // too short; the fence is never shorter than the longest TTL plus grace period
+	// Fence is how long checkouts are refused after the recovery. This value is too short, so the recovery raises it to the
+	// longest TTL plus grace period.
+	o.Fence = 1
 	r, err := OpenRecovery(o)
 	if err != nil {
 		t.Fatal(err)

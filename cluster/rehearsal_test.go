@@ -28,7 +28,8 @@ func TestRecoveryRehearsalDoesNotAffectTheOriginalCluster(t *testing.T) {
 		must(t, err)
 		_, err = recovery.Commit()
 		must(t, errors.Join(err, recovery.Close()))
-		rehearsal := leaderOf(t, start(t, restartConfig(original))) // at an address that the original cluster knows
+		// The node from the trial recovery starts at an address that the original cluster knows.
+		rehearsal := leaderOf(t, start(t, restartConfig(original)))
 		time.Sleep(time.Minute)
 
 		propose(t, leader)

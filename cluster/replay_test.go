@@ -16,7 +16,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// parseAuditLines parses an audit log. It returns the lines for log entries by index, and the other lines in order.
+// parseAuditLines parses an audit log. It returns the lines that record Raft log entries, keyed by the entry's index, and all
+// other lines in order.
 func parseAuditLines(t *testing.T, text []byte) (entries map[uint64]string, rest []string) {
 	t.Helper()
 	entries = map[uint64]string{}
@@ -63,7 +64,7 @@ func TestReplayOfAStoppedNodeMatchesItsAuditLog(t *testing.T) {
 	}
 	wantOneLineError(t, storage.ReplayLog(cfg.DataDir, storage.Replay{}, &bytes.Buffer{}), "is in use by another seatkeeper process")
 	stop(t, n)
-	n = start(t, cfg) // the restarted node applies all entries again
+	n = start(t, cfg) // the restarted node applies all log entries again
 	leaderOf(t, n)
 	last := propose(t, n).Index
 	stop(t, n)
@@ -111,7 +112,7 @@ func TestReplayOfACompactedLogBeginsWithTheState(t *testing.T) {
 	}
 	must(t, n.raft.Snapshot().Error())
 	upTo := n.FSM().Status().AppliedIndex
-	must(t, n.raftLog.DeleteRange(1, upTo)) // as log compaction would do later
+	must(t, n.raftLog.DeleteRange(1, upTo)) // delete the entries that the snapshot covers, as log compaction would
 	after := propose(t, n)
 	hash := n.FSM().Status().StateHash
 	stop(t, n)
@@ -137,7 +138,7 @@ func TestReplayOmitsUnappliedEntriesUnlessTailIsSet(t *testing.T) {
 	leaderOf(t, n)
 	last := propose(t, n).Index
 	stop(t, n)
-	// Append an entry to the log that was never applied to the state machine.
+	// Append an entry to the stopped node's log. The state machine has never applied this entry.
 	s, err := storage.Open(cfg.DataDir, "n", testLogger("n"))
 	must(t, err)
 	at, err := s.Log.LastIndex()

@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// queryPeer is a Raft port without a node. Its responses repeat the index of the query.
+// queryPeer is a Raft port without a node behind it. It responds to a status query with the log index that the query contains.
 type queryPeer struct {
 	*transport.Raft
 	traffic  raftTraffic
@@ -44,7 +44,8 @@ func newQueryPeer(t *testing.T, id string, settings func() (dial, accept *tls.Co
 	return p
 }
 
-// expect queries server b, and checks the outcome and how many connections p has opened in total.
+// expect sends a status query to the server with the ID "b". It checks whether that server responds, and how many connections p
+// has opened in total.
 func (p *queryPeer) expect(t *testing.T, what string, responds bool, conns int64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
@@ -95,7 +96,7 @@ func TestReusedConnectionDoesNotHidePeerOrTLSFailures(t *testing.T) {
 
 func TestConnectionIsNotReusedAfterItsCertificateExpires(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
-		roots, sign := raftCA(t) // valid for an hour
+		roots, sign := raftCA(t) // the CA's certificates are valid for an hour
 		settings := raftTLS(roots, sign("node.test"))
 		a, _ := newQueryPeer(t, "a", settings), newQueryPeer(t, "b", settings)
 		time.Sleep(time.Hour - time.Second)
@@ -105,7 +106,7 @@ func TestConnectionIsNotReusedAfterItsCertificateExpires(t *testing.T) {
 	})
 }
 
-// Released builds negotiate no encoding, and use a connection for one query.
+// Older builds do not negotiate an encoding for status queries, and open a new connection for each query.
 func TestQueriesWorkWithOlderBuildsOverTLS(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		roots, sign := raftCA(t)

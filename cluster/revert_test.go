@@ -25,13 +25,14 @@ type reversion struct {
 	exitLog  *exitReasons
 }
 
-// revertFollowers builds a reversion. If newTerm is true, the followers also forget an election.
+// revertFollowers starts a cluster, installs a license, and reverts the data directories of both followers to copies from before
+// the installation. If newTerm is true, the copies also predate the latest election.
 func revertFollowers(t *testing.T, newTerm bool) reversion {
 	t.Helper()
 	ended := &exitReasons{}
 	nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
 	witness := leaderOf(t, nodes...)
-	time.Sleep(5 * time.Second) // the log version is raised
+	time.Sleep(5 * time.Second) // wait until the cluster has raised its log version
 	synctest.Wait()
 	copies := t.TempDir()
 	for _, n := range nodes {
@@ -61,7 +62,8 @@ func (r *reversion) startReverted(t *testing.T) {
 	}
 }
 
-// restartSlowly restarts the witness with a timeout so long that the reverted nodes always campaign first.
+// restartSlowly restarts the only node that was not reverted to older data. Its election timeout is so long that the reverted
+// nodes always campaign first.
 func (r *reversion) restartSlowly(t *testing.T) {
 	t.Helper()
 	crash(t, r.witness)
@@ -94,7 +96,7 @@ func TestRevertedNodesWaitForTheNodeWithCommittedEntries(t *testing.T) {
 						t.Errorf("%s does not say what it is waiting for: %q", n.Name(), own)
 					}
 				}
-				for i, n := range r.reverted { // as a supervisor or a reboot would
+				for i, n := range r.reverted { // restart the reverted nodes, as a supervisor or a reboot would
 					crash(t, n)
 					r.reverted[i] = start(t, restartConfig(n))
 				}

@@ -14,8 +14,8 @@ import (
 // largeLicense is the size of a license text that nearly fills a log entry.
 const largeLicense = fsm.MaxEntryBytes - 2*entryOverhead
 
-// licenseText returns a text of the given size. Like a real license, it has the signature mark at its end, where the
-// ledger starts to search. Without the mark, each installation would scan the texts of all licenses.
+// licenseText returns a license text of the given size. Like a real license, the text ends with the marker of a signature, which
+// the state machine searches for from the end. Without the marker, each installation would scan the whole text of every license.
 func licenseText(size int) []byte {
 	const mark = "\n\n" + lease.SignatureMark
 	text := make([]byte, size)
@@ -47,7 +47,7 @@ func fillLog(t *testing.T, n *Node, bytes, size int) {
 
 const mbit = 1_000_000 / 8 // 1 Mbit/s in bytes per second
 
-// quorumLink is the documented bandwidth between the nodes that form a quorum.
+// quorumLink is the bandwidth that the manual requires between the nodes that form a quorum.
 const quorumLink = 25 * mbit
 
 // waitForCatchUp waits until n has applied all entries that the leader had applied at the time of the call.
@@ -68,7 +68,7 @@ func TestLaggingNodeCatchesUpOverASlowLink(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		rate int
-		size int // of an entry
+		size int // bytes per log entry
 	}{
 		{"a restore, 50 Mbit", 50 * mbit, fsm.MaxPart},
 		{"large licenses, 50 Mbit", 50 * mbit, largeLicense},
@@ -88,7 +88,8 @@ func TestLaggingNodeCatchesUpOverASlowLink(t *testing.T) {
 				fillLog(t, leader, 22<<20, c.size)
 				line.setLink(c.rate, false)
 				waitForCatchUp(t, away, leader)
-				// The node counts toward the quorum again: if the leader is lost, it and the other follower can still commit.
+				// The follower that has caught up counts toward the quorum again, so the two followers can commit without the
+				// leader.
 				ports[b.index(leader)].setLink(0, true)
 				propose(t, leaderOf(t, others(b.nodes, leader)...))
 			})
@@ -103,7 +104,9 @@ func TestLargeEntriesOverSlowLinksCauseNoElection(t *testing.T) {
 		defer b.stop(t)
 		leader := leaderOf(t, b.nodes...)
 		began, _ := leader.Leader()
-		time.Sleep(time.Second) // let heartbeats open their connections first; dialing on a saturated link would queue a second time
+		// Let Raft's heartbeats open their connections before the links are saturated. Otherwise a heartbeat would wait behind
+		// the large entries twice, once to connect and once to be sent.
+		time.Sleep(time.Second)
 		for _, p := range ports {
 			p.setLink(quorumLink, false)
 		}
@@ -118,8 +121,8 @@ func TestLargeEntriesOverSlowLinksCauseNoElection(t *testing.T) {
 	})
 }
 
-// Raft pipelines its messages here, and starts each one where the previous one ended. The transport truncates many of them to
-// its size limit, which must not make the follower miss entries.
+// In this test, Raft pipelines its messages, and starts each one at the entry where the previous message ended. The transport
+// truncates many of the messages to its size limit, which must not make the follower miss entries.
 func TestFollowerMissesNoEntriesOfTruncatedPipelinedMessages(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -161,7 +164,7 @@ func TestFollowerCatchesUpFromTheLogAfterALargeSnapshot(t *testing.T) {
 		away := others(b.nodes, leader)[0]
 		line := ports[b.index(away)]
 		line.setLink(0, true)
-		work := func(d time.Duration) { // 500 entries a second
+		work := func(d time.Duration) { // proposes 500 entries per second for the duration d
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
 				propose(t, leader)
 			}
@@ -212,7 +215,8 @@ func TestNodeStopsDuringASnapshotTransfer(t *testing.T) {
 	}
 }
 
-// The other follower fails while the slow one is far behind, so nothing can commit until the slow one has caught up.
+// One follower is far behind on a slow link when the second follower fails. Nothing can commit until the slow follower has caught
+// up.
 func TestALeaderWaitsForASlowFollowerThatItNeedsForAQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -225,7 +229,7 @@ func TestALeaderWaitsForASlowFollowerThatItNeedsForAQuorum(t *testing.T) {
 		ports[b.index(rest[0])].setLink(2*mbit, false)
 		time.Sleep(2 * time.Second)
 		ports[b.index(rest[1])].setLink(0, true)
-		for range 20 { // the backlog takes 25 s
+		for range 20 { // check for 20 s, since the slow follower needs 25 s to catch up
 			time.Sleep(time.Second)
 			if stalled := leader.Facts().Stalled[rest[0].ID()]; stalled >= StallLimit {
 				t.Fatalf("a follower that is catching up counts as stalled for %v", stalled)

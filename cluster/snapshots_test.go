@@ -60,12 +60,12 @@ func TestLogSizeInBytesTriggersASnapshot(t *testing.T) {
 		if at := snaps.newest(t); at != 0 {
 			t.Errorf("half of the threshold triggered a snapshot, at index %d", at)
 		}
-		fill(minSnapshotBytes) // the node raises its threshold by a random amount of up to 50%
+		fill(minSnapshotBytes) // the node randomly raises the log size that triggers a snapshot by up to 50%
 		first := snaps.newest(t)
 		if first == 0 {
 			t.Fatalf("%d bytes of log triggered no snapshot", n.fsm.Unsaved())
 		}
-		// A node does not write another large snapshot to compact a smaller log.
+		// A node takes no new snapshot while its log is smaller than its previous snapshot.
 		snaps.extraBytes.Store(3 * minSnapshotBytes)
 		fill(2 * minSnapshotBytes)
 		if at := snaps.newest(t); at != first {
@@ -85,7 +85,7 @@ func TestFewerEntriesAreKeptAfterASnapshotIfTheyAreLarge(t *testing.T) {
 		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
 		n := b.nodes[0]
 		leaderOf(t, n)
-		// grow calls more until the node has taken another snapshot.
+		// grow calls the function more repeatedly, until the node has taken another snapshot.
 		grow := func(more func()) {
 			for from := b.snaps[0].newest(t); b.snaps[0].newest(t) == from; time.Sleep(2 * snapshotCheckInterval) {
 				if unsaved := n.fsm.Unsaved(); unsaved > 10*minSnapshotBytes {
@@ -138,7 +138,7 @@ func TestWatchdogDoesNotStopALeaderThatIsReplayingEntries(t *testing.T) {
 		fatal := make(chan string, 1)
 		n := &Node{fsm: fsm.New(fsm.Options{}), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
 		var p progress
-		p.inFlight.Add(1) // the leader's own entry, which waits for the replay
+		p.inFlight.Add(1) // simulate the new leader's first entry, which waits until the older entries are replayed
 		go n.runWatchdog(t.Context(), &p, func() bool { return false })
 		lead, err := fsm.EncodeLead(fsm.Lead{Node: "n2", APIAddress: "n2:7800", ClusterID: "c"}, 0)
 		if err != nil {

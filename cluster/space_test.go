@@ -25,8 +25,8 @@ func (d *fakeDisk) measure(string) (free, total uint64, err error) {
 	return uint64(d.freePercent.Load()) << 20, 100 << 20, nil
 }
 
-// fakeDisks returns a config option that gives each node its own half-full fakeDisk, and stores the disks in nodes by node
-// name.
+// fakeDisks returns a config option that gives each node its own half-full fakeDisk. It stores the disks in the map nodes, keyed
+// by node name.
 func fakeDisks(nodes *map[string]*fakeDisk) (set func(*Config)) {
 	*nodes = map[string]*fakeDisk{}
 	return func(c *Config) {
@@ -47,8 +47,8 @@ func checkoutOf(session byte) lease.Checkout {
 		Items:   []lease.Item{{Feature: "cad", Version: "1", Count: 1}}}
 }
 
-// Borrowing and booking also take seats, so they are refused along with checkouts. Heartbeats, check-ins and expirations
-// continue.
+// Borrowing seats and setting seats aside for a job also take seats, so a nearly full disk refuses both along with checkouts.
+// Heartbeats, check-ins and expirations continue.
 func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -98,7 +98,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		if left != 0 {
 			t.Errorf("%d leases not reclaimed", left)
 		}
-		disk.freePercent.Store(11) // not enough to clear the alarm, which must not flap
+		disk.freePercent.Store(11) // 11% free is not enough to clear the disk space alarm, which must not flap
 		time.Sleep(2 * spaceInterval)
 		if _, err := do(checkoutOf(3)); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("checkout at 11 %%: %v", err)
@@ -165,16 +165,17 @@ func TestCheckoutsStopOnlyIfTooManyVotersLackDiskSpace(t *testing.T) {
 	servers := []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d", Suffrage: raft.Nonvoter}}
 	for _, c := range []struct{ low, full, gone, want string }{
 		{"", "", "", ""},
-		{"a", "", "", ""}, // another node will soon become the leader
+		// Only node a is low on space. Checkouts continue, because a node with space will soon become the leader.
+		{"a", "", "", ""},
 		{"ab", "", "", ""},
-		{"abc", "", "", "all running voters"}, // d has space but is not a voter
+		{"abc", "", "", "all running voters"}, // voters a, b and c are low on space; node d has space but is not a voter
 		{"abd", "", "c", "all running voters"},
 		{"a", "b", "", ""},
 		{"", "a", "", ""},
 		{"", "ad", "", ""},
 		{"", "ab", "", "too many voters"},
 		{"", "abc", "", "all running voters"},
-		{"", "", "bc", ""}, // the quorum is lost, but not for lack of space
+		{"", "", "bc", ""}, // nodes b and c are down, so the quorum is lost, but not for lack of space
 	} {
 		disks := map[string]fullness{"a": hasSpace, "b": hasSpace, "c": hasSpace, "d": hasSpace}
 		for _, id := range c.low {
@@ -288,8 +289,8 @@ func TestNodeOnAFullDiskDoesNotStartUntilThereIsSpace(t *testing.T) {
 	leaderOf(t, start(t, cfg))
 }
 
-// At startup, the node creates the journal and moves existing journal entries to bolt before it checks the free space. A write
-// that fails at that stage must also be reported as a full disk.
+// At startup, the node creates its journal (a write-ahead log) and moves existing journal entries to the bolt database before it
+// checks the free space. A write that fails at that stage must also be reported as a full disk.
 func TestNoSpaceForTheJournalIsReportedAsAFullDisk(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Skip(err)

@@ -30,7 +30,7 @@ func TestRenamedMemberRefusesToStartAndReportsItsOldName(t *testing.T) {
 				}
 			}
 			stop(t, n)
-			if compacted { // after this, only the snapshot lists the members
+			if compacted { // delete the log entry that lists the members, so that only the snapshot lists them
 				s, err := storage.Open(cfg.DataDir, cfg.Name, testLogger("n"))
 				if err != nil {
 					t.Fatal(err)

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// startWithTieBreakers starts three nodes and marks the first ones as tie-breakers.
+// startWithTieBreakers starts three nodes, of which the given number are tie-breakers (voters that hand over leadership whenever
+// they are elected).
 func startWithTieBreakers(t *testing.T, marked int) (nodes []*Node, disks map[string]*fakeDisk) {
 	withDisk := fakeDisks(&disks)
 	nodes = startThreeWith(t, func(c *Config) {

@@ -101,7 +101,7 @@ func TestConnectionsAreClosedWhenTheirCAIsRemoved(t *testing.T) {
 		oldRoots, sign := raftCA(t)
 		newRoots, signNew := raftCA(t)
 		before, after := raftTLS(oldRoots, sign("node.test")), raftTLS(newRoots, signNew("node.test"))
-		var rotated sync.Map // by name
+		var rotated sync.Map // the names of the nodes that have switched to the new CA
 		nodes := startThreeWith(t, func(c *Config) {
 			name := c.Name
 			c.RaftTLS = func() (dial, accept *tls.Config) {
@@ -111,15 +111,16 @@ func TestConnectionsAreClosedWhenTheirCAIsRemoved(t *testing.T) {
 				return before()
 			}
 		})
-		// The leader closes the connections that it has dialed.
+		// When the leader switches to the new CA, it closes the connections that it has dialed.
 		leader := leaderOf(t, nodes...)
 		followers := others(nodes, leader)
 		commitTick(t, nodes...)
-		time.Sleep(10 * time.Second) // all connections are open, so no new handshake notices the change
+		// Wait until all connections are open, so that the change of CA cannot be detected by a new TLS handshake.
+		time.Sleep(10 * time.Second)
 		rotated.Store(leader.Name(), true)
 		eventually(t, "the followers elect a new leader", func() bool { return followers[0].Leading() || followers[1].Leading() })
 
-		// A follower closes the connections that it has accepted.
+		// When a follower switches to the new CA, it closes the connections that it has accepted.
 		stale := leaderOf(t, followers...)
 		follower := others(followers, stale)[0]
 		rotated.Store(follower.Name(), true)
@@ -133,8 +134,8 @@ func isTimeout(err error) bool {
 	return errors.As(err, &e) && e.Timeout()
 }
 
-// greetRaft connects to the node's Raft port and sends the greeting, as a peer would. It then waits up to wait for the node to
-// close the connection.
+// greetRaft connects to the node's Raft port and sends the opening message of the protocol, as a peer would. It then gives the
+// node the duration wait to close the connection.
 func greetRaft(n *Node, settings *tls.Config, wait time.Duration) error {
 	conn, err := net.Dial("tcp", n.raftAddress)
 	if err != nil {

@@ -76,7 +76,8 @@ func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
 		crash(t, c)
 		leaderOf(t, a, b)
 		eventually(t, "an alarm names the member that is down", func() bool { return anyContains(a.Alarms(), old, "is unreachable") })
-		for range 2 { // two rounds ensure that a full round, which could raise the version, has completed
+		// Wait for two rounds of version queries, so that one full round, which could raise the log version, has completed.
+		for range 2 {
 			for _, n := range []*Node{a, b} {
 				last := n.upgrades.buildReports.Load()
 				eventually(t, "another round of version queries", func() bool { return n.upgrades.buildReports.Load() != last })
@@ -117,7 +118,7 @@ func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
 // A command that needs a higher log version than the cluster has is not queued, and its caller gets a VersionError.
 func TestCommandBeyondTheLogVersionIsRefused(t *testing.T) {
 	withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		p.version = func() uint32 { return fsm.FirstVersion - 1 } // even a tick needs a higher version
+		p.version = func() uint32 { return fsm.FirstVersion - 1 } // even the most basic command, Tick, needs a higher log version
 		var v *VersionError
 		if _, err := p.submit(t.Context(), lease.Tick{}); !errors.As(err, &v) || v.Needs != 1 || v.Cluster != 0 {
 			t.Errorf("propose: %v", err)

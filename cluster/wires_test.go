@@ -220,7 +220,7 @@ func onFakeNetwork(t *testing.T, test func(t *testing.T)) {
 	})
 }
 
-// attach configures a node to open its ports on this network.
+// attach configures a node to open its ports on this fake network.
 func (w *fakeNetwork) attach(cfg *Config) {
 	cfg.listenRaft = func(addr string, c transport.RaftConfig) (*transport.Raft, error) {
 		p := w.listen(addr)

@@ -57,7 +57,8 @@ func TestDashboardShowsOnlyTheSelectedClusterWithOneMinuteScrapes(t *testing.T) 
 			for _, name := range metric.FindAllString(x.Expr, -1) {
 				values[name] = "1+1x20"
 			}
-			window := "1m" // Grafana uses four intervals, of 15 s each unless the query sets its own
+			// Grafana's $__rate_interval is four scrape intervals, of 15 s each unless the query sets its own interval.
+			window := "1m"
 			if x.Interval == "1m" {
 				window = "4m"
 			}

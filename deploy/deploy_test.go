@@ -200,7 +200,8 @@ func TestDashboardUsesOnlyExistingMetrics(t *testing.T) {
 	}
 }
 
-// The exposure threshold is so low that a service passes only if it gives up nearly all privileges that systemd can remove.
+// The limit on the exposure score of "systemd-analyze security" is so low that a service passes only if it gives up nearly all
+// privileges that systemd can remove.
 func TestSystemdUnitsAreHardened(t *testing.T) {
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
@@ -231,7 +232,7 @@ func TestSystemdAndComposeRestartANodeIndefinitely(t *testing.T) {
 	}
 }
 
-// The agent's units, examples and manual page must exist and be listed in the package definition.
+// The systemd units, examples and manual page of "seatkeeper agent" must exist and be listed in the package definition.
 func TestPackageHasTheAgentsFiles(t *testing.T) {
 	text, err := os.ReadFile("nfpm.yaml")
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"testing"
 )
 
-// nextSteps matches the instructions that the package prints, and captures the command of the first step.
+// nextSteps matches the instructions that the package prints after installation, and captures the command of the first step.
 var nextSteps = regexp.MustCompile(`To create a cluster, run: ([^\r\n]+)`)
 
 // manualConfigCommand writes the configuration of a node without TLS.
@@ -190,7 +190,7 @@ func (m *machine) assignFreePorts(t *testing.T) (api string) {
 	return api
 }
 
-// identity returns the cluster ID and the leader that the node reports. They stay the same as long as the node's data is kept.
+// identity returns the cluster ID and the leader that the node reports. Both stay unchanged as long as the node's data is kept.
 func (m *machine) identity(api string) string {
 	m.t.Helper()
 	out := m.as("nobody", "seatkeeper", "status", "--addr", api, "-o", "json")
@@ -210,7 +210,7 @@ func (m *machine) checkConfigUnchanged(t *testing.T, config string) {
 	}
 }
 
-// rpm runs the host's rpm command on the machine's root. Debian's rpm installs packages only with --force-debian.
+// rpm runs the host's rpm command on the test's root file system. Debian's rpm installs packages only with --force-debian.
 func (m *machine) rpm(args ...string) string {
 	m.t.Helper()
 	cmd := exec.Command("rpm", append([]string{"--root", m.root}, args...)...)

@@ -21,7 +21,8 @@ import (
 	"time"
 )
 
-// installTimeout limits each wait. It is generous because these tests run alongside others on small machines.
+// installTimeout limits each wait in the package installation tests. It is generous because these tests run alongside others on
+// small machines.
 const installTimeout = 60 * time.Second
 
 // machine is a minimal Debian root file system in which commands run under chroot.
@@ -30,7 +31,7 @@ type machine struct {
 	root string
 }
 
-// newMachine unpacks the clean root that make install-check has made.
+// newMachine unpacks the minimal Debian root file system that "make install-check" has built into a temporary directory.
 func newMachine(t *testing.T) *machine {
 	t.Helper()
 	root := os.Getenv("SEATKEEPER_CLEAN_ROOT")
@@ -41,7 +42,7 @@ func newMachine(t *testing.T) *machine {
 	if out, err := exec.Command("./cleanroot.sh", "unpack", root, m.root).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for dir := m.root; dir != "/"; dir = filepath.Dir(dir) { // the machine's users must be able to traverse the parent directories
+	for dir := m.root; dir != "/"; dir = filepath.Dir(dir) { // non-root users in the chroot must be able to traverse its parents
 		info, err := os.Stat(dir)
 		if err == nil && info.Mode()&0o001 == 0 {
 			err = os.Chmod(dir, info.Mode()|0o011)
@@ -53,7 +54,7 @@ func newMachine(t *testing.T) *machine {
 	return m
 }
 
-// command returns a command that runs inside the machine as the given user.
+// command returns a command that runs inside the chroot as the given user.
 func (m *machine) command(user string, args ...string) *exec.Cmd {
 	m.t.Helper()
 	cmd := exec.Command("/bin/sh", append([]string{"-c", `exec "$@"`, "sh"}, args...)...)
@@ -114,7 +115,7 @@ func (m *machine) user(name string) account {
 	return account{uint32(uid), uint32(gid), line[3], line[4]}
 }
 
-// files lists all paths in the machine, except for system and temporary directories and for the package and user databases.
+// files lists all paths in the chroot, except for system and temporary directories and for the package and user databases.
 func (m *machine) files() []string {
 	m.t.Helper()
 	own := regexp.MustCompile(`^/(proc|sys|dev|tmp|var/lib/(dpkg|rpm)|var/log|var/cache|etc/(passwd|group|shadow|gshadow|subuid|subgid)-?|etc/\.pwd\.lock)(/|$)`)
@@ -141,7 +142,7 @@ func findPackage(t *testing.T, pattern string) string {
 	return list[0]
 }
 
-// install installs a package with the machine's own dpkg.
+// install installs a package with the dpkg inside the chroot.
 func (m *machine) install(deb string) string {
 	m.t.Helper()
 	text, err := os.ReadFile(deb)

@@ -44,8 +44,8 @@ func stageManual(t *testing.T, source string) string {
 	return dir
 }
 
-// checkLinks verifies that every relative link and image in the pages in dir points to a file in dir.
-// The tests in tools/check verify the anchors, which staging does not change.
+// checkLinks verifies that every relative link and image in the pages in dir points to a file in dir. It ignores anchors, because
+// the tests in tools/check verify those and packaging the manual does not change them.
 func checkLinks(t *testing.T, dir string) {
 	t.Helper()
 	code := regexp.MustCompile("(?ms)^ *```.*?^ *```$|`[^`]+`")
@@ -62,7 +62,7 @@ func checkLinks(t *testing.T, dir string) {
 		for _, m := range link.FindAllStringSubmatch(code.ReplaceAllString(string(text), ""), -1) {
 			target, _, _ := strings.Cut(m[1]+m[2]+m[3], "#")
 			if target == "" || strings.Contains(target, ":") {
-				continue // a link within the page, or a URL
+				continue // skip anchors within the page and absolute URLs
 			}
 			checked++
 			if !slices.Contains(files, path.Join(path.Dir(page), target)) {

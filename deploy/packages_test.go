@@ -89,7 +89,7 @@ func TestPackagesHoldTheLicenseOfEveryModuleInTheProgram(t *testing.T) {
 
 // packagedFile describes one file in a package.
 type packagedFile struct {
-	mode  string // 0755
+	mode  string // in octal, such as "0755"
 	owner string
 	link  string
 	date  int64
@@ -124,7 +124,7 @@ func readDeb(t *testing.T, file string) map[string]packagedFile {
 	}
 }
 
-// readRPM is like readDeb, but for an RPM package.
+// readRPM returns the files in an RPM package by path, in the same form as readDeb.
 func readRPM(t *testing.T, file string) map[string]packagedFile {
 	t.Helper()
 	out, err := exec.Command("rpm", "-qp", "--queryformat", `[%{FILENAMES}\t%{FILEMODES:octal}\t%{FILEUSERNAME}:%{FILEGROUPNAME}\t%{FILELINKTOS}\t%{FILEMTIMES}\n]`, file).Output()

@@ -14,7 +14,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// tokenLog is a state machine with a leader. Tests apply commands to it with the add method.
+// tokenLog is a state machine for the tests of access tokens, in which a leader has already been elected. Tests apply commands to
+// it with the add method.
 type tokenLog struct {
 	t *testing.T
 	*fsm.FSM
@@ -100,7 +101,8 @@ func TestSnapshotKeepsAccessTokensButNotTheirSecrets(t *testing.T) {
 	if len(got.List()) != 3 || got.List()[1] != want.List()[1] {
 		t.Errorf("got %+v, want %+v", got.List(), want.List())
 	}
-	// Restoring an older snapshot removes the tokens again. Later changes would be replayed from the log.
+	// Loading a Raft snapshot from before the access tokens were created removes the tokens. Later changes would be replayed from
+	// the log.
 	if err := again.Restore(io.NopCloser(bytes.NewReader(open.Bytes()))); err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +122,7 @@ func TestBackupRestoreDoesNotReviveRevokedAccessTokens(t *testing.T) {
 	if l.accepts(leakedText) || !l.accepts(adminText) {
 		t.Errorf("revoked token accepted: %v, admin's accepted: %v", l.accepts(leakedText), l.accepts(adminText))
 	}
-	// A new cluster that replaces a lost one gets all tokens in the backup.
+	// A new cluster that replaces a lost one gets all access tokens in the backup.
 	fresh := newTokenLog(t, "c2")
 	fresh.restoreBackup(file, b)
 	if !fresh.accepts(leakedText) || !fresh.accepts(adminText) {
@@ -147,7 +149,7 @@ func TestOnlyAVendorTokenCanBeBoundToAVendor(t *testing.T) {
 	}
 }
 
-// An earlier build ignores a token's vendor field, so it must never accept a token that is scoped to a vendor.
+// An older Seatkeeper build ignores an access token's vendor field, so it must never accept a token that is scoped to a vendor.
 func TestEarlierBuildRejectsVendorScopedAccessToken(t *testing.T) {
 	const earlier = 4
 	l := newTokenLog(t, "c1")
@@ -193,7 +195,8 @@ func TestEarlierBuildRejectsVendorScopedAccessToken(t *testing.T) {
 	table, _ = fresh.Access()
 	wantBound("a backup", table)
 
-	// An earlier build must still read the saved tokens, because it would otherwise start without authentication.
+	// An older Seatkeeper build must still be able to read the saved access tokens, because it would otherwise start without
+	// authentication.
 	if err := l.KnownTokens().Write(&saved); err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A checker that reads the audit log must know which command served which waiter from the queue, and what a policy
-// contains. The audit log does not repeat as an event what a command's result already shows.
+// The audit log must show which command granted seats to which queued request, and what each applied policy contains. It has no
+// separate event for anything that a command's result already shows.
 func TestAuditRecordsPoliciesAndGrantsFromTheQueue(t *testing.T) {
 	var told fsm.AuditEntry
 	n := &node{t: t, f: fsm.New(fsm.Options{Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
@@ -31,7 +31,7 @@ func TestAuditRecordsPoliciesAndGrantsFromTheQueue(t *testing.T) {
 		t.Errorf("the policy is recorded as %+v", told.Commands[0])
 	}
 
-	// In one entry, a session takes the only seat, and a second session waits for it and gets it when it is checked in.
+	// In one log entry, session 1 takes the only seat, session 2 waits, and session 2 gets the seat when session 1 checks in.
 	waits := checkoutOf(2, "cad")
 	waits.Wait, waits.Principal = time.Minute, lease.Principal{User: "ann"}
 	st := n.f.Status()

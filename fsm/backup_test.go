@@ -25,7 +25,8 @@ func backupOf(t testing.TB, f *fsm.FSM) ([]byte, *fsm.Backup) {
 	return file.Bytes(), b
 }
 
-// logWithRestore returns a log that restores a backup of its own earlier state in small parts, and then continues.
+// logWithRestore returns Raft log entries that build up a state, restore a backup of an earlier state in small parts, and then
+// apply more commands.
 func logWithRestore(t testing.TB, seed uint64) []*raft.Log {
 	t.Helper()
 	logs := randomLog(t, seed, 120)
@@ -80,7 +81,7 @@ func TestRestoreIsTheSameOnEveryReplica(t *testing.T) {
 	}
 }
 
-// leasesOf returns the live leases. It omits quarantined leases, because a restore quarantines the seats that were borrowed
+// leasesOf returns the live leases. It omits quarantined leases, with which a restore keeps blocking the seats that were borrowed
 // after the backup.
 func leasesOf(f *fsm.FSM) map[lease.Ref]bool {
 	held := map[lease.Ref]bool{}

@@ -37,7 +37,8 @@ func nodeWithLeases(b *testing.B, n int) *node {
 	return x
 }
 
-// sessionOf is like session, but returns distinct IDs for more than a million values of n.
+// sessionOf returns the reference of session number n. Unlike the session helper, it gives distinct IDs for more than a million
+// values of n.
 func sessionOf(n int) lease.SessionRef {
 	s := session(n, 0)
 	s.ID[3] = byte(n >> 16)
@@ -120,8 +121,8 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// BenchmarkGrowth measures how much slower a new session's checkout is with -live leases than with 1,000. It alternates
-// between the two nodes and reports the ratio of their median times.
+// BenchmarkGrowth measures how much slower a new session's checkout is on a node with many leases (set by the -live flag) than on
+// a node with 1,000. It alternates between the two nodes and reports the ratio of their median times.
 func BenchmarkGrowth(b *testing.B) {
 	nodes := []*node{nodeWithLeases(b, 1_000), nodeWithLeases(b, *live)}
 	took := make([][]time.Duration, len(nodes))
@@ -159,7 +160,8 @@ func encoded(b *testing.B, batch []lease.Command) []byte {
 }
 
 // BenchmarkExpireTogether lets 100,000 leases expire at the same time, and reclaims them in batches as the leader does. It
-// reports how long one entry and one call to Due take, because other requests have to wait for that long.
+// reports how long it takes to find one batch of expired leases (Due) and to apply the batch, because other requests have to wait
+// for that long.
 func BenchmarkExpireTogether(b *testing.B) {
 	const together, entry = 100_000, fsm.MaxBatch / 2
 	b.ReportAllocs()
@@ -171,7 +173,8 @@ func BenchmarkExpireTogether(b *testing.B) {
 			return n.log(fsm.EncodeBatch(1, lease.Time(t), startDate, batch))
 		}
 		at(25*time.Second, lease.Tick{})
-		for i := together; i < *live; i += fsm.MaxBatch { // renew the other leases, so that they only appear to be due
+		// Renew the leases that must not expire. Their original deadline passes too, so they only appear to be due.
+		for i := together; i < *live; i += fsm.MaxBatch {
 			var batch []lease.Command
 			for j := i; j < min(*live, i+fsm.MaxBatch); j++ {
 				batch = append(batch, lease.Renew{Session: sessionOf(j)})

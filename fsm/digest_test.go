@@ -69,8 +69,8 @@ func TestStateHashesOfRecentEntriesAreKept(t *testing.T) {
 	}
 }
 
-// A grant from the queue and the pool of a booking appear in no response. Replicas that disagree about
-// them must still get different state hashes.
+// No response shows which queued request was granted seats, or from which pool a job's seats were booked. Replicas that disagree
+// about either must still get different state hashes.
 func TestTheStateHashCoversQueueGrantsAndBookings(t *testing.T) {
 	cad := []lease.Item{{Feature: "cad", Count: 1}}
 	for name, diverge := range map[string]func(r *logv1.SnapshotRecord){

@@ -17,7 +17,7 @@ import (
 
 // The packed encoding of RenewMany has been released and must not change.
 func TestRenewManyEncodingIsStable(t *testing.T) {
-	const golden = "2a546a520a50" + // field 5 of the entry, field 13 of the command, field 1
+	const golden = "2a546a520a50" + // protobuf headers: field 5 of the log entry, field 13 of the command, field 1 of RenewMany
 		"01000000000000000000000000000000" + "02000000000000000000000000000000" + "0000000000000003" +
 		"04000000000000000000000000000000" + "05000000000000000000000000000000" + "0000000000000000"
 	many := lease.RenewMany{Sessions: []lease.Heartbeat{
@@ -47,7 +47,7 @@ func TestRenewManyEncodingIsStable(t *testing.T) {
 
 // The packed encoding of RenewAt has been released and must not change.
 func TestRenewAtEncodingIsStable(t *testing.T) {
-	const golden = "2a1f721d0a1b" + // field 5 of the entry, field 14 of the command, field 1
+	const golden = "2a1f721d0a1b" + // protobuf headers: field 5 of the log entry, field 14 of the command, field 1 of RenewAt
 		"00000001" + "0000000000000002" + "ac02" + "00000004" + "0000000000000005" + "00"
 	at := lease.RenewAt{Sessions: []lease.SessionAt{{Slot: 1, Mark: 2, Incarnation: 300}, {Slot: 4, Mark: 5}}}
 	got, err := fsm.EncodeCommand(at)
@@ -68,7 +68,7 @@ func TestRenewAtEncodingIsStable(t *testing.T) {
 	whole := e.Commands[0].GetRenewAt().Sessions
 	for cut := 1; cut < len(whole); cut++ {
 		if e.Commands[0].GetRenewAt().Sessions = whole[:cut]; cut == 14 {
-			continue // 14 bytes are exactly one session, which is valid
+			continue // data that is truncated to 14 bytes is still valid, because it holds exactly one session
 		}
 		if back := fsm.FromCommand(e.Commands[0]); back != nil {
 			t.Errorf("%d bytes were decoded as %+v", cut, back)
@@ -76,8 +76,8 @@ func TestRenewAtEncodingIsStable(t *testing.T) {
 	}
 }
 
-// If the leader finds all sessions of a RenewMany, it proposes a RenewAt, which has slot numbers instead of session IDs.
-// Observers of the log must still see the session IDs.
+// RenewMany is a batch of heartbeats. If the leader knows all of its sessions, it proposes a RenewAt instead, which identifies
+// each session by its slot in the session table. Observers of the log must still see the session IDs.
 func TestBatchedHeartbeatIsProposedBySlotAndObservedBySessionID(t *testing.T) {
 	var told fsm.AuditEntry
 	stepped := false

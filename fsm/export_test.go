@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// KeepEvents is the number of Dequeued events that a node keeps.
+// KeepEvents is how many recent Dequeued events (a request left the wait queue) a node keeps.
 const KeepEvents = keepEvents
 
 // FromCommand decodes one command of an entry.
@@ -66,7 +66,7 @@ func EveryCommand() []lease.Command {
 			raise.Version = FirstVersion // a higher version could stop the node that applies it
 		}
 		out = append(out, v.Interface().(lease.Command))
-		if install, ok := c.(*lease.InstallLicense); ok { // also add the form from before log version 5
+		if install, ok := c.(*lease.InstallLicense); ok { // also add the command without the fields of log version 5
 			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
 			for i := range install.Licence.Entitlements {
 				e := &install.Licence.Entitlements[i]
@@ -75,7 +75,7 @@ func EveryCommand() []lease.Command {
 			install.Licence.Final, install.Licence.Revoked, install.Licence.Partition = false, false, 0
 			out = append(out, *install)
 		}
-		if prices, ok := c.(*lease.SetPrices); ok { // also add the form from before log version 6
+		if prices, ok := c.(*lease.SetPrices); ok { // also add the command without the fields of log version 6
 			prices.From = 0
 			prices.Changes = slices.Clone(prices.Changes)
 			for i := range prices.Changes {
@@ -83,16 +83,17 @@ func EveryCommand() []lease.Command {
 			}
 			out = append(out, *prices)
 		}
-		if apply, ok := c.(*lease.ApplyPolicy); ok { // also add the form from before log version 6
+		if apply, ok := c.(*lease.ApplyPolicy); ok { // also add the command without the field of log version 6
 			apply.Policy.Text = ""
 			out = append(out, *apply)
 		}
-		if checkout, ok := c.(*lease.Checkout); ok { // also add the form from before log version 6
+		if checkout, ok := c.(*lease.Checkout); ok { // also add the command without the field of log version 6
 			checkout.UserVerified = false
 			out = append(out, *checkout)
 		}
 		switch c.(type) {
-		case *lease.Checkout, *lease.MakeBooking, *lease.HoldBooking: // also add the form from before AcceptVersion
+		// Also add the command without the fields that need log version 5 (AcceptVersion) or later.
+		case *lease.Checkout, *lease.MakeBooking, *lease.HoldBooking:
 			items := slices.Clone(v.FieldByName("Items").Interface().([]lease.Item))
 			for i := range items {
 				items[i].Accept = lease.Accept{}
@@ -109,18 +110,20 @@ func EveryCommand() []lease.Command {
 			v.FieldByName("Item").FieldByName("Accept").SetZero()
 			out = append(out, v.Interface().(lease.Command))
 		}
-		if create, ok := c.(*CreateToken); ok { // once with a role of log version 5, and once with an older one
+		if create, ok := c.(*CreateToken); ok { // add one token with a role that needs log version 5, and one with an older role
 			create.Token.Role = access.Mirror
 			out[len(out)-1] = *create
 			create.Token.Role, create.Token.Vendor = access.Client, ""
 			out = append(out, *create)
 		}
 		switch c.(type) {
-		case *lease.InstallLicense, *lease.RemoveLicense, *lease.ApplyPolicy: // also add the form from before AuthorsVersion
+		// Also add the command without the fields of log version 4 (AuthorsVersion), such as the author.
+		case *lease.InstallLicense, *lease.RemoveLicense, *lease.ApplyPolicy:
 			v.FieldByName("By").SetZero()
 			out = append(out, beforeVersion4(v.Interface().(lease.Command)))
 		}
-		if install, ok := out[len(out)-1].(lease.InstallLicense); ok { // also add the forms that older builds can read
+		// Also add the command without its newer fields, so that older builds can read it.
+		if install, ok := out[len(out)-1].(lease.InstallLicense); ok {
 			install.Licence.Customer = ""
 			out = append(out, install)
 			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
@@ -208,7 +211,8 @@ func Records() map[string][2]any {
 	}
 	g.N, s.Last.Kind = uint8(len(g.Members)), lease.DoneCheckIn
 	st2, h2 := fromHeader(headerRecord(st, h).GetHeader())
-	st2.Now, st2.Calendar, st2.LogVersion = st.Now, st.Calendar, st.LogVersion // these fields are read from the ledger
+	// These fields are not compared, because a node takes them from its license state and not from the decoded status.
+	st2.Now, st2.Calendar, st2.LogVersion = st.Now, st.Calendar, st.LogVersion
 	g2, _ := fromGroup(new(groupMessage).of(1, &g).GetGroup())
 	return map[string][2]any{
 		"header": {h, h2}, "status": {st, st2}, "pool": {p, fromPool(poolRecord(1, &p).GetPool())},

@@ -19,10 +19,10 @@ import (
 // the file never changes.
 func fieldsFile(version uint32) string { return fmt.Sprintf("testdata/fields/%d.txt", version) }
 
-// fieldPath leads from an Entry to one field.
+// fieldPath is the chain of nested protobuf fields that leads from a log entry to one field.
 type fieldPath []protoreflect.FieldDescriptor
 
-// String returns the line that describes the path's last field in a fieldsFile.
+// String describes the last field of the path, as one line of the field lists in testdata/fields.
 func (p fieldPath) String() string {
 	fd := p[len(p)-1]
 	kind := fd.Kind().String()
@@ -68,9 +68,9 @@ func (p fieldPath) proposedFrom(t *testing.T) uint32 {
 	return encoded.Needs()
 }
 
-// An old build skips fields that it does not know, so it would get a different result during a rolling upgrade. A command
-// that uses a new field must therefore be encoded as a new kind. The new kind may share the old message, as
-// install_licence_v2 does.
+// An old build skips protobuf fields that it does not know, so it would get a different result during a rolling upgrade. A
+// command that uses a new field must therefore be encoded as a new kind of command. The new kind may reuse the protobuf message
+// of the old kind, as install_licence_v2 does.
 func TestAReleasedKindOfEntryGetsNoNewField(t *testing.T) {
 	cameWith := map[string]uint32{}
 	for version := uint32(fsm.FirstVersion); ; version++ {

@@ -20,7 +20,8 @@ import (
 // a term and an entry on each line), the snapshot after that log, and the state hash.
 var update = flag.Bool("update", false, "write the fixtures of fixtureVersion; existing fixtures are never overwritten")
 
-// fixtureVersion is the version that -update writes. Increase it when the format of entries or snapshots changes.
+// fixtureVersion names the directory in testdata to which the -update flag writes fixtures. Increase it when the format of log
+// entries or snapshots changes.
 const fixtureVersion = "v5"
 
 func TestWriteFixtures(t *testing.T) {

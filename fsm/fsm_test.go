@@ -70,7 +70,7 @@ func randomLog(t testing.TB, seed uint64, n int) []*raft.Log {
 		now = now.Add(time.Duration(rnd.IntN(3000)) * time.Millisecond)
 		stampEpoch, stampTerm := epoch, term
 		if rnd.IntN(10) == 0 {
-			stampEpoch-- // a deposed leader's entry
+			stampEpoch-- // simulate an entry from a deposed leader by stamping it with an earlier leadership period
 		}
 		data, err := fsm.EncodeBatch(stampEpoch, now, startDate+lease.Date(now/1e6), batch)
 		add(stampTerm, data, err)
@@ -81,7 +81,7 @@ func randomLog(t testing.TB, seed uint64, n int) []*raft.Log {
 			epoch, now = o.Epoch.Index, o.Now
 		}
 		batch = f.Due(4)
-		if len(logs) > 80 && f.LogVersion() < fsm.LatestVersion { // the cluster was upgraded
+		if len(logs) > 80 && f.LogVersion() < fsm.LatestVersion { // simulate an upgrade of the cluster partway through the log
 			batch = append(batch, fsm.RaiseVersion{Version: fsm.LatestVersion})
 		}
 		for range 1 + rnd.IntN(6) {
@@ -93,7 +93,7 @@ func randomLog(t testing.TB, seed uint64, n int) []*raft.Log {
 					Items: []lease.Item{{Feature: []string{"cad", "solver", "mesh", "none", "cam", "post", "paint"}[rnd.IntN(7)], Count: 1 + rnd.IntN(3)}}}
 				batch = append(batch, c)
 				if rnd.IntN(5) == 0 {
-					batch = append(batch, c) // a duplicate
+					batch = append(batch, c) // send the same checkout twice
 				}
 			case 3:
 				batch = append(batch, lease.Renew{Session: session(s, 0)})
@@ -169,7 +169,7 @@ func counts(f *fsm.FSM) (sessions, leases int) {
 	return sessions, leases
 }
 
-// An entry from another epoch or Raft term is stale, and must leave the snapshot unchanged.
+// A log entry from another Raft term or epoch (one leader's period of leadership) is stale, and must leave the state unchanged.
 func TestEntryOfAnotherEpochOrTermChangesNothing(t *testing.T) {
 	logs := randomLog(t, 7, 50)
 	f := fsm.New(fsm.Options{})

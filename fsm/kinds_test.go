@@ -46,7 +46,7 @@ func kindFixtures(t *testing.T) map[string][][]byte {
 	return found
 }
 
-// kindsOf names the kinds of a message with one oneof.
+// kindsOf returns the name of each field of a message's only oneof, prefixed with "what".
 func kindsOf(what string, m proto.Message) (names []string) {
 	fields := m.ProtoReflect().Descriptor().Oneofs().Get(0).Fields()
 	for i := range fields.Len() {

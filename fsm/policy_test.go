@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A snapshot contains the policy, the profiles that the policy gave to leases, and the seats that linger because of it. A
-// restored state machine must write the same snapshot and make the same decisions.
+// A snapshot contains the policy, the lease timing settings that the policy assigned, and the seats that linger under the policy.
+// A restored state machine must write the same snapshot and make the same decisions as the original.
 func TestPolicyIsPartOfTheSnapshot(t *testing.T) {
 	f := fsm.New(fsm.Options{})
 	index := uint64(1)

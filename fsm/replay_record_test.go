@@ -40,7 +40,7 @@ func TestRecordLogs(t *testing.T) {
 	}
 }
 
-// A new log version is recorded only once, so this test keeps the recorder working in the meantime.
+// The log of a new log version is recorded only once, so this test keeps the recording code working between releases.
 func TestNewRecordingsReplay(t *testing.T) {
 	for _, version := range []uint32{fsm.FirstVersion + 1, lastRecordedVersion} {
 		file := filepath.Join(t.TempDir(), "new.gz")
@@ -49,7 +49,8 @@ func TestNewRecordingsReplay(t *testing.T) {
 	}
 }
 
-// recordedInputs runs a random program at one log version, and then upgrades it to the latest released version.
+// recordedInputs runs random commands at one log version, upgrades the cluster to the latest released version, and returns the
+// log.
 func recordedInputs(t *testing.T, version uint32, seed uint64, steps int) []string {
 	c := &recorder{state: fsm.New(fsm.Options{})}
 	program := proptest.Property{Run: func(r *proptest.Run) {
@@ -78,7 +79,7 @@ func recordedInputs(t *testing.T, version uint32, seed uint64, steps int) []stri
 	return c.inputs
 }
 
-// A recorder is a generator.Cluster that keeps its log in the format of a recording.
+// A recorder is a generator.Cluster that keeps its log as the text lines that the replay tests read.
 type recorder struct {
 	state       *fsm.FSM
 	clock       generator.Clock
@@ -130,7 +131,7 @@ func (c *recorder) Backup() generator.Backup {
 	return backup
 }
 
-// ReloadReplica does nothing, because the replay has its own replica.
+// ReloadReplica does nothing, because the test that replays the recorded log restores its own replica from snapshots.
 func (c *recorder) ReloadReplica() {}
 
 func writeRecording(t *testing.T, file string, inputs []string) {
@@ -139,7 +140,8 @@ func writeRecording(t *testing.T, file string, inputs []string) {
 	replica, kinds := newTranscriber(t), map[string]bool{}
 	for i, input := range inputs {
 		lines = append(append(lines, input), replica.apply(input)...)
-		// Some kinds of records exist only briefly, so a snapshot is also kept when it has a new kind.
+		// Some kinds of snapshot records exist only briefly, so a snapshot is also saved whenever it contains a kind not seen
+		// before.
 		snapshot, known := snapshotBytes(t, replica.FSM), len(kinds)
 		if addRecordKinds(t, kinds, snapshot); len(kinds) > known || (len(inputs)-1-i)%entriesPerSnapshot == 0 {
 			lines = append(lines, fmt.Sprintf("snapshot %x", snapshot))

@@ -84,7 +84,7 @@ func TestRecordingsCoverTheFeaturesOfEachVersion(t *testing.T) {
 		seen := recordedSubjects(t, version)
 		for subject, first := range firstVersion {
 			if subject == "hidden rules" && version >= lease.ExternalPoolsVersion {
-				continue // external pools have replaced them
+				continue // from this version on, third-party license servers are no longer stored as hidden policy rules
 			}
 			if first <= version && !seen[subject] {
 				t.Errorf("the recordings of version %d contain no %s", version, subject)
@@ -151,13 +151,15 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 	}
 }
 
-// The replay loads every recorded snapshot, so this test ensures that every kind of record is loaded at least once.
+// The replay test loads every recorded snapshot, so this test ensures that every kind of snapshot record is loaded at least once.
 func TestRecordingsContainEveryKindOfSnapshotRecord(t *testing.T) {
 	files, _ := filepath.Glob(filepath.Join(*recordings, "*.gz"))
-	seen := map[string]bool{"record end": true, "record stirred": true} // see TestASnapshotKeepsAPartlyServedQueue
-	seen["record partitioned_license"] = true                           // no release has written one yet
-	seen["record product"] = true                                       // likewise
-	seen["record log_import"] = true                                    // likewise
+	// These kinds need not be in a recording. TestASnapshotKeepsAPartlyServedQueue covers "stirred" (pools with unserved
+	// waiters).
+	seen := map[string]bool{"record end": true, "record stirred": true}
+	seen["record partitioned_license"] = true // no release has written this kind of record yet
+	seen["record product"] = true             // no release has written this kind of record yet
+	seen["record log_import"] = true          // no release has written this kind of record yet
 	for _, file := range files {
 		for _, line := range readRecording(t, file) {
 			if text, ok := strings.CutPrefix(line, "snapshot "); ok {
@@ -173,8 +175,7 @@ func TestRecordingsContainEveryKindOfSnapshotRecord(t *testing.T) {
 	}
 }
 
-// replay runs a recording on two replicas. One applies the whole log, and the other restarts from each
-// recorded snapshot.
+// replay applies a recorded log to two replicas. One applies the whole log, and the other restarts from each recorded snapshot.
 func replay(t *testing.T, lines []string) {
 	whole, restarted := newTranscriber(t), newTranscriber(t)
 	for at := 0; at < len(lines); {
@@ -237,7 +238,7 @@ func parseEntry(t *testing.T, line string) *raft.Log {
 	return l
 }
 
-// withoutMessages removes the text of stored refusals from a snapshot, because it may be reworded.
+// withoutMessages removes the messages of stored refusals from a snapshot, because a later release may reword the messages.
 func withoutMessages(t *testing.T, snapshot []byte) []byte {
 	t.Helper()
 	records, err := fsm.OpenSnapshot(snapshot)

@@ -167,7 +167,7 @@ func TestOverdraftSeatsAboveMaxSeatsCanBeReloaded(t *testing.T) {
 	}
 }
 
-// One command serves only a limited number of waiters, and a snapshot can be taken before the next one continues.
+// One command serves only a limited number of waiters, and a snapshot can be taken before the next command serves the rest.
 func TestASnapshotKeepsAPartlyServedQueue(t *testing.T) {
 	r := newReplica(t, "c")
 	features := []string{"a", "b", "c"}

@@ -18,7 +18,7 @@ import (
 // test alternates randomly between commands with all fields set and empty commands.
 func TestReusedMessagesKeepNoDataFromEarlierEntries(t *testing.T) {
 	every := fsm.EveryCommand()
-	first := make([][2]fsm.Encoded, len(every)) // the first encoding of each kind, full and empty
+	first := make([][2]fsm.Encoded, len(every)) // each command's first encoding, with all fields set and with none
 	kinds := make([][2]lease.Command, len(every))
 	for i, c := range every {
 		kinds[i] = [2]lease.Command{c, reflect.Zero(reflect.TypeOf(c)).Interface().(lease.Command)}
@@ -38,7 +38,8 @@ func TestReusedMessagesKeepNoDataFromEarlierEntries(t *testing.T) {
 		var list []fsm.Encoded
 		var want []lease.Command
 		for range 1 + rnd.IntN(8) {
-			kind, empty := rnd.IntN(5), rnd.IntN(2) // the kinds that use pooled messages are among the first
+			// The first five kinds of command include those whose protobuf messages are reused.
+			kind, empty := rnd.IntN(5), rnd.IntN(2)
 			if rnd.IntN(10) == 0 {
 				kind = rnd.IntN(len(every))
 			}
@@ -117,8 +118,8 @@ func TestDecodingBatchedHeartbeatsReusesTheBuffer(t *testing.T) {
 	}
 }
 
-// scribble overwrites the parts of a message that its next user may overwrite. These are the byte slices in the message, in
-// the elements of its lists, and in its pooled submessages at any depth.
+// scribble overwrites the parts of a protobuf message that may change when the message is reused from a memory pool. These are
+// the byte slices in the message, in the elements of its lists, and in its pooled submessages at any depth.
 func scribble(m protoreflect.Message) {
 	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {

@@ -51,7 +51,7 @@ func TestInconsistentSnapshotNeverPanics(t *testing.T) {
 	}
 	refused := 0
 	trials := 800
-	if testing.Short() { // make test-e2e runs all trials
+	if testing.Short() { // "make test-e2e" runs the full number of trials
 		trials = 200
 	}
 	for seed := range uint64(trials) {
@@ -89,7 +89,7 @@ func exerciseState(t *testing.T, f *fsm.FSM) {
 		b.Alarms("")
 	})
 	cmds := []lease.Command{lease.RemoveLicense{Tenant: "default", ID: "L-1"}, lease.InstallLicense{Licence: license()}, lease.Fence{}}
-	for n := range 60 { // these include the sessions in busySnapshot
+	for n := range 60 { // these session numbers include all that busySnapshot uses
 		cmds = append(cmds, lease.Renew{Session: session(n, 0)}, lease.Checkout{Session: session(n, 0), Items: []lease.Item{{Feature: "cad", Count: 1}}}, lease.CheckIn{Session: session(n, 0)})
 	}
 	for i, at := range []lease.Time{st.Now, st.Now.Add(time.Minute), st.Now.Add(72 * time.Hour)} {

@@ -46,7 +46,7 @@ func TestEveryKindOfCommandDeclaresItsMinimumLogVersion(t *testing.T) {
 			want = 4
 		case lease.SetClusterKey:
 			want = 3
-		case lease.InstallLicense: // the version depends on the fields that earlier builds would skip
+		case lease.InstallLicense: // the required log version depends on whether the license sets fields that older builds ignore
 			if c.Licence.Customer != "" {
 				want = 3
 			} else if c.Licence.Entitlements[0].Share.Total > 0 {
@@ -143,8 +143,8 @@ func TestRaisedVersionStopsANodeThatDoesNotUnderstandIt(t *testing.T) {
 	}
 }
 
-// The log version never decreases, and every snapshot and backup records it. A node that does not support the version
-// therefore cannot join by loading a snapshot either.
+// The log version never decreases, and every snapshot and backup records it. A node that does not support the cluster's log
+// version therefore cannot join by loading a snapshot.
 func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
 	f, _ := fsmRaisedToVersion2(t, 2)
 	raiseVersion(t, f, 1)
@@ -205,8 +205,8 @@ func TestAPlusSignInAFeatureNameNeedsVersion5(t *testing.T) {
 	}
 }
 
-// During a rolling upgrade, a cluster below AcceptVersion may ignore only those restrictions of a request that the SDK
-// verifies itself. A request with any other restriction still needs AcceptVersion.
+// A request can restrict which licenses it accepts, which needs the log version AcceptVersion. During a rolling upgrade, a
+// cluster below that version may ignore only those restrictions that the SDK verifies itself.
 func TestUpgradingClusterIgnoresOnlyRestrictionsThatTheSDKVerifies(t *testing.T) {
 	for accept, want := range map[lease.Accept]uint32{
 		{Keys: "acme+01020304", Bound: true}:    fsm.FirstVersion,

@@ -95,7 +95,8 @@ func TestSeatFreedByReusingALingeringLeaseGoesToTheFirstWaiter(t *testing.T) {
 	w.mustRefuse(lease.InQueue, second)
 }
 
-// The cap counts both the license tokens that pay for one item and those that another item requests directly, in either order.
+// A policy's limit on license tokens counts both the tokens that pay for one item of a request and the tokens that another item
+// requests directly. The order of the items does not matter.
 func TestCapCountsPaidAndDirectlyRequestedTokensTogether(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 3)}}, feature("units", 9), tokens("cad", 2, "units"))
 	w.mustRefuse(lease.MaxReached, asUser(withItem(checkout(1, "cad", 1), "units", 2), "ann", "ws"))
@@ -111,7 +112,7 @@ func TestRuleCountsOnlyMatchingVersionsOfARequest(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		rules []lease.Rule
-		want  lease.Reason // empty: granted
+		want  lease.Reason // the refusal reason, or empty if the request must be granted
 	}{
 		{"cap on one version", []lease.Rule{rule(lease.RuleMax, "cad:VERSION=2027.0", user("ann"), 1)}, ""},
 		{"cap on both versions", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}, lease.MaxReached},

@@ -105,9 +105,9 @@ func BenchmarkCheckoutAndCheckIn(b *testing.B) {
 	}
 }
 
-// BenchmarkGrowth reports how much slower a new session's checkout is with 1,000,000 live leases than with 1,000. It
-// alternates between the two ledgers and compares their medians and 99th percentiles. In both, the session and its share
-// key have not been used recently, so the difference is the cost of memory access.
+// BenchmarkGrowth reports how much slower a new session's checkout is with 1,000,000 live leases than with 1,000. It alternates
+// between the two ledgers and compares their medians and 99th percentiles. In both ledgers, neither the session nor its key for
+// seat sharing has been used recently, so the difference is the cost of memory access.
 func BenchmarkGrowth(b *testing.B) {
 	const few, many = 1_000, 1_000_000
 	ledgers := map[int]*lease.Ledger{}
@@ -147,7 +147,8 @@ func BenchmarkRenew(b *testing.B) {
 	}
 }
 
-// BenchmarkRenewAfterFreeze runs one batch of renewals after each Freeze, to measure how much a snapshot slows them down.
+// BenchmarkRenewAfterFreeze runs one batch of renewals after each Freeze (which starts a snapshot), to measure how much a
+// snapshot slows down renewals.
 func BenchmarkRenewAfterFreeze(b *testing.B) {
 	ledger := ledgerWithLeases(b, 1_000_000)
 	b.ReportAllocs()
@@ -172,8 +173,8 @@ func BenchmarkDue(b *testing.B) {
 	}
 }
 
-// BenchmarkDueAfterRenewal searches for expired leases after all leases were renewed, so each key in the expiry index must
-// be corrected once.
+// BenchmarkDueAfterRenewal searches for expired leases after all leases were renewed, so the search must update each outdated
+// deadline in the expiry index once.
 func BenchmarkDueAfterRenewal(b *testing.B) {
 	const live = 100_000
 	ledger := ledgerWithLeases(b, live)
@@ -192,8 +193,8 @@ func BenchmarkDueAfterRenewal(b *testing.B) {
 	}
 }
 
-// BenchmarkDenialAmongDue measures a denial while 100,000 leases of another feature have expired. Those leases should not
-// add to its cost.
+// BenchmarkDenialAmongDue measures a denial while 100,000 leases of another feature have expired. The expired leases should not
+// make the denial slower.
 func BenchmarkDenialAmongDue(b *testing.B) {
 	const live = 100_000
 	cam := feature("cam", 1)
@@ -270,8 +271,8 @@ func BenchmarkMemoryPerLease(b *testing.B) {
 	}
 }
 
-// BenchmarkApplyPolicy applies a policy with the maximum number of patterns or addresses while many different users hold
-// leases. A single log entry must match all of them against the policy.
+// BenchmarkApplyPolicy applies a policy with the maximum number of patterns or addresses while many different users hold leases.
+// A single log entry must match all those users against the policy.
 func BenchmarkApplyPolicy(b *testing.B) {
 	const live = 50_000
 	ledger := ledgerWithLeasesOf(b, live, feature("cad", lease.MaxCount), func(n int) lease.Checkout {
@@ -330,7 +331,8 @@ func mustWait(b *testing.B, ledger *lease.Ledger, n int, items []lease.Item) {
 }
 
 // BenchmarkHandOnAmongWaiting measures a handover in a long queue. The holder checks in, the next waiter gets the seats, and the
-// former holder queues again. The same number of seats is unused but booked, so the ledger also tries other waiters.
+// former holder queues again. Each feature also has one unused seat that is set aside for a job, so the ledger tries to serve
+// further waiters.
 func BenchmarkHandOnAmongWaiting(b *testing.B) {
 	const places = 300
 	for _, items := range []int{1, 64} {
@@ -369,8 +371,8 @@ func BenchmarkApplyPolicyWhileWaiting(b *testing.B) {
 	}
 }
 
-// BenchmarkComeAndGoWhileWaiting measures a session that waits for many features while it checks out many others and
-// immediately checks them in.
+// BenchmarkComeAndGoWhileWaiting measures a session that waits in the queue for many features, while it checks out and
+// immediately checks in many other features.
 func BenchmarkComeAndGoWhileWaiting(b *testing.B) {
 	const wanted, others = 64, 256
 	ledger := manyFeatures(b, wanted+others, 1)
@@ -418,8 +420,8 @@ func BenchmarkCheckoutAmongPatterns(b *testing.B) {
 	}
 }
 
-// Each lease here has its own session, user and host, a sequence number and a share rule. BenchmarkMemoryPerLease measures
-// the same with a million leases.
+// Each lease in this test has its own session, user and host, a sequence number and a share rule. BenchmarkMemoryPerLease
+// measures the heap size per lease with a million leases.
 func TestALeaseTakesLessThan300BytesOfHeap(t *testing.T) {
 	const most = 300
 	live := fullOrShort[uint64](200_000, 50_000)

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// jobStep is a checkout of session n that names the booking "job".
+// jobStep returns a checkout by session n that uses the seats that were booked under the ID "job".
 func jobStep(n byte, name, host, feature string, count int) lease.Checkout {
 	return withBooking(asUser(checkout(n, feature, count), name, host), "job")
 }
@@ -130,7 +130,7 @@ func TestABorrowedSeatKeepsItsJobInARestore(t *testing.T) {
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 ann@pod/wing]")
 }
 
-// mirrorSite is a ledger with a mirror that reports its changes one after another.
+// mirrorSite is a ledger that receives a sequence of usage reports from a third-party license server.
 type mirrorSite struct {
 	*world
 	claim, revision, checkouts uint64
@@ -149,7 +149,7 @@ func (s *mirrorSite) report(pools ...lease.ExternalChange) {
 	s.revision++
 }
 
-// listed adds a new external checkout of one seat to a pool's report.
+// listed adds a new checkout of one seat to a third-party license server's usage report for a pool.
 func (s *mirrorSite) listed(pool lease.ExternalChange, name, host, version string) lease.ExternalChange {
 	s.checkouts++
 	pool.Begun = append(pool.Begun, lease.ExternalCheckout{ID: s.checkouts, User: name, Host: host, Version: version, Count: 1})
@@ -218,7 +218,7 @@ func TestExternalCheckoutByAJobsUserIsCountedInItsOwnPool(t *testing.T) {
 			}
 			other := request("default", 2, "bob", lease.Item{Feature: "cad", Version: "2.0", Count: 1})
 			s.report(s.listed(version("2.0"), "ann", "h", "2.0"))
-			if requested != "" { // without a requested version, the external checkout could be the job's own
+			if requested != "" { // without a requested version, the checkout on the third-party server could be the job's own
 				s.mustRefuse(lease.NoSeats, other)
 			}
 			s.report(s.listed(version("1.0"), "ann", "h", "1.0"))
@@ -251,7 +251,8 @@ func TestExternalCheckoutIsCountedAgainstItsVendorsLicense(t *testing.T) {
 	s.equal("holders", s.leaseList(), "[cad:2027.0=1 bob@desk/mirror:old]")
 }
 
-// The newer lease has the lower table slot. Slots are shared by all tenants, so they must not decide.
+// The newer lease has the lower index in the ledger's lease table. All tenants share that table, so the index must not decide
+// which lease is matched to a checkout on a third-party license server.
 func TestExternalCheckoutIsMatchedToTheOldestLeaseOfItsUser(t *testing.T) {
 	s := newMirrorSite(t, cadPool(3))
 	s.must(checkoutBy(1, "bob", "cad", 1))

@@ -22,7 +22,7 @@ func twoEditions(t *testing.T, seats int) *world {
 	return newWorld(t, soldAs("basic", feature("cad", seats)), soldAs("pro", feature("cad", seats)))
 }
 
-// bookedCounts lists the counts of the oldest booking.
+// bookedCounts lists the seat count of each item in the oldest job booking.
 func (w *world) bookedCounts() string {
 	var counts []int
 	for _, l := range w.ListBookings("", 1)[0].Lines {

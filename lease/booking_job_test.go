@@ -16,7 +16,7 @@ func jobBooking(id string, who lease.Principal, count int) lease.MakeBooking {
 	return lease.MakeBooking{ID: id, Items: []lease.Item{{Feature: "cad", Count: count}}, For: day, Job: lease.Job{Identity: who, Label: "job " + id}}
 }
 
-// The expected results come from checkouts with the same identity.
+// A job's booking must be granted or refused exactly like a checkout by the same user, host, address and project.
 func TestThePolicyTreatsAJobLikeACheckoutWithItsIdentity(t *testing.T) {
 	stranger := lease.Principal{User: "bob", Host: "desk", IP: "10.2.0.9", Project: "tail"}
 	for _, who := range []lease.Subject{user("ann"), {Type: lease.SubjectHost, Name: "node-1"}, {Type: lease.SubjectHost, Name: "10.1.0.7"},

@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// An expired booking blocks nothing, even before the leader has removed it. A request with the same ID creates a new
-// booking, and other bookings can use its seats.
+// A job's booking that has expired blocks nothing, even before the leader has removed it. A request with the expired booking's ID
+// creates a new booking, and other bookings can use the expired booking's seats.
 func TestExpiredBookingDoesNotBlockNewBookings(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	book := lease.MakeBooking{ID: "job-7", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour}
@@ -112,7 +112,7 @@ func TestTheProcessesOfAJobShareItsBookedSeat(t *testing.T) {
 	w.must(bookingFor("ann", "job", "cad", 1))
 	w.must(withBooking(checkoutBy(1, "ann", "cad", 1), "job"))
 	w.must(withBooking(checkoutBy(2, "ann", "cad", 1), "job"))
-	w.mustRefuse(lease.NoSeats, checkoutBy(3, "ann", "cad", 1)) // not part of the job
+	w.mustRefuse(lease.NoSeats, checkoutBy(3, "ann", "cad", 1)) // this checkout does not name the job's booking
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("booked seats in use", w.ListBookings("", 1)[0].Lines[0].Used, 1)
 	w.must(lease.CheckIn{Session: session(2)})
@@ -153,7 +153,7 @@ func TestABookingKeepsSeatsForItsJob(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	w.must(job)
 	w.wait(time.Hour)
-	w.expireDue() // also expires the leases of session 1 and of the job
+	w.expireDue() // expires the lease of session 1 and the job's lease as well as the booking
 	w.equal("bookings", w.BookingCounts(), 0)
 	w.mustRefuse(lease.BookingUnknown, job)
 	w.must(checkout(2, "cad", 3))
@@ -197,7 +197,8 @@ func TestInvalidBookingsAreRefused(t *testing.T) {
 	}
 }
 
-// A job reuses its principal's lingering seats. The seat that it booked still counts as used.
+// A job reuses the seats that linger after a check-in by the same user and host. The seat that was booked for the job still
+// counts as used.
 func TestJobReusesItsPrincipalsLingeringSeats(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 3))
 	w.must(asUser(checkout(1, "cad", 2), "ann", "ws"))

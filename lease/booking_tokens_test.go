@@ -30,9 +30,9 @@ func TestABookingKeepsTheTokensThatItsSeatsCost(t *testing.T) {
 	w := newWorld(t, feature("units", 10), priced("sim", 5, 4), priced("post", 9, 1))
 	w.must(booking("job", lease.Item{Feature: "sim", Count: 2}))
 	w.equal("units in use", w.used("units"), 0)
-	w.mustRefuse(lease.NoSeats, checkout(1, "sim", 1)) // 8 of 10 units are booked
+	w.mustRefuse(lease.NoSeats, checkout(1, "sim", 1)) // 8 of the 10 license tokens are set aside for the job
 	w.mustRefuse(lease.NoSeats, checkout(2, "units", 3))
-	w.must(checkout(3, "post", 2)) // costs the two that are left
+	w.must(checkout(3, "post", 2)) // costs the two license tokens that are left
 	w.must(withBooking(checkout(4, "sim", 1), "job"))
 	w.equal("units in use", w.used("units"), 6)
 	w.mustRefuse(lease.NoSeats, checkout(5, "post", 1))
@@ -90,8 +90,8 @@ func TestBookingUsesOnlySeatsLicensedOutsideASuite(t *testing.T) {
 	}
 }
 
-// The license tokens of version 2025 expire while a job has booked some, and those of 2026 are all in use. The job starts
-// later, with the new tokens. The old pool must be kept for as long as the booking refers to it.
+// The license tokens of version 2025 expire while a job has booked some, and the tokens of version 2026 are all in use. The job
+// starts later, with tokens of 2026. The pool of 2025 must be kept for as long as the booking refers to it.
 func TestPoolIsKeptWhileABookingRefersToIt(t *testing.T) {
 	old, next := feature("units", 4), feature("units", 4)
 	w := newWorld(t, priced("sim", 5, 4))

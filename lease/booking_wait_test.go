@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// waitingJob books one seat of each feature for an hour, and waits up to a minute for the seats.
+// waitingJob returns a request that books one seat of each feature for an hour, and waits up to a minute for the seats.
 func waitingJob(id string, features ...string) lease.HoldBooking {
 	c := lease.HoldBooking{MakeBooking: lease.MakeBooking{ID: id, For: time.Hour}, Wait: time.Minute}
 	for _, f := range features {
@@ -81,7 +81,7 @@ func TestHoldBookingExtendsABookingButDoesNotReviveIt(t *testing.T) {
 		w.equal("remaining", w.must(waitingJob("a")).Booking.Remaining, time.Hour)
 	}
 	w.mustRefuse(lease.InQueue, waitingJob("b", "cad"))
-	for _, id := range []string{"b", "a"} { // one waits, one is booked
+	for _, id := range []string{"b", "a"} { // job "b" waits in the queue, and job "a" already has its seats booked
 		w.mustRefuse(lease.Invalid, waitingJob(id, "mesh"))
 		w.mustRefuse(lease.Invalid, waitingJob(id, "mesh").MakeBooking)
 		w.must(lease.CancelBooking{ID: id})
@@ -153,7 +153,7 @@ func TestFreeSeatCountIsLimitedByFreeLicenseTokens(t *testing.T) {
 func TestRestartedJobStepWaitsForItsOwnBookedSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 8))
 	w.must(bookingFor("ann", "job", "cad", 5))
-	w.must(withBooking(checkoutBy(1, "ann", "cad", 5), "job")) // this step is killed
+	w.must(withBooking(checkoutBy(1, "ann", "cad", 5), "job")) // this job step is then killed, and never checks in its seats
 	restarted := withBooking(checkoutBy(2, "ann", "cad", 5), "job")
 	restarted.Wait = time.Hour
 	w.wantQueuedAt(1, restarted)

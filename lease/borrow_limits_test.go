@@ -95,7 +95,8 @@ func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
 		"the holder's lease expires": func(w *world) { w.wait(4 * time.Minute) },
 	} {
 		w := newWorld(t, feature("cad", 1))
-		w.policy(timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Hour)) // a policy's linger does not apply to kill
+		// A linger time from the policy does not apply to a killed lease.
+		w.policy(timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Hour))
 		w.must(lease.Kill{Refs: []lease.Ref{w.must(checkout(1, "cad", 1)).Leases[0].Ref}})
 		w.equal("alarm while the seat is free", w.hasAlarm("reclaimed"), false)
 		w.must(checkout(2, "cad", 1))
@@ -105,7 +106,8 @@ func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
 	}
 }
 
-// Two leases of one session can share a suite seat, but their component must still fit its own count.
+// Two leases of one session can share a suite seat, but the borrowed seats of each suite component must still fit that
+// component's licensed count.
 func TestBorrowedComponentsFitTheCountOfTheirSuite(t *testing.T) {
 	w := newBorrowWorld(t, studioSuite(2))
 	w.must(lease.RevokeBorrow{ID: w.must(borrow(1, "post", 2*day)).Leases[0].ID})
@@ -144,7 +146,7 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 		name  string
 		rules []lease.Rule
 		term  time.Duration
-		want  lease.Reason // empty: granted
+		want  lease.Reason // the refusal reason, or empty if the request must be granted
 	}{
 		{"no rules", nil, 24 * time.Hour, ""},
 		{"only others are included", []lease.Rule{rule(lease.RuleIncludeBorrow, "cad", user("bob"), 0)}, time.Hour, lease.BorrowOff},
@@ -172,14 +174,15 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 	}
 }
 
-// The low-water mark is the number of seats that may not be borrowed. Ordinary checkouts can still use them.
+// The low-water mark is the number of seats that may not be borrowed. Ordinary checkouts can still use those seats.
 func TestSeatsBelowTheLowWaterMarkCannotBeBorrowed(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, borrowable("cad", 3, 48))
 	w.must(newBorrowKey("first"))
 	first := w.must(borrow(1, "cad", time.Hour)).Leases[0]
 	w.mustRefuse(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
 	w.must(checkout(2, "cad", 1))
-	w.mustRefuse(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour)) // the limit also applies to a seat that the session already holds
+	// The borrow limit applies even to a seat that the session already holds.
+	w.mustRefuse(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
 	w.must(checkout(3, "cad", 1))
 	w.must(lease.ReturnEarly{Ref: first.Ref})
 	w.equal("held and borrowed", w.must(borrow(2, "cad", time.Hour)).Leases[0].State, lease.Borrowed)

@@ -20,7 +20,8 @@ func newBorrowKey(kid string) lease.RotateBorrowKey {
 	return lease.RotateBorrowKey{Kid: kid, Public: [32]byte{kid[0], 1}, Seed: [32]byte{kid[0], 2}}
 }
 
-// newBorrowWorld returns a world with a borrow signing key. By default, it has two seats of cad that may be borrowed for a week.
+// newBorrowWorld returns a test ledger with a key for signing borrow tokens. By default, it has two seats of cad that may be
+// borrowed for a week.
 func newBorrowWorld(t *testing.T, ents ...lease.Entitlement) *world {
 	t.Helper()
 	if len(ents) == 0 {
@@ -48,7 +49,7 @@ func TestBorrowIsGrantedOnlyIfValidAndWithinTheLicense(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		cmd  lease.Borrow
-		want lease.Reason // empty: granted
+		want lease.Reason // the refusal reason, or empty if the request must be granted
 	}{
 		{"shorter than the limit", borrow(1, "cad", 24*time.Hour), ""},
 		{"exactly the limit", borrow(1, "cad", 168*time.Hour), ""},
@@ -107,7 +108,7 @@ func TestBorrowedSeatStaysInUseUntilTheBorrowPeriodEnds(t *testing.T) {
 	w.equal("in use after", w.used("cad"), 0)
 }
 
-// A process that checks in a seat may not know that another process of the same user has borrowed it. The seat can
+// A process that checks in a seat may not know that another process of the same user has borrowed that seat. A borrowed seat can
 // therefore be returned only with its borrow token.
 func TestCheckInDoesNotReturnABorrowedSeat(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 2, 168), feature("mesh", 1))
@@ -158,7 +159,7 @@ func TestDuplicateBorrowRequestIsReplayed(t *testing.T) {
 	w.mustRefuse(lease.StaleRequest, c)
 }
 
-// A user who is excluded after borrowing keeps the seat until the borrow period ends, but cannot renew it.
+// A user whom the policy excludes after borrowing keeps the seat until the borrow period ends, but cannot extend the period.
 func TestRenewBorrowExtendsThePeriodButNeverShortensIt(t *testing.T) {
 	w := newBorrowWorld(t)
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]
@@ -186,8 +187,7 @@ func TestBorrowTokenNamesTheLicenseOfAPackageComponent(t *testing.T) {
 	w.equal("license", w.must(borrow(1, "cad", time.Hour)).Lent.Licence, "L-1")
 }
 
-// The borrow limit applies to a seat that the queue has offered and that its client has not yet collected, as it does to a
-// held seat.
+// The borrow limit applies even to a seat that was granted to a waiting client that has not yet polled for the result.
 func TestBorrowLimitAppliesToASeatOfferedByTheQueue(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 2, 100))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, Expected: lease.AnyVersion})
@@ -198,7 +198,7 @@ func TestBorrowLimitAppliesToASeatOfferedByTheQueue(t *testing.T) {
 	w.mustRefuse(lease.BorrowNoneLeft, borrow(2, "cad", time.Hour))
 }
 
-// Several programs on one laptop share a seat. It counts as borrowed once, until the last of them returns it.
+// Several programs on one laptop share a seat. The seat counts as borrowed once, until the last program returns it.
 func TestASharedSeatIsBorrowedOnce(t *testing.T) {
 	cad := shared("cad", 3, 4)
 	cad.BorrowHours = 100
@@ -219,8 +219,8 @@ func TestASharedSeatIsBorrowedOnce(t *testing.T) {
 	w.mustRefuse(lease.BorrowNoneLeft, borrow(7, "cad", time.Hour))
 }
 
-// After a license is removed, its seats can be neither borrowed nor renewed, even if they are already held or borrowed. No
-// heartbeat could stop their offline use.
+// After a license is removed, its seats cannot be borrowed and their borrow periods cannot be extended, even if the seats are
+// already held or borrowed. Offline use sends no heartbeats, so the server could not stop it.
 func TestBorrowAndRenewalAreRefusedAfterTheLicenseIsRemoved(t *testing.T) {
 	uncounted := borrowable("mesh", 0, 100)
 	uncounted.Uncounted = true
@@ -273,7 +273,7 @@ func TestRevokedBorrowStaysInUseUntilItsPeriodEnds(t *testing.T) {
 	}
 }
 
-// A revoked seat is quarantined until its borrow period ends, but the holder of the borrow token may still return it earlier.
+// A revoked seat stays unavailable until its borrow period ends, but the holder of the borrow token may still return it earlier.
 func TestEarlyReturnFreesARevokedBorrowedSeat(t *testing.T) {
 	w := newBorrowWorld(t)
 	l := w.must(borrow(1, "cad", 24*time.Hour)).Leases[0]

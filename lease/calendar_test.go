@@ -10,7 +10,7 @@ import (
 
 const threeYears = 3 * 365 * day
 
-// expiringWorld has a running program, and a license that expires after 100 days.
+// expiringWorld returns a test ledger with one active lease, and a license that expires after 100 days.
 func expiringWorld(t *testing.T) *world {
 	cad := feature("cad", 5)
 	cad.Expiry = startDate + ms(100*day)

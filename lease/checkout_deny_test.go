@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The Denied event has the same item, principal, vendor and Final flag as the refused request and its refusal.
+// The Denied event has the item, client identity and vendor of the refused request, and the refusal's Final (not retryable) flag.
 func TestDeniedEventDescribesTheRequestAndItsRefusal(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -40,7 +40,7 @@ func TestDeniedEventDescribesTheRequestAndItsRefusal(t *testing.T) {
 	}
 }
 
-// Leases that share a seat have the same Charge number, and other leases have a different one.
+// Lease.Charge identifies a group of seats. It is equal for leases that share a seat, and different for all other leases.
 func TestLeasesThatShareASeatReportTheSameCharge(t *testing.T) {
 	w := newWorld(t, shared("cad", 3, 4))
 	take := func(n byte, user string) lease.Lease {

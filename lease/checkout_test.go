@@ -121,9 +121,9 @@ func TestRepeatedCheckoutOfAHeldFeatureReturnsTheSameLease(t *testing.T) {
 	if again[0].Ref != a.Ref || again[0].Remaining != lease.DefaultProfile.Lifespan || len(again) != 2 {
 		t.Fatalf("again: %+v, was %+v", again, a)
 	}
-	w.mustRefuse(lease.Invalid, checkout(1, "cad", 1)) // another count
+	w.mustRefuse(lease.Invalid, checkout(1, "cad", 1)) // the session already holds cad with a different seat count
 	w.equal("seats in use", w.used("cad"), 2)
-	// A session keeps the principal of its first request, so it cannot share another user's seat by sending a second request.
+	// A session keeps the user and host of its first request, so it cannot share another user's seat by sending a second request.
 	b := w.must(asUser(checkout(1, "cad", 2), "somebody", "else")).Leases[0]
 	w.equal("user", b.Principal.User, a.Principal.User)
 }
@@ -195,13 +195,15 @@ func TestNoSessionJoinsExcessSharedSeatsAfterADowngrade(t *testing.T) {
 	w := newWorld(t, shared("cad", 2, 4))
 	w.must(asUser(checkout(1, "cad", 2), "ann", "ws1"))
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4)), Replace: true})
-	w.mustRefuse(lease.NoSeats, asUser(checkout(2, "cad", 1), "ann", "ws1")) // her seats are excess seats
+	// Ann's two seats exceed the new license's count of one.
+	w.mustRefuse(lease.NoSeats, asUser(checkout(2, "cad", 1), "ann", "ws1"))
 	w.mustRefuse(lease.NoSeats, asUser(checkout(3, "cad", 1), "bob", "ws1"))
 }
 
 func TestALeaseKeepsTheVersionThatWasAskedFor(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	for _, version := range []string{"2019.1", "", "2026.0"} { // each lease reuses the table slot of the previous one
+	// Each lease reuses the previous lease's entry in the ledger's table.
+	for _, version := range []string{"2019.1", "", "2026.0"} {
 		l := w.must(lease.Checkout{Session: session(1), Items: []lease.Item{{Feature: "cad", Version: version, Count: 1}}}).Leases[0]
 		if l.RequestedVersion != version || l.Version != "2026.0" {
 			t.Errorf("asked for %q: the lease says %q of %q", version, l.RequestedVersion, l.Version)
@@ -230,8 +232,8 @@ func TestPartialCheckoutGrantsTheAvailableItems(t *testing.T) {
 	w.mustRefuse(lease.Invalid, d)
 }
 
-// A refused item of a partial checkout uses no seats or license tokens. It does not pay for other items, and its seats
-// remain available to them.
+// A refused item of a partial checkout uses no seats or license tokens. The refused item does not pay for the other items, and
+// the seats that it requested remain available to the other items.
 func TestARefusedItemOfAPartialCheckoutTakesNothing(t *testing.T) {
 	w := newWorld(t, bundle("studio", 1, true, component("paint", 1), component("post", 1)), feature("units", 3), tokens("cad", 3, "units"), tokens("cam", 2, "units"))
 	w.must(checkout(1, "paint", 1))

@@ -26,8 +26,8 @@ func ledgerWithSessions(t *testing.T, n int) *Ledger {
 
 func testSession(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), byte(i >> 8), 1}} }
 
-// A node that never searches for expired leases still corrects the outdated keys in its expiry index. Each log entry
-// corrects a bounded number of them.
+// The expiry index stores lease deadlines, which heartbeats make outdated. Even on a node that never searches for expired
+// leases, each log entry corrects a bounded number of the outdated deadlines.
 func TestEachLogEntryCorrectsABoundedNumberOfExpiryKeys(t *testing.T) {
 	const n = 3 * correctStep
 	ld := ledgerWithSessions(t, n)
@@ -63,7 +63,8 @@ func TestDueStepFindsExpiredLeasesInBoundedSteps(t *testing.T) {
 	for i := 1; i < n; i++ {
 		ld.Apply(3, Renew{Session: testSession(i)})
 	}
-	ld.Header.Now = Time(250 * time.Second) // advances the time without correcting any keys, as if no log entry had been applied
+	// Advance the time without correcting outdated deadlines in the expiry index, as if no log entry had been applied.
+	ld.Header.Now = Time(250 * time.Second)
 	steps := 0
 	for ; ; steps++ {
 		due, done := ld.DueStep(10)
@@ -183,11 +184,11 @@ func TestFreezeDoesNotAffectACheckoutThatReclaimsItsOwnLease(t *testing.T) {
 	}
 }
 
-// A checkout must never be denied while reclaiming an expired lease could help. This applies to leases in a requested
-// pool, in the pool that pays for it, and in any pool that is paid for with the same license tokens.
+// A checkout must never be denied while reclaiming an expired lease could help. That lease may be in a requested pool, in
+// the license token pool that pays for a requested pool, or in any other pool that spends those license tokens.
 func TestCheckoutIsNeverDeniedWhileARelevantLeaseHasExpired(t *testing.T) {
 	seeds, enough, refused := uint64(40), 1000, 0
-	if testing.Short() { // make test-e2e runs all seeds
+	if testing.Short() { // "make test-e2e" runs the test with all 40 seeds
 		seeds, enough = 12, 300
 	}
 	for seed := range seeds {

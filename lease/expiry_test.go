@@ -56,7 +56,7 @@ func TestExpireIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	}
 	w, e := setup()
 	w.must(lease.Renew{Session: session(1)})
-	w.mustRefuse(lease.Fenced, e) // the heartbeat came first
+	w.mustRefuse(lease.Fenced, e) // the heartbeat was applied before the Expire command e
 	w, e = setup()
 	e.Token++
 	w.mustRefuse(lease.Fenced, e)
@@ -66,12 +66,13 @@ func TestExpireIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	w, e = setup()
 	w.must(e)
 	w.must(checkout(2, "cad", 1))
-	w.mustRefuse(lease.Fenced, e) // the command refers to the seat's previous lease
+	w.mustRefuse(lease.Fenced, e) // e would expire the seat's previous lease, which has already ended
 }
 
 func TestFullShareGroupReclaimsAnExpiredLeaseBeforeDenying(t *testing.T) {
 	w := newWorld(t)
-	if err := w.SetLogVersion(1); err != nil { // in later log versions, the session would take another seat instead
+	// From log version 2, a session that cannot join a fully shared seat takes another seat instead.
+	if err := w.SetLogVersion(1); err != nil {
 		t.Fatal(err)
 	}
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 5, 2))})
@@ -145,13 +146,13 @@ func TestDueRespectsItsLimitAndEventuallyExpiresEverything(t *testing.T) {
 			w.must(c)
 		}
 	}
-	w.equal("rounds", rounds, 6) // 20 leases, then 20 sessions
+	w.equal("rounds", rounds, 6) // each round expires up to 7: three rounds for 20 leases, then three for 20 sessions
 	sessions, leases := w.Counts()
 	w.equal("left", sessions+leases, 0)
 }
 
-// A heartbeat does not extend a borrowed or lingering lease. It therefore does not cancel the lease's Expire command, even
-// if it comes first in the log.
+// A heartbeat does not extend a borrowed or lingering lease. The lease's Expire command therefore succeeds even if a
+// heartbeat precedes the command in the log.
 func TestHeartbeatDoesNotPreventExpiryOfAPinnedLease(t *testing.T) {
 	expire := func(w *world) {
 		t.Helper()
@@ -171,7 +172,7 @@ func TestHeartbeatDoesNotPreventExpiryOfAPinnedLease(t *testing.T) {
 	w.wait(10 * time.Second)
 	expire(w)
 
-	// In contrast, a heartbeat collects an offer from the queue, so the offer's Expire command is refused.
+	// A heartbeat does accept a lease that was granted from the queue, so the command to expire that lease is then refused.
 	w = newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))

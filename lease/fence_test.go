@@ -16,7 +16,7 @@ func (w *world) backup() *lease.Ledger {
 	return b
 }
 
-// restore replaces the ledger with a backup of the same cluster, or of another one.
+// restore replaces the ledger with a backup. sameCluster says whether the backup comes from the ledger's own cluster.
 func (w *world) restore(backup *lease.Ledger, sameCluster bool) {
 	backup.Resume(w.Ledger, sameCluster)
 	w.Ledger = backup
@@ -59,7 +59,9 @@ func TestEachFeatureIsFencedForItsOwnLeaseTime(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.wantFence(55*time.Minute, "slow")
 	w.wantFence(115*time.Minute, "ruled")
-	w.wantFence(15*time.Minute, "mesh") // leases of render that the restore lost may be using the same license tokens
+	// After the restore, checkouts of mesh are refused for as long as lost leases of render may still use the license
+	// tokens that both features spend.
+	w.wantFence(15*time.Minute, "mesh")
 }
 
 func TestALicenseInstalledAfterARestoreOfUnknownAgeIsFenced(t *testing.T) {
@@ -123,8 +125,8 @@ func TestAFencedFeatureReportsTheFenceOfItsTokensAndNoFreeSeats(t *testing.T) {
 	}
 }
 
-// After a restore, checkouts are refused until the fence ends, but renewals continue.
-// The cluster simulator checks the same rule as invariant D1.
+// After a restore, checkouts are refused until leases that the backup lacks must have expired (the fence), but renewals
+// continue. The cluster simulator checks this rule as invariant D1.
 func TestFenceBlocksCheckoutsUntilUnknownLeasesHaveExpired(t *testing.T) {
 	wan := feature("cad", 2)
 	wan.Profile = lease.Profiles["wan"]
@@ -163,7 +165,7 @@ func TestRestartedProgramCannotResumeALeaseWhoseCheckInMayBeLost(t *testing.T) {
 			w.Ledger = backup
 			if !known {
 				w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: restarted})
-				for w.FenceLeft("") > 0 { // the running program keeps its seat
+				for w.FenceLeft("") > 0 { // while the restore blocks checkouts, the running program keeps its seat by renewing
 					w.wait(time.Minute)
 					w.must(lease.Renew{Session: session(1)})
 				}

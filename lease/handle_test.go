@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// handleLedger wraps a Ledger for tests of the handles of leases and queue entries.
+// handleLedger wraps a Ledger for tests of handles, the short numbers by which operators refer to leases and queue entries.
 type handleLedger struct {
 	*Ledger
 	t     *testing.T
@@ -39,7 +39,8 @@ func (n *handleLedger) requestSeat(session int) Reply {
 	return n.do(Checkout{Session: testSession(session), Items: []Item{{Feature: "cad", Count: 1}}, Wait: time.Hour})
 }
 
-// handles returns the handles of all leases and queue entries. It checks that each is unique and can be looked up.
+// handles returns the handles (short numeric IDs) of all leases and queue entries. It checks that each handle is unique and
+// can be looked up.
 func (n *handleLedger) handles() map[Handle]bool {
 	n.t.Helper()
 	seen := map[Handle]bool{}
@@ -75,7 +76,7 @@ func TestLeasesAndQueueEntriesShareOneHandleSequence(t *testing.T) {
 	}
 }
 
-// An operator may still be looking at a listing that shows the old handle.
+// A handle is a lease's short numeric ID. An operator may still be looking at output that shows the handle of an ended lease.
 func TestFreedHandleIsNotReusedSoon(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 1)
 	given := map[Handle]bool{}
@@ -89,7 +90,7 @@ func TestFreedHandleIsNotReusedSoon(t *testing.T) {
 	}
 }
 
-// A handle from a listing before the upgrade must not refer to another lease afterward.
+// A handle (short numeric ID) that an operator saw before the upgrade must not refer to another lease afterward.
 func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
 	n := newHandleLedger(t, 1, 5)
 	shown := map[Handle]bool{}
@@ -119,13 +120,14 @@ func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
 	}
 }
 
-// When the handle sequence wraps around, existing leases keep their handles and the sequence skips them.
+// When the counter for handles (short numeric IDs) wraps around, existing leases keep their handles and the counter skips
+// those numbers.
 func TestHandleSequenceSkipsHandlesInUseAfterWrapping(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 1000)
 	for i := range 500 {
 		n.requestSeat(i)
 	}
-	n.Handles = lastHandle - firstHandle - 2 // three are left
+	n.Handles = lastHandle - firstHandle - 2 // three handles are left before the counter wraps around
 	for i := range 300 {
 		n.requestSeat(500 + i)
 	}

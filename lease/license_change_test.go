@@ -79,14 +79,15 @@ func TestLargerReplacementLicenseFreesOnlyTheAdditionalSeats(t *testing.T) {
 	w.must(replace(inVersion(feature("cad", 5), "2027.0")))
 	w.must(checkout(2, "cad", 2))
 	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
-	w.must(lease.InstallLicense{Licence: license("L-2", inVersion(feature("cad", 1), "2028.0"))}) // an additional purchase
+	// The customer buys one more seat under a separate license.
+	w.must(lease.InstallLicense{Licence: license("L-2", inVersion(feature("cad", 1), "2028.0"))})
 	w.must(checkout(3, "cad", 1))
 	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(checkout(4, "cad", 3))
 }
 
-// Seats in use count against the successor whether the old license expired, was superseded or was removed.
+// Seats in use count against the new license whether the old license expired, was superseded or was removed.
 func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 	ending, next := feature("cad", 2), inVersion(feature("cad", 2), "2027.0")
 	ending.Expiry = startDate + lease.Date(day/time.Millisecond)
@@ -121,8 +122,8 @@ func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 	}
 }
 
-// To make up for overuse, seats of the same version are held back first, then those of the next higher versions, and then
-// those of lower versions. Another vendor's seats are never held back.
+// If a pool has more seats in use than are licensed, as many free seats of the feature's other pools are withheld: first of the
+// overused version, then of the next higher versions, and then of lower versions. Another vendor's seats are never withheld.
 func TestOveruseHoldsBackSameThenHigherThenLowerVersions(t *testing.T) {
 	w := newWorld(t, inVersion(feature("cad", 6), "3.0"))
 	w.must(checkout(1, "cad", 5))
@@ -130,7 +131,7 @@ func TestOveruseHoldsBackSameThenHigherThenLowerVersions(t *testing.T) {
 	other := license("L-9", inVersion(feature("cad", 4), "3.5"))
 	other.Vendor = "other"
 	w.must(lease.InstallLicense{Licence: other})
-	variant := inVersion(feature("cad", 1), "3") // the same as 3.0
+	variant := inVersion(feature("cad", 1), "3") // version "3" equals version "3.0"
 	variant.Profile = lease.Profiles["wan"]
 	w.must(replace(inVersion(feature("cad", 1), "1"), inVersion(feature("cad", 1), "2"), variant, inVersion(feature("cad", 2), "4"), inVersion(feature("cad", 3), "5")))
 	held := func() map[string]int {
@@ -149,7 +150,7 @@ func TestOveruseHoldsBackSameThenHigherThenLowerVersions(t *testing.T) {
 	is(0, 0, 1, 2, 3)
 	w.must(replace(inVersion(feature("cad", 1), "1"), inVersion(feature("cad", 1), "2"), variant, inVersion(feature("cad", 2), "4"), inVersion(feature("cad", 1), "5")))
 	is(1, 1, 1, 2, 1)
-	w.must(checkout(2, "cad", 4)) // the other vendor's
+	w.must(checkout(2, "cad", 4)) // gets the four seats of the second vendor, which are not withheld
 	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	is(0, 0, 1, 0, 0)
@@ -181,7 +182,7 @@ func TestCheckoutReclaimsExpiredLeasesOfAReplacedLicense(t *testing.T) {
 	w.must(checkout(2, "cad", 1))
 }
 
-// Seats that a job has booked but not yet checked out move to the pools of the replacement license.
+// Seats that are set aside for a job (a booking) but not yet checked out move to the pools of the replacement license.
 func TestABookingFollowsItsSeatsToTheNewLicense(t *testing.T) {
 	cad := func(version string, n int) lease.Entitlement { return inVersion(feature("cad", n), version) }
 	w := newWorld(t, cad("2026.0", 3), inVersion(feature("units", 9), "1"), priced("sim", 3, 2))
@@ -193,11 +194,12 @@ func TestABookingFollowsItsSeatsToTheNewLicense(t *testing.T) {
 			t.Errorf("%s %s: %d seats are booked, want %d", p.Feature, p.Version, p.Reserved, want)
 		}
 	}
-	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1)) // one is held back, two are booked
+	// Of the three new seats, one makes up for the seat in use under the old license, and two are set aside for the job.
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	w.must(withBooking(withItem(checkout(3, "cad", 2), "sim", 2), "job"))
 	w.equal("units", w.used("units"), 4)
-	// If the new pool has no room, the booking stays in the old one and its job is treated like any other request. Seats that
-	// are already checked out do not move.
+	// If the new license's pool has no room, the booking (seats set aside for a job) stays in the old pool, and the job's
+	// checkout is treated like any other request. Seats that are already checked out do not move.
 	w.must(booking("late", lease.Item{Feature: "sim", Count: 1}))
 	w.must(replace(cad("2028.0", 3), inVersion(feature("units", 4), "3"), priced("sim", 3, 2)))
 	w.mustRefuse(lease.NoSeats, withBooking(checkout(4, "sim", 1), "late"))
@@ -224,7 +226,7 @@ func TestReservationsKeepOnlyWhatIsNotHeldBack(t *testing.T) {
 	w.equal("in use", w.used("cad"), 3)
 }
 
-// endingSoon returns a license entry that expires ten seconds after startDate. Its leases end when it expires.
+// endingSoon returns a license entry that expires ten seconds after startDate and whose leases end at that expiry.
 func endingSoon(name string, count int) lease.Entitlement {
 	e := feature(name, count)
 	e.EndAtExpiry, e.Expiry, e.LingerMin = true, startDate+10_000, time.Hour

@@ -10,7 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// signedBy gives a license a text with one signature line for each key. A key is a byte, which is repeated to form its ID.
+// signedBy gives a license a fake signed text with one signature line for each key. Each key is given as one byte, which is
+// repeated to form the key's ID.
 func signedBy(x lease.License, keys ...byte) lease.License {
 	x.Text = fmt.Appendf(nil, "%s %s %d %v %v\n\n", x.ID, x.Cluster, x.Issued, x.Revoked, x.Entitlements)
 	for _, k := range keys {
@@ -200,7 +201,8 @@ func TestLicensesOfAnEarlierReleaseKeepTheirPool(t *testing.T) {
 	w.must(checkout(1, "cad", 5))
 }
 
-// A vendor can read the denials that name it, so a denial must not carry another vendor's user or token pool.
+// A vendor can read the denial records that name that vendor, so a record must not reveal another vendor's user or license
+// token pool.
 func TestADenialNamesTheVendorWhoseLicenseCoversIt(t *testing.T) {
 	w := newWorld(t)
 	old, current := feature("cad", 1), feature("cad", 1)

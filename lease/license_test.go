@@ -90,8 +90,8 @@ func TestLeasesSurviveAReducedOrRemovedLicenseUntilCheckIn(t *testing.T) {
 	}
 }
 
-// Existing leases keep their pool, but the feature is unlicensed. A request for a higher version is therefore refused with
-// NoFeature, not BadVersion.
+// After a license is removed, its pool remains for the existing leases, but the feature is unlicensed. A request for a
+// higher version is therefore refused with NoFeature, not BadVersion.
 func TestRemovedLicenseIsRefusedAsNoFeatureForAnyVersion(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
@@ -116,7 +116,7 @@ func TestTenantsHaveSeparateLicensesQueuesAndBookings(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.mustRefuse(lease.NoFeature, checkout(2, "mesh", 1))
 	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
-	w.must(in(checkout(3, "cad", 1), "other")) // the other tenant's full pool and its waiter do not block this request
+	w.must(in(checkout(3, "cad", 1), "other")) // the default tenant's full pool and its waiter do not block this request
 	w.must(lease.MakeBooking{Tenant: "other", ID: "j", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
 	w.wantQueuedAt(1, in(waiting(checkout(4, "cad", 1)), "other"))
 	job := checkout(5, "cad", 1)
@@ -144,7 +144,7 @@ func TestLicensesOfOnePoolAddUp(t *testing.T) {
 	}
 }
 
-// Each license is within a pool's seat limit, but their sum must also be within it.
+// No single license entry exceeds the maximum number of seats in a pool, but their sum does, so the pool's total is capped.
 func TestAPoolHasABoundedNumberOfSeats(t *testing.T) {
 	var ents []lease.Entitlement
 	for i := range lease.MaxSeats/lease.MaxCount + 2 {
@@ -270,8 +270,8 @@ func TestSupersedingEntryReplacesEarlierEntriesOfItsVendor(t *testing.T) {
 	w.equal("cad again", w.pool("cad").Total, 11)
 }
 
-// License entries share a pool if and only if their pool keys are equal. Dates, serials, counts and overdraft are not part
-// of the key.
+// License entries share a pool if and only if they agree in vendor, feature, version and terms. Dates, serials, counts and
+// overdraft may differ.
 func TestEntriesWithDifferentTermsGetSeparatePools(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(l *lease.License, e *lease.Entitlement)

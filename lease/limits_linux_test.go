@@ -20,7 +20,8 @@ func threadCPU() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// Both ledgers have the same entries, and are measured in CPU time, so the result does not depend on the machine.
+// The test compares the CPU time of a license change in two ledgers that differ only in whether their license entries
+// supersede others, so the result does not depend on the machine.
 func TestSupersedingEntriesDoNotMakeALicenseChangeQuadratic(t *testing.T) {
 	cost := func(supersedes ...string) time.Duration {
 		ledger := ledgerAtStartDate()
@@ -66,7 +67,7 @@ func (m *lockTimer) locked(step func()) {
 func (m *lockTimer) setUp(c lease.Command) { apply(m.B, m.ledger, c) }
 func (m *lockTimer) apply(c lease.Command) { m.locked(func() { m.setUp(c) }) }
 
-// reapply applies a policy with a group that changes each time, because an unchanged policy costs nothing.
+// reapply applies a policy after adding a group that differs in each round, because applying an unchanged policy takes no work.
 func (m *lockTimer) reapply(c lease.ApplyPolicy, round int) {
 	c.Policy.Groups = append(c.Policy.Groups, lease.PolicyGroup{Name: fmt.Sprint("round", round)})
 	m.apply(c)
@@ -100,7 +101,7 @@ func (m *lockTimer) cappedBookings() {
 	}
 }
 
-// overlappingReservations makes 250 reserved groups and 5,000 leases, of users that are in three groups each.
+// overlappingReservations creates 250 groups with reserved seats, and 5,000 leases whose users are in three groups each.
 func (m *lockTimer) overlappingReservations() (refs []lease.Ref) {
 	const groups, users = 250, 1000
 	m.setUp(install("default", "L", feature("cad", 10_000)))
@@ -152,8 +153,8 @@ func (m *lockTimer) serve(release lease.Command) func(round int) {
 	}
 }
 
-// editions licenses cad in many variants and one seat of mesh. One session holds the mesh seat, and a full queue waits
-// for both features.
+// editions installs licenses for many variants of cad and for one seat of mesh. One session holds the mesh seat, and the
+// queue is filled with requests that wait for both features.
 func (m *lockTimer) editions(pools, seats int, rules ...lease.Rule) {
 	for first := 0; first < pools; first += lease.MaxEntitlements {
 		var lines []lease.Entitlement
@@ -179,14 +180,14 @@ func waiterForEditions(n int) lease.Checkout {
 	return c
 }
 
-// continueQueue measures the first commands that continue deferred queue work.
+// continueQueue measures the next three commands, which continue to serve the waiters that earlier commands did not get to.
 func (m *lockTimer) continueQueue() {
 	for range 3 {
 		m.apply(lease.Tick{})
 	}
 }
 
-// editionCases returns the cases in which a full queue waits for a feature with many pools.
+// editionCases returns the benchmark cases in which a full queue waits for a feature with many pools.
 func editionCases(name string, pools, seats int, rules ...lease.Rule) []limitCase {
 	with := func(operation string, run func(m *lockTimer, round int)) limitCase {
 		return limitCase{name + "-" + operation, func(m *lockTimer) func(int) {
@@ -217,8 +218,8 @@ func editionCases(name string, pools, seats int, rules ...lease.Rule) []limitCas
 	}
 }
 
-// mirroredEditions returns a round in which a mirror reports a new total for one of 200 pools, and a full queue waits for
-// those pools and for a seat of mesh.
+// mirroredEditions sets up 200 pools that mirror a third-party license server, and a full queue that waits for those pools
+// and for a seat of mesh. It returns one benchmark round, which reports a new seat total for one of the pools.
 func (m *lockTimer) mirroredEditions() func(round int) {
 	var pools []lease.ExternalChange
 	for i := range 200 {
@@ -236,7 +237,7 @@ func (m *lockTimer) mirroredEditions() func(round int) {
 	}
 }
 
-// A limitCase prepares a ledger and returns one round of the operation to measure.
+// A limitCase is a case of BenchmarkLimits. It prepares a ledger and returns a function that runs the measured operation once.
 type limitCase struct {
 	name    string
 	prepare func(m *lockTimer) func(round int)
@@ -375,9 +376,8 @@ var otherLimitCases = []limitCase{
 	{"serve-64-item-waiters", func(m *lockTimer) func(int) { return m.serve(m.waiters(lease.MaxItems)) }},
 }
 
-// BenchmarkLimits reports the mean and the longest CPU time for which an operation holds the lock when
-// several limits are reached at once. ns/op also includes the work outside the lock. Run it with
-// make bench-limits.
+// BenchmarkLimits reports the mean and the longest CPU time for which an operation holds the state machine's lock when several of
+// the ledger's size limits are reached at once. ns/op also includes the work outside the lock. Run it with "make bench-limits".
 func BenchmarkLimits(b *testing.B) {
 	for _, c := range limitCases {
 		for _, place := range []string{"alone", "beside"} {

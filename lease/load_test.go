@@ -6,10 +6,11 @@ import (
 	"testing"
 )
 
-// Loading refuses duplicate records, because no index would lead to the seats of the second one.
+// Loading a snapshot fails on duplicate records, because the ledger's indexes could not find the seats of the second record.
 func TestLoaderRejectsDuplicateSessionsAndShareKeys(t *testing.T) {
 	ld := NewLedger()
-	if err := ld.SetLogVersion(1); err != nil { // from log version 2, one principal may have several charges
+	// From log version 2, one user may have several groups of shared seats, so a duplicate share key is no longer an error.
+	if err := ld.SetLogVersion(1); err != nil {
 		t.Fatal(err)
 	}
 	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{

@@ -38,7 +38,7 @@ func TestFencingTokensIncreaseWhenANewPoolTakesTheNameOfARenamedOne(t *testing.T
 	w := newWorld(t, feature("other", 1))
 	claim := w.must(claimBy("a")).Claim
 	w.must(reportOf(claim, 0, cadPool(1)))
-	w.Floor = 1 << 32 // as after a restore, when tokens no longer follow the log index
+	w.Floor = 1 << 32 // raises all fencing tokens above the log index, as a restore does
 	first := w.must(checkout(1, "cad", 1)).Leases[0]
 	renamed := cadPool(1)
 	renamed.Was = renamed.ExternalKey
@@ -77,8 +77,8 @@ func TestCapacityHistoryIsUpdatedWhenAMirrorReportGoesStale(t *testing.T) {
 	stale(false)
 }
 
-// legacySite is a ledger of log version 4 in which a mirror of an earlier release has 10 seats of cad and 2 of fem. Two
-// seats of cad are checked out directly, one is headroom, and a job has one.
+// legacySite returns a ledger of log version 4 in which an earlier release mirrors a third-party license server with 10 seats of
+// cad and 2 of fem. Two seats of cad are checked out directly from that server, one is kept free as headroom, and a job has one.
 func legacySite(t *testing.T, site lease.Policy) *world {
 	w := newWorld(t, feature("other", 1))
 	w.equal("error from setting log version 4", w.SetLogVersion(4), error(nil))
@@ -119,7 +119,7 @@ func TestUpgradeTurnsHiddenMirrorRulesIntoExternalPools(t *testing.T) {
 	w.mustRefuse(lease.Forbidden, impostor)
 	w.must(legacyCheckout(5, 6))
 
-	w.wait(3 * time.Minute) // the process has stopped
+	w.wait(3 * time.Minute) // the mirror process has stopped, so its report of the third-party server becomes stale
 	w.mustRefuse(lease.NoSeats, request("default", 6, "bob", seatOf("fem")))
 	w.must(legacyStatus)
 	w.must(request("default", 7, "bob", seatOf("fem")))

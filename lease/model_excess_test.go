@@ -7,9 +7,10 @@ import (
 	"slices"
 )
 
-// The part of the model that chooses the seats that a smaller license no longer covers.
+// This file is the part of the ledger's reference model that chooses the excess seats: the seats in use that a reduced
+// license no longer covers.
 
-// family returns the pools of a pool's feature, lowest version first.
+// family returns all pools with the same tenant, vendor and feature as the given pool, lowest version first.
 func (m *model) family(of *modelPool) (pools []*modelPool) {
 	for _, p := range m.pools {
 		if p.tenant == of.tenant && p.vendor == of.vendor && p.ent.Feature == of.ent.Feature {
@@ -22,7 +23,8 @@ func (m *model) family(of *modelPool) (pools []*modelPool) {
 	return pools
 }
 
-// unused returns the licensed seats of a pool minus those that are in use and not excess seats.
+// unused returns a pool's licensed seats minus its seats in use. Seats in use do not count if they are marked as exceeding
+// the license, or if only replaced leases hold them.
 func (m *model) unused(p *modelPool) int {
 	n, _, _ := m.total(p)
 	for charge, seats := range p.charges {
@@ -33,12 +35,14 @@ func (m *model) unused(p *modelPool) int {
 	return n
 }
 
-// idle reports whether a charge has only replaced leases. Those can never be renewed, so they displace no program.
+// idle reports whether all leases on a charge (a group of seats that leases share) were replaced by other sessions.
+// Replaced leases can never be renewed, so no running program has to end to make room for them.
 func (m *model) idle(p *modelPool, charge string) bool {
 	return !slices.ContainsFunc(m.leases, func(l *modelLease) bool { return l.pool == p && l.charge == charge && l.replacedUntil == 0 })
 }
 
-// mayJoin reports whether a new session may use the seats of a charge. Idle seats must fit the license, as new seats must.
+// mayJoin reports whether a new session may use a charge (a group of seats that leases share). If no lease on the charge
+// can be renewed, its seats must fit within the license, as newly granted seats must.
 func (m *model) mayJoin(p *modelPool, charge string) bool {
 	overused := func(p *modelPool) bool {
 		total, _, _ := m.total(p)
@@ -106,8 +110,9 @@ func (m *model) keepWhatFits(of *modelPool) {
 	}
 }
 
-// keep keeps the excess seats that fit into the room. The values of p.excess put the fewest seats per
-// program first, and then the most programs.
+// keep removes the excess mark (in use beyond the license) from groups of seats, up to a total of room seats. It prefers
+// the groups with the fewest seats per running program, and then those with the most programs. The values of p.excess
+// encode that order.
 func (p *modelPool) keep(room int) {
 	order := func(x, y string) int { return cmp.Or(p.excess[y]-p.excess[x], p.charges[x][0]-p.charges[y][0]) }
 	for _, charge := range slices.SortedFunc(maps.Keys(p.excess), order) {

@@ -14,11 +14,11 @@ var policyCases = []string{
 	"predicted reserved_for_others", "predicted too_many_requested",
 }
 
-// policyFeatures are the features of a policyProgram. The seats of "mesh" are shared.
+// policyFeatures are the features that the randomized policy test uses. Sessions can share the seats of "mesh".
 var policyFeatures = []string{"cad", "mesh"}
 
-// A policyProgram sends checkouts under changing policies and licenses, and compares them with the model of
-// model_policy_test.go.
+// A policyProgram sends random checkouts under changing policies and licenses, and compares the responses with those of the
+// reference model in model_policy_test.go.
 type policyProgram struct {
 	*modelRun
 	policy lease.Policy
@@ -29,7 +29,9 @@ func runPolicyProgram(r *proptest.Run) {
 	p.install()
 	for range r.Steps(400) {
 		p.wait(r.Seconds(0, 14))
-		for _, cmd := range p.ledger.Due(1000) { // the model does not predict that a denial reclaims them
+		// Expire overdue leases first, because the model does not predict that a checkout reclaims expired leases before it
+		// is denied.
+		for _, cmd := range p.ledger.Due(1000) {
 			p.do(cmd)
 		}
 		n := byte(r.Between(1, 12))
@@ -95,7 +97,7 @@ func (p *policyProgram) stateOf(feature string) featureState {
 	return featureStateOf(p.ledger.Pools(""), leases, p.policy, feature)
 }
 
-// compareCounts compares the seats that are listed as in use and as reserved with the model's.
+// compareCounts checks that the ledger and the reference model agree on the numbers of seats in use and of reserved seats.
 func (p *policyProgram) compareCounts() {
 	for _, name := range policyFeatures {
 		s := p.stateOf(name)
@@ -111,7 +113,8 @@ func (p *policyProgram) compareCounts() {
 	}
 }
 
-// checkout compares the response with the model's, unless the seats are shared or the session already has some.
+// checkout sends a random checkout for session n. It compares the response with the reference model's prediction, unless
+// the feature's seats are shared or the session already holds seats of the feature.
 func (p *policyProgram) checkout(n byte) {
 	name := proptest.Pick(p, policyFeatures...)
 	count := p.Between(1, 3)

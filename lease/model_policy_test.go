@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The part of the model that evaluates policies. It uses no indexes, flow algorithm or counters. It reads the seats in use
-// from the list of leases, and fills reservations one seat at a time.
+// This file is the part of the ledger's reference model that evaluates policies. Unlike the ledger, it uses no indexes,
+// flow algorithm or counters. It reads the seats in use from the list of leases, and fills reservations one seat at a time.
 
 // matchesSubject reports whether a principal matches the subject of a rule.
 func matchesSubject(who lease.Principal, s lease.Subject) bool {
@@ -31,7 +31,7 @@ type featureState struct {
 	status   lease.PoolStatus
 	leases   []lease.Lease // oldest first, which is the order in which lingering seats are reused
 	capacity int           // seats that may be used, overdraft included
-	// charges are the seats and the first holder of each charge.
+	// charges has the seat count and the first holder of each charge (a group of seats that leases share), by charge ID.
 	charges map[uint32]charge
 }
 
@@ -91,7 +91,8 @@ func (s *featureState) unfilled(who lease.Principal, n int) (left int) {
 	for range n {
 		seats = append(seats, who)
 	}
-	owner := make([]int, len(slots)) // for each slot, the index of the seat that fills it plus 1
+	// owner[i] is 1 plus the index of the seat in use that fills reserved seat i, or 0 if no seat fills it.
+	owner := make([]int, len(slots))
 	var place func(seat int, seen []bool) bool
 	place = func(seat int, seen []bool) bool {
 		for i, slot := range slots {
@@ -165,7 +166,7 @@ func (s *featureState) expectedReason(who lease.Principal, n int) lease.Reason {
 // draftCost is the number of license tokens ("units") that a seat of draft costs.
 const draftCost = 2
 
-// cost returns how many seats or license tokens count seats of a feature use in the given pool.
+// cost returns how many seats or license tokens a checkout of count seats of the feature takes from the given pool.
 func cost(feature string, count int, pool string) int {
 	switch {
 	case feature == pool:

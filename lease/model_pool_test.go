@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The part of the model that counts seats and licenses.
+// This file is the part of the ledger's reference model that counts seats and licenses.
 
 func versionNumber(version string) float64 {
 	f, _ := strconv.ParseFloat(version, 64)
@@ -35,12 +35,12 @@ func (m *model) total(p *modelPool) (n int, early, expired bool) {
 	return n, early, expired
 }
 
-// heldBack returns how many seats of a pool are held back because other pools of the feature are overused. Each overused
-// seat holds back one free seat of the same version, or else of the next higher version that has one, or else of the next
-// lower version.
+// heldBack returns how many free seats of a pool are withheld because other pools of the feature have more seats in use
+// than are licensed. For each surplus seat, one free seat is withheld: of the surplus seat's version, or else of the next
+// higher version that has a free seat, or else of the next lower version.
 func (m *model) heldBack(of *modelPool) (n int) {
 	spare := map[*modelPool]int{}
-	var over []float64 // version of each seat
+	var over []float64 // the version of each seat that is in use beyond its pool's licensed count
 	for _, p := range m.pools {
 		if p.tenant != of.tenant || p.vendor != of.vendor || p.ent.Feature != of.ent.Feature {
 			continue
@@ -87,7 +87,7 @@ func (p *modelPool) inUse() (n int) {
 	return n
 }
 
-// shareKey returns the key of the principal's share group, or "" if the principal shares with nobody.
+// shareKey returns a key that is equal for principals who may share a seat, or "" if the principal shares with nobody.
 func (p *modelPool) shareKey(who lease.Principal) string {
 	key := ""
 	for _, f := range []struct {
@@ -105,9 +105,9 @@ func (p *modelPool) shareKey(who lease.Principal) string {
 	return key
 }
 
-// chooseCharge returns the name of the charge that a new session of the principal joins. The charge may not exist yet. If
-// replaces is not nil, the session takes the place of that lease. over is true if the principal has reached the license's
-// session limit.
+// chooseCharge returns the name of the charge (a group of seats that leases share) that a new session of the principal
+// joins. The charge may not exist yet. If replaces is not nil, the session takes the place of that lease. over is true if
+// the principal has reached the license's session limit.
 func (m *model) chooseCharge(p *modelPool, who lease.Principal) (charge string, replaces *modelLease, over bool) {
 	key := p.shareKey(who)
 	if key == "" {
@@ -123,7 +123,8 @@ func (m *model) chooseCharge(p *modelPool, who lease.Principal) (charge string, 
 			}
 		}
 	}
-	preference := func(charge string) int { // larger charges come first, and excess seats last
+	// A new session prefers larger groups of shared seats. Groups that the license no longer covers come last.
+	preference := func(charge string) int {
 		if _, excess := p.excess[charge]; excess {
 			return 0
 		}
@@ -166,8 +167,9 @@ func (p *modelPool) newCharge(key string) string {
 	return fmt.Sprint(key, n)
 }
 
-// replace takes the seat from a lease whose session is silent. Its client may keep using the seat until the lease would
-// have expired, so the lease stays until then. Each charge keeps one such lease, which covers all that were replaced.
+// replace takes the seat from a lease whose session has stopped sending heartbeats. The client may keep using the seat
+// until the lease would have expired, so the lease stays until then. Each group of shared seats keeps only one replaced
+// lease, which stands for all of the group's replaced leases.
 func (m *model) replace(l *modelLease) {
 	end := m.due(l)
 	for _, x := range m.leases {
@@ -320,8 +322,8 @@ func (m *model) remove(c lease.RemoveLicense) *expected {
 	return &expected{}
 }
 
-// dropPools removes pools that have neither a license nor a lease. A later pool of the same name issues fencing tokens
-// above all that were issued so far.
+// dropPools removes pools that have neither a license nor a lease. If such a pool is created again, its fencing tokens are
+// higher than all tokens issued so far.
 func (m *model) dropPools() {
 	had := len(m.pools)
 	m.pools = slices.DeleteFunc(m.pools, func(p *modelPool) bool {

@@ -20,8 +20,8 @@ var sessionCases = []string{
 	"InstallLicense ok", "InstallLicense invalid", "RemoveLicense ok", "preview compared",
 }
 
-// A sessionProgram sends checkouts, heartbeats, check-ins and license changes to the ledger and to the model of
-// model_test.go, which predicts every response. Its clients often send wrong or outdated requests.
+// A sessionProgram sends random checkouts, heartbeats, check-ins and license changes to the ledger and to the reference
+// model in model_test.go, which predicts every response. The simulated clients often send wrong or outdated requests.
 type sessionProgram struct {
 	*modelRun
 	model   *model
@@ -67,12 +67,13 @@ func runSessionProgram(r *proptest.Run) {
 	}
 }
 
-// upTo returns a duration that need not be a whole number of milliseconds.
+// upTo returns a random duration below limit, which need not be a whole number of milliseconds.
 func (p *sessionProgram) upTo(limit time.Duration) time.Duration {
 	return time.Duration(p.IntN(int(limit/time.Millisecond)))*time.Millisecond + time.Duration(p.IntN(1e6))
 }
 
-// passTime advances the ledger and the model. Sometimes the wall clock is wrong for one entry.
+// passTime advances the time of the ledger and the model by d. Sometimes it gives the ledger a wrong wall clock time for
+// one log entry.
 func (p *sessionProgram) passTime(d time.Duration) {
 	millis := func(t lease.Time) lease.Date { return lease.Date(t / 1e6) }
 	before := p.model.now
@@ -82,13 +83,13 @@ func (p *sessionProgram) passTime(d time.Duration) {
 	switch {
 	case !p.clockWasWrong:
 		p.model.calendar = wall
-	case p.OneIn(2): // the date stands still
+	case p.OneIn(2): // the wall clock jumps back, so the ledger's date stands still
 		behind := 1000 * lease.Date(p.IntN(1e7))
 		wall = p.model.calendar - behind
-		if behind > ms(day) { // the calendar does not wait that long for the clocks
+		if behind > ms(day) { // if the wall clock is over a day behind, the ledger's date advances with cluster time
 			p.model.calendar += millis(p.model.now) - millis(before)
 		}
-	default: // the date follows cluster time
+	default: // the wall clock jumps ahead, but the ledger's date advances only with cluster time
 		wall += 1000 * lease.Date(1e4+p.IntN(1e7))
 		p.model.calendar += millis(p.model.now) - millis(before)
 	}
@@ -98,7 +99,7 @@ func (p *sessionProgram) passTime(d time.Duration) {
 	}
 }
 
-// expireAll proposes the expiries that are due, some of them first with a wrong token or revision.
+// expireAll applies all expiry commands that are due. Some are first sent with a wrong fencing token or session revision.
 func (p *sessionProgram) expireAll() {
 	for round := 0; ; round++ {
 		due := p.ledger.Due(3)
@@ -134,7 +135,7 @@ func (p *sessionProgram) falsify(cmd lease.Expire) lease.Expire {
 }
 
 func (p *sessionProgram) command() lease.Command {
-	if p.OneIn(6) { // a duplicate, usually of a recent command
+	if p.OneIn(6) { // sometimes resend an earlier command, usually a recent one
 		age := p.IntN(proptest.Pick(p, 1, 3, 40))
 		return p.sent[max(0, len(p.sent)-1-age)]
 	}
@@ -173,7 +174,7 @@ func (p *sessionProgram) command() lease.Command {
 	return lease.Tick{}
 }
 
-// session returns the session reference for a client's next request. It is usually valid.
+// session returns the session reference for a client's next request. The reference is usually valid.
 func (p *sessionProgram) session(c *modelClient, numbered bool) lease.SessionRef {
 	ref := c.ref
 	ref.Seq = 0
@@ -185,11 +186,11 @@ func (p *sessionProgram) session(c *modelClient, numbered bool) lease.SessionRef
 			ref.Incarnation = 0
 		case x == 2 && c.ref.Incarnation > 1:
 			ref.Incarnation--
-		case x <= 4: // the process restarts
+		case x <= 4: // the client process restarts
 			c.ref.Incarnation++
 			c.ref.Seq = 0
 			ref = c.ref
-		case c.ref.Seq > 1: // a late request
+		case c.ref.Seq > 1: // a delayed request arrives with an old sequence number
 			ref.Seq = c.ref.Seq - 1
 			return ref
 		}
@@ -232,7 +233,7 @@ func (p *sessionProgram) checkout(c *modelClient) lease.Checkout {
 	return cmd
 }
 
-// refs returns nothing, or the leases that a client believes it holds. Some of the references are wrong.
+// refs randomly returns either nil or references to the leases that a client believes it holds, some of them wrong.
 func (p *sessionProgram) refs(c *modelClient) []lease.Ref {
 	if !p.OneIn(2) {
 		return nil
@@ -257,7 +258,8 @@ func (p *sessionProgram) refs(c *modelClient) []lease.Ref {
 	return refs
 }
 
-// forgedExpiry names a live lease too early, or with a wrong token or revision.
+// forgedExpiry returns an Expire command for a live lease. The command comes too early, or has a wrong fencing token or
+// session revision.
 func (p *sessionProgram) forgedExpiry() lease.Command {
 	l := proptest.Pick(p, p.model.leases...)
 	if l == nil {
@@ -270,7 +272,7 @@ func (p *sessionProgram) forgedExpiry() lease.Command {
 	return cmd
 }
 
-// install returns one of three licenses, whose counts, versions and dates change each time.
+// install returns a command that installs one of three licenses, with random counts, versions and dates.
 func (p *sessionProgram) install(id string, replace bool) lease.InstallLicense {
 	cad := lease.Entitlement{Feature: "cad", Version: proptest.Pick(p, "1", "1", "3"), Count: p.Between(1, 4), Share: lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}}
 	if cad.Version == "3" {
@@ -287,7 +289,8 @@ func (p *sessionProgram) install(id string, replace bool) lease.InstallLicense {
 	return lease.InstallLicense{Licence: l, Replace: replace}
 }
 
-// shortened usually turns a RenewMany into the RenewAt that a leader would propose.
+// shortened usually converts a batch of heartbeats (RenewMany) to the compact form (RenewAt) that a leader would propose.
+// It returns other commands unchanged.
 func (p *sessionProgram) shortened(cmd lease.Command) lease.Command {
 	many, ok := cmd.(lease.RenewMany)
 	if !ok || p.OneIn(4) {
@@ -302,11 +305,11 @@ func (p *sessionProgram) shortened(cmd lease.Command) lease.Command {
 	return short
 }
 
-// do applies a command to the ledger and to the model, and compares them.
+// do applies a command to the ledger and to the model, and compares their responses and pools.
 func (p *sessionProgram) do(cmd lease.Command) {
 	p.sent = append(p.sent, cmd)
 	previewed, comparable := p.preview(cmd)
-	if !p.OneIn(2) { // otherwise the command shares the previous log entry
+	if !p.OneIn(2) { // half of the commands start a new log entry, and the others share the previous one
 		p.index++
 	}
 	got, _ := p.apply(p.shortened(cmd))
@@ -319,13 +322,13 @@ func (p *sessionProgram) do(cmd lease.Command) {
 		proptest.Require(previewed == want.reason, "the preview gave %q, but the checkout gave %q", previewed, want.reason)
 		p.Note("preview compared", true)
 	}
-	if !p.OneIn(8) { // otherwise the response is lost
+	if !p.OneIn(8) { // one response in eight is lost, so the client does not learn of its leases
 		p.remember(got)
 	}
 }
 
-// preview returns the refusal that a preview predicts, if the prediction must hold. A preview reclaims no leases and
-// ignores sequence numbers.
+// preview does a dry run of a checkout and returns the predicted refusal reason. comparable is false if the real checkout
+// may differ, because a dry run reclaims no expired leases and ignores sequence numbers.
 func (p *sessionProgram) preview(cmd lease.Command) (reason lease.Reason, comparable bool) {
 	checkout, ok := cmd.(lease.Checkout)
 	if !ok || checkout.Session.Seq != 0 || len(p.ledger.Due(1)) > 0 {
@@ -339,7 +342,7 @@ func (p *sessionProgram) preview(cmd lease.Command) (reason lease.Reason, compar
 	return reason, true
 }
 
-// remember lets clients keep the last eight leases that they were told about.
+// remember adds the leases in a response to their clients' lists. Each client keeps only its last eight leases.
 func (p *sessionProgram) remember(reply lease.Reply) {
 	for _, l := range reply.Leases {
 		c := p.clients[l.Session[0]-1]

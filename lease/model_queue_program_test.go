@@ -17,18 +17,19 @@ var queueCases = []string{
 	"event queued", "event dequeued", "released dequeued", "released linger_over",
 }
 
-// queueFeatures are the counted features of a queueProgram. The uncounted feature "draft" costs "units".
+// queueFeatures are the features with a seat limit in the randomized queue test. The test also has the feature "draft",
+// which has no seat limit but costs license tokens ("units").
 var queueFeatures = []string{"cad", "mesh", "units"}
 
-// A queueProgram has clients that wait, borrow, check in and disappear, and schedulers that book seats. The model of
-// model_queue_test.go checks each command. No seat is shared.
+// A queueProgram simulates clients that wait, borrow, check in and disappear, and job schedulers that set seats aside. The
+// reference model in model_queue_test.go checks each command. No seat is shared.
 type queueProgram struct {
 	*modelRun
 	hasPolicies bool
 	last        view
-	// ofJobs has the leases that were requested with a booking.
+	// ofJobs records for each lease whether its request named a booking (seats that are set aside for a job).
 	ofJobs map[lease.ID]bool
-	// offers has the grants from the queue whose clients have not been heard from since.
+	// offers has the leases that were granted to waiting clients that have sent no request since the grant.
 	offers map[lease.ID]lease.Event
 }
 
@@ -138,7 +139,7 @@ func (p *queueProgram) do(cmd lease.Command) {
 	step := queueStep{cmd: cmd, reply: reply, events: events, before: p.last, after: viewOf(p.ledger), ofJobs: p.ofJobs}
 	p.last = step.after
 	for _, err := range step.check() {
-		if err != nil { // the text before the colon names the invariant
+		if err != nil { // the error text before the colon names the violated invariant
 			invariant, details, _ := strings.Cut(err.Error(), ":")
 			proptest.Require(false, invariant+":%s", details)
 		}
@@ -162,7 +163,8 @@ func senderOf(cmd lease.Command) lease.SessionID {
 	return lease.SessionID{}
 }
 
-// checkNothingOverdue verifies that an offer lasts only one TTL, and that no lease outlasts its grace period.
+// checkNothingOverdue verifies that a lease granted from the queue lasts only one TTL unless its client accepts it, and
+// that no lease outlasts its grace period.
 func (p *queueProgram) checkNothingOverdue() {
 	profile := lease.Profiles["ci"]
 	for _, l := range p.last.leases {

@@ -8,17 +8,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The part of the model that checks the queue and bookings. It states the invariants that must hold across one command,
-// including their interaction with priorities, reservations, caps, license tokens and lingering seats.
+// This file is the part of the ledger's reference model that checks the queue and bookings (seats set aside for jobs). It
+// states the invariants that each command must preserve, taking into account priorities, reservations, caps, license tokens
+// and lingering seats.
 
-// view is the state that the ledger's listings show between two commands.
+// view is the ledger's state between two commands, as its query methods report it.
 type view struct {
 	now      lease.Time
 	policy   lease.Policy
 	entries  []lease.QueueEntry
 	leases   []lease.Lease
 	bookings []lease.Booking
-	pools    map[string]*featureState // one for each of queueFeatures
+	pools    map[string]*featureState // keyed by feature name, for each feature in queueFeatures
 }
 
 func viewOf(b *lease.Ledger) view {
@@ -32,7 +33,8 @@ func viewOf(b *lease.Ledger) view {
 	return v
 }
 
-// free returns how many seats of a pool are neither in use nor booked. It can be negative after a license was reduced.
+// free returns how many seats of a pool are neither in use nor set aside for jobs. The result can be negative after a
+// license was reduced.
 func (v *view) free(pool string) int {
 	n := v.pools[pool].capacity - v.pools[pool].heldBy(lease.Subject{})
 	for _, x := range v.bookings {
@@ -129,8 +131,8 @@ func (s *queueStep) checkOrder() error {
 	return nil
 }
 
-// entryServedBy returns the queue entry that the grant at events[i] serves. For a request that did not wait, it returns
-// the entry that the request would have had. An entry's Dequeued event comes right after its grants.
+// entryServedBy returns the queue entry that the grant at events[i] serves. For a request that did not wait, it returns the
+// entry that the request would have had. The ledger emits an entry's Dequeued event right after the entry's grants.
 func (s *queueStep) entryServedBy(i int) lease.QueueEntry {
 	g := s.events[i]
 	c, _ := s.cmd.(lease.Checkout)
@@ -150,16 +152,17 @@ func (s *queueStep) entryServedBy(i int) lease.QueueEntry {
 	return lease.QueueEntry{Ticket: math.MaxUint64, Priority: s.after.priority(g.Principal), Booking: c.Booking}
 }
 
-// checkNoOvertaking checks that a grant leaves enough seats for all queue entries that were ahead of it.
+// checkNoOvertaking checks that grant g leaves enough seats for all queue entries ahead of own, the entry that g serves.
 func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool string) error {
 	lingered := slices.ContainsFunc(s.events, func(e lease.Event) bool {
 		return e.Release == lease.ReleasedLingerOver && e.Feature == g.Feature && e.Principal == g.Principal
 	})
 	if own.Booking != "" || lingered || len(s.after.pools[pool].rulesFor(lease.RuleReserve, g.Principal)) > 0 {
-		return nil // the grant may have used seats that the earlier entries cannot use
+		return nil // the grant may have used booked, lingering or reserved seats, which earlier queue entries cannot use
 	}
 	for _, e := range s.events {
-		// A grant can make the session's own earlier request invalid. That request was still waiting at the time of the grant.
+		// A grant can invalidate an earlier queued request of the same session. That request was still waiting at the time
+		// of the grant, so only the entries ahead of that request count as overtaken.
 		x, waited := s.before.entry(e.Ticket)
 		invalidated := waited && e.Kind == lease.Dequeued && e.Reason == lease.Invalid && e.Session == g.Session
 		if invalidated && !x.Aside && servedBefore(x, own) && s.mayNeedSeatsOf(x, g) {
@@ -174,7 +177,8 @@ func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool 
 		old, waited := s.before.entry(x.Ticket)
 		claimedBefore := waited && !old.Aside
 		claims := !x.Aside && s.inReach(x, pool)
-		// The grant itself may have made the entry unservable before its deadline, and the command may have added the entry.
+		// Consider whether entry x blocked free seats either before or after the command. The grant itself may have made x
+		// impossible to serve by its deadline, and the command may have only just added x.
 		if (claims || claimedBefore) && s.mayNeedSeatsOf(x, g) {
 			break
 		}
@@ -188,8 +192,8 @@ func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool 
 	return nil
 }
 
-// grantedBehind returns the seats that the command granted after g to entries behind own. Those grants are checked
-// separately, and may be allowed to overtake.
+// grantedBehind returns how many seats the command granted, after grant g, to queue entries behind the entry own. Those
+// later grants are checked separately, and may be allowed to overtake earlier entries.
 func (s *queueStep) grantedBehind(g lease.Event, own lease.QueueEntry, pool string) (seats int) {
 	after := false
 	for i, e := range s.events {
@@ -204,7 +208,7 @@ func (s *queueStep) grantedBehind(g lease.Event, own lease.QueueEntry, pool stri
 // inReach reports whether enough seats of a pool can be free before the deadline of a queue entry.
 func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 	left := s.after.pools[pool].capacity
-	whole := 0 // the items that the session already holds keep their seats too
+	whole := 0 // the seats that the whole request needs, including the items that its session already holds
 	for _, it := range x.Items {
 		whole += cost(it.Feature, it.Count, pool)
 	}
@@ -216,10 +220,11 @@ func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 			left -= cost(l.Feature, l.Count, pool)
 		}
 	}
-	return max(s.before.wants(x, pool), s.after.wants(x, pool)) <= left // a grant to its own session can reduce its need
+	// Use the larger of the entry's needs before and after the command, because a grant to its session can reduce the need.
+	return max(s.before.wants(x, pool), s.after.wants(x, pool)) <= left
 }
 
-// mayNeedSeatsOf reports whether a queue entry waits for a pool in which the session of a grant had seats.
+// mayNeedSeatsOf reports whether queue entry x waits for a pool in which the session that received grant g had other seats.
 func (s *queueStep) mayNeedSeatsOf(x lease.QueueEntry, g lease.Event) bool {
 	return slices.ContainsFunc(slices.Concat(s.before.leases, s.after.leases), func(l lease.Lease) bool {
 		return l.Session == g.Session && l.ID != g.Lease.ID && slices.ContainsFunc(queueFeatures, func(pool string) bool {
@@ -251,8 +256,9 @@ func (s *queueStep) checkNoStarvation() error {
 	return nil
 }
 
-// blockedOnlyBySeats reports whether only a lack of seats can block a queue entry. If an entry lists a feature twice, or
-// its session holds the feature with another count, it is refused when its client repeats the request.
+// blockedOnlyBySeats reports whether a lack of seats is the only thing that can block a queue entry. That is not so if the
+// entry lists a feature twice, or if its session holds a different number of seats of a requested feature. Such a request
+// is refused when the client repeats it.
 func (v *view) blockedOnlyBySeats(x lease.QueueEntry) bool {
 	for i, it := range x.Items {
 		held := v.held(x.Session, it.Feature)
@@ -272,7 +278,8 @@ func (s *queueStep) checkPolicy(i int, pool string) error {
 	}
 	for _, limit := range now.rulesFor(lease.RuleMax, who) {
 		held := now.heldBy(limit.Who)
-		for _, later := range s.events[i+1:] { // later grants may exceed the cap because of a reservation
+		// Leave out the command's later grants, which may exceed the cap because they fill a reservation.
+		for _, later := range s.events[i+1:] {
 			if later.Kind == lease.Granted && matchesSubject(later.Principal, limit.Who) {
 				held -= cost(later.Feature, later.Count, pool)
 			}
@@ -284,14 +291,14 @@ func (s *queueStep) checkPolicy(i int, pool string) error {
 	return nil
 }
 
-// checkConservation checks that used, booked and reserved seats together fit the pool. Only a license or policy change may
-// increase an excess.
+// checkConservation checks that the seats in use, the seats set aside for jobs and the reserved seats together fit in the
+// pool. Only a license or policy change may increase the amount by which they exceed the pool.
 func (s *queueStep) checkConservation() error {
 	switch s.cmd.(type) {
 	case lease.InstallLicense, lease.ApplyPolicy:
 		return nil
 	}
-	// A job's seats return to its booking, even if they filled a reservation.
+	// When a job's lease ends, its seats are set aside for the job again, even if a policy reservation now needs them.
 	rebooked := slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Ended && s.ofJobs[e.Lease.ID] })
 	for _, pool := range queueFeatures {
 		if s.after.free(pool) < min(0, s.before.free(pool)) || !rebooked && s.after.unreserved(pool) < min(0, s.before.unreserved(pool)) {
@@ -301,8 +308,8 @@ func (s *queueStep) checkConservation() error {
 	return nil
 }
 
-// checkRefusal checks that a job is not refused its booked seats, and that a cap or allow list refuses a request only if
-// the model does too.
+// checkRefusal checks that a job is not refused the seats that were set aside for it, and that a cap or allow list refuses
+// a request only if the reference model also refuses the request.
 func (s *queueStep) checkRefusal() error {
 	c, ok := s.cmd.(lease.Checkout)
 	if !ok || s.reply.Refusal == nil || len(c.Items) != 1 || s.before.pools[c.Items[0].Feature] == nil {
@@ -311,7 +318,8 @@ func (s *queueStep) checkRefusal() error {
 	it, reason := c.Items[0], s.reply.Refusal.Reason
 	pool := s.before.pools[it.Feature]
 	claimed := slices.ContainsFunc(s.before.entries, func(x lease.QueueEntry) bool { return x.Aside && s.before.wants(x, it.Feature) > 0 })
-	// These bookings name no user, so a cap applies to the job only when it starts, and the job may have to wait for it.
+	// This test sets seats aside for jobs without naming a user. A cap therefore applies to a job only when the job starts,
+	// and the job may have to wait until its user is below the cap.
 	atCap := pool.expectedReason(c.Principal, it.Count) == lease.MaxReached || claimed && len(pool.rulesFor(lease.RuleMax, c.Principal)) > 0
 	if reason == lease.InQueue && atCap {
 		return nil

@@ -20,7 +20,7 @@ func TestLedgerAgreesWithANaiveModel(t *testing.T) {
 	})
 }
 
-// A modelRun applies the commands of one program to a ledger, and keeps their history for a failure message.
+// A modelRun applies one random sequence of commands to a ledger, and keeps the commands for use in a failure message.
 type modelRun struct {
 	*proptest.Run
 	ledger  *lease.Ledger
@@ -28,7 +28,7 @@ type modelRun struct {
 	history []modelRunItem
 }
 
-// A modelRunItem has either a note or a command.
+// A modelRunItem is one line of the history that a failed run prints. It has either a note or a command.
 type modelRunItem struct {
 	at      lease.Time
 	note    string
@@ -43,7 +43,7 @@ func newModelRun(r *proptest.Run) *modelRun {
 	return m
 }
 
-// apply applies a command in the log entry with the current index, and notes its outcome as a case.
+// apply applies a command at the current log index, and counts its outcome so that the test can check which outcomes occurred.
 func (m *modelRun) apply(cmd lease.Command) (lease.Reply, []lease.Event) {
 	m.history = append(m.history, modelRunItem{at: m.ledger.Now(), cmd: cmd})
 	reply := m.ledger.Apply(m.index, cmd)
@@ -73,10 +73,10 @@ func reasonOrOK(reason lease.Reason) lease.Reason {
 	return reason
 }
 
-// wait advances cluster time. The date stays the same.
+// wait advances the cluster's lease clock by d, but not the calendar date.
 func (m *modelRun) wait(d time.Duration) { m.ledger.Advance(m.ledger.Now().Add(d), startDate) }
 
-// reload continues with a ledger that was loaded from the records of the current one.
+// reload replaces the ledger with a copy that is loaded from a snapshot of it.
 func (m *modelRun) reload() {
 	m.noteInHistory("the ledger is restored from a snapshot")
 	ledger, err := reloaded(m.ledger)

@@ -24,18 +24,19 @@ type model struct {
 
 type modelPool struct {
 	tenant, vendor string
-	ent            lease.Entitlement   // its feature, version, profile and share rule
-	charges        map[string][]int    // seat numbers by the name of their charge
+	ent            lease.Entitlement   // supplies the pool's feature, version, TTL and sharing rule
+	charges        map[string][]int    // the seat numbers of each charge (a group of seats that leases share), by name
 	last           map[int]lease.Token // highest fencing token of each seat
 	seatNanos      uint64
-	excess         map[string]int // the charges that the licenses do not cover, with their number of running programs
+	// excess has the groups of shared seats that the licenses no longer cover. The value ranks a group by its running programs.
+	excess map[string]int
 }
 
 type modelSession struct {
-	ref              lease.SessionRef // Seq is the last one used
+	ref              lease.SessionRef // ref.Seq is the sequence number of the session's last request
 	tenant           string
 	who              lease.Principal
-	lastResult       *expected // result of the request numbered Seq, or nil if there is none yet
+	lastResult       *expected // result of the request with the sequence number ref.Seq, or nil if there is none yet
 	lastKind         string
 	renewed          lease.Time
 	rev              uint64
@@ -47,14 +48,14 @@ type modelSession struct {
 
 type modelLease struct {
 	lease.Ref
-	slot    int // the lowest free slot, which breaks ties between leases that expire together
+	slot    int // the lease's row in the lease table (the lowest free one), which orders leases that expire together
 	handle  int
 	session *modelSession
 	pool    *modelPool
 	charge  string
 	count   int
 	since   lease.Time
-	// replacedUntil is when the lease ends if another session has replaced it on its seats, and 0 otherwise.
+	// replacedUntil is 0 unless another session has taken over this lease's seats. It is then the time at which this lease ends.
 	replacedUntil lease.Time
 }
 
@@ -62,10 +63,10 @@ type modelLease struct {
 type expected struct {
 	reason   lease.Reason
 	granted  []*modelLease
-	fresh    []*modelLease // the leases in granted that are new
+	fresh    []*modelLease // the leases of the granted field that this request created
 	lost     []lease.Lost
-	released []lease.Lost    // with the reason of the release
-	renewed  []lease.Renewed // for each session, only Reason, News and Leases
+	released []lease.Lost    // the leases that the command released, each with the reason
+	renewed  []lease.Renewed // one heartbeat result per session, with only Reason, News and Leases set
 	replayed bool
 }
 
@@ -156,8 +157,8 @@ func (m *model) replay(s *modelSession, seq uint64, kind string) *expected {
 	return again
 }
 
-// matchesLastGrant reports whether the leases of a session's last checkout can be the response to a request for the items.
-// The ledger knows only the feature of a lease that was lost, and nothing about one that was checked in.
+// matchesLastGrant reports whether a repeated checkout for the items matches the leases that the session's last checkout got. Of
+// a lease that has since been lost, the ledger can compare only the feature. Of one that was checked in, it can compare nothing.
 func (m *model) matchesLastGrant(s *modelSession, items []lease.Item) bool {
 	for _, l := range s.lastResult.granted {
 		live := m.live(l.Ref) != nil
@@ -198,7 +199,7 @@ func (m *model) leasesOf(s *modelSession) (out []*modelLease) {
 	return out
 }
 
-// hasLeases reports whether a session has any lease, including one that was replaced.
+// hasLeases reports whether a session has any lease, including one whose seats another session has taken over.
 func (m *model) hasLeases(s *modelSession) bool {
 	return slices.ContainsFunc(m.leases, func(l *modelLease) bool { return l.session == s })
 }
@@ -312,7 +313,7 @@ func (m *model) open(c lease.Checkout) *modelSession {
 type modelPlan struct {
 	pool     *modelPool
 	held     *modelLease
-	charge   string // empty if the user shares with nobody
+	charge   string // names the group of shared seats that the lease joins; empty if the user shares with nobody
 	replaces *modelLease
 }
 
@@ -359,7 +360,7 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 		}
 		total, e, x := m.total(p)
 		switch {
-		case total == 0 && !e && !x: // no license any more
+		case total == 0 && !e && !x: // the pool has no current, future or expired license
 		case versionNumber(p.ent.Version) < versionNumber(it.Version):
 			older = true
 		default:
@@ -400,7 +401,8 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 			reason = r
 		}
 	}
-	for _, old := range m.family(fit[0]) { // the user may still have a seat under a license that was renewed
+	// The user may still have a seat to share in the pool of an old license that has since been renewed.
+	for _, old := range m.family(fit[0]) {
 		renews := func(p *modelPool) bool {
 			return versionNumber(p.ent.Version) >= versionNumber(old.ent.Version) && p.ent.Share == old.ent.Share
 		}
@@ -434,7 +436,7 @@ func (m *model) planIn(p *modelPool, who lease.Principal, count int) (modelPlan,
 	return w, ""
 }
 
-// heartbeat records a heartbeat. The revision stays at 1 until the session has had a lease.
+// heartbeat records a heartbeat and increments the session's revision, which stays at 1 until the session has had a lease.
 func (s *modelSession) heartbeat(now lease.Time) {
 	s.renewed = now
 	if s.rev > 1 {

@@ -6,7 +6,7 @@ import (
 )
 
 // ledgerWithPin returns a ledger in which session 1 holds two leases. The lease in slot 1 has one of the two seats of cad
-// and is pinned with p. The lease of cam is an ordinary one.
+// and has the fixed end time that p specifies. The lease of cam is an ordinary one.
 func ledgerWithPin(t *testing.T, p Pin) *Ledger {
 	t.Helper()
 	ld := NewLedger()
@@ -112,7 +112,7 @@ func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 	}
 }
 
-// A lingering or quarantined lease no longer belongs to its session.
+// A lease that lingers after check-in, or a borrowed lease that was revoked (quarantined), no longer belongs to its session.
 func TestSessionDoesNotHoldALingeringOrQuarantinedLease(t *testing.T) {
 	for _, p := range []Pin{{Kind: PinLingering, End: Time(time.Hour)}, {Kind: PinBorrowed, Revoked: true, End: Time(time.Hour)}} {
 		ld := ledgerWithPin(t, p)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Applying a policy matches all leases within one log entry, so a prefilter must skip most patterns that cannot match.
+// Applying a policy matches every lease against the policy's wildcard patterns within one log entry. To keep that fast, a
+// prefilter must skip most patterns that cannot match.
 func TestPatternPrefilterSkipsMostNonMatchingPatterns(t *testing.T) {
 	has, compared := pairsOf("workstation-t123-berlin"), 0
 	for i := range MaxPolicyPatterns {
@@ -45,7 +46,7 @@ func TestPatternPrefilterNeverSkipsAMatchingPattern(t *testing.T) {
 	}
 }
 
-// Check recomputes the counters for caps and reservations from the charges alone, so it detects any counter that is wrong.
+// Ledger.Check recomputes the counters for caps and reservations from the seats in use alone, so it detects any wrong counter.
 func TestCheckDetectsCorruptPolicyCounters(t *testing.T) {
 	for _, c := range []struct {
 		name  string

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// By Hall's theorem, the number of unfilled reserved seats equals the largest shortfall of any set of reservations. The
-// test computes that by brute force over all sets.
+// By Hall's theorem, the number of unfilled reserved seats equals the largest shortfall of any subset of the reservations:
+// the seats that the subset reserves minus the seats that its users hold. The test computes that shortfall by brute force.
 func TestReservationsAreFilledAsFullyAsPossible(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
@@ -78,7 +78,8 @@ func TestCheckoutNeverTakesASeatThatAnotherReservationNeeds(t *testing.T) {
 			n := 1 + rnd.IntN(12)
 			switch rnd.IntN(20) {
 			case 0:
-				p := Policy{Rules: []Rule{{Kind: RuleMax, Feature: "cad", Who: Subject{Type: SubjectUser, Name: "x"}, Seats: 1}}} // ensures that every pool has rules
+				// This MAX rule matches no test user, and only ensures that every pool has rules.
+				p := Policy{Rules: []Rule{{Kind: RuleMax, Feature: "cad", Who: Subject{Type: SubjectUser, Name: "x"}, Seats: 1}}}
 				for range rnd.IntN(5) {
 					which := []string{"cad", "cad", "cad:VERSION=1", "cad:VERSION=2", "cad:VERSION=3"}[rnd.IntN(5)]
 					p.Rules = append(p.Rules, Rule{Kind: RuleReserve, Feature: which, Who: Subject{Type: SubjectUser, Name: fmt.Sprint("u", rnd.IntN(4))}, Seats: 1 + rnd.IntN(3)})
@@ -96,9 +97,9 @@ func TestCheckoutNeverTakesASeatThatAnotherReservationNeeds(t *testing.T) {
 	}
 }
 
-// Each combination of groups with reservations forms its own class of holders, and there may be thousands of classes.
-// Every checkout runs this computation on every node. It should take a millisecond or two, but takes minutes if failed
-// searches are repeated.
+// Seat holders who match the same reservations form a class, and there may be thousands of classes. Every checkout assigns
+// the holders' seats to reservations, on every node. That should take a millisecond or two, but takes minutes if the
+// algorithm repeats failed searches.
 func TestFillingReservationsIsFastWithThousandsOfHolderClasses(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	want, held := make([]int, MaxReservations), map[class]int{}

@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A booking that names no user is for ann's job, and ann has a reserved seat. When the job starts, its seat fills
-// the reservation, so another seat becomes available.
+// A seat is set aside for Ann's job without naming her, and the policy also reserves a seat for Ann. When the job starts,
+// its seat fills her reservation, so another seat becomes available.
 func TestWaiterIsServedWhenAJobFillsAReservation(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 1)}}, feature("cad", 3))
 	w.must(asUser(checkout(1, "cad", 1), "zoe", "ws"))
@@ -21,8 +21,8 @@ func TestWaiterIsServedWhenAJobFillsAReservation(t *testing.T) {
 	w.wantQueue()
 }
 
-// A booking that names no user is for Ann's job, and Ann has reserved license tokens. When the job starts, its tokens fill
-// the reservation, so other tokens become available.
+// License tokens are set aside for Ann's job without naming her, and the policy also reserves tokens for Ann. When the job
+// starts, its tokens fill her reservation, so other tokens become available.
 func TestWaiterIsServedWhenAJobsTokensFillAReservation(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
@@ -36,8 +36,8 @@ func TestWaiterIsServedWhenAJobsTokensFillAReservation(t *testing.T) {
 	w.wantHolders("draft", 2, 3)
 }
 
-// A reservation applies to the feature, not to one version. A seat of any version fills it, and the unfilled part is held
-// in the highest version, which can serve every request.
+// A reservation applies to the feature, not to one version. A seat of any version fills the reservation. The reserved seats
+// that are not in use are kept free in the highest version, which can serve every request.
 func TestReservationCountsOnceAcrossAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 1), inVersion(feature("cad", 1), "2027.0")
 	fresh2027 := func(c lease.Checkout) lease.Checkout { c.Items[0].Version = "2027.0"; return c }
@@ -80,7 +80,7 @@ func TestReservedSeatOverridesIncludeWhenLingeringOrShared(t *testing.T) {
 		w.must(lease.CheckIn{Session: session(1)})
 		w.must(asUser(checkout(2, "cad", 1), "ann", "ws"))
 		w.equal("seats in use", w.used("cad"), 1)
-		w.mustRefuse(lease.ReservedForOthers, asUser(checkout(3, "cad", 1), "ann", "ws")) // her only reserved seat is in use
+		w.mustRefuse(lease.ReservedForOthers, asUser(checkout(3, "cad", 1), "ann", "ws")) // Ann's only reserved seat is in use
 	})
 	t.Run("shared", func(t *testing.T) {
 		w := newPolicyWorld(t, lease.Policy{Rules: rules}, shared("cad", 2, 4))
@@ -99,19 +99,21 @@ func TestReservedSeatOverridesIncludeWhenLingeringOrShared(t *testing.T) {
 	})
 }
 
-// Ann waits for two features and has reached her cap on the second. She claims no seats of the first feature until
-// she is below that cap.
+// Ann waits for two features and has reached her cap on the second. Until she is below that cap, her request does not keep
+// free seats of the first feature from other users.
 func TestWaiterAtACapDoesNotBlockItsOtherFeatures(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "mesh", user("ann"), 1)}}, feature("cad", 2), feature("mesh", 3))
 	held := w.must(asUser(withItem(checkout(1, "mesh", 1), "cad", 1), "ann", "ws")).Leases[0]
 	w.must(asUser(checkout(3, "cad", 1), "zoe", "ws"))
 	w.wantQueuedAt(1, waiting(withItem(asUser(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
-	w.wantQueuedAt(2, waiting(asUser(checkout(4, "cad", 1), "bob", "ws"))) // behind a waiter that claims no seats
+	// Bob queues behind Ann, who is at her cap and therefore does not keep free seats from him.
+	w.wantQueuedAt(2, waiting(asUser(checkout(4, "cad", 1), "bob", "ws")))
 	w.must(lease.CheckIn{Session: session(3)})
 	w.wantHolders("cad", 1, 4)
 
 	w.wantQueuedAt(2, waiting(asUser(checkout(5, "cad", 1), "eve", "ws")))
-	w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{held.Ref}}) // now she claims both
+	// Ann drops below her cap, so free seats of both cad and mesh are now kept for her waiting request.
+	w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{held.Ref}})
 	w.must(lease.CheckIn{Session: session(4)})
 	w.wantHolders("cad", 1)
 	w.must(lease.CheckIn{Session: session(1)})
@@ -124,13 +126,14 @@ func TestWaiterThatReachesItsCapIsOvertaken(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "mesh", user("ann"), 1)}}, feature("cad", 3), feature("mesh", 3))
 	w.must(asUser(checkout(3, "cad", 2), "zoe", "ws"))
 	w.wantQueuedAt(1, waiting(withItem(asUser(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
-	w.wantQueuedAt(2, waiting(asUser(checkout(4, "cad", 1), "bob", "ws"))) // one seat is free, but Ann's entry claims it
+	// One seat is free, but it is kept for Ann, who is ahead.
+	w.wantQueuedAt(2, waiting(asUser(checkout(4, "cad", 1), "bob", "ws")))
 	w.must(asUser(checkout(1, "mesh", 1), "ann", "ws"))
 	w.wantQueuedAt(1, waiting(withItem(asUser(checkout(2, "cad", 2), "ann", "ws"), "mesh", 1)))
 	w.wantHolders("cad", 3, 4)
 }
 
-// A waiter that could not be served even if all seats were released claims no seats.
+// No free seats are kept for a waiter that could not be served even if all seats were released.
 func TestUnsatisfiableWaiterDoesNotBlockOthers(t *testing.T) {
 	tokens := func(name string, cost int) lease.Entitlement {
 		e := feature(name, 0)
@@ -139,7 +142,7 @@ func TestUnsatisfiableWaiterDoesNotBlockOthers(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name     string
-		reserved int // seats of cad, for another user
+		reserved int // how many seats of cad are reserved for another user
 		asks     lease.Checkout
 		other    string
 	}{
@@ -152,7 +155,8 @@ func TestUnsatisfiableWaiterDoesNotBlockOthers(t *testing.T) {
 				feature("cad", 5), feature("mesh", 1), feature("units", 10), tokens("draft", 6), tokens("solver", 6))
 			w.wantQueuedAt(1, waiting(c.asks))
 			held := w.must(checkout(2, c.other, 1)).Leases[0]
-			w.must(lease.CheckIn{Session: session(2), Refs: []lease.Ref{held.Ref}}) // makes the ledger try the waiter again
+			// The check-in makes the ledger try again to serve the waiting request.
+			w.must(lease.CheckIn{Session: session(2), Refs: []lease.Ref{held.Ref}})
 			w.must(checkout(3, c.other, 1))
 		})
 	}
@@ -165,7 +169,8 @@ func TestWaiterIsServedWhenAPolicyRemovesAReservation(t *testing.T) {
 	w.wantHolders("cad", 1)
 }
 
-// A user who is not on the allow list may wait for a seat that is reserved for the user's group, but claims no other seats.
+// A user who is not on the allow list may wait for a seat that is reserved for the user's group, but does not keep
+// unreserved seats from other users.
 func TestUserOutsideTheAllowListWaitsOnlyForReservedSeats(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{
 		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleInclude, "cad", user("zoe"), 0)}}, feature("cad", 2))
@@ -187,8 +192,8 @@ func TestRefusalSaysHowManySeatsAreAvailable(t *testing.T) {
 	}
 }
 
-// One of the two seats is reserved, whichever version it has. A waiter that needs both versions cannot be served, so it
-// claims neither.
+// A feature has one seat in each of two versions, and one seat of either version is reserved. A waiter that needs both
+// seats can never be served, so neither seat is kept for it.
 func TestWaiterForAllVersionsDoesNotBlockTheUnreservedSeat(t *testing.T) {
 	old, next := feature("cad", 1), feature("cad", 1)
 	old.Version, next.Version = "1.0", "2.0"
@@ -246,7 +251,7 @@ func TestReservationsAndCapsApplyToLicenseTokens(t *testing.T) {
 	w.must(asUser(checkout(4, "cad", 1), "ann", "ws"))
 	w.mustRefuse(lease.NoSeats, asUser(checkout(3, "cad", 2), "eve", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.must(asUser(checkout(3, "cad", 2), "eve", "ws")) // 2 of 12 are still reserved for Ann
+	w.must(asUser(checkout(3, "cad", 2), "eve", "ws")) // 2 of the 12 license tokens are still reserved for Ann
 	w.must(lease.CheckIn{Session: session(4)})
 	w.mustRefuse(lease.ReservedForOthers, asUser(checkout(5, "cad", 1), "dan", "ws"))
 	w.wait(10 * time.Minute)

@@ -37,11 +37,12 @@ func TestPolicySetsTheTTLAndGracePeriodOfNewLeases(t *testing.T) {
 	// A later policy does not shorten existing leases.
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{}, Expected: 1})
 	w.wait(39 * time.Second)
-	w.equal("due", w.expireDue(), 1) // Ann's lease of mesh expires; those with a TTL and grace period of 20 s each last until 40 s
+	// Only Ann's lease of mesh has expired after 39 s. The leases with a TTL of 20 s and a grace period of 20 s last until 40 s.
+	w.equal("due", w.expireDue(), 1)
 	w.wait(time.Second)
 	w.equal("due", w.expireDue(), 3)
 	w.equal("cad", w.used("cad"), 0)
-	// A new lease that reuses the table slot of an expired one does not inherit its TTL.
+	// A new lease that reuses an expired lease's row in the lease table does not inherit the expired lease's TTL.
 	l := w.must(asUser(checkout(9, "cad", 1), "ann", "ws")).Leases[0]
 	w.equal("TTL without a policy", l.Remaining, lease.DefaultProfile.Lifespan)
 }
@@ -60,7 +61,7 @@ func TestASeatLingersForItsPrincipal(t *testing.T) {
 			w.must(asUser(checkout(3, "cad", 1), "ann", "ws")) // reuses the lingering seat
 			w.equal("seats in use", w.used("cad"), 1)
 			w.must(lease.CheckIn{Session: session(3)})
-			w.must(asUser(checkout(3, "cad", 1), "ann", "ws")) // the same session can reuse it too
+			w.must(asUser(checkout(3, "cad", 1), "ann", "ws")) // the session that checked in can also reuse the lingering seat
 			w.must(lease.CheckIn{Session: session(3)})
 			w.wait(59 * time.Second)
 			w.mustRefuse(lease.NoSeats, asUser(checkout(2, "cad", 1), "bob", "ws"))
@@ -124,20 +125,20 @@ func TestOverdraftMustBeAllowedByBothLicenseAndPolicy(t *testing.T) {
 	ent.Overdraft = 2
 	w := newWorld(t, ent)
 	w.must(checkout(1, "cad", 2))
-	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1)) // no policy allows it
+	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1)) // the license has an overdraft, but no policy allows its use
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 1)}}})
 	l := w.must(checkout(2, "cad", 1)).Leases[0]
 	w.equal("flagged", l.Overdraft, true)
 	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 9)}}, Expected: 1})
 	w.must(checkout(3, "cad", 1))
-	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1)) // never more than the license says
+	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1)) // the policy allows an overdraft of 9, but the license only 2
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("flagged", w.must(checkout(4, "cad", 1)).Leases[0].Overdraft, false)
 }
 
-// The policy's overdraft limit applies to the whole feature, not to each version. The highest version gets its share
-// first, because its seats can serve every request.
+// The policy's overdraft limit applies to the whole feature, not to each version. The overdraft is allotted to the highest
+// version first, because that version's seats can serve every request.
 func TestOverdraftIsAllowedOnceForAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 1), inVersion(feature("cad", 1), "2027.0")
 	old.Overdraft, fresh.Overdraft = 2, 2
@@ -210,7 +211,7 @@ func TestExplainPolicyDescribesEachRulesCurrentEffect(t *testing.T) {
 	w.equal("the last rule within the limit is ignored", strings.Contains(list[len(list)-2].Now, "is ignored"), false)
 	list = w.ExplainPolicy(lease.Policy{Groups: groups})
 	w.equal("idle group", list[1].Now, "no rule uses this group")
-	w.equal("policy", w.Policy("").Version, uint64(0)) // nothing changed
+	w.equal("policy", w.Policy("").Version, uint64(0)) // ExplainPolicy did not apply any policy
 }
 
 func TestALicenseBoundsTheLeaseTimeOfAPolicy(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// newPolicyWorld returns a world with the given license entries and policy.
+// newPolicyWorld returns a test ledger with the given license entries and policy.
 func newPolicyWorld(t *testing.T, p lease.Policy, ents ...lease.Entitlement) *world {
 	t.Helper()
 	w := newWorld(t, ents...)
@@ -212,8 +212,8 @@ func (w *world) wantReserved(feature string, want int) {
 	w.equal("reserved", n, want)
 }
 
-// Ann matches both her own reservation and her group's. Her seat fills only one of them, and the group's seat must remain
-// available to Bob.
+// Ann matches both her own reservation and her group's. Her seat fills only one of the two, and the group's reserved seat
+// must remain available to Bob.
 func TestSeatFillsOnlyOneOfSeveralMatchingReservations(t *testing.T) {
 	p := lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{
 		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleReserve, "cad", user("ann"), 1),
@@ -249,7 +249,7 @@ func TestACapCountsAllItemsOfARequest(t *testing.T) {
 	w.must(c)
 }
 
-// A rule for a feature applies to the seats of all its pools, however they are licensed and requested.
+// A policy rule for a feature applies to the seats of all the feature's pools, however the seats are licensed and requested.
 func TestCapsAndExclusionsHoldInEveryKindOfPool(t *testing.T) {
 	parts := []lease.Component{{Feature: "cad", Count: 1}}
 	for kind, change := range map[string]func(l *lease.License, e *lease.Entitlement){
@@ -296,7 +296,8 @@ func TestAGroupAndAHostGroupShareANameFromLogVersion5(t *testing.T) {
 	if err := w.SetLogVersion(4); err != nil {
 		t.Fatal(err)
 	}
-	w.mustRefuse(lease.Invalid, lease.ApplyPolicy{Policy: p}) // as on the nodes that have not been upgraded
+	// Log version 4 refuses a user group and a host group of the same name, as nodes that have not been upgraded do.
+	w.mustRefuse(lease.Invalid, lease.ApplyPolicy{Policy: p})
 	if f := w.ExplainPolicy(p)[0]; f.Severity != lease.FindingError || !strings.Contains(f.Now, "log version 5") {
 		t.Errorf("%+v", f)
 	}

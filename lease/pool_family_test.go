@@ -15,7 +15,7 @@ func editions(e lease.Entitlement, version string) []lease.Entitlement {
 	return []lease.Entitlement{basic, pro}
 }
 
-// edition is a checkout of one seat of cad in a variant, by the user of session n.
+// edition returns a checkout by session n of one seat of cad in the named variant.
 func edition(n byte, name string) lease.Checkout {
 	return accepting(checkout(n, "cad", 1), lease.Accept{Variant: name})
 }
@@ -57,7 +57,8 @@ func TestARenewalIsCountedAgainstItsOwnEdition(t *testing.T) {
 	}
 }
 
-// Without end-at-expiry, the old programs keep running however the renewal is counted.
+// The license lacks the end-at-expiry term, so running programs keep their seats after the renewal in any case. The test
+// checks which edition's new seats they count against.
 func TestARenewalOfTwoEditionsGrantsTheLicensedSeatsOfEach(t *testing.T) {
 	renewed := func(t *testing.T) *world {
 		w := newWorld(t, editions(feature("cad", 1), "2026.0")...)
@@ -126,7 +127,8 @@ func TestAnotherEditionDoesNotHideAnExpiry(t *testing.T) {
 	}
 }
 
-// A FlexNet renewal with another VENDOR_STRING has another variant, although it is the same product.
+// If a renewed FlexNet license has a different VENDOR_STRING, it is imported as a different variant of the same product.
+// The old variant's seats in use must count against the new variant.
 func TestAVariantThatReplacesAnotherHoldsBackItsSeats(t *testing.T) {
 	w := newWorld(t, variant("site A", feature("cad", 2)))
 	w.must(checkout(1, "cad", 1))

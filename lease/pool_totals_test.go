@@ -11,7 +11,7 @@ import (
 
 func TestPoolListsUpcomingExpiriesExceptForRenewedSeats(t *testing.T) {
 	type lines = []lease.Entitlement
-	on := func(days int) lease.Date { // days from today; 0 means no date
+	on := func(days int) lease.Date { // returns the date that many days from today, or no date for 0
 		if days == 0 {
 			return 0
 		}
@@ -33,7 +33,7 @@ func TestPoolListsUpcomingExpiriesExceptForRenewedSeats(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		lines lines
-		want  string // VERSION:SEATS@DAY, and the kinds of alarms
+		want  string // each expiry as VERSION:SEATS@DAY, followed by the kinds of the raised alarms
 	}{
 		{"permanent", lines{cad("1", 5, 0, 0)}, ""},
 		{"two purchases", lines{cad("1", 5, -362, 3), cad("1", 5, -100, 265)}, "1:5@3 1:5@265"},

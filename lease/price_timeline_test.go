@@ -150,7 +150,7 @@ func TestTheDatesOfPricesAreLimited(t *testing.T) {
 	w.must(priceFrom(0, 1))
 }
 
-// equalText is like equal, but also accepts slices.
+// equalText is like world.equal, but compares the printed values, so it also accepts slices.
 func (w *world) equalText(what string, got, want any) {
 	w.t.Helper()
 	w.equal(what, fmt.Sprint(got), fmt.Sprint(want))

@@ -64,8 +64,8 @@ func TestLeasesAreListedByFilterAndPage(t *testing.T) {
 	}
 }
 
-// handlesWith lists the leases that a search for a handle should find: the lease with that handle, and those whose user or
-// host contains the number.
+// handlesWith lists the leases that a text search for a handle (a lease's short numeric ID) should find: the lease with
+// that handle, and the leases whose user or host contains that number.
 func handlesWith(w *world, h lease.Handle) (found []lease.Lease) {
 	all, _ := w.Leases(lease.Filter{}, 0, 100)
 	for _, l := range all {
@@ -115,7 +115,8 @@ func TestVerifyRequiresTheCurrentFencingToken(t *testing.T) {
 	}
 }
 
-// The property-based tests compare previews with the checkouts that follow them. This test checks the details of a preview.
+// A preview is a dry run of a checkout. The property-based tests compare previews with real checkouts, and this test checks
+// the details of a preview.
 func TestPreviewSaysWhatEachItemWouldGet(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))

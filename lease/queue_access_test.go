@@ -95,7 +95,8 @@ func TestAWaiterClaimsLicenseTokensOnceForSeveralPools(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkout(4, "units", 1))
 }
 
-// Ann may use only the pool whose seat lingers beyond her deadline, so she must not hold back the other feature.
+// Ann waits for cad and mesh. The only seat of cad that she may use lingers beyond her deadline, so the free seat of mesh
+// must not be kept for her.
 func TestAPoolThatAWaiterMayNotUseDoesNotMakeItServable(t *testing.T) {
 	for _, kind := range []lease.RuleKind{lease.RuleExclude, lease.RuleMax} {
 		lingering := feature("cad", 1)

@@ -22,8 +22,8 @@ func TestHolderOvertakesAWaiterThatNeedsItsSeats(t *testing.T) {
 	w.wantHolders("solver", 2)
 }
 
-// The waiter needs the seat of either holder. If both holders waited behind it, they would deadlock, so the second one
-// overtakes it.
+// Two sessions hold the seats of cad, and a waiter needs one of those seats and the solver. If both holders queued for the
+// solver behind the waiter, all three would deadlock, so the second holder overtakes the waiter.
 func TestTwoHoldersDoNotDeadlockWithAWaiter(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("solver", 1))
 	w.must(checkout(1, "cad", 1))
@@ -39,7 +39,7 @@ func TestAWaiterThatCannotBeServedInTimeBlocksNobody(t *testing.T) {
 	w.wantQueuedAt(1, waiting(checkout(2, "cad", 10)))
 	w.must(checkout(3, "cad", 1))
 
-	// If the seat is borrowed while the request waits, the request also stops claiming its other features.
+	// If the seat that a request waits for gets borrowed, free seats of the request's other features are no longer kept for it.
 	w = newBorrowWorld(t, borrowable("cad", 1, 168), feature("solver", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 1), "solver", 1)))
@@ -47,7 +47,7 @@ func TestAWaiterThatCannotBeServedInTimeBlocksNobody(t *testing.T) {
 	w.must(borrow(1, "cad", 168*time.Hour))
 	w.wantHolders("solver", 3)
 
-	// If the borrowed seat returns before the request's deadline, the request keeps its claim.
+	// If the borrowed seat returns before the waiting request's deadline, the free seats are still kept for that request.
 	w = newBorrowWorld(t, borrowable("cad", 10, 168))
 	w.must(borrow(1, "cad", 30*time.Second))
 	w.wantQueuedAt(1, waiting(checkout(2, "cad", 10)))

@@ -10,7 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The first item takes the license tokens that the second needs, until a seat that costs nothing becomes free.
+// A request for cad and draft waits, because cad would use the license tokens that draft needs. The request is served when
+// a seat of cad that costs no tokens becomes free.
 func TestAFreeSeatForAnEarlierItemServesAWaiter(t *testing.T) {
 	w := newWorld(t, feature("units", 4), feature("cad", 1), inVersion(tokenPriced("cad", 2), "2027.0"), tokenPriced("draft", 2))
 	w.must(checkout(1, "cad", 1))
@@ -20,7 +21,8 @@ func TestAFreeSeatForAnEarlierItemServesAWaiter(t *testing.T) {
 	w.wantHolders("draft", 3)
 }
 
-// Session 3 needs one of the two seats of cad. Once both holders of cad wait, they may overtake it.
+// Session 3 waits for mesh and for one of the two seats of cad. Once both holders of cad are also waiting, they may
+// overtake session 3.
 func TestAHolderIsServedWhenAnotherHolderStartsToWait(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1), feature("paint", 1))
 	w.must(checkout(1, "cad", 1))
@@ -85,8 +87,8 @@ func TestASessionThatHoldsASeatCanJoinTheWaitersOfACap(t *testing.T) {
 	w.wantQueuedAt(2, waiting(checkoutBy(2, "ann", "mesh", 1)))
 }
 
-// The job waits for more seats than it booked, or for a feature that it did not book. Lingering seats of another tenant
-// must not change the result.
+// Seats are set aside for a job (a booking), but the job waits for more seats or for another feature. Canceling the booking
+// must end the wait, whether or not another tenant has lingering seats.
 func TestAJobStopsWaitingWhenItsBookingEnds(t *testing.T) {
 	for _, booked := range []string{"cad", "mesh"} {
 		for _, linger := range []time.Duration{0, time.Hour} {
@@ -111,8 +113,8 @@ func TestAJobStopsWaitingWhenItsBookingEnds(t *testing.T) {
 	}
 }
 
-// backlogWorld returns a ledger in which 300 requests wait for a feature with 200 pools, which are all full. The command
-// that it returns licenses seats for all of them.
+// backlogWorld returns a ledger in which 300 requests wait for a feature with 200 pools, which are all full. It also
+// returns a command that installs a license with enough seats for all 300 requests.
 func backlogWorld(t *testing.T) (*world, lease.Command) {
 	w := newWorld(t)
 	var lines []lease.Entitlement

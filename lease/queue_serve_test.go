@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// If a session checks in an item of its queued request, the queue entry claims that item again, ahead of all later
-// entries. This also applies to the license tokens that pay for the item.
+// If a session checks in a feature that its own queued request also needs, the freed seats are kept for that request, ahead
+// of all later requests. So are the license tokens that pay for the feature.
 func TestQueueEntryClaimsAnItemAgainAfterItsSessionReleasesIt(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
@@ -51,7 +51,8 @@ func TestQueueEntryCountsItemsThatItsSessionAlreadyHolds(t *testing.T) {
 	}
 }
 
-// A waiter claims only pools that are large enough for its request. Free seats in smaller pools remain available to others.
+// Free seats are kept for a waiter only in pools that are large enough for its request. Free seats in smaller pools remain
+// available to other requests.
 func TestWaiterDoesNotClaimAPoolThatIsTooSmallForIt(t *testing.T) {
 	small, large := feature("cad", 2), feature("cad", 3)
 	small.Version, large.Version = "1.0", "2.0"
@@ -83,8 +84,8 @@ func TestExpiredQueueEntryDoesNotBlockOtherRequests(t *testing.T) {
 	w.wantQueue()
 }
 
-// A client does not yet know about a seat that the queue has offered to it. Checking in another lease, successfully or
-// not, therefore does not accept the offer, and neither does a batched heartbeat. The offer still expires after one TTL.
+// A client does not yet know about a seat that it was granted from the queue (an offer). Checking in another lease, successfully
+// or not, therefore does not accept the offer, and neither does a batched heartbeat. The offer still expires after one TTL.
 func TestCheckInAndBatchedHeartbeatDoNotCollectAnOffer(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -69,7 +69,7 @@ func TestQueueIsServedFirstInFirstOut(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.wantHolders("cad", 2)
 	w.wantQueue(3)
-	got := w.must(numbered(waiting(checkout(2, "cad", 1)), 1)) // collects the offered lease
+	got := w.must(numbered(waiting(checkout(2, "cad", 1)), 1)) // repeating the request returns the lease granted from the queue
 	w.equal("leases", len(got.Leases), 1)
 	w.equal("replayed", w.must(numbered(waiting(checkout(2, "cad", 1)), 1)).Replayed, true)
 	w.must(lease.CheckIn{Session: session(2)})
@@ -104,8 +104,8 @@ func TestSmallRequestsDoNotStarveALargeOne(t *testing.T) {
 	w.wantQueue(1, 2, 3)
 }
 
-// A request that waits for two features claims the free seats that it needs of the available one, so that nobody takes
-// them in the meantime. Seats beyond that claim remain available to others.
+// If a request waits for two features and only one has free seats, the seats that the request needs of that feature are
+// kept for it in the meantime. The feature's other seats remain available.
 func TestMultiFeatureWaiterGetsAllItemsAtOnceWithoutDeadlock(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
@@ -113,7 +113,8 @@ func TestMultiFeatureWaiterGetsAllItemsAtOnceWithoutDeadlock(t *testing.T) {
 	w.equal("holds nothing meanwhile", w.used("cad"), 0)
 	w.must(checkout(3, "cad", 1))
 	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1))
-	w.wantQueuedAt(2, waiting(withItem(checkout(5, "mesh", 1), "cad", 1))) // the same features in the opposite order
+	// Session 5 requests the same two features as the first waiter, in the opposite order.
+	w.wantQueuedAt(2, waiting(withItem(checkout(5, "mesh", 1), "cad", 1)))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.wantHolders("mesh", 2)
 	w.wantHolders("cad", 2, 3)
@@ -129,7 +130,7 @@ func TestQueueEntryExpiresAtItsDeadline(t *testing.T) {
 	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
 	w.wait(59 * time.Second)
 	w.equal("due", len(w.Due(10)), 0)
-	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1))) // moves the deadline to a minute from now
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1))) // repeating the request moves its deadline to a minute from now
 	w.wait(59 * time.Second)
 	w.equal("due", len(w.Due(10)), 0)
 	w.wait(time.Second)
@@ -205,7 +206,8 @@ func TestUncollectedOfferExpiresAfterOneTTL(t *testing.T) {
 	if !slices.Equal(why, []lease.Release{lease.ReleasedNormal, lease.ReleasedDequeued}) {
 		t.Error(why)
 	}
-	w.must(lease.Renew{Session: session(3)}) // collects the offer, which then has a full TTL and grace period
+	// The heartbeat accepts the lease that was granted from the queue, which then has a full TTL and grace period.
+	w.must(lease.Renew{Session: session(3)})
 	w.wait(239 * time.Second)
 	w.expireDue()
 	w.wantHolders("cad", 3)
@@ -219,14 +221,15 @@ func TestLeaveCloseAndNonWaitingRetryRemoveAQueueEntry(t *testing.T) {
 	w.wantQueuedAt(3, waiting(checkout(4, "cad", 1)))
 	w.must(lease.Leave{Session: session(3)})
 	w.wantQueue(2, 4)
-	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1)) // a repeat without a wait is the last attempt, and removes the entry
+	// Repeating a queued request without a wait time is a last attempt, and removes the request from the queue.
+	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1))
 	w.wantQueue(2)
 	w.wantQueuedAt(2, waiting(checkout(4, "cad", 1)))
 	w.must(lease.CheckIn{Session: session(2), Close: true})
 	w.wantQueue(4)
 	w.must(lease.CheckIn{Session: session(1)})
 	w.wantHolders("cad", 4)
-	w.must(lease.Leave{Session: session(4)}) // also releases the seat that was offered in the meantime
+	w.must(lease.Leave{Session: session(4)}) // leaving the queue also releases the seat that was granted in the meantime
 	w.wantHolders("cad")
 }
 
@@ -238,7 +241,7 @@ func TestLicenseChangeServesWaitersAndDropsUnlicensedOnes(t *testing.T) {
 	w.wantQueuedAt(1, waiting(checkout(4, "mesh", 1)))
 	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("cad", 2))})
 	w.wantHolders("cad", 1, 3)
-	w.wantQueue() // no license has mesh any more
+	w.wantQueue() // the request for mesh was dropped, because mesh is no longer licensed
 	w.mustRefuse(lease.NoFeature, waiting(checkout(4, "mesh", 1)))
 }
 
@@ -262,7 +265,8 @@ func TestRequestThatCanNeverBeGrantedIsNotQueued(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.mustRefuse(lease.NoFeature, waiting(withItem(checkout(2, "cad", 1), "mseh", 1)))
 	w.wantQueuedAt(1, waiting(asUser(checkout(3, "cad", 1), "ann", "ws")))
-	w.mustRefuse(lease.Excluded, waiting(withItem(asUser(checkout(3, "cad", 1), "bob", "ws"), "mesh", 1))) // the session still belongs to Ann
+	// The request names Bob, but session 3 still belongs to Ann, who is excluded from mesh.
+	w.mustRefuse(lease.Excluded, waiting(withItem(asUser(checkout(3, "cad", 1), "bob", "ws"), "mesh", 1)))
 	w.wantQueue(3)
 }
 
@@ -298,7 +302,7 @@ func TestReloadedLedgerDequeuesASessionsEntriesInTheSameOrder(t *testing.T) {
 	w.equal("events", fmt.Sprint(other.TakeEvents()), fmt.Sprint(w.TakeEvents()))
 }
 
-// A free seat that is reserved for a waiter goes to that waiter. Earlier waiters can neither take it nor block it.
+// A free seat that is reserved for a waiter goes to that waiter. Earlier waiters can neither take nor block the seat.
 func TestWaiterGetsItsReservedSeatAheadOfEarlierWaiters(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 1))
@@ -313,7 +317,7 @@ func TestWaiterGetsItsReservedSeatAheadOfEarlierWaiters(t *testing.T) {
 	w.wantHolders("cad", 3, 4)
 }
 
-// Other waiters overtake a waiter that is blocked by its own cap, but it keeps its queue entry.
+// A waiter that is blocked by its own cap is overtaken by other waiters, but keeps its queue entry.
 func TestWaiterBlockedByItsCapDoesNotBlockOthers(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{
@@ -331,7 +335,7 @@ func TestWaiterBlockedByItsCapDoesNotBlockOthers(t *testing.T) {
 	w.wantHolders("cad", 4, 5)
 }
 
-// A cap counts all versions of a feature, so a capped waiter for one version is served when its user releases another.
+// A cap counts all versions of a feature, so a waiter at its cap is served when its user releases a seat of another version.
 func TestCappedWaiterIsServedWhenAnotherVersionIsReleased(t *testing.T) {
 	newer := feature("cad", 1)
 	newer.Version, newer.Serial = "2027.0", "newer"
@@ -345,7 +349,7 @@ func TestCappedWaiterIsServedWhenAnotherVersionIsReleased(t *testing.T) {
 	w.wantQueuedAt(1, waiting(ask(2, "ann", "2027.0")))
 	w.must(ask(3, "ann", ""))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.wantHolders("cad", 3) // Ann has reached her cap
+	w.wantHolders("cad", 3) // Ann's waiting session 2 is not served, because her session 3 has used up her cap
 	w.must(lease.CheckIn{Session: session(3)})
 	w.wantHolders("cad", 2)
 }
@@ -420,7 +424,7 @@ func TestReconnectingClientKeepsItsQueuePosition(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.wantQueuedAt(1, numbered(waiting(checkout(2, "cad", 1)), 1))
 	w.wantQueuedAt(2, numbered(waiting(checkout(3, "cad", 1)), 1))
-	w.wantQueuedAt(1, numbered(waiting(checkout(2, "cad", 1)), 1)) // the same request, sent over another connection
+	w.wantQueuedAt(1, numbered(waiting(checkout(2, "cad", 1)), 1)) // the client reconnects and resends its queued request
 	again := waiting(checkout(2, "cad", 1))
 	again.Session.Incarnation, again.Session.Seq = 2, 1 // the program has restarted
 	w.wantQueuedAt(1, again)
@@ -467,7 +471,7 @@ func TestWaiterThatNeedsNoFreeSeatIsServedOutOfOrder(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.wantHolders("cad", 2, 4)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.wantHolders("cad", 4, 5) // the share group has room again
+	w.wantHolders("cad", 4, 5) // session 2 checked in, so session 5 can now share Ann's seat
 	w.wantQueue(3)
 
 	suite := shared("office", 1, 2)
@@ -478,7 +482,7 @@ func TestWaiterThatNeedsNoFreeSeatIsServedOutOfOrder(t *testing.T) {
 	w.wantQueuedAt(2, waiting(asUser(checkout(3, "draw", 1), "ann", "ws")))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.wantHolders("text", 2)
-	w.wantHolders("draw", 3) // both sessions share one suite seat
+	w.wantHolders("draw", 3) // Ann's sessions 2 and 3 share one seat of the suite
 
 	byUser := shared("cad", 1, 2)
 	byUser.Share.By = lease.MaskUser
@@ -509,7 +513,8 @@ func TestAnOperatorCancelsAWaiter(t *testing.T) {
 	w.wantQueue()
 	w.mustRefuse(lease.Invalid, lease.CancelWaiter{Handle: place.Handle})
 
-	// The canceled client repeats its request, first without a sequence number and then with one. It may queue again later.
+	// After an operator has canceled a waiting request, the client repeats it, first without a sequence number and then
+	// with one. The repeats are refused, but the client may queue again later.
 	w.Ledger = w.backup()
 	for _, seq := range []uint64{0, 0, 2, 2} {
 		if r := w.do(numbered(large, seq)).Refusal; r == nil || r.Reason != lease.NoSeats || !r.Final {

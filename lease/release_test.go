@@ -63,7 +63,7 @@ func TestFormerHolderCannotCheckInTheNextHoldersLease(t *testing.T) {
 func TestCheckInRecordsTheClientsReleaseReason(t *testing.T) {
 	for in, want := range map[lease.Release]lease.Release{
 		0: lease.ReleasedNormal, lease.ReleasedNormal: lease.ReleasedNormal, lease.ReleasedClientExit: lease.ReleasedClientExit,
-		lease.ReleasedByAdmin: lease.ReleasedNormal, // a client may not give this reason
+		lease.ReleasedByAdmin: lease.ReleasedNormal, // a client may not claim that an administrator released its lease
 	} {
 		w := newWorld(t, feature("cad", 1))
 		w.must(checkout(1, "cad", 1))

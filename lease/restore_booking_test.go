@@ -66,7 +66,7 @@ func TestARestoreForgetsASessionWhoseIDWasUsedAgain(t *testing.T) {
 		w.must(again)
 		w.restoreBackup(backup)
 
-		// The restore loses the session like any other that was opened after the backup.
+		// Bob reopened session 1 after the backup, so the restore drops it like any session that is newer than the backup.
 		w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: session(1)})
 		w.equal("user", w.must(again).Leases[0].Principal.User, "bob")
 	}

@@ -10,11 +10,12 @@ import (
 func TestRestoreNeverShortensABorrowPeriod(t *testing.T) {
 	for _, c := range []struct {
 		known     bool
-		was, want time.Duration // the end in the later ledger, and the end after the restore
+		was, want time.Duration // when the borrow period ends in the running ledger before the restore, and after the restore
 	}{
 		{true, time.Hour, time.Hour},
 		{true, 2 * time.Hour, 2 * time.Hour},
-		{false, time.Hour, 70 * time.Minute}, // the restore cannot assume that the ten minutes have passed
+		// A backup from another cluster keeps its full hour of borrow time, although this cluster's clock is at minute 10.
+		{false, time.Hour, 70 * time.Minute},
 		{false, 2 * time.Hour, 2 * time.Hour},
 	} {
 		backup := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
@@ -78,14 +79,14 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupContains(t *testing.T) {
 				t.Fatal(r.Refusal)
 			}
 		}
-		backup.Resume(later, false) // keeps the backup's leases
+		backup.Resume(later, false) // false treats the backup as another cluster's, so the restore keeps the backup's leases
 		mustBeConsistent(t, backup)
 		if list, _ := backup.Leases(Filter{State: Quarantined}, 0, 10); len(list) != 2 {
 			t.Errorf("%s: want quarantined leases of cad and cam, got %+v", name, list)
 		}
 		backup.Apply(9, file) // install the license again
 		backup.Apply(9, CancelBooking{ID: "job"})
-		backup.advanceAndExpire(30 * time.Minute) // the other leases expire
+		backup.advanceAndExpire(30 * time.Minute) // all leases except those of the borrowed seats expire
 		for _, it := range both {
 			if r := backup.Apply(10, Checkout{Session: testSession(20), Principal: bob, Items: []Item{it}}); r.Refusal == nil || r.Refusal.Reason != NoSeats {
 				t.Errorf("%s: the seat of %s that ann has borrowed was granted: %+v", name, it.Feature, r)
@@ -117,8 +118,8 @@ func TestRestoreEmitsOneDequeuedEventForEachQueueEntry(t *testing.T) {
 	mustBeConsistent(t, backup)
 }
 
-// Seats that were borrowed after the backup stay in use until their tokens expire. They are quarantined
-// if the backup is of another cluster, and always before log version 5.
+// Seats that were borrowed after the backup stay in use until their borrow tokens expire. The seats are quarantined (revoked
+// but not freed) if the backup is from another cluster, and always before log version 5.
 func TestRestoreKeepsSeatsThatWereBorrowedSince(t *testing.T) {
 	for _, share := range []ShareRule{{}, DefaultShareRule} {
 		for version, known := range map[uint32]bool{4: true, LatestLogVersion: false} {

@@ -31,7 +31,7 @@ func TestFencingTokensGrowPerSeat(t *testing.T) {
 	}
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4))})
-	w.index = 1 // as after a restore into a new log
+	w.index = 1 // the log index starts over, as it does after a restore into a new Raft log
 	grant("pool dropped and made again")
 	for range 3 {
 		w.must(lease.Fence{})
@@ -59,8 +59,8 @@ func TestRestoreIntoANewClusterUsesTheNewClustersDate(t *testing.T) {
 	w.mustRefuse(lease.LicenseExpired, checkout(1, "cad", 1))
 }
 
-// A seat is borrowed in the running cluster, which then restores a backup without a borrow key from another cluster. The
-// old key is kept to verify that borrow token, but cannot sign new ones.
+// A cluster with a borrowed seat restores another cluster's backup, which has no key for signing borrow tokens. The cluster
+// keeps its old key to verify the existing borrow token, but cannot sign new tokens with that key.
 func TestBorrowKeyKeptForVerificationCannotSignAfterARestore(t *testing.T) {
 	here, backup := newBorrowWorld(t), newWorld(t, borrowable("cad", 2, 168))
 	here.must(borrow(1, "cad", 24*time.Hour))

@@ -52,8 +52,8 @@ func TestRenewManyValidatesEachSessionSeparately(t *testing.T) {
 	w.mustRefuse(lease.Invalid, lease.RenewMany{Sessions: make([]lease.Heartbeat, lease.MaxRenewMany+1)})
 }
 
-// The leader looks up the table slots of a batched heartbeat's sessions before it proposes the command. By the time the
-// command is applied, a session may be closed, or another one may have its slot.
+// Before the leader proposes a batched heartbeat, it looks up each session's slot in the session table. By the time the command
+// is applied, a session may be closed, or its slot may belong to a different session.
 func TestRenewAtValidatesItsSessionsAgainWhenApplied(t *testing.T) {
 	w := newWorld(t, feature("cad", 9))
 	many := lease.RenewMany{}
@@ -73,7 +73,7 @@ func TestRenewAtValidatesItsSessionsAgainWhenApplied(t *testing.T) {
 		w.must(lease.Renew{Session: session(5)})
 		w.expireDue()
 	}
-	was := w.must(checkout(8, "cad", 1)).Leases[0].Rev // reuses the slot of session 2
+	was := w.must(checkout(8, "cad", 1)).Leases[0].Rev // the new session 8 reuses the table slot of the removed session 2
 	w.must(lease.CheckIn{Session: session(5), Close: true})
 
 	r := w.must(at).Renewed
@@ -91,8 +91,8 @@ func TestRenewAtValidatesItsSessionsAgainWhenApplied(t *testing.T) {
 	w.mustRefuse(lease.Invalid, lease.RenewAt{Sessions: make([]lease.SessionAt, lease.MaxRenewMany+1)})
 }
 
-// The response to a batched heartbeat has a checksum of the leases that a full Renew would list. A client uses it to
-// detect that the ledger has lost one of its leases, for example in a restore, or has an additional one.
+// For each session, the response to a batched heartbeat has a checksum of the session's leases. From the checksum, a client
+// detects that the ledger has lost one of the client's leases, for example in a restore, or has an additional lease.
 func TestRenewManyReturnsAChecksumOfTheHeldLeases(t *testing.T) {
 	w := newWorld(t, feature("cad", 9), feature("mesh", 9))
 	w.must(checkout(1, "cad", 1))
@@ -173,8 +173,8 @@ func BenchmarkRenewMany(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/batch, "ns/session")
 }
 
-// After a restore, a client may rely on a lease that the ledger has lost. An ordinary batch response would confirm that
-// lease, although its seat can go to another client when the fence ends.
+// After a restore, a client may rely on a lease that the ledger has lost. An ordinary response to a batched heartbeat would
+// confirm that lease, although its seat can go to another client once the restored cluster accepts checkouts again.
 func TestRenewManyRequestsAFullHeartbeatAfterARestore(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
@@ -184,7 +184,7 @@ func TestRenewManyRequestsAFullHeartbeatAfterARestore(t *testing.T) {
 	w.equal("news before", news(), false)
 	w.must(lease.Fence{})
 	w.equal("news while the fence is up", news(), true)
-	lost := lease.Ref{ID: 99, Token: 99} // granted since the backup
+	lost := lease.Ref{ID: 99, Token: 99} // stands for a lease that was granted after the backup was taken
 	w.equal("leases reported as lost", len(w.must(lease.Renew{Session: session(1), Held: []lease.Ref{lost}}).Lost), 1)
 	for range 5 {
 		w.wait(time.Minute)

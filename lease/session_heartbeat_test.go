@@ -32,10 +32,10 @@ func TestLostLeaseIsReportedUntilTheClientStopsListingIt(t *testing.T) {
 		want []lease.Lost
 	}{
 		{nil, []lease.Lost{told}},
-		{[]lease.Ref{a}, []lease.Lost{told}}, // the previous response may have been lost
+		{[]lease.Ref{a}, []lease.Lost{told}}, // the loss is reported again, because the previous response may not have arrived
 		{[]lease.Ref{a}, []lease.Lost{told}},
 		{nil, nil},
-		{[]lease.Ref{a}, []lease.Lost{{Ref: a}}}, // the details are forgotten, but the lease is still reported
+		{[]lease.Ref{a}, []lease.Lost{{Ref: a}}}, // the lease is still reported as lost, but without its feature and reason
 		{[]lease.Ref{{ID: 77, Token: 1}}, []lease.Lost{{Ref: lease.Ref{ID: 77, Token: 1}}}}, // this lease never existed
 	} {
 		r := w.must(lease.Renew{Session: session(1), Held: c.held})

@@ -23,7 +23,7 @@ func TestDuplicateRequestTakesEffectOnceAndGetsTheSameResponse(t *testing.T) {
 
 	give := lease.CheckIn{Session: numberedSession(1, 2)}
 	back := w.must(give)
-	w.must(checkout(2, "cad", 5)) // the seats are somebody else's now
+	w.must(checkout(2, "cad", 5)) // session 2 takes all five seats, including those that session 1 released
 	again = w.must(give)
 	if !again.Replayed || !slices.Equal(again.Released, back.Released) || w.used("cad") != 5 {
 		t.Fatalf("again: %+v, first %+v, used %d", again, back, w.used("cad"))
@@ -47,12 +47,12 @@ func TestReplayedCheckoutReportsLeasesLostInTheMeantime(t *testing.T) {
 func TestStaleOrReusedSequenceNumbersAreRefused(t *testing.T) {
 	w := newWorld(t, feature("cad", 5), feature("mesh", 1))
 	w.must(numbered(checkout(1, "cad", 1), 1))
-	w.must(numbered(checkout(1, "mesh", 1), 5)) // gaps are fine
+	w.must(numbered(checkout(1, "mesh", 1), 5)) // a session may skip sequence numbers
 	for _, c := range []lease.Command{
 		numbered(checkout(1, "cad", 1), 4),
 		numbered(checkout(1, "cad", 1), 1),
 		lease.CheckIn{Session: numberedSession(1, 1)},
-		lease.CheckIn{Session: numberedSession(1, 5)}, // that number was a checkout
+		lease.CheckIn{Session: numberedSession(1, 5)}, // a checkout already used sequence number 5
 	} {
 		w.mustRefuse(lease.StaleRequest, c)
 	}
@@ -63,7 +63,8 @@ func TestDuplicateOfARefusedCheckoutIsNeverGranted(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	for _, ask := range []lease.Checkout{
-		numbered(checkout(2, "cad", 1), 0), numbered(checkout(2, "cad", 1), 1), // opens the session only to store the refusal
+		// The first refused checkout opens session 2 only so that the ledger can store the refusal.
+		numbered(checkout(2, "cad", 1), 0), numbered(checkout(2, "cad", 1), 1),
 		numbered(checkout(2, "cad", 1), 2),
 	} {
 		w.mustRefuse(lease.NoSeats, ask)
@@ -110,7 +111,7 @@ func TestNewIncarnationResumesTheSessionAndLocksOutTheOldOne(t *testing.T) {
 	} {
 		w.mustRefuse(lease.Fenced, c)
 	}
-	second.Seq = 1 // numbering starts again
+	second.Seq = 1 // sequence numbers restart at 1 when a restarted client resumes its session
 	r = w.must(lease.CheckIn{Session: second, Refs: []lease.Ref{first.Ref}})
 	if r.Replayed || len(r.Released) != 1 || w.used("cad") != 0 {
 		t.Fatalf("first request of the second run: %+v", r)
@@ -126,7 +127,7 @@ func TestClosedSessionIsKeptUntilItWouldHaveExpired(t *testing.T) {
 	w.must(ask)
 	w.wait(time.Minute)
 	w.must(lease.CheckIn{Session: numberedSession(1, 2), Close: true})
-	w.mustRefuse(lease.SessionUnknown, ask) // a late duplicate
+	w.mustRefuse(lease.SessionUnknown, ask) // a late duplicate of the checkout does not reopen the closed session
 	w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: session(1)})
 	w.mustRefuse(lease.SessionUnknown, lease.CheckIn{Session: session(1)})
 	w.equal("seats", w.used("cad"), 0)
@@ -170,7 +171,8 @@ func TestSessionRejectsAWrongSecretOrTenant(t *testing.T) {
 	r := w.must(lease.Renew{Session: session(1)})
 	w.equal("still held", r.Leases[0].Ref, held.Ref)
 	w.must(lease.CheckIn{Session: session(1), Close: true})
-	w.mustRefuse(lease.Forbidden, lease.Renew{Session: thief}) // even after the session is closed
+	// A caller with the wrong credentials is refused even after the session is closed.
+	w.mustRefuse(lease.Forbidden, lease.Renew{Session: thief})
 }
 
 func TestExpireSessionIsValidatedAgainWhenItIsApplied(t *testing.T) {
@@ -178,17 +180,18 @@ func TestExpireSessionIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.mustRefuse(lease.SessionUnknown, lease.ExpireSession{ID: lease.SessionID{9}})
-	w.mustRefuse(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 2}) // early
+	w.mustRefuse(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 2}) // the session is not due to expire yet
 	w.wait(time.Hour)
 	due := w.Due(1)[0].(lease.ExpireSession)
 	early := due
 	early.Rev--
 	w.mustRefuse(lease.Fenced, early)
 	w.must(lease.Renew{Session: session(1)})
-	w.mustRefuse(lease.Fenced, due) // the heartbeat came first
+	w.mustRefuse(lease.Fenced, due) // a heartbeat renewed the session before the expiry command was applied
 	w.must(checkout(1, "cad", 1))
 	w.wait(time.Hour)
-	w.mustRefuse(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 4}) // the session's lease must expire first
+	// A session cannot expire before its lease has expired.
+	w.mustRefuse(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 4})
 }
 
 func TestARequestNumberCannotBeReusedForAnotherFeature(t *testing.T) {

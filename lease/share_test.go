@@ -18,7 +18,7 @@ func TestFourSessionsOfOneUserOnOneHostUseOneSeat(t *testing.T) {
 			t.Fatalf("session %d: seats %v, %d in use", n, l.Seats, w.used("cad"))
 		}
 	}
-	w.must(asUser(checkout(5, "cad", 1), "ann", "ws2")) // another host
+	w.must(asUser(checkout(5, "cad", 1), "ann", "ws2")) // on a second host, Ann needs a second seat
 	for n := byte(1); n <= 4; n++ {
 		w.mustRefuse(lease.NoSeats, asUser(checkout(6, "cad", 1), "bob", "ws1"))
 		w.must(lease.CheckIn{Session: session(n), Close: true})
@@ -53,7 +53,8 @@ func TestSessionTakesAnotherSeatWhenTheSharedSeatIsFull(t *testing.T) {
 	w.equal("in use", w.used("cad"), 2)
 }
 
-// Among the share groups that have room, a session joins the one with the most seats, because that needs the fewest new seats.
+// A share group is a set of sessions that share seats. Among the groups that have room, a new session joins the one with the
+// most seats, because that needs the fewest new seats.
 func TestSessionJoinsTheShareGroupWithTheMostSeats(t *testing.T) {
 	w := newWorld(t, shared("cad", 4, 2))
 	ann := func(n byte, count int) []int {
@@ -78,20 +79,21 @@ func TestFourCrashedProgramsDoNotLockTheirUserOut(t *testing.T) {
 		w.wait(20 * time.Second)
 		w.expireDue()
 	}
-	if n := w.used("cad"); n > 3 { // covers the sessions of the last two minutes, and replaced leases that may still be in use
+	// Three seats are enough for the sessions of the last two minutes, and for older crashed sessions in their grace period.
+	if n := w.used("cad"); n > 3 {
 		t.Errorf("%d seats in use", n)
 	}
 }
 
-// A new session replaces a session whose TTL has passed, even if other seats are free. It never replaces a session that is
-// within its TTL.
+// On a shared seat that is full, a new session replaces a session whose TTL has passed, even if other seats are free. A session
+// that is within its TTL is never replaced.
 func TestNewSessionReplacesASilentSharerBeforeTakingAFreeSeat(t *testing.T) {
 	w := newWorld(t, shared("cad", 9, 2))
 	silent := w.wantAnnOnSeat(1, 1)
 	w.wait(time.Second)
 	w.wantAnnOnSeat(1, 2)
 	w.wait(lease.DefaultProfile.Lifespan - time.Second - 1)
-	w.wantAnnOnSeat(2, 3) // all are within their deadlines
+	w.wantAnnOnSeat(2, 3) // the sessions on seat 1 are within their TTL, so session 3 gets seat 2
 	w.wait(1)
 	w.must(lease.Renew{Session: session(2)})
 	w.wantAnnOnSeat(2, 4) // seat 2 has room, so no session is replaced
@@ -104,11 +106,11 @@ func TestNewSessionReplacesASilentSharerBeforeTakingAFreeSeat(t *testing.T) {
 		t.Errorf("the silent session gets %+v", r)
 	}
 	w.equal("leases of the session that kept renewing", len(w.must(lease.Renew{Session: session(2)}).Leases), 1)
-	w.wantAnnOnSeat(3, 1) // the replaced session is treated like a new one
+	w.wantAnnOnSeat(3, 1) // session 1 lost its place on seat 1, so it gets seat 3 as a new session would
 }
 
-// A replaced session may keep using its seat until its grace period ends. No other user gets the seat before then, even if
-// all other sharers have checked in.
+// A session that missed its heartbeats and was replaced on a shared seat may keep using the seat until its grace period ends.
+// No other user gets the seat before then, even if all other sessions on the seat have checked in.
 func TestSeatOfAReplacedSessionStaysInUseUntilItsGraceEnds(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 1))
 	for n := byte(1); n <= 2; n++ {
@@ -191,7 +193,8 @@ func TestEachAdditionalSharedSeatCostsLicenseTokens(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, asUser(checkout(5, "cad", 1), "ann", "ws1"))
 }
 
-// Until all nodes support log version 2, the cluster responds as its oldest node does and refuses the extra session.
+// Until all nodes support log version 2, the cluster acts like its oldest node. It refuses a session that does not fit on the
+// user's shared seat, instead of granting another seat.
 func TestFullShareGroupTakesAnotherSeatFromLogVersion2(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(1); err != nil {
@@ -235,7 +238,8 @@ func TestShareGroupUsesAsManySeatsAsItsLargestLease(t *testing.T) {
 	}
 	w.equal("in use", w.used("cad"), 3)
 	w.must(asUser(checkout(9, "cad", 2), "bob", "ws1"))
-	w.mustRefuse(lease.NoSeats, asUser(checkout(4, "cad", 4), "ann", "ws1")) // one more than is free
+	// Ann's sessions share three seats, and no fourth seat is free.
+	w.mustRefuse(lease.NoSeats, asUser(checkout(4, "cad", 4), "ann", "ws1"))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("after the smallest left", w.used("cad"), 5)
 	ann(1, 1)
@@ -301,8 +305,8 @@ func TestKillingOneSharerKeepsTheSeatForTheOthers(t *testing.T) {
 	w.equal("in use", w.used("cad"), 0)
 }
 
-// A new session can replace a lingering lease in a full share group. This also applies if the session is on another
-// display, or if another pool pays for the feature.
+// A lingering lease keeps its seat for a while after check-in. If a shared seat has no room for a new session, that session can
+// replace a lingering lease, even from another display, and even if the seat is paid for by license tokens or a suite.
 func TestNewSessionReplacesALingeringLeaseInAFullShareGroup(t *testing.T) {
 	two := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	cad, studio := tokens("cad", 2, "units"), bundle("studio", 4, true, component("cad", 1), component("post", 1))
@@ -325,14 +329,15 @@ func TestNewSessionReplacesALingeringLeaseInAFullShareGroup(t *testing.T) {
 			w.must(open(5))
 			w.must(open(6))
 			w.equal("seats in use", w.used("cad"), 1)
-			w.must(open(7)) // two running sessions fill the first seat
+			w.must(open(7)) // sessions 5 and 6 fill the first shared seat, so session 7 needs a second seat
 			w.equal("seats in use", w.used("cad"), 2)
 		})
 	}
 }
 
-// A job's lingering seat does not belong to the user's share group, so reusing it must not add a session to that group. A
-// snapshot with an overfull group could not be loaded. The new session reuses the seat as a separate one instead.
+// A job's seat lingers (stays held after check-in) separately from the seat that the user's other sessions share. A new session
+// that reuses the job's seat must keep it separate. Otherwise the shared seat would exceed its session limit, and a snapshot of
+// that state could not be loaded.
 func TestReusingAJobsLingeringSeatDoesNotOverfillAShareGroup(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, shared("cad", 4, 2))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})

@@ -109,7 +109,7 @@ func TestResultsDoNotDependOnTheIndexHashSeed(t *testing.T) {
 	if err := ledgers[1].Check(); err != nil {
 		t.Fatal(err)
 	}
-	if ledgers[0].sessionIndex.byID.Len() <= 256 { // they would all fit into one hash table of the index
+	if ledgers[0].sessionIndex.byID.Len() <= 256 { // up to 256 sessions fit into a single hash table of the index
 		t.Error("too few sessions for the index layouts to differ")
 	}
 	for _, ld := range ledgers[1:] {
@@ -127,8 +127,8 @@ func recordsOf(ld *Ledger) (out []any) {
 	return append(out, f.Header())
 }
 
-// busyLedger returns a ledger whose sessions use every kind of data that is stored outside a row: a share group, large
-// charges, unreported lost leases, and stored refusals and check-in results.
+// busyLedger returns a ledger with every kind of data that is stored outside the fixed-size table rows: sessions that share
+// seats, leases of several seats, unreported lost leases, and stored refusals and check-in results.
 func busyLedger(t *testing.T) *Ledger {
 	ld := NewLedger()
 	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -161,7 +161,7 @@ func expireEverything(ld *Ledger) {
 	}
 }
 
-// Data that is stored outside a row must be removed together with the row.
+// When a session or lease is removed from its table, any data that it has outside the table row must be removed too.
 func TestExpiredSessionsLeaveNoSideDataOrIndexEntries(t *testing.T) {
 	ld := busyLedger(t)
 	used := func() (n int) {
@@ -189,7 +189,8 @@ func TestExpiredSessionsLeaveNoSideDataOrIndexEntries(t *testing.T) {
 	}
 }
 
-// A valid name never contains the field separator (NUL), but a name in a corrupt snapshot may. That must not crash the node.
+// A session's tenant, user and host are packed into one string, separated by NUL bytes. A valid name never contains NUL, but a
+// name in a corrupt snapshot may. Such a name must not crash the node.
 func TestOwnerWithEmbeddedSeparatorsDoesNotPanic(t *testing.T) {
 	p := Principal{User: "a\x00b", Host: "c\x00d", IP: "e", Display: "f", VendorDefined: "g", Project: "h"}
 	if f := packOwner("t", p, "i").fields(); f[ownerTenant] != "t" || f[ownerUser] != "a" {

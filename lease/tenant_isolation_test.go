@@ -32,7 +32,7 @@ func policyFor(tenant string, rules ...lease.Rule) lease.ApplyPolicy {
 	return lease.ApplyPolicy{Policy: lease.Policy{Tenant: tenant, Rules: rules}, Expected: lease.AnyVersion}
 }
 
-// features returns n lines for the features PREFIX0, PREFIX1 and so on.
+// features returns n license entries, for the features PREFIX0, PREFIX1 and so on.
 func features(prefix string, n int) (lines []lease.Entitlement) {
 	for i := range n {
 		e := feature(fmt.Sprint(prefix, i), 10)
@@ -42,7 +42,7 @@ func features(prefix string, n int) (lines []lease.Entitlement) {
 	return lines
 }
 
-// packageLines returns lines of the package "pkg", each with components of its own.
+// packageLines returns the given number of license entries for the package "pkg". Each entry has different components.
 func packageLines(lines, components int) (list []lease.Entitlement) {
 	for i := range lines {
 		e := feature("pkg", 10)
@@ -54,7 +54,7 @@ func packageLines(lines, components int) (list []lease.Entitlement) {
 	return list
 }
 
-// rulesPerUser returns n rules of one seat, for the users u0, u1 and so on.
+// rulesPerUser returns n policy rules with a count of one seat, one for each of the users u0, u1 and so on.
 func rulesPerUser(kind lease.RuleKind, feature string, n int) (rules []lease.Rule) {
 	for i := range n {
 		rules = append(rules, rule(kind, feature, user(fmt.Sprint("u", i)), 1))
@@ -75,8 +75,8 @@ func mustQueue(t testing.TB, b *lease.Ledger, c lease.Command) {
 	}
 }
 
-// addBusyTenant adds a tenant with 1,000 features, a policy, n leases, n/20 bookings and n/100 waiters.
-// Its sessions are numbered from first.
+// addBusyTenant adds a tenant with 1,000 features, a policy, n leases, n/20 bookings of seats for jobs and n/100 queued
+// checkouts. The tenant's session numbers start at the argument first.
 func addBusyTenant(t testing.TB, b *lease.Ledger, tenant string, first, n int) {
 	lines := append(features("f", 1000), feature("cad", 2*n), feature("rare", 1))
 	for i := range lines {
@@ -107,7 +107,8 @@ func ledgerAtStartDate() *lease.Ledger {
 }
 
 func TestCostDoesNotDependOnOtherTenants(t *testing.T) {
-	// The list of all licenses is copied on a change, and tables grow in pages.
+	// The test tolerates this many extra allocated bytes, because a license change copies the list of all tenants' licenses,
+	// and tables grow a page at a time.
 	const slack = 64 << 10
 	expiring := feature("cad", 5)
 	expiring.Expiry = startDate + 1000
@@ -137,7 +138,8 @@ func TestCostDoesNotDependOnOtherTenants(t *testing.T) {
 	}
 }
 
-// An earlier release may have committed such a license, so every node must be able to apply and load it.
+// An earlier release may have committed a license whose package exceeds today's size limit, so every node must be able to apply
+// and load that license.
 func TestRulesForAHugePackageAreStoredOnce(t *testing.T) {
 	b := ledgerAtStartDate()
 	if err := b.SetLogVersion(4); err != nil {
@@ -158,7 +160,7 @@ func TestRulesForAHugePackageAreStoredOnce(t *testing.T) {
 			t.Errorf("log version %d: a second seat under a cap of one: %v", version, r)
 		}
 	}
-	apply(t, b, huge) // a renewal of the same size is still accepted
+	apply(t, b, huge) // an oversized license that is already installed can still be renewed at its current size
 }
 
 func (w *world) wantTooLarge(mention string, c lease.Command) {

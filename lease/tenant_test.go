@@ -19,7 +19,8 @@ func firstRequest(n uint64, tenant, feature string) lease.Checkout {
 	return c
 }
 
-// flood sends requests until one is not refused with the reason want, and returns how many were. It sends at most "most".
+// flood sends up to "most" requests, and stops at the first one that is not refused with the reason "want". It returns the
+// number of requests that were refused with that reason.
 func (w *world) flood(want lease.Reason, most int, request func(n uint64) lease.Checkout) (done int) {
 	w.t.Helper()
 	for ; done < most; done++ {
@@ -69,12 +70,12 @@ func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 		t.Error("a request beyond the limit emitted an event")
 	}
 
-	r = w.do(refused(0)) // unlike Apply, do also verifies all counters
+	r = w.do(refused(0)) // unlike w.Apply, w.do also verifies the ledger's counters
 	if !r.Replayed || r.Refusal == nil || r.Refusal.Reason != lease.NoSeats {
 		t.Errorf("duplicate of the first request: %+v", r)
 	}
 	w.must(lease.CheckIn{Session: session(1)})
-	w.must(last) // its refusal was not stored, and the limit does not apply to grants
+	w.must(last) // this request's earlier refusal was not stored, and the session limit never blocks a grant
 	w.mustRefuse(lease.StaleRequest, lease.CheckIn{Session: last.Session})
 	other := firstRequest(1<<40, "other", "cad")
 	w.mustRefuse(lease.NoFeature, other)
@@ -124,8 +125,8 @@ func TestUnlicensedTenantsShareOneSessionLimit(t *testing.T) {
 	w.mustRefuse(lease.Overloaded, firstRequest(1<<43, "new", "cad"))
 }
 
-// A session that never had a lease counts toward the limit on such sessions even if it renews, closes or waits in the
-// queue. It stops counting when it gets a seat.
+// The ledger limits the number of sessions that never had a lease. Such a session counts toward the limit even if it renews,
+// closes or waits in the queue. It stops counting when it gets a seat.
 func TestASessionCountsAsUnleasedUntilItHasALease(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	unleased := func(want int) {
@@ -142,12 +143,12 @@ func TestASessionCountsAsUnleasedUntilItHasALease(t *testing.T) {
 	w.must(lease.RenewMany{Sessions: []lease.Heartbeat{{ID: session(3).ID, Digest: session(3).Digest, Incarnation: 1}}})
 	unleased(2)
 	w.must(lease.CheckIn{Session: session(3), Close: true})
-	unleased(2) // a closed session is still stored
+	unleased(2) // session 3 is closed but still stored, so it still counts as a session that never had a lease
 	waits := numbered(checkout(4, "cad", 1), 1)
 	waits.Wait = time.Minute
 	w.mustRefuse(lease.InQueue, waits)
 	unleased(3)
-	w.must(lease.CheckIn{Session: session(1)}) // session 4 is served
+	w.must(lease.CheckIn{Session: session(1)}) // the freed seat goes to session 4, which waits in the queue
 	unleased(2)
 	w.must(lease.Renew{Session: session(4)})
 	w.must(lease.CheckIn{Session: session(4)})

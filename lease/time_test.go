@@ -34,7 +34,8 @@ func TestForwardClockJumpIsAcceptedOnlyAfterTheHoldTime(t *testing.T) {
 	w.wait(time.Minute)
 	for passed := time.Duration(0); passed < lease.CalendarHold; passed += time.Minute {
 		w.Advance(w.Now().Add(time.Minute), jumped+ms(passed))
-		w.equal("calendar", w.Calendar(), startDate+ms(passed+2*time.Minute)) // the calendar follows cluster time
+		// The ledger's date advances only by the elapsed time, and ignores the jump of the wall clock.
+		w.equal("calendar", w.Calendar(), startDate+ms(passed+2*time.Minute))
 		w.equal("alarms", len(w.Alarms("")), 1)
 	}
 	w.must(checkout(1, "cad", 1))
@@ -58,7 +59,7 @@ func TestDateThatAllClocksAgreeOnIsAcceptedImmediately(t *testing.T) {
 	w.equal("calendar", w.Calendar(), now)
 	w.equal("alarms", len(w.Alarms("")), 0)
 	w.must(checkout(1, "cad", 1))
-	w.must(lease.Tick{Agreed: startDate}) // an outdated Tick has no effect
+	w.must(lease.Tick{Agreed: startDate}) // a Tick command with an earlier date does not set the ledger's date back
 	w.must(lease.Tick{Agreed: now + ms(day)})
 	w.equal("calendar when no clock jump is pending", w.Calendar(), now)
 }
@@ -83,11 +84,12 @@ func TestSmallClockJumpIsAcceptedUpToCalendarSlack(t *testing.T) {
 	w.equal("alarms", len(w.Alarms("")), 1)
 }
 
-// Cluster time deliberately runs slightly slow. That alone must never raise an alarm or make the license calendar fall behind.
+// Cluster time, which measures lease TTLs, deliberately runs slightly slower than the wall clock. That difference alone must
+// never raise an alarm or delay the date that licenses are checked against.
 func TestSlowClusterTimeIsNotTreatedAsAClockJump(t *testing.T) {
 	w := newWorld(t)
 	wall := startDate
-	for range 30 * 24 * 6 { // a month
+	for range 30 * 24 * 6 { // one month in steps of ten minutes
 		const step = 10 * time.Minute
 		wall += ms(step)
 		w.Advance(w.Now().Add(step-step/500), wall)

@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Log version 4 let bookings exceed caps and other users' reservations, and left them in pools without a
-// license.
+// Log version 4 let bookings (seats set aside for jobs) exceed per-user limits and take seats that were reserved for other
+// users. It also left bookings in pools that no longer had a license.
 func TestOverbookedStateDrainsAfterAnUpgrade(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(4); err != nil {

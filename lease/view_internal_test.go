@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A session shares its list of lost leases with the views that were frozen earlier. When it loses more leases, those views
-// must not change.
+// A frozen view is an immutable copy of the ledger that shares each session's list of lost leases with the live ledger. The
+// view must not change when a session loses more leases.
 func TestFrozenViewKeepsItsListOfLostLeases(t *testing.T) {
 	ld := NewLedger()
 	l := License{ID: "L", Vendor: "v", Tenant: "default"}

@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Shorthand for the commands and license entries that the tests of several subjects use.
+// This file has helpers that build the commands and license entries that several test files use.
 
 func (w *world) policy(rules ...lease.Rule) {
 	w.t.Helper()

@@ -175,7 +175,8 @@ func reloaded(b *lease.Ledger) (*lease.Ledger, error) {
 	return load.Finish()
 }
 
-// loadRecords passes the records of a view to a loader, and lets a function change the draws. It omits mirrors and settings.
+// loadRecords passes the ledger records in f to a loader, except those of third-party license servers and of settings. The
+// function change can edit each DrawRecord, which holds the license tokens or suite seats that pay for leases.
 func loadRecords(f *lease.View, load *lease.Loader, change func(*lease.DrawRecord)) {
 	for _, x := range f.Licenses() {
 		load.License(x)

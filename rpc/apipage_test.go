@@ -57,7 +57,7 @@ func formatRoles(r auth.Rule) string {
 	return text
 }
 
-// The generated reference has only the calls with an HTTP route, so the guide must list the others.
+// The generated API reference has only the calls with an HTTP route, so docs/reference/api.md must list the gRPC-only calls.
 func TestAPIPageHasEveryGRPCOnlyCallWithItsRoles(t *testing.T) {
 	want, routes := map[string]string{}, readText(t, "proto/gateway.yaml")
 	for _, m := range allAPIMethods() {

@@ -24,8 +24,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// testOffice is a leader and a follower with sample data. The users ann and zoltan each have a lease, a queue entry, a
-// released lease and a denial. A mirrored server has another user, zelda, in its queue.
+// testOffice is a leader and a follower with sample data. The users ann and zoltan each have a lease, a queue entry, a released
+// lease and a denial. A third user, zelda, waits in the queue of a third-party license server.
 type testOffice struct {
 	leader, follower *api
 	// These are access tokens. ann is a client token that is scoped to the user ann, and shared is a client token for any
@@ -75,7 +75,7 @@ func startOffice(t *testing.T, change func(*Config)) *testOffice {
 	return o
 }
 
-// mirrorPool adds the mirrored feature "fem".
+// mirrorPool adds the feature "fem", whose seats and queue are copied from a third-party license server.
 func mirrorPool(t *testing.T, node *fakeNode, queue ...lease.ExternalWaiter) {
 	t.Helper()
 	claimed := applyTo(t, node, lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "old", Process: "a", StaleAfter: time.Minute})
@@ -150,7 +150,7 @@ func TestFiltersDoNotRevealOtherUsersToAUserScopedToken(t *testing.T) {
 	}
 }
 
-// The test calls every method, so that it also covers those that are added later.
+// The test calls every unary API method, so that it also covers methods that are added later.
 func TestNoMethodRevealsOtherUsersToAClient(t *testing.T) {
 	o := startOffice(t, nil)
 	o.setClientSettings(t, false, "127.0.0.1=default")
@@ -261,7 +261,7 @@ func TestClientNetworkIsMatchedByTheRealClientAddress(t *testing.T) {
 	if got := proxied.leader.call(t, "GET", "/v1/whoami", "", auth.ForwardedForKey, "198.51.100.7"); got.str(t, "tenant") != "lab" {
 		t.Errorf("behind a proxy: %s", got.text)
 	}
-	// The leader has no license for the tenant lab.
+	// The client's address maps to the tenant lab, which has no license, so the leader refuses the checkout with NoFeature.
 	wantRefusal(t, proxied.follower.post(t, "/v1/checkout", `{"feature":"cad"}`, auth.ForwardedForKey, "198.51.100.7"), 404, lease.NoFeature)
 	for _, a := range []*api{proxied.leader, proxied.follower} {
 		for _, client := range []string{"203.0.113.1", "198.51.100.7, 203.0.113.1", ""} {
@@ -286,7 +286,7 @@ func TestClientNetworkCanWaitForASeatWithoutAToken(t *testing.T) {
 	o := startOffice(t, nil)
 	o.setClientSettings(t, false, "127.0.0.1=default")
 	o.leader.post(t, "/v1/checkout", `{"feature":"solver","count":5,"user":"carl"}`)
-	// The request is authenticated again before its last attempt.
+	// A checkout that waits for a seat is authenticated again before its last attempt, which must also work without a token.
 	wantRefusal(t, o.leader.post(t, "/v1/checkout", `{"feature":"solver","user":"bob","wait_ms":20}`), 409, lease.NoSeats)
 }
 

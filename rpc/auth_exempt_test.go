@@ -38,7 +38,8 @@ func TestSessionsFromBeforeAuthenticationKeepTheirSeats(t *testing.T) {
 		}
 	}
 	running, leaving, continued, waiting := newRequest(), newRequest(), newRequest(), newRequest()
-	for _, r := range []*pb.CheckoutRequest{running, leaving, continued, newRequest(), newRequest()} { // all five seats
+	// These five checkouts take all five seats.
+	for _, r := range []*pb.CheckoutRequest{running, leaving, continued, newRequest(), newRequest()} {
 		want("a checkout", codes.OK)(seats.Checkout(ctx, r))
 	}
 	waiting.QueueMs = 60_000

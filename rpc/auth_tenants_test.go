@@ -82,8 +82,10 @@ func TestTenantScopedTokenCannotReachAnotherTenantOnAnyRoute(t *testing.T) {
 		for _, m := range allAPIMethods() {
 			rule := auth.Rules[fullName(m)]
 			for _, c := range []struct {
-				fields  map[string]any
-				foreign bool // the request names the other tenant or its secrets and must be refused; other requests just find nothing
+				fields map[string]any
+				// foreign is true if the request names another tenant or its secrets, and must be refused. Other requests find
+				// nothing.
+				foreign bool
 			}{
 				{map[string]any{}, false},
 				{map[string]any{"feature": "cad"}, false},

@@ -29,7 +29,7 @@ type twoVendors struct {
 	t                *testing.T
 	leader, follower *api
 	admin            string
-	today            lease.Date // the issue date of new files
+	today            lease.Date // the issue date of new license files
 	signers          map[string]string
 	live             map[string]httpResponse // the response to a checkout that is still held, by vendor
 }
@@ -66,7 +66,8 @@ func (v *twoVendors) install(file string) {
 	v.mustCall(v.admin, "POST", "/v1/licenses", fmt.Sprintf(`{"file":%q,"replace":true}`, file))
 }
 
-// use checks out seats, is denied one more, returns the seats and checks them out again.
+// use checks out the given number of seats, requests one more seat and is denied, and then returns the seats and checks them
+// out again.
 func (v *twoVendors) use(vendor, feature, version string, seats int) {
 	request := func(user string, count int) string {
 		return fmt.Sprintf(`{"feature":%q,"version":%q,"count":%d,"user":"%s-%s","host":"%[4]s-host"}`, feature, version, count, vendor, user)
@@ -122,7 +123,8 @@ func startTwoVendors(t *testing.T) *twoVendors {
 	v.use("zeta", "zeta-solver", "1.0", 3)
 	v.use("zeta", "cad", "2.0", 7)
 	v.use("acme", "cad", "1.0", 2)
-	v.install(v.file("zeta", "default", "main", entry("cad", "2.0", 7), solver(1))) // raises an alarm
+	// This license has fewer solver seats than are in use, which raises an alarm.
+	v.install(v.file("zeta", "default", "main", entry("cad", "2.0", 7), solver(1)))
 	return v
 }
 
@@ -139,11 +141,11 @@ func dialForwarding(t *testing.T, a *api) *grpc.ClientConn {
 	return conn
 }
 
-// boundMayCall lists the methods that a token bound to one vendor may call. The value is true if the method shows zeta's
-// data to an unbound token, which proves that the test would notice a leak.
+// boundMayCall lists the methods that an access token bound to one vendor may call. The value is true if the method shows the
+// data of the other vendor, zeta, to an unbound token, which proves that the test would notice a leak.
 var boundMayCall = map[string]bool{
 	"Status": true, "Verify": true, "LicenseCheck": true, "LicenseList": true, "Usage": true, "Denials": true, "UsageSums": true, "Concurrency": true,
-	"Heatmap": false, "LicenseApply": false, "LicenseRemove": false, // the subtests check their figures and effects
+	"Heatmap": false, "LicenseApply": false, "LicenseRemove": false, // separate subtests check these methods' results and effects
 	"StatusLeader": false, "StatusPeers": false, "BorrowKeys": false, "WhoAmI": false, "SignOut": false,
 }
 
@@ -160,7 +162,7 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 		before := v.mustCall(v.admin, "GET", "/v1/licenses?vendor=zeta", "").text
 		requests := []struct {
 			fields  map[string]any
-			foreign bool // the request names zeta, and must be refused
+			foreign bool // the request names the other vendor, zeta, and must be refused
 		}{
 			{map[string]any{}, false},
 			{map[string]any{"stale": true}, false},
@@ -276,7 +278,7 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 	})
 }
 
-// A leader of an earlier release would ignore the vendor and create an unbound token.
+// A leader that runs an earlier release would ignore the request's vendor field, and create an access token for all vendors.
 func TestVendorBoundTokenIsNotRequestedFromAnOlderLeader(t *testing.T) {
 	leader, follower := startPair(t)
 	admin := leader.node.createToken(t, access.Token{Role: access.Admin})

@@ -51,7 +51,7 @@ func BenchmarkRefusal(b *testing.B) {
 	}
 }
 
-// BenchmarkPipeline measures a checkout and its check-in by five clients that share one stream, and the same with unary
+// BenchmarkPipeline measures a checkout and its check-in by five clients, once over one shared stream and once with unary
 // calls. The result includes the client, the server and one ledger, but no replication.
 func BenchmarkPipeline(b *testing.B) {
 	for name, streamed := range map[string]bool{"streamed": true, "unary": false} {
@@ -69,7 +69,7 @@ func benchCycles(b *testing.B, streamed bool) {
 		defer p.Close()
 		seats = p
 	}
-	const clients = 5 // the pool has ten seats
+	const clients = 5 // few enough that the pool's ten seats never run out
 	b.ReportAllocs()
 	var left atomic.Int64
 	left.Store(int64(b.N))
@@ -105,7 +105,7 @@ func BenchmarkSession(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer c.Close(context.Background())
-	const sessions = 5 // the pool has ten seats
+	const sessions = 5 // few enough that the pool's ten seats never run out
 	b.ReportAllocs()
 	var left atomic.Int64
 	left.Store(int64(b.N))

@@ -91,7 +91,7 @@ func TestRealClusterServesRequestsOnEveryNode(t *testing.T) {
 		got := callWith(t, noRedirect(t), http.MethodPost, "http://"+a+"/v1/checkout", body)
 		if got.status == http.StatusTemporaryRedirect {
 			redirects++
-			got = post(i, "/v1/checkout", body) // curl -L
+			got = post(i, "/v1/checkout", body) // follows the redirect, like curl -L
 		}
 		if got.status != 200 {
 			t.Fatal(got.status, got.text)

@@ -118,7 +118,7 @@ func TestNoCallFailsWhileManyClientsShareFewConnections(t *testing.T) {
 func TestWaitingCheckoutsLeaveAConnectionFreeForHeartbeats(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Connections = 3 })
 	id, secret, _ := a.checkout(t, "mesh", "ann")
-	// Another node's connection stays open permanently, and must not use up the one that is kept for heartbeats.
+	// Another node's connection stays open permanently, and must not use up the connection that is reserved for heartbeats.
 	a.node.set(func() { a.node.peers = append(a.node.peers, cluster.Peer{ID: "n2-00000002", IP: "127.0.0.1"}) })
 	if err := preview(metadata.AppendToOutgoingContext(t.Context(), auth.HopKey, "1"), a.dial(t)); err != nil {
 		t.Fatal(err)
@@ -172,7 +172,8 @@ func TestAnOrdinaryElectionDrainsNoConnection(t *testing.T) {
 	}
 }
 
-// A released SDK behind a leader-only load balancer keeps its connection to the former leader.
+// Behind a load balancer that routes only to the leader, an SDK of an earlier release keeps its connection to the former
+// leader.
 func TestAClientThatCannotFollowARedirectIsDrained(t *testing.T) {
 	node := newFakeNode(t)
 	node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "127.0.0.1:1"

@@ -21,7 +21,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// bufferedLog returns a logger, the buffer attached to it and its regular output.
+// bufferedLog returns a logger, the in-memory buffer of its recent lines, and a buffer that receives its regular output.
 func bufferedLog(level hclog.Level) (hclog.InterceptLogger, *logbuffer.Buffer, *bytes.Buffer) {
 	var out bytes.Buffer
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "test", Level: level, Output: &out})
@@ -30,7 +30,7 @@ func bufferedLog(level hclog.Level) (hclog.InterceptLogger, *logbuffer.Buffer, *
 	return log, logs, &out
 }
 
-// nextLogLine returns the next line of a Monitor stream.
+// nextLogLine returns the next log line that a node streams in response to the Monitor call.
 func nextLogLine(t *testing.T, s grpc.ServerStreamingClient[pb.MonitorResponse]) string {
 	t.Helper()
 	m, err := s.Recv()
@@ -70,7 +70,7 @@ func TestMonitorStreamsRecentAndNewLines(t *testing.T) {
 	if kept, _, _ := logs.Recent(hclog.Trace, logbuffer.Lines, false); strings.Contains(strings.Join(kept, ""), "deeper") {
 		t.Error("a reader's level changed what is buffered for other readers")
 	}
-	// Each reader gets the level that it requested, regardless of the other readers.
+	// Each reader of the log stream gets the log level that it requested, regardless of the levels of other readers.
 	calm, err := pb.NewDiagnosisClient(a.dial(t)).Monitor(t.Context(), &pb.MonitorRequest{Level: "warn", Recent: 1, Follow: true})
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +98,8 @@ func TestMonitorHandlesLinesWithInvalidUTF8(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	log.Info("noise \xff\xfe here")
 	log.Info(strings.Repeat("ü", logbuffer.LogLineBytes))
-	log.Info("x" + strings.Repeat("ü", logbuffer.LogLineBytes)) // one of these two lines is truncated mid-character
+	// Either this log line or the previous one is truncated in the middle of a character.
+	log.Info("x" + strings.Repeat("ü", logbuffer.LogLineBytes))
 	log.Info("after")
 	stream, err := pb.NewDiagnosisClient(a.dial(t)).Monitor(t.Context(), &pb.MonitorRequest{Recent: 10})
 	if err != nil {

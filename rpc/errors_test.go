@@ -17,8 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// goldenErrorCodes lists the HTTP status, gRPC code and FlexNet error number of each reason. Scripts rely on them, so
-// changing a line changes the API.
+// goldenErrorCodes lists the HTTP status, gRPC code and FlexNet error number of each refusal reason. Scripts rely on these
+// values, so changing a line changes the API.
 const goldenErrorCodes = `
 booking_unknown 404 NOT_FOUND 0
 borrow_none_left 409 RESOURCE_EXHAUSTED -67

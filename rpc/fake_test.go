@@ -37,20 +37,20 @@ type fakeNode struct {
 	known           bool
 	peers           []cluster.Peer
 	fail            error         // if set, Propose and Read return this error
-	hold            chan struct{} // checkouts wait until it is closed
-	holdAll         bool          // makes all other commands wait for hold too
-	held            int           // the number of commands that have waited for hold
-	afterRefusal    func()        // called once, after the next refusal
+	hold            chan struct{} // if set, checkouts block until this channel is closed
+	holdAll         bool          // makes every command, not only checkouts, block on the hold channel
+	held            int           // the number of commands that have blocked on the hold channel
+	afterRefusal    func()        // called once, after the node next refuses a command
 	events          []lease.Event
 	more            chan struct{} // closed when events are added
 	history         *history.Store
-	transferredTo   string // argument of TransferLeadership
-	removed         string // argument of RemovePeer
+	transferredTo   string // records the argument of the last TransferLeadership call
+	removed         string // records the argument of the last RemovePeer call
 	health          cluster.Autopilot
 	proposed        []lease.Command
 	asyncBatchSizes []int // the number of commands in each call of ProposeAsync
 
-	holdAsync     chan struct{} // commands from ProposeAsync wait until it is closed
+	holdAsync     chan struct{} // if set, commands from ProposeAsync block until this channel is closed
 	asyncCalls    int           // the number of calls of ProposeAsync
 	failAsync     error         // if set, each command from ProposeAsync fails with this error
 	maxAsyncBatch int           // the most commands that one call of ProposeAsync accepts; 0 means no limit

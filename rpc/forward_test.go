@@ -81,7 +81,7 @@ func clientBehindFirewall(t *testing.T, a *api) *sdk.Client {
 	t.Helper()
 	c, err := sdk.New(sdk.Config{Addresses: []string{"balancer.example.com"}, Dial: func(ctx context.Context, address string) (net.Conn, error) {
 		if address != "balancer.example.com:7800" {
-			<-ctx.Done() // a firewall drops the packets
+			<-ctx.Done() // simulates a firewall that drops the packets, so the dial hangs
 			return nil, ctx.Err()
 		}
 		return new(net.Dialer).DialContext(ctx, "tcp", a.addr)

@@ -47,7 +47,7 @@ func TestMinimalCurlCheckoutReturnsTheDocumentedFields(t *testing.T) {
 		}
 	}
 	for _, path := range [][]any{{"raft_index"}, {"term"}, {"leases", 0, "id"}, {"leases", 0, "fencing_token"}, {"session", "incarnation"}} {
-		got.str(t, path...) // 64-bit numbers are strings
+		got.str(t, path...) // the JSON API encodes 64-bit numbers as strings
 	}
 	if n := dig(got.body, "leases", 0, "seats", 0); n != 1.0 {
 		t.Errorf("first seat is %v, want 1", n)
@@ -64,10 +64,11 @@ func TestMinimalCurlCheckoutReturnsTheDocumentedFields(t *testing.T) {
 	}
 }
 
-// A script can always take the session ID and secret from the latest response, whatever kind it is, and keep its seat.
+// Every kind of response includes the session ID and secret, so a script that always takes them from the latest response keeps
+// its seat.
 func TestEverySessionResponseIncludesTheSessionIDAndSecret(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	a.checkout(t, "mesh", "eve") // the only seat
+	a.checkout(t, "mesh", "eve") // takes the only seat of "mesh"
 	_, secret, newest := a.checkout(t, "cad", "ann")
 	for _, step := range []struct {
 		path, more string
@@ -331,7 +332,7 @@ func TestKillSupportsDryRunAndRevokesOnlySelectedLeases(t *testing.T) {
 	}
 }
 
-// A handle identifies a seat. A shared seat becomes free only when all of its leases are revoked.
+// A handle is a number that identifies a seat. A shared seat becomes free only when all of its leases are revoked.
 func TestKillByHandleFreesASharedSeat(t *testing.T) {
 	n := newFakeNode(t)
 	shared := lease.License{ID: "lic-3", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("signed"), Entitlements: []lease.Entitlement{{
@@ -365,7 +366,8 @@ func TestKillByHandleFreesASharedSeat(t *testing.T) {
 	}
 }
 
-// A queue entry holds no seat that could be revoked, and its handle must not select another client's seat.
+// A queue entry holds no seat that could be revoked. The entry's handle (its identifying number) must not select another
+// client's seat.
 func TestKillAndRevokeRefuseTheHandleOfAQueueEntry(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann")
@@ -426,7 +428,7 @@ func TestSignedLicenseCanBeInstalledUsedAndRemoved(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"render"}`), 404, lease.NoFeature)
 }
 
-// A renewed license can be installed before its start date, but it cannot replace the license that is in use until then.
+// A renewed license can be installed before its start date, but until that date it cannot replace the license that is in use.
 func TestFutureLicenseInstallsButCannotReplaceTheActiveOne(t *testing.T) {
 	signer, verifier, err := license.GenerateKey("acme")
 	if err != nil {

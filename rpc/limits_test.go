@@ -111,7 +111,7 @@ func openConns(a *api) int {
 	l := a.listener
 	a.mu.Unlock()
 	if l == nil {
-		return 0 // Serve has just been called
+		return 0 // Serve has just been called and has not set up its listener yet
 	}
 	return l.Connections()
 }
@@ -217,7 +217,7 @@ func TestRequestTimeoutReportsAnUnknownOutcome(t *testing.T) {
 func TestPanicInOneRequestDoesNotCrashTheNode(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.Logger = hclog.NewNullLogger() })
-	bug := func() { panic("a bug") } // called once, right after the next refusal
+	bug := func() { panic("a bug") } // the mock node calls this function once, right after it next refuses a command
 	a.checkout(t, "mesh", "ann")
 	node.set(func() { node.afterRefusal = bug })
 	got := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob"}`)

@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// callReport sends a report through the interceptor to the given handler.
+// callReport passes a request for a usage report through the server's gRPC interceptor to the given handler.
 func (a *api) callReport(ctx context.Context, handler func(context.Context) error) error {
 	info := &grpc.UnaryServerInfo{FullMethod: pb.History_UsageSums_FullMethodName}
 	_, err := a.intercept(ctx, &pb.UsageSumsRequest{}, info, func(ctx context.Context, _ any) (any, error) {

@@ -72,7 +72,8 @@ func TestMembershipCallsValidateInputAndReportFailures(t *testing.T) {
 	}
 }
 
-// Only a definite refusal by the node is final. An unknown outcome, or a change that was not applied, is reported as such.
+// A failed membership change is reported as an invalid request only if the node definitely refused it. An unknown outcome and a
+// change that was not applied each have their own error reason.
 func TestMembershipChangeErrorsMapToDistinctOutcomes(t *testing.T) {
 	n := newFakeNode(t)
 	s := startAPI(t, n, nil)

@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// startAPIWithVendorKey starts an API whose node has the given log version. It also returns a key pair of the vendor acme.
-// If inConfig is true, the node's configuration trusts the public key.
+// startAPIWithVendorKey starts an API whose node uses the given version of the Raft log format. It also returns a key pair of
+// the vendor acme. If inConfig is true, the node's configuration trusts the public key.
 func startAPIWithVendorKey(t *testing.T, version uint32, inConfig bool) (a *api, signer, key string) {
 	signer, key, err := license.GenerateKey("acme")
 	if err != nil {
@@ -38,7 +38,7 @@ func TestTrustedKeyFromTheConfigCannotBeRemovedByTheAPI(t *testing.T) {
 	a, signer, key := startAPIWithVendorKey(t, lease.TrustVersion, true)
 	wantRefusal(t, a.post(t, "/v1/trusted-keys/remove", keyRequest(key)), http.StatusBadRequest, lease.Invalid, "remove it from trusted_keys")
 
-	wrapped := key[:30] + "\r\n" + key[30:] // wrapped, as by an email program
+	wrapped := key[:30] + "\r\n" + key[30:] // the key has a line break in it, as an email program might insert
 	a.post(t, "/v1/trusted-keys", keyRequest(wrapped))
 	list := a.get(t, "/v1/trusted-keys")
 	if dig(list.body, "keys", 0, "in_cluster") != true || dig(list.body, "keys", 0, "in_config") != true || strings.Count(list.text, `"vendor"`) != 1 {

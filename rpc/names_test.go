@@ -34,7 +34,7 @@ func TestUnknownFieldErrorListsTheValidFields(t *testing.T) {
 
 func TestTicketInAQueuedResponseCanBeUsedToLeaveTheQueue(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	a.checkout(t, "mesh", "ann") // the only seat
+	a.checkout(t, "mesh", "ann") // takes the only seat of "mesh"
 	queued := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob","queue_ms":60000}`)
 	wantRefusal(t, queued, http.StatusAccepted, lease.InQueue)
 	ticket := queued.str(t, "ticket")
@@ -48,7 +48,7 @@ func TestTicketInAQueuedResponseCanBeUsedToLeaveTheQueue(t *testing.T) {
 	}
 }
 
-// Released clients may send query parameters to these routes, for example to bypass a cache.
+// Clients of earlier releases may send query parameters to routes that take none, for example to bypass a cache.
 func TestRoutesWithoutParametersIgnoreTheQueryString(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	if got := a.get(t, "/v1/status/leader?stale"); got.status != http.StatusOK {

@@ -19,7 +19,7 @@ import (
 type openAPIDocument struct {
 	Servers []struct{ URL string }
 	Paths   map[string]map[string]struct {
-		Security    *[]any   // an empty list overrides the document's demand for an access token
+		Security    *[]any   // an empty list overrides the document-wide requirement for an access token
 		Roles       []string `json:"x-roles"`
 		ClusterWide bool     `json:"x-cluster-wide"`
 	}
@@ -104,7 +104,7 @@ func TestOpenAPIDocumentWorksUnderASubpath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Tools append a path to the server's URL, and not all of them remove the double slash.
+	// OpenAPI tools append a path to the server's URL, and not all tools remove the resulting double slash.
 	for _, address := range []string{base.JoinPath("/v1/status").String(), base.String() + "/v1/status"} {
 		if got := callWith(t, noRedirect(t), http.MethodGet, address, ""); got.status != http.StatusOK {
 			t.Errorf("GET %s: %d %s", address, got.status, got.text)

@@ -56,8 +56,8 @@ func countFrames(all []byte) (messages, pings int) {
 	return messages, pings
 }
 
-// A server gets occasional heartbeats from each of thousands of clients. A ping with each heartbeat or its response would
-// roughly double the cost.
+// A server gets occasional heartbeats from each of thousands of clients. An HTTP/2 ping with each heartbeat or its response
+// would roughly double the cost of a heartbeat.
 func TestHeartbeatsCauseNoHTTP2Pings(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	var tap *recordingConn

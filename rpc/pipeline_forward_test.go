@@ -13,7 +13,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A proxy may ask for forwarding on behalf of its clients. Every SDK switches to unary calls after Unimplemented.
+// A proxy may ask a follower to forward its clients' calls to the leader. The follower then refuses a Pipeline stream with
+// Unimplemented, which makes every SDK switch to unary calls.
 func TestAFollowerDoesNotRedirectAPipelineThatAsksForForwarding(t *testing.T) {
 	_, follower := startPair(t)
 	cc, err := grpc.NewClient(follower.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))

@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// Checkouts on a pipeline have the same concurrency limit as unary calls. Heartbeats and check-ins on the pipeline bypass
-// it.
+// Checkouts on a Pipeline stream have the same concurrency limit as unary calls. Heartbeats and check-ins on the stream bypass
+// that limit.
 func TestPipelinedCheckoutsObeyTheTenantLimit(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 3, 20*time.Millisecond })
@@ -63,7 +63,8 @@ func (a *api) waitUntilIdle(t *testing.T) {
 	})
 }
 
-// A checkout in the admission queue continues as soon as a slot is free. The other calls on its stream do not wait for it.
+// A checkout that is queued for a concurrency slot continues as soon as a slot is free. The queued checkout does not block the
+// other calls on its stream.
 func TestPipelinedCheckoutsWaitInTheAdmissionQueue(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, testTimeout })
@@ -72,7 +73,7 @@ func TestPipelinedCheckoutsWaitInTheAdmissionQueue(t *testing.T) {
 	p := a.openPipeline(t)
 	p.send(checkoutCallAs(1, "ann"), checkoutCallAs(2, "bob"), checkoutCallAs(3, "eve"))
 	eventually(t, "two checkouts are queued", func() bool { return a.queuedRequests() == 2 })
-	p.send(checkoutCallAs(4, "max")) // the queue is full, because it holds two requests per slot
+	p.send(checkoutCallAs(4, "max")) // the admission queue is already full, because it holds two requests per concurrency slot
 	if r := p.nextResponse(); r.Number != 4 {
 		t.Errorf("%v", r)
 	}
@@ -116,7 +117,8 @@ func TestEarlyRetryOnAPipelineDelaysOnlyThatCheckout(t *testing.T) {
 	a.waitUntilIdle(t)
 }
 
-// A canceled stream frees everything that its calls hold, whether they are in flight, queued or delayed as early retries.
+// Canceling a stream frees the concurrency slots and other resources of its calls, whether the calls are in flight, queued, or
+// delayed because they were retried too early.
 func TestCanceledPipelineReleasesItsConcurrencySlots(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 2, testTimeout })
@@ -136,7 +138,8 @@ func TestCanceledPipelineReleasesItsConcurrencySlots(t *testing.T) {
 	eventually(t, "the pipeline is no longer counted", func() bool { return a.pipelines.Load() == 0 })
 }
 
-// If the node cannot accept all commands of a message, it refuses the checkouts and accepts the heartbeats.
+// If the node cannot accept all commands that arrive in one stream message, it refuses the checkouts and accepts the
+// heartbeats.
 func TestPipelineProposesHeartbeatsBeforeCheckouts(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
@@ -162,8 +165,8 @@ func TestPipelineProposesHeartbeatsBeforeCheckouts(t *testing.T) {
 	a.waitUntilIdle(t)
 }
 
-// All streams share one limit on renewals in flight, and a stream waits when that limit is reached. If the stream is
-// canceled while it waits, the slots of its checkouts are freed.
+// All streams share one limit on renewals in flight, and a stream waits when that limit is reached. If the stream is canceled
+// while it waits, the concurrency slots of its checkouts are freed.
 func TestPipelineWaitsForTheSharedRenewalLimit(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")

@@ -11,9 +11,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A stream reuses the memory of earlier calls for its requests and responses. The test sends the same calls on one stream
-// and on a new stream for each call, and expects the same commands and responses. The calls alternate between many and few
-// fields. The commands are compared only at the end, so that a later call has the chance to overwrite them.
+// A stream reuses the memory of earlier calls for its requests and responses. The test sends a series of calls twice: all on
+// one stream, and each on a new stream. Both runs must produce the same commands and responses. The calls alternate between
+// many and few fields. The commands are compared only at the end, so that a later call has the chance to overwrite them.
 func TestPipelineMemoryReuseLeaksNothingBetweenCalls(t *testing.T) {
 	session := func(digit string) (id, secret string) { return strings.Repeat(digit, 32), strings.Repeat(digit, 32) }
 	a, aSecret := session("a")
@@ -69,8 +69,8 @@ func TestPipelineMemoryReuseLeaksNothingBetweenCalls(t *testing.T) {
 	}
 }
 
-// A new session's secret is sent only to the caller that opened the session. It must not appear in a later response that
-// reuses the same memory.
+// A new session's secret is sent only to the caller that opened the session. The secret must not appear in a later response
+// that reuses the memory of the first response.
 func TestPipelineDoesNotLeakASessionSecretIntoLaterResponses(t *testing.T) {
 	p := startAPI(t, newFakeNode(t), nil).openPipeline(t)
 	id, secret := strings.Repeat("a", 32), strings.Repeat("b", 32)

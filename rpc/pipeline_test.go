@@ -181,7 +181,7 @@ func TestPipelineReplaysACheckoutWithTheSameSequenceNumber(t *testing.T) {
 	}
 }
 
-// Calls that arrive together are proposed together, and at most pipeWindow calls are in flight at once.
+// Calls that arrive together on a stream are proposed to Raft together, and at most pipeWindow calls are in flight at once.
 func TestPipelineLimitsCallsInFlightToItsWindow(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
@@ -212,7 +212,7 @@ func TestPipelineLimitsCallsInFlightToItsWindow(t *testing.T) {
 		return sum
 	}
 	eventually(t, "the window is full", func() bool { return inFlight() >= pipeWindow })
-	<-time.After(20 * time.Millisecond) // gives the server time to exceed the window
+	<-time.After(20 * time.Millisecond) // gives a faulty server time to exceed the limit on calls in flight
 	if n := inFlight(); n != pipeWindow {
 		t.Errorf("%d calls are in flight, want %d", n, pipeWindow)
 	}
@@ -276,7 +276,7 @@ func TestPipelineOnANonLeaderClosesWithTheLeadersAddress(t *testing.T) {
 	}
 	_, err := busy.recv()
 	leads(err)
-	_, err = idle.recv() // an idle stream is closed too
+	_, err = idle.recv() // an idle stream is also closed when the node loses leadership
 	leads(err)
 	_, err = late.recv() // the call in flight gets no response, so its outcome is unknown
 	leads(err)
@@ -306,7 +306,8 @@ func TestPipelineReportsAnUnknownOutcomeAndStaysOpen(t *testing.T) {
 		}
 		node.set(func() { node.failAsync, node.holdAsync = nil, nil })
 	}
-	eventually(t, "the stream still serves calls", func() bool { // retries, because the request timeout is short
+	// Retry the call, because the test's short request timeout can make it fail.
+	eventually(t, "the stream still serves calls", func() bool {
 		p.send(renewCall(2, id, secret))
 		return p.nextResponse().GetRenewed() != nil
 	})

@@ -13,7 +13,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The node has no cluster key, as is the case during an upgrade.
+// A proof lets a client verify that its leases come from a license that the vendor signed. In this test the node has no cluster
+// key, as is the case during an upgrade.
 func TestUnaryAndPipelinedCallsReturnAProofForTheirNonce(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	seats, stream := pb.NewSeatsClient(a.dial(t)), a.openPipeline(t)
@@ -23,7 +24,8 @@ func TestUnaryAndPipelinedCallsReturnAProofForTheirNonce(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := strings.Repeat("a", 32)
-	checkout := func(nonce string) *pb.CheckoutRequest { // every checkout after the first is a replay
+	// All checkouts use the same sequence number, so each one after the first is treated as a duplicate.
+	checkout := func(nonce string) *pb.CheckoutRequest {
 		return &pb.CheckoutRequest{Feature: "cad", SessionId: id, SessionSecret: "s", Seq: 1, Nonce: nonce}
 	}
 	renew := func(nonce string) *pb.RenewRequest {

@@ -27,7 +27,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// startProxy starts a reverse proxy that accepts HTTP/1.1 and HTTP/2, and uses only one of them toward the node.
+// startProxy starts a reverse proxy that accepts HTTP/1.1 and HTTP/2. It uses HTTP/2 toward the node if http2 is true, and
+// HTTP/1.1 otherwise.
 func startProxy(t *testing.T, a *api, http2 bool) string {
 	t.Helper()
 	transport := &http.Transport{Protocols: new(http.Protocols)}
@@ -161,7 +162,7 @@ func TestPROXYProtocolIsAcceptedOnlyFromTrustedProxies(t *testing.T) {
 			}
 			return c, err
 		}
-		// The proxy passes TLS through, so this header comes from the client itself.
+		// The proxy passes TLS through, so the X-Forwarded-For header comes from the client itself and must be ignored.
 		got := callWith(t, web, http.MethodPost, "https://"+trusting.addr+"/v1/checkout", `{"feature":"cad"}`, "X-Forwarded-For", "10.1.0.1")
 		wantRefusal(t, got, http.StatusForbidden, lease.Excluded)
 		if resp, err := web.Get("https://" + other.addr + "/livez"); err == nil {
@@ -188,7 +189,7 @@ func TestACallFromAnUnrecognizedNodeCannotBypassAnAddressRule(t *testing.T) {
 	if got := forwarded(); got.status != http.StatusOK {
 		t.Errorf("from a known node: %d %s", got.status, got.text)
 	}
-	// A proxy on that node's host passes on the metadata of a client that pretends to be a node.
+	// A client pretends to be a node, and a proxy on a known node's host passes the client's forged metadata on.
 	ctx := metadata.AppendToOutgoingContext(t.Context(), auth.ForwardedForKey, "10.88.0.11",
 		auth.HopKey, "1", auth.CallerIPKey, "10.1.0.1", auth.CallerNameKey, "anonymous@10.1.0.1")
 	if _, err := pb.NewSeatsClient(leader.dial(t)).Checkout(ctx, &pb.CheckoutRequest{Feature: "cad"}); err == nil {

@@ -25,7 +25,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// startPair starts a leader and a follower that knows it.
+// startPair starts a leader, and a follower that knows the leader's address.
 func startPair(t *testing.T) (leader, follower *api) {
 	t.Helper()
 	leader = startAPI(t, newFakeNode(t), nil)
@@ -60,7 +60,7 @@ func TestFollowerRedirectsJSONWith307(t *testing.T) {
 			t.Errorf("X-Seatkeeper-Leader %q", name)
 		}
 		follow := noRedirect(t)
-		follow.CheckRedirect = nil // curl -L
+		follow.CheckRedirect = nil // follows redirects, like curl -L
 		if got := callWith(t, follow, c.method, "http://"+follower.addr+c.path, c.body); got.status != 200 {
 			t.Errorf("%s followed: %d %s", c.path, got.status, got.text)
 		}
@@ -182,8 +182,8 @@ func TestLargeResponseArrivesCompressedWithAndWithoutForwarding(t *testing.T) {
 	}
 }
 
-// Address rules and the audit log must see the original caller instead of the forwarding node. Only another node may state
-// who the original caller is.
+// Policy rules on IP addresses and the audit log must see the original caller instead of the forwarding node. Only another node
+// may state who the original caller is.
 func TestForwardedCallIsAttributedToTheOriginalCaller(t *testing.T) {
 	leader, follower := startPair(t)
 	killedBy := func(kill func() error) string {
@@ -223,7 +223,7 @@ func TestForwardedCallIsAttributedToTheOriginalCaller(t *testing.T) {
 
 func TestForwardIsOneHopOnly(t *testing.T) {
 	first, second := startPair(t)
-	// Each node believes that the other is the leader.
+	// Each of the two nodes believes that the other node is the leader.
 	first.node.set(func() {
 		first.node.leading = false
 		first.node.epoch.Node, first.node.epoch.APIAddress = second.node.id, second.addr
@@ -270,7 +270,8 @@ func TestStatusListsAllNodesEvenIfOneHangs(t *testing.T) {
 	want := map[string]string{leader.node.id: "leader", follower.node.id: "follower",
 		"n3-00000003": "unreachable", "n4-00000004": "unreachable"}
 	var got httpResponse
-	eventually(t, fmt.Sprint("the nodes are ", want), func() bool { // on a busy machine, the healthy follower can time out too
+	// Poll, because on a busy machine the status query can time out for the healthy follower as well as for the hung node.
+	eventually(t, fmt.Sprint("the nodes are ", want), func() bool {
 		got = leader.get(t, "/v1/status")
 		roles := map[string]string{}
 		for i := range got.body["nodes"].([]any) {

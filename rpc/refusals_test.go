@@ -65,7 +65,8 @@ func TestRefusalDetailNamesABorrowedSeatOrAFence(t *testing.T) {
 	want(a.post(t, "/v1/bookings", `{"id":"job","feature":"van","for_ms":"60000"}`), lease.Overloaded, "restore_fence")
 }
 
-// Google's load balancer reuses a connection for 600 seconds, and requires its backend to wait longer.
+// Google's load balancer reuses an idle connection for 600 seconds, and requires its backend to keep the connection open for
+// longer than that.
 func TestIdleConnectionsOutlastThoseOfALoadBalancer(t *testing.T) {
 	if idle := startAPI(t, newFakeNode(t), nil).http.IdleTimeout; idle <= 600*time.Second {
 		t.Errorf("idle connections are closed after %v", idle)

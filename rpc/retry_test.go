@@ -25,7 +25,8 @@ import (
 
 var errResponseLost = status.Error(codes.Unavailable, "connection reset")
 
-// stubLeader serves every method. It fails with the given errors in turn, and then sends empty responses.
+// stubLeader is a mock leader that serves every gRPC method. It fails with the given errors in turn, and then sends empty
+// responses.
 type stubLeader struct {
 	addr     string
 	attempts atomic.Int32
@@ -40,7 +41,8 @@ func startStubLeader(t *testing.T, failures ...error) *stubLeader {
 	stub := &stubLeader{addr: listener.Addr().String()}
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		if method, _ := grpc.MethodFromServerStream(stream); method == pb.Cluster_StatusPeers_FullMethodName {
-			return stream.SendMsg(&emptypb.Empty{}) // the SDK looks for other members on its own
+			// The SDK asks for the list of cluster members on its own, so that call does not count as an attempt.
+			return stream.SendMsg(&emptypb.Empty{})
 		}
 		if n := int(stub.attempts.Add(1)); n <= len(failures) && failures[n-1] != nil {
 			return failures[n-1]
@@ -170,7 +172,8 @@ func TestAFailedReadNeverHasAnUnknownOutcome(t *testing.T) {
 		})
 	}
 	t.Run("SnapshotSave", func(t *testing.T) {
-		c := startStubLeader(t, nil, errResponseLost).client(t) // the first request finds the leader
+		// The client's first request succeeds and tells it which node is the leader.
+		c := startStubLeader(t, nil, errResponseLost).client(t)
 		if err := c.SaveSnapshot(t.Context(), io.Discard); sdk.ReasonOf(err) != sdk.Unreachable {
 			t.Errorf("the SDK returned %v", err)
 		}

@@ -63,7 +63,7 @@ func TestWaitDoesNotMissASeatFreedRightAfterTheRefusal(t *testing.T) {
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
 	node.set(func() {
-		node.afterRefusal = func() { // runs once, before the request starts to wait
+		node.afterRefusal = func() { // runs once, after the checkout is refused and before it starts to wait for a seat
 			a.post(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret))
 		}
 	})
@@ -88,8 +88,8 @@ func TestWaitTimesOutWithNoSeats(t *testing.T) {
 	}
 }
 
-// A waiting request keeps its sequence number however often it is proposed. The refusals while it waits are temporary, so it
-// can still be granted. A refusal becomes final only when the wait times out.
+// A waiting checkout keeps its sequence number however often the server retries it. The refusals while it waits are temporary,
+// so it can still be granted. The sequence number is refused permanently only when the wait times out.
 func TestWaitKeepsItsSequenceNumberUntilTheResultIsFinal(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
@@ -105,7 +105,7 @@ func TestWaitKeepsItsSequenceNumberUntilTheResultIsFinal(t *testing.T) {
 	const other = `{"feature":"mesh","user":"eve","session_id":"1123456789abcdef0123456789abcdef","session_secret":"s","seq":1,"wait_ms":%d}`
 	wantRefusal(t, a.post(t, "/v1/checkout", fmt.Sprintf(other, 50)), http.StatusConflict, lease.NoSeats)
 	a.post(t, "/v1/checkin", `{"session_id":"0123456789abcdef0123456789abcdef","session_secret":"s","close":true}`)
-	// The refusal was final, so a late duplicate of the request gets no seat.
+	// The wait timed out, which refused its sequence number permanently, so a late duplicate of the request gets no seat.
 	wantRefusal(t, a.post(t, "/v1/checkout", fmt.Sprintf(other, 0)), http.StatusConflict, lease.NoSeats)
 }
 
@@ -145,7 +145,8 @@ func TestOneTenantCannotUseAllWaitingSlots(t *testing.T) {
 	}
 }
 
-// If a token is revoked while its request waits, the request fails. A seat that was granted in the meantime is released.
+// If an access token is revoked while its checkout waits for a seat, the checkout fails. A seat that was granted in the
+// meantime is released.
 func TestWaitFailsIfItsTokenIsRevoked(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
@@ -168,8 +169,9 @@ func TestWaitFailsIfItsTokenIsRevoked(t *testing.T) {
 	}
 }
 
-// A waiting session has a queue entry, whatever the result of its last attempt. If the client were told only that nothing
-// was applied, it would abandon the entry, and the next free seat would be offered to a client that never collects it.
+// A session that waits for a seat has a queue entry, whatever the result of its last checkout attempt. If a node that shuts
+// down told the client only that nothing was applied, the client would abandon the entry, and the next free seat would be held
+// for a client that never collects it.
 func TestShutdownEndsWaitsAndReportsRemainingQueueEntries(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -321,7 +323,8 @@ func TestBookingAndQueueListsArePaginated(t *testing.T) {
 	}
 	wantRefusal(t, a.get(t, "/v1/queue?page_token=x"), 400, lease.Invalid, "page_token")
 	for _, path := range []string{"a%2Fb", "a/b", "c%20d", "%C3%A9"} {
-		want := map[bool]int{true: 404, false: 200}[path == "a/b"] // the previous request has already deleted this booking
+		// "a/b" gets 404, because the request for its escaped form "a%2Fb" has already canceled that job's booking.
+		want := map[bool]int{true: 404, false: 200}[path == "a/b"]
 		if got := a.call(t, http.MethodDelete, "/v1/bookings/"+path, ""); got.status != want {
 			t.Errorf("%s: %s", path, got.text)
 		}

@@ -159,7 +159,8 @@ func TestFollowerRedirectsBackupsToTheLeader(t *testing.T) {
 	}
 }
 
-// A client that does not read its backup keeps one of the few download slots. If all are in use, the next client is refused.
+// A client that does not read the backup that it requested occupies one of the few download slots. If all slots are in use, the
+// next client is refused.
 func TestConcurrentBackupsAreLimited(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for range maxSaves {

@@ -30,8 +30,8 @@ func installTenantLicense(t *testing.T, n *fakeNode, tenant string) {
 	}
 }
 
-// A tenant gets its own admission bucket if it has a license or an access token. All other tenant names share the bucket for
-// unknown tenants.
+// A tenant gets its own share of the request capacity (an admission bucket) if it has a license or an access token. All other
+// tenant names share one bucket for unknown tenants.
 func TestOnlyKnownTenantsGetTheirOwnAdmissionBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode(t)
@@ -62,7 +62,9 @@ func TestOnlyKnownTenantsGetTheirOwnAdmissionBucket(t *testing.T) {
 
 		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Client, Tenant: "umbra"}})
 		room(admission.UnknownTenants, "umbra", auth.Caller{Token: &access.Token{Role: access.Client}})
-		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Operator}}) // so that the first license can be installed
+		// An operator's request for a new tenant gets that tenant's own request capacity, so that its first license can be
+		// installed.
+		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Operator}})
 		bound := access.Token{ID: "0011223344556677", Digest: [32]byte{1}, Role: access.Client, Tenant: "umbra"}
 		first := access.Token{ID: "0011223344556678", Digest: [32]byte{2}, Role: access.Admin}
 		for _, c := range []lease.Command{fsm.CreateToken{Token: first, First: true}, fsm.CreateToken{Token: bound}} {

@@ -134,7 +134,8 @@ func TestOnePortServesGRPCAndJSONOverTLS(t *testing.T) {
 	if _, err := pb.NewSeatsClient(a.dialTLS(t, p.client())).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "bob"}); err != nil {
 		t.Errorf("gRPC over TLS: %v", err)
 	}
-	both := p.client() // as in a program that shares its settings with net/http
+	// This TLS configuration offers HTTP/2 and HTTP/1.1, as in a program that shares it between gRPC and net/http.
+	both := p.client()
 	both.NextProtos = []string{"h2", "http/1.1"}
 	if _, err := pb.NewClusterClient(a.dialTLS(t, both)).Status(t.Context(), &pb.StatusRequest{}); err != nil {
 		t.Errorf("gRPC that also offers HTTP/1.1: %v", err)
@@ -287,9 +288,9 @@ func metricValue(t *testing.T, a *api, name string) (sum float64) {
 	return sum
 }
 
-// Closing the write side of a TLS connection after a response must leave the read side open. The purpose is to let the
-// client read its refusal before a reset. A test on one machine cannot show that, because Linux keeps the data that arrived
-// before a reset.
+// Closing the write side of a TLS connection after a response must leave the read side open, so that the client can read an
+// error response before a TCP reset arrives. A test on one machine cannot show that benefit, because Linux keeps the data that
+// arrived before a reset.
 func TestHalfCloseOverTLSLeavesTheReadSideOpen(t *testing.T) {
 	p := newPKI(t)
 	socket, err := net.Listen("tcp", "127.0.0.1:0")

@@ -109,7 +109,7 @@ func TestFastDecodedRequestsRefuseInvalidUTF8(t *testing.T) {
 				return &pb.PipelineCall{Of: &pb.PipelineCall_Batch{Batch: m.(*pb.RenewBatchRequest)}}
 			},
 		},
-		"PipelineRequest": {}, // only a container for the other requests
+		"PipelineRequest": {}, // PipelineRequest only wraps other requests, so it needs no test of its own
 	}
 	tried := 0
 	for name, r := range requests {

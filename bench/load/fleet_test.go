@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// scripted is a mock system. Element i names the behavior of program i.
+// scripted is a mock of the system under test. Element i names how simulated client program i behaves, such as "renews".
 type scripted []string
 
 func (s scripted) Start(_ context.Context, i int) (Program, error) {
@@ -58,7 +58,7 @@ func (p *scriptedProgram) Exit(context.Context) {}
 
 const loadProcessVariable = "LOAD_TEST_PROCESS"
 
-// TestMain makes the test binary a load process if loadProcessVariable is set.
+// If the environment variable loadProcessVariable is set, TestMain runs simulated client programs instead of the tests.
 func TestMain(m *testing.M) {
 	if os.Getenv(loadProcessVariable) == "" {
 		os.Exit(m.Run())
@@ -69,7 +69,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// twoProcesses starts a fleet that is large enough to need two load processes.
+// twoProcesses starts a Fleet with so many simulated client programs that it needs two child processes.
 func twoProcesses(t *testing.T, s scripted) *Fleet {
 	t.Helper()
 	f, err := StartFleet(&Report{}, programsPerProcess+1, func() *exec.Cmd {

@@ -21,7 +21,7 @@ type worker struct {
 func (w *worker) Do(ctx context.Context, m *Meter) error { return w.do(ctx, m) }
 func (w *worker) Close(context.Context)                  { w.closed.Add(1) }
 
-// runStep runs a step on virtual time.
+// runStep runs one period of load on virtual time, and calls do for each operation.
 func runStep(t *testing.T, s Step, do func(ctx context.Context, m *Meter) error) (rows []Row, closed int64, err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -79,13 +79,14 @@ func TestOpenLoopMeasuresLatencyFromTheScheduledStart(t *testing.T) {
 
 func TestOpenLoopCountsUnsentOperations(t *testing.T) {
 	rows, _, err := runStep(t, Step{Name: "x", Clients: 2, Duration: 10 * time.Second, Rate: 20}, func(context.Context, *Meter) error {
-		time.Sleep(time.Second) // achieves a tenth of the requested rate
+		// At one second per operation, the clients achieve a tenth of the requested rate.
+		time.Sleep(time.Second)
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The schedule has 200 operations. Each of the two clients starts ten, and its last one may finish too late to be counted.
+	// 200 operations are scheduled. Each of the two clients starts ten, and its tenth may finish too late to be counted.
 	if r := rows[0]; r.Unsent != 180 || r.Count < 18 || r.Count > 20 {
 		t.Errorf("%d done and %d unsent, want about 20 and 180", r.Count, r.Unsent)
 	}
@@ -181,7 +182,7 @@ func TestMeterReportsPartsAsRowsAndCountsUnits(t *testing.T) {
 	}
 }
 
-// Readers of stored reports depend on these names.
+// Programs that read stored benchmark reports depend on the JSON field names.
 func TestReportJSONFieldNamesAreStable(t *testing.T) {
 	r := NewReport("cycle", "seatkeeper", "v1", t.TempDir())
 	r.Rows = append(r.Rows, Row{Name: "cycle", Clients: 2, Errors: map[string]int64{"overloaded": 1}, Latency: Latency{P99: 7}})

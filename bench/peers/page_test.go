@@ -37,8 +37,8 @@ func round(ours, etcdEach, etcdOnce float64) map[string]*load.Report {
 }
 
 func TestRatiosAreComputedWithinEachRound(t *testing.T) {
-	// The machine is twice as fast in the second round, and a different variant of etcd is the faster one. The ratios are 5
-	// and 4.
+	// The machine is twice as fast in the second round, and the faster variant of etcd differs between the rounds. Seatkeeper is
+	// 5 times as fast as the faster variant in the first round, and 4 times as fast in the second.
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200), round(2000, 500, 400)}}
 	text := string(page(saved{"throughput": r}, "", "bench"))
 	for _, want := range []string{
@@ -97,8 +97,8 @@ func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
 	}
 }
 
-// surgeReport returns the report of a surge benchmark with the given latency ratio and number of failed requests for the
-// quiet tenant.
+// surgeReport returns the report of a benchmark in which one tenant floods the server. ratio is the latency ratio of the other,
+// quiet tenant, and failed is the number of that tenant's failed requests.
 func surgeReport(ratio, failed float64) *load.Report {
 	return &load.Report{Rows: []load.Row{{Name: "quiet tenant alone", Clients: 4, Latency: load.Latency{P50: 1, P90: 2, P95: 2, P99: 3, Max: 4}}},
 		Values: []load.Value{{Name: "p99, quiet tenant beside rude ones / alone", Value: ratio}, {Name: "refused or failed, quiet tenant beside rude ones", Value: failed}}}
@@ -116,7 +116,8 @@ func TestMedianIsCorrectAndDoesNotModifyItsInput(t *testing.T) {
 	}
 }
 
-// fleetReport returns a report in which an idle node uses 50 MB, and each program costs the leader the given amounts.
+// fleetReport returns a benchmark report in which an idle node uses 50 MB, and each client program costs the leader the given
+// bytes of memory and microseconds of CPU time per second.
 func fleetReport(starts, bytes, micros float64) *load.Report {
 	r := &load.Report{Rows: []load.Row{{Name: load.RowStarts, Clients: 32, PerSecond: starts}}}
 	r.Add(load.ValueIdleMemory, 50e6, "bytes")
@@ -205,7 +206,8 @@ func TestTextOutsideTheSectionsIsKept(t *testing.T) {
 	}
 }
 
-// A section without its markers would be appended to the page a second time.
+// The page generator finds each section of the manual's benchmark page by a pair of HTML comments. If these markers were missing,
+// the generator would append the section to the page a second time.
 func TestTheManualHasTheMarkersOfEverySection(t *testing.T) {
 	text, err := os.ReadFile("../../docs/reference/benchmarks.md")
 	if err != nil {

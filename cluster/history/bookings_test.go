@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// bookingNode is the history store of a simulated site whose jobs book seats.
+// bookingNode is the usage history store of a simulated cluster in which seats are booked (set aside) for jobs.
 type bookingNode struct{ *node }
 
 func newBookingNode(t *testing.T, start time.Time) bookingNode {
@@ -46,7 +46,8 @@ func shrink(id, feature string, seats int) lease.HoldBooking {
 	return c
 }
 
-// run checks out seats under a job's booking, as one of the job's programs would. It returns the command that checks them in.
+// run checks out seats from those that are set aside for the job, as one of the job's programs would. It returns the command that
+// checks the seats in.
 func (f bookingNode) run(job, feature string, seats int) lease.Command {
 	f.t.Helper()
 	c := f.site.Checkout(feature, seats, lease.Principal{User: "ann", Host: "node1", Project: "bridge"})
@@ -55,7 +56,8 @@ func (f bookingNode) run(job, feature string, seats int) lease.Command {
 	return simulated.CheckIn(c)
 }
 
-// wantTotals checks the totals, grouped by the given part. Each total in want has the form "key checkouts peak seat-hours".
+// wantTotals checks the usage totals, grouped by an attribute such as user or project. Each total in want has the form "key
+// checkouts peak seat-hours".
 func (n *node) wantTotals(by hv1.Part, want string) {
 	n.t.Helper()
 	totals := must(n.read(by)).totals
@@ -102,7 +104,7 @@ func TestBookingStaysOneRecordAcrossMidnightAndShrinking(t *testing.T) {
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
 	end := f.run("job", "cad", 2)
-	f.site.ApplyAfter(2*time.Hour, shrink("job", "cad", 3)) // the first entry of the day
+	f.site.ApplyAfter(2*time.Hour, shrink("job", "cad", 3)) // the first log entry after midnight
 	f.site.Pass(time.Hour)
 	f.wantTotals(hv1.Part_PART_PROJECT, "cad bridge 1 4 15")
 	f.wantRequests("4 cad for 4")
@@ -144,11 +146,12 @@ func TestSeatsExceedingOrOutlivingABookingAreCountedOnce(t *testing.T) {
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
 	first := f.run("job", "cad", 3)
-	second := f.run("job", "cad", 3) // two of these seats are not booked
+	second := f.run("job", "cad", 3) // only one of the job's four booked seats is left for this checkout of three
 	f.site.Pass(time.Hour)
 	f.apply(lease.CancelBooking{ID: "job"})
 	f.site.Pass(2 * time.Hour)
-	for range 2 { // while the leases are live, and after they have ended
+	// The totals are checked twice: while the leases are live, and after they have ended.
+	for range 2 {
 		f.wantTotals(hv1.Part_PART_USER, "cad ann 2 6 22")
 		f.wantRequests("1 cad for 2, 2 cad for 3, 3 cad for 2, 4 cad for 2")
 		f.site.Apply(first)
@@ -256,5 +259,7 @@ func TestADebugLogReplacesTheBookingsOfAMirroredPool(t *testing.T) {
 		Events: []lease.Event{{Kind: lease.Ended, Lease: lease.Ref{ID: 1}, Feature: "fea", Count: 2, Principal: lease.Principal{User: "ann", Host: "node1"},
 			StartDate: hour(1), Date: hour(2), Release: lease.ReleasedNormal}},
 	}))
-	f.wantTotals(hv1.Part_PART_FEATURE, "fea 1 2 4") // the logged hour, and the booking's hour after the end of the log
+	// Two seats count for two hours: one hour of use in the imported debug log, and one hour for which the seats stayed set aside
+	// for the job after the end of that log.
+	f.wantTotals(hv1.Part_PART_FEATURE, "fea 1 2 4")
 }

@@ -18,7 +18,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// oldHistory writes files as earlier releases did. The end-to-end tests also migrate files from the real builds.
+// oldHistory writes usage history files in the format of earlier releases. The end-to-end tests also migrate files that real
+// builds of those releases wrote.
 type oldHistory struct {
 	t     *testing.T
 	dir   string
@@ -64,8 +65,8 @@ func (o *oldHistory) save() {
 	}
 }
 
-// upgrade ends and saves the old files at the given time. It returns a site with the state that the upgraded node has at that
-// time.
+// upgrade appends an end marker with the given time to the old-format history files, and saves them. It returns a simulated
+// cluster with the state that the upgraded node has at that time.
 func (o *oldHistory) upgrade(at time.Duration) *simulated.Site {
 	site := simulated.NewSite("c1", monday.Add(at))
 	installLicense(site)
@@ -89,7 +90,8 @@ func TestMigratedRecordsGiveCorrectTotals(t *testing.T) {
 	const h, down = time.Hour, 60 * time.Hour
 	o := newOldHistory(t)
 	o.lease("00000001.rec", "cad", "bob", 9*h, 10*h, 0, 0)
-	o.denial("00000001.rec", 11*h) // the first release stored denials in this file, and the next release copied them
+	// The first release stored denials together with leases, and the next release copied the denials to a separate directory.
+	o.denial("00000001.rec", 11*h)
 	o.index--
 	o.denial("denials/00000001.rec", 11*h)
 	o.lease("00000001.rec", "cfd", "ann", 20*h, 3*day, 0, 0)
@@ -112,7 +114,7 @@ func TestMigratedRecordsGiveCorrectTotals(t *testing.T) {
 func TestMigrationReportsGapsInTheOldFiles(t *testing.T) {
 	const h = time.Hour
 	o := newOldHistory(t)
-	o.lease("00000005.rec", "cad", "ann", 1*h, 2*h, 0, 0) // the first four files were deleted
+	o.lease("00000005.rec", "cad", "ann", 1*h, 2*h, 0, 0) // files 00000001.rec to 00000004.rec are missing, as if deleted
 	o.lease("00000005.rec", "cad", "ann", 2*h, 3*h, 0, 0)
 	o.add("00000005.rec", 5*h, &logv1.HistoryRecord{Kind: &logv1.HistoryRecord_Gap{Gap: true}})
 	o.lease("00000005.rec", "cad", "ann", 5*h, 6*h, 0, 0)
@@ -129,7 +131,7 @@ func TestMigrationReportsGapsInTheOldFiles(t *testing.T) {
 	}
 }
 
-// An upgrade deletes nothing, even if the records are past the retention age and take more space than before.
+// An upgrade deletes no usage records, even if they are past the retention age and take more space in the new format.
 func TestInterruptedMigrationResumesAndLosesNoRecords(t *testing.T) {
 	const records = 9000
 	o := newOldHistory(t)
@@ -162,8 +164,8 @@ func TestInterruptedMigrationResumesAndLosesNoRecords(t *testing.T) {
 	}
 }
 
-// A lease spans several days and ends during a gap in one node's files. When that node fetches the gap from a peer, the totals
-// of the lease's earlier days are repaired too.
+// A lease spans several days and ends in a period that is missing from one node's history files. When that node fetches the
+// missing period from a peer, the usage totals of the lease's earlier days are repaired too.
 func TestFetchingAMigratedGapRepairsTheDaysBeforeIt(t *testing.T) {
 	const h = time.Hour
 	whole, gapped := newOldHistory(t), newOldHistory(t)

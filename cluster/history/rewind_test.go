@@ -13,8 +13,8 @@ import (
 // clockError is not a whole number of days, so that midnight on the wrong clocks differs from the real midnight.
 const clockError = 3*365*24*time.Hour + 7*time.Hour
 
-// workAcrossAJump simulates three days of usage with a restart in the middle, during which the clocks jump ahead by gain. It
-// calls beforeCorrection, and then corrects the clocks.
+// workAcrossAJump simulates three days of usage with a restart in the middle, during which the clocks jump ahead by the duration
+// gain. It calls beforeCorrection, and then corrects the clocks.
 func workAcrossAJump(t *testing.T, site *simulated.Site, gain time.Duration, beforeCorrection func()) {
 	checkOut := func(user string) lease.Checkout {
 		c := site.Checkout("cad", 1, lease.Principal{User: user})

@@ -18,7 +18,7 @@ func openFiles() (paths []string) {
 	return paths
 }
 
-// A container may have no writable directory other than the data directory.
+// SQLite must not need a temporary file, because a container may have no writable directory other than the data directory.
 func TestALargeSubqueryNeedsNoTemporaryFile(t *testing.T) {
 	c, err := openConn(filepath.Join(t.TempDir(), "test.db"), "rwc")
 	if err != nil {

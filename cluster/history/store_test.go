@@ -29,7 +29,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// node is one store of a simulated site.
+// node is the usage history store of one node in a simulated cluster.
 type node struct {
 	*history.Store
 	t    *testing.T
@@ -84,12 +84,12 @@ func (n *node) fetch(from *node) (parts int) {
 	return len(wanted)
 }
 
-// contents summarizes a node's reports over its whole history.
+// contents summarizes everything in one node's usage history.
 type contents struct {
 	leases, denials int
-	rules           string // the rules of all denials, concatenated
+	rules           string // the policy rules that caused the denials, concatenated
 	listed, summed  history.Coverage
-	totals          map[string]*hv1.Total // by feature and key
+	totals          map[string]*hv1.Total // keyed by the feature and the value of the grouping attribute, such as a user name
 }
 
 func (n *node) read(by hv1.Part) (c contents, err error) {
@@ -210,7 +210,7 @@ func TestHistoryShrinksOnLowDiskSpaceAndRefetchesLater(t *testing.T) {
 		t.Skip("the history must grow beyond the 16 MiB that it always keeps")
 	}
 	site := simulated.NewSite("c1", monday)
-	var disk atomic.Int64 // the space that the history may take
+	var disk atomic.Int64 // the disk space in bytes that the usage history may take
 	disk.Store(1 << 30)
 	dir := t.TempDir()
 	size := func() (total int64) {
@@ -235,7 +235,8 @@ func TestHistoryShrinksOnLowDiskSpaceAndRefetchesLater(t *testing.T) {
 		t.Fatalf("with enough space, the file has %d bytes and the status is %+v", size(), status)
 	}
 	disk.Store(23 << 20)
-	tight.maintain() // the next pass trims the write-ahead log that the deletions have grown
+	// This call deletes records, which grows SQLite's write-ahead log. The next call of maintain trims that log.
+	tight.maintain()
 	if status, c := tight.maintain(), tight.contents(); status.Squeezed == nil || size() > disk.Load() || c.leases < days*perDay/2 || c.totals["cad "].Checkouts != days*perDay {
 		t.Errorf("the file has %d bytes and %d records; the status is %+v", size(), c.leases, status)
 	}
@@ -287,7 +288,7 @@ func TestADamagedDatabaseIsReplacedAndSalvaged(t *testing.T) {
 
 func TestFailedWriteIsReportedAsAGapInTheHistory(t *testing.T) {
 	site, dir := simulated.NewSite("c1", monday), t.TempDir()+"/history"
-	if err := os.WriteFile(dir, nil, 0o600); err != nil { // the directory cannot be created
+	if err := os.WriteFile(dir, nil, 0o600); err != nil { // a file at this path prevents the directory's creation
 		t.Fatal(err)
 	}
 	n := open(t, site, history.Config{Dir: dir})

@@ -99,7 +99,8 @@ func TestAuditLogStaysVerifiableAfterAFullDisk(t *testing.T) {
 	defer file.Close()
 	disk := &smallDisk{File: file}
 	a := &auditLog{file: file, disk: disk, log: hclog.NewNullLogger()}
-	for i, room := range []int{1000, 200, 0, 10, 1000} { // a line has about 120 bytes, including its chain hash
+	// room is the free disk space in bytes. An audit log line has about 120 bytes, including its hash.
+	for i, room := range []int{1000, 200, 0, 10, 1000} {
 		disk.freeBytes = room
 		a.store([]byte(auditEntry(2*i+1, "aa") + "\n" + auditEntry(2*i+2, "bb") + "\n"))
 	}
@@ -163,7 +164,8 @@ func TestARotatedAuditLogLosesNoLineAndNamesItsPredecessor(t *testing.T) {
 	}
 	for i, prepare := range []func() error{
 		func() error { return nil },
-		func() error { return errors.Join(os.Rename(path, path+".1"), os.Mkdir(path, 0o700)) }, // cannot be opened
+		// A directory takes the place of the rotated audit log, so the log cannot be reopened.
+		func() error { return errors.Join(os.Rename(path, path+".1"), os.Mkdir(path, 0o700)) },
 		func() error { return os.Remove(path) },
 	} {
 		if err := prepare(); err != nil {

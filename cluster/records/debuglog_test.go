@@ -184,7 +184,8 @@ func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 				}
 				continue
 			}
-			// Simulate a crash: the saved position is not updated, and the end of the file may be torn.
+			// Simulate a crash: the file that stores how far the debug log was written keeps its old content, and the end of the
+			// log may be torn.
 			place, err := os.ReadFile(l.placePath)
 			if err != nil {
 				place = nil
@@ -197,7 +198,8 @@ func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 			} else if err := os.WriteFile(l.placePath, place, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if place == nil { // no position was saved, so none of the log survives either
+			// The debug log's write position was never saved, so the simulated crash also loses the whole log.
+			if place == nil {
 				os.Remove(l.path)
 			} else if text := l.text(); len(text) > int(l.place.Size) {
 				os.WriteFile(l.path, []byte(text[:len(text)-rng.IntN(30)]), 0o600)
@@ -227,7 +229,7 @@ func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 	}
 }
 
-// logrotate's copytruncate option empties the file while the node is running.
+// logrotate's copytruncate option empties the debug log while the node is running.
 func TestDebugLogIsCompleteAfterRotationAndCrash(t *testing.T) {
 	dir := t.TempDir()
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)
@@ -251,7 +253,8 @@ func TestDebugLogIsCompleteAfterRotationAndCrash(t *testing.T) {
 	if !strings.HasPrefix(want, "8:00:00 (lmgrd) TIMESTAMP 2/10/2025\n") {
 		t.Errorf("the new file does not begin with its date:\n%s", want)
 	}
-	if err := os.WriteFile(l.placePath, place, 0o600); err != nil { // simulate a crash before the position was saved again
+	// Put back the debug log's old write position, as if the node had crashed before saving the new one.
+	if err := os.WriteFile(l.placePath, place, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	l = openTestDebugLog(t, dir, time.UTC)
@@ -306,8 +309,8 @@ func TestDebugLogTimeNeverGoesBackAtEndOfDaylightSaving(t *testing.T) {
 	}
 }
 
-// A node that receives a snapshot does not see the entries in it. The debug log adds the IN and OUT lines that are needed to
-// match the live leases.
+// A node that receives a snapshot never applies the log entries that the snapshot replaces. Its debug log therefore adds the
+// check-in (IN) and checkout (OUT) lines that are needed to match the live leases.
 func TestDebugLogMatchesLiveLeasesAfterASnapshot(t *testing.T) {
 	l := openTestDebugLog(t, t.TempDir(), time.UTC)
 	at := time.Date(2025, 2, 10, 8, 0, 0, 0, time.UTC)

@@ -14,7 +14,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// monitoredLog is a state machine without a cluster. The simulator's monitor checks every entry that it applies.
+// monitoredLog is a state machine without a cluster. The simulator's invariant monitor checks every log entry that the state
+// machine applies.
 type monitoredLog struct {
 	t     *testing.T
 	w     *world
@@ -55,7 +56,7 @@ func (j *monitoredLog) apply(data []byte, err error) fsm.Outcome {
 	return j.fsm.Apply(&raft.Log{Index: j.index, Term: 1, Type: raft.LogCommand, Data: data}).(fsm.Outcome)
 }
 
-// entry applies commands in one entry.
+// entry applies the commands as a single log entry.
 func (j *monitoredLog) entry(cmds ...lease.Command) {
 	j.t.Helper()
 	for i := range cmds {
@@ -109,8 +110,9 @@ func policyOfRules(rules ...lease.Rule) lease.ApplyPolicy {
 	return lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion}
 }
 
-// The monitor checks each command against the states before and after that command, not those before and after its whole entry.
-// These cases are valid, but would look like violations if only the state after the entry were checked.
+// The invariant monitor checks each command against the states before and after that command, not those before and after its
+// whole log entry. The cases in this test are valid, but would look like violations if only the state after the entry were
+// checked.
 func TestMonitorChecksEachCommandOfAnEntrySeparately(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -122,7 +124,7 @@ func TestMonitorChecksEachCommandOfAnEntrySeparately(t *testing.T) {
 			j.pass(1)
 			short := lease.Rule{Kind: lease.RuleProfile, Feature: "mesh", Time: 5 * time.Second, Grace: time.Second}
 			j.entry(policyOfRules(short), checkInFor(1), policyOfRules())
-			j.pass(8) // the client never claims the offered seat
+			j.pass(8) // the queued client never collects the seat that is being held for it
 		}},
 		{"an offer is borrowed in the entry that makes it", func(j *monitoredLog) {
 			j.entry(checkoutFor(1, 0, "field"), checkoutFor(3, 0, "field"), checkoutFor(4, 0, "field"))
@@ -145,7 +147,8 @@ func TestMonitorChecksEachCommandOfAnEntrySeparately(t *testing.T) {
 	}
 }
 
-// The monitor sees a grant that no correct ledger makes, so the test builds the states before and after it.
+// No correct state machine lets a checkout jump the queue, so the test itself builds the states before and after such a grant and
+// passes them to the invariant monitor.
 func TestMonitorReportsQueueJumpingUnlessSeatsAreBorrowed(t *testing.T) {
 	for state, overtakes := range map[lease.State]bool{lease.Active: true, lease.Borrowed: false} {
 		synctest.Test(t, func(t *testing.T) {

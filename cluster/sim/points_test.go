@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// crashPoints runs a seed's script without a power failure, and returns a crash point for each possible outcome of each disk
-// write of the leader or of a follower.
+// crashPoints runs the simulation for a seed without a power failure, and lists the points at which power could fail. The list
+// has one point for each possible outcome of each disk write of the leader (if leader is true) or of a follower.
 func crashPoints(t *testing.T, seed uint64, leader bool) (list []CrashPoint) {
 	var r *Report
 	writes := 0
@@ -26,10 +26,10 @@ func crashPoints(t *testing.T, seed uint64, leader bool) (list []CrashPoint) {
 }
 
 // A power failure during any write of any node must not violate an invariant, regardless of what that write leaves on the disk.
-// Each script yields a few hundred crash points for the leader and for a follower.
+// Each seed yields a few hundred points at which power can fail, for the leader and for a follower.
 func TestPowerFailureAtAnyWriteViolatesNoInvariant(t *testing.T) {
 	wanted := *points
-	if testing.Short() { // make test-e2e runs the full number
+	if testing.Short() { // "make test-e2e" tests the full number of power failures
 		wanted = min(wanted, 12)
 	}
 	var list []CrashPoint
@@ -38,7 +38,7 @@ func TestPowerFailureAtAnyWriteViolatesNoInvariant(t *testing.T) {
 		list = append(list, crashPoints(t, seed, false)...)
 	}
 	all := len(list)
-	if wanted < 500 { // take a sample that is spread evenly over the whole script
+	if wanted < 500 { // test only a sample of the crash points, spread evenly over the whole simulation
 		var some []CrashPoint
 		for i := range wanted {
 			some = append(some, list[i*all/wanted])

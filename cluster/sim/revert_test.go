@@ -61,7 +61,8 @@ func TestQuorumKeepsServingWhenForkedNodesReturn(t *testing.T) {
 	}
 }
 
-// Without fork detection, Raft would send such a node the same snapshot again and again.
+// A node's log has forked from the leader's, and extends beyond the leader's snapshot. Without fork detection, Raft would send
+// that snapshot to the node again and again.
 func TestForkedNodeWithLogBeyondLeadersSnapshotIsExcluded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if r := RunFork(*first, Fork{Compacted: true, Longer: true}); len(r.Violations) > 0 {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The mutation tests in tools/mutants use these flags to aim the search at one mutant.
+// The mutation tests in tools/mutants use these flags to choose the simulations and invariants that should detect a mutant.
 var (
 	searchSeeds      = flag.Int("search-seeds", 2, "how many seeds the search tries")
 	searchInvariants = flag.String("search-invariants", "", "space-separated invariants that the search looks for (default: all)")
@@ -21,7 +21,8 @@ var (
 func TestSearchFindsNoViolation(t *testing.T) {
 	var once sync.Once
 	runParallel(*searchSeeds, func(i int) bool {
-		// Every second run continues after its first violation, because that violation may not be of a selected invariant.
+		// Every second simulation continues after its first invariant violation, because that invariant may not be one of those
+		// that the flags select.
 		seed := uint64(i) + 1
 		r := simulate(t, Config{Seed: seed, Length: 5 * time.Minute, StopAtFirst: i%2 == 0, Ruled: *searchRuled,
 			Faults: strings.Fields(*searchFaults), RaftTimeout: time.Duration(1+i%3) * time.Second})

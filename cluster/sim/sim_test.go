@@ -32,8 +32,8 @@ func simulate(t *testing.T, cfg Config) (r *Report) {
 	return r
 }
 
-// configForSeed derives a run's configuration from the flags and the seed. Every second run also checks liveness. One run in
-// three also exercises the license rules, or two in three with -ruled.
+// configForSeed derives a simulation's configuration from the flags and the seed. Every second seed also checks liveness. One
+// seed in three (two in three with -ruled) also exercises license rules such as policies, queueing and borrowing.
 func configForSeed(seed uint64) Config {
 	third := seed / 2 % 3
 	cfg := Config{Seed: seed, Length: *length, Mode: Mode(seed % 2), RaftTimeout: *raftT, Ruled: third == 1 || *ruled && third == 2}
@@ -138,7 +138,8 @@ func TestInvariantsHoldUnderFaults(t *testing.T) {
 	var total reportTotals
 	bad, worlds := 0, *seeds
 	if testing.Short() { // make test-e2e runs all seeds
-		worlds = min(worlds, 4) // with and without license rules, each with and without the liveness check
+		// Four seeds cover simulations with and without license rules, each with and without the liveness check.
+		worlds = min(worlds, 4)
 	}
 	start := time.Now()
 	runParallel(worlds, func(i int) bool {

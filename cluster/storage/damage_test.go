@@ -91,7 +91,7 @@ func usedDir(t *testing.T) (dir string, want content) {
 		for j := range uint64(50) {
 			size := 40
 			if j == 0 {
-				size = 9000 // more than a page
+				size = 9000 // an entry that is larger than a database page
 			}
 			batch = append(batch, entry(i+j, 3, size))
 		}
@@ -340,7 +340,7 @@ func TestInterruptedDirectoryInitializationIsResumed(t *testing.T) {
 	must(t, err)
 	id := s.ID
 	must(t, s.Close())
-	must(t, os.Remove(filepath.Join(dir, idFile))) // as if power had failed before it was written
+	must(t, os.Remove(filepath.Join(dir, idFile))) // as if power had failed before the ID file was written
 	s, err = Open(dir, "n", hclog.NewNullLogger())
 	must(t, err)
 	defer s.Close()
@@ -431,7 +431,7 @@ func TestFailedSnapshotLeavesNothingBehind(t *testing.T) {
 			sink, err := s.Snapshots.Create(raft.SnapshotVersionMax, 5, 1, raft.Configuration{}, 1, trans)
 			must(t, err)
 			checked := sink.(*checkedSink)
-			defer checked.SnapshotSink.Cancel() // closes the library's file
+			defer checked.SnapshotSink.Cancel() // closes the file that the Raft library's snapshot sink opened
 			checked.SnapshotSink = fullDiskSink{checked.SnapshotSink}
 			_, err = sink.Write(bytes.Repeat([]byte("x"), 1<<20))
 			must(t, err)

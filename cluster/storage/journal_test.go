@@ -121,7 +121,8 @@ func (m *fakeFile) afterPowerFailure(rnd *rand.Rand) *fakeFile {
 	return newFakeFile(file)
 }
 
-// journalHarness is a journal in front of a fake bolt store, together with a model of the entries that they should hold.
+// journalHarness is a journal (a write-ahead log) in front of a fake bolt store, together with a model of the entries that the
+// journal and the store should hold.
 type journalHarness struct {
 	t      *testing.T
 	rnd    *rand.Rand
@@ -129,8 +130,8 @@ type journalHarness struct {
 	medium *fakeFile
 	log    *journal
 	want   map[uint64]string // the acknowledged entries
-	next   map[uint64]string // want, plus the effect of the write in progress
-	marked uint64            // the journal sequence number in the high-water mark
+	next   map[uint64]string // the entries that are expected once the write in progress completes
+	marked uint64            // the sequence number of the newest journal record known to be on disk
 	crash  *crashState       // the state left by a simulated crash, or nil if there was none
 	term   uint64
 }
@@ -232,9 +233,9 @@ func (w *journalHarness) step() {
 	}
 }
 
-// The crashes include a power failure during the first write to a reused half of the journal, which leaves only some of its old
-// records. Power may also fail between a record's write and its sync, and again at the next start. None of these may prevent
-// the node from starting.
+// The journal file has two halves that are written alternately. The simulated crashes include a power failure during the first
+// write to a reused half, which leaves only some of that half's old records. Power may also fail between a record's write and its
+// sync, and again at the next start. None of these crashes may prevent the node from starting.
 func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 	crashes, turns := 0, 0
 	for seed := range uint64(20) {
@@ -247,7 +248,7 @@ func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 				turns++
 			}
 			if w.rnd.IntN(50) == 0 {
-				w.captureCrash() // between two writes
+				w.captureCrash() // simulate a crash between two writes
 				before = w.want
 			}
 			for w.crash != nil {
@@ -260,7 +261,7 @@ func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 				}
 				w.want, before = have, have
 				if w.crash == nil && w.rnd.IntN(4) == 0 {
-					w.captureCrash() // before anything is written
+					w.captureCrash() // simulate another crash right after the restart, before anything is written
 				}
 			}
 		}
@@ -296,8 +297,8 @@ func TestAppendBypassesTheJournalOnlyIfLargerThanOneHalf(t *testing.T) {
 	must(t, w.log.waitForBolt())
 }
 
-// All nodes write the same entries. If they all moved their journals to bolt at the same time, no node would be free to commit
-// in the meantime.
+// All nodes write the same log entries. If they all moved the entries from their journals (write-ahead logs) to the bolt database
+// at the same time, no node would be free to commit in the meantime.
 func TestNodesMoveTheirJournalsToBoltAtDifferentTimes(t *testing.T) {
 	s, _ := storageInUse(t)
 	other, _ := storageInUse(t)
@@ -306,7 +307,7 @@ func TestNodesMoveTheirJournalsToBoltAtDifferentTimes(t *testing.T) {
 		t.Errorf("both nodes leave %d bytes of the first half empty", j.spare)
 	}
 	j.spare = journalHalf / 2
-	var turned []int64 // how full each half was
+	var turned []int64 // the bytes used in the active half of the journal file at each switch to its other half
 	for index := uint64(2); len(turned) < 3; index++ {
 		half, used := j.half, j.used
 		must(t, s.Log.StoreLog(entry(index, 1, 400_000)))
@@ -328,15 +329,16 @@ func (b slowBolt) StoreLogs(logs []*raft.Log) error {
 	return b.LogStore.StoreLogs(logs)
 }
 
-// Appends share the disk with the background move to bolt. The move therefore pauses between transactions, unless an append
-// needs the half of the journal that is being moved.
+// Appends share the disk with the background task that moves entries from the journal (a write-ahead log) to the bolt database.
+// The task therefore pauses between transactions, unless an append needs the half of the journal file that is being emptied.
 func TestMoveToBoltIsThrottledUnlessAnAppendIsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &journalHarness{t: t, rnd: rand.New(rand.NewPCG(1, 0))}
 		w.open(&crashState{file: newFakeFile(make([]byte, 2<<20)), bolt: map[uint64]*raft.Log{}})
 		w.log.bolt, w.log.spare = slowBolt{w.log.bolt}, 0
 		last := uint64(0)
-		turn := func() (took time.Duration) { // fills one half, using one page per entry
+		// turn fills one half of the journal file, using one page per entry.
+		turn := func() (took time.Duration) {
 			began := time.Now()
 			for half := w.log.half; w.log.half == half; {
 				last++
@@ -381,7 +383,8 @@ func killedWithJournal(t *testing.T) (dir string, want content) {
 	dir, _ = usedDir(t)
 	s, err := Open(dir, "n", hclog.NewNullLogger())
 	must(t, err)
-	s.Log.journal.spare = 0 // the following entries fit in one half, so no switch moves them to bolt
+	// Let the journal fill its active half completely, so that the following entries fit and none is moved to the bolt database.
+	s.Log.journal.spare = 0
 	for i := range uint64(40) {
 		must(t, s.Log.StoreLog(entry(193+i, 4, 200)))
 	}
@@ -423,11 +426,12 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 		flip(at, bit)
 	}
 	t.Logf("%d of %d flips in %d bytes found", found, flips, used)
-	if found < flips/4 { // half of the bytes are padding at the ends of pages
+	// Half of the journal's bytes are padding at the ends of pages, where a flipped bit goes unnoticed.
+	if found < flips/4 {
 		t.Errorf("only %d of %d flips were detected; they may have missed the bytes in use", found, flips)
 	}
-	// A power failure may lose the high-water mark. Even then, only damage in the last record may be mistaken for an unfinished
-	// write.
+	// A power failure may lose markFile, which records how much of the log has reached the disk. Even then, only damage in the
+	// journal's last record may be mistaken for an unfinished write.
 	must(t, os.Remove(filepath.Join(dir, markFile)))
 	for at := 0; at < used-2*8192; at += 5000 {
 		if len(bytes.TrimRight(file[at:at+8], "\x00")) == 0 {
@@ -463,7 +467,7 @@ func TestMissingOrIncompleteJournalIsRefused(t *testing.T) {
 	}
 }
 
-// Builds without journal support read only raft.db.
+// Older builds without journal support read only raft.db, so a clean shutdown must move all entries to that file.
 func TestLogIsCompleteWithoutTheJournalAfterACleanShutdown(t *testing.T) {
 	dir, want := killedWithJournal(t)
 	looked, err := inspectLog(dir, "", 150)
@@ -518,9 +522,8 @@ func wantLogRange(t *testing.T, log *Log, wantFirst, wantLast uint64) {
 	}
 }
 
-// An append has to wait for a bolt transaction that deletes old entries, so those transactions are kept short. The newest
-// entries, which are deleted if they conflict with a new leader's log, must go in one transaction. Otherwise a gap could
-// remain.
+// An append has to wait for a bolt transaction that deletes old entries, so those transactions are kept short. In contrast, new
+// entries that conflict with a new leader's log must be deleted in one transaction, or a gap could remain in the log.
 func TestOldEntriesAreDeletedInSmallTransactions(t *testing.T) {
 	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)

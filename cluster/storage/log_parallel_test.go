@@ -16,7 +16,7 @@ func command(index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Type: raft.LogCommand, Data: []byte{byte(index)}}
 }
 
-// blockingLog is a log store in which each write waits for one value from release. A non-nil value makes the write fail.
+// blockingLog is a log store in which each write waits for one value from the channel release. A non-nil value fails the write.
 type blockingLog struct {
 	*raft.InmemStore
 	release chan error
@@ -75,7 +75,7 @@ func TestLeadersEntriesAreReadableBeforeTheyAreOnDisk(t *testing.T) {
 		}
 		held.release <- nil
 		synctest.Wait()
-		// The first write may have started before the second entry was stored.
+		// The first disk write may have started before entry 2 was queued, so that write covers either one entry or two.
 		if got := p.CapCommit(9); got != 1 && got != 2 {
 			t.Errorf("after one write, CapCommit(9) is %d, want 1 or 2", got)
 		}
@@ -139,12 +139,12 @@ func TestDeletingAQueuedEntryWaitsUntilItIsWritten(t *testing.T) {
 		p.Flush()
 		storeAll(t, p, command(3))
 		cut := make(chan error, 2)
-		go func() { cut <- p.DeleteRange(1, 1) }() // as compaction after a snapshot does
+		go func() { cut <- p.DeleteRange(1, 1) }() // delete the oldest entry, as compaction after a snapshot does
 		synctest.Wait()
 		if len(cut) != 1 || <-cut != nil {
 			t.Fatal("deleting a written entry failed or waited for a queued entry")
 		}
-		go func() { cut <- p.DeleteRange(3, 3) }() // as a conflict with a new leader's log does
+		go func() { cut <- p.DeleteRange(3, 3) }() // delete the newest entry, as a conflict with a new leader's log does
 		synctest.Wait()
 		if len(cut) > 0 {
 			t.Fatal("a queued entry was deleted before it was written, so it would reappear")
@@ -206,7 +206,8 @@ type discardingLog struct{ raft.LogStore }
 func (discardingLog) StoreLogs([]*raft.Log) error { return nil }
 
 // Raft passes pointers to entries that are embedded in their futures, and the futures also hold the responses. The response to
-// 512 checkouts takes hundreds of kilobytes, and the cache holds the last 128 entries, so it must not keep the futures alive.
+// 512 checkouts takes hundreds of kilobytes, and the log cache holds the last 128 entries, so the cache must not keep the futures
+// alive.
 func TestLogCacheDoesNotRetainResponses(t *testing.T) {
 	cache := NewParallelLog(discardingLog{})
 	answered := func() weak.Pointer[[1 << 16]byte] {

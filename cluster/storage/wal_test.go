@@ -105,14 +105,15 @@ func TestInterruptedWALImportLosesNoEntries(t *testing.T) {
 		must(t, err)
 		bolt, err := openBolt(filepath.Join(dir, logFile), false)
 		must(t, err)
-		must(t, bolt.StoreLog(entry(100, 1, 10))) // left by an earlier import attempt, and since deleted from the segments
+		// Simulate an entry that an earlier import attempt copied to bolt, and that has since been deleted from the WAL segments.
+		must(t, bolt.StoreLog(entry(100, 1, 10)))
 		script := (&Log{bolt: bolt}).importSteps(st.walEntries)
 		steps = len(script)
 		for _, step := range script[:cut] {
 			must(t, step())
 		}
 		must(t, bolt.Close())
-		if cut == steps { // also interrupt the removal of the segments
+		if cut == steps { // after the last import step, also simulate an interrupted removal of the WAL segment files
 			must(t, os.Remove(segmentsOf(t, dir)[0]))
 		}
 		if !readContent(t, dir).equal(want) {
@@ -167,7 +168,7 @@ func TestMissingOrDamagedWALSegmentsAreRefused(t *testing.T) {
 	}
 }
 
-// Power failed during the last append, so the high-water mark does not include that append.
+// Power failed during the last append, so the high-water mark (the record of what has reached the disk) omits that append.
 func TestWALImportDropsATornUnacknowledgedAppend(t *testing.T) {
 	dir := walDir(t, "longer")
 	files := segmentsOf(t, dir)

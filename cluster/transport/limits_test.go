@@ -201,7 +201,7 @@ func TestWriteTimesOutOnlyIfThePeerStopsReading(t *testing.T) {
 		must(t, c.SetDeadline(time.Now().Add(time.Hour)))
 		const size = 20 * writeChunk
 		go func() {
-			for range size / writeChunk { // slower than any real link, but still making progress
+			for range size / writeChunk { // the peer reads more slowly than any real link, but keeps making progress
 				time.Sleep(stallTimeout / 2)
 				_, _ = io.ReadFull(far, make([]byte, writeChunk))
 			}

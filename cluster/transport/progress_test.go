@@ -12,7 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The kernel accepts the whole message at once, so only TCP's acknowledgments show that it is still being delivered.
+// The kernel accepts a whole message into its send buffer at once, so only TCP's acknowledgments show that the message is still
+// being delivered.
 func TestDeadlineIsExtendedWhileTheKernelDeliversData(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("depends on how Linux sizes socket buffers")
@@ -93,7 +94,7 @@ func TestRepeatedlyFailingSnapshotTransferIsNotProgress(t *testing.T) {
 		acknowledge(5)
 		for attempt := 1; attempt <= 20; attempt++ {
 			_ = trans.InstallSnapshot("b", "b", &raft.InstallSnapshotRequest{}, &raft.InstallSnapshotResponse{}, &bytes.Buffer{})
-			acknowledge(0) // a heartbeat
+			acknowledge(0) // the follower acknowledges a heartbeat, which has no entries
 			if stalled := acks.Stalled("b", 1, 9); attempt == 1 && (stalled != 0 || !acks.Receiving("b")) {
 				t.Errorf("stalled for %v during the first attempt", stalled)
 			}

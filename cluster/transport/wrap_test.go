@@ -63,7 +63,7 @@ func TestWrapRecordsAcknowledgedEntries(t *testing.T) {
 	tr := Wrap(a, noted, uncapped)
 	done := make(chan struct{})
 	defer close(done)
-	go func() { // b accepts a request only if its previous entry is 3 or later
+	go func() { // server b accepts an AppendEntries request only if its previous log index is 3 or higher
 		for {
 			select {
 			case rpc := <-b.Consumer():
@@ -153,7 +153,8 @@ func TestAppendEntriesIsTruncatedToTheMessageSizeLimit(t *testing.T) {
 		{"one that is too large", []int{maxMessage + 1, 1}, 1},
 		{"one that is too large after another", []int{1, maxMessage}, 1},
 	} {
-		// Raft determines its progress from the request that it passed in, so the request itself must be truncated.
+		// Raft computes a follower's progress from the request that Raft passed to the transport, so the transport must truncate
+		// that request in place.
 		req := &raft.AppendEntriesRequest{Entries: entries(c.sizes...)}
 		must(t, tr.AppendEntries("b", "b", req, &raft.AppendEntriesResponse{}))
 		if n := <-got; n != c.want || len(req.Entries) != c.want {

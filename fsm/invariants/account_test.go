@@ -15,50 +15,55 @@ type account struct {
 	configuration
 	run *run
 	now lease.Time
-	// terms has the last license entry that was installed for each product. The generators change counts, dates and
-	// versions, but not the price, share rule or vendor terms of a product.
+	// terms has the last license entry that was installed for each product. One entry is enough, because the random tests change
+	// a product's counts, dates and versions, but not its price, share rule or vendor terms.
 	terms map[product]lease.Entitlement
-	held  []*holding // oldest first
-	// forgotten are leases that a restore dropped. Their holders do not know yet.
+	held  []*holding // the leases that have not ended, oldest first
+	// forgotten lists the leases that were lost when a backup was restored. Their holders do not know yet.
 	forgotten []*holding
 	grants    int
-	// bookings holds the bookings that existed just before a restore.
+	// bookings holds the bookings (seats set aside for jobs) that existed just before a backup was restored.
 	bookings []lease.Booking
-	// pools lists the kinds of license entries that each family has ever had. Entries of one kind share a pool.
+	// pools lists, for each variant of a feature, the distinct combinations of version, signature and terms that its license
+	// entries have ever had. Entries with the same combination share a pool.
 	pools map[family][]lineKind
-	// era counts the changes after which the ledger may choose other excess seats. It was last updated at eraDate.
+	// era counts the changes, such as a license update, after which the state machine may choose again which seats in use exceed
+	// the license. eraDate is the date on which era was last updated.
 	era     int
 	eraDate lease.Date
 }
 
-// A holding is a lease between its Granted and Ended events.
+// A holding is the tests' record of one lease, from its Granted event to its Ended event.
 type holding struct {
 	lease.Ref
 	family
 	number  int // the position of this grant among all grants
 	version string
-	license string // the ID that the holder is shown
+	license string // the license ID that the holder of the lease is shown
 	count   int
 	client  int
 	who     lease.Principal
-	// charge has the same value for leases that share seats. It is negative for leases that a restore dropped.
+	// charge identifies the group of seats that the lease uses, so leases that share seats have the same value. It is negative
+	// for leases that were lost when a backup was restored.
 	charge int
 	// drawn identifies the license tokens or suite seats that pay for the lease.
 	drawn lease.Drawn
 	// mirrored is true if the seats belong to a third-party server, so that no license applies.
 	mirrored bool
-	// reported is true if a third-party server has granted the lease, so that the ledger could not refuse it.
+	// reported is true if a third-party server has granted the lease, so that Seatkeeper could not refuse it.
 	reported bool
 	granted  lease.Time
-	// coveredIn is the last era in which the ledger treated the lease as covered by a license.
+	// coveredIn is the value of account.era, a counter of license changes, when the state machine last treated the lease as
+	// covered by a license.
 	coveredIn int
 	// usableUntil is when the lease runs out according to the last response to its holder.
 	usableUntil lease.Time
-	grace       time.Duration // the last part of the time until usableUntil
-	// borrowedUntil is when its borrow token expires, or 0 if nobody has a valid token.
+	grace       time.Duration // the lease's grace period, which ends at usableUntil
+	// borrowedUntil is when the lease's borrow token expires, or 0 if nobody has a valid token.
 	borrowedUntil lease.Time
 	revoked       bool
-	// released is true once the holder or an operator has ended the use. The seats may linger.
+	// released is true once the holder or an operator has ended the use of the lease, although its seats may still linger. killed
+	// is true if an operator did so.
 	released, killed bool
 	// chargedUntil is the earliest time at which the vendor's terms let the seats become free.
 	chargedUntil lease.Time
@@ -98,7 +103,8 @@ func (a *account) borrowed() []*holding {
 	return a.where(func(h *holding) bool { return h.borrowedUntil > a.now })
 }
 
-// payers returns the family itself and the license tokens or suite that pay for it, if any. Tokens and suites have no variants.
+// payers returns every feature whose seats a lease of f consumes: f itself, and the license tokens or suite that pay for f, if
+// any. Tokens and suites have no variants.
 func (a *account) payers(f family) []family {
 	if of := a.terms[f.product].Draw.Of; of != "" {
 		return []family{f, {product: product{f.tenant, f.vendor, of}}}
@@ -106,7 +112,8 @@ func (a *account) payers(f family) []family {
 	return []family{f}
 }
 
-// cost returns how many seats of a family a lease takes, directly or as payment.
+// cost returns how many seats of the feature f a lease takes, either directly or because f is the license token or suite that
+// pays for the lease.
 func (a *account) cost(h *holding, f family) int {
 	switch price := a.terms[h.product].Draw; {
 	case h.family == f:
@@ -117,8 +124,8 @@ func (a *account) cost(h *holding, f family) int {
 	return 0
 }
 
-// usage returns how many seats of a family some leases take, directly or as payment. Leases that
-// share seats count once, and so do all components of a suite that one holder uses.
+// usage returns how many seats of the feature f the leases take, either directly or because f is the license token or suite that
+// pays for them. Leases that share seats count once, and so do all components of a suite that one holder uses.
 func (a *account) usage(f family, leases []*holding) (total int) {
 	type payer struct {
 		charge, client int
@@ -147,8 +154,9 @@ func (a *account) usage(f family, leases []*holding) (total int) {
 	return total
 }
 
-// record updates the account with one command and checks the invariants of safety_test.go and excess_test.go.
-// It reads from the ledger only what the holder of a new lease is shown, because a waiter is served without a response.
+// record updates the tests' record of leases with one command, and checks the invariants of safety_test.go and excess_test.go. It
+// reads from the state machine only the details that the holder of a new lease is shown, because a grant to a queued request has
+// no response that would contain them.
 func (a *account) record(s result, ledger *lease.Ledger) {
 	a.updateEra(s)
 	a.forgotten = slices.DeleteFunc(a.forgotten, func(h *holding) bool { return h.usableUntil <= a.now })
@@ -194,7 +202,8 @@ func (a *account) record(s result, ledger *lease.Ledger) {
 	a.checkHeartbeat(s)
 }
 
-// newHolding returns the lease of a Granted event. The listing is empty if the same command has also ended the lease.
+// newHolding builds the record of the lease that a Granted event describes. listing is the result of looking that lease up, and
+// is empty if the command that granted the lease has also ended it.
 func (a *account) newHolding(e lease.Event, listing []lease.Lease) *holding {
 	a.grants++
 	h := &holding{
@@ -204,7 +213,7 @@ func (a *account) newHolding(e lease.Event, listing []lease.Lease) *holding {
 	h.reported = e.InstanceID == lease.MirrorProjectPrefix+generator.MirrorName
 	if e.External.Mirror == generator.MirrorName {
 		h.mirrored = true
-		h.vendor = "third party" // so that the terms of installed licenses do not apply
+		h.vendor = "third party" // a placeholder vendor, so that the terms of installed licenses do not apply to this lease
 	}
 	for _, l := range listing {
 		h.variant = l.Origin.Variant
@@ -234,7 +243,8 @@ func (a *account) recordCommand(s result) {
 		a.run.Note("revocation", x.Revoked)
 		for _, e := range x.Entitlements {
 			for _, line := range expand(e) {
-				if line.Draw.Of != "" && line.Terms == withoutSignedLimits(line.Terms) { // it inherits the terms of its tokens
+				// A feature that is paid in license tokens and has no terms of its own inherits the terms of those tokens.
+				if line.Draw.Of != "" && line.Terms == withoutSignedLimits(line.Terms) {
 					payer := a.terms[product{x.Tenant, x.Vendor, line.Draw.Of}]
 					line.LingerMin, line.MinCheckout = payer.LingerMin, payer.MinCheckout
 					line.MaxLeaseTime, line.NoBorrowReclaim = payer.MaxLeaseTime, payer.NoBorrowReclaim
@@ -289,8 +299,9 @@ func (a *account) release(h *holding) {
 		return
 	}
 	h.released = true
-	// A lease that has run out, or that was never shown to its holder, owes the vendor nothing. One that
-	// shares seats runs out with its TTL, because another session may replace it during its grace period.
+	// The vendor's minimum linger and checkout times do not apply to a lease that has run out, or that was never shown to its
+	// holder. A lease that shares seats runs out at the end of its TTL, because another session may replace it during its grace
+	// period.
 	if terms := a.terms[h.product]; h.usableUntil > a.now && (terms.Share.By == 0 || h.usableUntil.Sub(a.now) > h.grace) {
 		h.chargedUntil = max(a.now.Add(terms.LingerMin), h.granted.Add(terms.MinCheckout))
 	}
@@ -315,8 +326,8 @@ func (a *account) recordLease(s result, h *holding, l lease.Lease) {
 	}
 }
 
-// recordRestore follows the commands of a restore. Unlike other commands, a restore is checked with listings,
-// because its events do not say what remains.
+// recordRestore updates the tests' record of leases for a command that is part of restoring a backup. It lists the leases and
+// bookings from the state machine, because the events of a restore do not say which ones remain.
 func (a *account) recordRestore(s result, ledger *lease.Ledger) {
 	cmd, restores := s.cmd.(fsm.Restore)
 	if !restores {
@@ -338,7 +349,7 @@ func (a *account) recordRestore(s result, ledger *lease.Ledger) {
 	a.restored(listed)
 }
 
-// describeBookings describes the bookings that have not expired, as an operator sees them.
+// describeBookings formats each unexpired booking (seats set aside for a job) with the details that an operator sees.
 func describeBookings(bookings []lease.Booking) (list []string) {
 	for _, x := range bookings {
 		text := fmt.Sprint(x.Tenant, "/", x.ID, x.Only, x.Job, x.Remaining)
@@ -353,7 +364,7 @@ func describeBookings(bookings []lease.Booking) (list []string) {
 	return list
 }
 
-// restored compares the account with the leases that are listed after a restore in the same cluster.
+// restored compares the tests' record of leases with the leases that remain after a cluster has restored its own backup.
 func (a *account) restored(listed []lease.Lease) {
 	charges := map[lease.Ref]int{}
 	for _, l := range listed {
@@ -366,7 +377,7 @@ func (a *account) restored(listed []lease.Lease) {
 		require(charges[h.Ref] != 0, "a restore invalidated the borrow token of lease %v", h.ID)
 		a.run.Note("restore with borrowed seats", true)
 	}
-	kept := map[int]int{} // maps old charge numbers to new ones
+	kept := map[int]int{} // maps the ID of each group of shared seats before the restore to its ID afterward
 	for _, h := range a.held {
 		if charge := charges[h.Ref]; charge != 0 {
 			kept[h.charge] = charge

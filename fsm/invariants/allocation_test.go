@@ -8,8 +8,8 @@ import (
 
 var allocationCases = []string{"only the reservation has room", "reserved for others", "at the cap", "booking refused", "job starts", "overdraft"}
 
-// allocation predicts every response under a fixed license and policy. An owner gets its unused
-// reservation, others get the rest up to their caps, and booked seats count like leases.
+// allocation is a property test that predicts every response under a fixed license and policy. A user gets the unused seats that
+// are reserved for that user, and unreserved seats up to the user's cap. Seats that are booked for a job count like leases.
 func allocation(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
 	line := seats("cad", r.Between(4, 10))
@@ -27,7 +27,7 @@ func allocation(r *run) {
 		}
 	}
 	lines, features := f.sell(line), []string{"cad"}
-	if f == tokens { // a second feature competes for the same tokens
+	if f == tokens { // if the seats are sold as license tokens, add a second feature that competes for those tokens
 		lines, features = append(lines, pricedInTokens(seats("draft", 0), 1)), append(features, "draft")
 	}
 	c.must(install(tenant, "acme", "a", lines...))

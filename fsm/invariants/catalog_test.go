@@ -21,21 +21,23 @@ const (
 	plain  form = "plain"
 	bundle form = "package"
 	suite  form = "suite"
-	tokens form = "tokens" // one token for each seat
+	tokens form = "tokens" // each seat costs one license token
 )
 
 var (
 	allForms = []form{plain, bundle, suite, tokens}
-	// Components of a suite cannot be booked.
+	// bookableForms omits suites, because the seats of a suite's components cannot be booked for a job in advance.
 	bookableForms = []form{plain, bundle, tokens}
 )
 
-// counted returns the feature whose seats are limited in this form. Policy rules about numbers of seats must name that feature.
+// counted returns the feature that carries the seat count if "cad" is sold in this form: "cad" itself, its suite or its license
+// tokens. Policy rules about numbers of seats must name that feature.
 func (f form) counted() string {
 	return map[form]string{plain: "cad", bundle: "cad", suite: "studio", tokens: "units"}[f]
 }
 
-// sell converts license entries for the plain feature "cad" to this form.
+// sell rewrites license entries for the plain feature "cad", so that they sell it as a package, a suite or for license tokens, as
+// f specifies.
 func (f form) sell(lines ...lease.Entitlement) []lease.Entitlement {
 	lines = slices.Clone(lines)
 	priced := lines[0]
@@ -79,7 +81,7 @@ func install(tenant, vendor, id string, lines ...lease.Entitlement) lease.Instal
 	return lease.InstallLicense{Replace: true, Licence: lease.License{Tenant: tenant, Vendor: vendor, ID: id, Entitlements: lines}}
 }
 
-// signed adds the signature of one of the vendor's keys to a license, and binds it to the cluster if asked to.
+// signed signs a license with the vendor's key of the given number. If bound is true, it also binds the license to the cluster.
 func signed(cmd lease.InstallLicense, key int, bound bool) lease.InstallLicense {
 	x := &cmd.Licence
 	if bound {

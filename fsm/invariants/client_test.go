@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A client is one session.
+// A client is a simulated license client with one session.
 type client struct {
 	number int
 	tenant string
@@ -30,7 +30,7 @@ func (c client) checkIn() lease.CheckIn { return lease.CheckIn{Session: c.sessio
 
 func (c client) renew() lease.Renew { return lease.Renew{Session: c.session()} }
 
-// job is the id of the booking that belongs to the client.
+// job returns the ID under which the client books seats for its job.
 func (c client) job() string { return fmt.Sprint("job-", c.number) }
 
 func (c client) book(items ...lease.Item) lease.MakeBooking {

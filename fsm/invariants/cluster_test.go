@@ -22,39 +22,41 @@ const reloadInterval = 50
 
 func timeAt(d lease.Date) lease.Time { return lease.Time(d-generator.Launch) * 1e6 }
 
-// checks selects what a cluster verifies after each command. It always compares its replica (replica_test.go).
+// checks is a bit set that selects what a test cluster verifies after each command. The comparison of its state machine with a
+// replica (replica_test.go) always runs.
 type checks uint
 
 const (
 	// accountChecks compare the responses and events with the tests' own record of the leases (account_test.go).
 	accountChecks checks = 1 << iota
-	// listingChecks compare the ledger's listings before and after the command (listing_test.go).
+	// listingChecks compare the leases, pools and queue that the state machine lists before and after a command
+	// (listing_test.go).
 	listingChecks
-	// consistencyChecks run the ledger's own check, which every cluster runs at the end of its program. They also
-	// make ReloadReplica compare everything that the replica derives from the snapshot.
+	// consistencyChecks run Ledger.Check after each command, and not only at the end of a test run. They also make ReloadReplica
+	// compare everything that the replica derives from the snapshot.
 	consistencyChecks
 	// interferenceChecks verify that queries, snapshots and batching change no result (interference_test.go).
 	interferenceChecks
 )
 
-// A cluster runs the commands of a program on a state machine and on its replica, and checks the results.
+// A cluster applies the commands of a random test to a state machine and to its replica, and checks the results.
 type cluster struct {
 	*account
 	checks       checks
 	fsm          *fsm.FSM
 	replica      *replica
-	listings     *listingChecker // nil without listingChecks
-	interference *interference   // nil without interferenceChecks
+	listings     *listingChecker // nil unless listingChecks is selected
+	interference *interference   // nil unless interferenceChecks is selected
 	clock        generator.Clock
 	index, term  uint64
 	history      history
 	// observe, if set, is called after each command, including the expiries. It must not call the state machine.
 	observe func(result)
 
-	// These fields describe the entry that is being applied.
+	// These fields describe the log entry that is being applied.
 	commands []lease.Command
 	results  []result
-	id       string // the cluster ID before the entry
+	id       string // the cluster ID before the current log entry was applied
 }
 
 // A result is one command with its response and events.
@@ -151,7 +153,8 @@ func (c *cluster) apply(data []byte, cmds []lease.Command) fsm.Outcome {
 	return outcome
 }
 
-// afterCommand runs while the state machine applies an entry, so that it sees the effect of each single command.
+// afterCommand checks the result of one command. The state machine calls it in the middle of a log entry, so that the checks see
+// the state after each single command.
 func (c *cluster) afterCommand(_ *raft.Log, _ *logv1.Command, reply lease.Reply, ledger *lease.Ledger, events []lease.Event) {
 	s := result{at: c.now, cmd: c.commands[len(c.results)], Reply: reply, events: slices.Clone(events)}
 	if s.restored() {
@@ -189,7 +192,7 @@ func (c *cluster) commit(cmd lease.Command) result {
 	return c.results[0]
 }
 
-// do applies one command, and sometimes restores the replica first.
+// do applies one command. At regular intervals, it first reloads the replica from a snapshot.
 func (c *cluster) do(cmd lease.Command) result {
 	if c.index%reloadInterval == 0 {
 		c.reload()
@@ -209,7 +212,8 @@ func (c *cluster) advance(d time.Duration) {
 	c.ExpireAll()
 }
 
-// ExpireAll sorts the expiries by age, so that their order does not depend on the slots that the ledger chose.
+// ExpireAll applies every expiry that is due. It sorts the expiries by the age of what expires, so that their order does not
+// depend on where the state machine stores its records.
 func (c *cluster) ExpireAll() {
 	c.commit(lease.Tick{})
 	rank := func(cmd lease.Command) uint64 {
@@ -237,12 +241,14 @@ func (c *cluster) ExpireAll() {
 		}
 	}
 	if c.listings != nil {
-		c.finishQueueWork() // the listings are checked for servable waiters only when no work is deferred
+		// The check that no request waits for free seats runs only when no retry of a queued request is pending.
+		c.finishQueueWork()
 		c.listings.last.checkNothingOverdue()
 	}
 }
 
-// finishQueueWork proposes ticks until the ledger has no deferred queue work, and returns their events.
+// finishQueueWork applies Tick commands until the state machine has no queued requests left to retry, and returns the events that
+// the ticks caused.
 func (c *cluster) finishQueueWork() (events []lease.Event) {
 	for round := 0; ; round++ {
 		deferred := false
@@ -269,7 +275,8 @@ func (c *cluster) ReloadReplica() {
 
 func (c *cluster) Recover() { c.recoverWithFence(time.Second) }
 
-// recoverWithFence continues as after the loss of quorum. A fence of 0 selects the default.
+// recoverWithFence simulates disaster recovery after the loss of quorum. fence is how long checkouts are refused afterward, and 0
+// selects the default.
 func (c *cluster) recoverWithFence(fence time.Duration) {
 	c.history.note("the cluster is recovered after the loss of quorum")
 	c.index++
@@ -285,7 +292,7 @@ func (c *cluster) recoverWithFence(fence time.Duration) {
 	c.Elect()
 }
 
-// A backup is what the tests know about a backup file.
+// A backup records the cluster ID, licenses and policy rules at the time when a backup file was taken.
 type backup struct {
 	clusterID string
 	configuration
@@ -299,8 +306,8 @@ func (c *cluster) Backup() generator.Backup {
 	return b
 }
 
-// restore replaces the state with a backup and gives the cluster an ID. A backup counts as another cluster's if it was
-// taken under an ID other than the current one.
+// restore replaces the state with a backup, and sets the cluster ID to id. The checks treat the backup as another cluster's if it
+// was taken under a different ID than the cluster had just before the restore.
 func (c *cluster) restore(b generator.Backup, id string) {
 	for _, cmd := range b.Commands(id) {
 		s := c.commit(cmd)
@@ -308,7 +315,7 @@ func (c *cluster) restore(b generator.Backup, id string) {
 	}
 }
 
-// finish checks the state at the end of a program.
+// finish checks, at the end of a test run, that the state is consistent and equals the replica's.
 func (c *cluster) finish() {
 	c.fsm.Read(checkConsistency)
 	c.replica.compareSnapshots(c.fsm)

@@ -15,19 +15,21 @@ import (
 // A product is a feature of one vendor in one tenant, in any variant and version.
 type product struct{ tenant, vendor, feature string }
 
-// A family is one variant of a product. Its seats can never be used in place of another family's.
+// A family is one variant (edition) of a vendor's feature in one tenant. Its seats can never be used in place of another
+// family's.
 type family struct {
 	product
 	variant string
 }
 
-// acme returns the family that most properties use for a feature.
+// acme identifies a feature of the vendor "acme" in the default tenant, without a variant. Most property tests use such features.
 func acme(feature string) family { return family{product: product{tenant, "acme", feature}} }
 
 // A configuration is the licenses and policy rules that a cluster has accepted.
 type configuration struct {
 	licenses map[[2]string]*licenseFile // by tenant and id
-	// finals lists the license files that are marked final. They stay in effect after they are replaced or removed.
+	// finals lists the license files that are marked final, which means that they cannot be undone. They stay in effect after
+	// they are replaced or removed.
 	finals []*licenseFile
 	rules  map[string][]lease.Rule // by tenant
 }
@@ -36,7 +38,7 @@ type configuration struct {
 type licenseFile struct {
 	lease.License
 	document string
-	// keys lists the IDs of the keys that have signed the document.
+	// keys lists the IDs of the keys that have signed the license document.
 	keys  []string
 	lines []line
 }
@@ -45,7 +47,8 @@ type licenseFile struct {
 type line struct {
 	lease.Entitlement
 	file *licenseFile
-	// entry is the name under which the line can be superseded, which is that of its package if it has one.
+	// entry is the name by which a later license can supersede this license entry: the name of its package if it has one, and
+	// otherwise that of its feature.
 	entry string
 }
 
@@ -98,7 +101,7 @@ func expand(e lease.Entitlement) (lines []lease.Entitlement) {
 	return lines
 }
 
-// withdrawn reports whether a final file has replaced a license.
+// withdrawn reports whether the license x has been replaced by a license file that is marked final, and so cannot be undone.
 func (c *configuration) withdrawn(x lease.License) bool {
 	document, _ := generator.Signature(x)
 	return slices.ContainsFunc(c.finals, func(final *licenseFile) bool {
@@ -107,7 +110,7 @@ func (c *configuration) withdrawn(x lease.License) bool {
 	})
 }
 
-// files yields the installed licenses and the final files, in no particular order.
+// files yields, in no particular order, the installed licenses and those that stay in effect because they are marked final.
 func (c *configuration) files(yield func(*licenseFile) bool) {
 	for _, file := range c.licenses {
 		if !yield(file) {
@@ -117,7 +120,7 @@ func (c *configuration) files(yield func(*licenseFile) bool) {
 	slices.Values(c.finals)(yield)
 }
 
-// dates yields the dates on which a line starts or expires, in no particular order.
+// dates yields the dates on which a license entry starts or expires, in no particular order.
 func (c *configuration) dates(yield func(lease.Date) bool) {
 	for file := range c.files {
 		for i := range file.lines {
@@ -131,7 +134,7 @@ func (c *configuration) dates(yield func(lease.Date) bool) {
 	}
 }
 
-// lines yields the installed lines of a family, in no particular order.
+// lines yields the installed license entries for one variant of a feature, in no particular order.
 func (c *configuration) lines(f family) iter.Seq[*line] {
 	return func(yield func(*line) bool) {
 		for _, file := range c.licenses {
@@ -148,7 +151,7 @@ func (l *line) family() family {
 	return family{product{l.file.Tenant, l.file.Vendor, l.Feature}, l.Variant}
 }
 
-// lastDate returns when the line's grace days end, or 0 if it never expires.
+// lastDate returns when the license entry's grace days end, or 0 if the entry never expires.
 func (l *line) lastDate() lease.Date {
 	if l.Expiry == 0 {
 		return 0
@@ -163,7 +166,7 @@ func (l *line) seats() int {
 	return l.Count
 }
 
-// acceptedBy reports whether a program accepts the line's variant, signature and binding.
+// acceptedBy reports whether the license entry has the variant, signature and cluster binding that a client requires.
 func (l *line) acceptedBy(a lease.Accept) bool {
 	signed := a.Keys == "" || slices.ContainsFunc(strings.Fields(a.Keys), func(key string) bool {
 		return key == l.file.Vendor || slices.Contains(l.file.keys, key)
@@ -171,7 +174,7 @@ func (l *line) acceptedBy(a lease.Accept) bool {
 	return signed && (a.Variant == "" || a.Variant == l.Variant) && (!a.Bound || l.file.Cluster == generator.ClusterKey)
 }
 
-// superseded reports whether a line of the same vendor that was issued later replaces a line at a date.
+// superseded reports whether, at the given date, the license entry old is replaced by one that the same vendor issued later.
 func (c *configuration) superseded(old *line, date lease.Date) bool {
 	for file := range c.files {
 		if file.Tenant != old.file.Tenant || file.Vendor != old.file.Vendor {
@@ -186,12 +189,12 @@ func (c *configuration) superseded(old *line, date lease.Date) bool {
 	return false
 }
 
-// valid reports whether a line provides seats at a date, which may be one of its grace days.
+// valid reports whether a license entry provides seats at a date, which may be one of the entry's grace days.
 func (c *configuration) valid(l *line, date lease.Date) bool {
 	return l.Start <= date && (l.Expiry == 0 || date < l.lastDate()) && !c.superseded(l, date)
 }
 
-// licensed returns how many seats of a family are licensed at a date, and how many more the licenses allow as overdraft.
+// licensed returns how many seats of a feature variant are licensed at a date, and how many more are allowed as overdraft.
 func (c *configuration) licensed(f family, date lease.Date) (count, overdraft int) {
 	for l := range c.lines(f) {
 		if c.valid(l, date) {
@@ -202,7 +205,7 @@ func (c *configuration) licensed(f family, date lease.Date) (count, overdraft in
 	return count, overdraft
 }
 
-// lendable returns how many seats of a family are valid today and still valid at a later date, without grace days.
+// lendable returns how many seats of a feature variant are valid today and still valid at a later date, without grace days.
 func (c *configuration) lendable(f family, today, date lease.Date) (count int) {
 	for l := range c.lines(f) {
 		if l.Start <= today && (l.Expiry == 0 || date < l.Expiry) && !c.superseded(l, date) {
@@ -212,7 +215,7 @@ func (c *configuration) lendable(f family, today, date lease.Date) (count int) {
 	return count
 }
 
-// versionNumber returns the value of a version. The empty version is the lowest.
+// versionNumber converts a version string to a number for comparisons. The empty version is the lowest.
 func versionNumber(version string) float64 {
 	number, err := strconv.ParseFloat(cmp.Or(version, "0"), 64)
 	check(err)

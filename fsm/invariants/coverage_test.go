@@ -14,8 +14,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// neverGenerated lists the inputs that the generator may leave out, each with its reason. An entry matches the end of an
-// input's name.
+// neverGenerated lists the commands and fields that the random command generator need not produce, each with the reason. A key
+// matches every name that ends with it.
 var neverGenerated = map[string]string{
 	"message RaiseVersion": "each property decides which log versions its programs use",
 
@@ -37,8 +37,8 @@ var neverGenerated = map[string]string{
 	"Restore.BackupHash":  "only the audit log reads it",
 }
 
-// The generator must keep up with the commands. If this test fails after you have added a command, a field or a kind of
-// rule, generate it in package generator, and teach the checks what it means.
+// The random command generator must produce every command, field and kind of policy rule. If this test fails after you have added
+// one, generate it in package generator, and extend the invariant checks to handle it.
 func TestGeneratorCoversEveryInput(t *testing.T) {
 	const mostPrograms = 500
 	inputs := newCoverage()
@@ -112,8 +112,8 @@ func (c coverage) add(s result) {
 	c.addFields(reflect.TypeOf(s.cmd).Name(), reflect.ValueOf(s.cmd))
 }
 
-// addFields adds the fields of a value under names such as "Checkout.Items.Accept.Bound". That includes the fields
-// behind an empty slice or a nil pointer.
+// addFields records for each nested field of v whether it is nonzero, under a name such as "Checkout.Items.Accept.Bound". The
+// fields behind an empty slice or a nil pointer are recorded too.
 func (c coverage) addFields(name string, v reflect.Value) {
 	switch kind := v.Kind(); {
 	case kind == reflect.Struct:
@@ -136,7 +136,8 @@ func (c coverage) addFields(name string, v reflect.Value) {
 	}
 }
 
-// missing returns the inputs that were not generated and are not exempt.
+// missing returns the commands, fields, rule kinds and subject types that were never generated and that neverGenerated does not
+// exempt.
 func (c coverage) missing() (names []string) {
 	exempt := slices.Collect(maps.Keys(neverGenerated))
 	for name, generated := range c {

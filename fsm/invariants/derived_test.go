@@ -9,19 +9,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The indexes that a ledger derives from its tables decide its next responses. Two ledgers with equal tables must
-// have equal indexes, whatever their history. Comparing them finds a fault long before a response differs.
+// The lookup indexes that a ledger (the replicated license state) derives from its tables decide its next responses. Two ledgers
+// with equal tables must have equal indexes, whatever their history. Comparing the indexes finds a bug long before a response
+// differs.
 
-// notCompared are the fields of a ledger that are not part of its state, or that snapshots already compare.
+// notCompared lists the fields of lease.Ledger that are not replicated state, or that the comparison of snapshots already covers.
 var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", "recounted"}
 
-// unstableLayoutTypes have a layout that depends on a random seed or on earlier queries. Ledger.Check verifies them.
+// unstableLayoutTypes lists the types that are not compared between replicas, because their layout depends on a random seed or on
+// earlier queries. Ledger.Check verifies these types instead.
 var unstableLayoutTypes = []string{"graceBound", "Index", "Due", "DueByPool", "shareIndex", "matcher", "tenantQueue", "waitlist"}
 
-// lazyBound is a field that may be earlier than the time at which the next mirror report becomes stale.
+// lazyBound names a field that is not compared between replicas, because it is only a lower bound for the time at which the next
+// report from a third-party server becomes stale.
 const lazyBound = "nextStale"
 
-// derivedDifference describes the first difference between the indexes of two ledgers, or returns "".
+// derivedDifference describes the first difference between the lookup indexes of two ledgers, or returns "" if there is none.
 func derivedDifference(got, want *lease.Ledger) string {
 	a, b := reflect.ValueOf(got).Elem(), reflect.ValueOf(want).Elem()
 	for i := range a.NumField() {
@@ -36,8 +39,8 @@ func derivedDifference(got, want *lease.Ledger) string {
 	return ""
 }
 
-// difference returns the path to the first difference between two values, followed by both, or "". A nil pointer and
-// a missing element of a slice or map are equivalent to a zero value.
+// difference returns the path to the first place where a and b differ, followed by the two values there, or "" if a and b are
+// equal. A nil pointer and a missing element of a slice or map are equivalent to a zero value.
 func difference(a, b reflect.Value) string {
 	switch {
 	case !a.IsValid() && !b.IsValid():
@@ -95,7 +98,7 @@ func structDifference(a, b reflect.Value) string {
 	return ""
 }
 
-// freeNumbers describes which numbers of a table.Numbers are free, regardless of how they are stored.
+// freeNumbers describes which numbers are free in a table.Numbers allocator, regardless of how the allocator stores them.
 func freeNumbers(v reflect.Value) string {
 	next := max(v.FieldByName("next").Uint(), 1)
 	list := v.FieldByName("free")

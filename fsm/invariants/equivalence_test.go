@@ -10,8 +10,8 @@ import (
 
 var formCases = []string{"overdraft", "served from the queue", "shared seat", "lingering seat reused", "borrow refused", "booking made"}
 
-// equivalentForms sends the same commands to two clusters. One sells a plain feature, and the other
-// sells it as a package, as a suite or for one token per seat. All outcomes must be equal.
+// equivalentForms sends the same commands to two clusters. One cluster's license sells a plain feature. The other's sells that
+// feature as a package, as a suite or for one license token per seat. All outcomes must be equal.
 func equivalentForms(r *run) {
 	other := pick(r, bundle, suite, tokens)
 	line := seats("cad", r.Between(2, 6))
@@ -21,8 +21,8 @@ func equivalentForms(r *run) {
 	line.MinCheckout = pick(r, 0, 0, 0, 30*time.Second)
 	limits, lowWater, linger := r.limits(""), r.IntN(3), pick(r, 0, 0, 15*time.Second)
 	if other == suite && line.Share.By != 0 {
-		// A suite keeps a lingering lease next to the lease that joins its seat, and a plain feature replaces
-		// it. Both are valid, so the lingering property covers this combination instead.
+		// When a new lease joins the shared seat of a lingering lease, a suite keeps the lingering lease, but a plain feature
+		// ends it. Both are valid, so lingering is turned off here. The property test for lingering covers this combination.
 		line.LingerMin, line.MinCheckout, linger = 0, 0, 0
 	}
 	var clusters []*cluster
@@ -93,7 +93,7 @@ func equivalentForms(r *run) {
 	}
 }
 
-// outcome describes a response without ids, which differ between clusters.
+// outcome describes a response without its IDs, which differ between the two clusters that the test compares.
 func outcome(s result) string {
 	text := string(s.reason())
 	for _, l := range s.Leases {
@@ -112,8 +112,8 @@ func (a *account) holders() (list []string) {
 
 var bookingCases = []string{"granted", "no_seats", "max_reached", "reserved_for_others", "job starts late", "served from the queue"}
 
-// bookThenCheckout runs the same jobs on two clusters. On the first, each job checks its seats out.
-// On the second, most jobs book them instead and check them out later. The same jobs must get seats.
+// bookThenCheckout runs the same jobs on two clusters. On the first, each job checks its seats out directly. On the second, most
+// jobs book their seats in advance and check them out later. Each job must get seats on both clusters or on neither.
 func bookThenCheckout(r *run) {
 	f, direct, booked := pick(r, bookableForms...), r.newCluster(), r.newCluster()
 	line, newer := seats("cad", r.Between(2, 6)), seats("cad", r.Between(1, 3))
@@ -137,7 +137,7 @@ func bookThenCheckout(r *run) {
 		books, waiting, started bool
 	}
 	var jobs []*job
-	// ask sends a job's request to both clusters. Sending it again collects seats from the queue.
+	// ask sends a job's request to both clusters. A queued job calls it again to collect the seats that it was granted.
 	ask := func(j *job, wait time.Duration) result {
 		checkout := j.checkout(j.items...)
 		checkout.Wait = wait
@@ -148,7 +148,7 @@ func bookThenCheckout(r *run) {
 			request = j.book(j.items...)
 		}
 		a, b := direct.do(checkout), booked.do(request)
-		// If several items are refused, a response may give the reason of any of them.
+		// If several items of a request are refused, the response may give the refusal reason of any of those items.
 		bothRefused := len(j.items) > 1 && !a.ok() && !b.ok() && a.Place == nil && b.Place == nil
 		require(a.reason() == b.reason() || bothRefused, "%s: a checkout gives %s, but %T gives %s", f, a.reason(), request, b.reason())
 		j.waiting, j.started = a.reason() == lease.InQueue, a.ok() && !j.books

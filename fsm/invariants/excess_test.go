@@ -8,17 +8,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// After a license has shrunk, more seats can be in use than are licensed. The ledger chooses which of them are the excess.
-// The account does not repeat that choice. It checks that a license can cover the seats that the ledger treats as covered,
-// and that no license could cover a seat whose lease the ledger ends.
+// After a license has shrunk, more seats can be in use than are licensed. The state machine chooses which of these seats are the
+// excess, and the tests do not predict that choice. They check that a license can cover the seats that the state machine treats
+// as covered, and that no license could cover a seat whose lease the state machine ends.
 
-// updateEra starts a new era if a command or a date may make the ledger choose different seats as the excess.
+// updateEra increments the counter a.era if a command or a new date may change which seats in use the state machine treats as
+// exceeding the license.
 func (a *account) updateEra(s result) {
 	switch s.cmd.(type) {
 	case lease.InstallLicense, lease.RemoveLicense:
 		a.era++
 	case lease.Borrow:
-		if len(s.Leases) > 0 && a.find(s.Leases[0].ID) != nil { // an existing lease becomes borrowed, so it cannot be excess any more
+		// An existing lease has become borrowed, so it can no longer be among the leases that exceed the license.
+		if len(s.Leases) > 0 && a.find(s.Leases[0].ID) != nil {
 			a.era++
 		}
 	}
@@ -34,7 +36,8 @@ func (a *account) updateEra(s result) {
 	a.eraDate = today
 }
 
-// A lineKind has the properties that can put the license entries of one family into different pools.
+// A lineKind has the properties in which two license entries for one variant of a feature can differ so that their seats go into
+// different pools.
 type lineKind struct {
 	version, cluster, keys string
 	terms                  lease.Terms
@@ -49,19 +52,22 @@ func (a *account) notePools(file *licenseFile) {
 	}
 }
 
-// checkCovered verifies that the licenses can cover a lease together with the others that the ledger has treated as covered
-// since the last change. Shared and lingering seats are no exception, so the excess from a reduction can only shrink.
+// checkCovered verifies that the licenses can cover the lease h together with all leases that the state machine has treated as
+// covered since the last license change. Shared and lingering seats are no exception, so the overuse after a license reduction
+// can only shrink.
 func (a *account) checkCovered(h *holding) {
 	if slices.ContainsFunc(a.held, func(x *holding) bool { return x.borrowedUntil != 0 && x.sharesSeatWith(h) }) {
 		return // a borrowed seat is kept until it is reclaimed, and checkBorrow has checked it
 	}
-	// A program on a larger shared seat may continue on room that is promised to nobody, until the larger programs have ended.
+	// If h shares its seats with a lease that needs more of them, h may continue on spare seats that are not guaranteed to it. So
+	// h does not count as covered while such a larger lease exists and is not covered itself.
 	if !slices.ContainsFunc(a.held, func(x *holding) bool { return a.outsizes(x, h) && x.coveredIn != a.era }) {
 		h.coveredIn = a.era
 	}
 	others := a.where(func(x *holding) bool {
 		running := !x.released && x.usableUntil.Sub(a.now) > x.grace
-		// Borrowed seats come first in their own pool, but do not displace the seats of a pool that continues it.
+		// Borrowed seats have priority for the licensed seats of their own pool, but not for those of a pool that replaces it
+		// after a license change. So they count here only if the feature has always had a single pool.
 		borrowedInPool := x.borrowedUntil > a.now && x.family == h.family && len(a.pools[h.family]) == 1
 		return running && x.coveredIn == a.era || borrowedInPool
 	})
@@ -70,7 +76,8 @@ func (a *account) checkCovered(h *holding) {
 	}
 }
 
-// checkHeartbeat verifies that a lease with the term EndAtExpiry survives a heartbeat only if it is covered.
+// checkHeartbeat verifies that a lease whose license has the term EndAtExpiry survives a heartbeat only if a valid license still
+// covers the lease.
 func (a *account) checkHeartbeat(s result) {
 	if _, renews := s.cmd.(lease.Renew); !renews {
 		return
@@ -83,11 +90,12 @@ func (a *account) checkHeartbeat(s result) {
 	}
 }
 
-// checkEndIsNeeded verifies that a license change ends a program's lease only if the vendor's terms require it, and only if
-// no assignment of the licensed seats could cover it together with the other running programs.
+// checkEndIsNeeded verifies that a license change ends the lease h only if the vendor's terms require that, and only if no
+// assignment of the licensed seats could cover h together with the leases of the other running programs.
 func (a *account) checkEndIsNeeded(h *holding, held []*holding) {
 	require(a.endsAtExpiry(h), "lease %v ended with its license, which does not have the term EndAtExpiry", h.ID)
-	// A seat of a running program is as large as its largest lease, even if that lease only lingers.
+	// Leases that share seats take as many as the largest of them, even if that one only lingers. So a lingering lease counts if
+	// it shares seats with a running program.
 	others := slices.DeleteFunc(slices.Clone(held), func(idle *holding) bool {
 		return !slices.ContainsFunc(held, func(x *holding) bool { return !x.released && x.sharesSeatWith(idle) })
 	})
@@ -96,12 +104,12 @@ func (a *account) checkEndIsNeeded(h *holding, held []*holding) {
 	a.run.Note("lease ends with its license", true)
 }
 
-// sharesSeatWith reports whether two leases have the same seats, or pay with the same ones.
+// sharesSeatWith reports whether two leases share their seats, or share the license tokens or suite seats that pay for them.
 func (h *holding) sharesSeatWith(other *holding) bool {
 	return h.charge == other.charge || h.drawn.ID != 0 && h.drawn.ID == other.drawn.ID
 }
 
-// outsizes reports whether a lease shares seats with another one and needs more of them.
+// outsizes reports whether the lease x shares seats with the lease h and needs more seats than h does.
 func (a *account) outsizes(x, h *holding) bool {
 	return x.sharesSeatWith(h) && slices.ContainsFunc(a.payers(h.family), func(f family) bool { return a.cost(x, f) > a.cost(h, f) })
 }
@@ -110,7 +118,7 @@ func (a *account) endsAtExpiry(h *holding) bool {
 	return slices.ContainsFunc(a.payers(h.family), func(f family) bool { return a.terms[f.product].EndAtExpiry })
 }
 
-// seatsByVersion counts the seats of one family.
+// seatsByVersion maps each version of a feature to a number of seats.
 type seatsByVersion map[float64]int
 
 // capacity returns the seats that the licenses allow today, including their overdraft.
@@ -124,7 +132,7 @@ func (a *account) capacity(f family) seatsByVersion {
 	return seats
 }
 
-// A seatGroup identifies seats of one family that several leases may share.
+// A seatGroup identifies a group of seats of one feature that several leases may share.
 type seatGroup struct {
 	version      float64
 	charge, draw int
@@ -137,7 +145,8 @@ func (h *holding) groupIn(f family) seatGroup {
 	return seatGroup{version: versionNumber(h.drawn.Version), draw: int(h.drawn.ID)}
 }
 
-// fits reports whether the licenses of a family can cover the seats of a lease without covering fewer seats of other leases.
+// fits reports whether the licenses for the feature f can cover the seats of the lease h without covering fewer seats of the
+// other leases.
 func (a *account) fits(f family, h *holding, others []*holding) bool {
 	own := h.groupIn(f)
 	sizes := map[seatGroup]int{own: a.cost(h, f)}

@@ -16,8 +16,8 @@ const unknownFence = 4 * time.Minute
 // fencedFeatures lists features in groups that compete for the same seats.
 var fencedFeatures = [][]string{{"cad"}, {"mesh"}, {"units", "render", "draft"}, {"paint", "post"}}
 
-// fences predicts when checkouts of each feature resume after a restore. They must be refused until
-// every lease that the restore may have forgotten has run out, and no longer.
+// fences is a property test that predicts when checkouts of each feature resume after a backup is restored. Checkouts must be
+// refused until every lease that the restore may have lost has run out, and no longer.
 func fences(r *run) {
 	c := r.newCluster()
 	want := map[product]time.Duration{}
@@ -112,8 +112,8 @@ func fences(r *run) {
 	}
 }
 
-// configureLeaseTimes installs a license and a policy with random lease times. For each feature it
-// returns the longest time for which a lease can keep seats that the feature needs.
+// configureLeaseTimes installs a license and a policy with random lease TTLs and grace periods. For each feature, it returns the
+// longest time for which a lease without heartbeats can keep seats that the feature needs.
 func configureLeaseTimes(c *cluster, tenant string) map[string]time.Duration {
 	r := c.run
 	var lines []lease.Entitlement
@@ -134,7 +134,7 @@ func configureLeaseTimes(c *cluster, tenant string) map[string]time.Duration {
 	}
 	var rules []lease.Rule
 	for range r.IntN(3) {
-		// Each rule names a user, so the license's own lease time still applies to the others.
+		// Each rule sets the lease TTL of only one user, so the license's own TTL still applies to all other users.
 		feature := pick(r, "", "unlicensed", "cad", "mesh", "render", "units", "paint")
 		rules = append(rules, lease.Rule{Kind: lease.RuleProfile, Feature: feature, Who: user(users[len(rules)]), Time: r.Seconds(10, 900), Grace: r.Seconds(0, 100)})
 	}

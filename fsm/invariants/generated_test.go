@@ -10,16 +10,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The properties in this file run the programs of package generator, and predict no response. The wider the scope
-// of a program, the fewer checks understand it.
+// The property tests in this file run random command sequences from package generator, and check invariants without predicting
+// responses. A scope selects what a sequence may contain. The wider the scope, the fewer checks can be applied.
 const (
-	// accountScope is what the account can follow.
+	// accountScope selects the generated scenarios that the tests' own record of leases (account_test.go) can track.
 	accountScope = generator.LateExpiry | generator.Editions | generator.Lifecycle | generator.Mirrors
-	// listingScope is what the checks of listings can follow.
+	// listingScope selects the generated scenarios that the checks in listing_test.go can handle.
 	listingScope = accountScope | generator.ChangingTerms | generator.AllRules | generator.FaultyClients | generator.Disasters
 )
 
-// generatedCases must occur in every scope.
+// generatedCases lists the outcomes that every property test in this file must reach at least once.
 var generatedCases = []string{
 	"Checkout ok", "Borrow ok", "RenewBorrow ok", "ReturnEarly ok", "RevokeBorrow ok", "Kill ok", "CheckIn ok", "Renew ok", "Leave ok",
 	"CancelWaiter ok", "MakeBooking ok", "HoldBooking ok", "CancelBooking ok", "RemoveLicense ok",
@@ -32,7 +32,7 @@ var mixtureCases = slices.Concat(generatedCases, []string{
 	"lease ends with its license", "lease continues under a renewal", "UpdateMirror ok", "denial names a rule",
 })
 
-// mixture checks the invariants of the account and of listings in two tenants.
+// mixture runs random commands in two tenants, and checks the invariants of account_test.go and listing_test.go.
 func mixture(r *run) {
 	c := r.newClusterWith(accountChecks | listingChecks)
 	c.observe = r.noteResult
@@ -50,7 +50,8 @@ var listingCases = slices.Concat(generatedCases, []string{
 	"restore of another cluster's backup", "preview compared", "duplicate request", "outdated request",
 })
 
-// listings checks the invariants of listing_test.go. At the end, all clients disappear.
+// listings runs random commands and checks the invariants of listing_test.go. At the end, all clients disappear, and nothing may
+// leak.
 func listings(r *run) {
 	c := r.newClusterWith(consistencyChecks | listingChecks)
 	c.observe = r.noteResult
@@ -63,8 +64,8 @@ func listings(r *run) {
 
 var replicaCases = slices.Concat(generatedCases, []string{"RaiseVersion ok", "Restore ok", "UpdateMirror ok"})
 
-// replicas runs the widest programs, and checks only that the state is consistent and that replicas agree. Some
-// programs start with an earlier log version.
+// replicas runs the widest range of random commands, and checks only that the state is consistent and that replicas agree. Some
+// runs start with an earlier log version.
 func replicas(r *run) {
 	version := r.version
 	if r.OneIn(3) {
@@ -92,7 +93,8 @@ func replicas(r *run) {
 	c.ReloadReplica()
 }
 
-// noteResult counts each combination of a command and its outcome as a case.
+// noteResult records that a command type occurred with this outcome, so that the test can verify that it reached every required
+// case.
 func (r *run) noteResult(s result) {
 	r.Note(fmt.Sprint(reflect.TypeOf(s.cmd).Name(), " ", s.reason()), true)
 	r.Note("replayed", s.Replayed)

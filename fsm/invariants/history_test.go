@@ -13,7 +13,7 @@ import (
 // A history lists what has happened to a cluster, for a failure message.
 type history []historyItem
 
-// A historyItem has either a note or a result.
+// A historyItem is one step in the history of a test cluster: either a text note, or a command with its result.
 type historyItem struct {
 	note string
 	result
@@ -68,7 +68,7 @@ func describeEvent(e lease.Event) string {
 	return strings.TrimSpace(fmt.Sprintf("%s, ticket %d %s", text, e.Ticket, e.Reason))
 }
 
-// describe formats a command, a response or a part of one.
+// describe formats a command, a response or a part of either for a failure message.
 func describe(value any) string { return proptest.Format(value, describePart) }
 
 func describePart(part any) (text string) {

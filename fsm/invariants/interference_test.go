@@ -9,10 +9,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// interference performs the work that a node does besides applying entries, such as queries and snapshots, on a cluster's
-// state machine. None of it may change a result, so the replica, which is left alone, must still agree.
+// interference performs the work that a node does besides applying log entries, such as queries and snapshots, on a cluster's
+// state machine. That work must not change any result, so the state machine must still agree with a replica that only applies
+// entries.
 type interference struct {
-	// unbatched is a third state machine, which gets each command in an entry of its own.
+	// unbatched is an additional state machine that gets each command in a separate log entry instead of in a batch.
 	unbatched *fsm.FSM
 
 	// pending is a snapshot that has been taken, but that is not written until the entry with the index writeAt.
@@ -29,10 +30,10 @@ func (x *interference) afterEntry(c *cluster, entry *raft.Log) {
 	query(c)
 }
 
-// applyUnbatched verifies that responses do not depend on which commands share an entry. The entries all have the
-// same index, because it determines the fencing tokens.
+// applyUnbatched verifies that responses do not depend on how commands are batched into log entries. It applies each command of a
+// batch in a separate entry. These entries all have the batch's index, because the index determines the fencing tokens.
 func (x *interference) applyUnbatched(c *cluster, entry *raft.Log) {
-	if len(c.results) == 0 { // an election
+	if len(c.results) == 0 { // an entry without commands announces a new leader
 		x.unbatched.Apply(entry)
 	}
 	for _, s := range c.results {
@@ -43,7 +44,8 @@ func (x *interference) applyUnbatched(c *cluster, entry *raft.Log) {
 	}
 }
 
-// writeSnapshotLate verifies that a snapshot keeps the state of its time while up to five more entries are applied.
+// writeSnapshotLate verifies that a snapshot has the state from when it was taken, even if up to five more log entries are
+// applied before it is written.
 func (x *interference) writeSnapshotLate(c *cluster) {
 	if x.pending != nil {
 		if c.index < x.writeAt {

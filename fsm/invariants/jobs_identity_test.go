@@ -13,8 +13,9 @@ var jobRightsCases = []string{
 	"program takes another seat under its own name", "verified user keeps its name",
 }
 
-// jobRights lets any program name any booking. A booking's restriction is compared with what the program reports. The
-// program has the rights of the booking's job for the booked seats, and otherwise only its own.
+// jobRights is a property test in which any program tries to use any booking (seats set aside for a job). If a booking is
+// restricted to a user or host, the program must report that user or host. For the booked seats, the program has the policy
+// rights of the job's owner. For other seats, it has only its own rights.
 func jobRights(r *run) {
 	c := r.newClusterWith(accountChecks | consistencyChecks)
 	const plenty, excluded = 100, "bob"
@@ -22,7 +23,7 @@ func jobRights(r *run) {
 	c.must(policy(tenant, lease.Rule{Kind: lease.RuleExclude, Who: user(excluded)}))
 
 	var bookings []lease.MakeBooking
-	onBooking := map[int]string{} // the booking whose seat a client has
+	onBooking := map[int]string{} // maps a client's number to the ID of the booking from which it got its seat
 	hasRoom := func(b lease.MakeBooking) bool {
 		return len(c.where(func(h *holding) bool { return onBooking[h.client] == b.ID })) < b.Items[0].Count
 	}
@@ -76,14 +77,19 @@ func jobRights(r *run) {
 
 var mirroredJobCases = []string{"job is listed under another name", "job is listed without a lease", "external checkout beside a booking"}
 
-// A party uses one seat of a third-party server, or has booked one.
+// A party is a job or a user that uses one seat of a third-party server, or has booked one.
 type party struct {
-	client              // has the names that the program reports
-	books, wrapped bool // it has a booking; it checks out from Seatkeeper before it checks out on the server
-	leased, listed bool // it has checked out from Seatkeeper; a report of the server lists it
+	client // has the user and host names that the party's program reports
+	// books is true if the party books its seat in advance. wrapped is true if the party checks out from Seatkeeper before it
+	// checks out on the third-party server.
+	books, wrapped bool
+	// leased is true once the party has checked out from Seatkeeper. listed is true once a status report of the third-party
+	// server lists the party's checkout.
+	leased, listed bool
 }
 
-// mirroredJobs checks that each job and each external checkout is counted exactly once, whatever name its program reports.
+// mirroredJobs checks that each job and each direct checkout on a third-party server is counted exactly once, whatever user name
+// its program reports.
 func mirroredJobs(r *run) {
 	c := r.newClusterWith(consistencyChecks)
 	claim := c.must(lease.ClaimMirror{Tenant: tenant, Name: generator.MirrorName, Process: "p", StaleAfter: generator.StaleAfter}).Claim
@@ -112,7 +118,8 @@ func mirroredJobs(r *run) {
 			if !r.OneIn(4) {
 				booking.Job = lease.Job{Identity: fresh.who}
 				booking.Only = lease.Principal{}
-				fresh.who.User = pick(r, fresh.who.User, "app") // a container has its own user names
+				// A program in a container may report a user name that differs from the job owner's.
+				fresh.who.User = pick(r, fresh.who.User, "app")
 			}
 			c.must(booking)
 			parties = append(parties, fresh)

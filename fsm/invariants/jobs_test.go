@@ -14,19 +14,19 @@ var jobCases = []string{
 	"step shares a seat", "step is paid with booked tokens", "outsider refused", "restore after a booking has shrunk",
 }
 
-// A job has a booking and runs steps. Each step is a session that takes one seat.
+// A job books seats in advance and then runs steps. Each step is a session that takes one seat.
 type job struct {
 	client
 	seats              int
-	inTokens           bool // it booked the tokens and not the feature
+	inTokens           bool // true if the job booked the license tokens that pay for the feature, not the feature itself
 	steps              []client
 	upgraded, restored bool
 	canceled           bool
-	shrunk             bool // since the last backup
+	shrunk             bool // true if the job has given up a booked seat since the last backup
 }
 
-// bookedJobs checks that a job gets its booked seats whatever other clients do, and across license
-// upgrades, restores and the shrinking of its booking. Nobody else may take or share those seats.
+// bookedJobs checks that a job gets the seats that it booked in advance, whatever other clients do. That must also hold after
+// license upgrades, restores of a backup and reductions of the booking. Nobody else may take or share those seats.
 func bookedJobs(r *run) {
 	c, f := r.newCluster(), pick(r, bookableForms...)
 	line, perSeat := seats("cad", r.Between(2, 6)), pick(r, 1, 2)
@@ -43,7 +43,7 @@ func bookedJobs(r *run) {
 
 	var jobs []*job
 	var saved generator.Backup
-	jobOf := map[int]*job{} // by client
+	jobOf := map[int]*job{} // maps a client's number to the job that the client is a step of
 	c.observe = exclusiveSeats(c, jobOf)
 	hasRoom := func(j *job) bool {
 		return j.hasRoom(c.where(func(h *holding) bool { return jobOf[h.client] == j }), line.Version, perSeat)
@@ -88,7 +88,7 @@ func bookedJobs(r *run) {
 				j.upgraded = true
 				r.Note("upgrade of a partly used booking", len(j.steps) > 0 && len(j.steps) < j.seats)
 			}
-			saved = generator.Backup{} // restoring the old license would be a downgrade
+			saved = generator.Backup{} // discard the backup, because restoring it would undo the license upgrade
 		case x < 37:
 			c.must(lease.HoldBooking{MakeBooking: j.book()})
 			c.ReloadReplica()
@@ -108,7 +108,7 @@ func bookedJobs(r *run) {
 				}
 			}
 			c.restore(saved, clusterID)
-			for range 4 { // wait for the fence to end
+			for range 4 { // wait until the period after the restore in which checkouts are refused is over
 				for _, h := range slices.Clone(c.held) {
 					c.do(client{number: h.client}.renew())
 				}
@@ -121,7 +121,7 @@ func bookedJobs(r *run) {
 			}
 		}
 	}
-	// The loop starts steps only at random. At the end, every job must be able to fill its booking.
+	// The random phase above may have left booked seats unused. Now every job must be able to check out all of its booked seats.
 	n := 1000
 	for _, j := range jobs {
 		for ; hasRoom(j); n++ {
@@ -131,10 +131,10 @@ func bookedJobs(r *run) {
 	}
 }
 
-// hasRoom reports whether a job's leases leave room for another step. A seat of a replaced license
+// hasRoom reports whether a job's leases leave enough of its booked seats for one more session. A seat of a replaced license
 // cannot be shared or reused any more, so it counts as full until it is released.
 func (j *job) hasRoom(leases []*holding, version string, perSeat int) bool {
-	occupied, steps := 0, map[int]int{} // by charge
+	occupied, steps := 0, map[int]int{} // steps counts the job's sessions on each shared seat
 	for _, h := range leases {
 		if h.version != version {
 			steps[h.charge] = perSeat
@@ -155,7 +155,8 @@ func (j *job) item() lease.Item {
 	return cad(j.seats)
 }
 
-// shrink gives up one booked seat. It does nothing if the job has leases, because those would keep their seats booked.
+// shrink makes the job give up one of its booked seats. It does nothing if the job has leases, because seats in use would stay
+// booked.
 func (j *job) shrink(c *cluster, jobOf map[int]*job) {
 	if j.seats == 1 || c.run.version < 5 || slices.ContainsFunc(c.held, func(h *holding) bool { return jobOf[h.client] == j }) {
 		return
@@ -187,17 +188,17 @@ func (j *job) stop(c *cluster, i int) {
 	j.steps = slices.Delete(j.steps, i, i+1)
 }
 
-// exclusiveSeats returns an observer which checks that nobody joins a seat that a job was the first to
-// take. A step that joins or reuses a seat from outside its booking does not make that seat the job's.
+// exclusiveSeats returns an observer which checks that no other client shares a seat that a job was the first to take. If a job's
+// session shares or reuses a seat that the job did not book, that seat does not become the job's.
 func exclusiveSeats(c *cluster, jobOf map[int]*job) func(result) {
-	owners := map[lease.ID]*job{} // of the seat that a lease is on
+	owners := map[lease.ID]*job{} // maps each lease to the job that owns its seat, or to nil
 	return func(s result) {
 		for i, e := range s.events {
 			h := c.find(e.Lease.ID)
 			if e.Kind != lease.Granted || h == nil {
 				continue
 			}
-			var earlier []lease.ID // the leases that had the seat when h was granted
+			var earlier []lease.ID // the leases that already used h's seat when the lease h was granted
 			for _, other := range c.where(func(x *holding) bool { return x.charge == h.charge && x.number < h.number }) {
 				earlier = append(earlier, other.ID)
 			}

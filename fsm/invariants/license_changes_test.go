@@ -15,9 +15,9 @@ var licenseChangeCases = []string{
 	"shared seat", "lease ends with its license", "lease continues under a renewal",
 }
 
-// licenseChanges renews, reduces and withdraws the licenses of two editions while their seats are in use, shared, lingering
-// and borrowed. The account checks which programs start and end. In addition, seats that are in use beyond one pool's total
-// must be held back in the other pools of its variant, or of the variant that has replaced it. All remaining seats must be
+// licenseChanges renews, reduces and withdraws the licenses for two variants of a feature while their seats are in use, shared,
+// lingering and borrowed. It checks which leases are granted and ended. If a pool has more seats in use than its total, that many
+// seats must be withheld in the other pools of its variant, or of the variant that has replaced it. All remaining seats must be
 // available.
 func licenseChanges(r *run) {
 	c := r.newClusterWith(accountChecks | consistencyChecks | listingChecks)
@@ -45,7 +45,7 @@ func licenseChanges(r *run) {
 		}
 		file := pick(r, "file-0", "file-0", "file-1")
 		c.clock.Wait(r.Seconds(0, 10))
-		editions.update() // the new date takes effect before the command
+		editions.update() // the clock has advanced, so licenses may have started or expired before the next command
 		switch x := r.IntN(42); {
 		case x < 16:
 			request := someone.checkout(item)
@@ -82,7 +82,8 @@ func someRules(r *run, rules ...lease.Rule) (chosen []lease.Rule) {
 	return chosen
 }
 
-// changedLines returns license entries with the given terms, usually for all variants. The seats may move to other pools.
+// changedLines returns random license entries with the given terms, usually for all variants. If moves is true, it also varies
+// the version and the terms, so that the seats may belong to other pools than before.
 func changedLines(c *cluster, terms lease.Entitlement, variants []string, moves bool) (lines []lease.Entitlement) {
 	r := c.run
 	if r.OneIn(4) {
@@ -95,7 +96,8 @@ func changedLines(c *cluster, terms lease.Entitlement, variants []string, moves 
 		line.Overdraft = pick(r, 0, 0, 1)
 		if moves {
 			line.Version = fmt.Sprint(r.Between(1, 3))
-			line.IdleFloor = pick(r, 0, 0, time.Hour) // a different term also makes another pool
+			// Entries that differ in a license term, such as IdleFloor, go into separate pools.
+			line.IdleFloor = pick(r, 0, 0, time.Hour)
 		}
 		soon := c.clock.Date() + lease.Date(r.Seconds(1, 200)/time.Millisecond)
 		switch r.IntN(10) {
@@ -118,7 +120,7 @@ type editions struct {
 	*cluster
 	variants []string
 	valid    []string
-	// replacedBy has an entry for a variant without a valid license if the other variant has become valid since.
+	// replacedBy maps a variant that has no valid license to the variant that has become licensed in its place.
 	replacedBy map[string]string
 }
 
@@ -138,10 +140,11 @@ func (e *editions) update() {
 	}
 }
 
-// poolSums adds up the pools of one variant, together with those of a variant that it has replaced.
+// poolSums adds up the seat counts of one variant's pools, and of the pools of any variant that it has replaced.
 type poolSums struct {
 	allowed, inUse, reserved, heldBack, queued int
-	// excess and spare are the seats by which pools are above and below what they allow.
+	// excess is the number of seats in use beyond the limits of their pools. spare is the number of unused seats in the pools
+	// that are below their limits.
 	excess, spare int
 }
 
@@ -172,7 +175,8 @@ func (e *editions) checkPools(s result) {
 		if request, ok := s.cmd.(lease.Checkout); ok && s.reason() == lease.NoSeats {
 			item := request.Items[0]
 			anySeat := item.Count == 1 && item.Version == "" && cmp.Or(item.Accept.Variant, variant) == variant
-			// A waiter claims seats in every pool that can serve it, even if it is served at the end of the same command.
+			// A queued request holds back free seats in every pool that can serve it. That also applies to a request that leaves
+			// the queue at the end of the current command.
 			claimed := n.queued > 0 || slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Dequeued })
 			require(!anySeat || n.inUse >= n.allowed || claimed || n.reserved > 0, "a request for any seat was refused with %d of %d in use", n.inUse, n.allowed)
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// checkBookingEvents verifies that a booking cannot end or change without an event that describes it as it was.
+// checkBookingEvents verifies that whenever a booking (seats set aside for a job) ends or changes, an event describes the
+// booking's previous state.
 func (c *change) checkBookingEvents() {
 	first := map[lease.ID]lease.Event{}
 	ends := map[lease.ID]int{}
@@ -42,15 +43,15 @@ func (c *change) checkBookingEvents() {
 	}
 }
 
-// checkDescribedSeats verifies that the usage history counts each seat once: the seats that the events describe equal those in
-// use plus those that are booked and not in use.
+// checkDescribedSeats verifies that the usage history counts each seat once. The seats in its events must equal the seats in use
+// plus the unused seats that are booked for jobs.
 func (c *change) checkDescribedSeats() {
 	type feature struct{ tenant, name string }
 	type seats struct {
 		feature
 		charge uint32
 	}
-	// Leases with the same charge use as many seats as the largest of them.
+	// Leases with the same Charge value share their seats, and together use as many seats as the largest of these leases.
 	inUse := map[seats]int{}
 	for _, l := range c.after.leases {
 		k := seats{feature{l.pool.Tenant, l.pool.Feature}, l.Charge}
@@ -89,7 +90,7 @@ func (c *change) checkDescribedSeats() {
 	}
 	for _, b := range c.ledger.ListBookings("", lease.MaxBookings) {
 		if !recorded[feature{b.Tenant, b.ID}] {
-			continue // it was made before log version 6
+			continue // the usage history has no event for a booking that was made before log version 6
 		}
 		for _, line := range b.Lines {
 			want[feature{b.Tenant, line.Feature}] += line.Count - line.Used

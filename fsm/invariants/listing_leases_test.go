@@ -10,7 +10,8 @@ import (
 func (c *change) checkEnds() {
 	for _, e := range c.events {
 		l := c.before.byID[e.Lease.ID]
-		if e.Kind != lease.Ended || l == nil || l.External != nil { // an external checkout lasts as long as reports list it
+		// Skip checkouts on a third-party server, which last for as long as that server's status reports list them.
+		if e.Kind != lease.Ended || l == nil || l.External != nil {
 			continue
 		}
 		due := l.end <= c.at
@@ -21,7 +22,8 @@ func (c *change) checkEnds() {
 			continue
 		}
 		switch c.cmd.(type) {
-		case lease.CheckIn, lease.Kill, lease.Expire: // only serving the queue can end other leases
+		// These commands can end a lease that they do not name only as a side effect of granting seats to a queued request.
+		case lease.CheckIn, lease.Kill, lease.Expire:
 			require(len(c.before.queue) > 0, "%T ended lease %v, which it does not name correctly", c.cmd, l.ID)
 		}
 		if expire, ok := c.cmd.(lease.Expire); ok && expire.ID == l.ID {
@@ -31,7 +33,7 @@ func (c *change) checkEnds() {
 	}
 }
 
-// names reports whether the command asks to end a lease, and has the right to.
+// names reports whether the current command asks to end the lease l, and is allowed to end it.
 func (c *change) names(l *listedLease) bool {
 	among := func(refs []lease.Ref) bool {
 		return slices.Contains(refs, l.Ref) || slices.Contains(refs, lease.Ref{ID: l.ID})
@@ -58,7 +60,8 @@ func (c *change) names(l *listedLease) bool {
 	return false
 }
 
-// endsBorrowing reports whether the borrower returns a lease, or an operator accepts the risk of freeing it at once.
+// endsBorrowing reports whether the command frees a borrowed lease early: either the borrower returns the lease, or an operator
+// revokes it immediately and accepts that the borrower may still be using it.
 func (c *change) endsBorrowing(id lease.ID) bool {
 	switch cmd := c.cmd.(type) {
 	case lease.ReturnEarly:
@@ -73,8 +76,8 @@ func (c *change) grantedSomething() bool {
 	return slices.ContainsFunc(c.events, func(e lease.Event) bool { return e.Kind == lease.Granted })
 }
 
-// replaced reports whether another session replaced one that missed its heartbeats on a shared seat. A lingering lease must
-// then keep the seats for as long as the replaced session may use them.
+// replaced reports whether the lease l, which missed its heartbeats on a shared seat, was replaced by another session. A
+// lingering lease must then keep the seats for as long as the holder of l may still use them.
 func (c *change) replaced(l *listedLease) bool {
 	silent := l.Deadline <= c.at || l.State == lease.Lingering
 	return silent && slices.ContainsFunc(c.after.leases, func(other *listedLease) bool {
@@ -82,8 +85,8 @@ func (c *change) replaced(l *listedLease) bool {
 	})
 }
 
-// reused reports whether the user of a lingering lease, or a user who may share with it, got the feature again.
-// Another component of the same suite also reuses the suite's seat.
+// reused reports whether the seat of the lingering lease l was reused by a new checkout of its feature, either by the same user
+// or by a user who may share the seat. A checkout of another component of the same suite also counts.
 func (c *change) reused(l *listedLease) bool {
 	return l.State == lease.Lingering && slices.ContainsFunc(c.events, func(e lease.Event) bool {
 		entitled := e.Principal.User == l.Principal.User || mayShare(l.pool.Share, e.Principal, l.Principal)
@@ -93,8 +96,9 @@ func (c *change) reused(l *listedLease) bool {
 	})
 }
 
-// exceedsLicense reports whether a heartbeat ended a lease because its feature, or the one that pays for it, had
-// more seats in use than are licensed. A license may also have ended on the date of the heartbeat's own log entry.
+// exceedsLicense reports whether a heartbeat ended a lease because the lease's feature, or the license tokens or suite that pay
+// for it, had more seats in use than are licensed. That includes a license that expires only with the date in the heartbeat's own
+// log entry.
 func (c *change) exceedsLicense(e lease.Event) bool {
 	_, renews := c.cmd.(lease.Renew)
 	return renews && e.Release == lease.ReleasedLicenseExpired && slices.ContainsFunc(c.before.pools, func(p lease.PoolStatus) bool {
@@ -103,8 +107,8 @@ func (c *change) exceedsLicense(e lease.Event) bool {
 	})
 }
 
-// outgrown reports whether a lingering seat was freed because its feature, or the one that pays for it, may have more seats in
-// use than are licensed. The account checks that the license's own linger time has passed.
+// outgrown reports whether a lingering seat was freed because its feature, or the license tokens or suite that pay for it, may
+// have more seats in use than are licensed. A separate check verifies that the license's minimum linger time has passed.
 func (c *change) outgrown(l *listedLease, e lease.Event) bool {
 	if l.State != lease.Lingering || e.Release != lease.ReleasedLingerOver {
 		return false
@@ -119,7 +123,8 @@ func (c *change) outgrown(l *listedLease, e lease.Event) bool {
 
 // shrinks reports whether the command, or a date that has passed, may have taken seats from a pool of a feature.
 func (c *change) shrinks(feature string) bool {
-	if _, installs := c.cmd.(lease.InstallLicense); installs && c.ok() { // another pool can get the same totals
+	// A new license can replace a pool with one of equal size, which the totals would not show.
+	if _, installs := c.cmd.(lease.InstallLicense); installs && c.ok() {
 		return true
 	}
 	totals := func(v *listing) (list []int) {
@@ -133,7 +138,7 @@ func (c *change) shrinks(feature string) bool {
 	return !slices.Equal(totals(c.before), totals(c.after))
 }
 
-// checkDeadlines verifies that no deadline moves to an earlier time, unless the lease has been released.
+// checkDeadlines verifies that no lease's deadline moves to an earlier time, unless the lease has been released.
 func checkDeadlines(before, after *listing) {
 	for _, l := range after.leases {
 		if old := before.byID[l.ID]; old != nil && l.State != lease.Lingering && l.External == nil {
@@ -169,8 +174,7 @@ func (c *change) checkCheckInIsComplete() {
 	}
 }
 
-// checkNothingOverdue verifies that the expiries that the ledger proposes remove every lease and session whose time
-// is over.
+// checkNothingOverdue verifies that no expired lease or session remains after all due expiry commands have been applied.
 func (v *listing) checkNothingOverdue() {
 	for _, l := range v.leases {
 		require(l.end > v.now || l.External != nil, "lease %v remains after its grace period", l.ID)

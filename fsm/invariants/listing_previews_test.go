@@ -6,17 +6,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A previewChecker verifies that a preview predicts the checkout that follows it.
+// A previewChecker verifies that a preview (a dry run of a checkout) predicts the result of the real checkout that follows it.
 type previewChecker struct {
 	run *run
-	// next is the preview of the next command, or nil if it has none.
+	// next is the predicted result of the next command, or nil if that command was not previewed.
 	next *preview
-	// canceled has the sessions whose queue entries an operator has canceled. A preview does not take that into account.
+	// canceled has the sessions whose queue entries an operator has canceled. The dry run of a checkout ignores such
+	// cancellations.
 	canceled map[lease.SessionID]bool
 }
 
-// ask previews a checkout if the preview is expected to be exact. A preview reclaims nothing, does not serve the queue and
-// ignores sequence numbers.
+// ask does a dry run (preview) of a checkout, but only if the dry run is expected to predict the result exactly. Unlike a real
+// checkout, a dry run reclaims no expired leases, grants nothing to queued requests and ignores sequence numbers.
 func (k *previewChecker) ask(ledger *lease.Ledger, at lease.Time, cmd lease.Command) {
 	checkout, ok := cmd.(lease.Checkout)
 	if !ok || checkout.Session.Seq != 0 || checkout.Partial || checkout.Wait > 0 && k.canceled[checkout.Session.ID] {
@@ -49,16 +50,18 @@ func (k *previewChecker) compare(c *change) {
 	}
 	require(p.Granted == (predicted == "ok"), "a preview contradicts itself: %s", describe(*p))
 	switch c.reason() {
-	case lease.SessionUnknown, lease.Forbidden, lease.Fenced: // a preview does not authenticate the session
+	// A dry run of a checkout does not authenticate the session, so these refusals are not compared with it.
+	case lease.SessionUnknown, lease.Forbidden, lease.Fenced:
 		return
 	}
 	k.run.Note("preview compared", true)
-	// A request that may wait is queued instead of refused, unless one of its later items can never be served.
+	// A request that may wait is queued instead of refused, unless a later feature in the request can never be granted. Either
+	// way, its reason may differ from the one that the dry run gave.
 	waits := c.cmd.(lease.Checkout).Wait > 0 && !p.Granted && !c.ok()
 	require(predicted == c.reason() || waits, "the preview gave %s, but the checkout gave %s", predicted, c.reason())
 }
 
-// checkNoServableWaiter verifies that no request waits for seats that a preview would grant.
+// checkNoServableWaiter verifies that no request waits in the queue although a dry run of its checkout would succeed.
 func (c *change) checkNoServableWaiter() {
 	if len(c.after.queue) == 0 || c.ledger.FenceLeft("") > 0 || hasDeferredQueueWork(c.ledger) {
 		return
@@ -78,16 +81,17 @@ func (c *change) checkNoServableWaiter() {
 	}
 }
 
-// mayReplaceSharer reports whether a session that missed its heartbeats may share seats with a waiter. The waiter replaces
-// that session only when it repeats its request.
+// mayReplaceSharer reports whether a queued request may share seats with a session that missed its heartbeats. The request
+// replaces that session only when its client repeats it, so it may still be waiting.
 func (v *listing) mayReplaceSharer(entry lease.QueueEntry) bool {
 	return slices.ContainsFunc(v.leases, func(l *listedLease) bool {
 		return l.State == lease.Expiring && l.Tenant == entry.Tenant && mayShare(l.pool.Share, l.Principal, entry.Principal)
 	})
 }
 
-// favorsCheckouts reports whether a checkout might get what a waiting booking cannot: the seats of a suite, seats that
-// its user shares or left lingering, or the part of a cap that other bookings have.
+// favorsCheckouts reports whether a checkout might get seats that a queued request to book them for a job cannot get. Those are
+// the seats of a suite, seats that the request's user shares or left lingering, and the part of a cap that other bookings take
+// up.
 func (c *change) favorsCheckouts(entry lease.QueueEntry) bool {
 	wants := func(feature string) bool {
 		return slices.ContainsFunc(entry.Items, func(item lease.Item) bool { return item.Feature == feature })
@@ -99,7 +103,8 @@ func (c *change) favorsCheckouts(entry lease.QueueEntry) bool {
 	return inSuite || hasSeats || entry.Aside && c.ledger.BookingCounts() > 0
 }
 
-// checkBookingIsUsable verifies that the job of a new booking would get its seats, if the booking says whose job it is.
+// checkBookingIsUsable verifies that a job could check out the seats that have just been booked for it. It checks only bookings
+// that name the job's user and host.
 func (c *change) checkBookingIsUsable() {
 	booking, books := c.cmd.(lease.MakeBooking)
 	if hold, ok := c.cmd.(lease.HoldBooking); ok {
@@ -115,8 +120,8 @@ func (c *change) checkBookingIsUsable() {
 	require(p.Granted || refusedByPolicy || c.allowsByUnknownDetail(booking.Tenant), "a booking was accepted, but its job would get %s", describe(p))
 }
 
-// allowsByUnknownDetail reports whether a tenant has an allow list that depends on more than the user and the host. Such a
-// list may keep a job out of its booked pool, and the refusal then comes from another pool.
+// allowsByUnknownDetail reports whether a tenant has an allow list that depends on more than the user and the host. Such a list
+// may deny a job the pool in which its seats are booked, and the job then gets the refusal reason of another pool.
 func (c *change) allowsByUnknownDetail(tenant string) bool {
 	details := []lease.SubjectType{lease.SubjectProject, lease.SubjectInternet, lease.SubjectDisplay}
 	return slices.ContainsFunc(c.ledger.Policy(tenant).Rules, func(rule lease.Rule) bool {

@@ -11,7 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A featurePools identifies all pools of one family. A suite can have the name of a feature.
+// A featurePools identifies all pools of one variant of a vendor's feature. The suite field is needed because a suite can have
+// the same name as a feature.
 type featurePools struct {
 	family
 	suite bool
@@ -22,7 +23,8 @@ type seatCount struct{ inUse, allowed int }
 func (v *listing) seatCounts() map[featurePools]seatCount {
 	counts := map[featurePools]seatCount{}
 	for _, p := range v.pools {
-		if p.External != nil && p.External.Mirror == generator.MirrorName { // each third-party server has its own limit
+		// Pools that are copied from third-party license servers are not summed, because each server has its own limit.
+		if p.External != nil && p.External.Mirror == generator.MirrorName {
 			continue
 		}
 		key := featurePools{family{product{p.Tenant, p.Vendor, p.Feature}, p.Variant}, p.Suite}
@@ -31,8 +33,8 @@ func (v *listing) seatCounts() map[featurePools]seatCount {
 	return counts
 }
 
-// checkCapacity verifies that no command raises the seats in use above the total and the allowed overdraft, neither
-// for a family nor for one of its pools.
+// checkCapacity verifies that no command raises the seats in use above the total plus the allowed overdraft. The limit applies to
+// each pool, and to the sum over all pools of a feature's variant.
 func (c *change) checkCapacity() {
 	before := c.before.seatCounts()
 	for key, n := range c.after.seatCounts() {
@@ -65,15 +67,15 @@ func (v *listing) checkSeatsHaveOneCharge() {
 	}
 }
 
-// checkPayments verifies that the license tokens and suite seats that are drawn equal the cost of the leases. Each
-// charge pays for itself in license tokens. One holder's leases in a suite pay once, for the largest of them.
+// checkPayments verifies that the license tokens and suite seats in use equal the cost of the leases. Leases that share seats pay
+// their license tokens once. One holder's leases in a suite pay once, for the largest of those leases.
 func (v *listing) checkPayments() {
 	type payment struct {
 		from         product
 		charge, draw uint32
 	}
 	costs := map[payment]int{}
-	payers := map[uint32]*listedLease{} // by draw
+	payers := map[uint32]*listedLease{} // keyed by the ID of the payment in license tokens or suite seats
 	for _, l := range v.leases {
 		price := l.pool.Draw
 		require((price.Of != "") == (l.Drawn != nil), "lease %v costs %+v, but is paid with %+v", l.ID, price, l.Drawn)
@@ -105,7 +107,8 @@ func (v *listing) checkPayments() {
 	}
 }
 
-// mayShare reports whether a share rule treats two principals as the same.
+// mayShare reports whether a license's share rule lets two clients share a seat, given their user, host and other identity
+// fields.
 func mayShare(rule lease.ShareRule, a, b lease.Principal) bool {
 	display := func(p lease.Principal) string { return cmp.Or(p.Display, p.Host) }
 	same := func(field lease.Mask, x, y string) bool { return rule.By&field == 0 || x != "" && x == y }
@@ -126,7 +129,7 @@ type belief struct {
 	pool  lease.PoolKey
 	seats []int
 	until lease.Time
-	// borrowed is true if the holder may be offline, so that it cannot be told about a loss.
+	// borrowed is true if the holder may be offline, and so cannot be told that it has lost the lease.
 	borrowed bool
 }
 
@@ -151,10 +154,11 @@ func (k seatChecker) check(c *change) {
 			require(l.Token > last, "seat %d of %s was granted with the fencing token %d after %d", n, l.Feature, l.Token, last)
 			k.tokens[seat{l.pool, n}] = l.Token
 		}
-		if l.State == lease.Quarantined { // a restore keeps the seats for their borrower
+		if l.State == lease.Quarantined { // a restore keeps these seats in use for the client that borrowed them
 			continue
 		}
-		if l.External != nil { // a third-party server has granted it, so it is counted even during a fence
+		// A checkout on a third-party license server is counted even while the cluster refuses checkouts after a restore.
+		if l.External != nil {
 			continue
 		}
 		for ref, b := range k.beliefs {
@@ -164,7 +168,8 @@ func (k seatChecker) check(c *change) {
 	}
 }
 
-// followRenames moves the beliefs about a pool that a mirror's report has renamed. A new pool may then take its old name.
+// followRenames updates the recorded pool of each lease holder when a report from a third-party license server renames that pool.
+// A new pool may then take the old name.
 func (k seatChecker) followRenames(c *change) {
 	if _, report := c.cmd.(lease.UpdateMirror); !report {
 		return
@@ -183,7 +188,7 @@ func (k seatChecker) followRenames(c *change) {
 	}
 }
 
-// sharedWith reports whether a lease shares its seats with a principal, or has replaced that principal on them.
+// sharedWith reports whether a lease shares its seats with the client "who", or has replaced that client on those seats.
 func (v *listing) sharedWith(l *listedLease, who lease.Principal) bool {
 	return mayShare(l.pool.Share, l.Principal, who) || slices.ContainsFunc(v.leases, func(other *listedLease) bool {
 		return other != l && other.Charge == l.Charge && other.Principal == who
@@ -192,14 +197,17 @@ func (v *listing) sharedWith(l *listedLease, who lease.Principal) bool {
 
 func (k seatChecker) updateBeliefs(c *change) {
 	maps.DeleteFunc(k.beliefs, func(_ lease.Ref, b belief) bool { return b.until <= c.at })
-	if c.foreign { // a borrowed lease gets new seat numbers if a lease in the backup has the same ones
+	// When another cluster's backup is restored, a borrowed lease gets new seat numbers if a lease in the backup has its old
+	// numbers.
+	if c.foreign {
 		maps.DeleteFunc(k.beliefs, func(_ lease.Ref, b belief) bool {
 			taken := slices.ContainsFunc(c.after.leases, func(l *listedLease) bool { return b.overlaps(l) && !c.has(lease.Granted, l.Session) })
 			return b.borrowed && taken
 		})
 	}
 	for _, lost := range c.Lost {
-		if l := c.after.byID[lost.ID]; l == nil || l.State == lease.Lingering { // the reference may be another session's
+		// A lease that is reported as lost may still be live, because the request may have named another session's lease.
+		if l := c.after.byID[lost.ID]; l == nil || l.State == lease.Lingering {
 			k.endBelief(c, lost.Ref)
 		}
 	}
@@ -226,8 +234,8 @@ func (k seatChecker) updateBeliefs(c *change) {
 	}
 }
 
-// endBelief notes that the holder or an operator has ended a lease. A restore may have given a borrowed lease a
-// different ID from the one that its holder knows.
+// endBelief records that a client no longer relies on a lease, because the client or an operator has ended the lease. A restore
+// may have given a borrowed lease a different ID from the one that its holder knows.
 func (k seatChecker) endBelief(c *change, ref lease.Ref) {
 	if k.beliefs[ref].borrowed && !c.endsBorrowing(ref.ID) {
 		return
@@ -238,7 +246,8 @@ func (k seatChecker) endBelief(c *change, ref lease.Ref) {
 	}
 }
 
-// checkNothingLeaks lets all clients and mirrors disappear. Nothing may remain, and every licensed seat must be available again.
+// checkNothingLeaks removes all copies of third-party license servers and lets all clients time out. No session, lease, booking
+// or queue entry may remain, and every licensed seat must be available again.
 func checkNothingLeaks(c *cluster) {
 	c.clock.Wait(lease.MirrorTakeover)
 	for _, tenant := range generator.Tenants {
@@ -272,7 +281,7 @@ func checkNothingLeaks(c *cluster) {
 	}
 	n := 1_000_000
 	for _, p := range pools {
-		// The feature's other pools may serve the first requests.
+		// Check out seats until a request is refused, because other pools of the same feature may serve the first requests.
 		for granted := exhaustible(p); granted; n++ {
 			newcomer := client{n, p.Tenant, lease.Principal{User: fmt.Sprint("newcomer", n)}}
 			granted = c.commit(newcomer.checkout(lease.Item{Feature: p.Feature, Version: p.Version, Count: 1})).ok()

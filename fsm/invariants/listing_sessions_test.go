@@ -10,9 +10,10 @@ import (
 // opened again while a duplicate could still arrive.
 type requestChecker struct {
 	run *run
-	// done has the numbered requests that have succeeded.
+	// done contains the requests that had a sequence number and succeeded.
 	done map[requestID]bool
-	// latest has the highest incarnation of each session, and its highest sequence number that has succeeded.
+	// latest has, for each session, the number of its newest client process (incarnation) and the highest sequence number that
+	// succeeded.
 	latest      map[lease.SessionID]requestID
 	closedUntil map[lease.SessionID]lease.Time
 }
@@ -26,7 +27,8 @@ func newRequestChecker(r *run) requestChecker {
 	return requestChecker{run: r, done: map[requestID]bool{}, latest: map[lease.SessionID]requestID{}, closedUntil: map[lease.SessionID]lease.Time{}}
 }
 
-// requestOf identifies the request of a session. Heartbeats have no sequence number.
+// requestOf returns the session, incarnation and sequence number that identify a client's request. Heartbeats have no sequence
+// number.
 func requestOf(cmd lease.Command) (id requestID, ok bool) {
 	var ref lease.SessionRef
 	switch cmd := cmd.(type) {
@@ -55,7 +57,7 @@ func (k requestChecker) check(c *change) {
 	if ok {
 		k.checkRequest(c, id)
 	}
-	for session, s := range c.after.sessions { // even a request that is refused can take a session over
+	for session, s := range c.after.sessions { // even a refused request from a newer client process can take over a session
 		if s.Incarnation > k.latest[session].incarnation {
 			k.latest[session] = requestID{session: session, incarnation: s.Incarnation}
 		}
@@ -119,8 +121,8 @@ func (k requestChecker) checkBatchedHeartbeats(c *change) {
 	}
 }
 
-// checkNoEffect verifies that a command granted, extended and released no lease. Any command may serve the queue, so
-// only the session's own leases are compared if the queue was not empty.
+// checkNoEffect verifies that a command granted, extended and released no lease. Any command may grant seats to waiting requests,
+// so only the given session's leases are compared if the queue was not empty.
 func (c *change) checkNoEffect(what string, session lease.SessionID) {
 	if c.has(lease.Dequeued, session) {
 		return

@@ -4,7 +4,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A listing is what the ledger shows between two commands.
+// A listing is a copy of the ledger's leases, pools, sessions and queue, taken between two commands.
 type listing struct {
 	now      lease.Time
 	leases   []*listedLease
@@ -12,18 +12,18 @@ type listing struct {
 	pools    []lease.PoolStatus
 	sessions map[lease.SessionID]lease.SessionRecord
 	queue    []lease.QueueEntry
-	// seatMillis is the usage that each pool has counted for its ended leases.
+	// seatMillis is each pool's total usage by leases that have ended, in seat-milliseconds.
 	seatMillis map[lease.PoolKey]uint64
-	// live has the events with which the usage history describes the live leases and bookings.
+	// live has the event that represents each current lease or job booking in the usage history.
 	live map[lease.ID]lease.Event
 }
 
 type listedLease struct {
 	lease.Lease
 	pool lease.PoolKey
-	// end is the earliest time at which the lease may be reclaimed, or the time of the listing if that has passed.
+	// end is the earliest time at which the lease may be reclaimed. A deadline that has passed counts as the current time.
 	end lease.Time
-	// pinned is true if heartbeats do not change the end.
+	// pinned is true if the lease has a fixed end time that heartbeats do not extend.
 	pinned bool
 }
 
@@ -71,15 +71,16 @@ func listingOf(ledger *lease.Ledger) *listing {
 	return v
 }
 
-// A change is one command with the listings before and after it. Time may have passed between them.
+// A change is one command with the ledger's state before and after the command. Time may have passed between the two states.
 type change struct {
 	result
 	before, after *listing
 	ledger        *lease.Ledger // after the command
 }
 
-// A listingChecker checks invariants that relate the listings, responses and events of consecutive commands. Unlike
-// the account, it does not need to understand licenses or policies, but it trusts what the listings say about them.
+// A listingChecker checks invariants that relate the ledger's query results, responses and events across consecutive commands.
+// Unlike the tests' independent model (type account), it does not interpret licenses or policies, but trusts what the ledger
+// reports about them.
 type listingChecker struct {
 	last *listing
 
@@ -105,15 +106,16 @@ func (k *listingChecker) afterCommand(s result, ledger *lease.Ledger) {
 	c := &change{result: s, before: k.last, after: listingOf(ledger), ledger: ledger}
 	k.last = c.after
 
-	// listing_seats_test.go
-	if _, reports := s.cmd.(lease.UpdateMirror); !reports && !c.restored() { // a third-party server may exceed its total
+	// These checks are in listing_seats_test.go.
+	// A third-party license server may report more seats in use than its total.
+	if _, reports := s.cmd.(lease.UpdateMirror); !reports && !c.restored() {
 		c.checkCapacity()
 	}
 	c.after.checkSeatsHaveOneCharge()
 	c.after.checkPayments()
 	k.seats.check(c)
 
-	// listing_leases_test.go
+	// These checks are in listing_leases_test.go.
 	if c.restored() {
 		c.checkBorrowedLeasesSurvive()
 	} else {
@@ -122,25 +124,26 @@ func (k *listingChecker) afterCommand(s result, ledger *lease.Ledger) {
 	}
 	c.checkCheckInIsComplete()
 
-	// listing_sessions_test.go
+	// These checks are in listing_sessions_test.go.
 	k.requests.check(c)
 	c.after.checkOneLeasePerPool()
 	c.checkSessionsAreSmall()
 
-	// listing_usage_test.go
+	// This check is in listing_usage_test.go.
 	k.usage.check(c)
 
-	// listing_bookings_test.go
+	// These checks are in listing_bookings_test.go.
 	c.checkBookingEvents()
 	c.checkDescribedSeats()
 
-	// listing_previews_test.go
+	// These checks are in listing_previews_test.go.
 	k.previews.compare(c)
 	c.checkNoServableWaiter()
 	c.checkBookingIsUsable()
 }
 
-// afterRecovery accepts that a recovery renews all sessions and empties the queue without events.
+// afterRecovery updates the checker after a recovery from quorum loss, which renews all sessions and empties the queue without
+// emitting events.
 func (k *listingChecker) afterRecovery(ledger *lease.Ledger) {
 	recovered := listingOf(ledger)
 	checkDeadlines(k.last, recovered)

@@ -12,11 +12,11 @@ import (
 type usageChecker struct {
 	open    map[lease.ID]lease.Event // the grants of the leases that have not ended
 	ended   map[lease.ID]bool
-	waiting map[uint64]bool // by ticket
+	waiting map[uint64]bool // keyed by the queue entry's ticket number
 	handles map[lease.Handle]handleOwner
 }
 
-// A handleOwner is a lease or a queue entry.
+// A handleOwner identifies the lease or queue entry that a lease.Handle refers to.
 type handleOwner struct {
 	Lease  lease.ID
 	Ticket uint64
@@ -39,7 +39,8 @@ func (k usageChecker) check(c *change) {
 	}
 }
 
-// adoptLeases starts again with the leases of another cluster's backup, whose grants this cluster has not reported.
+// adoptLeases resets the checker to the leases that were restored from another cluster's backup. This cluster has emitted no
+// grant events for those leases.
 func (k usageChecker) adoptLeases(v *listing) {
 	clear(k.open)
 	clear(k.ended)
@@ -103,7 +104,7 @@ func (k usageChecker) checkHandles(v *listing) {
 	}
 }
 
-// checkUsageAddsUp compares the usage records of a command with what the pools counted.
+// checkUsageAddsUp verifies that the seat time in a command's usage records equals the increase of the pools' usage counters.
 func (c *change) checkUsageAddsUp() {
 	recorded := map[string]uint64{}
 	for _, e := range c.events {
@@ -114,7 +115,7 @@ func (c *change) checkUsageAddsUp() {
 	}
 	for pool := range c.before.seatMillis {
 		if _, remains := c.after.seatMillis[pool]; !remains {
-			return // the pool was removed or renamed together with its counter
+			return // the pool was removed or renamed, so its usage counter cannot be compared
 		}
 	}
 	counted := map[string]uint64{}

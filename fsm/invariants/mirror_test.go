@@ -11,7 +11,8 @@ import (
 
 var mirrorCases = []string{"mirrored seat granted", "report is stale", "external checkout counted", "restore with a mirror"}
 
-// A mirroredCluster has a mirror of a simulated server. Only that server provides the feature "cad".
+// A mirroredCluster keeps a copy (mirror) of the seats of a simulated third-party license server. Only that server provides the
+// feature "cad".
 type mirroredCluster struct {
 	*cluster
 	server          generator.Server
@@ -19,8 +20,8 @@ type mirroredCluster struct {
 	reported        lease.Time
 }
 
-// mirrors mixes the reports of a mirror with jobs, licenses and policies. Its expectations come from the reports
-// that it has sent.
+// mirrors is a property that mixes usage reports from a third-party license server with jobs, license changes and policies. The
+// expected seat counts come from the reports that were sent.
 func mirrors(r *run) {
 	m := &mirroredCluster{cluster: r.newClusterWith(consistencyChecks)}
 	m.claim = m.must(lease.ClaimMirror{Tenant: tenant, Name: generator.MirrorName, Process: "p", StaleAfter: generator.StaleAfter}).Claim
@@ -69,7 +70,8 @@ func (m *mirroredCluster) leases(feature string) (leases []lease.Lease) {
 	return leases
 }
 
-// report verifies that each listed seat is counted, and that nothing is counted that neither a report nor a job has.
+// report sends the cluster a random change of the third-party license server's state. It verifies that each reported seat is
+// counted, and that every counted seat belongs to a reported checkout or to a job.
 func (m *mirroredCluster) report() {
 	change := m.server.Change(m.run.Run)
 	m.must(lease.UpdateMirror{Tenant: tenant, Name: generator.MirrorName, Claim: m.claim, Revision: m.revision, Pools: []lease.ExternalChange{change}, Complete: true})
@@ -98,7 +100,8 @@ func (m *mirroredCluster) report() {
 	m.run.Note("external checkout counted", least > 0)
 }
 
-// checkout verifies that a mirrored seat is granted only from a fresh report, and within the server's total.
+// checkout verifies that a seat of the third-party license server is granted only if that server's last usage report is recent,
+// and only within that server's total.
 func (m *mirroredCluster) checkout(c client, item lease.Item) {
 	request := c.checkout(item)
 	request.Session.Seq = 1
@@ -130,7 +133,8 @@ func (m *mirroredCluster) changeLicense() {
 	m.do(pick[lease.Command](m.run, lease.RemoveLicense{Tenant: tenant, ID: "a"}, install(tenant, "acme", "a", lines[0]), install(tenant, "acme", "a", lines...)))
 }
 
-// checkRestore verifies that the report in a backup is not trusted, whichever cluster the backup is from.
+// checkRestore verifies that a third-party license server's usage report counts as stale after a restore, whichever cluster the
+// backup is from.
 func (m *mirroredCluster) checkRestore(saved generator.Backup) {
 	if m.run.OneIn(2) {
 		m.restore(m.Backup(), "other")

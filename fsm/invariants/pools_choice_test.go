@@ -8,9 +8,9 @@ import (
 
 var poolChoiceCases = []string{"shares although another pool has room", "session limit reached in several pools", "reserved seat granted"}
 
-// poolChoice checks that several pools never deny a paying user. A further program shares its user's seat in any pool that
-// it may use, the limit on a user's sessions holds for all versions together, and a reservation for some pools is held in
-// one of those.
+// poolChoice checks that spreading a feature over several pools causes no unjustified denial. A user's next program shares that
+// user's seat in any pool that the program may use. The limit on a user's sessions holds for all versions together. A seat that
+// is reserved for certain pools is kept in one of those pools.
 func poolChoice(r *run) {
 	share := sharedBy(r.Between(2, 3))
 	share.Total = pick(r, 0, 4)
@@ -40,7 +40,7 @@ func poolChoice(r *run) {
 	}
 }
 
-// startProgram checks out one seat. The last argument says whether one seat of the site is reserved for another user.
+// startProgram checks out one seat and verifies the result. If reserved is true, the policy reserves one seat for another user.
 func (s *site) startProgram(c client, item lease.Item, share lease.ShareRule, reserved bool) {
 	canShare, free := false, 0
 	for _, p := range s.pools {
@@ -69,7 +69,7 @@ func (s *site) startProgram(c client, item lease.Item, share lease.ShareRule, re
 	s.run.Note("session limit reached in several pools", spread && len(sessions) == share.Total)
 }
 
-// sessionsInFamily returns a user's leases in all versions of a pool's vendor and variant.
+// sessionsInFamily returns a user's leases in all pools that have the same vendor and variant as p, whatever their version.
 func (s *site) sessionsInFamily(name string, p sitePool) []*holding {
 	return s.where(func(h *holding) bool { return h.who.User == name && h.vendor == p.vendor && h.variant == p.variant })
 }

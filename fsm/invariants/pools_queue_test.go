@@ -9,20 +9,20 @@ import (
 
 var poolAccessCases = []string{"served from the queue", "passes a waiter that the policy keeps out", "waits behind a claim", "policy ends a wait"}
 
-// A siteRequest is the only checkout of a client.
+// A siteRequest is a client and the item that it requests. Each client makes only one checkout.
 type siteRequest struct {
 	client
 	item lease.Item
 }
 
-// A siteQueue tracks the requests that wait at a site.
+// A siteQueue tracks the waiting requests for a feature that has several pools.
 type siteQueue struct {
 	*site
 	waiting []siteRequest // in order of arrival
 }
 
-// poolAccess checks that a free seat stays idle only for a waiter that may use its pool, and that nobody takes a seat from
-// such a waiter.
+// poolAccess checks that a free seat is held back only for a waiter that may use the seat's pool, and that no later request takes
+// a seat from such a waiter.
 func poolAccess(r *run) {
 	q := &siteQueue{site: r.newSite(lease.ShareRule{})}
 	q.changePolicy()
@@ -73,8 +73,8 @@ func (q *siteQueue) remove(x siteRequest) {
 	q.waiting = slices.DeleteFunc(q.waiting, func(w siteRequest) bool { return w == x })
 }
 
-// settle lets deferred queue work finish, removes the requests whose wait has ended, and checks that nobody waits
-// without a reason.
+// settle lets the ledger finish serving the queue, which can take several commands. It then removes the requests whose wait has
+// ended, and checks that no remaining request could be served.
 func (q *siteQueue) settle(s result) {
 	events := slices.Concat(s.events, q.finishQueueWork())
 	var still []siteRequest
@@ -96,7 +96,8 @@ func (q *siteQueue) settle(s result) {
 	q.waiting = still
 }
 
-// underCap returns how many more seats of a pool the max rule lets a user take, and whether there is such a rule.
+// underCap returns how many more seats of a pool a user may take under the policy's per-user limit, and whether there is such a
+// limit.
 func (q *siteQueue) underCap(name string, p sitePool) (seats int, capped bool) {
 	for _, x := range q.rules {
 		if x.kind == lease.RuleMax && x.user == name && x.on.matches(p) {
@@ -106,13 +107,13 @@ func (q *siteQueue) underCap(name string, p sitePool) (seats int, capped bool) {
 	return lease.MaxCount, false
 }
 
-// mayTake reports whether a request could have seats of a pool if they were free.
+// mayTake reports whether a request could be granted from a pool if all seats of that pool were free.
 func (q *siteQueue) mayTake(x siteRequest, p sitePool) bool {
 	left, _ := q.underCap(x.who.User, p)
 	return p.serves(x.item) && q.allows(x.who.User, p) && x.item.Count <= min(p.total, left)
 }
 
-// mustBeServed reports whether a request fits into some pool even if each earlier one claims as much as it may.
+// mustBeServed reports whether a request fits into some pool even if all earlier waiters first get the seats that they may take.
 func (q *siteQueue) mustBeServed(x siteRequest, earlier []siteRequest) bool {
 	return slices.ContainsFunc(q.pools, func(p sitePool) bool {
 		free := q.free(p)
@@ -129,7 +130,7 @@ func (q *siteQueue) mustBeServed(x siteRequest, earlier []siteRequest) bool {
 	})
 }
 
-// checkGrant verifies that a request got seats that the policy allows, and that the earlier requests do not need them.
+// checkGrant verifies that a request got seats that the policy allows, and that enough seats remain for the earlier waiters.
 func (q *siteQueue) checkGrant(x siteRequest, earlier []siteRequest) {
 	p := q.poolOf(q.of(x.client)[0])
 	left, _ := q.underCap(x.who.User, p)

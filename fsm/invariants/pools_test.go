@@ -7,7 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A site has several pools of the feature "cad", and policy rules that select some of them. Its licenses never change.
+// A site is a test cluster with several pools of the feature "cad", and policy rules that apply to some of those pools. Its
+// licenses never change.
 type site struct {
 	*cluster
 	pools []sitePool
@@ -20,7 +21,7 @@ type sitePool struct {
 	total int
 }
 
-// A selection describes some pools. An empty field matches every pool.
+// A selection is a filter for pools. An empty field matches every pool.
 type selection struct{ vendor, variant, version string }
 
 // A siteRule is a policy rule for one user and some pools.
@@ -62,7 +63,7 @@ func (x selection) matches(p sitePool) bool {
 	return (x.vendor == "" || x.vendor == p.vendor) && (x.variant == "" || x.variant == p.variant) && (x.version == "" || x.version == p.version)
 }
 
-// String returns the selection as a policy names it.
+// String formats the pool filter in the syntax of a policy rule, such as "cad:VERSION=2".
 func (x selection) String() string {
 	text := "cad"
 	for _, term := range [][2]string{{"VARIANT", x.variant}, {"VERSION", x.version}, {"VENDOR", x.vendor}} {
@@ -125,9 +126,9 @@ func (s *site) poolOf(h *holding) sitePool {
 	return s.pools[at]
 }
 
-// seatsIn returns how many seats of some pools a user has, or all users for "".
+// seatsIn returns how many seats a user holds in the selected pools. An empty name counts the seats of all users.
 func (s *site) seatsIn(pools selection, name string) (n int) {
-	counted := map[int]bool{} // by charge
+	counted := map[int]bool{} // keyed by the ID of a group of seats, so that shared seats count once
 	for _, h := range s.held {
 		if pools.matches(s.poolOf(h)) && (name == "" || h.who.User == name) && !counted[h.charge] {
 			counted[h.charge] = true

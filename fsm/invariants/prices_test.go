@@ -9,8 +9,8 @@ import (
 
 var priceCases = []string{"closed month compared", "start date entered"}
 
-// datedPrices checks that a price or seat count applies from its date on, and that a change without a start date leaves
-// the closed months of every time zone unchanged.
+// datedPrices checks that a price or seat count applies from its start date on. It also checks that a change without a start date
+// does not affect months that have already ended, in any time zone.
 func datedPrices(r *run) {
 	c := r.newCluster()
 	pool := lease.PriceKey{Vendor: "acme", Feature: "cad", Version: "2", Variant: "pro"}
@@ -33,7 +33,7 @@ func datedPrices(r *run) {
 
 	set(lease.PriceKey{Vendor: "acme", Feature: "cad"}, 1, 0)
 	first := c.clock.Date().Time().In(zone)
-	closed := map[lease.Date][3]int64{} // by the end of the month
+	closed := map[lease.Date][3]int64{} // the seat count and prices of each past month, keyed by the month's end date
 	for range r.Steps(30) {
 		c.advance(proptest.Pick(r.Run, 20*time.Minute, 7*time.Hour, 24*time.Hour, 10*24*time.Hour))
 		c.must(lease.ConfirmDate{Date: c.clock.Date()})

@@ -87,7 +87,8 @@ func queueProgress(r *run) {
 	waitInsideBooking(r)
 }
 
-// waitInsideBooking checks that a step that waits for its own job's seats blocks nobody else.
+// waitInsideBooking checks that a job step does not block other clients while it waits for seats that are set aside for its own
+// job.
 func waitInsideBooking(r *run) {
 	c, f, booked, spare := r.newCluster(), pick(r, bookableForms...), r.Between(2, 4), 1
 	c.must(install(tenant, "acme", "a", f.sell(seats("cad", booked+spare))...))

@@ -20,18 +20,18 @@ type property struct {
 	cases    []string
 	minCount int
 	weight   int
-	// failsAt is an earlier log version whose rules have a fault that the property must detect, or 0.
+	// failsAt is an earlier log version with a known bug that the property must detect, or 0 if there is none.
 	failsAt uint32
 }
 
 var properties = []property{
-	// These properties use package generator, which combines all rules.
+	// These properties get their commands from package generator, which exercises all licensing rules together.
 	{name: "mixture", program: mixture, seeds: 60, cases: mixtureCases, weight: 6, failsAt: 4},
 	{name: "tenants", program: tenantIsolation, seeds: 30, cases: tenantCases, weight: 2, failsAt: 4},
 	{name: "listings", program: listings, seeds: 40, cases: listingCases, weight: 6},
 	{name: "replicas", program: replicas, seeds: 150, cases: replicaCases, weight: 6},
 
-	// These properties write narrower programs, for which they can predict more.
+	// These properties generate their own, more limited command sequences, so they can predict the results more precisely.
 	{name: "allocation", program: allocation, seeds: 400, cases: allocationCases, failsAt: 4},
 	{name: "forms", program: equivalentForms, seeds: 300, cases: formCases, failsAt: 4},
 	{name: "book-then-checkout", program: bookThenCheckout, seeds: 300, cases: bookingCases, failsAt: 4},
@@ -54,7 +54,7 @@ var properties = []property{
 }
 
 func TestMain(m *testing.M) {
-	// The programs allocate much and keep little, so that the default setting spends a third of the time collecting.
+	// The tests allocate much short-lived memory, so with the default setting garbage collection takes a third of the time.
 	debug.SetGCPercent(800)
 	m.Run()
 }
@@ -100,7 +100,7 @@ func TestPropertiesDetectTheFaultsOfEarlierLogVersions(t *testing.T) {
 	}
 }
 
-// at returns the property for clusters with a log version.
+// at returns a runnable proptest.Property whose clusters use the given log version.
 func (p property) at(version uint32) proptest.Property {
 	return proptest.Property{Name: p.name, Seeds: p.seeds, Cases: p.cases, MinCount: p.minCount, Weight: p.weight, Run: func(choices *proptest.Run) {
 		r := &run{Run: choices, version: version, backups: map[[32]byte]backup{}}
@@ -112,12 +112,12 @@ func (p property) at(version uint32) proptest.Property {
 	}}
 }
 
-// A run is the execution of one program.
+// A run is one execution of a randomly generated test program.
 type run struct {
 	*proptest.Run
 	version  uint32
 	clusters []*cluster
-	backups  map[[32]byte]backup // by checksum
+	backups  map[[32]byte]backup // keyed by the backup's checksum
 }
 
 func (r *run) history() string {
@@ -131,7 +131,7 @@ func (r *run) history() string {
 	return out.String()
 }
 
-// require stops the program if an invariant does not hold.
+// require fails the current random test program if an invariant does not hold.
 func require(holds bool, format string, args ...any) { proptest.Require(holds, format, args...) }
 
 // pick returns a random element, or the zero value if there are none.

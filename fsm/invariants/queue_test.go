@@ -13,12 +13,12 @@ var queueCases = []string{
 	"long queue at a cap", "hold without items",
 }
 
-// A request is a checkout or a booking by a client that holds nothing else.
+// A request is a checkout, or a booking of seats for a job, by a client that holds no other seats.
 type request struct {
 	client
 	count int
 	books bool
-	place *lease.QueueEntry // while it waits
+	place *lease.QueueEntry // set while the request waits in the queue
 }
 
 // A queueModel tracks the requests for one feature.
@@ -28,12 +28,12 @@ type queueModel struct {
 	caps    map[string]int
 	waiting []*request // in order of arrival
 	served  []*request
-	// borrowed and lingering seats stay in use beyond every deadline.
+	// borrowed and lingering count the seats that stay in use for longer than any request waits.
 	borrowed, lingering int
 }
 
-// queueOrder checks both sides of fairness after each command. No request passes an earlier one that
-// can still be served, and no request waits for seats that no earlier one can claim.
+// queueOrder checks two fairness rules after each command. No request overtakes an earlier request that can still be served, and
+// no request waits for free seats that no earlier request can use.
 func queueOrder(r *run) {
 	f := pick(r, allForms...)
 	q := &queueModel{cluster: r.newCluster(), total: r.Between(3, 8), caps: map[string]int{"ann": r.Between(2, 4), "bob": r.Between(1, 3)}}
@@ -47,7 +47,7 @@ func queueOrder(r *run) {
 		n++
 		return &request{client: client{n, tenant, who}, count: count, books: f != suite && r.OneIn(3)}
 	}
-	if crowd { // a long run of waiters that cannot be served must not hide those behind it
+	if crowd { // many waiters that cannot be served must not block the waiters behind them
 		for range 90 {
 			q.ask(arrive(lease.Principal{User: "bob", Host: "h1"}, 1), true)
 		}
@@ -124,7 +124,8 @@ func (q *queueModel) withdraw(x *request) {
 	q.settle(q.must(cmd))
 }
 
-// pin takes one seat out of use for a day, if the client gets one.
+// pin makes one seat unavailable for a day, if the client gets a seat. The client either borrows the seat or checks it in so that
+// it lingers.
 func (q *queueModel) pin(c client) {
 	if q.run.OneIn(2) {
 		s := q.do(c.borrow(cad(1), day))
@@ -138,8 +139,8 @@ func (q *queueModel) pin(c client) {
 	}
 }
 
-// settle moves the requests that a step served, lets leftover queue work finish, and checks that nobody
-// waits without a reason.
+// settle lets the ledger finish serving the queue, which can take several commands. It then moves the granted requests from
+// q.waiting to q.served, and checks that no remaining request could be served.
 func (q *queueModel) settle(s result) {
 	for _, e := range slices.Concat(s.events, q.finishQueueWork()) {
 		i := slices.IndexFunc(q.waiting, func(w *request) bool { return w.place.Ticket == e.Ticket })
@@ -159,7 +160,7 @@ func (q *queueModel) settle(s result) {
 
 func (q *queueModel) free() int { return q.total - q.borrowed - q.lingering - q.heldBy("") }
 
-// heldBy returns the leased and booked seats of a user, or of all users for "".
+// heldBy returns how many seats a user has leased or booked for jobs. An empty name counts the seats of all users.
 func (q *queueModel) heldBy(name string) (n int) {
 	for _, x := range q.served {
 		if name == "" || x.who.User == name {
@@ -169,8 +170,8 @@ func (q *queueModel) heldBy(name string) (n int) {
 	return n
 }
 
-// possible reports whether a request can be served before its deadline. A scheduler keeps extending
-// the wait of a booking, so lingering seats do not make a booking impossible.
+// possible reports whether a request can be served before its deadline. A job scheduler keeps extending the deadline of a waiting
+// booking, so a booking can wait until lingering seats are free.
 func (q *queueModel) possible(x *request) bool {
 	return x.count <= q.total-q.borrowed && (x.books || x.count <= q.total-q.borrowed-q.lingering)
 }
@@ -181,7 +182,7 @@ func (q *queueModel) overCap(name string, n int) bool {
 	return capped && q.heldBy(name)+n > limit
 }
 
-// mustBeServed reports whether a request fits even if each earlier one claims as much as it may.
+// mustBeServed reports whether a request fits even if all earlier waiters first get the seats that they may take.
 func (q *queueModel) mustBeServed(x *request, earlier []*request) bool {
 	if x.count > q.free() || q.overCap(x.who.User, x.count) {
 		return false
@@ -198,7 +199,7 @@ func (q *queueModel) mustBeServed(x *request, earlier []*request) bool {
 	return seats <= q.free() && !q.overCap(x.who.User, ofCap)
 }
 
-// checkOrder verifies that a request that was just served took nothing from an earlier one.
+// checkOrder verifies that a request that was just served took no seats that an earlier waiter needs.
 func (q *queueModel) checkOrder(x *request, earlier []*request) {
 	claimed := 0
 	for _, w := range earlier {

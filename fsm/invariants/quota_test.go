@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A tenant that uses up its quotas of bookings and queue entries leaves those of other tenants intact.
-// Random programs are too short to reach the quotas.
+// A tenant that uses up its quotas of job bookings and queue entries does not affect the quotas of other tenants. The
+// property-based tests send too few commands to reach the quotas.
 func TestQuotasArePerTenant(t *testing.T) {
 	p := property{program: func(r *run) {
 		c := r.newClusterWith(0)

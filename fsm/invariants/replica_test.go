@@ -19,7 +19,7 @@ import (
 // Its results must equal those of the original, which applies the whole log and serves all queries.
 type replica struct {
 	fsm     *fsm.FSM
-	events  []lease.Event // of the last entry
+	events  []lease.Event // the events that the last log entry produced
 	reloads int
 }
 
@@ -35,7 +35,7 @@ func (r *replica) restart() {
 	}})
 }
 
-// follow applies an entry, and compares the outcome with that of the original.
+// follow applies a log entry to the replica, and compares the outcome with that of the cluster's main state machine.
 func (r *replica) follow(entry *raft.Log, want fsm.Outcome, results []result) {
 	got := r.fsm.Apply(entry).(fsm.Outcome)
 	var events []lease.Event
@@ -47,8 +47,8 @@ func (r *replica) follow(entry *raft.Log, want fsm.Outcome, results []result) {
 	require(got.StateHash == want.StateHash, "the replica has a different state hash")
 }
 
-// reload restores the replica from a snapshot. It alternates between a node that restarts, and a running node that
-// has fallen behind.
+// reload restores the replica from a snapshot. Successive calls alternate between simulating a node that restarts and a running
+// node that has fallen behind.
 func (r *replica) reload(original *fsm.FSM) {
 	snapshot := r.compareSnapshots(original)
 	r.reloads++
@@ -66,8 +66,8 @@ func (r *replica) compareSnapshots(original *fsm.FSM) (snapshot []byte) {
 	return snapshot
 }
 
-// compareViews compares what the replica and the original derive from their state, what they list, and what they
-// would respond to checkouts.
+// compareViews verifies that the replica and the original state machine have the same derived data, return the same query
+// results, and would respond to checkouts in the same way.
 func (r *replica) compareViews(original *fsm.FSM) {
 	original.Read(func(want *lease.Ledger) {
 		r.fsm.Read(func(got *lease.Ledger) {

@@ -9,10 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The account checks the invariants in this file after every command.
+// The tests' independent model of who holds which seats (type account) checks the invariants in this file after every command.
 
-// checkCapacity verifies that a grant does not raise the use of a family, or of the tokens or suite that pay for it, above
-// the licensed count. Use may already be higher, because installing a smaller license revokes no seats.
+// checkCapacity verifies that a grant does not raise the use of a feature's variant, or of the license tokens or suite that pay
+// for it, above the licensed count. Use may already be higher, because installing a smaller license revokes no seats.
 func (a *account) checkCapacity(h *holding, before []*holding) {
 	for _, p := range a.payers(h.family) {
 		if a.usage(p, a.held) <= a.usage(p, before) {
@@ -27,7 +27,8 @@ func (a *account) checkCapacity(h *holding, before []*holding) {
 	}
 }
 
-// checkAccepted verifies that a response grants only seats of a version, variant, key and binding that an item accepts.
+// checkAccepted verifies that a granted seat comes from a license whose version, variant, signing key and binding the request
+// accepts.
 func (a *account) checkAccepted(s result, h *holding) {
 	var items []lease.Item
 	switch cmd := s.cmd.(type) {
@@ -54,7 +55,8 @@ func (a *account) checkAccepted(s result, h *holding) {
 	require(false, "lease %v has a seat of %v, version %s, but the request accepts no such license", h.ID, h.family, h.version)
 }
 
-// checkRuleOfDenial verifies that a denial names a rule of the current policy if only a rule can have caused it.
+// checkRuleOfDenial verifies that a denial that only a policy rule can cause names the responsible rule, and that any named rule
+// is in the current policy.
 func (a *account) checkRuleOfDenial(e lease.Event) {
 	kind, byRule := map[lease.Reason]lease.RuleKind{lease.Excluded: lease.RuleExclude, lease.NotIncluded: lease.RuleInclude}[e.Reason]
 	if byRule && a.run.version >= 6 {
@@ -77,7 +79,8 @@ func (a *account) checkSharing(h *holding) {
 	}
 }
 
-// checkEnd verifies that a lease does not end while its holder may use it or the vendor charges for it.
+// checkEnd verifies that a lease does not end while its holder may use it, or before the license's linger or minimum checkout
+// time has passed.
 func (a *account) checkEnd(h *holding, granted []*holding) {
 	require(h.borrowedUntil <= a.now, "borrowed lease %v was freed while its borrow token is valid", h.ID)
 	// On a shared seat, another session of the same user may replace one that missed its heartbeats. The seat then stays in use.
@@ -88,7 +91,7 @@ func (a *account) checkEnd(h *holding, granted []*holding) {
 		return
 	}
 	if sharers := a.where(func(x *holding) bool { return x.charge == h.charge && !slices.Contains(granted, x) }); len(sharers) > 0 {
-		return // the seats are still in use
+		return // other leases still share the seats, so the seats were not freed
 	}
 	reused := slices.ContainsFunc(granted, func(x *holding) bool { return x.who == h.who && a.seatOf(x) == a.seatOf(h) })
 	require(reused, "the seats of lease %v were freed %v before the signed linger or minimum checkout ends", h.ID, h.chargedUntil.Sub(a.now))
@@ -96,7 +99,7 @@ func (a *account) checkEnd(h *holding, granted []*holding) {
 	a.run.Note("lingering seat reused", true)
 }
 
-// seatOf returns the family of which a lease occupies a seat. All components of a suite use the same one.
+// seatOf returns the feature and variant whose seat a lease occupies. For a component of a suite, that is the suite.
 func (a *account) seatOf(h *holding) family {
 	if a.terms[h.product].Draw.Suite {
 		return a.payers(h.family)[1]
@@ -104,7 +107,7 @@ func (a *account) seatOf(h *holding) family {
 	return h.family
 }
 
-// checkBorrow verifies that borrowed seats fit the licenses during the part of a term that was just granted.
+// checkBorrow verifies that the borrowed seats fit the licenses throughout the newly granted part of a borrow period.
 func (a *account) checkBorrow(h *holding, from lease.Time) {
 	for _, p := range a.payers(h.family) {
 		at, over := a.overLent(p, a.borrowed(), 0, from, h.borrowedUntil)
@@ -112,9 +115,9 @@ func (a *account) checkBorrow(h *holding, from lease.Time) {
 	}
 }
 
-// overLent looks for a time in [from, until) at which borrowed leases leave fewer than lowWater seats of the license
-// entries that are valid today. Borrowed seats only decrease over time, so it is enough to look at the start and at each
-// date on which licenses change.
+// overLent looks for a time in [from, until) at which fewer than lowWater seats remain unborrowed, counting only the license
+// entries that are valid today. The number of borrowed seats only decreases over time, so it is enough to check the start and
+// each date on which licenses change.
 func (a *account) overLent(p family, borrowed []*holding, lowWater int, from, until lease.Time) (at lease.Time, found bool) {
 	times := []lease.Time{from}
 	for date := range a.dates {

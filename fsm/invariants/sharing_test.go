@@ -7,9 +7,9 @@ import (
 
 var sharedSeatCases = []string{"Checkout ok", "Checkout sessions_exceeded"}
 
-// sharedSeats gives one user many sessions on several seats, and lets some of them miss their heartbeats. The seat that the
-// next session joins must depend only on the state, before and after an upgrade from the first log version. The replica is
-// therefore restored before every entry.
+// sharedSeats gives one user many sessions on several seats, and lets some sessions miss their heartbeats. The seat that the next
+// session joins must depend only on the replicated state, before and after an upgrade from the first log version. To check that,
+// a second state machine is restored from a snapshot before every log entry.
 func sharedSeats(r *run) {
 	c := r.newClusterAt(fsm.FirstVersion, 0)
 	c.observe = r.noteResult

@@ -10,10 +10,11 @@ import (
 
 var tenantCases = []string{"restore with bookings", "served from the queue"}
 
-// tenantIsolation runs one tenant's program on two clusters, of which only the second has another tenant. The first
-// tenant must see the same responses and events on both.
+// tenantIsolation sends one tenant's random commands to two clusters, of which only the second has another tenant. The first
+// tenant must see the same responses and events on both clusters.
 func tenantIsolation(r *run) {
-	// Without LateExpiry, no step depends on the expiries that are due in the other tenant.
+	// LateExpiry, which lets expired leases remain for a while, is off so that no step depends on the other tenant's expired
+	// leases.
 	const scope = accountScope &^ generator.LateExpiry
 	var seen [2][]string
 	var generators [2]*generator.Generator
@@ -34,8 +35,8 @@ func tenantIsolation(r *run) {
 		generators[i] = generator.New(r.Run, c, scope, tenant)
 	})
 	neighborActs = true
-	// The generated lease times are similar in both tenants. This license has a much longer TTL, so the test would notice
-	// if it lengthened the first tenant's fence after a restore.
+	// The generated lease times are similar in both tenants. This license of the second tenant has a much longer TTL, so the test
+	// would notice if that TTL lengthened the time for which the first tenant's checkouts are refused after a restore.
 	r.clusters[1].must(install("lab", "acme", "archive", seats("archive", 1)))
 	neighbor := generator.New(r.Run, r.clusters[1], scope, "lab")
 	for range r.Steps(200) {
@@ -53,7 +54,8 @@ func tenantIsolation(r *run) {
 	}
 }
 
-// mayConcernOthers reports whether a command is an expiry, whose events name the tenant, or acts on the whole cluster.
+// mayConcernOthers reports whether a command may belong to another tenant or to the whole cluster. For an expiry command, only
+// the resulting events name the tenant.
 func mayConcernOthers(cmd lease.Command) bool {
 	switch cmd.(type) {
 	case lease.Expire, lease.ExpireSession, lease.Dequeue, lease.ExpireBooking, lease.RotateBorrowKey:

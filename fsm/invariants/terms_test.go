@@ -9,9 +9,9 @@ import (
 
 var termCases = []string{"killed seat stays in use", "killed seat granted again", "idle timeout", "early return", "reclaim refused", "lease time bounded", "lingering seat reused"}
 
-// vendorTerms simulates a customer who uses its policy and the operator's commands to free seats early. The account checks
-// the signed linger, minimum checkout, lease time and reclaim terms. This program also checks that a kill is immediate
-// without such terms, and that the resulting overuse raises an alarm.
+// vendorTerms simulates a customer who uses its policy and operator commands to free seats early. The tests' independent model
+// checks the license's signed terms for linger, minimum checkout, lease time and reclaiming. vendorTerms itself checks that
+// killing a lease frees its seat immediately without such terms, and that the resulting overuse raises an alarm.
 func vendorTerms(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
 	line := seats("cad", r.Between(1, 3))
@@ -21,14 +21,14 @@ func vendorTerms(r *run) {
 		line.MaxLeaseTime, line.NoBorrowReclaim = pick(r, 0, time.Hour), r.OneIn(2)
 	}
 	sold := f.sell(line)
-	if f == tokens && r.OneIn(2) { // the vendor signs the terms on the tokens instead
+	if f == tokens && r.OneIn(2) { // put the signed terms on the license tokens instead of on the feature
 		sold[0].Terms, sold[1].Terms = line.Terms, withoutSignedLimits(sold[1].Terms)
 	}
 	c.must(install(tenant, "acme", "a", sold...))
 	c.must(policy(tenant, lease.Rule{Kind: lease.RuleProfile, Time: day, Grace: pick(r, 0, day)},
 		lease.Rule{Kind: lease.RuleIdleTimeout, Feature: "cad", Time: lease.MinIdleTimeout}))
 
-	var running []*holding // killed, but their holders have not been told
+	var running []*holding // leases that an operator has killed, but whose holders have not been told
 	for n := range r.Steps(50) {
 		h := pick(r, c.where(func(h *holding) bool { return !h.released && !h.revoked })...)
 		fresh := client{n, tenant, lease.Principal{User: pick(r, "ann", "ann", "bob"), Host: "h1"}}
@@ -77,8 +77,8 @@ func withoutSignedLimits(t lease.Terms) lease.Terms {
 
 var lingerCases = []string{"restart on a lingering seat", "other user refused"}
 
-// lingering checks that a lingering seat is kept for its user. Each user runs one program at a time on a
-// license with one seat per user, and must be able to start it again and again.
+// lingering checks that a seat that lingers after check-in is kept for its user. The license has one seat per user. Each user
+// runs one program at a time, and must be able to restart that program repeatedly.
 func lingering(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
 	running := make([]*client, r.Between(1, len(users)))

@@ -10,9 +10,9 @@ import (
 
 var unrelatedCases = []string{"Checkout ok", "Checkout no_seats", "Checkout too_many_requested", "served from the queue", "job starts"}
 
-// unrelatedAdditions runs the same requests for the edition "pro" of the feature "mesh" on two clusters. Only the second has
-// licenses and users of another feature and another edition, and only its bookings describe their jobs. The outcomes must be
-// equal.
+// unrelatedAdditions runs the same requests for the edition "pro" of the feature "mesh" on two clusters. Only the second cluster
+// has licenses and users of another feature and another edition, and only its bookings include a job's identity and label. The
+// outcomes must be equal on both clusters.
 func unrelatedAdditions(r *run) {
 	alone, crowded := r.newCluster(), r.newCluster()
 	watched := family{product{tenant, "acme", "mesh"}, "pro"}
@@ -67,8 +67,8 @@ func unrelatedAdditions(r *run) {
 		case x < 12:
 			same(pick(r, clients...).renew())
 		case x < 15:
-			// A booking that a smaller license leaves without seats moves at the next change of any license, so orders are
-			// replaced only while nothing is booked.
+			// If a smaller license leaves a job's booking without seats, the booking moves to another pool at the next change of
+			// any license. Licenses are therefore replaced only while nothing is booked, and added otherwise.
 			if len(jobs) == 0 {
 				order(r.IntN(3))
 			} else {

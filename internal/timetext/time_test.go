@@ -74,7 +74,7 @@ func TestFormattedTimesCanBeParsedAgain(t *testing.T) {
 			if got, err := ParseTime(at.Format(time.RFC3339), time.UTC); err != nil || !got.Equal(at) {
 				t.Fatalf("%v in RFC 3339 reads as %v, %v", at, got, err)
 			}
-			// A form without a zone means the first instant that is printed in the same way.
+			// A time without a zone is parsed as the earliest instant that is formatted as the same text.
 			for _, format := range []string{time.DateTime, time.DateOnly, "2-Jan-2006 15:04"} {
 				text := at.Format(format)
 				got, err := ParseTime(strings.ToLower(text), loc)

@@ -60,8 +60,8 @@ func TestCorrectRunPassesAllChecks(t *testing.T) {
 	}
 }
 
-// If a clock fault makes the leader's clock run fast, the leader reclaims leases early. The checkers must not report that
-// while the fault lasts, or for one TTL plus grace period after it.
+// If a clock fault makes the leader's clock run fast, the leader reclaims leases early. The checkers must not report early expiry
+// while the fault lasts, or for one TTL plus grace period after the fault.
 func TestEarlyExpiryIsToleratedDuringAClockFault(t *testing.T) {
 	for seed := range uint64(6) {
 		_, rep := validate(t, newMini(seed, "fast", "clock fault"))
@@ -72,8 +72,9 @@ func TestEarlyExpiryIsToleratedDuringAClockFault(t *testing.T) {
 	}
 }
 
-// Audit logs may be incomplete. They may lack secrets, the license calendar and the reclaimed leases. A restarted node
-// reports entries twice, a node that caught up from a snapshot starts late, and a log may end with an uncommitted entry.
+// The nodes' audit logs may be incomplete. They may lack secrets, the date used for license validity, and the reclaimed leases. A
+// restarted node reports entries twice, the log of a node that caught up from a snapshot starts late, and a log may end with an
+// uncommitted entry.
 func TestCorrectRunPassesWithIncompleteAuditLogs(t *testing.T) {
 	for seed := range uint64(4) {
 		test, ops, audits := newMini(20 + seed).run()
@@ -95,7 +96,8 @@ func TestCorrectRunPassesWithIncompleteAuditLogs(t *testing.T) {
 				marker.Snapshot, marker.Commands = true, nil
 				a.Entries = slices.Insert(slices.Clone(a.Entries[251:]), 0, marker)
 			case 2:
-				a.Entries = slices.Delete(a.Entries, 100, 180) // lost when the node was killed, and later covered by a snapshot
+				// Simulate entries that were lost when the node was killed, and that a later snapshot covers.
+				a.Entries = slices.Delete(a.Entries, 100, 180)
 				a.Entries = append(a.Entries, history.Entry{Index: last.Index + 1, Term: 9, NowNS: last.NowNS + 100*sec, Hash: "?", Uncertain: true})
 			}
 		}
@@ -117,7 +119,7 @@ func TestRunWithTooLittleEvidenceIsInconclusive(t *testing.T) {
 	}{
 		{"no operation at all", func(tp *recordedRun) { tp.ops, tp.audits = nil, nil }},
 		{"no fault was injected", func(tp *recordedRun) {
-			for i := range tp.ops { // the faults stay in the history as plain notes
+			for i := range tp.ops { // turn each fault record into a plain note, so that the history shows no fault
 				if _, ok := tp.ops[i].Value.(*history.Fault); ok {
 					tp.ops[i].F, tp.ops[i].Value = "note", nil
 				}
@@ -166,7 +168,7 @@ func TestRunWithTooLittleEvidenceIsInconclusive(t *testing.T) {
 func TestLacksListsMissingOperations(t *testing.T) {
 	for _, c := range []struct {
 		bug  string
-		want int // the minimum number of items, or 0 if the list must be empty
+		want int // the minimum number of entries that Lacks must return, or 0 if it must return none
 	}{{"none", 0}, {"throttled", 4}} { // in the throttled run, no client uses the solver pool
 		test, ops, _ := newMini(3, c.bug).run()
 		r, err := NewRun(test, ops, nil)

@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// installEditionsCmd licenses the editions of cad. The versions of basic end in .1, and those of pro in .2.
+// installEditionsCmd returns a command that licenses two editions of cad: basic as version major.1 and pro as version major.2.
 func installEditionsCmd(major string, basic, pro int) history.Command {
 	return history.Command{Kind: history.KindInstall, License: &history.LicenseFile{Entitlements: []history.Entitlement{
 		{Feature: "cad", Version: major + ".1", Serial: "basic", Count: basic},

@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// The test truncates a run at many points. Whenever a check is inconclusive because of too little load, the run must list
-// the missing evidence.
+// The test truncates a Jepsen run at many points. Whenever a check is inconclusive because of too little load, Lacks or
+// LacksInLog must say what evidence is missing.
 func TestARunListsTheEvidenceThatItsChecksLack(t *testing.T) {
 	test, ops, audits := newMini(3, "none").run()
 	listed := map[string]bool{}
@@ -34,7 +34,8 @@ func TestARunListsTheEvidenceThatItsChecksLack(t *testing.T) {
 	}
 }
 
-// runSoFar leaves out the log entries that no response in the history reflects, except for the first entry.
+// runSoFar returns a run for a partial history. Its log ends at the highest Raft index in any response, but always has the first
+// entry.
 func runSoFar(t *testing.T, test Test, ops []history.Op, audits []*history.Audit) *Run {
 	t.Helper()
 	last := audits[0].Entries[0].Index

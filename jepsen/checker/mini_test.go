@@ -123,8 +123,8 @@ func (m *mini) run() (Test, []history.Op, []*history.Audit) {
 		m.at(sec/10*int64(i+1), c.begin)
 	}
 	if m.bugs["dedupe"] || m.bugs["new request"] {
-		// These bugs appear only in a retry, so one client starts first, loses its response and asks again. Its feature is
-		// shared between the sessions of a user, so a seat is available for the second attempt.
+		// These bugs appear only in a retry, so one client starts first, loses its response and asks again. The client's feature
+		// is shared between the sessions of a user, so a seat is available for the second attempt.
 		c := &miniClient{m: m, name: "retry", user: "retry", feature: "solver", process: m.newProcess(), responsesToLose: 1}
 		m.at(sec/50, c.begin)
 	}
@@ -284,7 +284,7 @@ func (m *mini) end(l *miniLease, why string) history.AuditEnded {
 	return x
 }
 
-// group returns the key of the sessions with which a session shares seats in a pool.
+// group returns a key that is equal for all sessions that may share a seat in the pool.
 func (m *mini) group(p *Pool, s *miniSession) string { return p.group(s.user, s.host, s.id) }
 
 func (m *mini) apply(index uint64, c *history.Command) (ended []history.AuditEnded) {
@@ -420,8 +420,8 @@ func (m *mini) checkout(index uint64, c *history.Command) (ended []history.Audit
 	return ended
 }
 
-// findSeats returns a lease with seats for a session, or nil if no seats are available. In a shared pool, the session joins
-// a seat of its group that has capacity, or else replaces the session whose heartbeat is most overdue.
+// findSeats returns a lease with seats for a session, or nil if no seats are available. If the pool allows sharing, the session
+// joins a seat that it may share and that has capacity, or else replaces the session whose heartbeat is most overdue.
 func (m *mini) findSeats(p *Pool, s *miniSession, count int) *miniLease {
 	total := p.Total
 	if m.bugs["capacity"] {
@@ -468,7 +468,7 @@ func (m *mini) findSeats(p *Pool, s *miniSession, count int) *miniLease {
 }
 
 // replace removes a lease that missed its heartbeats from a shared seat. The seat stays in use until the lease expires. If
-// several leases on one seat have been replaced, one of them is kept to represent all.
+// several leases on one seat have been replaced, only one is kept, with the latest of their expiry times.
 func (m *mini) replace(l *miniLease) (ended []history.AuditEnded) {
 	end := m.due(l)
 	for _, x := range m.leases {

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// recordedRun is the record of a run, which a mutation may change.
+// recordedRun holds the parameters, history and audit logs of a run. Tests corrupt this data to see whether the checks notice.
 type recordedRun struct {
 	test   Test
 	ops    []history.Op
@@ -100,9 +100,9 @@ var mutations = []struct {
 			c.Result.Leases = leases
 		}
 	}, "C1", ""},
-	// C2 also detects this if the lease in that response has ended by the later index.
+	// The linearizability check (C2) may also fail, if the lease in the altered response has ended by the false log index.
 	{"the log has an order that real time contradicts", nil, func(tp *recordedRun) {
-		// One response claims the log index of a much later tick. A lease expires between the real index and the claimed one.
+		// Give one response the log index of a much later tick. A lease expires between the real index and the false one.
 		ranOut := tp.entry(0, func(e *history.Entry) bool {
 			return slices.ContainsFunc(e.Ended, func(x history.AuditEnded) bool { return x.Reason == missed })
 		})
@@ -127,7 +127,8 @@ var mutations = []struct {
 	}, "C2", ""},
 
 	{"a client believes that it holds a seat for too long", nil, func(tp *recordedRun) {
-		// The client's release is dropped from the history, and another client gets the seat before the first one's deadline.
+		// A client's release is dropped from the history, so another client gets the seat before the first client's lease
+		// expires.
 		until := map[uint64]*history.Believe{}
 		lost := tp.completion(history.FLost, 10*sec, func(op *history.Op) bool {
 			for i := range tp.ops[:op.Index] {
@@ -166,7 +167,8 @@ var mutations = []struct {
 		op := tp.completion(history.FWrite, 5*sec, func(op *history.Op) bool { return op.Value.(*history.Write).Result == history.Accepted })
 		op.Value.(*history.Write).Result = history.Rejected
 	}, "C4", ""},
-	// C2 assumes that a seat's higher fencing token is the later one, unless the seat was released in between.
+	// The linearizability check (C2) may also fail. It assumes that the grant with the higher fencing token is the later grant of
+	// a seat, unless the seat was released in between.
 	{"fencing tokens come from a local counter", []string{"token"}, nil, "C1 C4", "C2"},
 
 	{"a seat that a client holds is not counted as in use", nil, func(tp *recordedRun) {
@@ -186,7 +188,9 @@ var mutations = []struct {
 	{"a retry has a new identity", []string{"new request"}, nil, "C6", ""},
 	{"two responses to one request have different leases", nil, func(tp *recordedRun) {
 		a := tp.completion(history.FCheckout, 5*sec, func(op *history.Op) bool {
-			return isGrant(op) && tp.reason(op.Value.(*history.Checkout).Leases[0].ID) == "normal" // a normal release does not justify a second lease
+			// Choose a lease that was checked in normally, because a normal check-in does not justify a second lease for the same
+			// request.
+			return isGrant(op) && tp.reason(op.Value.(*history.Checkout).Leases[0].ID) == "normal"
 		})
 		b := tp.completion(history.FCheckout, a.Time+1, func(op *history.Op) bool { return op.Client == a.Client && isGrant(op) })
 		tp.invocation(b).Request = a.Request
@@ -223,7 +227,7 @@ var mutations = []struct {
 		v.Lost = append(v.Lost, history.Ended{ID: id, Reason: missed})
 	}, "C10", ""},
 
-	// C2 may also fail if a client asks for a seat whose lease should have expired by then.
+	// The linearizability check (C2) may also fail, if a client asks for a seat whose lease should already have expired.
 	{"time runs backwards with a new leader", []string{"backwards"}, nil, "C1 C11", "C2"},
 	{"cluster time runs fast", []string{"fast"}, nil, "C2 C10 C11", ""},
 	{"cluster time stands still", []string{"stuck"}, nil, "C5 C11", ""},
@@ -232,7 +236,7 @@ var mutations = []struct {
 	}, "C11", ""},
 
 	{"a status response is stale", nil, func(tp *recordedRun) {
-		older := func(op *history.Op) *history.Op { // finds an earlier status with the same pools
+		older := func(op *history.Op) *history.Op { // finds an earlier status response with the same pool counts as op
 			for i := range tp.ops[:op.Index] {
 				o := &tp.ops[i]
 				if v, ok := o.Value.(*history.Status); ok && o.Type == history.OK && o.Time > op.Time-4*sec && o.Time < op.Time-2*sec &&
@@ -246,7 +250,7 @@ var mutations = []struct {
 		op.RaftIndex, op.Value.(*history.Status).ClusterTimeMS = older(op).RaftIndex, 0
 	}, "C12", ""},
 	{"a verification response is stale", nil, func(tp *recordedRun) {
-		// Find an earlier operation at which the lease already existed.
+		// older finds an operation that completed before op began, at a time when the lease that op verifies already existed.
 		older := func(op *history.Op) *history.Op {
 			v := op.Value.(*history.Verify)
 			for i := range tp.ops[:op.Index] {
@@ -265,8 +269,9 @@ var mutations = []struct {
 	{"the leases of a crashed client are never reclaimed", []string{"leak"}, nil, "C0 C1 C5 C10", ""},
 }
 
-// mutationSeeds is the number of runs on which each mutation is tried. It must be detected in all of them. A single run
-// could succeed by luck, whereas three show that detection does not depend on what the clients happen to do.
+// mutationSeeds is the number of runs on which each deliberate corruption is tried. The checks must detect the corruption in
+// every run. A single run could succeed by luck, whereas three show that detection does not depend on what the clients happen to
+// do.
 const mutationSeeds = 3
 
 func TestEveryMutationFailsTheExpectedChecks(t *testing.T) {

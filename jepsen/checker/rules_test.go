@@ -7,7 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// rulesTest returns the parameters of a "rules" workload with three seats of cad, whose leases last seven seconds.
+// rulesTest returns the parameters of a run of the workload "rules" (policy, queue and bookings). It has three seats of cad,
+// whose leases last seven seconds.
 func rulesTest() Test {
 	t := miniTest()
 	t.Ruled, t.Pools = true, []Pool{{Feature: "cad", Total: 3, LifespanNS: 4 * sec, GraceNS: 3 * sec}}
@@ -47,7 +48,8 @@ func bookCmd(id string, n int, of int64) history.Command {
 	return history.Command{Kind: history.KindBook, Booking: id, User: "job", ForNS: of, Items: []history.Item{{Feature: "cad", Count: n}}}
 }
 
-// jobCheckoutCmd returns a job's checkout from a booking. It is denied if a reason is given, and gets the seats otherwise.
+// jobCheckoutCmd returns a checkout of seats that were booked for a job. The checkout is denied if a reason is given, and granted
+// otherwise.
 func jobCheckoutCmd(id uint64, booking, reason string, seats ...int) history.Command {
 	c := checkoutCmd(id, "job", seats...)
 	if c.Booking = booking; reason != "" {
@@ -200,8 +202,8 @@ func TestUnfairQueueIsDetectedFromClientResponses(t *testing.T) {
 		return ops
 	}
 	bob := shows(1, ask(0, 1, 1, "bob", "granted"))
-	// kills returns a listing that shows lease 7 as held by a session, followed by an operator's kill of that lease. The
-	// type determines whether the kill gets a response.
+	// kills returns a query that shows lease 7 as held by a session, followed by an operator's kill of that lease. typ determines
+	// whether the kill gets a response.
 	kills := func(session string, typ history.Type) []history.Op {
 		lease := []history.Lease{{ID: 7, Token: 7, Feature: "cad", Session: session}}
 		op := history.Op{Time: 2 * sec, Process: 2, Type: history.Invoke, F: history.FLeases, Value: &history.Leases{}}
@@ -242,7 +244,7 @@ func TestUnfairQueueIsDetectedFromClientResponses(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := rulesRun(t, slices.Concat(c.ops...), c.steps...)
-			r.Pools[0].LifespanNS = 6 * sec // room for what happens in one
+			r.Pools[0].LifespanNS = 6 * sec // the TTL must be longer than the gap between two polls of one waiter
 			if v := CheckQueue(r); (v.Result == Invalid) != c.violation {
 				t.Errorf("%s: %s %v", v.Name, v.Result, v.Evidence)
 			}
@@ -250,7 +252,8 @@ func TestUnfairQueueIsDetectedFromClientResponses(t *testing.T) {
 	}
 }
 
-// A client that was told that its booking succeeded relies on it, so CheckBooked must detect a violation without the log.
+// A client relies on a confirmation that seats are booked for its job, so CheckBooked must detect a broken booking from the
+// responses alone, without the log.
 func TestUnhonoredBookingIsDetectedFromClientResponses(t *testing.T) {
 	op := func(at int64, f history.F, v, answer any) []history.Op {
 		x := history.Op{Time: at * sec, Type: history.Invoke, F: f, Client: "job", Value: v}

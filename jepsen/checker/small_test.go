@@ -52,7 +52,7 @@ func TestEachCheckerDetectsViolationsInSmallHistories(t *testing.T) {
 		return history.Entry{Index: index, Term: 1, HasEnded: true, Ended: gone,
 			Commands: []history.Command{{Kind: history.KindKill, Result: history.CommandResult{Released: gone}}}}
 	}
-	// taken returns a log entry that grants a lease to the first request of one of the client's sessions.
+	// taken returns a log entry that grants a lease to the first request of the given session of client "c".
 	taken := func(index, id uint64, session string) history.Entry {
 		e := grant(index, id, index)
 		e.Commands[0].Session, e.Commands[0].Incarnation, e.Commands[0].Seq, e.Commands[0].InstanceID = session, 1, 1, "c"
@@ -90,7 +90,8 @@ func TestEachCheckerDetectsViolationsInSmallHistories(t *testing.T) {
 				{Kind: history.KindRenew, Session: "a", Incarnation: 1, Result: history.CommandResult{Leases: shown}}}}
 	}
 	over := miniTest().Pools[0].LifespanNS + miniTest().Pools[0].GraceNS + sec
-	// looks returns more status reads than one search covers, so the state must be carried over from one search to the next.
+	// looks returns status reads that each show n seats in use. The linearizability check searches the history in chunks, and the
+	// reads fill two chunks, so the pool's state must carry over from one chunk to the next.
 	looks := func(n int) (list []history.Op) {
 		for i := range int64(2 * chunk) {
 			list = append(list, answered(20+10*i, 25+10*i, 1, history.FStatus, 5, used(n))...)
@@ -197,7 +198,8 @@ func searchWindow(t *testing.T, ops []history.Op, at, size int) Result {
 	return l.search(&r.Pools[0], from, list, "")
 }
 
-// A check-in whose response arrives late may have freed its seat before the window that contains the response.
+// The linearizability check examines a history in windows. A check-in whose response arrives late may have freed its seat before
+// the start of the window that contains the response.
 func TestSlowCheckinMayTakeEffectBeforeItsWindow(t *testing.T) {
 	back := completedOp(10, 100, 0, history.FCheckin, "a", &history.Checkin{Result: history.Done, Released: []history.Ended{{ID: 1, Feature: "cad"}}})
 	for used, want := range map[int]Result{1: Valid, 2: Invalid} {
@@ -232,8 +234,8 @@ func TestReplayedCheckinFreesItsSeat(t *testing.T) {
 	}
 }
 
-// A killed lease is gone once the kill gets a response. That also holds if an earlier attempt revoked the lease, so that
-// the response does not list it, and if the holder learns of its grant only after the kill.
+// A killed lease is gone once the kill gets a response. The lease is also gone if an earlier attempt of the kill revoked it, so
+// that the response does not list it, or if the holder learns of its grant only after the kill.
 func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
 	next := completedOp(40, 50, 1, history.FCheckout, "b", grantOfSeatOne(2))
 	for _, c := range []struct {
@@ -265,7 +267,8 @@ func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, whole := range []bool{false, true} { // with the kill before the window, and then inside it
+		// The checked part of the history first excludes the kill, and then includes it.
+		for _, whole := range []bool{false, true} {
 			v := r.view(&r.Pools[0], forever)
 			at := 1
 			if !whole {
@@ -280,8 +283,8 @@ func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
 	}
 }
 
-// A checkout whose response was lost may have been granted a seat. The SDK discovers such a seat with its next heartbeat
-// and releases it, and the history does not record that release. Other clients do not release the seat.
+// A checkout whose response was lost may have been granted a seat. The SDK discovers such a seat with its next heartbeat and
+// releases it, and the history does not record that release. Clients that do not use the SDK keep the seat.
 func TestOnlyTheSDKMaySilentlyReleaseAnUnacknowledgedLease(t *testing.T) {
 	for transport, want := range map[string]Result{"sdk": Valid, "grpc": Invalid} {
 		op := func(at, done int64, p history.Process, f history.F, typ history.Type, v any) []history.Op {
@@ -330,7 +333,7 @@ func TestHeartbeatMayRevealALeaseBeforeTheCheckoutResponse(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for at := range 3 { // the window may begin with the checkout, the heartbeat or the status read
+		for at := range 3 { // the checked part of the history may begin with the checkout, the heartbeat or the status read
 			v := r.view(&r.Pools[0], forever)
 			from, list := v.window(at, len(v.ops)-at)
 			l := &linear{r: r, vb: newVerdictBuilder("C2", "")}

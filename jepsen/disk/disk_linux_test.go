@@ -60,7 +60,8 @@ func TestBoltKeepsSyncedCommitsAfterAPowerFailure(t *testing.T) {
 	path := filepath.Join(d.Mountpoint, "db")
 	open := func() *bbolt.DB {
 		t.Helper()
-		db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Second}) // flock and mmap
+		// Bolt uses flock and mmap, which the test file system must support.
+		db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backing is a journal on a temporary directory. Its methods use the journal in the same way as the file system does.
+// backing is a journal of unsynced changes to a temporary directory. Its methods use the journal in the same way as the
+// fault-injecting file system does.
 type backing struct {
 	*journal
 	t *testing.T
@@ -168,7 +169,7 @@ func TestPowerFailureUndoesUnsyncedRenamesRemovalsAndTruncations(t *testing.T) {
 	b.check(b.rename(b.dir("."), "long", b.dir("."), "old")) // replaces an existing file
 	b.check(b.remove(b.dir("."), "gone"))
 	b.check(b.truncate(long, ino(long), 3))
-	b.put(long, "zzz", 0) // under its new name
+	b.put(long, "zzz", 0) // write to the file after it has been renamed
 	b.powerFailure(All)
 	if got := b.names(); !slices.Equal(got, []string{"gone", "long", "old"}) {
 		t.Errorf("names are %v", got)

@@ -10,7 +10,7 @@ import (
 func TestACheckoutReclaimsAnyOfTheLeasesThatExpiredFirst(t *testing.T) {
 	for _, c := range []struct {
 		name           string
-		annRenews      bool // then both leases expire at the same time; otherwise Ann's expires first
+		annRenews      bool // if true, both leases expire at the same time; otherwise Ann's expires first
 		reclaimed      uint64
 		seat           int
 		wantMismatches bool

@@ -114,8 +114,8 @@ func TestModelDetectsIncorrectRecoveries(t *testing.T) {
 	}
 }
 
-// After a restore or recovery, checkouts are refused for a time (the fence). A removed license must not lengthen that time,
-// unless one of its seats was still in use.
+// After a restore or recovery, checkouts are refused for a time that depends on the licenses' TTLs. A removed license must not
+// lengthen that time, unless one of its seats was still in use.
 func TestFenceIgnoresPoolsThatTheServerDeleted(t *testing.T) {
 	const short, long = 7 * second, 600 * second
 	install := func(id string, term int64) history.Command {

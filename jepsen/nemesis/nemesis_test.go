@@ -42,7 +42,7 @@ func TestFaultFamiliesAreCompleteAndUniquelyNamed(t *testing.T) {
 	}
 }
 
-// claimed registers an active fault with the nemesis and returns the fault's record for the history.
+// claimed registers an active fault with the fault injector (Nemesis) and returns the fault's record for the history.
 func claimed(n *Nemesis, a *active) (f history.Fault) {
 	n.claim(a, &f)
 	return f

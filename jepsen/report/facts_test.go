@@ -14,10 +14,10 @@ func TestSeriesKeepsAValueUntilItIsSetAgain(t *testing.T) {
 	s := newSeries(newSpan(100, 4))
 	s.set(0, 1)
 	s.set(50, 3)
-	s.set(50, 5) // lasts no time, but counts for the peak
+	s.set(50, 5) // this value is replaced at the same instant, but still counts for the peak
 	s.set(50, 2)
 	s.set(90, 0)
-	s.set(10, 4) // out of order, so it counts as time 90
+	s.set(10, 4) // time 10 is earlier than the previous call's time 90, so it is treated as 90
 	s.done()
 	for i, want := range []string{"1 1", "1 1", "2 5", "2.8 4"} {
 		if got := fmt.Sprintf("%.3g %.3g", s.mean[i], s.peak[i]); got != want {
@@ -30,10 +30,10 @@ func TestEntryTimesAreEstimatedFromResponses(t *testing.T) {
 	m := &runBuilder{}
 	m.lead(1, 2, 0, "n1")
 	m.entry(2, 2, 1*second)
-	m.entry(4, 2, 2*second) // no response; lies between two entries that have one
-	m.entry(5, 2, 4*second) // its response arrived late
+	m.entry(4, 2, 2*second) // no client response has this entry's index, but responses exist for entries before and after it
+	m.entry(5, 2, 4*second) // the client's response for this entry arrives late
 	m.entry(6, 2, 5*second)
-	m.entry(7, 2, 6*second) // after the last entry that has a response
+	m.entry(7, 2, 6*second) // this entry is later than every entry that has a client response
 	m.call(11*second, 12*second, 0, history.FRenew, nil, &history.Renew{Result: history.Done}, history.OK, 2)
 	m.call(14*second, 16*second, 0, history.FRenew, nil, &history.Renew{Result: history.Done}, history.OK, 6)
 	m.call(14*second, 17*second, 1, history.FRenew, nil, &history.Renew{Result: history.Done}, history.OK, 6)

@@ -280,7 +280,8 @@ func TestPageOfAHugeRunIsSmallAndRendersQuickly(t *testing.T) {
 	if len(r.Pairs) < calls*4/5 || len(all) < 5000 {
 		t.Fatalf("%d operations, %d faults", len(r.Pairs), len(all))
 	}
-	for _, faults := range []int{maxLabels, maxDrawn, len(all)} { // at the page's limits and beyond them
+	// Fault counts at the page's limits for labeling and drawing, and above both.
+	for _, faults := range []int{maxLabels, maxDrawn, len(all)} {
 		r.Faults = all[:faults]
 		began := time.Now()
 		size := len(page(t, r, &m.report, Extra{Dir: t.TempDir()}))

@@ -76,9 +76,9 @@ func grant(feature string, id uint64) history.Command {
 		Result: history.CommandResult{Leases: []history.AuditLease{{ID: id, Token: id, Feature: feature, Count: 1, Seats: []int{1}}}}}
 }
 
-// smallRun returns a run of ten seconds. It has two grants from a pool of two seats, a denial, a heartbeat without a
-// response, a partition that changed the leader, and a fault without effect. The mark is appended to every untrusted
-// string.
+// smallRun returns a run of ten seconds. It has two grants from a pool of two seats, a denial, a heartbeat without a response, a
+// partition that changed the leader, and a fault without effect. The argument mark is appended to every string that the report
+// must escape.
 func smallRun(mark string) *runBuilder {
 	cad := "cad" + mark
 	t := &runBuilder{test: checker.Test{Seed: 7, Name: "small" + mark, Started: "2026-01-02T03:04:05Z", Nodes: []string{"n1" + mark, "n2" + mark}, Concurrency: 3,

@@ -60,8 +60,8 @@ func TestCompactedEntriesAreTakenFromTheRunningNodesAudit(t *testing.T) {
 	}
 }
 
-// A node may apply an entry incorrectly while it runs, but correctly when its log is replayed. Check C7 therefore needs the
-// hash that the node reported while it ran.
+// A node may apply an entry incorrectly while it runs, but correctly when its log is replayed. The check that replicas are equal
+// (C7) therefore needs the state hash that the node reported while it ran.
 func TestReportedHashThatDiffersFromTheReplayIsRecorded(t *testing.T) {
 	final := &history.Audit{Entries: []history.Entry{{Index: 1, Term: 1, Hash: "a"}, {Index: 2, Term: 1, Hash: "b"}, {Index: 3, Term: 2, Hash: "c"}}}
 	reported := &history.Audit{Entries: []history.Entry{{Index: 1, Term: 1, Hash: "a"}, {Index: 2, Term: 1, Hash: "x"}, {Index: 3, Term: 1, Hash: "lost with its disk"}}}

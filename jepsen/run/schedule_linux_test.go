@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
-// The checks C5 and C11 need time without faults. The phases must provide that time by themselves, because the faults
-// can follow each other closely, and because no client has to write once the load has stopped.
+// The checks for seat leaks (C5) and for cluster time (C11) need a period without faults. The phases of a run must guarantee that
+// period, because the faults can follow each other closely, and because no client has to write once the load has stopped.
 func TestEveryScheduleLeavesTimeForTheChecks(t *testing.T) {
 	seeds := []uint64{1798437536829721424}
 	for seed := range uint64(100) {
@@ -37,8 +37,8 @@ func TestEveryScheduleLeavesTimeForTheChecks(t *testing.T) {
 	}
 }
 
-// sparseRun generates the history of a correct cluster that follows the schedule. It has a single worker, which often
-// pauses for as long as a worker can. If the config has no faults, the seed selects some.
+// sparseRun generates the history of a correct cluster that goes through the phases of a run. There is a single client, which
+// often pauses for the longest time that the workload allows. If the config has no faults, the seed selects some.
 func sparseRun(t *testing.T, cfg Config) *checker.Run {
 	rng := rand.New(rand.NewPCG(cfg.Seed, 0))
 	if all := nemesis.All(); cfg.Families == nil {
@@ -55,7 +55,7 @@ func sparseRun(t *testing.T, cfg Config) *checker.Run {
 		h.mark(history.FStart, fault)
 		h.now += f.For
 		h.mark(history.FStop, fault)
-		h.load(time.Duration(rng.Int64N(int64(3 * time.Second)))) // the cluster recovers
+		h.load(time.Duration(rng.Int64N(int64(3 * time.Second)))) // the time that the cluster takes to recover from the faults
 	}
 	h.mark(history.FPhase, &history.Phase{Name: history.PhaseHealed})
 	h.load(s.healed)
@@ -66,7 +66,7 @@ func sparseRun(t *testing.T, cfg Config) *checker.Run {
 	for i := range h.ops {
 		h.ops[i].Index = int64(i)
 	}
-	limits.MaxStepNS = 0 // the log has no ticks
+	limits.MaxStepNS = 0 // allow any jump in cluster time, because this log has no periodic tick entries
 	r, err := checker.NewRun(checker.Test{Ruled: cfg.Ruled, Pools: h.pools, Limits: limits}, h.ops, []*history.Audit{&h.audit})
 	if err != nil {
 		t.Fatal(err)

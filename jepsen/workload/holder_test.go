@@ -29,8 +29,8 @@ func (s lostCheckin) Checkin(context.Context, *pb.CheckinRequest) (*pb.CheckinRe
 	return nil, context.DeadlineExceeded
 }
 
-// Once a client has sent a check-in, it must no longer record that it holds the lease. That applies even if the response is
-// lost and a renewal still lists the lease.
+// Once a client has sent a check-in, it must no longer record that it holds the lease, even if the check-in's response is lost
+// and a renewal still lists the lease.
 func TestLeaseIsNotRecordedAsHeldAfterAnUnacknowledgedCheckin(t *testing.T) {
 	for _, ids := range [][]uint64{{7}, nil} {
 		ops := recorded(t, 5, func(r *Recorder) {

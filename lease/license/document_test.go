@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// withLines returns a license document whose only feature block has the given lines. They begin at line 11.
+// withLines returns a license document whose only feature block has the given lines, starting at line 11 of the document.
 func withLines(lines string) string {
 	if !strings.Contains(lines, "expiry:") {
 		lines += "\nexpiry: never"
@@ -54,7 +54,8 @@ func TestSignWritesDurationsAndDatesInTheReleasedSyntax(t *testing.T) {
 		}
 		sameLicense(t, inspected, verified)
 
-		// A vendor's own signing code does not convert values. Released SDKs would reject its file, so servers must too.
+		// A vendor's own signing code does not convert values such as "7d" to "168h", as Sign does. Released SDKs would
+		// reject the unconverted file, so servers must reject it too.
 		unconverted := signedUnchecked(t, withLines(written), signer)
 		if _, err := Verify(unconverted, []string{trusted}); CodeOf(err) != BadSyntax {
 			t.Errorf("Verify of %q in a signed file: %v", written, err)

@@ -57,7 +57,7 @@ func TestAGroupAndAHostGroupMayHaveTheSameName(t *testing.T) {
 		s.must(lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
 	}
 	apply("sampled", "GROUP g bob\nEXCLUDE f1 GROUP g")
-	for range 2 { // the user group is renamed, but the host group is not
+	for range 2 { // each merge renames acme's user group g, whose name is taken, but not its host group g
 		apply("acme", "GROUP g eve\nHOST_GROUP g lab\nEXCLUDE crane GROUP g\nEXCLUDE tower HOST_GROUP g")
 		s.try("eve@ws crane excluded, eve@ws tower, bob@lab crane, bob@lab tower excluded, bob@ws f1 excluded, eve@lab f1")
 	}
@@ -86,7 +86,7 @@ func TestALargeImportIsSplitIntoSeveralLicenses(t *testing.T) {
 		"entries":          {lines(2001, "INCREMENT f acme 1 permanent 1 SN=%d"), 2001},
 		"expanded entries": {packages, 100},
 	} {
-		s := newSite(t, c.file, nil) // installs every document
+		s := newSite(t, c.file, nil) // newSite imports the file and installs every resulting license
 		if docs := s.imported.Documents; s.seats() != c.seats || len(docs) < 2 || docs[0].Licence.ID != "L" || docs[1].Licence.ID != "L-part2" {
 			t.Errorf("%s: %d seats in %d documents", limit, s.seats(), len(docs))
 		}
@@ -97,8 +97,8 @@ func TestALargeImportIsSplitIntoSeveralLicenses(t *testing.T) {
 		}
 	}
 
-	// A license cannot take over a serial that another license has. The documents of a file that has grown and been
-	// reordered must still replace the installed ones.
+	// A large FlexNet file is imported as several licenses, and no license may take over a serial from another. If the file
+	// grows and is reordered, the newly imported licenses must still be able to replace the installed ones.
 	s := newSite(t, lines(500, long), nil)
 	for _, file := range []string{lines(1500, long), lines(700, strings.Replace(long, " f", " e", 1)) + lines(1500, long)} {
 		for _, d := range newSite(t, file, nil).imported.Documents {

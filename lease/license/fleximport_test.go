@@ -98,7 +98,7 @@ func TestImportReportCoversEveryLineOfAFlexNetFile(t *testing.T) {
 	}
 }
 
-// Installing the documents that were imported from the sample must give the seat totals that its lines specify.
+// Importing the sample FlexNet file and installing the resulting licenses must give the seat totals that the file specifies.
 func TestImportedLicensesGiveTheSeatTotalsOfTheFlexNetFile(t *testing.T) {
 	b := lease.NewLedger()
 	b.Advance(0, day(2026, 2, 20))
@@ -181,12 +181,12 @@ func FuzzImportFlexNet(f *testing.F) {
 	})
 }
 
-// In these files, several lines affect each other. A naive import would grant the seats to nobody or to everybody.
+// Each test case is a FlexNet file whose lines affect each other. A naive import would grant the seats to nobody or to everybody.
 func TestImportResolvesOverlappingFlexNetLines(t *testing.T) {
 	today := day(2026, 12, 21)
 	for _, c := range []struct {
 		name, file string
-		// pools lists the ledger's pools on the day of the import, and later lists them on 2027-02-01.
+		// pools is the expected list of pools on the day of the import, and later is the expected list on 2027-02-01.
 		pools, later string
 	}{
 		{"a renewal that has not begun leaves the running line alone",
@@ -250,7 +250,7 @@ func poolsText(b *lease.Ledger) string {
 	return strings.Join(list, ", ")
 }
 
-// The share rule of a suite comes from the INCREMENT line that licenses it.
+// The rule for sharing a suite's seats comes from SUITE_DUP_GROUP on the INCREMENT line that licenses the suite.
 func TestImportedSuiteGetsItsShareRuleFromSuiteDupGroup(t *testing.T) {
 	m, err := ImportFlexNet([]Source{{Name: "x.lic", Data: []byte("PACKAGE s acme 1.0 COMPONENTS=\"sa sb\" OPTIONS=SUITE SIGN=0\n" +
 		"INCREMENT s acme 1.0 permanent 2 SUITE_DUP_GROUP=UH SN=2\n")}}, ImportOptions{ID: "L", Tenant: "default", Issued: day(2026, 2, 10)})

@@ -23,7 +23,7 @@ func optionsReport(o *Options) string {
 	return b.String()
 }
 
-// The sample has 200 lines and uses every construct. The golden file records the released behavior for each line.
+// The sample options file has 200 lines and uses every construct. The golden file records how released versions import each line.
 func TestImportReportCoversEveryLineOfAnOptionsFile(t *testing.T) {
 	file, err := os.ReadFile("testdata/options.opt")
 	if err != nil {
@@ -80,7 +80,8 @@ func TestOptionsBecomeRules(t *testing.T) {
 		{"MAX_BORROW_HOURS cad 72", lease.Rule{Kind: lease.RuleMaxBorrow, Feature: "cad", Seats: 72}},
 		{"EXCLUDE \"cad VERSION=2.0\" USER ann", lease.Rule{Kind: lease.RuleExclude, Feature: "cad:VERSION=2.0", Who: ann}},
 		{"EXCLUDE cad:VENDOR_STRING=\"site A\" USER ann", lease.Rule{Kind: lease.RuleExclude, Feature: "cad:VENDOR_STRING=site A", Who: ann}},
-		{"EXCLUDE\u00a0cad USER\u2003ann", lease.Rule{Kind: lease.RuleExclude, Feature: "cad", Who: ann}}, // pasted from a web page
+		// The Unicode spaces are as in text that was pasted from a web page.
+		{"EXCLUDE\u00a0cad USER\u2003ann", lease.Rule{Kind: lease.RuleExclude, Feature: "cad", Who: ann}},
 		{"EXCLUDE cad PROJECT \"big one\"", lease.Rule{Kind: lease.RuleExclude, Feature: "cad", Who: lease.Subject{Type: lease.SubjectProject, Name: "big one"}}},
 	} {
 		o, err := ParseOptions([]byte(c.text))
@@ -90,8 +91,8 @@ func TestOptionsBecomeRules(t *testing.T) {
 	}
 }
 
-// A line that cannot be imported with its intended meaning is refused. A rule for other seats, or for a group with other
-// members, would silently lift a restriction.
+// A line of an options file is refused if it cannot be imported with its intended meaning. Importing it as a rule for other
+// seats, or for a group with other members, would silently lift a restriction.
 func TestOptionThatWouldChangeItsMeaningIsMalformed(t *testing.T) {
 	for text, want := range map[string]string{
 		"GROUP banned \"joe sue\nEXCLUDE cad GROUP banned": "1:14 this quote is not closed: close it",

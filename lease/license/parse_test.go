@@ -14,7 +14,7 @@ func day(year int, month time.Month, d int) lease.Date {
 	return lease.DateOf(time.Date(year, month, d, 0, 0, 0, 0, time.UTC))
 }
 
-// sameLicense compares all fields except Text.
+// sameLicense checks that two licenses are equal in all fields except Text.
 func sameLicense(t *testing.T, got, want lease.License) {
 	t.Helper()
 	got.Text, want.Text = nil, nil
@@ -76,7 +76,7 @@ profile: lifespan 1s grace 0s`))
 func TestParseErrorsReportTheirLineAndColumn(t *testing.T) {
 	long := strings.Repeat("n", lease.MaxNameLen+1)
 	for _, tc := range []struct {
-		name, old, with string // one change to sample
+		name, old, with string // each case replaces the text "old" in the sample license by the text "with"
 		line, column    int
 	}{
 		{"no format line", "seatkeeper-license/1\n", "", 1, 1},
@@ -166,7 +166,8 @@ func TestParseErrorsReportTheirLineAndColumn(t *testing.T) {
 			if e.Line != tc.line || e.Column != tc.column {
 				t.Errorf("%v: want line %d, column %d", err, tc.line, tc.column)
 			}
-			// The message must not repeat long input. Its list of valid keys grows with the format.
+			// The error message must not repeat long input. The length check leaves out the list of valid keys, which grows
+			// with the license format.
 			if message, _, _ := strings.Cut(err.Error(), "valid keys:"); len(message) > 300 {
 				t.Errorf("message of %d bytes: %v", len(message), err)
 			}

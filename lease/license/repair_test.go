@@ -18,7 +18,7 @@ func encoded(t *testing.T, e encoding.Encoding, text string) string {
 	return out
 }
 
-// resaved returns a text in the forms in which editors, shells and web pages return it.
+// resaved returns variants of a text with the encodings and whitespace that editors, shells and web pages introduce.
 func resaved(t *testing.T, text string) map[string]string {
 	forms := map[string]string{
 		"UTF-16 without a byte order mark":  encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), text),

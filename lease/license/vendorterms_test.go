@@ -48,7 +48,7 @@ func TestSignWritesNewTermsAsCommentsForEarlierReaders(t *testing.T) {
 		t.Errorf("without a term: %v", err)
 	}
 
-	// A vendor's own signing code does not rewrite the keys.
+	// Unlike Sign, a vendor's own signing code does not add the "#@" prefix that hides new terms from older SDKs.
 	s, err := signer(private)
 	if err != nil {
 		t.Fatal(err)

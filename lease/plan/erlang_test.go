@@ -14,8 +14,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// These tests record random arrivals with a simulation that shares no code with the ledger or the planner, and compare
-// the plan with the Erlang formulas.
+// These tests simulate random requests without using code of the ledger or the capacity planner. They give the resulting
+// usage records to the planner, and compare its predictions with the Erlang formulas.
 
 // erlangB returns the percentage of requests that find no free seat if refused requests leave.
 func erlangB(erlangs float64, seats int) float64 {
@@ -41,7 +41,7 @@ type arrival struct {
 	wait       time.Duration
 }
 
-// jobs returns Poisson arrivals from one account, which hold a seat for 10 minutes on average.
+// jobs returns n requests of one user that arrive as a Poisson process. Each holds a seat for 10 minutes on average.
 func jobs(seed uint64, n int, erlangs float64, hosts int, instanceIDs bool) []arrival {
 	rnd, list, at := rand.New(rand.NewPCG(seed, 1)), make([]arrival, n), monday
 	for i := range list {
@@ -94,19 +94,21 @@ func TestPlanAgreesWithErlang(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		erlangs          float64
-		hosts, recordOn  int
-		instanceIDs      bool
-		change           func([]arrival)
-		formula          func(float64, int) float64
-		few, needed, off int // a count with many refusals, the count for 1%, and how far chance can move that count
+		erlangs         float64
+		hosts, recordOn int
+		instanceIDs     bool
+		change          func([]arrival)
+		formula         func(float64, int) float64
+		// few is a seat count at which many requests are refused. needed is the smallest seat count at which under 1% are
+		// refused. off is the number of seats by which chance can make the recommendation differ from needed.
+		few, needed, off int
 	}{
 		"independent people":           {20, 1, 20, false, people, erlangB, 15, 30, 1},
 		"jobs on one host":             {20, 1, 10, false, nil, erlangB, 11, 30, 1},
 		"jobs on one host with IDs":    {20, 1, 10, true, nil, erlangB, 11, 30, 1},
 		"jobs on eight hosts":          {20, 8, 15, false, nil, erlangB, 20, 30, 1},
 		"jobs on eight hosts with IDs": {20, 8, 15, true, nil, erlangB, 20, 30, 1},
-		// Waits come in long bursts, so the same number of requests gives a less exact estimate.
+		// Waits come in long bursts, so the estimate is less exact with a queue than without one, and the tolerance is 3 seats.
 		"queueing jobs on ample seats": {40, 1, 80, false, queueing, erlangC, 48, 57, 3},
 		"queueing jobs on few seats":   {40, 8, 45, true, queueing, erlangC, 48, 57, 3},
 	} {
@@ -145,7 +147,8 @@ func TestTheTargetSetsTheRecommendation(t *testing.T) {
 	}
 }
 
-// By day, 60 people offer about 16 erlangs. By night, 1,000 short jobs need only a few seats.
+// By day, 60 people generate a load of about 16 erlangs (seats in use on average). By night, 1,000 short jobs need only a
+// few seats.
 func TestNightlyJobsDoNotHideTheDemandOfInteractiveUsers(t *testing.T) {
 	for s := range uint64(3) {
 		rnd := rand.New(rand.NewPCG(*seed+s, 2))
@@ -178,8 +181,8 @@ func TestNightlyJobsDoNotHideTheDemandOfInteractiveUsers(t *testing.T) {
 	}
 }
 
-// checkPeople compares the first outcome with the true percentage of refused people. Each person makes one request a day,
-// and the batch account adds one user-day to their 60.
+// checkPeople compares the plan's predictions for its first seat count with refused, the true percentage of refused people.
+// Each of the 60 people makes one request a day. With the batch jobs' user, each day therefore counts as 61 user-days.
 func checkPeople(t *testing.T, r result, refused float64) {
 	t.Helper()
 	if o := r.Outcomes[0]; math.Abs(o.InteractiveRefusedPercent()-refused) > 2 || math.Abs(o.UserDaysRefusedPercent()-refused*60/61) > 2 || o.UserDays != 30*61 {

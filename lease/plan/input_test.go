@@ -16,7 +16,8 @@ import (
 
 var measureHeap = flag.Bool("heap", false, "measure the peak heap of plans that are at the limits")
 
-// addNewestFirst adds one lease for each minute until the input is full, and returns how many it accepted.
+// addNewestFirst adds one lease per minute, going back in time, until the planner's input is full. It returns how many
+// leases were accepted.
 func addNewestFirst(in *plan.Input, who func(int) lease.Principal) (n int) {
 	for ; ; n++ {
 		end := in.To - date(n)*minute - 1
@@ -32,7 +33,8 @@ func TestALongPeriodIsCutToItsMostRecentRecords(t *testing.T) {
 	if n := addNewestFirst(&in.Input, func(int) lease.Principal { return lease.Principal{User: "ann"} }); n != plan.MaxRecords {
 		t.Fatalf("%d records were accepted", n)
 	}
-	// The denials come from a second query, and displace the oldest leases.
+	// Denials are added after the leases, because they come from a second query. The input is full, so they displace the
+	// oldest leases.
 	for i := range date(100) {
 		in.Denials = append(in.Denials, usage.Denial{Date: in.To - 1 - i*day, Count: 1, Reason: lease.Excluded})
 	}
@@ -80,7 +82,9 @@ func TestPlanAtTheRecordLimitUsesAtMost100MBOfHeap(t *testing.T) {
 		}()
 		in := inputOf(10).Input
 		in.Counts = []int{7, 8, 9}
-		for i := 0; ; i++ { // one request in ten is denied once, so that the plan replays both interpretations of retries
+		// One request in ten is first denied, so that the planner replays the history twice: once counting a repeated
+		// attempt as a retry, and once as a new request.
+		for i := 0; ; i++ {
 			at, who := in.To-hour-date(i)*minute, lease.Principal{User: fmt.Sprint("user", i%users), Host: "desk"}
 			if !in.AddLease(&lease.UsageRecord{Count: 1, Principal: who, StartDate: at, EndDate: at + 7*minute, Reason: lease.ReleasedNormal}) {
 				break

@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// input holds records that a test can still change.
+// input is the planner's input, with the usage records and denials kept in slices so that a test can still change them.
 type input struct {
 	plan.Input
 	Usage   []lease.UsageRecord
@@ -23,7 +23,7 @@ type input struct {
 	Target  float64
 }
 
-// result is a plan with the recommendation for the same records.
+// result is a capacity plan together with the seat count that is recommended for the plan's usage records.
 type result struct {
 	*plan.Result
 	Recommended, RecommendedLow, RecommendedHigh int
@@ -70,7 +70,7 @@ func mustPlan(t *testing.T, in input) result {
 	return result{made, rec.Seats, rec.Low, rec.High}
 }
 
-// use returns the usage record of a lease that lasts from one hour to another, counted from monday.
+// use returns the usage record of a lease. from and to are its start and end, in hours since the date monday.
 func use(user string, from, to date) lease.UsageRecord {
 	return lease.UsageRecord{Version: "1", Count: 1, Principal: lease.Principal{User: user, Host: "desk"},
 		StartDate: monday + from*hour, EndDate: monday + to*hour, Reason: lease.ReleasedNormal}
@@ -197,7 +197,7 @@ func TestReplayedRequestWaitsOnlyForItsRecordedWaitLimit(t *testing.T) {
 	}
 }
 
-// Ann holds the only seat. The account ci tries five times in five minutes.
+// Ann holds the only seat, and the user ci is denied five times in five minutes. The attempts may be retries or separate jobs.
 func TestAmbiguousRetriesGiveARangeOfRecommendedSeats(t *testing.T) {
 	for instances, want := range map[string]string{"": "2 4 4 2 6", "aaaaa": "2 4 0 2 2", "abcde": "6 0 0 6 6"} {
 		in := inputOf(1, use("ann", 0, 4))

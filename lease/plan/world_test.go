@@ -19,8 +19,8 @@ import (
 )
 
 // These tests simulate an office with a counter of free seats and a wait queue. The simulation shares no logic with the
-// ledger or the planner, and the planner sees only its records. Demand depends on the number of seats, because a task that
-// comes up while its owner is working or waiting never reaches the server.
+// ledger or the planner, and the planner sees only the simulation's usage records. Demand depends on the number of seats,
+// because a task that comes up while its owner is working or waiting never reaches the server.
 
 type date = lease.Date
 
@@ -44,7 +44,7 @@ type task struct {
 	owner                 int
 	due, length, patience date
 	reaction              reaction
-	pause                 date // before the first retry; later ones are longer
+	pause                 date // the delay before the first retry; later delays are longer
 	session               lease.SessionID
 	refused               bool
 }
@@ -189,8 +189,8 @@ func (t *task) who() lease.Principal {
 
 var (
 	seed = flag.Uint64("seed", 1, "random seed of the simulations")
-	// The default gives about 110,000 records, which fit into one plan. With only two years, the highest seat counts would
-	// refuse so few requests that chance alone would change the results by 10%.
+	// The default gives about 110,000 records, which is within the planner's limit. With only two years of records, the
+	// highest seat counts would refuse so few requests that chance alone would change the results by 10%.
 	days = flag.Int("days", 1700, "number of days to simulate")
 )
 
@@ -223,7 +223,8 @@ func TestPlanPredictsASimulatedOfficeAtOtherSeatCounts(t *testing.T) {
 		}
 		compare("refused", float64(got.Refused), float64(want.Refused), bound)
 		compare("unused", got.SeatHoursUnused, want.SeatHoursUnused, bound)
-		// A new task that starts within minutes of giving up looks like a retry, even at the recorded seat count.
+		// If a user starts a new task within minutes of giving up, the planner mistakes it for a retry. The tolerance is
+		// therefore 10% even at the seat count with which the history was recorded.
 		compare("gave up", float64(got.GaveUp), float64(want.GaveUp), 0.10)
 		compare("waited", got.HoursWaited, want.HoursWaited, 0.10)
 		t.Log(line)

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// docs/administer/policy.md has a row for each section and each field of a rule. Its examples make one policy.
+// docs/administer/policy.md must have a table row for each section of a policy file and each field of a rule. The examples
+// of the sections must together form a valid policy.
 func TestEverySectionOfAPolicyIsDocumented(t *testing.T) {
 	text, err := os.ReadFile("../../docs/administer/policy.md")
 	if err != nil {
@@ -41,7 +42,7 @@ func TestEverySectionOfAPolicyIsDocumented(t *testing.T) {
 	compareKeys(t, listed, reflect.TypeFor[policyRule]())
 }
 
-// compareKeys compares what a page lists with the YAML keys of a type.
+// compareKeys checks that the keys that the documentation lists are exactly the YAML keys of a struct type.
 func compareKeys(t *testing.T, listed map[string]bool, of reflect.Type) {
 	for i := range of.NumField() {
 		key, _, _ := strings.Cut(of.Field(i).Tag.Get("yaml"), ",")

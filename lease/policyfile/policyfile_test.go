@@ -39,7 +39,7 @@ max_borrow_hours: [{feature: cad, hours: 72}]
 borrow_low_water: [{feature: cad, seats: 3}]
 `
 
-// A pipeline whose first command failed produces empty input, which must not remove all rules.
+// If the first command of a shell pipeline fails, the policy input is empty. Empty input must not remove all rules.
 func TestEmptyPolicyMustBeWrittenExplicitly(t *testing.T) {
 	for _, text := range []string{"", "# nothing\n", "---\n"} {
 		if _, err := Read("-", []byte(text)); err == nil || !strings.Contains(err.Error(), "to remove all rules, write {}") {

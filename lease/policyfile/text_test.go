@@ -53,7 +53,7 @@ func TestAResavedPolicyIsTheSamePolicy(t *testing.T) {
 	}
 }
 
-// The limits must apply to the decoded text, so that another encoding cannot bypass them.
+// The limits on an untrusted policy file must apply to the decoded text, so that an encoding such as UTF-16 cannot bypass them.
 func TestReadUntrustedAppliesItsLimitsAfterDecoding(t *testing.T) {
 	nested := "max:\n" + strings.Repeat("- ", 100)
 	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String(nested)

@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// A program that says what it accepts is granted exactly the seats that it can verify. The expected number comes from the
-// license files, and the verifier decides about each seat.
+// A program whose request names the signing key, cluster binding and variant that it accepts is granted exactly the seats that it
+// can verify. The test computes the expected number from the license files, and runs the verifier on each granted seat.
 func TestAProgramGetsAllTheSeatsThatItAcceptsAndNoOthers(t *testing.T) {
 	type key struct{ vendor, signer, public string }
 	var keys []key
@@ -25,7 +25,7 @@ func TestAProgramGetsAllTheSeatsThatItAcceptsAndNoOthers(t *testing.T) {
 	for seed := range uint64(100) {
 		r, s := rand.New(rand.NewPCG(seed, 1)), newSite(t)
 		own, bound, variant := keys[r.IntN(3)], r.IntN(3) == 0, []string{"", "", "pro"}[r.IntN(3)]
-		accepted := map[string]int{} // seats by license
+		accepted := map[string]int{} // the number of seats that the program accepts, by license ID
 		for range 1 + r.IntN(8) {
 			signers := [][]key{keys[:1], keys[1:2], keys[:2], keys[2:]}[r.IntN(4)]
 			id, count := fmt.Sprint(signers[0].vendor, r.IntN(4)), 1+r.IntN(3)
@@ -64,12 +64,13 @@ func TestAProgramGetsAllTheSeatsThatItAcceptsAndNoOthers(t *testing.T) {
 	}
 }
 
-// The ledger gets no heartbeat here, so it keeps the lease, as a server that ignores the term would.
+// The test sends no heartbeat, so the ledger keeps the lease after the license expires, as would a server that ignores the
+// end-at-expiry term.
 func TestAProgramEnforcesEndAtExpiryItself(t *testing.T) {
 	const expiring = "; count: 5; expiry: 2026-06-01; grace: 1 days; end-at-expiry: yes"
 	for name, c := range map[string]struct {
 		blocks  []string
-		key     string // signs the renewal
+		key     string // the private key that signs the renewed license
 		renewal string
 		want    lease.Reason
 	}{

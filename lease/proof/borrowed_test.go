@@ -15,7 +15,8 @@ const (
 	pricedSeats   = "feature: cad; count: uncounted; borrow: 720h; tokens: 5 of units"
 )
 
-// borrow borrows a seat of cad and returns the program's verdict on it. edit may change the statement.
+// borrow borrows a seat of cad and returns the result of the client's verification of that seat. If edit is not nil, it
+// first changes the server's signed statement about the seat.
 func (s *site) borrow(user string, term time.Duration, edit func(*Statement)) lease.Reason {
 	s.Helper()
 	s.apply(lease.RotateBorrowKey{Kid: "k", Seed: [32]byte{1}, Public: [32]byte{1}, IfNone: true})
@@ -38,7 +39,7 @@ func (s *site) borrow(user string, term time.Duration, edit func(*Statement)) le
 	return reasonOf(err)
 }
 
-// asLogVersion4 removes what servers of log version 4 do not state.
+// asLogVersion4 removes from a server's statement about its leases the fields that servers of log version 4 do not send.
 func asLogVersion4(st *Statement) {
 	for i, p := range st.Leases[0].Pools {
 		st.Leases[0].Pools[i] = Pool{Feature: p.Feature, Version: p.Version, Highest: p.Highest, InUse: p.InUse, Lines: p.Lines}

@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 )
 
-// Each block is a separate license. Users take seats until none is left, first with only the purchased licenses, and then
-// with a forged license as well.
+// Each string in a test case is installed as a separate license. Users take seats until none is left, first with only the
+// purchased licenses, and then with a forged license as well.
 func TestExactlyTheBoughtSeatsAreGenuine(t *testing.T) {
 	const (
 		two, many = "feature: cad; count: 2", "feature: cad; count: 99"
@@ -170,7 +170,7 @@ func TestVerifierEnforcesTheClusterBindingOfALicense(t *testing.T) {
 	}
 }
 
-// A modified server can sign any statement, so the verifier must check each claim in it.
+// A modified server can sign any statement about a lease, so the verifier must check everything that the statement asserts.
 func TestVerifierRejectsFalseStatementsSignedByTheCluster(t *testing.T) {
 	s := newSite(t)
 	const priced = "feature: cad; count: 2; tokens: 1 of units; start: 2026-02-01; expiry: "

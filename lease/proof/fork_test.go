@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// In each case, only the last response contradicts the earlier ones.
+// Each test case is a sequence of responses from a cluster, in which only the last response contradicts the earlier ones.
 func TestMarkDetectsAClonedOrRolledBackCluster(t *testing.T) {
 	for name, answers := range map[string][]Position{
 		"rolled back":                              {{"h", 5, 50, "a"}, {"h", 5, 49, "a"}},
@@ -27,7 +27,8 @@ func TestMarkDetectsAClonedOrRolledBackCluster(t *testing.T) {
 	}
 }
 
-// Leaders change and backups are restored, while responses arrive in any order and more than once.
+// A client must not mistake one cluster for a clone when leaders change, backups are restored, and responses arrive in any
+// order and more than once.
 func TestMarkNeverReportsASingleClusterAsForked(t *testing.T) {
 	type answer struct {
 		asked Mark

@@ -25,7 +25,7 @@ func (s *site) takeAll() (all [][]lease.Lease) {
 	}
 }
 
-// countVerified counts the leases with which a program that has the vendor's key would start.
+// countVerified counts the leases that pass verification with the vendor's public key, so that a program would start.
 func (s *site) countVerified(all [][]lease.Lease) (n int) {
 	for _, held := range all {
 		if _, err := s.check(s.prove(held), held[0]); err == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// The customer's key carries the vendor's name too, so the customer can sign forged licenses with it.
+// The customer's signing key is generated under the vendor's name, so the customer can use it to sign forged licenses.
 var (
 	vendor, vendorKey, _ = note.GenerateKey(rand.NewChaCha8([32]byte{1}), "acme")
 	customer, _, _       = note.GenerateKey(rand.NewChaCha8([32]byte{2}), "acme")
@@ -28,13 +28,14 @@ const (
 	genuine   lease.Reason = ""
 )
 
-// site is a customer's ledger, which installs any license without verifying it, and a program that verifies its seats.
+// site simulates a customer's installation: a ledger that installs any license without verifying it, and a licensed program
+// that verifies the seats that it is granted.
 type site struct {
 	*testing.T
 	ledger   *lease.Ledger
 	signer   *Signer
 	verifier *Verifier
-	cluster  string // the cluster field of the next license
+	cluster  string // the value of the "cluster:" field in the next license that install signs
 	index    uint64
 }
 
@@ -47,7 +48,8 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// newPoolingSite returns a site that adds forged seats to a genuine pool, as servers before log version 5 do.
+// newPoolingSite returns a site whose ledger puts the seats of forged and genuine licenses into one pool, as servers before
+// log version 5 do.
 func newPoolingSite(t *testing.T) *site {
 	s := newSite(t)
 	s.must(s.ledger.SetLogVersion(4))

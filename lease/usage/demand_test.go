@@ -11,14 +11,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// checkout is an attempt at a given minute. It was granted if it has an end, and denied otherwise.
+// checkout is a checkout attempt at the minute "at". If "end" is set, the attempt was granted and held its seat until that
+// minute. Otherwise it was denied.
 type checkout struct {
 	at, end, session, count int
 	user, host, instance    string
 	final                   bool
 }
 
-// verdictsOf describes the verdict of each denial. Attempts are numbered from 1.
+// verdictsOf returns, as text, whether each denied attempt was a retry, was served later or stayed unmet. In the text, attempts
+// are numbered from 1.
 func verdictsOf(list []checkout) string {
 	const minute = 60_000
 	verdicts := make([]string, len(list))
@@ -82,7 +84,7 @@ func TestDemandJoinsTheAttemptsOfARequest(t *testing.T) {
 	}
 }
 
-// A Demand that has decided a denial no longer remembers it.
+// Demand forgets a denial once it has classified the denial as a retry, as served later or as unmet.
 func TestDemandRemembersABoundedNumberOfDenials(t *testing.T) {
 	const denials = 150_000
 	decided := 0

@@ -28,7 +28,7 @@ type testGate struct {
 // sleep advances the virtual clock.
 func (d testGate) sleep(t time.Duration) { time.Sleep(t) }
 
-// withGate runs a test on a new Gate, and then checks that the gate tracks no more tenants or requests.
+// withGate runs a test on a new Gate, and then checks that the gate no longer tracks any tenant or request.
 func withGate(t *testing.T, limits Limits, test func(d testGate)) {
 	synctest.Test(t, func(t *testing.T) {
 		m, err := metrics.NewAPI(prometheus.NewRegistry())
@@ -117,7 +117,7 @@ func TestTenantIsLimitedToSixtyRequestsInFlight(t *testing.T) {
 
 func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
-		in := d.admit("a", wire.Asking, 60) // these checkouts keep their slots until the end of the test
+		in := d.admit("a", wire.Asking, 60) // these checkouts keep their concurrency slots until the end of the test
 		for i := range queueFactor * 60 {
 			go func() { _ = d.ticket("a", wire.Asking, fmt.Sprint("waits-", i)).Enter(d.t.Context()) }()
 		}
@@ -151,7 +151,7 @@ func TestQueuedCheckoutsGoFirstButDoNotStarveReads(t *testing.T) {
 				synctest.Wait()
 			}
 		}
-		in[0].Leave() // frees one slot, which the queued requests use one after another
+		in[0].Leave() // frees one concurrency slot, which the queued requests use one after another
 		all.Wait()
 		reads := 0
 		for _, name := range order[:20] {
@@ -222,7 +222,7 @@ func TestFullQueueEvictsFromTheClientWithTheMostRequests(t *testing.T) {
 		if err := d.ticket("a", wire.Asking, "greedy").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("a sixth request of one client: %v", err)
 		}
-		one, oneDone := send("modest-0") // this request fills the queue, which holds six
+		one, oneDone := send("modest-0") // this request fills the queue, which holds six requests
 		two, twoDone := send("modest-1")
 		if err := <-greedy[4]; !isOverloaded(err) {
 			t.Errorf("the greedy client's newest request returned %v, want an overloaded refusal", err)
@@ -299,7 +299,7 @@ func TestBusyTenantGetsFewSlotsWhileAQuietTenantIsActive(t *testing.T) {
 		d.entryTime = fastCommitTime
 		ask("b", maxQuietRequests+1)
 		has(16, wire.Asking, "next to a busy tenant")
-		// A tenant still counts as busy for a while after its load has dropped.
+		// A tenant that sent many concurrent requests still counts as busy for a while after its load has dropped.
 		time.Sleep(activeFor)
 		ask("b", 1)
 		has(16, wire.Asking, "next to a tenant that was busy a moment ago")
@@ -313,7 +313,7 @@ func TestBusyTenantGetsFewSlotsWhileAQuietTenantIsActive(t *testing.T) {
 // A client that sends many requests at once must not slow down the lightly loaded ("quiet") clients of the same tenant.
 func TestBusyClientGetsFewSlotsWhileAQuietClientIsActive(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
-		const work = 2 * time.Millisecond // short enough that the gate does not throttle the slots
+		const work = 2 * time.Millisecond // requests this fast do not make the gate pause between a busy client's requests
 		greedy := func(n int) (asked []chan error, in *atomic.Int32) {
 			in = new(atomic.Int32)
 			for range n {
@@ -387,17 +387,17 @@ func TestBusyClientGetsFewSlotsWhileAQuietClientIsActive(t *testing.T) {
 	})
 }
 
-// Clients that send requests back to back use all of the CPU time, however few slots they have. A slow request indicates
-// that the CPUs are busy. So while a lightly loaded ("quiet") tenant or client is active, the slots of slow requests stay
-// empty for a while, and then reopen together.
+// Clients that send requests back to back use all of the CPU time, however few concurrency slots they have. A slow request
+// indicates that the CPUs are busy. So while a lightly loaded ("quiet") tenant or client is active, the gate leaves the slot of
+// each slow request empty for a while after the request finishes, and then reopens those slots together.
 func TestBusySlotsAreThrottledWhileAQuietCallerIsActive(t *testing.T) {
-	const entry = time.Millisecond // the value of fastCommitTime
+	const entry = time.Millisecond // the Raft commit time that fastCommitTime reports to the gate
 	for name, c := range map[string]struct {
 		other      string // the tenant of the competing requests; "loud" is the busy tenant itself
 		asks       int    // the number of competing requests in flight
 		work, rest time.Duration
 		places     int
-		change     func(d testGate) // may be nil
+		change     func(d testGate) // adjusts the gate before the test case runs; may be nil
 	}{
 		"tenant with slow requests":          {"another", 1, 3 * entry, 8 * entry, testLimits.InFlightBesideQuiet, nil},
 		"tenant with very slow requests":     {"another", 1, 30 * entry, maxThrottle, testLimits.InFlightBesideQuiet, nil},

@@ -19,7 +19,8 @@ func (d testGate) admitHeartbeats(tenant string) (running []*Ticket) {
 	}
 }
 
-// A tenant can run 64 times its limit of heartbeats without a concurrency slot. Further heartbeats need a slot.
+// Heartbeats run without taking a concurrency slot, up to 64 times the tenant's limit on requests in flight. Each further
+// heartbeat needs a slot.
 func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
 	limits := testLimits
 	limits.InFlightOf = map[string]int{"small": 2}
@@ -37,8 +38,8 @@ func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
 	}
 }
 
-// A node can run twice MaxInFlight heartbeats without a concurrency slot. If one tenant uses all of that allowance, the
-// other tenants can still use their own slots.
+// On one node, up to 2*MaxInFlight heartbeats can run without taking a concurrency slot. If one tenant uses all of that
+// allowance, the other tenants can still use their own slots.
 func TestATenantKeepsItsSlotsWhenOthersUseTheNodesAllowance(t *testing.T) {
 	limits := testLimits
 	limits.MaxInFlight = 200

@@ -65,8 +65,8 @@ func TestRequestsWithinTheTenantLimitAreNeverRefused(t *testing.T) {
 	}
 }
 
-// A burst exceeds the tenant's limit of 60. At least 60 requests must be served, and the requests that can neither run
-// nor wait in the queue must be refused.
+// A burst exceeds the tenant's limit of 60 requests in flight. At least 60 requests must be served, and the requests that can
+// neither run nor wait in the queue must be refused.
 func TestBurstIsServedUpToTheTenantLimitAndRefusedBeyondItsQueue(t *testing.T) {
 	for _, burst := range []int{100, 300} {
 		withGate(t, testLimits, func(d testGate) {
@@ -101,7 +101,7 @@ func TestBurstIsServedUpToTheTenantLimitAndRefusedBeyondItsQueue(t *testing.T) {
 	}
 }
 
-// The per-client limit applies only while the whole tenant is at its limit.
+// The limit on one client's requests in flight applies only while all concurrency slots of the client's tenant are in use.
 func TestOneClientCanUseAllSlotsOfItsTenant(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		var in []*Ticket
@@ -119,8 +119,8 @@ func TestOneClientCanUseAllSlotsOfItsTenant(t *testing.T) {
 	})
 }
 
-// If a tenant has more clients than slots, some requests are refused. Each client must still be served regularly, even if
-// requests are slow.
+// If a tenant has more clients than concurrency slots, some requests are refused. Each client must still be served regularly,
+// even if requests are slow.
 func TestNoneOfAThousandClientsIsStarved(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		const clients, work = 1000, 200 * time.Millisecond
@@ -177,7 +177,7 @@ func TestRaisingATenantsLimitAdmitsItsQueuedRequests(t *testing.T) {
 	})
 }
 
-// Tenants do not sign off. A tenant stops counting as active shortly after its last request has finished.
+// A tenant never announces that it has gone idle, so it stops counting as active shortly after its last request has finished.
 func TestBusyTenantRegainsItsSlotsAfterAQuietTenantGoesIdle(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		in := d.admitConcurrently("busy", 30)
@@ -200,12 +200,12 @@ func TestBusyTenantRegainsItsSlotsAfterAQuietTenantGoesIdle(t *testing.T) {
 	})
 }
 
-// All unknown tenants share a few slots, however many tenant names a caller invents. A known tenant keeps all of its slots,
-// is never refused and never waits.
+// All unknown tenants share a few concurrency slots, however many tenant names a caller invents. A known tenant keeps all of
+// its slots, is never refused and never waits.
 func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 	limits := testLimits
 	limits.InFlightStrangers = DefaultInFlightStrangers
-	lasts := 3 * time.Second // on virtual time
+	lasts := 3 * time.Second // how long the load runs, in virtual time
 	if testing.Short() {
 		lasts = time.Second
 	}
@@ -231,7 +231,8 @@ func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		in := d.admit("known", wire.Asking, limits.InFlight) // all slots are available, because unknown tenants do not count as active
+		// The known tenant gets all of its concurrency slots, because unknown tenants do not count as competing tenants.
+		in := d.admit("known", wire.Asking, limits.InFlight)
 		leaveAll(in)
 		for ctx.Err() == nil {
 			tk := d.ticket("known", wire.Asking, "k")

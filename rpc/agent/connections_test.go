@@ -236,7 +236,7 @@ func TestSessionTTLIsPausedWhileACallWaits(t *testing.T) {
 		t.Error("the TTL timer runs while two calls wait")
 	}
 	first()
-	h.resetTimer() // as a renewal does
+	h.resetTimer() // simulates a session renewal, which resets the TTL timer
 	if armed() {
 		t.Error("the TTL timer runs while a call waits")
 	}
@@ -245,7 +245,8 @@ func TestSessionTTLIsPausedWhileACallWaits(t *testing.T) {
 	}
 }
 
-// After the agent restarts, a caller may reconnect before the agent starts the timer that waits for that caller.
+// A restarted agent starts a timer that releases a caller's seats unless the caller reconnects. The caller may reconnect even
+// before that timer starts.
 func TestNoReleaseTimerStartsIfTheCallerHasAlreadyReconnected(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byConnection})
@@ -255,8 +256,9 @@ func TestNoReleaseTimerStartsIfTheCallerHasAlreadyReconnected(t *testing.T) {
 	}
 }
 
-// An agent that is stopping suspends its sessions, so that it can resume them after a restart. Their seats are not lost, so
-// callers must get a retryable error instead of a loss report. The same applies to a session that is still being released.
+// An agent that is stopping suspends its sessions, so that it can resume them after a restart. The seats are not lost, so
+// callers must get a retryable error instead of a report of lost seats. A call on a session that is still being released must
+// also get a retryable error.
 func TestClosingOrSuspendedSessionGivesARetryableError(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	me := caller{uid: os.Getuid(), user: "me"}

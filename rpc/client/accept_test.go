@@ -18,7 +18,7 @@ func TestCheckoutAndRetakeUseOnlyTheRequestedVariant(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		licenseEdition(c, "basic")
 		licenseEdition(c, "pro")
-		c.Borrow("cad", time.Hour) // a basic seat, which the program must not use
+		c.Borrow("cad", time.Hour) // borrows a seat of the variant "basic", which a checkout of "pro" must not use
 		lic := mustCheckoutCAD(t, c.Option(), client.WithVariant("pro"))
 		c.License("cad", 5, "license: basic", "serial: basic", "variant: basic")
 		c.Disconnect()
@@ -80,7 +80,7 @@ func TestCheckoutRequiringABoundLicenseSkipsAnUnboundBorrowedSeat(t *testing.T) 
 		c.License("cad", 1, "license: trial", "serial: trial", "cluster: any")
 		c.Borrow("cad", time.Hour)
 		c.License("cad", 1)
-		session := mustCheckoutCAD(t, withoutKeys(c)).Session() // like the agent, which verifies nothing
+		session := mustCheckoutCAD(t, withoutKeys(c)).Session() // this client verifies no license proofs, as in the local agent
 		if err := session.Leases()[0].Borrowed().Close(); err != nil {
 			t.Fatal(err)
 		}

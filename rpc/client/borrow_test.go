@@ -156,7 +156,7 @@ func mustBorrow(t *testing.T, c *Client, dir string) *BorrowedSeat {
 
 func cad() Item { return Item{Feature: "cad", Version: "2025", Count: 1} }
 
-// loadSeatAt loads the only borrowed seat in dir, as a separate process would whose wall clock shows the time now.
+// loadSeatAt loads the only borrowed seat in dir, as a separate process would. The argument now is that process's wall clock.
 func loadSeatAt(t *testing.T, dir string, now time.Time) *BorrowedSeat {
 	t.Helper()
 	seats, err := BorrowedSeats(dir)
@@ -383,15 +383,15 @@ func TestBorrowWhoseResponseWasLostCanBeFinishedAndReturned(t *testing.T) {
 		t.Fatalf("%v: %v were lent, %v returned", err, l.leaseBySession, l.returned)
 	}
 
-	// A new request with a different borrow period first returns the seat of the unfinished request.
+	// If a borrow request got no response, a new request for a different period first returns the earlier request's seat.
 	unanswered()
 	longer, err := c.Borrow(t.Context(), BorrowConfig{Item: cad(), For: 2 * time.Hour, Folder: dir})
 	if err != nil || longer.Claims.Term() < 2*time.Hour || len(l.leaseBySession) != 3 || len(l.returned) != 2 {
 		t.Errorf("%v: %v were lent, %v returned", err, l.leaseBySession, l.returned)
 	}
 
-	// Two programs must not get the same seat from one request. Here one program receives the response after the other
-	// has read the unfinished request from the directory.
+	// Two programs must not get the same seat from one borrow request. Here one program reads the unfinished request from the
+	// directory, and then a second program completes that request first.
 	late := unanswered()[0]
 	answered, err := c.Borrow(t.Context(), BorrowConfig{Item: cad(), For: time.Hour, Folder: dir})
 	if err != nil {

@@ -378,8 +378,8 @@ func TestStatusWithAShortDeadlineFailsOverFromAHangingNode(t *testing.T) {
 	})
 }
 
-// The client must not wait in turn for each node that drops connection attempts, or that accepts them and never
-// responds. It also must not skip a node that is only slow to connect in favor of such nodes.
+// The client must not wait in turn for each hanging node, which drops connection attempts or accepts them and never responds.
+// The client also must not abandon a healthy node that is slow to connect in order to try the hanging nodes.
 func TestHangingNodesBarelyDelayConnectingToTheLeader(t *testing.T) {
 	const late = 600 * time.Millisecond
 	for name, test := range map[string]struct {
@@ -446,7 +446,7 @@ func TestBlackHoledFormerLeaderIsTriedOnlyOnceDuringAnElection(t *testing.T) {
 		start := time.Now()
 		time.AfterFunc(DefaultAttemptTimeout+time.Second/2, func() { f.set(func() { f.leader = "b:1" }) })
 		mustCheckout(t, s, "mesh")
-		// The client should try node a once, and skip it in later rounds.
+		// The client should try the unresponsive node "a" once, and skip that node when it retries.
 		if d := time.Since(start); d > DefaultAttemptTimeout+time.Second {
 			t.Errorf("took %v: the dead node was tried in every round", d)
 		}
@@ -582,7 +582,8 @@ func TestAdminCallsReachTheLeaderAndNonIdempotentOnesAreNotRetried(t *testing.T)
 	}
 }
 
-// If every timeout abandoned the handshake, a node that is slow because of handshakes would never recover.
+// A node may be slow because it has many handshakes to serve. If clients started a new handshake after every timeout, that node
+// would never recover.
 func TestASlowHandshakeEventuallyGetsTimeToFinish(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "node-1:7800")
@@ -601,7 +602,7 @@ func TestASlowHandshakeEventuallyGetsTimeToFinish(t *testing.T) {
 	})
 }
 
-// slowToStart is a connection that delivers nothing before the time ready.
+// slowToStart is a connection whose reads block until the time in its field ready.
 type slowToStart struct {
 	net.Conn
 	ready time.Time

@@ -44,7 +44,7 @@ func TestCertificateErrorsFailTheCallWithoutRetries(t *testing.T) {
 			defer c.Close(context.Background())
 			limit := hangTimeout
 			if !atOnce {
-				limit = 2 * time.Second // otherwise the call would retry for the whole hour
+				limit = 2 * time.Second // a retryable error would otherwise keep the call going for its one-hour timeout
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()

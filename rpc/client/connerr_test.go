@@ -6,7 +6,7 @@ func TestRefusedConnectionIsRecognizedOnEveryPlatform(t *testing.T) {
 	for message, want := range map[string]bool{
 		"connect: connection refused": true,
 		"connectex: No connection could be made because the target machine actively refused it.": true,
-		"connectex: Connection refused.": true, // Wine
+		"connectex: Connection refused.": true, // the message when a Windows program runs under Wine
 		"i/o timeout":                    false,
 	} {
 		if isNoServerError(message) != want {

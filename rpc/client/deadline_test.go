@@ -26,8 +26,8 @@ func (m *deadlineMirror) remaining() time.Duration {
 	return max(0, Instant(m.until.Load()).Sub(m.l.s.c.now()))
 }
 
-// want checks that the mirror and the lease agree. It reads the mirror first, because querying the lease could update
-// the mirror.
+// want checks that the last deadline from WatchDeadline matches the lease's own deadline. It reads the reported deadline first,
+// because querying the lease could trigger a new report.
 func (m *deadlineMirror) want(t *testing.T, valid bool) {
 	t.Helper()
 	synctest.Wait()
@@ -112,7 +112,7 @@ func TestWatchDeadlineFollowsABorrowedSeat(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.want(t, true)
-		time.Sleep(5 * time.Hour) // the session renews it
+		time.Sleep(5 * time.Hour) // the session renews the borrowed seat during this time
 		m.want(t, true)
 		m.l.WatchDeadline(func(until Instant, _ lease.Reason) {
 			lender.set(func() {

@@ -34,9 +34,9 @@ func TestProxySettingsDecideHowTheClientConnects(t *testing.T) {
 	const name = "example.com:7800" // the name in httptest's certificate; the test never resolves it
 
 	for title, c := range map[string]struct {
-		env             []string // NAME=VALUE, where GOOD and BARE are the proxy's URL with and without credentials
+		env             []string // NAME=VALUE; GOOD stands for the proxy's URL with credentials, BARE for the URL without
 		plain, drop     bool
-		want            []string // parts of the error, or nil for success
+		want            []string // substrings of the expected error message, or nil for success
 		proxyIsNotAsked bool
 	}{
 		"chosen proxy":             {env: []string{"SEATKEEPER_PROXY=GOOD", "NO_PROXY=*"}},

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// behindName returns a configuration whose only address is a DNS name that resolves to the given IP addresses. Dialing
-// the name itself reaches the first of them. The client cannot use the members' own addresses, as is the case when the
-// API has a separate certificate.
+// behindName returns a configuration whose only address is a DNS name that resolves to the given IP addresses. Dialing the name
+// itself reaches the first IP address. The client cannot use the addresses in the cluster's member list, as is the case when
+// the API has its own TLS certificate.
 func (f *fakeCluster) behindName(records *atomic.Pointer[[]string]) Config {
 	cfg := f.config("licenses:1")
 	cfg.Forward = true

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// connectionStringFor returns a connection string whose address, token and tenant all have the given name.
+// connectionStringFor returns a connection string in which the address, the token and the tenant are all set to name.
 func connectionStringFor(name string) string {
 	return connection.String{Addresses: []string{name}, Token: name, Tenant: name}.Encode()
 }
@@ -41,7 +41,7 @@ func TestOptionsAndVariablesTakePrecedenceOverSavedConnections(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg  Config
 		env  map[string]string
-		want string // the address, the token and the tenant
+		want string // the expected address, token and tenant, separated by spaces
 	}{
 		"the user's file":            {want: "user user user"},
 		"the vendor's file":          {cfg: Config{ConnectionFile: vendorFile}, want: "vendor vendor vendor"},

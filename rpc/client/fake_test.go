@@ -28,14 +28,14 @@ import (
 // fakeCluster is a small model of a cluster, served by real gRPC servers over in-memory connections. It models nodes
 // with one leader, sessions, seats, sequence numbers and lease deadlines.
 type fakeCluster struct {
-	reports  int // calls of Usage
+	reports  int // the number of calls to the Usage method
 	mu       sync.Mutex
 	id       string // the cluster ID that the nodes report; empty simulates older nodes that report none
 	total    int
 	ttl      time.Duration
 	grace    time.Duration
 	nodes    map[string]*fakeNode
-	leader   string // address
+	leader   string // the leader's address
 	sessions map[string]*fakeSession
 	last     uint64 // the last log index, from which lease IDs and fencing tokens are derived
 	calls    []string
@@ -44,7 +44,7 @@ type fakeCluster struct {
 	before, after func(method string, req any) error
 	peers         []string
 	streams       streams
-	forwards      int    // calls that ask to be forwarded
+	forwards      int    // the number of calls that asked to be forwarded to the leader
 	leaderHint    string // if set, followers redirect to this address instead of the leader's
 	// omitBatchLosses makes RenewBatch stop reporting lost leases. omitBatchChecksums makes it leave out the checksums
 	// of the sessions' leases.

@@ -16,14 +16,15 @@ func TestClientInForwardModeUsesOnlyItsConfiguredAddress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "node-1.inside:7800", "node-2.inside:7800")
 		n := f.addNode(t, "balancer:7800")
-		f.leader, f.streams.offered = "balancer:7800", true // it responds in place of the leader, like a forwarding node
+		// The balancer's address responds in place of the leader, like a node that forwards calls.
+		f.leader, f.streams.offered = "balancer:7800", true
 		cfg := f.config("balancer:7800")
 		cfg.Forward = true
 		_, s := f.open(t, cfg, SessionConfig{})
 		for _, feature := range []string{"cad", "mesh"} {
 			mustCheckout(t, s, feature)
 		}
-		// Wait long enough for heartbeats, and for a client that is not in forward mode to fetch the member list.
+		// Wait long enough for heartbeats, and for the member list request that the client would send without Config.Forward.
 		time.Sleep(5 * time.Minute)
 		for name, node := range f.nodes {
 			if node != n && node.dials > 0 {
@@ -58,7 +59,7 @@ func TestClientInForwardModeDoesNotFollowRedirects(t *testing.T) {
 	})
 }
 
-// A TCP load balancer keeps a connection on its node, even if that node is cut off from the leader.
+// A TCP load balancer keeps routing a connection to the same node, even if that node is cut off from the leader.
 func TestAConnectionThatKeepsReportingNoLeaderIsReplaced(t *testing.T) {
 	for outage, wantDials := range map[time.Duration]int{800 * time.Millisecond: 1, time.Hour: 2} {
 		bubble(t, func(t *testing.T) {
@@ -94,7 +95,7 @@ func TestAConnectionThatKeepsReportingNoLeaderIsReplaced(t *testing.T) {
 	}
 }
 
-// An address that timed out is avoided for a while, but not in favor of members that the client cannot connect to.
+// The client avoids an address for a while after a timeout, unless it cannot connect to any other cluster member.
 func TestTheOnlyReachableAddressIsRetriedSoonAfterATimeout(t *testing.T) {
 	for _, firewall := range []string{"drops", "rejects"} {
 		bubble(t, func(t *testing.T) {

@@ -86,7 +86,7 @@ func TestHeartbeatsOfManySessionsAreSentInOneBatch(t *testing.T) {
 				wantState(t, l, Active)
 			}
 		}
-		// The loop covers 600 s, with one batch every 32 to 40 s.
+		// The preceding loop ran for 600 s, and the client sends one batch of heartbeats every 32 to 40 s.
 		if n := f.count("batch"); n < 15 || n > 19 {
 			t.Errorf("%d batches for 200 sessions in ten minutes, want 15 to 19", n)
 		}
@@ -116,8 +116,8 @@ func TestBatchedHeartbeatDetectsARevokedLease(t *testing.T) {
 	})
 }
 
-// After a restore from a backup, the cluster may hold a different lease for the session than the client does, and have
-// no record of a loss. A batch response must not renew the client's lease in that case.
+// After a restore from a backup, the cluster may hold a different lease for a session than the client does, and have no record
+// that the client's lease was lost. The response to a batched heartbeat must not renew the client's lease then.
 func TestBatchResponseWithAWrongChecksumDoesNotRenewTheLease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -219,7 +219,7 @@ func TestSuspendedSessionIsResumedFromItsSavedState(t *testing.T) {
 	})
 }
 
-// A batch cannot carry the idle time, so a session that reports it must send its own heartbeats.
+// A batched heartbeat has no field for the user's idle time, so a session that reports idle time sends its own heartbeats.
 func TestSessionThatReportsIdleTimeIsNotBatched(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")

@@ -24,7 +24,7 @@ func TestHeartbeatEveryThirdOfTheTTLKeepsLeasesActive(t *testing.T) {
 			wantState(t, a, Active)
 			wantState(t, b, Active)
 		}
-		// The loop covers 1200 s. One heartbeat every 32 to 40 s renews both leases.
+		// The preceding loop ran for 1200 s. One heartbeat every 32 to 40 s renews both of the session's leases.
 		if n := f.count("renew"); n < 30 || n > 38 {
 			t.Errorf("%d heartbeats in 20 minutes, want 30 to 38", n)
 		}

@@ -27,7 +27,7 @@ import (
 type streams struct {
 	offered bool
 	full    bool // reject new streams as overloaded
-	tried   int  // streams that were opened or rejected
+	tried   int  // the number of streams that were opened or rejected
 	open    int
 	// lost is called with the method of each call. If it returns true, the stream ends instead of delivering the response.
 	lost func(method string) bool
@@ -303,7 +303,7 @@ func TestCanceledCallLeavesTheStreamUsable(t *testing.T) {
 		p := c.links.byAddr["a:1"].pipeline
 		p.mu.Lock()
 		for _, x := range slices.Concat(p.out, slices.Collect(maps.Values(p.waiting))) {
-			if x.call.GetCheckout() != nil { // a heartbeat that looks up the checkout's outcome may be pending
+			if x.call.GetCheckout() != nil { // only checkouts count, because a heartbeat may still be pending
 				t.Error("the stream still tracks the canceled call")
 			}
 		}

@@ -30,7 +30,7 @@ type relay struct {
 	mu         sync.Mutex
 	proofCount int
 	first      *pb.Proof
-	// editRequest and editResponse may be nil. editResponse returns the proof to send to the client.
+	// editRequest and editResponse may be nil. editResponse returns the signed license proof to send to the client.
 	editRequest  func(*pb.CheckoutRequest)
 	editResponse func([]*pb.Lease, *pb.Proof) *pb.Proof
 	// heartbeat, if set, replaces the interval that the cluster asks for.
@@ -159,7 +159,8 @@ func TestProofIsVerifiedForASeatGrantedFromTheQueue(t *testing.T) {
 		c.Forge("cad", 1)
 		holdBriefly()
 		r, relayed := startRelay(t, c)
-		r.editRequest = func(req *pb.CheckoutRequest) { req.Items[0].Accept = nil } // otherwise the request would not be queued
+		// Remove the request's license requirements. Otherwise the cluster would reject the forged license without queuing.
+		r.editRequest = func(req *pb.CheckoutRequest) { req.Items[0].Accept = nil }
 		wantCheckoutError(t, client.ErrNotGenuine, c.Option(), relayed, wait)
 		c.License("cad", 1)
 		holdBriefly()

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/clienttest"
 )
 
-// changeLog records the changes into and out of the state Lost.
+// changeLog records each time that a lease enters or leaves the state Lost.
 type changeLog struct {
 	mu      sync.Mutex
 	changes []string
@@ -124,7 +124,7 @@ func TestWithoutReacquireASeatStaysLost(t *testing.T) {
 	})
 }
 
-// loseSeatToAnother lets the leases of the only seat expire, and gives that seat to another program.
+// loseSeatToAnother lets the current leases on the pool's only seat expire, and gives that seat to another program.
 func loseSeatToAnother(t *testing.T, c *clienttest.Cluster) (other *client.Lease) {
 	t.Helper()
 	goOffline(t, c)
@@ -249,7 +249,7 @@ func TestReacquireStopsAtAFinalDenial(t *testing.T) {
 func TestLostLeaseErrorDistinguishesExpiredFromReducedLicenses(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		evening := time.Now().UTC().Truncate(24 * time.Hour).Add(46 * time.Hour)
-		c.Advance(time.Until(evening)) // without a client, this takes no time
+		c.Advance(time.Until(evening)) // advancing the virtual clock is fast, because no client is running yet
 		lastDay := evening.Format(time.DateOnly)
 		terms := []string{"expiry: " + lastDay, "end-at-expiry: yes", "profile: lifespan 1h grace 1h"}
 		c.License("cad", 2, terms...)

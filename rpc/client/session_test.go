@@ -67,7 +67,8 @@ func TestRestartedProcessAdoptsTheLeasesOfTheCrashedOne(t *testing.T) {
 		if again.Ref() != ref || f.seatsInUse() != 1 {
 			t.Errorf("repeated checkout: %v, %d seats in use", again.Ref(), f.seatsInUse())
 		}
-		// Closing a handle from Session.Leases does not release the seat while the handle from a checkout is still open.
+		// Session.Leases and Checkout returned two handles to one lease. Closing one must not release the seat while the other
+		// is open.
 		if err := adopted[0].Close(); err != nil || f.seatsInUse() != 1 || !again.Valid() {
 			t.Errorf("closing the handle from Leases: %v, %d seats", err, f.seatsInUse())
 		}
@@ -478,8 +479,8 @@ func TestCheckoutUsesTheServerAddressFromTheEnvironment(t *testing.T) {
 	})
 }
 
-// The last attempt was not applied, but an earlier one created a queue entry. Unless the client closes the session on
-// the cluster, the next free seat is offered to a client that no longer waits.
+// A checkout's last attempt was not applied, but an earlier attempt created a queue entry. Unless the client closes the session
+// on the cluster, the next free seat is held for a client that no longer waits.
 func TestCloseRemovesTheQueueEntryEvenIfTheLastAttemptFailed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -609,15 +610,16 @@ func TestStaleSessionUnknownResponseToACheckoutKeepsTheSession(t *testing.T) {
 	})
 }
 
-// The program has no handle for the lease of an abandoned checkout, so it cannot check that lease in before it requests
-// a different count of the same feature. The client must do so itself.
+// If a checkout times out but is granted, the program has no handle for the lease. It cannot check that lease in before it
+// requests a different count of the same feature, so the client library must check the lease in.
 func TestAbandonedCheckoutDoesNotBlockOneWithADifferentCount(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Minute} {
 		t.Run(wait.String(), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				f := newFake(t, "a:1")
 				f.after = func(string, any) error {
-					time.Sleep(100 * time.Millisecond) // also delays the heartbeat that would find the lease
+					// Delays every response, including that of the heartbeat that would reveal the lease.
+					time.Sleep(100 * time.Millisecond)
 					return nil
 				}
 				_, s := f.open(t, f.config("a:1"), SessionConfig{})

@@ -69,7 +69,7 @@ func TestManualIsServedWithTheDashboardsContentSecurityPolicy(t *testing.T) {
 	}
 }
 
-// forEachAsset calls the function each for every embedded file.
+// forEachAsset calls the callback "each" with the name and text of every embedded file.
 func forEachAsset(t *testing.T, each func(name, text string)) {
 	t.Helper()
 	n := 0

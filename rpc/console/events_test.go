@@ -17,10 +17,10 @@ import (
 // fakeAPI is a mock of a node's JSON API.
 type fakeAPI struct {
 	mu          sync.Mutex
-	index       int    // raft_index of the status
-	leader      bool   // if false, only stale reads of the status succeed, and others get 503
+	index       int    // the raft_index field of the mock's status response
+	leader      bool   // if false, only status requests that allow stale data succeed; the rest get 503
 	token       string // the required access token, if not empty
-	statusReads int    // successful reads of the status
+	statusReads int    // the number of status requests that succeeded
 	requests    []*http.Request
 }
 
@@ -98,7 +98,7 @@ func watch(t *testing.T, c *Console, headers ...string) (*streamRecorder, contex
 	return p, leave
 }
 
-// next waits for the next frame. ok is false if the stream has closed.
+// next waits for the next dashboard update on the event stream. ok is false if the stream has closed.
 func (p *streamRecorder) next(t *testing.T) (f frame, ok bool) {
 	t.Helper()
 	for chunk := range p.chunks {
@@ -114,7 +114,7 @@ func (p *streamRecorder) next(t *testing.T) (f frame, ok bool) {
 	return f, false
 }
 
-// drain discards everything that has been sent so far, and returns the number of frames in it.
+// drain discards everything that the event stream has sent so far, and returns the number of updates that it discarded.
 func (p *streamRecorder) drain() (frames int) {
 	for synctest.Wait(); len(p.chunks) > 0; {
 		if strings.HasPrefix(<-p.chunks, "event: frame") {
@@ -173,7 +173,7 @@ func TestEventStreamShowsStaleLocalStateWithoutALeader(t *testing.T) {
 			api.set(func() { api.leader = leader; api.index++ })
 			f, _ := p.next(t)
 			if leader && string(f.Status) == `{"raft_index":"1"}` {
-				f, _ = p.next(t) // the frame before the first change
+				f, _ = p.next(t) // skips the initial update, which was sent before the status first changed
 			}
 			if f.Stale == leader {
 				t.Errorf("leader %v: stale %v", leader, f.Stale)
@@ -248,7 +248,7 @@ func TestEachViewerIsAuthorizedWithItsOwnToken(t *testing.T) {
 			if _, ok := good.next(t); !ok {
 				break
 			}
-			if time.Now().After(end) { // virtual time
+			if time.Now().After(end) { // the test runs on a simulated clock
 				t.Error("a viewer still gets frames a minute after its token was revoked")
 				leave()
 				break

@@ -10,8 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// Examine reports the access tokens that expire soon or have just expired. It must not reveal their secrets, users or
-// descriptions.
+// The diagnostic call Examine reports the access tokens that expire soon or have just expired. It must not reveal their
+// secrets, users or descriptions.
 func TestExamineListsExpiringTokensWithoutSensitiveFields(t *testing.T) {
 	now := time.Date(2030, 6, 1, 0, 0, 0, 0, time.UTC)
 	var table *access.Table
@@ -28,7 +28,7 @@ func TestExamineListsExpiringTokensWithoutSensitiveFields(t *testing.T) {
 	for _, left := range []time.Duration{0, 400 * day, 31 * day, 29 * day, 2 * day, -day, -8 * day} {
 		x := access.Token{Role: access.Client, Description: "the build farm's", User: "ann", Expires: in(left)}
 		if left == 0 {
-			x = access.Token{Role: access.Admin} // never expires
+			x = access.Token{Role: access.Admin} // this access token never expires
 		}
 		give(x)
 	}

@@ -74,8 +74,8 @@ func fieldNames(kind reflect.Type, prefix string) (names []string) {
 	return names
 }
 
-// Each failure names a piece of code that must handle a new field of lease.Entitlement. The test is in this package because
-// encoding the API message is the last of those steps.
+// When lease.Entitlement gets a new field, each failure of this test names a piece of code that must handle the field. The test
+// is in this package because encoding the API message is the last step that the field passes through.
 func TestEveryEntitlementFieldIsHandledInEveryLayer(t *testing.T) {
 	plain := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Expiry: someDay + 9*oneDay, Serial: "1", Profile: lease.DefaultProfile, Share: lease.DefaultShareRule}
 	shown := []*pb.License{License(licenseWith(plain), nil, someDay)}
@@ -105,14 +105,16 @@ func TestEveryEntitlementFieldIsHandledInEveryLayer(t *testing.T) {
 			shown = append(shown, message)
 
 			if !strings.HasPrefix(name, "Terms.") && !strings.HasPrefix(name, "Profile.") && !strings.HasPrefix(name, "Share.") {
-				return // the field is not part of a pool's key
+				return // the field does not affect which pool the seats belong to
 			}
 			other := plain
 			other.Serial = "2"
 			if !maps.Equal(seatsUsedByCheckout(t, "cad", e, other), seatsUsedByCheckout(t, "cad", other, e)) {
 				t.Error("the chosen pool depends on the order of the entries, so replicas would diverge: see compareTerms and PoolKey.compare in lease")
 			}
-			if e.Draw.Of != "" || e.Uncounted { // a suite costs no license tokens, and its components are always uncounted
+			// A suite cannot cost license tokens (Draw), and its components are always uncounted, so skip the check with a
+			// suite.
+			if e.Draw.Of != "" || e.Uncounted {
 				return
 			}
 			e.Package = lease.Package{Suite: true, Components: someParts}
@@ -141,7 +143,7 @@ func ledgerWith(t *testing.T, lines ...lease.Entitlement) (ledger *lease.Ledger)
 	if r := f.Apply(&raft.Log{Index: 1, Data: data}).(fsm.Outcome).Replies[1].Refusal; r != nil {
 		t.Fatal(r)
 	}
-	f.Read(func(b *lease.Ledger) { ledger = b }) // f is not used again
+	f.Read(func(b *lease.Ledger) { ledger = b }) // keeping the ledger after Read returns is safe, because f is not used again
 	return ledger
 }
 

@@ -46,8 +46,8 @@ func TestGoAwayIsInsertedOnlyBetweenFrames(t *testing.T) {
 	}
 }
 
-// servingOrder queues one handshake for each letter, waits, and returns the order in which they are served. Capital
-// letters have priority.
+// servingOrder queues one TLS handshake for each letter of arrivals, sleeps for wait, and returns the letters in the order in
+// which the handshakes are served. A capital letter stands for a handshake with priority.
 func servingOrder(t *testing.T, arrivals string, wait time.Duration) (order string) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newHandshakeQueue(1, prometheus.NewGauge(prometheus.GaugeOpts{}))

@@ -14,7 +14,7 @@ func bookingOf(id string, seats int, job lease.Principal) lease.MakeBooking {
 	return lease.MakeBooking{ID: id, Items: []lease.Item{{Feature: "cad", Count: seats}}, For: 48 * time.Hour, Job: lease.Job{Identity: job}}
 }
 
-// usageBy groups the usage by the given field. It returns each group's key, checkouts, peak and charged hours.
+// usageBy groups the usage by the given field. It returns each group's key, checkouts, peak and seat-hours.
 func (s *site) usageBy(by string) (list []any) {
 	for _, x := range must(s.api.UsageSums(s.t.Context(), &pb.UsageSumsRequest{By: by, To: s.Now().Format(time.RFC3339)})).Sums {
 		list = append(list, []any{x.Key, x.Checkouts, x.Peak, x.ChargedSeconds / 3600})

@@ -75,7 +75,7 @@ func newEmptySite(t *testing.T) *site {
 	return (&site{Site: simulated.NewSite("c1", sunday), t: t}).addNode(history.Retention{})
 }
 
-// addNode adds a node to the site. The new node records only the log entries from now on.
+// addNode adds a node to the simulated cluster. The new node's usage history has only the log entries from now on.
 func (s *site) addNode(keep history.Retention) *site {
 	n := &site{Site: s.Site, t: s.t, store: s.Open(history.Config{Dir: s.t.TempDir(), Retention: keep})}
 	s.t.Cleanup(n.store.Close)
@@ -83,7 +83,7 @@ func (s *site) addNode(keep history.Retention) *site {
 	return n
 }
 
-// fetch copies the history that this node lacks from another.
+// fetch copies from the node "from" the usage history that this node lacks.
 func (s *site) fetch(from *site) {
 	ctx := s.t.Context()
 	for _, part := range must(s.store.Wanted(ctx, must(from.store.Inventory(ctx)))) {
@@ -176,7 +176,8 @@ func (s *site) checkSums(truth []observed, from, to time.Time) {
 		got, answer := map[string]float64{}, s.sums(by, from, to)
 		for _, sum := range answer.Sums {
 			got[sum.Feature] += sum.ChargedSeconds
-			// A lease that is granted just before an outage has a peak but no time, so the peak can be higher.
+			// A lease that is granted just before an outage counts toward the peak but adds no seat time. After an outage, the
+			// reported peak can therefore be higher than the expected peak.
 			if by == "feature" && int(sum.Peak) != peaks[sum.Feature] && (int(sum.Peak) < peaks[sum.Feature] || len(answer.Coverage.Gaps) == 0) {
 				s.t.Errorf("%v to %v: the peak of %s is %d, but the ledger counted %d", from, to, sum.Feature, sum.Peak, peaks[sum.Feature])
 			}
@@ -189,7 +190,8 @@ func (s *site) checkSums(truth []observed, from, to time.Time) {
 	}
 }
 
-// Seat time and peaks equal what the ledger counted, in every grouping and period, both from records and from summaries.
+// The reported seat time and peaks equal what the ledger counted, in every grouping and period, whether a report is computed
+// from individual usage records or from daily summaries.
 func TestReportsAgreeWithTheLedger(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -240,13 +242,15 @@ func (s *site) checkChart(truth []observed, request *pb.ConcurrencyRequest, end 
 	}
 }
 
-// The usage of a period that is over is the same whatever happens later, including changes of groups and outages.
+// The reported usage of a past period never changes, even after later changes of user groups or outages.
 func TestUsageOfAPastPeriodNeverChanges(t *testing.T) {
 	s, random := newMixedSite(t), rand.New(rand.NewPCG(5, 1))
 	usage := func(until time.Time) *pb.UsageSumsResponse {
 		answer := &pb.UsageSumsResponse{}
 		for _, sum := range s.sums("group", sunday, until).Sums {
-			if sum.Denials = 0; sum.Checkouts > 0 { // a denial can still be served within the next hour
+			// Denials are not compared, because a denied request can still be granted within the next hour, which changes their
+			// count.
+			if sum.Denials = 0; sum.Checkouts > 0 {
 				answer.Sums = append(answer.Sums, sum)
 			}
 		}
@@ -307,7 +311,7 @@ func TestLateJoiningNodeReportsItsHistoryGapAndThenFillsIt(t *testing.T) {
 	if gap := answer.Coverage.Gaps[0]; !answer.Truncated || gap.Reason != "missing" || gap.From != sunday.Format(time.RFC3339) || gap.To != joined.Format(time.RFC3339) {
 		t.Errorf("a node that joined at %v reports %v", joined, answer.Coverage)
 	}
-	for range 2 { // fetching again changes nothing
+	for range 2 { // fetching the missing history a second time must change nothing
 		late.fetch(old)
 		late.maintain()
 		late.wantSameReports(old)
@@ -341,8 +345,8 @@ func TestSummariesStillServeReportsAfterRecordsExpire(t *testing.T) {
 	}
 }
 
-// A node that replays its log applies many days before it has written them. If those days are already too old to keep,
-// they must still be summarized before they are deleted.
+// A node that replays its Raft log applies many days of usage before it has written them to its history database. If those days
+// are already older than the retention period, they must still be summarized before their records are deleted.
 func TestRetentionSummarizesTheDaysThatAreStillQueued(t *testing.T) {
 	full := newMixedSite(t)
 	replay := sync.OnceFunc(func() {
@@ -353,7 +357,8 @@ func TestRetentionSummarizesTheDaysThatAreStillQueued(t *testing.T) {
 			full.Pass(23 * time.Hour)
 		}
 	})
-	// Maintenance calls Headroom after it has summarized the past days, and before it deletes records.
+	// History maintenance calls the Headroom callback (free disk space) after it has summarized the past days, and before it
+	// deletes records.
 	var armed atomic.Bool
 	short := &site{Site: full.Site, t: t, store: full.Open(history.Config{Dir: t.TempDir(), Retention: history.Retention{RecordDays: 2},
 		Headroom: func() int64 {
@@ -373,8 +378,9 @@ func TestRetentionSummarizesTheDaysThatAreStillQueued(t *testing.T) {
 	}
 }
 
-// A lease that is released during a gap in a node's history has no record there, so the time before the gap is incomplete
-// too. Once the gap is filled, the node must reevaluate whether a denial before the gap was later served.
+// If a lease is released during a gap in a node's history, the node has no record of the lease, so the history before the gap
+// is also incomplete. Once the gap is filled, the node must reevaluate whether a request that was denied before the gap was
+// later granted.
 func TestHistoryGapMarksTheHoursBeforeItAsIncomplete(t *testing.T) {
 	full, dir := newEmptySite(t), t.TempDir()
 	start := func() *site {
@@ -387,7 +393,7 @@ func TestHistoryGapMarksTheHoursBeforeItAsIncomplete(t *testing.T) {
 	full.license("a", "acme", "cad", "1.0", 1)
 	release := full.hold("cad", "ann", "")
 	full.Pass(10 * time.Hour)
-	full.hold("cad", "bob", "") // denied
+	full.hold("cad", "bob", "") // this checkout is denied, because ann holds the only seat
 	full.Pass(time.Minute)
 	full.Close(flaky.store)
 	full.Pass(time.Minute)

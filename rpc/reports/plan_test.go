@@ -20,8 +20,9 @@ import (
 
 var planRecords = flag.Int("records", 3000, "how many requests TestPlanReproducesTheRecordedHistory records")
 
-// With the licensed number of seats, the plan must reproduce the recorded refusals and waits. The logged duration covers the
-// whole call, from reading the history files to the response.
+// A capacity plan simulates the recorded demand with different numbers of seats. With the licensed number, it must reproduce
+// the recorded refusals and waits. The duration that the test logs covers the whole call, from reading the history files to the
+// response.
 func TestPlanReproducesTheRecordedHistory(t *testing.T) {
 	const seed, licensed = 1, 10
 	s, rnd := newSite(t, licensed), rand.New(rand.NewPCG(seed, 0))
@@ -40,7 +41,7 @@ func TestPlanReproducesTheRecordedHistory(t *testing.T) {
 		end := i + 1 + rnd.IntN(17)
 		leaving[end] = append(leaving[end], leave)
 		if i%10_000 == 0 {
-			s.store.Persist() // lets a slow disk keep up
+			s.store.Persist() // waits for the history to be written, so that a slow disk can keep up
 		}
 	}
 	for _, end := range slices.Sorted(maps.Keys(leaving)) {
@@ -94,7 +95,7 @@ func TestPlannerRunsOnePlanAtATimeWithATimeout(t *testing.T) {
 		if _, err := p.poll(cam, endless); err == nil {
 			t.Fatal("two plans run at once")
 		}
-		time.Sleep(planIdleTimeout) // the first plan is abandoned, because nobody polls it
+		time.Sleep(planIdleTimeout) // the server abandons the first capacity plan, because no client polls for its result
 		began := time.Now()
 		var err error
 		for err == nil {

@@ -14,7 +14,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The imported debug logs in these tests cover February 2026, which is before the cluster starts.
+// These tests import debug logs of third-party license servers. The logs cover February 2026, before the cluster starts.
 var (
 	february = lease.DateOf(time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC))
 	march    = february + 28*history.Day
@@ -39,7 +39,7 @@ func (l *debugLog) add(e lease.Event, feature, user string) {
 	l.records = append(l.records, e)
 }
 
-// use adds a checkout. Its start is offset by the number of records so far, which makes the start time unique.
+// use adds a checkout to the log. To make its start time unique, use delays it by one millisecond for each earlier record.
 func (l *debugLog) use(feature, user string, from, length lease.Date) {
 	l.add(lease.Event{Kind: lease.Ended, Release: lease.ReleasedNormal, StartDate: from + lease.Date(len(l.records)%900), Date: from + length}, feature, user)
 }
@@ -57,7 +57,8 @@ func (l *debugLog) everyDay(feature string, users int, from lease.Date) {
 	}
 }
 
-// mirror mirrors a server's pools, and returns the server's empty log.
+// mirror copies the seat counts of a third-party license server into the ledger, and returns an empty debug log for that
+// server.
 func (s *site) mirror(vendor, server string, seats map[string]int) *debugLog {
 	name := strings.TrimPrefix(server, "27000@")
 	claim := s.Apply(lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: name, Process: "p", StaleAfter: time.Hour}).Claim
@@ -73,7 +74,7 @@ func (s *site) mirror(vendor, server string, seats map[string]int) *debugLog {
 	return &debugLog{Source: history.Source{Vendor: vendor, Mirror: name, Server: server}}
 }
 
-// unmirrored returns the empty log of a server that has no mirror.
+// unmirrored returns an empty debug log for a third-party license server whose seat counts are not copied into the ledger.
 func (s *site) unmirrored(vendor, server string) *debugLog {
 	s.Pass(0)
 	s.store.Persist()
@@ -82,7 +83,7 @@ func (s *site) unmirrored(vendor, server string) *debugLog {
 
 func (s *site) importFebruary(l *debugLog) { s.importRecords(l.Source, l.records, february, march) }
 
-// eachSource runs check twice: first on the individual records, and then on the stored summaries.
+// eachSource runs check twice: first on the individual usage records, and then on the stored daily summaries.
 func (s *site) eachSource(check func()) {
 	check()
 	s.maintain()
@@ -556,7 +557,8 @@ func TestThePlanKeepsTheLeasesThatOutlastAnExcludedPeriod(t *testing.T) {
 	}
 }
 
-// roundedCosts returns February's costs in whole units, because the checkouts of a log begin some milliseconds apart.
+// roundedCosts returns February's costs rounded to whole currency units. The rounding hides the few milliseconds by which the
+// start times of the generated checkouts differ.
 func roundedCosts(s *site) (list []string) {
 	_, answer := s.renewal(inFebruary(&pb.RenewalRequest{CostBy: "user"}))
 	for _, c := range answer.Costs {
@@ -566,7 +568,8 @@ func roundedCosts(s *site) (list []string) {
 	return list
 }
 
-// A summary from an earlier release has no per-pool data, and a higher value in Lacking, which measures its missing records.
+// A daily usage summary that an earlier release wrote has no per-pool data. It also has a higher value in the field Lacking,
+// which measures how many records the summary is missing.
 func TestSummariesOfAnEarlierReleaseStillGiveARecommendation(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 3)

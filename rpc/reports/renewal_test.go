@@ -104,7 +104,8 @@ func erlangB(load float64) (seats int32) {
 	return seats
 }
 
-// The recommendation is within 10% of Erlang B, even if the pool was too small to show the demand.
+// The recommended number of seats is within 10% of the result of the Erlang B formula, even if the pool was too small to show
+// the full demand.
 func TestRenewalRecommendsSeatsForRefusedJobs(t *testing.T) {
 	const load = 20
 	for _, seats := range []int{10, 25, 60} {
@@ -138,9 +139,9 @@ func TestCostsAreSplitByLocalMonthAndAddUp(t *testing.T) {
 		release()
 	}
 	use("2026-04-10T08:00:00Z", 1, "pump")
-	use("2026-04-30T22:00:00+02:00", 3, "valve") // two hours in April, and one in May
+	use("2026-04-30T22:00:00+02:00", 3, "valve") // this checkout lasts two hours in April and one hour in May
 	s.Pass(must(time.Parse(time.RFC3339, "2026-05-16T12:00:00+02:00")).Sub(s.Now()))
-	s.license("a", "acme", "cad", "1.0", 20) // in the middle of May
+	s.license("a", "acme", "cad", "1.0", 20) // this license is installed in the middle of May
 	s.Pass(30 * 24 * time.Hour)
 	for range 2 {
 		_, answer := s.renewal(&pb.RenewalRequest{From: "2026-04-01T00:00:00+02:00", To: "2026-06-01T00:00:00+02:00", CostBy: "project", Zone: "Europe/Berlin"})
@@ -185,7 +186,7 @@ func TestPagesListEveryRecordOnceInBothDirections(t *testing.T) {
 		for i := range 7 {
 			refs = append(refs, s.Apply(s.Checkout("cad", 1, lease.Principal{User: fmt.Sprint(day, i)})).Leases[0].Ref)
 		}
-		s.ApplyAfter(20*time.Hour, lease.Kill{Refs: refs}) // one log entry revokes all of them
+		s.ApplyAfter(20*time.Hour, lease.Kill{Refs: refs}) // one Raft log entry revokes all seven leases
 	}
 	for _, oldestFirst := range []bool{false, true} {
 		seen := map[string]int{}

@@ -27,7 +27,7 @@ type site struct {
 // sunday is the day on which daylight saving time begins in Europe.
 var sunday = time.Date(2026, 3, 29, 0, 0, 0, 0, time.UTC)
 
-// newSite returns a site that licenses versions 1, 2, … of the feature "cad" with the given numbers of seats.
+// newSite returns a simulated node that licenses versions 1, 2, … of the feature "cad" with the given numbers of seats.
 func newSite(t *testing.T, seats ...int) *site {
 	s := &site{Site: simulated.NewSite("c1", sunday), t: t}
 	s.store = s.Open(history.Config{Dir: t.TempDir()})
@@ -92,7 +92,7 @@ func TestLeasesAreSortedOverAllPages(t *testing.T) {
 	for r := (&pb.LeasesRequest{Sort: "user"}); ; {
 		users, page := s.leases(r, 250)
 		all = append(all, users...)
-		leave[users[0]]() // a check-in must not shift the next page
+		leave[users[0]]() // a check-in between two page requests must not change where the next page starts
 		if r.PageToken = page.Next; page.Next == "" {
 			break
 		}
@@ -121,8 +121,8 @@ func TestLeaseSearchMatchesAllWordsAndIgnoresAccents(t *testing.T) {
 	s.want("7 5 5", page.Totals.Leases, page.Totals.Seats, page.Totals.Users)
 }
 
-// busySite returns a site with two hours of history. Two sessions of ann share the seat of version 1. The seat of version 2
-// is held by bob for the first hour, and then by kim, who was denied once. All requests of eve are denied.
+// busySite returns a simulated node with two hours of usage history. Two sessions of ann share the seat of version 1. The seat
+// of version 2 is held by bob for the first hour, and then by kim, who was denied once. All requests of eve are denied.
 func busySite(t *testing.T) *site {
 	s := newSite(t, 1, 1)
 	s.requestSeat("ann", "1", 0)
@@ -164,7 +164,7 @@ func TestDenialsAreFilteredAndCountedOverAllPages(t *testing.T) {
 
 func TestHeatmapUsesTheRequestedTimeZone(t *testing.T) {
 	s := busySite(t)
-	for zone, want := range map[string]string{ // weekday, hour, mean, denials
+	for zone, want := range map[string]string{ // each expected value lists the weekday, hour, mean seats in use and denials
 		"Europe/Berlin": "[7 1 2 0 7 3 2 2]", "Asia/Kolkata": "[7 5 2 0 7 6 2 2 7 7 2 0]", "America/Denver": "[6 18 2 0 6 19 2 2]",
 	} {
 		var got []any

@@ -16,8 +16,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// These tests generate sites whose demand is known. The true need of a pool is found by serving the same tasks with each
-// number of seats, in a simulation that shares no code with the product.
+// These tests generate customer sites whose demand is known. To find how many seats a pool really needs, they serve the site's
+// tasks with each possible number of seats, in a simulation that shares no code with Seatkeeper.
 
 var (
 	siteCount = flag.Int("sites", 12, "how many sites TestRecommendedRangeContainsTheSimulatedNeed generates")
@@ -34,11 +34,11 @@ const (
 type task struct {
 	user, host, job string
 	due, length     lease.Date
-	// A refused task retries after each pause until it has waited for the duration patience. If queues is set, the task
-	// waits in the queue instead.
+	// A refused task waits for "pause" before each retry, and gives up after "patience" has passed. If the field queues is set,
+	// the task waits in the queue instead of retrying.
 	pause, patience lease.Date
 	queues          bool
-	sessions        int // further sessions that share the seat
+	sessions        int // the number of additional sessions that share the task's seat
 	batch           bool
 }
 
@@ -140,11 +140,12 @@ func trueNeed(tasks []task) int {
 // demandKind describes the users of a generated pool.
 type demandKind struct {
 	name string
-	// adjust modifies a default task, whose user gives up after one refusal, into a task of this kind.
+	// adjust turns a default task, whose user gives up after one refusal, into a task with this kind of user behavior.
 	adjust func(*task, *rand.Rand)
-	// jobs is true if one account submits all tasks. logged is true if the usage comes from an imported debug log.
+	// jobs is true if one user account submits all tasks. logged is true if the usage comes from the imported debug log of a
+	// third-party license server.
 	jobs, logged bool
-	// unambiguous is true if the records show which attempts belong together.
+	// unambiguous is true if the usage records show which checkout attempts are retries of the same task.
 	unambiguous bool
 }
 
@@ -170,7 +171,8 @@ var demandKinds = []demandKind{
 	{name: "jobs that queue", jobs: true, unambiguous: true, adjust: func(t *task, _ *rand.Rand) { t.queues = true }},
 }
 
-// generate returns the tasks of some days. The site is in a random time zone, and one of its weeks is busier than the others.
+// generate returns the tasks of a simulated customer site for the given number of days. The site is in a random time zone, and
+// one of its weeks is busier than the others.
 func (k demandKind) generate(rnd *rand.Rand, start lease.Date, days int) (tasks []task) {
 	perDay := 55 + rnd.IntN(60)
 	length := float64(30*minute) * (1 + 3*rnd.Float64())
@@ -250,7 +252,8 @@ func (s *site) importRecords(source history.Source, records []lease.Event, from,
 	}
 }
 
-// replayOnLedger replays the simulated events on the real ledger, which must make the same decisions.
+// replayOnLedger replays the simulated events on the real ledger, which must grant and refuse the same requests as the
+// simulation did.
 func (s *site) replayOnLedger(feature string, events []simEvent) {
 	checkouts := map[*task]lease.Checkout{}
 	waiting := map[*task]bool{}
@@ -282,7 +285,8 @@ func TestRecommendedRangeContainsTheSimulatedNeed(t *testing.T) {
 	}
 }
 
-// checkGeneratedSite generates the feature "cad" on two third-party servers and on Seatkeeper itself.
+// checkGeneratedSite generates usage of the feature "cad" on two third-party license servers and on Seatkeeper itself, and
+// checks the recommended numbers of seats.
 func checkGeneratedSite(t *testing.T, seed uint64) {
 	type pool struct {
 		kind       demandKind

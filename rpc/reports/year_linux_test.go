@@ -24,8 +24,8 @@ var (
 	historyDir = flag.String("history-dir", "", "directory in which BenchmarkYear keeps its history for the next run")
 )
 
-// largeSite returns a site with 50 features. It has one user for every ten checkouts a day, and each user has one host, one
-// of 40 projects, one of 20 groups and five features. About 1% of the requests are denied.
+// largeSite returns a simulated customer site with 50 features. It has one user for every ten checkouts a day, and each user
+// has one host, one of 40 projects, one of 20 groups and five features. About 1% of the requests are denied.
 func largeSite(b *testing.B, start time.Time) (*simulated.Site, func(), []simulated.Workload) {
 	const features, length = 50, 45 * time.Minute
 	site := simulated.NewSite("c1", start)
@@ -57,8 +57,8 @@ func largeSite(b *testing.B, start time.Time) (*simulated.Site, func(), []simula
 
 const week = 7 * 24 * time.Hour
 
-// recordYear fills a history that ends at the given time. Simulating every checkout would take too long, so the whole weeks
-// are copies of the first one, with all of its records and summaries.
+// recordYear fills a year of usage history that ends at the given time. Simulating every checkout would take too long, so the
+// later full weeks are copies of the first week, with all of its records and summaries.
 func recordYear(b *testing.B, config history.Config, end time.Time) {
 	ctx := b.Context()
 	simulate := func(config history.Config, from, until time.Time) *history.Store {
@@ -92,7 +92,7 @@ func recordYear(b *testing.B, config history.Config, end time.Time) {
 	}
 }
 
-// postpone shifts all dates of a chunk forward by the given number of milliseconds.
+// postpone shifts all dates in a chunk of usage history forward by the given number of milliseconds.
 func postpone(c *history.Chunk, millis int64) {
 	move := func(dates ...*int64) {
 		for _, date := range dates {
@@ -168,7 +168,8 @@ func BenchmarkYear(b *testing.B) {
 	} {
 		b.Run(report.name, func(b *testing.B) {
 			debug.FreeOSMemory()
-			if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil { // resets the peak
+			// Resets the kernel's record of this process's peak resident memory.
+			if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil {
 				b.Fatal(err)
 			}
 			before := residentMB("VmRSS")

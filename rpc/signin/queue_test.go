@@ -14,7 +14,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// slowTokenEndpoint rejects each code after a delay.
+// slowTokenEndpoint is a mock OAuth token endpoint that rejects each authorization code after a delay.
 type slowTokenEndpoint time.Duration
 
 func (d slowTokenEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -42,7 +42,7 @@ func TestSimultaneousSignInsWaitInABoundedQueue(t *testing.T) {
 			r.provider = newProvider(r.provider.Config)
 			r.provider.client = &http.Client{Transport: slowTokenEndpoint(c.delay)}
 			r.provider.discovered.Store((&oidc.ProviderConfig{TokenURL: "http://localhost/token"}).NewProvider(t.Context()))
-			for range 2 { // the second round checks that the first freed all slots
+			for range 2 { // the second round checks that the first round freed all concurrency slots
 				served := make(chan struct{}, c.signIns)
 				var all sync.WaitGroup
 				for range c.signIns {

@@ -94,7 +94,8 @@ func newTestSSO(t *testing.T) *testSSO {
 	return &testSSO{New(cfg, node, func(context.Context) auth.Caller { return auth.Caller{Token: &first} }, hclog.NewNullLogger()), t, node, key}
 }
 
-// signIn runs the sign-in flow as ann. The entries of changed override the default claims, and a nil value removes a claim.
+// signIn runs the sign-in flow as ann. The entries of the map "changed" override the default claims of her ID token, and a nil
+// value removes a claim.
 func (r *testSSO) signIn(changed claims) (*access.Token, error) {
 	const page = "http://localhost/ui/"
 	start := must(r.SignInStart(r.t.Context(), &pb.SignInStartRequest{RedirectUri: page}))

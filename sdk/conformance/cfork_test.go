@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// startForked starts a host that holds a seat and has forked. The child exits when its input is closed.
+// startForked starts a C test program that holds a seat and has forked. The child process exits when its input is closed.
 func (m *machine) startForked(feature string, settings ...string) (parent, child *driver) {
 	childIn, toChild, err := os.Pipe()
 	must(m.t, err)
@@ -58,7 +58,8 @@ func childNoticesClockJumps(m *machine) {
 	parent.exit()
 }
 
-// The parent gets no response to its check-in, so it is still waiting when the cluster has freed the seat.
+// The parent process gets no response to its check-in, so it is still waiting when the cluster has freed the seat. By then, the
+// forked child must already treat the seat as invalid.
 func childStopsBeforeCheckIn(m *machine) {
 	for _, release := range []func(parent *driver){
 		func(parent *driver) { parent.send("checkin") },
@@ -72,12 +73,12 @@ func childStopsBeforeCheckIn(m *machine) {
 		release(parent)
 		m.awaitLeases(0)
 		child.expect("valid", "after_fork")
-		_ = parent.cmd.Process.Kill() // it may have exited already
+		_ = parent.cmd.Process.Kill() // the parent process may have exited already
 		child.in.Close()
 	}
 }
 
-// mutableRelay returns the address of a relay to a node. While it is muted, it drops the node's responses.
+// mutableRelay returns the address of a TCP relay to a node. While muted is true, the relay drops the node's responses.
 func (m *machine) mutableRelay(muted *atomic.Bool) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(m.t, err)

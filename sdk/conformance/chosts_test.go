@@ -13,11 +13,11 @@ import (
 
 const cPrefix = packages + "/" + native
 
-// cHostScenarios run the C library in host programs that create difficult conditions for it. Each scenario must release
-// all of its seats.
+// cHostScenarios run the C library in host programs that create difficult conditions for the library. Each scenario must
+// release all of its seats.
 var cHostScenarios = []struct {
 	name     string
-	repeated bool // run it -repeat times; false for scenarios that do their own repeating
+	repeated bool // whether to run the scenario as often as the -repeat flag says; false if it repeats itself
 	run      func(m *machine)
 }{
 	{"a plug-in exports nothing of the library", false, pluginExportsOnlyItsOwn},
@@ -59,8 +59,8 @@ var cHostScenarios = []struct {
 
 func TestCHosts(t *testing.T) {
 	t.Parallel()
-	// Child processes inherit ignored signals but not signal handlers, so installing a handler restores the default for
-	// the hosts.
+	// Child processes inherit ignored signals but not signal handlers, so installing a handler here restores the default signal
+	// action in the test programs.
 	for _, ending := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
 		if signal.Ignored(ending) {
 			signal.Notify(make(chan os.Signal, 1), ending)
@@ -93,7 +93,7 @@ func tool(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// buildHosts builds the programs in ../c/test/hosts, and three copies of the plug-in named a.so, b.so and c.so.
+// buildHosts builds the C test programs in ../c/test/hosts, and three copies of the test plug-in named a.so, b.so and c.so.
 func buildHosts(t *testing.T) (dir string) {
 	dir = t.TempDir()
 	prefix, err := filepath.Abs(cPrefix)
@@ -107,8 +107,9 @@ func buildHosts(t *testing.T) (dir string) {
 	return dir
 }
 
-// startHostNode starts a single node, because a host could not release its seats in time during a leader election. The
-// seats of "steady" and "many" outlast the test unless they are released.
+// startHostNode starts a single node, because a test program could not release its seats in time during a leader election.
+// Leases of the features "steady" and "many" do not expire during the test, so their seats become free only when they are
+// released.
 func startHostNode(t *testing.T, dir string) *machine {
 	m := &machine{folder: dir, cluster: &cluster{t: t}}
 	acme := m.newVendor("acme")
@@ -126,16 +127,16 @@ func startHostNode(t *testing.T, dir string) *machine {
 	return m
 }
 
-// removeLeftoverLeases keeps the seats of a failed scenario from failing the next one.
+// removeLeftoverLeases revokes the leases that a failed scenario left behind, so that the next scenario does not fail too.
 func (c *cluster) removeLeftoverLeases() {
 	for _, l := range c.get("/v1/leases").Leases {
 		cmd := exec.Command(binary, "kill", "--user", l.User)
 		cmd.Env = environment(c.addrEnv())
-		_ = cmd.Run() // the previous round may have removed this user's leases
+		_ = cmd.Run() // can fail, because an earlier iteration may have revoked this user's leases
 	}
 }
 
-// startHost starts a program that responds to each line of input with a line, as a driver does.
+// startHost starts a test program that responds to each line of input with one line of output.
 func (m *machine) startHost(cmd *exec.Cmd) *driver {
 	t := m.t
 	var stderr strings.Builder

@@ -12,7 +12,8 @@ func limitsNeverAbort(m *machine) {
 		resource string
 		limit    int
 		stackKiB string
-		want     string // empty if the limit is so close to what the library needs that either result is correct
+		// "granted", "refused", or empty if the resource limit is so close to the library's need that both are correct.
+		want string
 	}{
 		{"memory", 32 * mib, "8192", "refused"},
 		{"memory", 512 * mib, "8192", "refused"},
@@ -33,7 +34,7 @@ func limitsNeverAbort(m *machine) {
 		{"files", 16, "8192", "granted"},
 	} {
 		if c.resource == "threads" && os.Getuid() != 0 {
-			c.want = "" // the user's other processes count too
+			c.want = "" // either result is correct, because the user's other processes also count toward the thread limit
 		}
 		// The stack limit must be set before the program starts, because glibc reads it only then.
 		cmd := m.program("limited")

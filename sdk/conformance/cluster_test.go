@@ -145,7 +145,7 @@ func (c *cluster) awaitQueue(n int) {
 	eventually(c.t, fmt.Sprint(n, " requests are queued"), func() bool { return len(c.get("/v1/queue").Places) == n })
 }
 
-// awaitWaitingRequest returns once a client knows about its queue entry, and can therefore cancel it.
+// awaitWaitingRequest returns once a client has learned that its checkout is queued, and can therefore cancel the checkout.
 func (c *cluster) awaitWaitingRequest() {
 	c.t.Helper()
 	eventually(c.t, "a request waits at a node", func() bool {
@@ -155,7 +155,8 @@ func (c *cluster) awaitWaitingRequest() {
 	})
 }
 
-// wantShowOutput returns the response that a driver must give to "show", based on the cluster's list of leases.
+// wantShowOutput returns the response that an SDK's test program must give to the command "show", based on the cluster's list
+// of leases.
 func (c *cluster) wantShowOutput(feature string, borrowed bool) string {
 	c.t.Helper()
 	leases := c.get("/v1/leases?feature=" + feature).Leases

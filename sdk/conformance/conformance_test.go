@@ -20,11 +20,11 @@ var platforms = flag.String("platforms", native, "the platforms whose libraries 
 
 type language struct {
 	name, platform      string
-	emulator            string   // runs the C driver of another platform
-	allowsNUL           bool     // its strings can contain NUL bytes
+	emulator            string   // the emulator that runs a C test program built for another platform
+	allowsNUL           bool     // the language's strings can contain NUL bytes
 	hasStrainCommand    bool     // its driver implements "strain"
 	hasInterruptCommand bool     // its driver implements "interrupt"
-	bundlesLibrary      bool     // its package contains and loads libseatkeeper
+	bundlesLibrary      bool     // the language's package contains and loads libseatkeeper
 	ownTests            []string // language-specific test programs that install.sh builds
 }
 
@@ -45,7 +45,7 @@ func exampleWorks(m *machine) {
 	}
 }
 
-// scenarios run in order for each language. Each one must release all of its seats.
+// scenarios lists the SDK conformance scenarios, which run in order for each language. Each must release all of its seats.
 var scenarios = []struct {
 	name string
 	run  func(m *machine)
@@ -85,7 +85,7 @@ var scenarios = []struct {
 		d = m.start(unreachableServerEnv(m.t))
 		d.do("take draw")
 		d.expect("show draw", borrowed)
-		d.expect("take plot", "unreachable") // the test log shows how long this took
+		d.expect("take plot", "unreachable") // the test log shows how long the SDK took to give up
 		d.exit()
 		d = m.start()
 		d.do("take draw", "renew draw", "return draw")
@@ -93,7 +93,8 @@ var scenarios = []struct {
 		d.exit()
 	}},
 	{"a server with a forged license is refused", func(m *machine) {
-		d := m.startWith(sessionOptions{key: m.newVendor("acme").key}) // the same name as the key that the server trusts
+		// This new vendor key is a forgery: it has the same name as the key that the server trusts.
+		d := m.startWith(sessionOptions{key: m.newVendor("acme").key})
 		d.expect("take draw", "not_genuine")
 		d.exit()
 	}},
@@ -178,8 +179,8 @@ var scenarios = []struct {
 }
 
 func TestConformance(t *testing.T) {
-	// Child processes inherit ignored signals, as under nohup, but not signal handlers. Installing a handler therefore
-	// restores the default for the drivers.
+	// Child processes inherit ignored signals, as under nohup, but not signal handlers. Installing a handler here therefore
+	// restores the default signal action in the SDK test programs.
 	for _, ending := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
 		if signal.Ignored(ending) {
 			signal.Notify(make(chan os.Signal, 1), ending)

@@ -52,8 +52,8 @@ func TestSharedLibraryHasAVersionedName(t *testing.T) {
 type cRelease struct{ commit, directory, soname string }
 
 var cReleases = []cRelease{
-	{"0cf3ca9d417dd584b947f5d3483467eed705d94d", "rpc/client/c", "libseatkeeper.so"}, // log version 4
-	{"1526bf820668ca23c4b666708eb107a81da94235", "sdk/c", "libseatkeeper.so.1"},      // log version 5
+	{"0cf3ca9d417dd584b947f5d3483467eed705d94d", "rpc/client/c", "libseatkeeper.so"}, // the release with Raft log version 4
+	{"1526bf820668ca23c4b666708eb107a81da94235", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 5
 }
 
 // file returns a source file of the released library.
@@ -74,8 +74,8 @@ func releasedProgramsRun(m *machine) {
 	}
 }
 
-// The released driver is linked against an import library that has the released name and functions but no code. The
-// result is the same program as with the released library, which would take minutes to build.
+// The test program of an earlier release is linked against a stub library that has that release's library name and functions
+// but no code. The result is the same program as with the real library of that release, which would take minutes to build.
 func releasedProgramRuns(m *machine, release cRelease) {
 	t, dir := m.t, m.t.TempDir()
 	header := release.file(t, "include/seatkeeper.h")

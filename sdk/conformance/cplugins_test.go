@@ -27,14 +27,14 @@ func pluginExportsOnlyItsOwn(m *machine) {
 func pluginIsUnloaded(m *machine) {
 	host := m.startHost(m.program("loader"))
 	host.do("local ./a.so")
-	host.expect("unload ./a.so", "unloaded") // it has started no threads yet
+	host.expect("unload ./a.so", "unloaded") // the plug-in can be unloaded, because it has started no threads yet
 	for range 2 {
 		host.do("local ./a.so", "start ./a.so", "stop ./a.so")
 		host.expect("unload ./a.so", "pinned")
 	}
 	host.do("local ./b.so", "start ./b.so")
 	host.expect("unload ./b.so", "pinned")
-	host.exit() // releases the seat that b.so still holds
+	host.exit() // exiting releases the seat that the plug-in b.so still holds
 }
 
 func pluginRunsNextToGo(m *machine) {
@@ -49,7 +49,8 @@ func pluginRunsNextToGo(m *machine) {
 	}
 }
 
-// If b.so called the copy in a.so, it could be unloaded, because it would have started no threads.
+// Each plug-in contains its own copy of the library. If the plug-in b.so wrongly called the copy in a.so, b.so would start no
+// threads and could therefore be unloaded.
 func pluginCallsItsOwnCopy(m *machine) {
 	host := m.startHost(m.program("loader"))
 	host.do("global ./a.so", "start ./a.so", "local ./b.so", "start ./b.so", "stop ./b.so")
@@ -83,9 +84,10 @@ func signalReachesAllCopies(m *machine) {
 	for _, ending := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		host := m.startHost(m.program("loader"))
 		host.do("local ./a.so", "local ./b.so", "local ./c.so", "start ./a.so", "start ./b.so", "start ./c.so")
-		host.do("start ./a.so") // a second session must not link the copy into the chain again
+		host.do("start ./a.so") // a second session must not add the plug-in's signal handler to the handler chain again
 		m.awaitLeases(4)
-		host.do("watch ./c.so") // the host must not see a lost seat and exit with its own status
+		// The program must die from the signal. It must not first see its seat as lost and exit with a status of its own.
+		host.do("watch ./c.so")
 		host.killWith(ending)
 		m.awaitLeases(0)
 	}

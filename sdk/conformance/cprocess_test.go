@@ -11,22 +11,22 @@ import (
 	"syscall"
 )
 
-// succeeds returns a scenario in which a host must exit with 0.
+// succeeds returns a scenario in which the C test program "host" must exit with status 0.
 func succeeds(host, scenario string) func(m *machine) {
 	return func(m *machine) { m.run(host, scenario) }
 }
 
-// startScenario starts one scenario of a host.
+// startScenario starts the C test program "host" with the name of a scenario as its argument.
 func (m *machine) startScenario(host, scenario string) *driver {
 	cmd := m.program(host)
 	cmd.Args = append(cmd.Args, scenario)
 	return m.startHost(cmd)
 }
 
-// together starts one host for each repetition before it finishes any of them, so that hosts that have to wait do so
-// concurrently.
+// together starts a batch of test programs, one for each repetition, before it finishes any of them. Programs that have to wait
+// therefore wait concurrently.
 func together(start func() *driver, finish func(host *driver)) {
-	const batch = 10 // the hosts must not run out of seats
+	const batch = 10 // limits how many test programs run at once, so that they do not run out of seats
 	for left := *repeat; left > 0; left -= batch {
 		var hosts []*driver
 		for range min(left, batch) {
@@ -39,7 +39,8 @@ func together(start func() *driver, finish func(host *driver)) {
 }
 
 func threadsBlockSignals(m *machine) {
-	// Signals that cannot be blocked, faults, and the two signals that glibc sends to single threads.
+	// The library's threads need not block these signals: those that cannot be blocked, those raised by faults, and the two
+	// that glibc sends to single threads.
 	var exempt uint64
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP,
 		syscall.SIGILL, syscall.SIGTRAP, syscall.SIGBUS, syscall.SIGFPE, syscall.SIGSEGV, 32, 33} {
@@ -83,7 +84,8 @@ func descriptorsAreClosedLater(m *machine) {
 	together(func() *driver { return m.startScenario("daemon", "after-checkout") }, (*driver).exit)
 }
 
-// The Go SDK logs a warning if a cluster seems to have been rolled back.
+// The C library wraps the Go SDK, which logs a warning if a cluster seems to have been rolled back. The C library must not
+// print that warning.
 func libraryPrintsNothing(m *machine) {
 	run := func(option string) (string, error) {
 		cmd := m.program("daemon", "KEY_OPTION=vendor_key="+m.VerifierKey, "OPTION="+option)
@@ -122,7 +124,7 @@ func pluginHostExitsWithItsLastThread(m *machine) {
 	}, (*driver).exit)
 }
 
-// terminates returns a scenario in which SIGTERM must end a host.
+// terminates returns a scenario in which SIGTERM must terminate a C test program.
 func terminates(scenario string) func(m *machine) {
 	return func(m *machine) {
 		together(func() *driver {
@@ -134,7 +136,8 @@ func terminates(scenario string) func(m *machine) {
 	}
 }
 
-// buildChecksTheRuntime gives the build's check an archive or a source file that differs from today's Go runtime.
+// buildChecksTheRuntime tests check-runtime.sh, which must stop the build if the internals of the Go runtime have changed. It
+// gives the script an archive or a source file that differs from the current runtime.
 func buildChecksTheRuntime(m *machine) {
 	t, dir := m.t, m.t.TempDir()
 	_, arch, _ := strings.Cut(native, "-")

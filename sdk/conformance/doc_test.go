@@ -1,9 +1,9 @@
 // Package conformance_test installs the packages that "make sdk" builds and runs the same
 // scenarios with each of them against real servers. Run it with "make sdk-test".
 //
-// Each language has a driver. Its arguments are the options vendor_key, proxy, variant,
-// vendor_defined and display, of which the last four may be empty. It opens a session, reads lines
-// "COMMAND FEATURE" and responds to each with a line: "ok", a value, or "REASON: message".
+// Each language has a test program, called its driver. The driver's arguments are the options vendor_key, proxy, variant,
+// vendor_defined and display, of which the last four may be empty. It opens a session, reads lines "COMMAND FEATURE" and
+// responds to each with a line: "ok", a value, or "REASON: message".
 //
 //	take, queue        check out, without and with waiting
 //	cancel             queue, read one more line, then cancel as the language does
@@ -21,5 +21,5 @@
 //	lose               wait until the seat is lost
 //	strain             stress the parts of the language's runtime that the library could interfere with
 //
-// At the end of its input a driver exits without closing anything.
+// At the end of its input, a language's test program exits without closing its session or seats.
 package conformance_test

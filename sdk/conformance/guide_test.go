@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// guide is a directory in which the test follows the manual.
+// guide is a working directory in which the test runs the commands of the manual's vendor guide.
 type guide struct {
 	*machine
 	root string
@@ -23,7 +23,7 @@ func TestVendorGuide(t *testing.T) {
 	t.Parallel()
 	for _, program := range []struct {
 		name, section string
-		blocks        int // how many of the section's command blocks are needed to build and run the program
+		blocks        int // how many command blocks of the manual's section are needed to build and run the program
 	}{{"python", "### Python", 1}, {"pyinstaller", "### Python", 2}, {"c", "### C", 1}} {
 		t.Run(program.name, func(t *testing.T) {
 			if program.name == "pyinstaller" && *repository == "" {
@@ -46,7 +46,8 @@ func TestVendorGuide(t *testing.T) {
 	})
 }
 
-// followFirstSteps creates the key and the license. A node with a free port replaces the guide's test cluster.
+// followFirstSteps creates the signing key and the license as the vendor guide describes. A node on a free port replaces the
+// guide's test cluster.
 func followFirstSteps(t *testing.T) *guide {
 	root, err := filepath.Abs("../..")
 	must(t, err)
@@ -96,7 +97,7 @@ func (g *guide) shell(script string) {
 	}
 }
 
-// exercise runs a program with the guide's command, which names the address of the guide's test cluster.
+// exercise runs an example program with the command from the vendor guide, which names the address of the guide's test cluster.
 func (g *guide) exercise(command string) {
 	const greeting = "licensed to Janée & Söhne"
 	run := func(address string) *exec.Cmd {
@@ -128,7 +129,7 @@ func (g *guide) exercise(command string) {
 		g.t.Fatalf("after the loss of its seat: %v", program.cmd.ProcessState)
 	}
 
-	// Another key with the same name signs the same order for another cluster.
+	// A forger's key with the real vendor's name signs the same license text (order.txt) for a second cluster.
 	forger := g.newVendor("acme")
 	forged := &guide{g.onNewNode(forger), g.root}
 	forged.shell("seatkeeper license sign order.txt --out forged.lic --key " + strconv.Quote(forger.signerFile) + "\nseatkeeper license apply forged.lic")

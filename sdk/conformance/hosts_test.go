@@ -34,7 +34,7 @@ func workersReleaseSeats(m *machine) {
 		passed := m.subtest(scenario, func(m *machine) {
 			for range *repeat {
 				m.run("workers", strings.Fields(scenario)...)
-				if scenario == "stalled" { // its worker cannot reach the cluster to release the seat
+				if scenario == "stalled" { // in this scenario, the worker cannot reach the cluster to release its seat
 					m.command("kill", "--user", "stalled")
 				}
 				m.awaitQueue(0)
@@ -42,12 +42,13 @@ func workersReleaseSeats(m *machine) {
 			}
 		})
 		if !passed {
-			return // its leaked seats would fail the other scenarios too
+			return // the seats that the failed scenario leaked would make the remaining scenarios fail
 		}
 	}
 }
 
-// bundledLibraryWins puts an unrelated library on the search path, under the names of libseatkeeper.
+// bundledLibraryWins checks that an SDK package loads its own libseatkeeper, even if an unrelated library with the same file
+// name is on the search path.
 func bundledLibraryWins(m *machine) {
 	if !m.bundlesLibrary {
 		m.t.Skip("the program's own link options select the library")
@@ -68,7 +69,8 @@ func bundledLibraryWins(m *machine) {
 	d.exit()
 }
 
-// noexecIsExplained runs a Java program whose cache directory is a noexec file system in a private mount namespace.
+// noexecIsExplained checks the error message of a Java program whose cache directory is a noexec file system. The program runs
+// in a private mount namespace.
 func noexecIsExplained(m *machine) {
 	if m.name != "java" {
 		m.t.Skip("only Java extracts its library")

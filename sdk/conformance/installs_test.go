@@ -12,7 +12,7 @@ import (
 
 var repository = flag.String("repository", "", "the git URL that TestInstalls installs from")
 
-// TestInstalls covers the installations that are too slow for every run. Run it with "make sdk-test-installs".
+// This test covers the SDK installations that are too slow for every test run. Run it with "make sdk-test-installs".
 func TestInstalls(t *testing.T) {
 	if *repository == "" {
 		t.Skip("run make sdk-test-installs")

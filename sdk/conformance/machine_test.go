@@ -23,10 +23,12 @@ type machine struct {
 
 func install(t *testing.T, l language) (folder string) {
 	folder = t.TempDir()
-	t.Cleanup(func() { _ = exec.Command(filepath.Join(folder, "uninstall")).Run() }) // only some languages have this script
+	// Only some languages have an uninstall script.
+	t.Cleanup(func() { _ = exec.Command(filepath.Join(folder, "uninstall")).Run() })
 	script, err := filepath.Abs("install.sh")
 	must(t, err)
-	log, err := os.Create(filepath.Join(folder, "install.log")) // Wine's server would hold a pipe open
+	// The output goes to a file, because Wine's background server would hold a pipe open.
+	log, err := os.Create(filepath.Join(folder, "install.log"))
 	must(t, err)
 	defer log.Close()
 	cmd := exec.Command(script, l.name, l.platform)
@@ -73,7 +75,7 @@ type driver struct {
 	out *bufio.Scanner
 }
 
-// sessionOptions are the arguments of a driver.
+// sessionOptions are the command-line arguments with which an SDK's test program opens its session.
 type sessionOptions struct{ key, proxy, variant, vendorDefined, display string }
 
 func (m *machine) start(settings ...string) *driver {
@@ -115,7 +117,7 @@ func (d *driver) read() string {
 	return d.out.Text()
 }
 
-// expectResponse reads one line, which must be either want or the error reason want followed by any message.
+// expectResponse reads one line from the test program. The line must equal want, or have the form "<want>: <error message>".
 func (d *driver) expectResponse(want string) string {
 	d.t.Helper()
 	got := d.read()
@@ -147,7 +149,7 @@ func (d *driver) exit() {
 	must(d.t, d.cmd.Wait())
 }
 
-// killWith sends a signal to the driver, and checks that its exit status reports that signal.
+// killWith sends a signal to the test program, and checks that its exit status reports that signal.
 func (d *driver) killWith(signal syscall.Signal) {
 	d.t.Helper()
 	must(d.t, d.cmd.Process.Signal(signal))

@@ -21,7 +21,7 @@ func (c *cluster) newVendor(name string) vendor {
 	return vendor{name, prefix + ".signer.key", strings.TrimSpace(string(key))}
 }
 
-// onNewNode returns the same machine, connected to a new single-node cluster that trusts the given vendors.
+// onNewNode returns a copy of the test environment m that uses a new single-node cluster, which trusts the given vendors.
 func (m *machine) onNewNode(vendors ...vendor) *machine {
 	var keys []string
 	for _, v := range vendors {
@@ -67,12 +67,12 @@ trusted_keys: [%s]
 	return &machine{cluster: c, language: m.language, folder: m.folder}
 }
 
-// entry returns the lines of one license entry.
+// entry returns the lines of a license file that grant count seats of one feature.
 func entry(feature, serial string, count int, expiry string, terms ...string) string {
 	return fmt.Sprintf("feature: %s\nversion: 1.0\ncount: %d\nexpiry: %s\nserial: %s\n%s\n", feature, count, expiry, serial, strings.Join(terms, "\n"))
 }
 
-// issue signs a vendor's only license and installs it in place of the previous issue.
+// issue signs a new edition of a vendor's only license, and installs it in place of the previous edition.
 func (c *cluster) issue(v vendor, date string, entries ...string) {
 	c.t.Helper()
 	text := fmt.Sprintf("seatkeeper-license/1\nlicense: %s-1\nvendor: %[1]s\ntenant: default\ncluster: any\nissued: %s\n", v.name, date)

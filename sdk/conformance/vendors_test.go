@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 )
 
-// twoVendors covers the options and details that a vendor's program needs on a cluster that it shares with another
-// vendor. Both vendors have a feature named "render".
+// twoVendors covers the SDK options and seat details that a vendor's program needs if its cluster also serves another vendor.
+// Both vendors have a feature named "render".
 func twoVendors(m *machine) {
 	acme, zeta := m.newVendor("acme"), m.newVendor("zeta")
 	m = m.onNewNode(acme, zeta)

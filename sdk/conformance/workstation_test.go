@@ -22,8 +22,8 @@ type securedCluster struct {
 	servers     map[string]*exec.Cmd // by node name
 }
 
-// nodePorts counts the ports that secured nodes have tried. Their range lies below the ephemeral ports, and above those
-// of the other clusters.
+// nodePorts counts the attempts to find free ports for nodes that require TLS and access tokens. Those ports lie below the
+// ephemeral ports, and above the ports of the other test clusters.
 var nodePorts atomic.Int32
 
 // freeNodePort returns the first of three consecutive free ports.
@@ -64,7 +64,7 @@ func startSecuredCluster(t *testing.T) *securedCluster {
 	eventually(t, "the cluster tolerates a failure", func() bool {
 		cmd := exec.Command(binary, "operator", "autopilot", "state", "--config", c.adminConfig)
 		cmd.Env = environment()
-		out, _ := cmd.Output() // it fails until the cluster is healthy
+		out, _ := cmd.Output() // the command fails until the cluster is healthy
 		return strings.Contains(string(out), "Failure Tolerance: 1")
 	})
 	return c
@@ -163,7 +163,7 @@ func oneStringConnects(m *machine) {
 	}
 }
 
-// awaitHeartbeat returns when a heartbeat has extended the seat.
+// awaitHeartbeat returns when a heartbeat has extended the lease of the given feature.
 func (d *driver) awaitHeartbeat(feature string) {
 	d.t.Helper()
 	least := math.MaxInt

@@ -169,7 +169,7 @@ for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*
 		pod.waitHealthy(main.ReadinessProbe.Exec.Command)
 		pod.waitHealthy(main.LivenessProbe.Exec.Command)
 	}
-	// kubectl port-forward service/seatkeeper 7800:7800
+	// The following code simulates "kubectl port-forward service/seatkeeper 7800:7800".
 	forwarded := r.services["seatkeeper"].Spec.Ports[0]
 	if forwarded.Port != 7800 {
 		t.Errorf("the service has port %d", forwarded.Port)

@@ -76,7 +76,8 @@ func TestEgressAllowsTheProviderAndTheWebhook(t *testing.T) {
 		"notify: {existingSecret: hook}\nnetworkPolicy: {extraEgress: [{ports: [{port: 3128}]}]}": "[3128]",
 	} {
 		var ports []int
-		for _, rule := range mustRender(t, values).policy.Spec.Egress[2:] { // the first two rules are for the nodes and DNS
+		// The first two egress rules allow traffic to the other nodes and to DNS.
+		for _, rule := range mustRender(t, values).policy.Spec.Egress[2:] {
 			for _, p := range rule.Ports {
 				ports = append(ports, p.Port.IntValue())
 			}

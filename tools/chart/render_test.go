@@ -25,12 +25,12 @@ const chartDir = "../../deploy/helm/seatkeeper"
 type rendered struct {
 	set      *appsv1.StatefulSet
 	config   *corev1.ConfigMap
-	secret   *corev1.Secret // replaces config if the configuration has a secret setting
+	secret   *corev1.Secret // rendered instead of the ConfigMap if the node configuration has a secret setting
 	services map[string]*corev1.Service
 	budget   *policyv1.PodDisruptionBudget
-	policy   *networkingv1.NetworkPolicy // nil if the chart does not render one
+	policy   *networkingv1.NetworkPolicy // nil if the chart renders no NetworkPolicy
 	account  *corev1.ServiceAccount
-	monitor  *serviceMonitor // nil if the chart does not render one
+	monitor  *serviceMonitor // nil if the chart renders no ServiceMonitor
 	notes    string
 	gate     string
 }
@@ -114,7 +114,7 @@ func (r *rendered) add(doc string) error {
 	}
 	decode := func(into any) error { return yaml.UnmarshalStrict([]byte(doc), into) }
 	switch head.APIVersion + " " + head.Kind {
-	case " ": // nothing but comments
+	case " ": // the YAML document contains only comments
 		return nil
 	case "apps/v1 StatefulSet":
 		r.set = &appsv1.StatefulSet{}

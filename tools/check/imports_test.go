@@ -27,26 +27,26 @@ func (p patterns) match(pkg string) bool {
 // An importRule restricts the imports of non-test files.
 type importRule struct {
 	from, except patterns // the packages to which the rule applies
-	only         patterns // if set, the only packages of this repository that they may import
-	deny         patterns // packages that they must not import
+	only         patterns // if set, the only packages of this repository that the matching packages may import
+	deny         patterns // packages that the matching packages must not import
 	transitive   bool     // also check imports made through other packages of this repository
 	why          string
 }
 
 const (
-	// clientPackages use a cluster only through its API.
+	// clientPackages are the packages that use a cluster only through its API.
 	clientPackages = "rpc/client/... rpc/agent/... sdk/... bench/... jepsen/..."
-	// sharedCommandPackages are the helpers of the command groups.
+	// sharedCommandPackages are the helper packages that the groups of CLI subcommands share.
 	sharedCommandPackages = "cmd/seatkeeper/internal/cli cmd/seatkeeper/internal/config cmd/seatkeeper/internal/certs " +
 		"cmd/seatkeeper/internal/files cmd/seatkeeper/internal/child cmd/seatkeeper/internal/payload"
-	// commandLibraries are the other packages of the binary that define no command.
+	// commandLibraries are the packages of the seatkeeper binary, apart from sharedCommandPackages, that define no subcommand.
 	commandLibraries = "cmd/seatkeeper/internal/view cmd/seatkeeper/internal/policyinput cmd/seatkeeper/internal/seatrequest " +
 		"cmd/seatkeeper/internal/localnode cmd/seatkeeper/internal/notify cmd/seatkeeper/internal/jointoken " +
 		"cmd/seatkeeper/internal/debuglog cmd/seatkeeper/internal/productfile cmd/seatkeeper/internal/mirror/report"
 )
 
 var importRules = []importRule{
-	// Layers: lease <- fsm <- cluster <- rpc <- cmd.
+	// These rules enforce the layers lease, fsm, cluster, rpc and cmd. A layer must not import a later one.
 	{from: "internal/...", only: "internal/...",
 		why: "any layer may use these helpers, so they depend on none"},
 	{from: "lease/...", only: "lease/... internal/lazyregexp internal/plaintext internal/strictyaml internal/timetext",
@@ -60,7 +60,7 @@ var importRules = []importRule{
 	{from: "rpc/...", only: "lease/... fsm/... cluster/... rpc/... internal/... docs",
 		why: "the API does not depend on the programs that use it"},
 
-	// Boundaries within the server.
+	// These rules restrict imports between the packages of the server.
 	{from: "...", except: "cluster/... cmd/...", deny: "cluster/storage",
 		why: "only the node and the offline commands access a data directory"},
 	{from: "cluster/storage cluster/records cluster/history cluster/backupfile", deny: "cluster/transport", transitive: true,
@@ -79,7 +79,7 @@ var importRules = []importRule{
 	{from: "...", except: "fsm/internal/generator", deny: "internal/proptest",
 		why: "test support must not be linked into the product"},
 
-	// Clients.
+	// These rules restrict what client packages may import.
 	{from: clientPackages, only: clientPackages + " lease/... rpc/proto/... internal/...", transitive: true,
 		why: "a client must not depend on the server's code"},
 	{from: "rpc/client/...", only: "rpc/client/... rpc/proto/... lease/... internal/...", deny: "internal/strictyaml lease/plan", transitive: true,
@@ -91,7 +91,7 @@ var importRules = []importRule{
 	{from: "bench/load bench/peers", only: "bench/load",
 		why: "the load generator must treat Seatkeeper and the systems it is compared with alike"},
 
-	// Libraries.
+	// These rules restrict which packages may import each third-party library.
 	{from: "...", except: "fsm/... cluster/...", deny: "github.com/hashicorp/raft/...",
 		why: "Raft is hidden from both the rules and the API"},
 	{from: "...", except: "cluster/storage", deny: "github.com/hashicorp/raft-boltdb/... go.etcd.io/bbolt/...",
@@ -213,7 +213,7 @@ func TestImportRulesRejectForbiddenImports(t *testing.T) {
 	}
 }
 
-// This rule also applies to tests.
+// Unlike the rules in importRules, the restriction on importing go-metrics also applies to test files.
 func TestMetricsAreImportedAsCompatOnly(t *testing.T) {
 	const metrics, compat patterns = "github.com/hashicorp/go-metrics/... github.com/armon/go-metrics/...", "github.com/hashicorp/go-metrics/compat/..."
 	for _, s := range sources(t) {

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// limitPackages define the limits of a server.
+// limitPackages lists the packages whose constants define the limits of a server.
 var limitPackages = []string{"lease", "lease/license", "lease/access", "lease/offline", "lease/proof", "lease/plan", "internal/connection", "rpc/reports", "rpc/signin",
 	"cmd/seatkeeper/internal/config", "cmd/seatkeeper/internal/productfile", "cmd/seatkeeper/internal/notify", "cmd/seatkeeper/internal/payload",
 	"fsm", "cluster", "cluster/storage", "cluster/records", "cluster/history", "cluster/transport", "rpc", "rpc/manage", "rpc/admission", "rpc/auth", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console", "rpc/console/manual", "rpc/proto/wire", "cmd/seatkeeper/internal/debuglog"}
@@ -51,15 +51,16 @@ const Microsecond, Millisecond, Second, Minute, Hour Duration = 1e3, 1e6, 1e9, 6
 	return new(types.Config).Check(path, set, []*ast.File{file}, nil)
 }
 
-// docs/reference/limits.md must list every exported limit of the licensing rules and the API, because clients and
-// operators can reach them, and every value on the page must match the code. The limits of fsm and cluster
-// are exported only for other packages.
+// docs/reference/limits.md must list every exported limit of the licensing rules and the API, because clients and operators can
+// run into those limits. Every value on the page must match the code. The limits of fsm and cluster need not be listed, because
+// they are exported only for other packages.
 func TestEveryLimitIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	limits, _, _ := strings.Cut(string(page), "\n## Connections\n") // the tables from there on list no constants
+	// The tables from the heading "Connections" onward list no constants.
+	limits, _, _ := strings.Cut(string(page), "\n## Connections\n")
 	units := map[string]float64{"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "s": 1e9, "min": 60e9, "h": 3600e9, "days": 24 * 3600e9}
 	constants := map[string]string{}
 	for name, row := range limitRows {

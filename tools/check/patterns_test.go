@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// An invalid pattern would otherwise be noticed only when a command first uses it.
+// These regular expressions are compiled on first use, so without this test an invalid one would be noticed only when a command
+// uses it.
 func TestLazyRegularExpressionsCompile(t *testing.T) {
 	found := 0
 	for _, s := range sources(t) {

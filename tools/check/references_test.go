@@ -68,8 +68,9 @@ func TestLinksBetweenDocumentsAreNotBroken(t *testing.T) {
 	}
 }
 
-// Messages, help texts, alert rules, systemd units and scripts refer to pages of the manual. Test data from released
-// versions is exempt, because it keeps its old references. So are the tests that bring sample pages of their own.
+// Messages, help texts, alert rules, systemd units and scripts refer to pages of the manual, and those pages must exist. Test
+// data from released versions is exempt, because it keeps its old references. So are the tests that bring sample pages of their
+// own.
 func TestReferencesToTheManualNameExistingPagesAndHeadings(t *testing.T) {
 	found, err := exec.Command("git", "grep", "--untracked", "-I", "-o", "-E", `(docs|/usr/share/doc/seatkeeper)/[A-Za-z/-]+\.md(#[a-z0-9_-]+)?`,
 		"--", ":!*/testdata/released/*", ":!deploy/*_test.go", ":!rpc/console/manual/*_test.go").Output()

@@ -33,11 +33,11 @@ type source struct {
 	file *ast.File
 }
 
-// fileSet holds the positions of all sources.
+// fileSet holds the source positions of all parsed Go files.
 var fileSet = token.NewFileSet()
 
-// sources returns the repository's Go files regardless of their build constraints, except for
-// test data and the pinned tools. All tests share the result and must not modify it.
+// sources returns the repository's Go files regardless of their build constraints, except for test data and the directories
+// in tools/ other than check and mutants. All tests share the result and must not modify it.
 func sources(t *testing.T) []source {
 	t.Helper()
 	list, err := parseOnce()
@@ -64,7 +64,7 @@ var parseOnce = sync.OnceValues(func() (list []source, err error) {
 		}
 		mode := parser.SkipObjectResolution
 		if strings.Contains(d.Name(), ".pb.") {
-			mode |= parser.ImportsOnly // large, and no check reads generated declarations
+			mode |= parser.ImportsOnly // generated protobuf files are large, and no check reads their declarations
 		}
 		file, err := parser.ParseFile(fileSet, name, nil, mode)
 		if err != nil {

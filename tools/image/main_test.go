@@ -24,7 +24,7 @@ import (
 // hangTimeout limits each wait. It is generous because these tests run alongside others on small machines.
 const hangTimeout = 60 * time.Second
 
-// program builds the binary as "make image" does, but only for linux/amd64.
+// program builds the seatkeeper binary as "make image" does, but only for linux/amd64.
 func program(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "seatkeeper")

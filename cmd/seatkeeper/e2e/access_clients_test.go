@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A workstation runs commands with nothing but an address, the CA and perhaps an access token.
+// A workstation runs CLI commands with nothing but a server address, the CA certificate and perhaps an access token.
 type workstation struct {
 	t   *testing.T
 	env map[string]string
@@ -36,7 +36,8 @@ func (w workstation) checkCommand(code int, command string, texts ...string) {
 	}
 }
 
-// installLabLicense installs three seats of cad for the tenant lab, with the given settings of an admin.
+// installLabLicense installs a license with three seats of the feature "cad" for the tenant "lab". admin holds the CLI settings
+// of an administrator.
 func installLabLicense(t *testing.T, admin map[string]string) {
 	vendor := newKeyPair(t, dev.DevVendorName)
 	document := dev.SampleLicense("L-1", dev.DevVendorName, []dev.SampleFeature{unsharedFeature("cad", 3, lease.DefaultProfile)}, time.Now().AddDate(0, 0, -1))

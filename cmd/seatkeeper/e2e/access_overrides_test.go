@@ -18,8 +18,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// An operator can cancel a waiting checkout, and an admin can lift the fence that blocks checkouts after a restore. Every client
-// knows only the address of a follower.
+// An operator can cancel a waiting checkout, and an admin can end the period after a restore in which checkouts are refused.
+// Every client knows only the address of a follower.
 func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("cad", 1, longTTLProfile), unsharedFeature("mesh", 1, longTTLProfile)), withLogs())

@@ -52,7 +52,7 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 		}
 	}
 
-	// A reset file authorizes only the access token that it names, and only until the file expires.
+	// A reset file, which requests a new admin token, authorizes only the token that it names, and only until the file expires.
 	_, mine, mySum := cli.MintToken()
 	text, theirs, theirSum := cli.MintToken()
 	path, err := localnode.WriteReset(leads.Dir, theirs, theirSum)
@@ -80,7 +80,8 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 		t.Errorf("a token that was never created is accepted: %d", code)
 	}
 
-	// The reset succeeds in the data directory of the current leader, which may have changed.
+	// The admin token reset succeeds with the data directory of the leader. Look the leader up again, because it may have
+	// changed.
 	leads = s.leader(t)
 	path = filepath.Join(leads.Dir, localnode.ResetFile)
 	code, out, stderr := as("", "acl", "bootstrap", "--reset", "--data-dir", leads.Dir)
@@ -112,7 +113,8 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 	if strings.Contains(string(log), strings.TrimSpace(out)) {
 		t.Error("the token is in a log")
 	}
-	// The HTTP route also needs no access token, so it must reject a reset without a reset file too.
+	// The HTTP route for resetting the admin token needs no access token either. It must therefore reject the request unless a
+	// reset file in the leader's data directory authorizes it.
 	refusal, err := post(t.Context(), s.httpClient("", nil), s.url(leads), "/v1/acl/bootstrap", `{"reset_admin":true}`, &pb.AclBootstrapResponse{})
 	if err != nil || refusal == nil || refusal.Status != http.StatusForbidden {
 		t.Errorf("a reset by HTTP: %+v %v", refusal, err)

@@ -122,7 +122,7 @@ func TestTLSClusterSurvivesCertificateRotationAndLeaderKill(t *testing.T) {
 	}
 
 	turned.Wait()
-	leader := s.waitForVoters(t) // elections happen on a busy machine
+	leader := s.waitForVoters(t) // a busy machine may have caused an election since the last check
 	// After the leader is killed, the other nodes connect to each other with their new certificates.
 	if err := leader.Cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -178,7 +178,8 @@ func (s *testCluster) postCheckout(transport http.RoundTripper, token string, n 
 		if next.URL.Scheme != "https" || !slices.ContainsFunc(s.Nodes, func(o *dev.Node) bool { return o != n && o.API == next.URL.Host }) {
 			return fmt.Errorf("redirected to %s", next.URL)
 		}
-		next.Header.Set("Authorization", req.Header.Get("Authorization")) // curl --location-trusted
+		// Keep the token after a redirect, as curl --location-trusted does.
+		next.Header.Set("Authorization", req.Header.Get("Authorization"))
 		return nil
 	}}
 	resp, err := client.Do(req)

@@ -46,7 +46,7 @@ func unixSocketClient(socket string) *http.Client {
 // startAgent starts an agent with its own state directory.
 func (s *testCluster) startAgent(t *testing.T, extra ...string) *agentProcess {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "skagent") // a socket's path must be short
+	dir, err := os.MkdirTemp("", "skagent") // the path of a Unix socket must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ type agentResponse struct {
 	Valid        bool
 	Leases, Lost []agentSeat
 	Released     []agentSeat
-	// These fields are set in error responses.
+	// These fields are set only in the agent's error responses.
 	Reason, Message, Code string
 	Final                 bool
 }
@@ -306,7 +306,7 @@ func testAgentTTL(t *testing.T, s *testCluster, a *agentProcess) {
 	a.mustRequest(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, long.Session.ID))
 
 	held := a.mustRequest(t, "/v1/checkout", `{"feature":"timed","ttl_ms":1500}`)
-	s.waitInUse(t, "timed", 0) // nobody renews it
+	s.waitInUse(t, "timed", 0) // nobody renews the session, so its TTL expires
 	s.assertReleased(t, "timed", 2)
 	if status, got := a.request(t, "/v1/renew", fmt.Sprintf(`{"session_id":%q}`, held.Session.ID)); status != http.StatusNotFound || got.Reason != "session_unknown" {
 		t.Errorf("a renewal after the TTL expired returned %d %+v", status, got)
@@ -347,7 +347,7 @@ func testAgentReportsLoss(t *testing.T, s *testCluster, a *agentProcess) {
 	if got := a.mustRequest(t, "/v1/session?pid="+strconv.Itoa(p.Process.Pid), ""); got.Valid {
 		t.Errorf("the response reports a lost seat as valid: %+v", got)
 	}
-	// The program can check out a new seat.
+	// After its seat was revoked, the program can check out a new one.
 	a.mustRequest(t, "/v1/checkout", checkoutForPID("told", p.Process.Pid)).onlySeat(t)
 }
 
@@ -417,7 +417,7 @@ func testAgentIsolatesUsers(t *testing.T, s *testCluster, a *agentProcess) {
 	if status, got := requestAgent(t, annSays, "/v1/session?session_id="+held.Session.ID, ""); status != http.StatusOK || !got.Valid {
 		t.Errorf("after the other user's requests, the session's owner got %d %+v", status, got)
 	}
-	// Root may act for others, as a job scheduler does.
+	// Root may check out seats for other users and hosts, as a job scheduler does.
 	if got := a.mustRequest(t, "/v1/checkout", `{"feature":"mine","user":"ann","host":"ws7"}`); got.Session.User != "ann" || got.Session.Host != "ws7" {
 		t.Errorf("root's checkout for ann returned %+v", got)
 	}
@@ -517,7 +517,7 @@ func testAgentBatchesRenewals(t *testing.T, s *testCluster, a *agentProcess) {
 	}
 	alone, batches := s.rpcCount(t, "Renew"), s.rpcCount(t, "RenewBatch")
 	began := time.Now()
-	elapse(t, 2*shortTTL) // the measurement window; a lease that is not renewed expires within it
+	elapse(t, 2*shortTTL) // calls are counted during this time, in which any lease that is not renewed expires
 	alone, batches = s.rpcCount(t, "Renew")-alone, s.rpcCount(t, "RenewBatch")-batches
 	beats := int(time.Since(began)/shortHeartbeat) * sessions
 	if batches == 0 || alone+batches > beats/4 {

@@ -36,7 +36,7 @@ func TestAgentKeepsSeatsInCommonHostSetups(t *testing.T) {
 		"restart keeps seats":         func(t *testing.T) { testAgentRestartKeepsSeats(t, s) },
 		"caller-generated session ID": func(t *testing.T) { testAgentCallerSessionID(t, s) },
 	})
-	// A leader change does not affect the programs.
+	// A leader change does not affect the seats that programs hold through the agent.
 	a := s.startAgent(t)
 	p := startSleeper(t)
 	before := a.mustRequest(t, "/v1/checkout", checkoutForPID("led", p.Process.Pid)).onlySeat(t)
@@ -203,7 +203,7 @@ func testAgentReloadsConfig(t *testing.T, s *testCluster) {
 	if code := a.exitCode(); code != 0 {
 		t.Errorf("the agent exited with %d: %s", code, a.stderr.String())
 	}
-	s.waitInUse(t, "few", 0) // on_exit was reloaded, too
+	s.waitInUse(t, "few", 0) // the agent released its seats on exit, so it had reloaded the on_exit setting
 }
 
 // While the agent restarts, callers get the correct state, an "unreachable" error or no response. They must never be
@@ -268,7 +268,7 @@ func testAgentRestartKeepsSeats(t *testing.T, s *testCluster) {
 	if after.FencingToken != before.FencingToken {
 		t.Errorf("after the restart, the program has fencing token %s, want %s", after.FencingToken, before.FencingToken)
 	}
-	// The /v1/hold caller reconnects with its session ID before the session expires.
+	// The caller that held its seat through an open /v1/hold request reconnects with its session ID before the session expires.
 	again, err := unixSocketClient(a.socket).Post("http://agent/v1/hold", "application/json",
 		strings.NewReader(fmt.Sprintf(`{"feature":"kept","session_id":%q}`, first.Session.ID)))
 	if err != nil {

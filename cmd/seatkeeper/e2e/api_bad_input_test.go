@@ -27,7 +27,8 @@ import (
 func TestBadInputIsRejectedAndTheClusterStaysAvailable(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 10, longGraceProfile))) // TLS would hide the parsers from raw sockets
+	// TLS is off, so that the bytes from raw sockets reach the protocol parsers.
+	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 10, longGraceProfile)))
 	_, session := s.newSDKSession(t, "holder", nil, client.SessionConfig{})
 	held := mustCheckout(t, session, "cad", 1)
 	ref := held.Ref()
@@ -40,7 +41,7 @@ func TestBadInputIsRejectedAndTheClusterStaysAvailable(t *testing.T) {
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			part.do(t, s)
-			// The same three processes are still running, and the existing lease is unaffected.
+			// After the bad input, all three server processes are still running, and the existing lease is unaffected.
 			for _, n := range s.Nodes {
 				if dev.IsClosed(n.Exited) {
 					t.Fatalf("%s has exited: %s", n.Name, n.LastLog())
@@ -135,7 +136,7 @@ func testBadCommands(t *testing.T, s *testCluster) {
 	} {
 		code, out, stderr := s.cli(t, c.args...)
 		line, _, more := strings.Cut(strings.TrimSuffix(stderr, "\n"), "\n")
-		// Only an error in a config file has more lines, which show its location.
+		// An error message has one line, except that an error in a config file has more lines that show its location.
 		if code != c.want || !strings.HasPrefix(line, "seatkeeper: ") || more && c.want != cli.ExitConfig {
 			t.Errorf("seatkeeper %s: exit code %d, want %d and one line\n%s%s", strings.Join(c.args, " "), code, c.want, out, stderr)
 		}
@@ -185,11 +186,13 @@ func randomBytes(n int) []byte {
 func testGarbageOnAPIPort(t *testing.T, s *testCluster) {
 	for _, n := range s.Nodes {
 		for _, data := range [][]byte{
-			randomBytes(64 << 10), bytes.Repeat([]byte{0}, 4096), {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}, // TLS
+			// The last value on this line is the start of a TLS handshake.
+			randomBytes(64 << 10), bytes.Repeat([]byte{0}, 4096), {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3},
 			[]byte("GET / HTTP/9.9\r\n\r\n"), []byte("POST /v1/checkout HTTP/1.1\r\nHost: x\r\nContent-Length: -5\r\n\r\n"),
 			[]byte("GET / HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("y", 1<<20)),
 			append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), randomBytes(4096)...),
-			append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), 0xff, 0xff, 0xff, 4, 0, 0, 0, 0, 0), // a frame of 16 MiB
+			// This value is the HTTP/2 preface and the header of a frame that declares a length of 16 MiB.
+			append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), 0xff, 0xff, 0xff, 4, 0, 0, 0, 0, 0),
 		} {
 			sendRaw(t, "tcp", n.API, data).Close()
 		}
@@ -203,7 +206,7 @@ func testGarbageOnRaftPort(t *testing.T, s *testCluster) {
 	for _, n := range s.Nodes {
 		sendRaw(t, "tcp", n.Raft, randomBytes(64<<10)).Close()
 		sendRaw(t, "tcp", n.Raft, []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")).Close()
-		for kind := range byte(8) { // every valid message type, and some invalid ones
+		for kind := range byte(8) { // every valid Raft message type, and some invalid ones
 			sendRaw(t, "tcp", n.Raft, append([]byte{kind}, randomBytes(4096)...)).Close()
 			// These are the MessagePack headers of a map, an array, a string and a byte array, each with a declared
 			// length of 2^32-1.
@@ -220,7 +223,7 @@ func testGarbageOnGossipPort(t *testing.T, s *testCluster) {
 			sendRaw(t, "udp", n.Gossip, randomBytes(size)).Close()
 			sendRaw(t, "tcp", n.Gossip, randomBytes(size)).Close()
 		}
-		for kind := range byte(20) { // memberlist's message types and labels, not encrypted
+		for kind := range byte(20) { // unencrypted packets with each message type of the gossip library, memberlist
 			sendRaw(t, "udp", n.Gossip, append([]byte{kind}, randomBytes(60)...)).Close()
 			sendRaw(t, "tcp", n.Gossip, append([]byte{kind, 0xff, 0xff, 0xff, 0xff}, randomBytes(60)...)).Close()
 		}

@@ -38,8 +38,8 @@ func (s *testCluster) memoryMiB(t *testing.T, n *dev.Node) int {
 	return int(taken) >> 20
 }
 
-// floodMemory is the most memory, in MiB, that all floods together may cost a node. The node's limits allow 128 Raft
-// connections that have not completed the handshake, 64 gossip streams of 256 KiB, about 2,000 API connections with 50
+// floodMemory is the most memory, in MiB, that all floods of abusive traffic together may cost a node. The node's limits allow
+// 128 Raft connections that have not completed the handshake, 64 gossip streams of 256 KiB, about 2,000 API connections with 50
 // KiB of buffers and one request each, and 16 bodies of 1 MiB. The total is doubled for the garbage collector.
 const floodMemory = 256
 
@@ -56,7 +56,8 @@ func (s *testCluster) startNormalClient(t *testing.T) (stop func() (cycles int, 
 		for try := 0; ctx.Err() == nil; {
 			begun := time.Now()
 			var held pb.CheckoutResponse
-			ask := fmt.Sprintf(`{"feature":"cad","user":"quiet","host":"ws-%d"}`, cycles+try) // a lost response still holds a seat
+			// Each attempt names a new host, because a checkout whose response was lost still holds a seat.
+			ask := fmt.Sprintf(`{"feature":"cad","user":"quiet","host":"ws-%d"}`, cycles+try)
 			refusal, err := post(ctx, w.http, s.url(s.Nodes[try%3]), "/v1/checkout", ask, &held)
 			if ctx.Err() != nil {
 				return
@@ -88,7 +89,8 @@ func (s *testCluster) startNormalClient(t *testing.T) (stop func() (cycles int, 
 // gigabyte bodies, all at once. The leader's memory must stay bounded, and a normal client must still be served.
 func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
 	skipIfShort(t)
-	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 100, longTTLProfile))) // the floods use raw sockets
+	// TLS is off, because the test floods the ports through raw sockets.
+	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 100, longTTLProfile)))
 	target := s.leader(t)
 	before := s.memoryMiB(t, target)
 	stop := s.startNormalClient(t)
@@ -155,7 +157,7 @@ func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
 	if peak-before > floodMemory {
 		t.Errorf("the floods cost %d MiB, want at most %d", peak-before, floodMemory)
 	}
-	if cycles < 5 || slowest > lasted/2 { // the client must not have to wait until the floods end
+	if cycles < 5 || slowest > lasted/2 { // the normal client must be served while the abusive traffic continues
 		t.Errorf("the normal client made %d rounds in %s, the slowest took %s", cycles, lasted, slowest)
 	}
 	s.checkout(t, "cad", "after", "ws1")
@@ -254,7 +256,7 @@ func floodGRPC(addr string, n int, sent *atomic.Int64) error {
 	for i := range n {
 		body := make([]byte, 3+r.IntN(200))
 		for k := range body {
-			body[k] = 0xff // a tag that no message has
+			body[k] = 0xff // a protobuf field tag that no message has
 		}
 		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)

@@ -20,7 +20,7 @@ var (
 	openAPISeed  = flag.Int("openapi-seed", 1, "seed of the requests that schemathesis generates")
 )
 
-// The programs in tools/openapi/test use a cluster with TLS and authentication through one of its followers.
+// The programs in tools/openapi/test check the OpenAPI document against a follower of a cluster with TLS and authentication.
 func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	if *openAPITools == "" {
 		t.Skip("needs Python packages: make test-openapi runs it")
@@ -34,7 +34,7 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	follower := func() string { // the programs transfer leadership, so look up a follower each time
+	follower := func() string { // the test programs transfer leadership, so look up a follower before each one
 		s.waitForVoters(t)
 		return s.url(s.follower(t))
 	}
@@ -55,5 +55,6 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	node := follower()
 	runTool(node, s.adminToken, "schemathesis", "--config-file", filepath.Join(tests, "schemathesis.toml"),
 		"run", node+"/v1/openapi.json", "--seed", fmt.Sprint(*openAPISeed))
-	s.waitForVoters(t) // if a request had revoked the access token, the remaining requests would have tested nothing
+	// This call fails if a generated request revoked the admin token, in which case the later requests tested nothing.
+	s.waitForVoters(t)
 }

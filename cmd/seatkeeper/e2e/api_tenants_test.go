@@ -21,7 +21,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// installUmbraLicense installs a license with seats of mesh for a second tenant, umbra.
+// installUmbraLicense installs a license with seats of the feature "mesh" for a second tenant, "umbra".
 func (s *testCluster) installUmbraLicense(t *testing.T, count int) {
 	t.Helper()
 	document := dev.SampleLicense("lic-umbra", s.Vendor.Name, []dev.SampleFeature{sampleFeature("mesh", count, longTTLProfile)}, time.Now().AddDate(0, 0, -1))
@@ -128,7 +128,7 @@ func TestRequestsForUnknownTenantsDoNotBlockRealTenant(t *testing.T) {
 				case lease.NoFeature:
 					answered.Add(1)
 				case lease.Overloaded, client.NotLeader, client.Unreachable, client.UnknownOutcome:
-					turnedAway.Add(1) // a busy machine changes its leader
+					turnedAway.Add(1) // besides overload, a busy machine can cause a leader change
 				default:
 					return fmt.Errorf("a checkout for an unknown tenant: %w", err)
 				}
@@ -139,7 +139,7 @@ func TestRequestsForUnknownTenantsDoNotBlockRealTenant(t *testing.T) {
 	if err := g.Wait(); err != nil {
 		t.Error(err)
 	}
-	cycles, slowest := stop() // the real tenant's client fails the test if it is rejected
+	cycles, slowest := stop() // the licensed tenant's client fails the test if any of its requests was rejected
 	t.Logf("unknown tenants: %d served, %d rejected; the quiet client made %d rounds, the slowest took %s", answered.Load(), turnedAway.Load(), cycles, slowest)
 	if answered.Load() == 0 || cycles == 0 {
 		t.Error("nobody was served")

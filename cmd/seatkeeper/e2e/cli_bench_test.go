@@ -19,7 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// benchReport runs a benchmark as a process, which starts its own servers.
+// benchReport runs "seatkeeper bench" as a process, which starts its own servers, and returns its report.
 func benchReport(t *testing.T, args ...string) *load.Report {
 	t.Helper()
 	tmp := t.TempDir()
@@ -80,7 +80,7 @@ func TestBenchSurgeReportsEveryStyleOfAggressiveClient(t *testing.T) {
 	}
 }
 
-// smallFleet runs every phase of "bench fleet" briefly.
+// smallFleet has the flags that make every phase of "seatkeeper bench fleet" short.
 var smallFleet = []string{"--programs", "12", "--idle", "50ms", "--hold", "50ms", "--clients", "2", "--duration", "1s", "--warmup", "0",
 	"--storm-holders", "3", "--storm-callers", "3", "--storm-duration", "1s"}
 

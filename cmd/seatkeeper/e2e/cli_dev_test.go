@@ -43,7 +43,8 @@ func startDev(t *testing.T, c devCommand) (*process, dev.Ready) {
 		c.port = reservePorts(t)
 	}
 	args := append([]string{"dev", "--port", strconv.Itoa(c.port), "-o", "json"}, c.flags...)
-	others := []string{"SEATKEEPER_CACERT=another-cluster.pem", "SEATKEEPER_TOKEN=of another cluster"} // dev must ignore these
+	// "seatkeeper dev" must ignore these settings of another cluster.
+	others := []string{"SEATKEEPER_CACERT=another-cluster.pem", "SEATKEEPER_TOKEN=of another cluster"}
 	p := startProcess(t, append(others, c.env...), exec.Command(cmp.Or(c.binary, programUnderTest(t)), args...))
 	var ready dev.Ready
 	if err := json.Unmarshal([]byte(p.line()), &ready); err != nil {
@@ -180,13 +181,14 @@ func testParallelCheckouts(t *testing.T, ready dev.Ready, state string) {
 	steps.Wait()
 	runAt(ready, t, 0, "checkin", "--state", state)
 
-	runAt(ready, t, 1, "checkout", "no-such-feature", "--state", state) // opens no session
+	runAt(ready, t, 1, "checkout", "no-such-feature", "--state", state) // the failed checkout opens no session
 	runAt(ready, t, 0, "checkout", "cad", "--state", state)
 	kept, err := os.ReadFile(state)
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept = bytes.Replace(kept, []byte(`"opened": true`), []byte(`"opened": false`), 1) // as if the response had been lost
+	// Change the state file as if the response to the checkout had been lost.
+	kept = bytes.Replace(kept, []byte(`"opened": true`), []byte(`"opened": false`), 1)
 	if err := os.WriteFile(state, kept, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -333,7 +335,7 @@ func testRun(t *testing.T, ready dev.Ready) {
 		}
 	}
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1} {
-		// The shell runs its trap between two commands, so it must run short ones.
+		// The shell runs a trap only between two commands, so the loop uses short sleeps.
 		p := shell(fmt.Sprintf(`trap "echo got; exit 42" %d; echo up; while :; do sleep 0.02; done`, s))
 		if up := p.line(); up != "up" {
 			t.Fatalf("the command says %q", up)
@@ -349,7 +351,7 @@ func testRun(t *testing.T, ready dev.Ready) {
 	if st := statusAt(ready, t); inUse(st, "cad") != 0 || inUse(st, "solver") != 0 {
 		t.Errorf("after all commands exited: cad %d, solver %d in use", inUse(st, "cad"), inUse(st, "solver"))
 	}
-	// The next run takes over the session of a run that crashed, and releases the seats that it did not request.
+	// A new "seatkeeper run" takes over the session of one that crashed, and releases the seats that the new one did not request.
 	state := filepath.Join(t.TempDir(), "run")
 	start(t, env, "run", "cad,solver", "--state", state, "--", "sh", "-c", "kill -9 $PPID").exitCode()
 	runAt(ready, t, 1, "checkout", "mesh", "--state", state)
@@ -393,7 +395,7 @@ func testLicenses(t *testing.T, ready dev.Ready) {
 	if code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": ready.Addresses[0]}, "license", "apply", signed); code != 0 || !strings.Contains(stderr, "already installed") {
 		t.Errorf("the same license twice: exit code %d, stderr %q", code, stderr)
 	}
-	runAt(ready, t, 77, "license", "apply", doc) // not signed
+	runAt(ready, t, 77, "license", "apply", doc) // the license is rejected because it is not signed
 	if out := runAt(ready, t, 0, "license", "list", "more-1", "--text"); !strings.Contains(out, "feature: extra") {
 		t.Errorf("license list --text says %s", out)
 	}
@@ -527,7 +529,7 @@ func testCompletion(t *testing.T, ready dev.Ready) {
 	for typed, want := range map[string]string{
 		"run ":              "cad mesh solver :4",
 		"run cad,s":         "cad,solver :4",
-		"run cad -- ":       ":0", // the shell's default completion
+		"run cad -- ":       ":0", // no suggestions, so the shell uses its default completion
 		"checkout cad m":    "mesh :4",
 		"preview c":         "cad :4",
 		"leases --feature ": "cad mesh solver :4",
@@ -587,7 +589,7 @@ func testMetrics(t *testing.T, ready dev.Ready) {
 	}
 }
 
-// Benchmarks use development servers, so these must have the same timer slack as the systemd service. That applies to every
+// Benchmarks use development servers, so these must have the same Linux timer slack as the systemd service. That applies to every
 // thread, including the Go runtime's monitor thread.
 func TestDevServersUseSameTimerSlackAsSystemdService(t *testing.T) {
 	t.Parallel()

@@ -55,7 +55,7 @@ var runCases = []struct {
 func TestRunHoldsSeatForWholeProcessTree(t *testing.T) {
 	t.Parallel()
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
-		if signal.Ignored(s) { // under nohup or in a background job, the commands would inherit that
+		if signal.Ignored(s) { // under nohup or in a background job, child processes would inherit the ignored signal
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
@@ -92,7 +92,8 @@ func (c runCase) shell(script string, prepare ...func(*exec.Cmd)) *process {
 	for _, f := range prepare {
 		f(cmd)
 	}
-	races := filepath.Join(c.TempDir(), "race") // a detached supervisor has neither stderr nor an exit code to report them
+	// Data races are logged to files, because a detached process of "seatkeeper run" has no stderr or exit code to report them.
+	races := filepath.Join(c.TempDir(), "race")
 	p := startProcess(c.T, append(environment(c.cluster.clientEnv()), "RUN="+programUnderTest(c)+" run "+c.feature,
 		"GORACE="+os.Getenv("GORACE")+" log_path="+races), cmd)
 	c.Cleanup(func() {
@@ -198,7 +199,7 @@ func (c runCase) wantDeath(p *process, want syscall.Signal) {
 func (c runCase) holdsSeatForBackgroundProcess() {
 	p := c.run("", `sleep 600 >/dev/null 2>&1 & echo $!; until grep -q sleep /proc/$!/comm; do :; done; exit 7`)
 	program := c.program(p)
-	c.wantExit(p, 7) // also waits for the end of stderr
+	c.wantExit(p, 7) // wantExit also waits until the process's stderr is closed
 	if _, err := io.ReadAll(p.stdout); err != nil {
 		c.Fatal(err)
 	}
@@ -212,7 +213,7 @@ func (c runCase) holdsSeatForDaemon() {
 	p := c.run("", `(setsid sh -c 'echo $$; exec sleep 600 >/dev/null 2>&1' &)`)
 	program := c.program(p)
 	c.wantExit(p, 0)
-	p.signalJob(syscall.SIGKILL) // a CI runner cleans up the step's process group
+	p.signalJob(syscall.SIGKILL) // simulate a CI runner that kills the process group of a finished step
 	c.wantSeats(1)
 	_ = program.Kill()
 	c.awaitSeats(0)
@@ -239,7 +240,7 @@ func (c runCase) terminatesDescendants() {
 	c.awaitSeats(0)
 }
 
-// revoke revokes the seat. On a busy machine, the brief lease may be expired and about to be replaced, so revoke
+// revoke revokes the seat. On a busy machine, the short lease may be expired and about to be replaced, so revoke
 // repeats until "run" has noticed.
 func (c runCase) revoke(p *process) {
 	eventually(c.T, "run to lose its seat", func() error {
@@ -332,7 +333,7 @@ func (c runCase) leavesQueueAfterSIGKILL() {
 	}
 }
 
-// A later step may use the same state file while a process of an earlier step is still running.
+// A second "seatkeeper run" may reuse the state file of an earlier one whose background process is still running.
 func (c runCase) freesStateFile() {
 	flags := "--state " + filepath.Join(c.TempDir(), "state")
 	first := c.run(flags, `sleep 600 >/dev/null 2>&1 & echo $!`)
@@ -353,7 +354,8 @@ func (c runCase) nests() {
 	_ = program.Kill()
 	c.awaitSeats(0)
 
-	// SIGKILL from the outer run must not keep the inner one from releasing its seat.
+	// If one "seatkeeper run" is nested in another, SIGKILL from the outer one must not keep the inner one from releasing its
+	// seat.
 	p = c.run("--kill-after 100ms", `$RUN -- sh -c 'trap "" TERM; echo $$; exec sleep 600'; true`)
 	program = c.program(p)
 	p.signal(syscall.SIGTERM)
@@ -384,7 +386,7 @@ func (c runCase) worksAsInit() {
 func (c runCase) diesOfReceivedSignals() {
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGALRM, syscall.SIGXCPU} {
 		script := launcher
-		if s == syscall.SIGQUIT { // some shells ignore it
+		if s == syscall.SIGQUIT { // some shells ignore SIGQUIT
 			script = `echo $$; exec sleep 600`
 		}
 		p := c.run("", `ulimit -c 0; `+script)
@@ -413,7 +415,8 @@ func (c runCase) sparesHelpersOnHandledSignal() {
 	}
 }
 
-// nohup ignores SIGHUP, and a shell ignores SIGINT for a script's background jobs. The command must ignore them too.
+// nohup ignores SIGHUP, and a shell ignores SIGINT for a script's background jobs. The command that "seatkeeper run" starts must
+// keep ignoring these signals.
 func (c runCase) keepsSignalsIgnored() {
 	p := c.shell(`trap "" HUP INT; exec $RUN -- sh -c 'kill -HUP 0; kill -INT 0; echo alive'`)
 	c.wantLine(p, "alive")
@@ -442,7 +445,8 @@ func (c runCase) sharesTerminal() {
 	c.wantLine(p, "typed")
 	fmt.Fprint(keyboard, ctrlC)
 	c.wantLine(p, "int")
-	p.signal(syscall.SIGWINCH) // takes the same path as a second copy of Ctrl-C would
+	// "run" forwards SIGWINCH as it would forward SIGINT, so a duplicate of the Ctrl-C would be printed before "winch".
+	p.signal(syscall.SIGWINCH)
 	c.wantLine(p, "winch")
 	p.signal(syscall.SIGINT)
 	c.wantLine(p, "int")

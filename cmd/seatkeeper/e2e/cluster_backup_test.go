@@ -53,7 +53,7 @@ func TestBackupRestoreWithActiveClientsNeverGrantsASeatTwice(t *testing.T) {
 		t.Errorf("%d seats in use after the restore, want the one in the backup", use)
 	}
 
-	// The restored state does not have the late client's lease, but its seat must not be granted to anyone yet.
+	// The restored state lacks the lease that was granted after the backup, but its seat must not be granted to anyone yet.
 	code, _, stderr = s.cli(t, "checkout", "cad", "--user", "third")
 	if code != cli.ExitNoSeat || !strings.Contains(stderr, "restored from a backup") {
 		t.Errorf("checkout during the restore fence: %d, %s", code, stderr)
@@ -122,7 +122,8 @@ func saveAndCheckBackup(t *testing.T, s *testCluster, file string) {
 			t.Errorf("%v: %d, %s", args, code, stderr)
 		}
 	}
-	if body := s.get(t, s.Nodes[0], "/v1/snapshot"); !strings.HasPrefix(body, string(data[:8])) { // follows the redirect
+	// The request follows a redirect to the leader.
+	if body := s.get(t, s.Nodes[0], "/v1/snapshot"); !strings.HasPrefix(body, string(data[:8])) {
 		t.Errorf("GET /v1/snapshot returns %d bytes that are not a backup", len(body))
 	}
 }

@@ -40,7 +40,8 @@ func TestFiftyClientsSurviveALeaderKill(t *testing.T) {
 	c.waitForOperations(t, 1)
 	t.Logf("the first operation after the kill succeeded within %s", dev.Since(killed))
 	c.waitForOperations(t, 1000)
-	elapse(t, workloadProfile.Lifespan/lease.HeartbeatFraction+time.Second-time.Since(killed)) // all clients send a heartbeat
+	// Wait until every client has sent a heartbeat since the leader was killed.
+	elapse(t, workloadProfile.Lifespan/lease.HeartbeatFraction+time.Second-time.Since(killed))
 	close(c.stop)
 	wg.Wait()
 
@@ -63,8 +64,8 @@ func TestLeasesSurviveFullOutageLongerThanTheirTTL(t *testing.T) {
 	patient := lease.Profile{Lifespan: profile.Lifespan, Grace: longGraceProfile.Grace}
 	s := startCluster(t, withFeatures(sampleFeature("kept", 10, patient), sampleFeature("late", 10, patient), sampleFeature("silent", 10, profile)))
 
-	// The holders are programs that use the SDK, HTTP clients with active leases, an HTTP client whose lease is in its grace
-	// period, and an HTTP client that never renews.
+	// The seats are held by programs that use the SDK, HTTP clients with active leases, an HTTP client whose lease is in its
+	// grace period, and an HTTP client that never renews.
 	var apps []*client.Lease
 	for i := range 4 {
 		_, session := s.newSDKSession(t, fmt.Sprintf("app%d", i), nil, client.SessionConfig{})

@@ -31,9 +31,9 @@ func TestReplacingNodesUnderLoadLosesNoSeats(t *testing.T) {
 	most := s.trackPeakUsage(t)
 	var workers sync.WaitGroup
 	ended := make(chan struct{})
-	known := *s // the HTTP clients never learn of the new nodes
+	known := *s // the HTTP clients use this copy of the node list, so they never learn of the new nodes
 	known.Cluster = &dev.Cluster{Nodes: slices.Clone(s.Nodes)}
-	for i := range 3 { // each worker checks out and in until the replacements are done
+	for i := range 3 { // each worker checks a seat out and in until the nodes have been replaced
 		web := s.newWebSession(t, fmt.Sprintf("worker%d", i), nil)
 		web.s = &known
 		workers.Go(func() {
@@ -74,7 +74,7 @@ func TestReplacingNodesUnderLoadLosesNoSeats(t *testing.T) {
 	s.replaceVoter(t, lost, id, "node-4")
 	program.mustRenewWithProof(t)
 
-	// Moving a node to a new machine takes the same command after a graceful stop, even for the leader.
+	// The command that replaces a failed node also moves a gracefully stopped node to a new machine, even if it was the leader.
 	old := s.leader(t)
 	id = serverID(s.readAutopilotState(t), old.Name)
 	old.Signal(syscall.SIGTERM)

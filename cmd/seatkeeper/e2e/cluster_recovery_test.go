@@ -65,7 +65,8 @@ func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
 	if err := left.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the recovered node leads", func() error { // otherwise the old nodes would continue without it
+	// If the recovered node did not lead before the old nodes start, they would continue as a cluster without it.
+	eventually(t, "the recovered node leads", func() error {
 		if code, _, stderr := run(t, s.adminEnv(left), "status"); code != cli.ExitOK {
 			return errors.New(stderr)
 		}
@@ -206,7 +207,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	if code, _, stderr := recoverNode(t, left, "--yes"); code != cli.ExitError1 || !strings.Contains(stderr, "stop the server first") || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("while the server runs: %d, %s", code, stderr)
 	}
-	left.Signal(syscall.SIGSTOP) // it never resumes, so it misses everything that is committed from now on
+	left.Signal(syscall.SIGSTOP) // this node never resumes, so it misses everything that is committed from now on
 	_, late := s.newSDKSession(t, "late", nil, client.SessionConfig{})
 	lateLease := mustCheckout(t, late, "cad", 1)
 	for _, n := range others {
@@ -244,7 +245,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	if got := s.leases(t, "cad"); len(got) != 1 || got[0].Id != earlyLease.Id || got[0].FencingToken != earlyLease.FencingToken {
 		t.Errorf("the recovered node has the leases %v, want only the early one", got)
 	}
-	// The recovered state shows the seat of the lost lease as free, but the fence must block its checkout.
+	// The recovered state shows the seat of the lost lease as free, but checkouts must be refused for a time after the recovery.
 	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "third"); code != cli.ExitNoSeat || !strings.Contains(stderr, "recovered without a quorum") {
 		t.Errorf("checkout within the fence: %d, %s", code, stderr)
 	}

@@ -87,7 +87,7 @@ func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
 	p.run("tokens", func(*testing.T) { testConsoleTokens(p) })
 }
 
-// cadLicense returns a signed license for ten more seats of cad.
+// cadLicense returns a signed license for ten more seats of the feature "cad".
 func (s *testCluster) cadLicense(t *testing.T, id, tenant, dates string) string {
 	t.Helper()
 	key, err := os.ReadFile(s.Vendor.SignerFile)
@@ -116,7 +116,7 @@ func testConsoleLicense(t *testing.T, p *page, s *testCluster) {
 	p.waitForText(".drop .error", "new.lic cannot be applied")
 	for _, answer := range []func(){func() { p.checkAccessibility("dialog-licence"); p.press("Cancel") }, func() { p.confirmDialog("apply") }} {
 		p.dropFile(file)
-		p.waitForText("#apply[open] [data-label=Before]", "10 seats") // canceling the first preview must not change this
+		p.waitForText("#apply[open] [data-label=Before]", "10 seats") // a canceled preview must not add seats
 		p.waitForText("#apply[open] [data-label=After]", "20 seats, 10 until "+last.Format(time.DateOnly))
 		answer()
 	}
@@ -232,7 +232,7 @@ func testConsoleTokens(p *page) {
 		return eval[string](p, `document.getElementById('secret').value`)
 	}
 	p.open("tokens")
-	// The cluster creates the first token, but its response is lost. The retry must not create another.
+	// The cluster creates an access token, but the response is lost. The dashboard's retry must not create a second token.
 	p.script(`const send = fetch; window.fetch = (url, init) => init.method === 'POST' && url.endsWith('/v1/tokens')
 		? (window.fetch = send, send(url, init).then(() => { throw new Error('lost'); })) : send(url, init)`)
 	create("by mistake", "admin")

@@ -120,7 +120,8 @@ func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
 	})
 	p.waitForText("#link", "Live")
 	p.run("dead connections are noticed and replaced", func(t *testing.T) {
-		p.await(`Promise.all([1, 2, 3, 4, 5].map(() => fetch('/v1/queue', { cache: 'no-store', credentials: 'omit' }).then((r) => r.text()))).then(String)`) // idle ones too
+		// Open idle connections, so that the firewall cuts those as well as the connection for live updates.
+		p.await(`Promise.all([1, 2, 3, 4, 5].map(() => fetch('/v1/queue', { cache: 'no-store', credentials: 'omit' }).then((r) => r.text()))).then(String)`)
 		p.script(`const link = document.getElementById('link'), begun = Date.now(); window.states = '';
 			new MutationObserver(() => { states += link.textContent + ' after ' + (Date.now() - begun) + ' ms; '; }).observe(link, { childList: true })`)
 		wall.generation.Add(1)
@@ -168,7 +169,7 @@ func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
 	p.waitForText("#link", "No leader")
 	p.waitFor("the time since which there is no leader", `/has had no leader since \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText) && /^for \d+ s$/.test(document.getElementById('age').innerText)`)
 	p.waitFor("stale data to turn gray", `getComputedStyle(document.getElementById('main')).filter === 'grayscale(1)'`)
-	p.waitForText("tbody tr", "ann") // from the node's local state
+	p.waitForText("tbody tr", "ann") // without a leader, the lease is shown from the node's local state
 	p.screenshot("no-leader")
 	p.do(chromedp.Navigate(ui + "#overview"))
 	p.waitForText(".findings", "No leader")
@@ -208,7 +209,8 @@ func TestDashboardWorksUnderAReverseProxySubpath(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 3, longTTLProfile))) // the test enables authentication later
+	// The cluster starts without access tokens, because the test enables authentication later.
+	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 3, longTTLProfile)))
 	node := &url.URL{Scheme: "http", Host: s.Nodes[0].API}
 	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(node) },
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }}

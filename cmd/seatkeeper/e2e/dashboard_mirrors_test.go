@@ -16,7 +16,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// dailyLog returns a debug log in which a user has a seat from 9:00 to 17:00 on each of some days.
+// dailyLog returns a FlexNet debug log in which a user has a seat from 9:00 to 17:00 on each of some days.
 func dailyLog(vendor, feature, user string, first time.Time, days int) string {
 	var text strings.Builder
 	for i := range days {
@@ -26,7 +26,8 @@ func dailyLog(vendor, feature, user string, first time.Time, days int) string {
 	return text.String()
 }
 
-// A site starts with its own license, adds a mirror and imports two debug logs, and then removes the license.
+// A site starts with its own license. It adds a mirror (a copy of a third-party license server's seats), imports two FlexNet
+// debug logs, and then removes the license.
 func TestDashboardShowsMirrorsAndImportedLogs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -129,7 +130,7 @@ func testConsoleTrust(t *testing.T, p *page, s *testCluster) {
 	p.press("Trust key")
 	p.waitForText("#trust .error", "private signing key")
 	p.checkDesktopAndPhone("dialog-trust")
-	// PowerShell saves text as UTF-16.
+	// The key file is uploaded in UTF-16, because PowerShell saves text in that encoding.
 	p.script(`const chosen = new DataTransfer(); chosen.items.add(new File([Uint16Array.from('\ufeff' + %s + '\r\n', (c) => c.charCodeAt(0))], 'zeta.verifier.key'));
 		document.getElementById('key-file').files = chosen.files`, quoteJS(public))
 	p.confirmDialog("trust")

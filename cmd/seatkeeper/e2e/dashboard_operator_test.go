@@ -228,7 +228,7 @@ func testConsoleKeyboard(t *testing.T, p *page, s *testCluster, ui string) {
 	p.waitFor("the search field", `document.activeElement?.id === 'search'`)
 	p.do(chromedp.KeyEvent("kim"))
 	p.waitFor("one row", `document.querySelectorAll('tbody tr').length === 1`)
-	for range 24 { // the filters and the sortable column headers come before the button
+	for range 24 { // in the tab order, the filters and the sortable column headers come before the Revoke button
 		if eval[bool](p, `document.activeElement.matches('button.kill')`) {
 			break
 		}
@@ -258,7 +258,7 @@ func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *testCluster, ui strin
 	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "solver", Count: proto.Int32(9), User: "<b>greedy</b>", Host: "ws7"}); client.ReasonOf(err) != lease.TooManyRequested {
 		t.Fatalf("nine seats of five: %v", err)
 	}
-	// Create a queue entry and a booking, both with hostile names.
+	// Create a queue entry and a booking (seats that are set aside for a job), both with names that must be escaped.
 	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "mesh", Count: proto.Int32(2), QueueMs: 600_000, User: hostileNames[0], Host: hostileNames[1]}); client.ReasonOf(err) != "queued" {
 		t.Fatal(err)
 	}
@@ -389,7 +389,8 @@ func (s *testCluster) checkoutMany(t *testing.T, feature string, n int) {
 func TestCrossSiteRequestsCannotRevokeLeases(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 3, longTTLProfile))) // another site has no access token
+	// Authentication is off, because a request from another website would have no access token and be rejected for that reason.
+	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 3, longTTLProfile)))
 	s.checkout(t, "cad", "ann", "ws1")
 	for name, headers := range map[string][]string{
 		"a form on another site":                     {"Sec-Fetch-Site", "cross-site"},
@@ -452,7 +453,7 @@ func moveMouse(x, y float64) chromedp.Action[chromedp.Void] {
 // testConsolePlots reads values from a chart with the mouse and with the arrow keys.
 func testConsolePlots(t *testing.T, p *page, ui string) {
 	p.do(chromedp.Navigate(ui))
-	p.waitForText(".card .head", "from usage records") // the records add charts, which moves the others
+	p.waitForText(".card .head", "from usage records") // wait for the usage charts, because adding them moves the other charts
 	p.waitForText(".plot .now", "of 10, peak")
 	x := eval[float64](p, `(() => { const f = document.querySelector('.field'); f.scrollIntoView({ block: 'center' }); return f.getBoundingClientRect().right - 2; })()`)
 	y := eval[float64](p, `(() => { const r = document.querySelector('.field').getBoundingClientRect(); return r.top + r.height / 2; })()`)

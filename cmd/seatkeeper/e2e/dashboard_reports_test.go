@@ -144,7 +144,8 @@ func testRenewalPage(t *testing.T, p *page, s *testCluster) {
 		p.do(typeInto("price", price), chromedp.KeyEvent(kb.Enter))
 	}
 	p.open("renewal")
-	p.waitForCell("Pools", "Unused/#1", "Last use", "unknown") // a few seconds do not show that it is unused
+	// A few seconds of usage history are too little to show that a pool is unused.
+	p.waitForCell("Pools", "Unused/#1", "Last use", "unknown")
 	p.waitForCell("Pools", "units", "Peak", "10")
 	p.waitForCell("Pools", "cad", "True denials", "1")
 	p.waitForCell("Pools", "cam", "Recommended", "see units")
@@ -227,7 +228,7 @@ func TestDashboardMarksGapsAndSampleDataInReports(t *testing.T) {
 	p.waitForCount(`.plot a[href*="vendor=initech"]`, "hpc", 1)
 	p.waitForText(".axis", "Jan 2020")
 	p.waitForText(".axis", "Oct")
-	// The chart is 600 by 100 units, so 10 of 40 seats are at a height of 75. The middle of July is at 322.
+	// The chart is 600 by 100 units, so 10 of 40 seats are at y = 75. The middle of July, which has no data, is at x = 322.
 	p.waitFor("a line with a gap, scaled to the capacity", `((line, total) => line.isPointInStroke({ x: 100, y: 75 }) && total.getBBox().y === 0 &&
 		![75, 100].some((y) => line.isPointInStroke({ x: 322, y })))(document.querySelector('.plot .line'), document.querySelector('.plot .total'))`)
 	p.script(`HTMLAnchorElement.prototype.click = function () { window.named = this.download; }`)
@@ -317,7 +318,7 @@ func TestDashboardRequestsTheRightPeriodsAndAbortsStaleRequests(t *testing.T) {
 	}
 }
 
-// The vendor omega appears only in an imported debug log, and must still be offered in the vendor filter.
+// The vendor omega appears only in an imported FlexNet debug log, and must still be offered in the vendor filter.
 func TestDashboardShowsTheDataBehindEachRenewalRecommendation(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -21,10 +21,11 @@ func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
 	t.Parallel()
 	p := openBrowser(t)
 	cad, solver, mesh := unsharedFeature("cad", 10, longTTLProfile), unsharedFeature("solver", 5, longTTLProfile), unsharedFeature("mesh", 2, longTTLProfile)
-	cad.Version, solver.Version, mesh.Version = "2026.0", "2026.0", "1.0" // as in the sample history
+	cad.Version, solver.Version, mesh.Version = "2026.0", "2026.0", "1.0" // the versions match the sample usage history
 	s := startCluster(t, plain(), withFeatures(cad, solver, mesh))        // LoadSampleHistory does not support TLS
 	defer p.leave()
-	// Under the race detector, loading a year takes many minutes, so the test does it only for the pictures.
+	// Under the race detector, loading a year of sample history takes many minutes, so the test loads it only to save
+	// screenshots.
 	label, sample := "cad", os.Getenv("SEATKEEPER_SCREENSHOTS") != ""
 	if sample {
 		label = "Sample data"
@@ -50,7 +51,7 @@ func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
 	if code, _, stderr := s.cli(t, "kill", "--user", "analysis-07", "--yes"); code != 0 {
 		t.Fatal(stderr)
 	}
-	p.setDisplay(1400, 640, false) // wide enough for the costs of 13 months
+	p.setDisplay(1400, 640, false) // wide enough to show the costs of 13 months
 	if sample {
 		p.setTimeZone(os.Getenv("TZ"))
 	}

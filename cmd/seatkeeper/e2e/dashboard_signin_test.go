@@ -20,7 +20,7 @@ import (
 )
 
 // startProvider runs a real OpenID provider that accepts the test cluster's dashboards as redirect URLs, and returns its issuer
-// URL. The provider has no groups, so the given name serves as the group and the family name as the tenant.
+// URL. The provider has no groups, so a user's first name serves as the group and the last name as the tenant.
 func startProvider(t *testing.T, s *testCluster, otherPages ...string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "provider")
@@ -44,7 +44,7 @@ func startProvider(t *testing.T, s *testCluster, otherPages ...string) string {
 	return strings.TrimSpace(issuer)
 }
 
-// turnOnSignIn configures single sign-on (SSO) with a provider and restarts the nodes, as an operator would.
+// turnOnSignIn configures single sign-on (SSO) with an OpenID provider and restarts the nodes, as an operator would.
 func turnOnSignIn(t *testing.T, s *testCluster, issuer string) {
 	t.Helper()
 	for _, n := range s.Nodes {
@@ -88,7 +88,7 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 	p.screenshot("door-provider")
 
 	var page string
-	for _, n := range s.Nodes { // two of them forward to the leader
+	for _, n := range s.Nodes { // the two followers forward requests to the leader
 		page = s.url(n) + "/ui/#leases?search=ann"
 		p.do(chromedp.Navigate(page))
 		signIn("zoë")

@@ -23,7 +23,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// executeJSON runs some lines and decodes the agent's JSON response in their output.
+// executeJSON runs shell commands and decodes the agent's JSON response in their output.
 func (s *shell) executeJSON(lines string) (got agentResponse, keys map[string]any) {
 	s.t.Helper()
 	text := s.execute(lines)
@@ -105,7 +105,7 @@ func TestAgentQuickStartWorksAsDocumented(t *testing.T) {
 	if n := inUse(statusAt(cluster, t), "cad"); n != 0 {
 		t.Errorf("%d seats in use after the three calls", n)
 	}
-	// The page also promises that seats survive a crash of the agent, which is the shell's second job.
+	// The manual's page also promises that seats survive a crash of the agent, which is the shell's second job.
 	held, _ := sh.executeJSON(`sleep 600 & curl -s --unix-socket ` + socket + ` -d '{"feature":"cad","pid":'$!'}' http://agent/v1/checkout`)
 	two := held.onlySeat(t)
 	sh.execute("kill -9 %2; seatkeeper agent --state-dir ~/.seatkeeper-agent &")
@@ -126,7 +126,8 @@ func assertSameKeys(t *testing.T, where string, want, got any) {
 	case map[string]any:
 		got, _ := got.(map[string]any)
 		a, b := slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got))
-		b = slices.DeleteFunc(b, func(k string) bool { return k == "cluster_session_id" }) // this field is only for operators
+		// The manual's examples omit cluster_session_id, which is only for operators.
+		b = slices.DeleteFunc(b, func(k string) bool { return k == "cluster_session_id" })
 		if !slices.Equal(a, b) {
 			t.Errorf("the page shows %v in %q, but the response has %v", a, where, b)
 		}

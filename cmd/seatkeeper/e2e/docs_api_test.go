@@ -34,7 +34,7 @@ func TestAPIGuideExamplesMatchRealResponses(t *testing.T) {
 		t.Fatalf("only %d of the %d responses follow a command", len(examples), blocks)
 	}
 	// The examples use neither TLS nor access tokens.
-	s := startCluster(t, plain(), withFeatures( // the license of "seatkeeper dev"
+	s := startCluster(t, plain(), withFeatures( // these features match the license that "seatkeeper dev" installs
 		dev.SampleFeature{Name: "cad", Version: "2026.0", Count: 10, Profile: "default", Borrow: "168h"},
 		dev.SampleFeature{Name: "solver", Version: "2026.0", Count: 5, Profile: "default"},
 		dev.SampleFeature{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"}))
@@ -74,7 +74,7 @@ var variableFields = strings.Fields(`id session_id secret cluster_id cluster_key
 	raft_index term epoch applied_index fencing_token ticket log_version
 	since until created issued calendar cluster_time_ms remaining_ms renew_after_ms seat_seconds charged_seconds alarms raised signed_by`)
 
-// differences compares a response with the one that the page shows. The page can shorten a list by ending it with "…".
+// differences compares a response with the one that the API guide shows. The guide can shorten a list by ending it with "…".
 func differences(path, field string, shown, got any) (found []string) {
 	if reflect.TypeOf(shown) != reflect.TypeOf(got) {
 		return []string{fmt.Sprintf("%s: the page shows %#v, but the response has %#v", path, shown, got)}

@@ -16,8 +16,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// runPageCommands starts a development cluster as "make dev" does, and runs a page's commands in a second shell. It changes only
-// their ports and directory. It returns their output, with an extra line for each command that failed.
+// runPageCommands starts a development cluster as "make dev" does, and runs commands from the manual in a second shell. It
+// changes only their ports and directory. It returns their output, with an extra line for each command that failed.
 func runPageCommands(t *testing.T, commands string) string {
 	t.Helper()
 	for _, tool := range []string{"bash", "curl", "openssl"} {

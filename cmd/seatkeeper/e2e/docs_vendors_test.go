@@ -30,7 +30,7 @@ func TestVendorPageCommandsWorkAsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// TestVendorGuide in sdk/conformance runs this section, because it needs the native library.
+	// TestVendorGuide in sdk/conformance runs the section on Python and C, because that section needs the native library.
 	page = regexp.MustCompile(`(?s)\n## Programs in Python and C\n.*?\n## `).ReplaceAll(page, []byte("\n## "))
 	dir, port := t.TempDir(), reservePorts(t)
 	site := dev.Ready{Addresses: []string{loopback(port)}}

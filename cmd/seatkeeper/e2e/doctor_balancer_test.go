@@ -44,7 +44,7 @@ func (s *testCluster) startLoadBalancer(live *atomic.Int32) string {
 		}
 	}
 	routes := http.NewServeMux()
-	routes.Handle("POST /", upstream(true)) // gRPC
+	routes.Handle("POST /", upstream(true)) // gRPC calls are POST requests
 	routes.Handle("GET /", upstream(false))
 	server := httptest.NewUnstartedServer(routes)
 	server.EnableHTTP2, server.TLS = true, &tls.Config{Certificates: settings.Certificates, NextProtos: []string{"h2", "http/1.1"}}

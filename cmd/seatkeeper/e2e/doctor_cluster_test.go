@@ -43,7 +43,7 @@ func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 		}
 		return nil
 	})
-	// The fault is introduced only now, because a node cannot join the cluster while its Raft port is unreachable.
+	// The node's Raft port is made unreachable only after all nodes have joined, because the node could not join otherwise.
 	first.Kill()
 	editNodeConfig(t, first, func(c *config.Config) { c.Raft.Advertise = nobody })
 	if err := first.Start(); err != nil {
@@ -115,7 +115,7 @@ func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
 	var held pb.CheckoutResponse
 	mustJSON(t, out, &held)
 
-	// Check which credentials doctor and monitor require.
+	// Check which credentials the "doctor" and "monitor" commands require.
 	if code, r := clitest.RunDoctor(t, s.envWithToken("")); code != 1 || !clitest.HasFinding(r, doctor.LevelFail, "token", "requires an access token", "SEATKEEPER_TOKEN") {
 		t.Errorf("without a token: %d\n%s", code, r)
 	}

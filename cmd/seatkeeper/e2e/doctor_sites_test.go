@@ -32,8 +32,8 @@ type siteFault struct {
 	name        string
 	inject, fix string
 	doctor      string // the doctor command, if it is not "seatkeeper doctor -q"
-	finding     string // a pattern for the finding and its remedy
-	misleading  string // a pattern for advice that would mislead
+	finding     string // a pattern for the problem and the remedy that doctor must report
+	misleading  string // a pattern for misleading advice, which doctor must not give
 	alarm       string // the expected alarm in the output of "seatkeeper status"
 }
 
@@ -62,7 +62,7 @@ var removeFourthNode = onMachines("systemctl stop seatkeeper; rm -r /var/lib/sea
 	id=$(seatkeeper operator raft list-peers | grep node-4.example | grep -oE 'node-.-[0-9a-f]{8}')
 	until seatkeeper operator raft remove-peer $id; do sleep 1; done`
 
-// siteFaults are injected in order. A fault that changes the site and has no fix must come last.
+// siteFaults are injected in order. A fault that changes the test machines and has no fix must come last.
 var siteFaults = []siteFault{
 	{name: "rotation without chown", inject: `seatkeeper tls cert renew node-3 --dir pki
 		scp pki/node-3-key.pem node-3:/etc/seatkeeper/node-key.pem; scp pki/node-3.pem node-3:/etc/seatkeeper/node.pem;` + onMachines(reloadNode, 3),
@@ -114,7 +114,8 @@ var siteFaults = []siteFault{
 		finding: `WARN  clients: .*eve@laptop \(2\).*sleep`},
 }
 
-// newTmpfsSite starts a site whose disks are in memory, so that doctor does not report problems with the test machine's disk.
+// newTmpfsSite starts simulated machines whose disks are in memory, so that doctor does not report problems with the test
+// machine's disk.
 func newTmpfsSite(t *testing.T, changes ...string) *site {
 	s := newSite(t)
 	s.sh(onMachines("mount -t tmpfs -o size=20g disk /var/lib", 1, 2, 3, 4, 5))
@@ -170,7 +171,7 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 	sites := []struct {
 		name    string
 		nodes   int
-		changes []string // text replacements in the installation steps
+		changes []string // pairs of old and new text that modify the manual's installation commands
 		past    func(*site)
 	}{
 		{name: "as installed", nodes: 3},
@@ -211,8 +212,8 @@ func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
 				c.past(s)
 			}
 			s.waitUntilHealthy(c.nodes)
-			// Run doctor four times concurrently. One run knows a node by two addresses. On a busy machine, a node can
-			// lag or miss a probe, so the test retries and logs every attempt.
+			// Run doctor four times concurrently. One of the runs reaches the same node at two addresses. On a busy machine, a
+			// node can lag or miss a probe, so the test retries and logs every attempt.
 			doctors := strings.Repeat("seatkeeper doctor -q & ", 3) + strings.Replace(doctorOnNode, "node-3", "node-1", 1) + " & wait"
 			if c.nodes == 1 {
 				s.sh("SEATKEEPER_ADDR=${SEATKEEPER_ADDR%%,*}")

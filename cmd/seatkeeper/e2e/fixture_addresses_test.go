@@ -14,7 +14,8 @@ import (
 )
 
 // Tests never guess a free port. Linux delivers all of 127.0.0.0/8 to the loopback interface, so each cluster gets its own
-// addresses. Reservations are held by listeners, so that they also apply to other test processes on the machine.
+// addresses. A test reserves addresses by listening on them, so that the reservation also applies to other test processes on the
+// machine.
 //
 // All ports are below the ephemeral range, from which outgoing connections get theirs, and below the range of dev.FreePorts.
 const (

@@ -262,7 +262,7 @@ func (p *page) waitForCount(selector, text string, want int) {
 		fmt.Sprintf(`[...document.querySelectorAll(%q)].filter((e) => e.textContent.includes(%q)).length === %d`, selector, text, want))
 }
 
-// download presses the button for CSV and returns the file instead of saving it.
+// download presses "Download CSV" and returns the file's contents instead of saving it.
 func (p *page) download() string {
 	p.t.Helper()
 	p.script(`window.saved = null; URL.createObjectURL = (blob) => { window.saved = blob; return null; }`)
@@ -285,7 +285,7 @@ func (p *page) setTimeZone(name string) {
 	}
 }
 
-// print returns the number of printed pages. It saves the PDF if SEATKEEPER_SCREENSHOTS names a directory.
+// print prints the page to a PDF and returns the number of pages. It saves the PDF if SEATKEEPER_SCREENSHOTS names a directory.
 func (p *page) print(name string) int {
 	p.t.Helper()
 	pdf, err := chromedp.Run(p.ctx, chromedp.PrintToPDF())

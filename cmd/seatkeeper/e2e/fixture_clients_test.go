@@ -67,7 +67,7 @@ func (s *testCluster) clientEnv(nodes ...*dev.Node) map[string]string {
 	return s.envWithToken(s.clientToken, nodes...)
 }
 
-// envWithRole returns the environment of a client with a new access token, unless the cluster needs none.
+// envWithRole returns the environment of a client with a new access token for a role. It has no token if authentication is off.
 func (s *testCluster) envWithRole(t testing.TB, role string, nodes ...*dev.Node) map[string]string {
 	t.Helper()
 	if s.adminToken == "" {
@@ -88,7 +88,8 @@ var seatCommand = regexp.MustCompile(`^(checkout|renew|checkin|run|preview|verif
 // borrowAdministration matches the subcommands of "borrow" that are for administrators.
 var borrowAdministration = regexp.MustCompile(`^borrow (revoke|rotate) `)
 
-// envFor returns the environment for a command line. It has the client's token for seats, and the admin token for all else.
+// envFor returns the environment for a command line. Commands that get or release seats use the client's access token, and all
+// others use the admin token.
 func (s *testCluster) envFor(args []string) map[string]string {
 	line := strings.Join(args, " ") + " "
 	if seatCommand.MatchString(line) && !borrowAdministration.MatchString(line) {
@@ -153,7 +154,7 @@ func (s *testCluster) dial(t testing.TB, token string, nodes ...*dev.Node) *cli.
 	return c
 }
 
-// connect replaces the cluster's connections. Call it after the nodes or the access tokens have changed.
+// connect replaces the test's connections to the cluster. Call it after the nodes or the access tokens have changed.
 func (s *testCluster) connect(t testing.TB) {
 	t.Helper()
 	s.disconnect()

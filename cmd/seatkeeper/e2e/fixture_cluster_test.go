@@ -32,7 +32,8 @@ type testCluster struct {
 	options   clusterOptions
 	addresses *addressBlock
 
-	// pki is the directory of ca.pem and ca-key.pem. It and the access tokens are empty for a plain cluster.
+	// pki is the directory of ca.pem and ca-key.pem. It and the access tokens are empty for a cluster without TLS and
+	// authentication.
 	pki                     string
 	adminToken, clientToken string
 
@@ -80,8 +81,8 @@ func withConfig(change func(*config.Config)) clusterOption {
 	return func(o *clusterOptions) { o.changes = append(o.changes, change) }
 }
 
-// plain writes the config files without init and join, and leaves TLS and access tokens off. Use it only if the subject of the
-// test needs that.
+// plain writes the config files without "seatkeeper init" and "seatkeeper join", and leaves TLS and access tokens off. Use it
+// only if the subject of the test needs that.
 func plain() clusterOption {
 	return func(o *clusterOptions) { o.kind = kindPlain }
 }
@@ -91,7 +92,8 @@ func plainIn(dir string) clusterOption {
 	return func(o *clusterOptions) { o.kind, o.dir = kindPlain, dir }
 }
 
-// withRelease runs the binary of an earlier release as a plain cluster. The config files have only keys that all releases know.
+// withRelease runs the binary of an earlier release, without TLS and access tokens. The config files have only keys that all
+// releases know.
 func withRelease(binary string) clusterOption {
 	return func(o *clusterOptions) {
 		o.kind, o.binary = kindPlain, binary
@@ -102,8 +104,8 @@ func withRelease(binary string) clusterOption {
 	}
 }
 
-// withManualTLS writes the config files without init and join, and gives each node certificate files from "seatkeeper tls".
-// Clients need an access token and a client certificate. The helpers use the certificate of the user ann.
+// withManualTLS writes the config files without "seatkeeper init" and "seatkeeper join", and gives each node certificate files
+// from "seatkeeper tls". Clients need an access token and a client certificate. The helpers use the certificate of the user ann.
 func withManualTLS() clusterOption {
 	return func(o *clusterOptions) { o.kind = kindManualTLS }
 }
@@ -141,7 +143,7 @@ func startCluster(t testing.TB, options ...clusterOption) *testCluster {
 func (s *testCluster) newNode(name string) *dev.Node {
 	ip := s.addresses.nextIP()
 	n := &dev.Node{Name: name, Binary: s.options.binary, API: hostPort(ip, nodePort), Raft: hostPort(ip, nodePort+1), Gossip: hostPort(ip, nodePort+2)}
-	if s.options.kind == kindInit { // init and join write more files next to the config file
+	if s.options.kind == kindInit { // "seatkeeper init" and "seatkeeper join" write more files next to the config file
 		n.Dir, n.Config = filepath.Join(s.Dir, name, "data"), filepath.Join(s.Dir, name, "seatkeeper.yaml")
 	} else {
 		n.Dir, n.Config = filepath.Join(s.Dir, name), filepath.Join(s.Dir, name+".yaml")
@@ -187,7 +189,7 @@ func (s *testCluster) join(t testing.TB, n *dev.Node, joinToken string) {
 	s.setUpAndStart(t, n, "join", joinToken, "--timeout", waitTimeout.String())
 }
 
-// setUpAndStart runs init or join for a node, and starts the node. It returns the command's output.
+// setUpAndStart runs "seatkeeper init" or "seatkeeper join" for a node, and starts the node. It returns the command's output.
 func (s *testCluster) setUpAndStart(t testing.TB, n *dev.Node, args ...string) string {
 	t.Helper()
 	args = append(args, "--config", n.Config, "--data-dir", n.Dir, "--name", n.Name, "--advertise", ipOf(n), "--port", strconv.Itoa(nodePort))
@@ -198,16 +200,17 @@ func (s *testCluster) setUpAndStart(t testing.TB, n *dev.Node, args ...string) s
 		t.Fatalf("seatkeeper %s for %s: %v\n%s", args[0], n.Name, err, out)
 	}
 	s.adaptConfig(t, n, func(c *config.Config) {
-		c.Backups.Dir = filepath.Join(n.Dir, "backups") // on one machine, join would use the directory of the first node
+		// All nodes share one machine, and "seatkeeper join" would give each of them the first node's backup directory.
+		c.Backups.Dir = filepath.Join(n.Dir, "backups")
 	})
 	startNode(t, n)
 	return string(out)
 }
 
-// startByHand sets up and starts the nodes without init and join.
+// startByHand sets up and starts the nodes without "seatkeeper init" and "seatkeeper join".
 func (s *testCluster) startByHand(t testing.TB) {
 	t.Helper()
-	// This writes the cluster's name and gossip key, unless the directory already has them.
+	// NewCluster writes the cluster's name and gossip key, unless the directory already has them.
 	if _, err := dev.NewCluster(s.options.binary, s.Dir, len(s.Nodes), nodePort); err != nil {
 		t.Fatal(err)
 	}
@@ -239,12 +242,12 @@ func (s *testCluster) configureByHand(t testing.TB, n *dev.Node) {
 	})
 }
 
-// adaptConfig applies a change to a new node's config, and then the test's own changes.
+// adaptConfig applies change to a new node's config, and then the changes that the test passed to withConfig.
 func (s *testCluster) adaptConfig(t testing.TB, n *dev.Node, change func(*config.Config)) {
 	t.Helper()
 	editNodeConfig(t, n, func(c *config.Config) {
-		// The manual recommends this timeout for a busy machine. Several clusters run at once under the race detector, so the
-		// default would cause elections at random times. A single node cannot lose its leadership.
+		// The manual recommends a Raft timeout of 1s for a busy machine. Several clusters run at once under the race detector, so
+		// the default would cause elections at random times. A single node cannot lose its leadership.
 		if s.options.nodes > 1 {
 			c.Raft.Timeout = "1s"
 		}
@@ -281,7 +284,7 @@ func (s *testCluster) replaceWithNewCluster(t testing.TB) {
 	s.create(t)
 }
 
-// bootstrapACL creates the first admin token of a cluster that is not from init.
+// bootstrapACL creates the first admin token of a cluster that was not set up by "seatkeeper init".
 func (s *testCluster) bootstrapACL(t testing.TB) {
 	t.Helper()
 	eventually(t, "the first access token", func() error {
@@ -295,7 +298,7 @@ func (s *testCluster) bootstrapACL(t testing.TB) {
 	s.connect(t)
 }
 
-// waitReady waits until all nodes are voters, and the cluster uses the newest log version that they support.
+// waitReady waits until all nodes are voters, and the cluster uses the newest version of the Raft log format that they support.
 func (s *testCluster) waitReady(t testing.TB) {
 	t.Helper()
 	s.waitForVoters(t)

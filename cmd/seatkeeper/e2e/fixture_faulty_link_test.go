@@ -17,8 +17,8 @@ type faultyLink struct {
 	proxyAddrs map[string]string // the proxy's address for each node's address
 
 	mu           sync.Mutex
-	cut          bool // new connections hang
-	mute         bool // responses are dropped on all connections
+	cut          bool // if true, new connections hang
+	mute         bool // if true, responses are dropped on all connections
 	proxied      []*proxiedConn
 	stalledConns []net.Conn // connections that arrived while the link was cut
 	clientAddrs  []string   // the client's address of each connection that was proxied
@@ -147,7 +147,7 @@ func (w *faultyLink) allowNewConnections() (before int) {
 	return len(w.clientAddrs)
 }
 
-// clientAddrsAfter returns the client's addresses of the connections after the first n.
+// clientAddrsAfter returns the client-side address of each proxied connection, except for the first n connections.
 func (w *faultyLink) clientAddrsAfter(n int) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

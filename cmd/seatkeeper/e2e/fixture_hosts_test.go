@@ -19,8 +19,8 @@ import (
 
 var joinTokenText = regexp.MustCompile(`skj_\S+`)
 
-// A nodeHost simulates a machine on which init or join sets up a node. It consists of a directory and a loopback address.
-// It is only for tests whose subject is one of those commands.
+// A nodeHost simulates a machine on which "seatkeeper init" or "seatkeeper join" sets up a node. It consists of a directory and a
+// loopback address. It is only for tests whose subject is one of those commands.
 type nodeHost struct {
 	t         *testing.T
 	name, dir string
@@ -43,7 +43,7 @@ func (h *nodeHost) raftAddress() string { return hostPort(h.ip, h.port+1) }
 
 func (h *nodeHost) file(name string) string { return filepath.Join(h.dir, name) }
 
-// setupArgs appends the flags that make init or join use this host's directory, name and address.
+// setupArgs appends the flags that make "seatkeeper init" or "seatkeeper join" use this host's directory, name and address.
 func (h *nodeHost) setupArgs(args ...string) []string {
 	return append(args, "--config", h.file("seatkeeper.yaml"), "--data-dir", h.file("data"), "--name", h.name, "--advertise", h.ip, "--port", strconv.Itoa(h.port))
 }
@@ -66,7 +66,7 @@ func (h *nodeHost) wantFailure(code int, message string, args ...string) {
 	}
 }
 
-// runAsAdmin runs a command with the admin token of the host on which init ran.
+// runAsAdmin runs a command with the admin token of the host on which "seatkeeper init" ran.
 func (h *nodeHost) runAsAdmin(args ...string) string {
 	h.t.Helper()
 	return h.mustRun(append(args, "--config", h.file("admin.yaml"))...)

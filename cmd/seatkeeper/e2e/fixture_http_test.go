@@ -26,7 +26,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// tlsConfig returns the TLS configuration of a client, or nil for a plain cluster.
+// tlsConfig returns the TLS configuration of a client, or nil for a cluster without TLS.
 func (s *testCluster) tlsConfig() *tls.Config {
 	if s.options.kind == kindPlain {
 		return nil
@@ -103,7 +103,8 @@ type webSession struct {
 	user       string
 }
 
-// newWebSession generates a session that the cluster does not know yet. If dial is nil, the client connects directly over TCP.
+// newWebSession generates a session ID and secret without contacting the cluster. If dial is nil, the client connects directly
+// over TCP.
 func (s *testCluster) newWebSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error)) *webSession {
 	t.Helper()
 	minted, err := seats.OpenSession((&cli.App{}), seats.SessionFlags{})

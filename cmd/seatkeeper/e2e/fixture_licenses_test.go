@@ -55,7 +55,7 @@ func borrowableFeature(name string) dev.SampleFeature {
 	return f
 }
 
-// briefSeat is a single seat of cad that expires three seconds after its last heartbeat.
+// briefSeat is a single seat of the feature "cad" that expires three seconds after its last heartbeat.
 var briefSeat = sampleFeature("cad", 1, lease.Profile{Lifespan: 2 * time.Second, Grace: time.Second})
 
 // unsharedEntry returns a license entry for a feature that never expires and whose seats are not shared.
@@ -91,7 +91,7 @@ func (s *testCluster) signLicense(t testing.TB, features ...dev.SampleFeature) s
 func (s *testCluster) installLicense(t testing.TB, features ...dev.SampleFeature) {
 	t.Helper()
 	args := []string{"license", "apply", s.signLicense(t, features...)}
-	if s.options.kind == kindInit { // the other kinds have the key in their config files
+	if s.options.kind == kindInit { // clusters that are not set up by "seatkeeper init" have the vendor's key in their configs
 		args = append(args, "--trust", s.Vendor.VerifierKey)
 	}
 	s.mustSucceed(t, args...)

@@ -107,7 +107,7 @@ func startShell(t *testing.T, env ...string) *shell {
 	return s
 }
 
-// execute runs some lines in the shell and returns their output.
+// execute runs commands in the shell and returns their output.
 func (s *shell) execute(lines string) string {
 	s.t.Helper()
 	const mark = "<that was it>"

@@ -29,7 +29,7 @@ type process struct {
 	exited chan struct{}
 }
 
-// lockedBuffer may be read while the process writes.
+// lockedBuffer is a buffer that a test may read while a child process's output is written to it.
 type lockedBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -64,11 +64,12 @@ func environment(settings map[string]string) (env []string) {
 	return env
 }
 
-// start starts the program as a process.
+// start starts seatkeeper as a child process.
 func start(t *testing.T, env []string, args ...string) *process {
 	t.Helper()
 	cmd := exec.Command(programUnderTest(t), args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: len(args) > 0 && args[0] == "run"} // for signalJob
+	// "seatkeeper run" gets its own process group, so that signalJob can signal the whole group.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: len(args) > 0 && args[0] == "run"}
 	return startProcess(t, env, cmd)
 }
 
@@ -157,7 +158,8 @@ func mustExec(t *testing.T, args ...string) {
 	}
 }
 
-// openTerminal opens a pseudo-terminal. It returns the keyboard, and a function that makes a command the foreground job.
+// openTerminal opens a pseudo-terminal. It returns a file that simulates typing when written to, and a function that makes a
+// command the terminal's foreground job.
 func openTerminal(t *testing.T) (keyboard *os.File, attach func(*exec.Cmd)) {
 	must := func(err error) {
 		if err != nil {

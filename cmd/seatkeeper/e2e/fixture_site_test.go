@@ -29,8 +29,8 @@ const (
 // replaces DNS.
 type site struct {
 	t   *testing.T
-	dir string // mounted as /mnt in the namespaces
-	pid int    // of the process that holds the namespaces
+	dir string // the directory that the simulated machines see as /mnt
+	pid int    // the ID of the process that keeps the Linux namespaces alive
 }
 
 func newSite(t *testing.T) *site {
@@ -162,7 +162,8 @@ func containsAll(out string, texts []string) bool {
 	return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) })
 }
 
-// waitUntilHealthy waits until the cluster is healthy with the given number of voters, and checks that ann still has her seat.
+// waitUntilHealthy waits until the cluster is healthy with the given number of voters, and checks that the user ann still has the
+// seat that was checked out during the installation.
 func (s *site) waitUntilHealthy(voters int) {
 	s.t.Helper()
 	s.waitForCount("seatkeeper operator autopilot state", fmt.Sprintf("Healthy: true\nFailure Tolerance: %d\n", voters/2), 1)
@@ -178,7 +179,7 @@ func (s *site) step(name string, do func()) {
 	s.t.Logf("%s: %.1f s", name, time.Since(began).Seconds())
 }
 
-// procedurePages are the pages of the manual whose procedures the site tests follow.
+// procedurePages are the pages of the manual whose procedures the tests follow on simulated machines.
 var procedurePages = []string{
 	"operate/troubleshooting.md", "operate/membership.md", "operate/backups.md", "operate/disaster-recovery.md", "operate/upgrades.md",
 	"use/denied.md", "deploy/tls.md", "deploy/authentication.md", "deploy/install-by-hand.md",
@@ -196,12 +197,12 @@ func (s *site) section(title string) string {
 	return sectionOf(s.t, "docs/"+pages[0], title)
 }
 
-// blocks returns the shell blocks of a section.
+// blocks returns the shell code blocks in a section of the manual.
 func (s *site) blocks(title string) []string {
 	return shellBlocks(s.section(title))
 }
 
-// inlineCommand returns the first inline command of a section that begins with prefix.
+// inlineCommand returns the first inline command that begins with prefix in a section of the manual.
 func (s *site) inlineCommand(title, prefix string) string {
 	s.t.Helper()
 	codes := regexp.MustCompile("(?s)```.*?```|`[^`]*`").FindAllString(s.section(title), -1)

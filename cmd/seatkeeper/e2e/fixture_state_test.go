@@ -192,7 +192,7 @@ func (s *testCluster) trackPeakUsage(t *testing.T) (stop func() map[string]int32
 	go func() {
 		defer close(ended)
 		defer c.Close()
-		pace := time.NewTicker(5 * time.Millisecond) // a poll costs the leader a read
+		pace := time.NewTicker(5 * time.Millisecond) // limit the polling rate, because each poll is a read request to the leader
 		defer pace.Stop()
 		for {
 			st, err := s.StatusNow(ctx, c)

@@ -20,14 +20,15 @@ const (
 	workloadRenewers = 10
 	workloadChurners = 30
 	workloadSeats    = 40
-	workloadInterval = 20 * time.Millisecond // between two operations of one client
+	workloadInterval = 20 * time.Millisecond // the time between two operations of one client
 )
 
-// workloadProfile outlasts even the slowest election on a busy machine. Other tests check that waiting loses no seats.
+// workloadProfile makes a lease outlast even the slowest election on a busy machine. Other tests check that waiting for a leader
+// loses no seats.
 var workloadProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 24 * time.Second}
 
-// allowedDenials are the only errors that a client may see during a leader failover. Both mean that no seat is free for it. The
-// SDK must handle leader changes, unknown outcomes and overload by itself.
+// allowedDenials are the only errors that a client may see during a leader failover. Both mean that no seat is free for that
+// client. The SDK must handle leader changes, unknown outcomes and overload by itself.
 var allowedDenials = map[lease.Reason]bool{lease.NoSeats: true, lease.ReservedForOthers: true}
 
 // A workload is a group of concurrent clients that detects whether a seat is granted twice. Each client records its seat numbers

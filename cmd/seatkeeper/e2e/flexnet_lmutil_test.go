@@ -137,7 +137,8 @@ func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
 	if n := s.inUse(t, "van"); n != 0 {
 		t.Errorf("%d seats of van in use after the return", n)
 	}
-	for flag, want := range map[string]int{"-f": 256 - 18, "-i": 256 - 18, "-S": 256 - 97} { // an unknown name is an error
+	// An unknown feature or vendor name is an error. The exit code is FlexNet's negative error number, modulo 256.
+	for flag, want := range map[string]int{"-f": 256 - 18, "-i": 256 - 18, "-S": 256 - 97} {
 		if code, out, _ := s.cli(t, "lmutil", "lmstat", flag, "nosuch", "-c", flexNetServerList(s)); code != want || !strings.Contains(out, "lmstat: nosuch: ") {
 			t.Errorf("lmstat %s with an unknown name: %d %s", flag, code, out)
 		}

@@ -23,7 +23,8 @@ import (
 func TestFlexNetFilesAndMonitoringScriptsWorkAfterMigration(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	// A search path names two clusters, which cannot share a CA and an access token.
+	// TLS and authentication are off, because the test lists two clusters in one license search path, and two clusters cannot
+	// share a CA and an access token.
 	s := startCluster(t, plain(), withFeatures(unsharedFeature("units", 100, lease.DefaultProfile)))
 	installUncountedAndExpired(t, s)
 	s.applyLicenseFile(t, s.signFeatures(t, "tokens", "feature: ansa\nversion: 9\ncount: uncounted\ntokens: 30 of units\nexpiry: never\nserial: t1\n"))

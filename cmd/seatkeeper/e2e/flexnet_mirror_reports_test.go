@@ -20,7 +20,7 @@ import (
 
 var sitesBinary = flag.String("sites-binary", "", "the seatkeeper binary for the tests of mirrored sites, such as that of a release")
 
-// These values of mirrorStep.code match several exit codes.
+// As the expected exit code of a mirrorStep, anyFailure matches every failure, and anyExitCode matches every exit code.
 const anyFailure, anyExitCode = -1, -2
 
 // A mirrorStep is a command that is repeated until it has the expected exit code and its output matches a pattern.
@@ -38,7 +38,7 @@ func lmstatUsersLine(feature string, total, inUse int) string {
 	return fmt.Sprintf("Users of %s:  (Total of %d licenses issued;  Total of %d licenses in use)", feature, total, inUse)
 }
 
-// withSitesBinary makes a cluster run the binary that -sites-binary names, if there is one.
+// withSitesBinary makes a cluster run the binary that the test flag -sites-binary names, if that flag is set.
 func withSitesBinary() clusterOption {
 	if *sitesBinary == "" {
 		return func(*clusterOptions) {}
@@ -46,7 +46,7 @@ func withSitesBinary() clusterOption {
 	return withRelease(*sitesBinary)
 }
 
-// replaceReport replaces a file atomically, so that a mirror never reads a part of it.
+// replaceReport replaces a license server's report file atomically, so that "seatkeeper mirror" never reads a partial report.
 func replaceReport(t *testing.T, name, text string) {
 	t.Helper()
 	if err := os.Rename(writeTempFile(t, "next.txt", text), name); err != nil {
@@ -76,7 +76,7 @@ func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
 	for name, c := range map[string]struct {
 		report, config string
 		steps          []mirrorStep
-		// If nextReport is set, it replaces the report after the steps, and nextSteps follow.
+		// If nextReport is set, it replaces the lmstat report after steps have run, and then nextSteps run.
 		nextReport string
 		nextSteps  []mirrorStep
 	}{
@@ -148,7 +148,7 @@ func TestMirrorWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
 	report := writeTempFile(t, "report.txt", steady.String())
 	startProcess(t, environment(s.envWithRole(t, "mirror")), exec.Command(binary, "mirror", "--config", writeTempFile(t, "mirror.yaml",
 		fmt.Sprintf("mirror: {name: old, format: list, command: [cat, %q], key: %q, every: 1s, headroom_percent: 4}", report, s.Vendor.SignerFile))))
-	// change reports one more user, and returns the audit log once it names that user.
+	// change puts a new user into the third-party license server's report, and returns the audit log once it names that user.
 	change := func(user string, seats int) (log string) {
 		replaceReport(t, report, fmt.Sprintf("%stotal busy 50\n%s ws busy %d\n", &steady, user, seats))
 		eventually(t, user+" in the audit log", func() error {
@@ -160,8 +160,9 @@ func TestMirrorWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
 		return log
 	}
 	change("bob", 1)
-	loaded := change("dan", 2) // a later report, so the first one has been audited completely
-	// The limit applies to each record, because the number of records depends on how long the test takes.
+	loaded := change("dan", 2) // once this second report is in the audit log, all records of the first one are there
+	// The size limit applies to each audit record and not to their total, because the number of records depends on how long the
+	// test takes.
 	const maxRecord = 2048
 	for record := range strings.Lines(change("eve", 3)[len(loaded):]) {
 		if len(record) > maxRecord || strings.Contains(record, "steady") {
@@ -170,7 +171,7 @@ func TestMirrorWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
 	}
 }
 
-// run checks the step once.
+// run runs the step's command once, and checks its exit code and output.
 func (s mirrorStep) run(binary string, env []string) error {
 	cmd := exec.Command(binary, strings.Fields(s.command)...)
 	cmd.Env = append(dev.WithoutSettings(os.Environ()), env...)

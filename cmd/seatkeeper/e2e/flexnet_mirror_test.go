@@ -19,7 +19,7 @@ type lmstatFile struct {
 	total int
 }
 
-// setHolders replaces the holders, each of which is "user host".
+// setHolders rewrites the lmstat output with the given seat holders, each in the form "user host".
 func (f lmstatFile) setHolders(holders ...string) {
 	text := fmt.Sprintf("Users of flow:  (Total of %d licenses issued;  Total of %d licenses in use)\n", f.total, len(holders))
 	for _, h := range holders {

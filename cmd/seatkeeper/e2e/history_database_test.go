@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	_ "modernc.org/sqlite" // the driver of the SQL tool that reads the copy
+	_ "modernc.org/sqlite" // the driver with which the test reads the exported usage database
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
@@ -25,7 +25,8 @@ import (
 func TestSampleHistoryIsLoadedOnceAndMatchesItsSQLiteExport(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	// Under the race detector, SQLite would take many minutes to store and summarize a year.
+	// Under the race detector, SQLite would take many minutes to store and summarize a year of usage, so the test builds a binary
+	// without the detector.
 	binary := filepath.Join(t.TempDir(), "seatkeeper")
 	goBuild(t, "..", "-o", binary, ".")
 	command := devCommand{binary: binary, port: reservePorts(t), flags: []string{"--sample-history", "--nodes", "1", "--data-dir", t.TempDir()}}
@@ -53,7 +54,8 @@ func TestSampleHistoryIsLoadedOnceAndMatchesItsSQLiteExport(t *testing.T) {
 	}
 	defer db.Close()
 	for _, x := range before.Sums {
-		if x.Feature != "solver" && x.Feature != "units" { // a feature with many denials, and a token pool
+		// Check only solver, which has many denials, and units, a pool of license tokens.
+		if x.Feature != "solver" && x.Feature != "units" {
 			continue
 		}
 		for query, want := range map[string]float64{

@@ -28,20 +28,20 @@ var historyProfile = lease.Profile{Lifespan: 30 * time.Minute, Grace: time.Minut
 
 var historyFeatures = []dev.SampleFeature{unsharedFeature("cad", 4, historyProfile), unsharedFeature("solver", 1, historyProfile)}
 
-// A historyTest is a cluster together with the periods in which the test has used it.
+// A historyTest is a test cluster together with the periods in which the test has generated usage history.
 type historyTest struct {
 	*testCluster
 	periods []*closedPeriod
 	denied  int // how many users have been denied
 }
 
-// closedPeriod is a finished period in which the test knows every checkout, together with the reports taken at its end.
+// closedPeriod is a finished period in which the test knows every checkout, together with the usage reports taken at its end.
 type closedPeriod struct {
 	from, to time.Time
 	reports  *historyReports
 }
 
-// newHistoryTest starts a cluster with the features and the groups that recordPeriod uses.
+// newHistoryTest starts a cluster with the features and the user groups that recordPeriod uses.
 func newHistoryTest(t *testing.T, options ...clusterOption) *historyTest {
 	t.Helper()
 	h := &historyTest{testCluster: startCluster(t, append(options, withFrequentSnapshots(), withFeatures(historyFeatures...))...)}
@@ -130,7 +130,7 @@ func (h *historyTest) release(t *testing.T, seat heldSeat) [2]time.Time {
 	return [2]time.Time{before, time.Now()}
 }
 
-// assertStillHeld checks that seat is active and is the only lease of solver.
+// assertStillHeld checks that seat is active and is the only lease of the feature "solver".
 func (h *historyTest) assertStillHeld(t *testing.T, seat heldSeat) {
 	t.Helper()
 	if got := h.leases(t, "solver"); len(got) != 1 || got[0].Id != seat.id || got[0].State != "active" {
@@ -147,7 +147,7 @@ func parseTime(t *testing.T, text string) time.Time {
 	return at
 }
 
-// date returns the cluster's date.
+// date returns the current date and time according to the cluster.
 func (h *historyTest) date(t *testing.T) (now time.Time) {
 	t.Helper()
 	eventually(t, "the cluster's date", func() error {
@@ -160,7 +160,7 @@ func (h *historyTest) date(t *testing.T) (now time.Time) {
 	return now
 }
 
-// nextSecond waits until the cluster's date has passed a full second, and returns that second.
+// nextSecond waits until the cluster's clock reaches the next whole second, and returns that time.
 func (h *historyTest) nextSecond(t *testing.T) time.Time {
 	t.Helper()
 	next := h.date(t).Truncate(time.Second).Add(time.Second)
@@ -173,7 +173,7 @@ func (h *historyTest) nextSecond(t *testing.T) time.Time {
 	return next
 }
 
-// writeEntry adds a log entry that leaves no record in the history.
+// writeEntry adds a Raft log entry that leaves no record in the usage history.
 func (h *historyTest) writeEntry(t *testing.T) {
 	_, _ = h.conn.Seats.Renew(t.Context(), &pb.RenewRequest{SessionId: strings.Repeat("0", 31) + "1", SessionSecret: "none"})
 }
@@ -197,7 +197,7 @@ func awaitSnapshots(t *testing.T, index uint64, nodes []*dev.Node, write func())
 	}
 }
 
-// useAllSeats checks out all four seats of cad, causes denials for two more users, and checks the seats in again.
+// useAllSeats checks out all four seats of the feature "cad", causes denials for two more users, and checks the seats in again.
 func (h *historyTest) useAllSeats(t *testing.T) (used []heldSeat, denied []string) {
 	t.Helper()
 	used = []heldSeat{h.hold(t, "ann", "cad", 2), h.hold(t, "bob", "cad", 1), h.hold(t, "cy", "cad", 1)}
@@ -267,7 +267,7 @@ func (h *historyTest) recordPeriod(t *testing.T, kept int32) *closedPeriod {
 	return p
 }
 
-// checkSum checks one row of sums against the leases that it should include. An absent row counts as zero.
+// checkSum checks one row of a usage summary against the leases that it should include. An absent row counts as zero.
 func checkSum(t *testing.T, sums *pb.UsageSumsResponse, feature, key string, checkouts uint32, leases ...heldSeat) {
 	t.Helper()
 	var got *pb.UsageSum
@@ -283,7 +283,7 @@ func checkSum(t *testing.T, sums *pb.UsageSumsResponse, feature, key string, che
 	}
 }
 
-// historyReports is one node's reports on one period.
+// historyReports has one node's usage, denial, concurrency and renewal reports for one period.
 type historyReports struct {
 	usage           *pb.UsageResponse
 	byUser, byGroup *pb.UsageSumsResponse
@@ -302,7 +302,7 @@ func (r *historyReports) all() []coveredReport {
 	return []coveredReport{r.usage, r.byUser, r.byGroup, r.denials, r.concurrency, r.renewal}
 }
 
-// gaps returns the periods that any of the reports lacks.
+// gaps returns the periods for which any of the reports has no usage history.
 func (r *historyReports) gaps() (gaps []*pb.HistoryGap) {
 	for _, report := range r.all() {
 		gaps = append(gaps, missingIn(report)...)
@@ -323,7 +323,7 @@ func (r *historyReports) differFrom(want *historyReports) error {
 	return nil
 }
 
-// reportsOf asks one node for its reports.
+// reportsOf asks one node for its usage history reports from start to end.
 func (h *historyTest) reportsOf(t *testing.T, n *dev.Node, start, end time.Time) (*historyReports, error) {
 	t.Helper()
 	c := h.dial(t, h.adminToken, n)
@@ -342,8 +342,8 @@ func (h *historyTest) reportsOf(t *testing.T, n *dev.Node, start, end time.Time)
 	return &r, errors.Join(errs[:]...)
 }
 
-// checkUnchanged waits until every node reports on each closed period exactly as the leader did at the time, and until
-// all nodes agree on the whole time since the first period. It returns the reports on that whole time.
+// checkUnchanged waits until every node reports on each recorded period exactly as the leader did when that period ended, and
+// until all nodes agree on the whole time since the first period. It returns the reports on that whole time.
 func (h *historyTest) checkUnchanged(t *testing.T) (whole *historyReports) {
 	t.Helper()
 	for _, n := range h.Nodes {
@@ -376,7 +376,7 @@ func (h *historyTest) checkUnchanged(t *testing.T) (whole *historyReports) {
 	return whole
 }
 
-// checkComplete is like checkUnchanged, and also waits until no report lacks any period.
+// checkComplete is like checkUnchanged, and also waits until no report has a gap in its usage history.
 func (h *historyTest) checkComplete(t *testing.T) (whole *historyReports) {
 	t.Helper()
 	eventually(t, "reports without gaps", func() error {

@@ -59,7 +59,7 @@ func (h *historyTest) missManyEntries(t *testing.T) {
 	down := h.followers(t)[0]
 	down.Kill()
 	h.recordPeriod(t, 1)
-	// A node keeps 64 MiB of its log at most, which large entries reach much sooner than small ones.
+	// A node keeps at most 64 MiB of its Raft log. The test writes large entries to reach that limit sooner.
 	const names, nameBytes = 512, 128
 	group := &pb.PolicyGroup{Name: "padding"}
 	for i := range names {
@@ -120,7 +120,7 @@ func (h *historyTest) damageDatabase(t *testing.T, part func(size int64) (from, 
 	h.awaitHistoryAlarm(t, n, false)
 }
 
-// fillHistoryDisk moves a node's history to a small file system, and keeps that file system full for one period.
+// fillHistoryDisk moves a node's usage history to a small file system, and keeps that file system full while usage is generated.
 func (h *historyTest) fillHistoryDisk(t *testing.T) {
 	const size = 16 << 20
 	n := h.followers(t)[0]
@@ -166,7 +166,7 @@ func (h *historyTest) replaceEveryNode(t *testing.T) {
 	}
 }
 
-// recoverAfterKill kills all nodes right after a check-in, whose record is probably still in memory.
+// recoverAfterKill kills all nodes right after a check-in, whose usage record is probably not on disk yet.
 func (h *historyTest) recoverAfterKill(t *testing.T, kept heldSeat) {
 	left, lost := h.leader(t), h.followers(t)
 	h.recordPeriod(t, 1)
@@ -193,7 +193,7 @@ func (h *historyTest) recoverAfterKill(t *testing.T, kept heldSeat) {
 	}
 }
 
-// destroyHistory overwrites the databases of running nodes, and waits until the nodes have replaced them.
+// destroyHistory overwrites the usage history databases of running nodes, and waits until the nodes have replaced those files.
 func (h *historyTest) destroyHistory(t *testing.T, nodes ...*dev.Node) {
 	t.Helper()
 	files := map[*dev.Node]string{}
@@ -228,13 +228,14 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 			h.checkComplete(t)
 			last := h.followers(t)[0]
 			others := slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == last })
-			// The other nodes fetch the history from the last one, so they know what it has.
+			// The other nodes lose their usage history and fetch it from the one intact node, so they learn which periods that
+			// node has.
 			h.destroyHistory(t, others...)
 			h.checkComplete(t)
 			id := serverID(h.readAutopilotState(t), last.Name)
 			stopNode(last)
 			h.destroyHistory(t, others...)
-			if command == "remove-peer" { // the nodes must remember this across a restart
+			if command == "remove-peer" { // even after a restart, the nodes must know that the stopped node has the last copy
 				for _, n := range others {
 					stopNode(n)
 					startNode(t, n)

@@ -22,7 +22,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The commands are given only a follower's address.
+// The test gives "snapshot save" and "snapshot restore" only a follower's address.
 func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -61,14 +61,14 @@ func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 	h.recordPeriod(t, 1)
 	ended := h.release(t, kept)
 	h.recordPeriod(t, 0)
-	restore() // the lease in the backup has ended by now
+	restore() // the lease that is active in the backup was checked in before this restore
 	whole = h.checkUnchanged(t)
 	if len(whole.usage.Records) != 3*len(h.periods)+1 {
 		t.Errorf("want 3 records for each of %d periods and one for the lease in the backup, got %v", len(h.periods), whole.usage.Records)
 	}
-	// The lease's seat time counts until its check-in, except during the missing period.
+	// The restored lease counts as usage until its check-in, except during the gap between the backup and the restore.
 	gap := missingIn(whole.byUser)[0]
-	second := func(text string) [2]time.Time { // the report rounds the ends of a gap
+	second := func(text string) [2]time.Time { // the report rounds the start and end times of a gap, so allow a second either way
 		return [2]time.Time{parseTime(t, text).Add(-time.Second), parseTime(t, text).Add(time.Second)}
 	}
 	checkSum(t, whole.byUser, "solver", "keeper", 0, heldSeat{count: 1, began: [2]time.Time{first.from, first.from}, ended: second(gap.From)},
@@ -102,8 +102,8 @@ func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
 	h.checkUnchanged(t)
 }
 
-// addPastDays gives the cluster a history in which ann used cad for an hour on each of some days before it started.
-// These records never pass through the log.
+// addPastDays gives the cluster a history in which ann used cad for an hour on each of several days before the cluster started.
+// These records never pass through the Raft log.
 func (h *historyTest) addPastDays(t *testing.T, days int) *closedPeriod {
 	t.Helper()
 	until := h.nextSecond(t)
@@ -154,7 +154,8 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const days = 4
-	h := newHistoryTest(t, withNodes(1), withConfig(func(c *config.Config) { c.Backups.Dir = "" })) // the test counts the backups
+	// Scheduled backups are off at first, because the test counts the backups that are written.
+	h := newHistoryTest(t, withNodes(1), withConfig(func(c *config.Config) { c.Backups.Dir = "" }))
 	past := h.addPastDays(t, days)
 	h.recordPeriod(t, 0)
 
@@ -180,7 +181,8 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 	restartWith(dir)
 	first := awaitBackup(1)
 	dayFiles := glob("history/*")
-	if len(dayFiles) < days-1 { // yesterday is summarized only an hour after midnight
+	// Yesterday's history file may be missing, because a day is not summarized until an hour after it ends.
+	if len(dayFiles) < days-1 {
 		t.Fatalf("day files: %v, want one for each of %d days", dayFiles, days)
 	}
 	unused := filepath.Join(dir, "history", "2001-01-01-0000000000000000.history")
@@ -189,7 +191,7 @@ func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
 	for _, name := range append(dayFiles, unused) {
 		err = errors.Join(err, os.Chtimes(name, old, old))
 	}
-	// The schedule follows the names of the files, so the next backup is due once the first one looks old.
+	// The backup schedule uses the times in the file names, so giving the first backup an old name makes the next one due.
 	if err := errors.Join(err, os.Rename(first, filepath.Join(dir, "seatkeeper-20010101T000000Z.snap"))); err != nil {
 		t.Fatal(err)
 	}

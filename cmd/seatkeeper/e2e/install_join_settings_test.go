@@ -90,7 +90,7 @@ acl:`, first.file("data/audit.log"), command, template, first.apiAddress(), firs
 	first.runAsAdmin("operator", "raft", "transfer-leader", "node-2")
 	first.kill()
 	second.waitForBackup()
-	first.waitForFinding("the newest backup is") // admin.yaml names only the node that is down
+	first.waitForFinding("the newest backup is") // doctor must work although admin.yaml names only the node that is down
 }
 
 func TestRestoreWarnsIfBackupHasDifferentCA(t *testing.T) {

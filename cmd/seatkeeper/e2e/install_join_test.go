@@ -78,7 +78,7 @@ func TestJoinRefusesBadTokens(t *testing.T) {
 	}
 	second.wantFailure(cli.ExitError1, "with the same CA", second.setupArgs("join", joinTokenText.FindString(twin.mustRun(twin.setupArgs("init")...)))...)
 
-	// A new cluster that restores the backup keeps its CA, and does not get the join tokens.
+	// A new cluster that restores another cluster's backup keeps its own CA, and does not get the join tokens from the backup.
 	stranger.start()
 	stranger.waitForTolerance(0)
 	first.kill()
@@ -89,7 +89,8 @@ func TestJoinRefusesBadTokens(t *testing.T) {
 	}
 }
 
-// The test runs init and join repeatedly, and kills each run as soon as it has written one more of its files.
+// The test runs "seatkeeper init" and "seatkeeper join" repeatedly, and kills each run as soon as it has written one more of its
+// files.
 func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -108,7 +109,8 @@ func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 			p.exitCode()
 		}
 	}
-	// The last step, which renames the config file, is too short to interrupt, so the test undoes it instead.
+	// The last step of "init" and "join", which renames the config file, is too short to interrupt, so the test undoes it
+	// instead.
 	undoLastStep := func(h *nodeHost) {
 		if err := os.Rename(h.file("seatkeeper.yaml"), h.file("seatkeeper.yaml.new")); err != nil {
 			t.Fatal(err)
@@ -139,7 +141,7 @@ func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 	}
 	first.waitForTolerance(1)
 
-	// The configs of the other two nodes name only the first one.
+	// The configs of the two joined nodes name only the first node, so they must save the gossip addresses of all nodes.
 	for _, h := range hosts[1:] {
 		eventually(t, "the addresses to be saved", func() error {
 			if saved, _ := os.ReadFile(h.file("data/gossip-addresses")); strings.Count(string(saved), "node-") != 3 {
@@ -169,7 +171,7 @@ func TestCertificatesRenewUnderLoad(t *testing.T) {
 	first := hosts[0]
 	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
 	first.replaceInConfig("  peer_name:", fmt.Sprintf("  cert_lifetime: %v\n  peer_name:", *certLifetime))
-	first.replaceInConfig("  timeout: ", "  timeout: 1s # ") // a busy machine must not cause elections
+	first.replaceInConfig("  timeout: ", "  timeout: 1s # ") // a longer Raft timeout prevents elections on a busy machine
 	first.start()
 	addresses := "https://" + first.apiAddress()
 	for _, h := range hosts[1:] {
@@ -227,7 +229,7 @@ func TestCertificatesRenewUnderLoad(t *testing.T) {
 	hosts[2].kill()
 	elapse(t, *certLifetime+time.Second)
 	hosts[1].start()
-	hosts[1].certificate() // without a quorum
+	hosts[1].certificate() // the restarted node must get a valid certificate even without a quorum
 	first.server.signal(syscall.SIGCONT)
 	hosts[2].start()
 	first.waitForTolerance(1)

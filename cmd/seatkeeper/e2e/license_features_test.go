@@ -129,8 +129,9 @@ func signerFile(t *testing.T) string {
 	return file
 }
 
-// Listing the leases of a license token pool or a suite can include the leases of other features that draw from it. Revoking by
-// feature never includes those leases, and neither does the listing that older clients use to choose what they revoke.
+// Listing the leases of a license token pool or a suite can include the leases of other features that use its tokens or seats.
+// Revoking by feature never includes those leases, and neither does the list of leases that older clients request to choose what
+// they revoke.
 func TestPoolListingIncludesLeasesThatDrawFromIt(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -38,7 +38,7 @@ type licensee struct {
 	reachable          *dev.Node
 	programEnv         map[string]string
 	licenseRequestFile string
-	releasedPrograms   map[string]string // the path of a program, by the commit of its SDK
+	releasedPrograms   map[string]string // maps the commit of a released SDK to the path of a program built with it
 }
 
 func newLicensee(t *testing.T, trustedKeys ...string) *licensee {
@@ -57,7 +57,7 @@ func newLicensee(t *testing.T, trustedKeys ...string) *licensee {
 }
 
 // sign signs a license and returns the name of its file. The license is bound to the cluster unless its ID is "trial". The text
-// argument follows the required lines of the header.
+// argument is appended to the license's required header lines.
 func (c *licensee) sign(id string, day int, text string, keys ...keyPair) string {
 	c.t.Helper()
 	vendor, _ := license.VendorOf(keys[0].public)
@@ -127,13 +127,13 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	}
 	entry := func(serial, variant string, count int, expiry, more string) string {
 		if variant != "trial" {
-			more += "\nborrow: 168h" // with this term, the paid pool sorts after the trial's pool
+			more += "\nborrow: 168h" // the borrow setting makes the pool of paid seats sort after the pool of trial seats
 		}
 		return fmt.Sprintf("\nfeature: draw\nversion: 1.0\ncount: %d\nexpiry: %s\nserial: %s\nshare: none\nvariant: %s\nend-at-expiry: yes\n%s", count, expiry, serial, variant, more)
 	}
 	pro, bound := client.WithVariant("pro"), client.WithConfig(client.Config{RequireBound: true})
 
-	// A second vendor sells a feature of the same name.
+	// A second vendor, zeta, sells a feature with the same name as the vendor acme's feature.
 	c.apply(0, c.sign("zeta-1", 1, entry("z", "pro", 1, "never", "linger: 30m"), zeta))
 	c.wantCheckout("not_genuine", acme)
 	if free, _ := runExpecting(t, 0, c.adminEnv(), "free", "draw"); free != "1\n" {
@@ -160,7 +160,7 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	runExpecting(t, 0, c.adminEnv(), "license", "remove", "trial")
 	waitForLicenseExpired(t, trial)
 
-	// The customer adds a seat, and later renews all seats in one file.
+	// The customer adds a seat, and later renews all seats with one license file.
 	addition := c.sign("addition", 3, entry("a", "pro", 1, "2099-06-30", ""), acme)
 	c.apply(0, addition)
 	third, err := c.checkout(acme, pro)
@@ -178,7 +178,8 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	c.apply(0, purchase, "replaces a newer one", "superseded entries of addition")
 	c.apply(0, renewal)
 
-	// A downgrade that is marked as final revokes the lease that it no longer covers, and cannot be undone.
+	// A license with fewer seats and "final: yes" revokes the lease that it no longer covers. Earlier licenses cannot be applied
+	// again.
 	downgrade := "final: yes\n" + entry("o", "pro", 2, "2100-06-30", "supersedes: draw")
 	c.apply(0, c.sign("order", 5, downgrade, acme))
 	waitForLicenseExpired(t, third)
@@ -189,7 +190,8 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	c.apply(cli.ExitNotAllowed, renewal, "final")
 	c.apply(cli.ExitNotAllowed, addition, "final")
 
-	// The vendor rotates its key. The customer's configuration stays the same, and the seats count once.
+	// The vendor rotates its key and signs the license with both keys. The customer's configuration needs no change, and the
+	// seats are not doubled.
 	c.wantCheckout("not_genuine", rotated)
 	runExpecting(t, 0, c.adminEnv(), "license", "apply", c.sign("order", 5, downgrade, acme, rotated))
 	c.wantReleasedCheckouts("order", acme)
@@ -197,7 +199,7 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	c.wantCheckout("order", rotated)
 	c.wantCheckout("no_seats", acme)
 
-	// The vendor revokes the license. A restart of all nodes does not make the cluster forget that.
+	// The vendor revokes the license. A restart of all nodes does not make the cluster forget the revocation.
 	c.apply(0, c.sign("order", 6, "final: yes\nrevoked: yes", acme, rotated), "revoked by acme on 2026-01-06")
 	waitForLicenseExpired(t, running)
 	if err := other.Session().Renew(t.Context()); err != nil || !other.Valid() {

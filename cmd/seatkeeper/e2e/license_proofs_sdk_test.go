@@ -24,7 +24,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// startProvingNode starts a cluster of one node, and waits until it has the key with which it signs proofs.
+// startProvingNode starts a cluster of one node, and waits until the node has the key with which it proves to programs that their
+// seats are genuine.
 func startProvingNode(t *testing.T, options ...clusterOption) *testCluster {
 	t.Helper()
 	s := startCluster(t, append(options, withNodes(1))...)
@@ -39,7 +40,7 @@ func (s *testCluster) vendorClientConfig(t *testing.T) client.Config {
 	return cfg
 }
 
-// runProgramOnce checks out a seat of cad and checks it in, as a program would whose address list has the given clusters.
+// runProgramOnce checks a seat of "cad" out and in, as a program that has the given clusters in its address list.
 func runProgramOnce(t *testing.T, cfg client.Config, session client.SessionConfig, sites ...*testCluster) error {
 	cfg.Addresses, session.BorrowFolder = nil, cmp.Or(session.BorrowFolder, t.TempDir())
 	for _, s := range sites {
@@ -52,7 +53,7 @@ func runProgramOnce(t *testing.T, cfg client.Config, session client.SessionConfi
 	return lic.CheckIn(t.Context())
 }
 
-// postWithNonce sends the agent a request for this process, with a new nonce for the proof.
+// postWithNonce sends the agent a request for this process, with a new nonce for the cluster's signed proof of a genuine seat.
 func (a *agentProcess) postWithNonce(t *testing.T, path, fields string) (body []byte, nonce string) {
 	t.Helper()
 	nonce = proof.NewNonce()
@@ -67,7 +68,7 @@ func (a *agentProcess) postWithNonce(t *testing.T, path, fields string) (body []
 	return body, nonce
 }
 
-// A program has one CA and one access token, so the tests that give it two clusters use plain ones.
+// A program has one CA and one access token, so tests that give a program two clusters turn TLS and authentication off.
 
 // A customer has created a key in the vendor's name and made a cluster trust it. Programs must reject that cluster's seats
 // online, offline and through the agent. The same steps must succeed on a cluster with the vendor's real license.
@@ -192,7 +193,8 @@ func TestSDKNeverMistakesOneClusterForACopy(t *testing.T) {
 		}
 		meanwhile()
 	}
-	// Checkouts are blocked after a restore, so the test resumes a session to check that proofs are still accepted.
+	// Checkouts are blocked after a restore, so the test resumes a session to check that the SDK still accepts the cluster's
+	// signed proofs.
 	s.applyLicense(t, "more", "feature: mesh\nversion: 1.0\ncount: 1\nexpiry: never\nserial: more-1\n")
 	state := client.SessionConfig{StateFile: filepath.Join(t.TempDir(), "state")}
 	session, err := c.OpenSession(t.Context(), state)
@@ -252,7 +254,8 @@ func TestClientsFindFeatureAmongTwoClustersInOneAddressList(t *testing.T) {
 func TestProgramWrittenForFirstSDKWorksUnchanged(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startProvingNode(t, plain(), withFeatures(borrowableFeature("cad"))) // the program knows only an address
+	// TLS and authentication are off, because the program is configured with only an address.
+	s := startProvingNode(t, plain(), withFeatures(borrowableFeature("cad")))
 	const source = "./testdata/released/sdk"
 	works := func(t *testing.T, dir string) {
 		binary := filepath.Join(t.TempDir(), "program")

@@ -62,7 +62,8 @@ func (s *testCluster) licenseRequest(t *testing.T) string {
 	return request
 }
 
-// signForCluster signs a license that is bound to the cluster of a license request, and returns the name of its file.
+// signForCluster signs a license that is bound to the cluster named in a license request file, and returns the license's file
+// name.
 func (s *testCluster) signForCluster(t *testing.T, request, keyFile, id, blocks string) string {
 	t.Helper()
 	document := writeTempFile(t, id+".txt", "seatkeeper-license/1\nlicense: "+id+"\nvendor: "+s.Vendor.Name+
@@ -198,18 +199,20 @@ func TestProofDetectsCopiedDataDirectory(t *testing.T) {
 	})
 	wantRefusalReason(t, "a heartbeat to the copy", program.renewWithProof(t), lease.Forked)
 
-	backup := filepath.Join(t.TempDir(), "backup") // the error message recommends a backup and a restore
+	// The error about a copied cluster recommends a backup and a restore, so check that this remedy works.
+	backup := filepath.Join(t.TempDir(), "backup")
 	s.mustSucceed(t, "snapshot", "save", backup)
 	s.mustSucceed(t, "snapshot", "restore", "--yes", backup)
 	program.mustRenewWithProof(t)
 }
 
-// BenchmarkCheckoutProof measures what a proof adds to the latency of a checkout. A client that
+// BenchmarkCheckoutProof measures how much the signed proof of a genuine seat adds to the latency of a checkout. A client that
 // checks proofs alternates with one that does not, so that both see the same load on the machine.
 //
 //	go test ./cmd/seatkeeper/e2e -run '^$' -bench CheckoutProof -benchtime 3000x
 func BenchmarkCheckoutProof(b *testing.B) {
-	s := startCluster(b, plain(), withFeatures(unsharedFeature("cad", 1, lease.DefaultProfile))) // TLS would add to both latencies
+	// TLS is off, because it would add to the latency both with and without proofs.
+	s := startCluster(b, plain(), withFeatures(unsharedFeature("cad", 1, lease.DefaultProfile)))
 	var sessions [2]*client.Session
 	for i, keys := range [][]string{nil, {string(readAll(b, filepath.Join(s.Dir, "vendor.verifier.key")))}} {
 		c, err := client.New(client.Config{Addresses: config.SplitList(s.Address()), VendorKeys: keys, MarkFile: filepath.Join(s.Dir, "marks.json")})

@@ -30,7 +30,7 @@ func TestReleasedSDKsAcceptNewLicenseTerms(t *testing.T) {
 }
 
 func acceptsTheNewVendorTerms(t *testing.T, program string) {
-	s := startProvingNode(t, plain()) // the program knows only an address
+	s := startProvingNode(t, plain()) // the program under test is given only an address, so TLS and access tokens are off
 	s.applyLicense(t, "terms", unsharedEntry("cad", 1, newTerms))
 	s.expect(t, 0, "license list", "maximum lease time 10m", "no reclaim of borrowed seats")
 	s.expect(t, 0, "policy apply "+writeTempFile(t, "policy.yaml", "profile: [{feature: cad, lifespan: 24h, grace: 24h}]\n"))
@@ -61,7 +61,8 @@ func TestUpgradedLeaderRejectsNewFeaturesAtLogVersion4(t *testing.T) {
 		return fmt.Errorf("not yet: %s", stderr)
 	})
 	s.expect(t, cli.ExitError1, "run cad --variant pro -- true", string(client.NotUpgraded))
-	s.expect(t, 0, "run cad --vendor "+s.Vendor.VerifierKey+" -- true") // as every program with vendor keys does
+	// Every program that has vendor keys names the vendor in its checkouts.
+	s.expect(t, 0, "run cad --vendor "+s.Vendor.VerifierKey+" -- true")
 	s.checkInKeepsABorrowedSeat(t)
 
 	document := "seatkeeper-license/1\nlicense: terms\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n" + unsharedEntry("mesh", 1, newTerms)
@@ -121,7 +122,8 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 		if r := w.do(t, "/v1/checkout", req, &pb.CheckoutResponse{}); r == nil || r.Reason != "fenced" || r.Status != 409 {
 			t.Errorf("over HTTP: %+v, want fenced", r)
 		}
-		// Released Go SDKs would abandon their whole session after the error "fenced", so gRPC returns no leases instead.
+		// Released Go SDKs would abandon their whole session after the error "fenced", so over gRPC, repeating the checkout of a
+		// revoked lease returns no leases and no error.
 		if answer, err := s.conn.Seats.Checkout(t.Context(), req); err != nil || len(answer.Leases) > 0 {
 			t.Errorf("over gRPC: %v, %v, want no leases", answer, err)
 		}
@@ -151,7 +153,7 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 
 	t.Run("a restarted step", func(t *testing.T) {
 		s.expect(t, 0, "booking create job solver=4 --for 10m")
-		s.expect(t, 0, "checkout solver") // the seat outside the booking
+		s.expect(t, 0, "checkout solver") // takes the only seat that is not set aside for the job
 		const step = "run solver=4 --booking job "
 		state := "--state " + filepath.Join(t.TempDir(), "state")
 		crash := func() {

@@ -106,7 +106,7 @@ func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
 	runExpecting(t, 0, admin, "license", "apply", renewal, "--replace")
 }
 
-// largeRequest is more than a client sends for its TLS handshake and a few small requests.
+// largeRequest is a number of bytes that exceeds what a client sends for its TLS handshake and a few small requests.
 const largeRequest = 16 << 10
 
 type writerFunc func([]byte) (int, error)

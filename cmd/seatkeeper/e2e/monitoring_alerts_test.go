@@ -143,7 +143,7 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 	if err != nil {
 		t.Skip("promtool is missing: apt-get install prometheus")
 	}
-	// One of the faults is the loss of a node's key file, which a cluster from init does not have.
+	// TLS is set up manually because the test removes a node's key file, and "seatkeeper init" creates no such file.
 	s := startCluster(t, withManualTLS(), withConfig(func(c *config.Config) { c.Backups.Dir = t.TempDir() }))
 	s.applyExpiringLicense()
 	var well scrapedSeries

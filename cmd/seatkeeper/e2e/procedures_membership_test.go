@@ -53,7 +53,7 @@ func TestProcedureReplaceNode(t *testing.T) {
 	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 }
 
-// replaceOnSameMachine replaces the old member of a node that has started with an empty data directory.
+// replaceOnSameMachine replaces a node's old Raft membership after the node has restarted with an empty data directory.
 func (s *site) replaceOnSameMachine(machine int) {
 	s.t.Helper()
 	p := s.procedure("Replace a node on the same machine")
@@ -70,7 +70,7 @@ func TestProcedureReplaceNodeOnSameMachine(t *testing.T) {
 	p.replaceOnSameMachine(2)
 	p.checkServing(3)
 
-	// The first node also loses its configuration.
+	// Node 1 loses both its data directory and its configuration.
 	old = p.memberID(1)
 	p.sh(onMachines(powerCut+"; rm -r /var/lib/seatkeeper /etc/seatkeeper/*", 1))
 	p.waitForOutput(p.command("seatkeeper operator autopilot state"), " failed ")
@@ -100,7 +100,7 @@ func TestProcedureReplaceNodeWithLastCopyOfUsageHistory(t *testing.T) {
 	}
 	leaveLastCopyOn := func(last int, others ...int) {
 		t.Helper()
-		loseHistory(others...) // the others learn what the last node has when they fetch the history
+		loseHistory(others...) // fetching the history again tells these nodes which history the node "last" has
 		complete()
 		p.sh(onMachines("systemctl stop seatkeeper", last))
 		loseHistory(others...)
@@ -174,7 +174,7 @@ func TestProcedureMoveToNewMachines(t *testing.T) {
 		p.waitForOutput(p.command("seatkeeper members"), newName)
 		if strings.Contains(p.sh("seatkeeper operator autopilot state"), "Leader: "+oldName) {
 			p.sh(p.command("seatkeeper operator raft transfer-leader"))
-			p.checkSeatKept() // the old leader redirects the program to a new node
+			p.checkSeatKept() // the old leader redirects the client that holds a seat to a new node
 		}
 		p.sh(onMachines(p.command("systemctl disable"), move[0]))
 		p.sh(p.command("seatkeeper operator raft replace-peer", "OLD-NAME", oldName, "NEW-NAME", newName))

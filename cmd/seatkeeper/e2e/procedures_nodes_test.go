@@ -82,7 +82,7 @@ func TestProcedureCAHasExpired(t *testing.T) {
 	p.waitForOutput(p.command("seatkeeper doctor"), nothingFound)
 }
 
-// bootWithoutAddress boots nodes that wait to start until they get their addresses.
+// bootWithoutAddress boots machines without their IP addresses, and waits until each node logs that it is waiting to start.
 func (s *site) bootWithoutAddress(machines ...int) {
 	s.t.Helper()
 	s.sh(onMachines(editConfig("s/0.0.0.0/10.9.0.$i/")+"; ip address flush eth0;"+boot, machines...))
@@ -201,7 +201,7 @@ func TestProcedureDiskIsFailing(t *testing.T) {
 	p.checkServing(3)
 }
 
-// makeStateDiverge changes the host name of ann's checkout in a node's Raft log, as faulty memory might before the write, and
+// makeStateDiverge changes the host name of ann's checkout in a node's Raft log, to simulate memory corruption, and
 // restarts the node.
 func (s *site) makeStateDiverge(machine int) {
 	s.t.Helper()

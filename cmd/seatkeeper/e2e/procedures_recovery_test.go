@@ -10,7 +10,8 @@ import (
 
 const fenceAlarm = "are blocked for up to"
 
-// recoverFrom follows the steps from stopping a surviving node until it is the leader.
+// recoverFrom follows the manual's steps for a lost quorum: it stops a surviving node, recovers the cluster from that node's
+// data, and waits until the node is the leader.
 func (s *site) recoverFrom(machine int) {
 	s.t.Helper()
 	p := s.procedure("Recover from a lost quorum")
@@ -29,7 +30,7 @@ func (s *site) rebuild(machines ...int) {
 	p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1")
 }
 
-// wantFenced verifies that the cluster refuses a checkout because of a fence.
+// wantFenced verifies that the cluster refuses a checkout, as it must for some time after a restore or recovery.
 func (s *site) wantFenced(feature string) {
 	s.t.Helper()
 	s.fails(asClient("seatkeeper run "+feature+" --user bob -- true"), "checkouts resume in")
@@ -72,7 +73,7 @@ func TestProcedureRecoveryFails(t *testing.T) {
 	p.replaceOnSameMachine(3)
 	p.checkServing(3)
 
-	// The files that the abandoned recovery saved can be used for another recovery.
+	// The first recovery was abandoned, but its copy of the old data (before-recovery-*) can be used for another recovery.
 	p.sh(onMachines(powerCut+"; rm -r /var/lib/seatkeeper", 1, 2, 3))
 	p.sh(onMachines("install -d -m 700 -o seatkeeper /var/lib/seatkeeper; mv /var/lib/seatkeeper.old/before-recovery-*/* /var/lib/seatkeeper", 3))
 	p.recoverFrom(3)
@@ -93,7 +94,7 @@ func TestProcedureOldNodesAfterRecovery(t *testing.T) {
 	p.checkSeatKept()
 }
 
-// backUp writes the backup FILE.
+// backUp follows the manual to save a backup of the cluster to a file named FILE.
 func (s *site) backUp() {
 	s.t.Helper()
 	p := s.procedure("Back up the cluster")
@@ -113,7 +114,7 @@ func TestProcedureRestoreBackup(t *testing.T) {
 	p.sh(p.command("seatkeeper snapshot inspect"))
 	p.sh(withConfirmation(p.command("seatkeeper snapshot restore FILE")))
 	p.waitForOutput(p.command("seatkeeper status"), fenceAlarm)
-	p.wantFenced("cad") // with the access token that was created after the backup
+	p.wantFenced("cad") // this checkout uses an access token that was created after the backup
 	p.sh(onMachines(boot, 3))
 	p.waitUntilHealthy(3)
 	p.makeLeader(3)
@@ -130,7 +131,7 @@ func TestProcedureRestoreIntoNewCluster(t *testing.T) {
 	p.backUp()
 	p.sh(onMachines(powerCut, 1, 2, 3))
 
-	// Two machines are reused, and the third one keeps its old data.
+	// Machines 1 and 2 are reused for the new cluster. Machine 3 keeps the data of the lost cluster.
 	p.sh(onMachines("mv "+nodeConfig+" /var/lib/seatkeeper /root", 1, 2))
 	token := joinTokenText.FindString(p.sh(onMachines("seatkeeper init", 1)))
 	p.sh(onMachines("seatkeeper join "+token, 2, 4))

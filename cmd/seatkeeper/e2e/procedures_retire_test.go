@@ -34,7 +34,7 @@ func TestProcedureRetireAndAdmitHost(t *testing.T) {
 	p.waitForCount(autopilotState, "retired", 0)
 }
 
-// The host on which init ran is the leader, and keeps running.
+// The untrusted host is the one on which "seatkeeper init" ran. It is the leader, and keeps running while it is retired.
 func TestProcedureRetireUntrustedHost(t *testing.T) {
 	p := startProcedure(t, "Retire a host that you no longer trust")
 	p.join(4, "")

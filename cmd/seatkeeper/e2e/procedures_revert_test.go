@@ -117,7 +117,8 @@ func TestProcedureRehearseRecovery(t *testing.T) {
 	p.sh(onMachines(onTestCluster+withConfirmation(p.command("seatkeeper snapshot restore")), 5))
 	p.waitForOutput(onMachines(onTestCluster+clusterID+"; seatkeeper license list;"+p.command("seatkeeper usage"), 5), "rehearsal-"+production, "L-1", " early ")
 
-	// The copies can reach production, and the first one still has its gossip key and its join addresses.
+	// Both rehearsal clusters can reach the production cluster, and the one on machine 4 still has production's gossip key and
+	// join addresses. Production must not be affected.
 	p.sh(onMachines("systemctl restart seatkeeper", 3, 4))
 	p.checkServing(3)
 	p.succeeds(clusterID, production)

@@ -26,10 +26,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// drillProfile has a grace period that outlasts the minute during which the drill's cluster is down.
+// drillProfile has a grace period that outlasts the minute during which TestRunbookDrill's cluster is down.
 var drillProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 2 * time.Minute}
 
-// drillHolders is the number of clients that hold a seat throughout the drill.
+// drillHolders is the number of clients that hold a seat throughout TestRunbookDrill.
 const drillHolders = 4
 
 // drill is a cluster with certificate files and access tokens on which the operating procedures are tested.
@@ -64,7 +64,7 @@ func TestRunbookDrill(t *testing.T) {
 	passing := &workload{t: t, stop: make(chan struct{}), seatHolders: held.seatHolders, held: map[string]*client.Lease{}}
 	stopPassers := sync.OnceFunc(func() { close(passing.stop); passers.Wait() })
 	defer stopPassers()
-	for i := range 4 { // short-lived clients, which record their seats in the same map as the holders
+	for i := range 4 { // these short-lived clients and the long-running ones record their seats in one map
 		d.startClient(&passers, passing, fmt.Sprintf("passer%d", i), func(user string, s *client.Session) { passing.cycleAsGuest(held, user, s) })
 	}
 	passing.waitForOperations(t, 50)
@@ -317,7 +317,7 @@ func (d *drill) destroyAndRestore(backup string) {
 	runExpecting(d.t, cli.ExitOK, before, "token", "list") // the access tokens in the backup are valid again
 }
 
-// upgrade restarts a node with the next build and waits until it has caught up.
+// upgrade restarts a node with the binary of a simulated next release and waits until it has caught up.
 func (d *drill) upgrade(n *dev.Node, next string) {
 	d.t.Helper()
 	d.installNextBuild(n, next)
@@ -375,7 +375,7 @@ func buildNextPackage(t *testing.T, binary string) string {
 	return out
 }
 
-// installNextBuild installs the next build on a node's machine. The node keeps running the old build until it restarts.
+// installNextBuild installs a simulated next release on a node's machine. The node keeps running the old build until it restarts.
 func (d *drill) installNextBuild(n *dev.Node, next string) {
 	d.t.Helper()
 	if drillMachinesDir == "" {

@@ -122,14 +122,15 @@ func TestEveryCommandInManualProceduresIsTested(t *testing.T) {
 	}
 }
 
-// A procedure is a section of the manual that a test follows on a site.
+// A procedure is a section of the manual that a test follows on a network of simulated machines.
 type procedure struct {
 	*site
 	title string
 }
 
-// startProcedure returns a healthy cluster of three nodes from init and join, in which node-1 is the leader and ann's
-// program holds a seat. The disks are in memory, so that the doctor finds nothing wrong with the test machine.
+// startProcedure returns a healthy cluster of three nodes, created with "seatkeeper init" and "seatkeeper join", in which node-1
+// is the leader and ann's program holds a seat. The disks are in memory, so that the doctor finds nothing wrong with the test
+// machine.
 func startProcedure(t *testing.T, title string) procedure {
 	t.Helper()
 	if !*runProcedures {
@@ -170,7 +171,8 @@ func withToken(role, command string, machine int) string {
 		onMachines("export SEATKEEPER_TOKEN_FILE=/mnt/admin/"+role+".token; "+command, machine)
 }
 
-// checkSeatKept verifies that ann's program is still running, and that the cluster receives its heartbeats.
+// checkSeatKept verifies that the program with which the user ann holds a seat is still running, and that the cluster receives
+// its heartbeats.
 func (s *site) checkSeatKept() {
 	s.t.Helper()
 	elapse(s.t, siteProfile.Lifespan) // without a heartbeat, the lease is no longer active after this time
@@ -178,7 +180,7 @@ func (s *site) checkSeatKept() {
 	s.sh("kill -0 $(cat ann.pid) || { cat ann.log; false; }")
 }
 
-// checkServing verifies that the cluster is healthy, that ann has kept her seat, and that another client gets one.
+// checkServing verifies that the cluster is healthy, that the user ann has kept her seat, and that another client gets one.
 func (s *site) checkServing(voters int) {
 	s.t.Helper()
 	s.waitUntilHealthy(voters)

@@ -110,7 +110,8 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 		s.waitForSameState(t)
 		s.waitForReportRows(t, "usage --feature cad", "PROJECT", "p1", "p2", "p3")
 		records := s.reportRows(t, "usage --feature cad")
-		held := columnSum(t, s.reportRows(t, "usage --feature cad --project p1"), "SECONDS") // the first lease outlasted the others
+		// The lease of project p1 was held for as long as the shared seat was in use.
+		held := columnSum(t, s.reportRows(t, "usage --feature cad --project p1"), "SECONDS")
 		for _, by := range []string{"feature", "project"} {
 			if got := columnSum(t, s.reportRows(t, "usage --feature cad --by "+by), "SEAT_SECONDS"); math.Abs(got-held) > 0.1*held {
 				t.Errorf("by %s, %.3f s are charged for one seat that was held for %.3f s", by, got, held)
@@ -208,7 +209,7 @@ func TestPlanAndReportCommandsPrintExpectedResults(t *testing.T) {
 		"usage --heatmap --zone Asia/Tokyo":                      `day +\d+ +[\d.]+ +2 +`,
 		"usage --concurrency 48h --by version -o csv":            `MEAN,VERSION,.*\n.*,cad,2,.*,\d`,
 	} {
-		eventually(t, command, func() error { // a follower that lags may respond
+		eventually(t, command, func() error { // retries, because the response may come from a follower that lags
 			if _, out, stderr := s.cli(t, strings.Fields(command)...); !regexp.MustCompile(want).MatchString(out + stderr) {
 				return fmt.Errorf("no %s in\n%s%s", want, out, stderr)
 			}

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// gridEngineSpool creates a cell from the unpacked packages in $PACKAGES. The programs expect their libraries in
-// /usr/lib, so the test overlays that directory in its own mount namespace.
+// gridEngineSpool creates a Grid Engine cell (a cluster's configuration) from the unpacked packages in $PACKAGES. The programs
+// expect their libraries in /usr/lib, so the test overlays that directory in its own mount namespace.
 const gridEngineSpool = `set -e
 mount -t overlay overlay -o lowerdir=$PACKAGES/usr/lib:/usr/lib /usr/lib
 share=$PACKAGES/usr/share/gridengine
@@ -24,7 +24,8 @@ spooldefaults.bin complexes $share/util/resources/centry
 spooldefaults.bin usersets $share/util/resources/usersets
 spooldefaults.bin managers root`
 
-// gridEngineQueue configures one queue, a parallel environment and a project. mesh is consumed per slot.
+// gridEngineQueue configures one queue, a parallel environment and a project. A job needs one seat of the feature mesh for each
+// slot.
 const gridEngineQueue = `set -e
 qconf -as localhost
 (qconf -sc; echo "solver solver INT <= YES JOB 0 0"; echo "mesh mesh INT <= YES YES 0 0") >object; qconf -Mc object
@@ -57,7 +58,7 @@ func TestGridEngineAppliesThePolicyLikeSeatkeeperRun(t *testing.T) {
 	f.sh(t, 0, gridEngineQueue)
 	f.startDaemon(t, "sge_execd >sge_execd.log 2>&1", "qhost -F solver | grep gl:solver=5")
 
-	// With -V, the prolog starts with the user's access token, which cannot book seats.
+	// With "qsub -V", the prolog inherits the user's access token, which is not allowed to set seats aside for a job.
 	f.comparePolicies(t, realScheduler{
 		submit:    `qsub -terse -V -cwd -j y -P wing -l solver=$SEATS job`,
 		cycle:     `true`,

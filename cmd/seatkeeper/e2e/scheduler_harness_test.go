@@ -32,7 +32,7 @@ type farm struct {
 }
 
 // thirdPartySolve is the version of "solve" that simulates a third-party license server. Each seat is a file, and
-// bookings are ignored.
+// the script ignores that Seatkeeper has set seats aside for jobs.
 const thirdPartySolve = `for seat in 1 2 3 4 5; do
 	if (set -C; echo "$(id -un) $(uname -n) solver 1" >"$FARM/seats/$seat") 2>/dev/null; then
 		"$@"; status=$?
@@ -49,8 +49,8 @@ func onBothFarms(t *testing.T, test func(*testing.T, *farm)) {
 	}
 }
 
-// startFarm returns a farm whose scripts have the scheduler role. Its users are operators, because the tests also run
-// administrative commands in their shell.
+// startFarm starts a cluster and installs the job scheduler scripts, which get the scheduler role. The users are operators,
+// because the tests also run administrative commands in their shell.
 func startFarm(t *testing.T, mirrored bool, options ...clusterOption) *farm {
 	features := []dev.SampleFeature{unsharedFeature("mesh", 1, lease.DefaultProfile)}
 	if !mirrored {
@@ -71,7 +71,7 @@ func startFarm(t *testing.T, mirrored bool, options ...clusterOption) *farm {
 	return f
 }
 
-// newFarm copies the scripts to a new directory and writes their settings.
+// newFarm copies the job scheduler scripts to a new directory and writes their settings.
 func newFarm(t *testing.T, s *testCluster, scriptEnv, userEnv map[string]string) *farm {
 	f := &farm{testCluster: s, dir: t.TempDir(), scriptEnv: environment(scriptEnv), userEnv: environment(userEnv)}
 	examples := os.DirFS("../../../deploy/examples")
@@ -91,7 +91,7 @@ func newFarm(t *testing.T, s *testCluster, scriptEnv, userEnv map[string]string)
 	return f
 }
 
-// writeScript writes an executable file in the farm's directory.
+// writeScript writes an executable file in the directory of the job scheduler scripts.
 func (f *farm) writeScript(name, text string) {
 	path := filepath.Join(f.dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -113,7 +113,7 @@ func (f *farm) writeSettings(more string) {
 		strings.Join(f.scriptEnv, "\n"), f.dir, os.Getenv("PATH"), os.Getenv("GORACE"), more))
 }
 
-// shell returns a command that runs a shell line in the farm's directory, with a user's environment.
+// shell returns a command that runs a shell line in the directory of the job scheduler scripts, with a user's environment.
 func (f *farm) shell(ctx context.Context, line string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "sh", "-c", line)
 	cmd.Dir, cmd.WaitDelay = f.dir, waitTimeout
@@ -135,7 +135,7 @@ func (f *farm) sh(t *testing.T, want int, line string) string {
 	return string(out)
 }
 
-// startDaemon runs a shell line in the background until the test ends, and waits until the command ready succeeds.
+// startDaemon runs a shell line in the background until the test ends, and waits until the shell line in ready succeeds.
 func (f *farm) startDaemon(t *testing.T, line, ready string) {
 	cmd := f.shell(t.Context(), "exec "+line)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
@@ -155,7 +155,7 @@ func (f *farm) startDaemon(t *testing.T, line, ready string) {
 // until retries a shell line until it succeeds.
 func (f *farm) until(t *testing.T, line string) {
 	t.Helper()
-	pace := time.NewTicker(200 * time.Millisecond) // each try starts processes
+	pace := time.NewTicker(200 * time.Millisecond) // limits the retry rate, because each try starts processes
 	defer pace.Stop()
 	eventually(t, line, func() error {
 		if out, err := f.shell(t.Context(), line).CombinedOutput(); err != nil {

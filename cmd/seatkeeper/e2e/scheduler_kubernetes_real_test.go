@@ -38,7 +38,8 @@ type kubeSite struct {
 	gateEnv map[string]string
 }
 
-// startKubeSite gives the gate the address of a follower. Without a directory of programs, it uses the fake API server.
+// startKubeSite starts a Seatkeeper cluster and the Kubernetes control plane whose binaries are in the directory programs, or a
+// fake API server if programs is empty. The environment for "seatkeeper gate" has only the address of a follower.
 func startKubeSite(t *testing.T, programs string, options ...clusterOption) *kubeSite {
 	s := startCluster(t, options...)
 	return &kubeSite{s, kubetest.Start(t, programs), s.envWithRole(t, "scheduler", s.follower(t))}
@@ -149,7 +150,7 @@ func testGateWholeJobs(c *kubeCase) {
 	c.await("the pods of both Jobs", "^16$", func() string { return fmt.Sprint(len(c.List())) })
 	c.startGate()
 	c.awaitEvent("c", "WaitingForSeats")
-	c.startGate() // a second replica
+	c.startGate() // starts a second replica of the controller that admits pods
 	c.awaitScheduled(`(a-\S+ ?){8}`)
 	c.await("the Job's name", "job jobs/a", func() string { return c.output("booking", "list") })
 	c.await("the Job's name", "job jobs/b", func() string { return c.output("queue") })
@@ -322,7 +323,7 @@ func testGateReplicas(c *kubeCase) {
 	}
 	c.DeleteJob("stuck")
 
-	// Each failure of the leader is followed by a handover of the seats to a new pod.
+	// handOver passes the seats to a new pod. The test calls it after each failure of the leading "seatkeeper gate" replica.
 	handOver := func(next string) {
 		c.Create(next, "mesh=2")
 		c.finishAll()
@@ -393,7 +394,7 @@ func testGatePolicy(c *kubeCase) {
 				if !strings.HasPrefix(p.Metadata.Name, feature+"-") {
 					continue
 				}
-				if p.MayRun() { // the program in the container has another user name, and keeps its seat
+				if p.MayRun() { // the pod's program checks out as root instead of the pod's owner, and never checks in
 					gated++
 					if code, _, stderr := run(c.T, c.site.adminEnv(), "checkout", feature, "--user", "root", "--booking", p.Metadata.Annotations["seatkeeper.dev/booking"]); code != 0 {
 						c.T.Errorf("the checkout in pod %s failed: %s", p.Metadata.Name, stderr)

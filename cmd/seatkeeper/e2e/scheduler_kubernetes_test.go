@@ -98,7 +98,8 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		}
 		killed := ended%killEvery == 0
 		if killed {
-			elapse(t, time.Duration(random.Int64N(int64(gap)))) // kill the gate at a random point during the handover of a seat
+			// "seatkeeper gate" is killed at a random point while a seat passes from one pod to the next.
+			elapse(t, time.Duration(random.Int64N(int64(gap))))
 			gate.signal(os.Kill)
 			gate = start(t, gateEnv, flags...)
 		}
@@ -110,7 +111,8 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		slices.Sort(list)
 		t.Logf("seed %d, %d pods, gate killed %v; between two users of a seat: median %v, longest %v", seed, len(list), killed, list[len(list)/2], list[len(list)-1])
 	}
-	s.mustSucceed(t, "run", "flow", "-n", fmt.Sprint(seats), "--wait", waitTimeout.String(), "--", "true") // no booking is left
+	// This checkout succeeds only if no seats are still set aside for pods.
+	s.mustSucceed(t, "run", "flow", "-n", fmt.Sprint(seats), "--wait", waitTimeout.String(), "--", "true")
 	foreign.awaitInUse(s, 3)
 }
 
@@ -193,7 +195,7 @@ func TestOrphanedBookingsAreListedAndCanceled(t *testing.T) {
 	runExpecting(t, cli.ExitUsage, s.gateEnv, append([]string{"gate", "orphans", "--cancel"}, s.kube.GateFlags...)...)
 }
 
-// readinessOf returns a function that fetches the status code and the text of a gate's /readyz.
+// readinessOf returns a function that fetches the status code and the text of /readyz from a "seatkeeper gate" process.
 func readinessOf(t *testing.T, gate *process) func() string {
 	var address []string
 	eventually(t, "the gate's listener", func() error {
@@ -208,7 +210,7 @@ func readinessOf(t *testing.T, gate *process) func() string {
 			return err.Error()
 		}
 		defer response.Body.Close()
-		text, _ := io.ReadAll(response.Body) // the callers check the text
+		text, _ := io.ReadAll(response.Body) // a read error is ignored, because the callers check the text
 		return fmt.Sprintf("%d %s", response.StatusCode, text)
 	}
 }

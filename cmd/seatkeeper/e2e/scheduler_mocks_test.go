@@ -22,9 +22,9 @@ import (
 type mockScheduler struct {
 	name     string
 	commands map[string]string
-	// job sets the job's environment. starter is written before the job's command line.
+	// These fields are shell fragments. job sets the job's environment, and starter precedes the job's command line.
 	job, prolog, starter, epilog string
-	// requeue and abort are exit codes of the prolog.
+	// requeue and abort are the exit codes with which the prolog makes the scheduler requeue or abort the job.
 	requeue, abort int
 	// sensor is a command that reports the free seats. It prints sensorOutput when one seat of each feature is free.
 	sensor, sensorOutput string
@@ -102,7 +102,8 @@ func TestSchedulerScriptsDelayJobsUntilSeatsAreBooked(t *testing.T) {
 
 func (s mockScheduler) runJob(t *testing.T, f *farm) {
 	for name, script := range s.commands {
-		f.mockProgram(name, `SEATS=$(cat "$FARM/requested" 2>/dev/null); `+script) // the scripts clean the environment
+		// SEATS is read from a file, because the scheduler scripts clear the environment.
+		f.mockProgram(name, `SEATS=$(cat "$FARM/requested" 2>/dev/null); `+script)
 	}
 	step := func(seats string, want int, line string) {
 		t.Helper()
@@ -121,14 +122,15 @@ func (s mockScheduler) runJob(t *testing.T, f *farm) {
 	leave()
 	step("5", 0, "SEATKEEPER_ADDR=127.0.0.1:1 SEATKEEPER_TENANT=of-the-job PROGRAM=false SETTINGS=/dev/null FEATURES=none "+s.prolog)
 	f.waitFree(t, 0)
-	step("5", 0, s.starter+" cd . && solve true && solve true && seatkeeper checkout mesh") // simulates a killed program
+	// The seat of mesh is never checked in, as if its program had been killed.
+	step("5", 0, s.starter+" cd . && solve true && solve true && seatkeeper checkout mesh")
 	f.wantExtended(t, s.name+"/extend")
 	step("5", 0, s.epilog)
 	f.waitFree(t, farmSeats)
 	f.waitInUse(t, "mesh", 0)
 }
 
-// wantExtended runs a script and checks that it extends the only booking.
+// wantExtended runs a script and checks that it extends the time for which the only job's seats are set aside.
 func (f *farm) wantExtended(t *testing.T, script string) {
 	t.Helper()
 	f.writeSettings("BOOK_FOR=2h")
@@ -139,7 +141,8 @@ func (f *farm) wantExtended(t *testing.T, script string) {
 	}
 }
 
-// bookSlurmAlternatives uses a mock, because Debian's Slurm does not accept alternatives.
+// bookSlurmAlternatives tests jobs that request one of several licenses, such as "solver:2|mesh". It uses a mock, because
+// Debian's Slurm does not accept that syntax.
 func bookSlurmAlternatives(t *testing.T, f *farm) {
 	f.mockProgram("scontrol", `printf 'LicenseName=%s Total=5\n' solver solver@othersite`)
 	for _, c := range []struct{ requested, allocated, want string }{
@@ -157,7 +160,7 @@ func bookSlurmAlternatives(t *testing.T, f *farm) {
 	}
 }
 
-// bookReservedSeats reserves all seats for the project of a PBS job and an LSF job.
+// bookReservedSeats checks that a PBS job and an LSF job get seats that the policy reserves for their project.
 func bookReservedSeats(t *testing.T, f *farm) {
 	f.writeSettings("WAIT=10ms")
 	defer f.writeSettings("")
@@ -168,7 +171,7 @@ func bookReservedSeats(t *testing.T, f *farm) {
 	f.mockProgram("qstat", `printf '%s\n' "Job Id: 43.head" " Job_Owner = ann@login" " project = wing" " Resource_List.select = 2:solver=2"`)
 	f.mockProgram("bjobs", `echo 'PEND|ann|wing|rusage[solver=4.00]'`)
 	f.mockProgram("bpost", `echo "$@" >"$FARM/posted"`)
-	f.mockProgram("sleep", "kill $PPID") // terminates the ELIM after its first report
+	f.mockProgram("sleep", "kill $PPID") // terminates LSF's load reporting script (ELIM) after its first report
 	for _, line := range []string{
 		`[ "$(pbs/free solver)" = 5 ]`,
 		`pbs/prologue 43.head ann && seatkeeper booking list | grep 'solver.* 4 .*ann .*wing.*PBS job 43.head' && pbs/epilogue 43.head`,
@@ -180,7 +183,8 @@ func bookReservedSeats(t *testing.T, f *farm) {
 	}
 }
 
-// bookWithPrefix checks that the prolog and the job agree on the name of the booking.
+// bookWithPrefix configures a prefix for the names of bookings (seats that are set aside for a job), and checks that the prolog
+// and the job use the same name.
 func bookWithPrefix(t *testing.T, f *farm) {
 	f.writeScript("prefix", "\ufeff# This is the site in the east.\r\neast-\r\n")
 	defer f.sh(t, 0, "rm prefix")
@@ -240,7 +244,7 @@ func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
 	if err := requests.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	f.mockProgram("qselect", fmt.Sprint("seq ", n+1)) // job 0 is not active, and the last job has no booking
+	f.mockProgram("qselect", fmt.Sprint("seq ", n+1)) // lists jobs 1 to n+1 as active, but seats are set aside for jobs 0 to n
 	f.mockProgram("counted", `echo >>"$FARM/processes"; exec seatkeeper "$@"`)
 	f.writeSettings("BOOK_FOR=3h PROGRAM=counted")
 	began := time.Now()
@@ -258,7 +262,8 @@ func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
 	}
 }
 
-// bookEditions defines resources for a feature whose first pool is not the one that jobs need.
+// bookEditions checks that scheduler resources can select a feature's version and variant. The feature's first pool is not the
+// one that the job needs.
 func bookEditions(t *testing.T, f *farm) {
 	const entry = "feature: cam\nversion: %s\nvariant: %s\ncount: %d\nserial: cam-%[3]d\nexpiry: never\n\n"
 	f.applyLicense(t, "editions", fmt.Sprintf(entry, "2024.0", "basic", 9)+fmt.Sprintf(entry, "2027.0", "basic", 3)+fmt.Sprintf(entry, "2027.0", "pro", 2))
@@ -289,7 +294,8 @@ func syncRemoteLicenses(t *testing.T, f *farm) {
 		*) echo "$@" >>"$FARM/changes" ;;
 	esac`)
 	const want = "--immediate modify resource where name=solver server=db set count=5\ndelete ReservationName=seatkeeper-solver\n"
-	f.until(t, "rm -f changes; slurm/sync; grep count=5 changes") // a mirror may still list the last job
+	// This is retried, because the copy of a third-party server's seats may still show the previous job's checkout.
+	f.until(t, "rm -f changes; slurm/sync; grep count=5 changes")
 	if got := f.sh(t, 0, "cat changes"); got != want {
 		t.Errorf("sync runs\n%swant\n%s", got, want)
 	}
@@ -299,7 +305,7 @@ func syncRemoteLicenses(t *testing.T, f *farm) {
 	}
 }
 
-// runPipeline runs the step of a CI example while all seats are taken.
+// runPipeline runs the "seatkeeper run" step of an example CI pipeline while all seats are taken.
 func runPipeline(t *testing.T, f *farm, file string) {
 	text := f.sh(t, 0, "cat ci/"+file)
 	if strings.HasSuffix(file, ".yml") {

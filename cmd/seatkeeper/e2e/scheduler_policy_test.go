@@ -10,8 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// policyFarm is a farm for comparing jobs with "seatkeeper run". Its users have the client role, and its scripts know only
-// the address of a follower.
+// policyFarm is a fixture for comparing the results of scheduler jobs with those of "seatkeeper run". Its users have the client
+// role, and its scripts know only the address of a follower.
 type policyFarm struct {
 	*farm
 	user map[string]string
@@ -34,13 +34,14 @@ func (f *policyFarm) applyPolicy(t *testing.T, policy string) {
 type realScheduler struct {
 	// submit submits the script "job" for the project wing, and prints the job's ID.
 	submit string
-	// cycle reports the free seats to the scheduler. hurry lets a postponed job start now.
+	// The command cycle reports the free seats to the scheduler. The command hurry lets a postponed job start now.
 	cycle, hurry string
-	// held succeeds if the job waits because the scheduler sees one free seat.
+	// The command held succeeds if the job is pending because the scheduler sees only one free seat.
 	held string
-	// postponed succeeds if the job's start time has been moved. ended succeeds if the job will never run.
+	// The command postponed succeeds if the job's start time has been moved. The command ended succeeds if the job will never
+	// run.
 	postponed, ended string
-	// reason prints the text in which the job's owner finds the reason for a refusal.
+	// The command reason prints the text that tells the job's owner why the job was refused its seats.
 	reason string
 }
 

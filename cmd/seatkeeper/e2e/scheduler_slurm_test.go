@@ -78,7 +78,7 @@ func rerunInNamespaces(t *testing.T, programs ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Slurm resolves no name on a host whose only address is 127.0.0.1. The shell stays to reap orphans.
+	// Slurm resolves no name on a host whose only address is 127.0.0.1. The shell keeps running to reap orphaned processes.
 	const setup = `ip link set lo up && ip address add 127.0.0.2/8 dev lo && hostname localhost && "$@"; exit`
 	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--fork", "--kill-child",
 		"sh", "-c", setup, "sh", self, "-test.v", "-test.run", "^"+t.Name()+"$")
@@ -135,7 +135,8 @@ func testSlurmManyJobs(t *testing.T, f *farm, jobs int) {
 	f.waitFree(t, farmSeats)
 }
 
-// testSlurmManyDeniedJobs submits jobs that can never get their seats. Each prolog's exit races with Slurm, which kills it.
+// testSlurmManyDeniedJobs submits jobs that can never get their seats. Each prolog cancels its job, so Slurm may kill the prolog
+// before it exits.
 func testSlurmManyDeniedJobs(t *testing.T, f *farm, jobs int) {
 	array := strings.TrimSpace(f.sh(t, 0, fmt.Sprintf("sbatch --parsable --array=1-%d --licenses=solver:%d --output=/dev/null --wrap='touch ran'", jobs, farmSeats+1)))
 	tasks := "squeue --noheader --array --states=all --jobs=" + array + " --Format='State:0 ,RestartCnt:0'"
@@ -165,7 +166,8 @@ func testSlurmRequeue(t *testing.T, f *farm) {
 	f.waitInUse(t, "solver", 1)
 	f.wantExtended(t, "slurm/extend")
 
-	f.sh(t, 0, "slurm/sync && scontrol show reservation | grep solver:11") // of Slurm's 16
+	// The reservation blocks 11 of Slurm's 16 licenses.
+	f.sh(t, 0, "slurm/sync && scontrol show reservation | grep solver:11")
 	f.sh(t, 0, "seatkeeper booking create elsewhere solver=2 --for 1h && slurm/sync && scontrol show reservation | grep solver:13")
 	next := submit("solver:2", "solve true")
 	f.until(t, "scontrol show job "+next+" | grep 'JobState=PENDING Reason=Licenses'")

@@ -125,7 +125,8 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	v.mustRun(t, nil, "borrow", "revoke", "--lease", gone.Lease)
 	v.mustFail(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van")
 	v.mustFail(t, cli.ExitNoSeat, "was revoked or has expired", "run", "van", "--", "true")
-	v.mustFail(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van", "--offline") // the client remembers
+	// The client remembers the revocation, even when it is offline.
+	v.mustFail(t, cli.ExitNotAllowed, "was revoked or has expired", "borrow", "verify", "van", "--offline")
 	v.mustRun(t, nil, "return", "van")
 
 	// Simulate a borrow whose response was lost, for example because the user pressed Ctrl-C.
@@ -137,7 +138,7 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	v.mustRun(t, nil, "return", "van")
 	v.waitInUse(t, "van", 1)
 
-	// After a revocation, the other borrowed seat stays in use. Only --now frees it.
+	// A borrowed seat stays in use after "borrow revoke", unless the command is run with --now.
 	other := v.leases(t, "van")[0]
 	v.mustRun(t, nil, "borrow", "revoke", "--lease", fmt.Sprint(other.Id))
 	if l := v.leases(t, "van"); len(l) != 1 || l[0].State != "quarantined" || v.inUse(t, "van") != 1 {
@@ -191,7 +192,8 @@ func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the end of the borrow period", func() error { // the token is checked against the wall clock, unlike a timer
+	// Poll the wall clock instead of using a timer, because the borrow token expires by the wall clock.
+	eventually(t, "the end of the borrow period", func() error {
 		if time.Now().Before(until) {
 			return errNotYet
 		}

@@ -325,11 +325,12 @@ func testPausedProcess(t *testing.T, s *testCluster) {
 		}
 		return nil
 	})
-	zombie.quit() // the zombie tries to check in the seat that it has lost
+	zombie.quit() // the resumed client tries to check in the seat that it lost while it was paused
 	verify(zombie.id, zombie.token, cli.ExitNotAllowed)
 	verify(uint64(next.ID()), uint64(next.Token()), cli.ExitOK)
 
-	// Send requests directly, with the zombie's credentials and every lease reference that it knows or could guess.
+	// Send requests directly, with the credentials of the client that lost its seat and every lease reference that it knows or
+	// could guess.
 	web := s.newWebSession(t, "zombie", nil)
 	var old seats.Session // the state files of "run" and "checkout" use the same names for these fields
 	if err := json.Unmarshal(saved, &old); err != nil || old.Secret == "" {
@@ -399,7 +400,8 @@ func testSessionOutlivesLease(t *testing.T, s *testCluster) {
 	}
 }
 
-// testSessionTakeover lets a second process take over the session of a paused one. The first process is fenced when it resumes.
+// testSessionTakeover lets a second process take over the session of a paused one. When the first process resumes, its requests
+// are rejected and it loses the seat.
 func testSessionTakeover(t *testing.T, s *testCluster) {
 	dir := t.TempDir()
 	state, moved := filepath.Join(dir, "state.json"), filepath.Join(dir, "moved.json")

@@ -24,8 +24,9 @@ var queuedUsers = []struct {
 	seats int
 }{{"u1", 1}, {"u2", 1}, {"u3", 2}, {"u4", 1}, {"u5", 1}}
 
-// Five users wait for two seats, and one of them needs both. A job has booked two seats of another feature. After a leader kill,
-// the queue keeps its order, the user who needs two seats is not starved, and the job can check out its booked seats.
+// Five users wait for two seats, and one of them needs both. Two seats of another feature are set aside (booked) for a job. After
+// a leader kill, the queue keeps its order, the user who needs two seats is not starved, and the job can check out its booked
+// seats.
 func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("solver", 2, longGraceProfile)))
@@ -76,7 +77,7 @@ func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
 			t.Fatalf("after %v nobody gets a seat", order)
 		}
 	}
-	slices.Sort(order[:2]) // two seats became free at once
+	slices.Sort(order[:2]) // two seats became free at once, so the first two users may be served in either order
 	slices.Sort(order[3:])
 	if want := []string{"u1", "u2", "u3", "u4", "u5"}; !slices.Equal(order, want) {
 		t.Errorf("served in the order %v, want %v", order, want)

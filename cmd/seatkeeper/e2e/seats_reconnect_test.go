@@ -169,8 +169,9 @@ func testHTTPLostResponse(t *testing.T, s *testCluster, feature string, count in
 	w := newFaultyLink(t, s)
 	web := s.newWebSession(t, feature, w.dial)
 	request := web.checkoutRequest(&pb.Item{Feature: feature, Count: int32(count)})
-	leader := s.url(s.leader(t)) // a follower's redirect would be dropped too
-	// This request completes the TLS handshake, which needs responses.
+	// The request goes to the leader, because the link drops all responses, including a follower's redirect.
+	leader := s.url(s.leader(t))
+	// This request completes the TLS handshake before the link starts to drop responses.
 	if _, err := post(t.Context(), web.http, leader, "/v1/preview", `{"feature":"`+feature+`"}`, &pb.PreviewResponse{}); err != nil {
 		t.Fatal(err)
 	}

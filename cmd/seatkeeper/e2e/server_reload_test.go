@@ -57,7 +57,7 @@ func TestServerStartedWithSIGHUPIgnoredIsNeverKilledByIt(t *testing.T) {
 	t.Parallel()
 	config := writeTempFile(t, "wrong.yaml", "no_such_key: 1\n")
 	sent, servers := 0, 20
-	if testing.Short() { // make test-e2e runs all 20
+	if testing.Short() { // "make test-e2e" runs without -short, and starts all 20 servers
 		servers = 5
 	}
 	for range servers {

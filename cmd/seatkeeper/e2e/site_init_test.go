@@ -19,7 +19,7 @@ func asClient(script string) string {
 	return "(unset SEATKEEPER_CONFIG; export SEATKEEPER_TOKEN_FILE=/mnt/admin/client.token; " + script + "\n)"
 }
 
-// siteProfile has frequent heartbeats, and a grace period that outlasts any procedure.
+// siteProfile has frequent heartbeats, and a grace period that is longer than any test of the manual's procedures.
 var siteProfile = lease.Profile{Lifespan: 3 * time.Second, Grace: 10 * time.Minute}
 
 // initAndJoin follows "Create a cluster" in docs/deploy/install.md. The administrator's shell then uses a copy of admin.yaml
@@ -29,7 +29,8 @@ func (s *site) initAndJoin() {
 	blocks := shellBlocks(sectionOf(s.t, "docs/deploy/install.md", "Create a cluster"))
 	key := s.signLicense(sampleFeature("cad", 5, siteProfile))
 	token := joinTokenText.FindString(s.sh(onMachines(blocks[0], 1)))
-	// The longer Raft timeout prevents elections in the middle of a command on a busy machine. The other nodes inherit it.
+	// The longer Raft timeout prevents elections in the middle of a command on a busy machine. Nodes that join later inherit the
+	// setting.
 	s.sh(onMachines(editConfig("s/timeout: .*/timeout: 1s/")+"; systemctl restart seatkeeper", 1))
 	s.waitForCount(onMachines(strings.ReplaceAll(blocks[1], "skj_AbCd", token), 2, 3), "has joined the cluster", 2)
 	s.sh(onMachines(strings.NewReplacer("acme+1b2c3d4e+AbCd", key, "floating.lic", "/mnt/admin/floating.lic").Replace(blocks[2]), 1))

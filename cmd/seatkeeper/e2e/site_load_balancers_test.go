@@ -19,7 +19,7 @@ import (
 
 const (
 	balancerExamples = "../../../deploy/load-balancers"
-	// holdersPerBalancer gives each node one holder if the balancer uses round robin.
+	// holdersPerBalancer is the number of clients that hold a seat through each load balancer. Round robin gives each node one.
 	holdersPerBalancer = 3
 	// balancedClient is the address of the machine that can reach only the balancers.
 	balancedClient = "10.9.2.1"
@@ -27,13 +27,13 @@ const (
 	nginxBodyLimit = 1 << 20
 )
 
-// balancedProfile is short because each fault must outlast a lease.
+// balancedProfile has a short TTL and grace period, because each injected fault must last longer than both together.
 var balancedProfile = lease.Profile{Lifespan: 9 * time.Second, Grace: 9 * time.Second}
 
-// balancedSite is a cluster of three nodes with one machine for each example configuration, and a client machine.
+// balancedSite is a cluster of three nodes with one machine for each example load balancer configuration, and a client machine.
 type balancedSite struct {
 	*site
-	examples []string // the machine names, which are the file names without their extensions
+	examples []string // the names of the load balancer machines, which are their config file names without extensions
 }
 
 // The test runs the HAProxy and nginx configurations in deploy/load-balancers unchanged. All of them run at once in front of one
@@ -155,7 +155,7 @@ export SEATKEEPER_CACERT=pki/ca.pem CURL_CA_BUNDLE=pki/ca.pem
 
 // checkRequests sends each kind of request three times, so that round robin passes it to every node.
 func (s *balancedSite) checkRequests(balancer string) {
-	// The client claims another address, which must not get it past the policy.
+	// The client sends a false address in X-Forwarded-For, which must not let it bypass the policy.
 	const post = `curl -sS -w ' status=%%{http_code}' -H "Authorization: Bearer $SEATKEEPER_TOKEN" -H 'X-Forwarded-For: 10.9.3.3' $SEATKEEPER_ADDR/v1/checkout ` +
 		`-d '{"session_id":"'$(tr -d - </proc/sys/kernel/random/uuid)'","session_secret":"s","seq":1,"feature":"%s","user":"bob","host":"ws2"}'`
 	for _, c := range []struct{ script, want string }{
@@ -178,7 +178,7 @@ func (s *balancedSite) checkRequests(balancer string) {
 
 func (s *balancedSite) checkFaults() {
 	s.makeLeader(1)
-	// Wait until the health checks have followed the transfer, so that this balancer's holders connect to node 1.
+	// Wait until the health checks have detected the new leader, so that this balancer's clients connect to node 1.
 	s.waitForCount(s.viaBalancer("haproxy-leader", `for i in 1 2 3; do curl -sS -o /dev/null -w '%{http_code}' $SEATKEEPER_ADDR/v1/sys/health; done`), "200", 3)
 	for _, name := range s.examples {
 		for i := range holdersPerBalancer {
@@ -208,8 +208,8 @@ func (s *balancedSite) checkFaults() {
 	s.checkHolders("a leader kill")
 }
 
-// checkHolders waits until a lease that was last renewed before the fault has expired. It then checks that all holders
-// are still running and that the cluster has their leases.
+// checkHolders waits until a lease that was last renewed before the fault has expired. It then checks that all seat-holding
+// clients are still running and that the cluster has their leases.
 func (s *balancedSite) checkHolders(fault string) {
 	s.t.Helper()
 	elapse(s.t, balancedProfile.Lifespan+balancedProfile.Grace+2*time.Second)

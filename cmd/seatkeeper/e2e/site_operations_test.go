@@ -163,7 +163,7 @@ func TestSiteRoutineMaintenanceWorksAsDocumented(t *testing.T) {
 		if out, err := s.try(rotate); err == nil || !strings.Contains(out, "start or remove it") {
 			t.Errorf("a rotation without node-3: %s", out)
 		}
-		s.sh(onMachines("systemctl start seatkeeper", 3)) // with the old key in its config
+		s.sh(onMachines("systemctl start seatkeeper", 3)) // the node's config still has the old gossip key
 		s.waitUntilHealthy(3)
 		s.waitForCount("seatkeeper operator gossip list-keys", keys, 1)
 		s.waitForCount(onMachines("SEATKEEPER_TOKEN_FILE=/root/admin.token seatkeeper doctor -q --config "+nodeConfig+" || true", 2), "WARN  gossip/key", 1)

@@ -67,7 +67,8 @@ func (e *busyEditions) take(t *testing.T, user, edition, booking string) {
 	e.held[user] = leases[0]
 }
 
-// wait starts a checkout that waits. Its channel is closed without a lease if the checkout fails.
+// wait starts a checkout that queues for a seat. If the checkout fails, the user's channel in e.waiters is closed without a
+// lease.
 func (e *busyEditions) wait(t *testing.T, user, edition string) {
 	_, session := e.s.newSDKSession(t, user, nil, client.SessionConfig{})
 	granted := make(chan *client.Lease, 1)
@@ -129,10 +130,10 @@ func (e *busyEditions) checkNothingWasLost(t *testing.T) {
 	}
 }
 
-// checkJobs checks out seats from the bookings that were created before the upgrade.
+// checkJobs checks out the seats that were set aside for jobs before the upgrade.
 func (e *busyEditions) checkJobs(t *testing.T) {
 	e.s.mustSucceed(t, "booking", "extend", "both", "--for", "2h")
-	e.checkIn(t, "app") // the seat returns to the booking, although others wait for it
+	e.checkIn(t, "app") // the seat is set aside for its job again, although other users are waiting for a seat
 	e.take(t, "step1", "pro", "job")
 	e.take(t, "step2", "pro", "job")
 	e.take(t, "ida", "basic", "plain")

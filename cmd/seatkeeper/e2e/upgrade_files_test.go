@@ -36,14 +36,14 @@ import (
 // testdata/released has a set of files for each release, which that release wrote. Its README explains how to add a set.
 const (
 	releasedDir = "testdata/released"
-	// releasedSet is the set that -released writes.
+	// releasedSet is the subdirectory of testdata/released to which the flag -released writes this release's files.
 	releasedSet = "v5"
 )
 
 var writeReleased = flag.Bool("released", false, "write the set of files of this release (see testdata/released); never over an existing one")
 
 // releasedProfile has a short TTL, so that the tests need not wait. Its grace period outlasts the start of a server on a busy
-// machine. The leases in a set do not age, because cluster time stops while no server is running.
+// machine. The leases in testdata/released do not age, because cluster time stops while no server is running.
 var releasedProfile = lease.Profile{Lifespan: 20 * time.Second, Grace: 10 * time.Minute}
 
 var releasedFeatures = []dev.SampleFeature{
@@ -60,11 +60,13 @@ max:
   - {feature: "gis/map:SN=4711", vendor: acme, per: user, seats: 1}
 `
 
-// withReleasedFiles runs one node in a directory that may contain the data of an earlier release, which is that of a plain cluster.
+// withReleasedFiles runs one node in a directory that may contain the data of an earlier release, which was written without TLS
+// and access tokens.
 func withReleasedFiles(dir, logStore string) []clusterOption {
 	return []clusterOption{plainIn(dir), withNodes(1), withFrequentSnapshots(), withConfig(func(c *config.Config) {
 		c.LogStore = logStore
-		c.History.RecordDays, c.History.SummaryDays = 36600, 36600 // the history in a set must not expire as the set gets older
+		// The usage history stored in testdata/released must never expire.
+		c.History.RecordDays, c.History.SummaryDays = 36600, 36600
 	})}
 }
 
@@ -92,7 +94,8 @@ func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 	}
 }
 
-// checkReleasedDataDir starts a server on a released data directory, and checks that it continues as if it had just been stopped.
+// checkReleasedDataDir starts a server on a data directory that an earlier release wrote, and checks that it continues as if it
+// had just been stopped.
 func checkReleasedDataDir(t *testing.T, set, store string) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(set, store+".tar.gz"), dir)
@@ -101,7 +104,8 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 	if st.ClusterId == "" || st.Leases < 3 || st.Nodes[0].LogVersion < 1 {
 		t.Errorf("unexpected status after the start: %v", st)
 	}
-	if request, err := os.ReadFile(filepath.Join(dir, "request.txt")); err == nil { // sets have this file from v3 on
+	// Only the test data of release v3 and later has this file.
+	if request, err := os.ReadFile(filepath.Join(dir, "request.txt")); err == nil {
 		if key, err := license.ParseRequest(request); err != nil || key != st.ClusterKey {
 			t.Errorf("the cluster key is %q, was %q, %v", st.ClusterKey, key, err)
 		}
@@ -163,7 +167,7 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 	}
 }
 
-// readReleasedFiles checks the files of a set that can be read without a server.
+// readReleasedFiles checks those files of an earlier release that can be read without a server.
 func readReleasedFiles(t *testing.T, set string) {
 	features, licenses := len(releasedFeatures), 1
 	if versionOfSet(set) < 4 {
@@ -215,7 +219,7 @@ func readReleasedFiles(t *testing.T, set string) {
 		claims.At(time.Unix(claims.IssuedAt, 0)) != nil || claims.At(claims.Until()) == nil {
 		t.Errorf("the borrow token: %+v, %v", claims, err)
 	}
-	if l.Cluster != "" { // licenses are bound to the cluster from v3 on
+	if l.Cluster != "" { // the test licenses of release v3 and later are bound to a cluster
 		if err := json.Unmarshal(readAll(t, seats[0]+".proof"), &kept); err != nil {
 			t.Fatal(err)
 		}
@@ -287,7 +291,7 @@ func TestWriteReleasedSet(t *testing.T) {
 	must(err)
 	s.mustSucceed(t, "snapshot", "save", filepath.Join(set, "backup.snap"))
 	session.Suspend()
-	s.Nodes[0].Kill() // the set must contain the files as a crash leaves them
+	s.Nodes[0].Kill() // the archived data directory must be in the state that a crash leaves
 	<-s.Nodes[0].Exited
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -415,7 +419,8 @@ func unpack(t *testing.T, name, dir string) {
 	}
 }
 
-// withdrawnLicense is installed and then revoked. It is stored in the released set, so that applying it can be refused.
+// withdrawnLicense is installed and then revoked. The file is kept in testdata/released, to check that later builds refuse to
+// apply it again.
 const withdrawnLicense = "withdrawn.lic"
 
 // writeVersion5 stores the kinds of data that log version 5 added. readVersion5 checks that they are still there.
@@ -481,7 +486,7 @@ func (h *nodeHost) relocate(t *testing.T, from, to *nodeHost) {
 	}
 }
 
-// archivedHost is the location that the archived settings refer to.
+// archivedHost has the directory and the address that the config files in the archive init.tgz refer to.
 var archivedHost = &nodeHost{dir: "/etc/seatkeeper", ip: "127.0.0.1", port: 7800}
 
 func writeInitializedHost(t *testing.T, set string) {
@@ -495,7 +500,8 @@ func writeInitializedHost(t *testing.T, set string) {
 	}
 }
 
-// serveInitializedHost starts the archived node, and adds a node to its cluster.
+// serveInitializedHost starts a node from the files that an earlier release's "seatkeeper init" wrote, and adds a second node to
+// its cluster.
 func serveInitializedHost(t *testing.T, set string) {
 	hosts := newHosts(t, 2)
 	first, second := hosts[0], hosts[1]

@@ -45,7 +45,8 @@ func oldHistoryFiles(n *dev.Node) []string {
 	return append(usage, denials...)
 }
 
-// Each node has a snapshot from after the records, so the upgraded node can get them only from the old files.
+// Each node takes a Raft snapshot after the usage is recorded. An upgraded node therefore cannot rebuild the usage records from
+// the Raft log, and must read them from the old release's history files.
 func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -57,7 +58,8 @@ func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 			h.applyLicense(t, "site", "feature: cad\ncount: 4\nserial: 1\n"+terms+"\nfeature: solver\ncount: 1\nserial: 2\n"+terms)
 			kept := h.hold(t, "keeper", "solver", 1)
 			_, denied := h.useAllSeats(t)
-			h.release(t, h.hold(t, denied[0], "cad", 1)) // this denial is not a true one
+			// A denied user gets a seat after all, so that denial is not unmet demand.
+			h.release(t, h.hold(t, denied[0], "cad", 1))
 			recorded := h.status(t).RaftIndex
 			for range config.MinSnapshotEntries {
 				h.writeEntry(t)

@@ -66,7 +66,7 @@ func TestRollingUpgradeUnderLoadLosesNoSeats(t *testing.T) {
 	next := buildNextVersion(t)
 	s := startCluster(t, withFeatures(unsharedFeature("crowd", workloadSeats, workloadProfile)))
 	c, end := s.startWorkload(t, upgradeClients)
-	defer end() // even if the test fails
+	defer end() // stops the clients even if the test fails
 	c.waitForOperations(t, 100)
 
 	left, order := append([]*dev.Node(nil), s.Nodes...), s.nodesLeaderLast(t)
@@ -133,7 +133,8 @@ func (s *testCluster) upgradeNode(t *testing.T, n *dev.Node, binary, version str
 	})
 }
 
-// waitForNotUpgraded sends the new command until it is rejected with an error that names exactly the nodes that are not upgraded.
+// waitForNotUpgraded sends the command that only the next release supports until it is rejected with an error that names exactly
+// the nodes that are not upgraded.
 func (s *testCluster) waitForNotUpgraded(t *testing.T, n *dev.Node, old []*dev.Node) {
 	t.Helper()
 	eventually(t, "an error that names the nodes to upgrade", func() error {

@@ -54,7 +54,8 @@ func releasedBuild(t *testing.T, commit string) string {
 	return binary
 }
 
-// A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have bookings.
+// A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have seats set aside for
+// jobs.
 func TestRollingUpgradeFromLatestReleaseKeepsQueueAndBookings(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -110,9 +111,9 @@ func TestUpgradeFromFirstReleaseSwitchesRulesOnAllNodesAtOnce(t *testing.T) {
 	s.upgradeUnderLoad(t, 1, program)
 }
 
-// upgradeUnderLoad replaces the nodes of a cluster at log version from with this build, one at
-// a time, while clients check the feature "crowd" out and in. No seat may be lost or granted
-// twice, and program must still be able to verify its seat afterwards.
+// upgradeUnderLoad replaces the nodes of a cluster with this build, starting at the log version in the parameter from. It
+// replaces them one at a time, while clients check the feature "crowd" out and in. No seat may be lost or granted twice, and
+// program must still be able to verify its seat afterwards.
 func (s *testCluster) upgradeUnderLoad(t *testing.T, from uint32, program *verifyingProgram) {
 	c, end := s.startWorkload(t, upgradeClients)
 	defer end()
@@ -133,7 +134,7 @@ func (s *testCluster) upgradeUnderLoad(t *testing.T, from uint32, program *verif
 	})
 	program.mustRenewWithProof(t)
 	s.mustSucceed(t, "license", "request")
-	program.mustRenewWithProof(t) // the proof now uses the cluster's key
+	program.mustRenewWithProof(t) // the server's proof that the seat is genuine is now signed with the cluster's key
 	c.waitForOperations(t, 100)
 	end()
 	s.waitForSameState(t)

@@ -22,11 +22,12 @@ import (
 
 var surfaceOf = flag.String("surface-of", "", "record the surface of this commit in the current set in testdata/released")
 
-// nonPublicReportNames matches the released Go names that aggregated a server's reports, and that may be removed. The manual
-// never listed them as public, and no package for vendors exposes them.
+// nonPublicReportNames matches Go identifiers that earlier releases exported for aggregating reports. They may be removed. The
+// manual never listed them as public, and no package for vendors exposes them.
 var nonPublicReportNames = regexp.MustCompile(`^go (usage\.|lease\.(SumUsage|Usage(Sum|By|Point|Groups)|By|Concurrency|Unserved|ServedWithin|Denial(Record|ID)|(Book|Frozen)\.UsageGroups))`)
 
-// neverServedPath is in the first release's list only because the dashboard probed for it. No node ever served it.
+// neverServedPath is listed in the first release's public interface only because the dashboard probed for that route. No node
+// ever served it.
 const neverServedPath = "path /v1/borrows"
 
 // A release's surface is its public interface: commands, flags, config keys, routes, metrics, and Go and C declarations. The
@@ -46,7 +47,7 @@ func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
 	}
 }
 
-// recordSurface writes the items of a commit's surface that no earlier set contains.
+// recordSurface writes to surface.txt the items of a commit's public interface that are not recorded for an earlier release.
 func recordSurface(t *testing.T, commit string) {
 	file := filepath.Join(releasedDir, releasedSet, "surface.txt")
 	if _, err := os.Stat(file); err == nil {
@@ -91,7 +92,8 @@ func publicSurface(t *testing.T, root, program string) (list []string) {
 		collect(own, `\\fB(-[\w-]+)\\fP`, "flag "+command+" $1")
 	}
 	collect(output("config", "show"), `(?m)^([a-z]\S*) `, "key $1")
-	for _, text := range readSourceFiles(t, root+"/docs/reference/metrics.md") { // another test compares it with running nodes
+	// Another test checks that metrics.md matches the metrics of running nodes.
+	for _, text := range readSourceFiles(t, root+"/docs/reference/metrics.md") {
 		collect(text, "(?m)^\\| `(seatkeeper_\\w+)` \\| (\\w+)", "metric $1 $2")
 	}
 	for _, text := range readSourceFiles(t, root+"/rpc/proto/gateway.yaml") {
@@ -131,7 +133,7 @@ func publicSurface(t *testing.T, root, program string) (list []string) {
 func cDeclarations(t *testing.T, root string) (list []string) {
 	header := root + "/sdk/c/include/seatkeeper.h"
 	if _, err := os.Stat(header); err != nil {
-		header = root + "/rpc/client/c/include/seatkeeper.h" // its place in release v4
+		header = root + "/rpc/client/c/include/seatkeeper.h" // the path of the header in release v4
 	}
 	text := regexp.MustCompile(`(?s)/\*.*?\*/`).ReplaceAllString(string(readAll(t, header)), "")
 	declaration := regexp.MustCompile(`(?m)^(SEATKEEPER_API [^;]+|typedef struct[^}]+\} \w+|typedef [^;{]+;|#define \w+ \d+| +SEATKEEPER_\w+ = \d+)`)
@@ -186,7 +188,8 @@ func (s sourceImporter) Import(path string) (*types.Package, error) {
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			if !strings.HasPrefix(text, "//go:build mutants") { // released commits have such files
+			// Earlier releases have files for mutation tests, which are skipped.
+			if !strings.HasPrefix(text, "//go:build mutants") {
 				files = append(files, file)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// There is one heap for each pool, so a heap with few keys must use little memory.
+// Each pool has its own heap of lease deadlines, so a heap with few deadlines must use little memory.
 func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
 	var d DueByPool[uint32, uint32, int64]
 	d.Push(3, 1, 10)
@@ -27,7 +27,8 @@ func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
 	}
 }
 
-// Earliest returns the same slot as Top, but corrects no keys. If the first key is up to date, it reads no other key.
+// Earliest and Top both return the row with the earliest deadline, but only Top corrects outdated deadlines in the heap. If
+// the heap's first deadline is up to date, Earliest looks up no other deadline.
 func TestEarliestAgreesWithTopWithoutCorrectingKeys(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 9))
 	for range 200 {

@@ -64,7 +64,7 @@ func TestEveryPageIsInTheMenuAndNoLinkIsBroken(t *testing.T) {
 			case err != nil:
 				t.Errorf("%s links to %s: %v", name, m[1], err)
 			case link.IsAbs() || path.Dir(link.Path) == path.Dir(path.Dir(root)) && path.Ext(link.Path) != ".md":
-				// a website, or the dashboard and its styles
+				// The link leads out of the manual: to another website, or to the dashboard and its style sheets.
 			case !strings.HasPrefix(link.Path, root):
 				t.Errorf("%s links to %s, which is outside the manual", name, m[1])
 			case !strings.Contains(fetch(link.Path), ` id="`+link.Fragment+`"`) && link.Fragment != "":

@@ -26,7 +26,7 @@ func TestMethodTableAgreesWithTheHTTPRoutes(t *testing.T) {
 		t.Fatal(err)
 	}
 	binding := regexp.MustCompile(`(get|put|post|delete): "?([a-z0-9/-]*[a-z0-9])`)
-	routes := map[string]string{} // the method of each route
+	routes := map[string]string{} // maps each HTTP route to its gRPC method
 	for _, rule := range regexp.MustCompile(`selector: ([\w.]+)\.(\w+),(.*)`).FindAllStringSubmatch(string(config), -1) {
 		for _, b := range binding.FindAllStringSubmatch(rule[3], -1) {
 			routes[strings.ToUpper(b[1])+" "+b[2]] = "/" + rule[1] + "/" + rule[2]

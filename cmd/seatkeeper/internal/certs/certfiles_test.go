@@ -73,7 +73,7 @@ func (p pki) open(c *config.Config) *Files {
 	return f
 }
 
-// connect reports whether a client that trusts this CA can connect to the API by a name.
+// connect reports whether a client that trusts this CA can connect to the API with the given TLS server name.
 func (p pki) connect(f *Files, name string) error {
 	roots, _ := ReadRoots(p.ca)
 	return tryHandshake(&tls.Config{RootCAs: roots, ServerName: name}, f.API())

@@ -23,7 +23,7 @@ func TestCSVOutputPreventsSpreadsheetFormulaInjection(t *testing.T) {
 		if row, err := csv.NewReader(strings.NewReader(line)).Read(); err != nil || len(row) != 3 || row[1] != c.Text {
 			t.Errorf("%q is read back as %q (%v), want %q", c.Name, row, err, c.Text)
 		}
-		// A spreadsheet that splits at semicolons ignores the quotes, because they do not begin a cell.
+		// A spreadsheet that splits at semicolons ignores the CSV quotes, because for it they are not at the start of a cell.
 		for _, cell := range strings.FieldsFunc(line, func(r rune) bool { return r == ';' || r == '\r' || r == '\n' }) {
 			if strings.IndexAny(strings.TrimLeft(cell, " \t\""), "=+-@＝＋－＠") == 0 {
 				t.Errorf("%q yields the formula %q", c.Name, cell)

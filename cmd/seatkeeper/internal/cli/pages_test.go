@@ -15,7 +15,7 @@ func TestPagesStopsAtTheLastPageAnErrorOrABreak(t *testing.T) {
 	next := map[string]string{"": "b", "b": "c", "c": ""}
 	for _, c := range []struct {
 		name            string
-		failAt, breakAt int // the number of a page, or 0
+		failAt, breakAt int // the page at which the request fails or the loop breaks; 0 means never
 		wantTokens      string
 	}{
 		{name: "last page", wantTokens: ",b,c"},

@@ -62,7 +62,7 @@ func TestConfigInitTemplateIsValidAndMatchesTheDefaults(t *testing.T) {
 		case "client.token", "client.cacert", "client.client_cert", "client.client_key", "client.proxy", "client.format":
 			continue // these are normally set with flags or environment variables, not in the file
 		case "log_store":
-			continue // still accepted, but it has no effect
+			continue // log_store is still accepted, but has no effect
 		}
 		if !strings.Contains(text, key+":") {
 			t.Errorf("the written file does not mention %s", f.Key)

@@ -26,7 +26,7 @@ type followerSite struct {
 	sharing Sharing
 	problem atomic.Value
 	mu      sync.Mutex
-	output  strings.Builder // of the follower's logger
+	output  strings.Builder // what Follow has written to its logger
 }
 
 func newFollowed(t *testing.T) *followerSite {
@@ -68,7 +68,7 @@ func (s *followerSite) Write(p []byte) (int, error) {
 	return s.output.WriteString(strings.ReplaceAll(string(p), s.dir+string(filepath.Separator), ""))
 }
 
-// wantLogged checks how often the follower has logged a text.
+// wantLogged checks how often Follow has logged a text.
 func (s *followerSite) wantLogged(times int, text string) {
 	s.t.Helper()
 	s.mu.Lock()
@@ -103,7 +103,7 @@ func TestFollowSurvivesLogRotationRestartsAndLeaderChanges(t *testing.T) {
 		pass(time.Minute)
 		s.want("1 1", s.records.Load()-sent, s.fetch(follower))
 
-		// The log is renamed, and the server writes one more line to the old file.
+		// The debug log is renamed, and the license server writes one more line to the old file.
 		log(`IN: "cad" bob@ws`)
 		s.check(os.Rename(path, path+".1"))
 		log(`OUT: "cad" kim@ws`)
@@ -138,7 +138,7 @@ func TestFollowSurvivesLogRotationRestartsAndLeaderChanges(t *testing.T) {
 	})
 }
 
-// quietLog ends at 12:30 on the second day of a synctest bubble.
+// quietLog is a debug log with little activity. It ends at 12:30 on January 2, 2000, the second day of synctest's clock.
 const quietLog = `18:00:00 (lmgrd) TIMESTAMP 1/1/2000
 19:00:00 (acme) DENIED: "cad" eve@ws  (No seats. (-4,342))
  0:00:00 (lmgrd) TIMESTAMP 1/2/2000
@@ -198,7 +198,7 @@ func TestTimeZoneProblemsNameTheZoneAndTheRemedy(t *testing.T) {
 		stop()
 		s.wantLogged(1, "in the time zone America/Chicago"+mirror)
 
-		// The abbreviation of a fixed zone is its name.
+		// time.FixedZone uses the given name as the zone's abbreviation.
 		s.zone = time.FixedZone("Local", 3600)
 		defer s.start()()
 		s.pass(time.Minute)

@@ -18,7 +18,7 @@ type requestChecker struct {
 	grpc.ClientConnInterface
 	t    *testing.T
 	ends []int64          // the end of the period that each import has sent so far
-	open []map[int64]bool // the starts of each import's open checkouts
+	open []map[int64]bool // for each import, the start times of the checkouts that have not ended
 }
 
 func (c *requestChecker) Invoke(_ context.Context, _ string, req, reply any, _ ...grpc.CallOption) error {

@@ -82,7 +82,8 @@ what is this
 func TestLicenseServerRestartEndsOpenCheckouts(t *testing.T) {
 	s := newSite(t, march)
 	summary := s.importLogs(Options{}, restartsLog)
-	// The second restart follows a crash, so the open checkouts end at the last line that the server logged before the crash.
+	// The license server's second restart follows a crash, so the open checkouts end at the last line that the server logged
+	// before the crash.
 	s.want("ann 10T09:00-10T10:00 missed_heartbeat, ann 10T10:30-10T11:00 missed_heartbeat, bob 10T09:00-10T11:00 missed_heartbeat",
 		strings.Join(sorted(strings.Split(s.leases(), ", ")), ", "))
 	s.wantSums("user", "ann 2 90m 1 0/0, kim 1 20m 1 0/0, bob 1 120m 1 0/0")
@@ -121,7 +122,8 @@ func TestImportCountsQueuedRequestsAndPartialCheckins(t *testing.T) {
 	s := newSite(t, march)
 	s.want("2", s.importLogs(Options{}, queueLog).Vendors[0].Waits)
 	s.wantSums("", "cad 4 180m 4 0/0")
-	// Two requests had to wait while four seats were in use. A feature without a pool has unknown seats.
+	// Two requests had to wait while four seats were in use. The seat count is unknown, because the cluster has no pool for the
+	// feature.
 	pools := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{})).Pools
 	s.want("1 cad true true 4 2", len(pools), pools[0].Feature, pools[0].SeatsUnknown, pools[0].ExpiryUnknown, pools[0].Peak, pools[0].Waits)
 	var plan *pb.PlanResponse
@@ -235,7 +237,7 @@ func TestRetentionAppliesToImportedRecords(t *testing.T) {
 func TestImportedRecordsAreTheSameOnAllNodesAndInBackups(t *testing.T) {
 	s := newSite(t, march)
 	leader, follower := s.store.Load(), s.newStore(history.Retention{})
-	// The follower fetches each part of a day as it is imported.
+	// The follower node fetches the new records after each import, so it receives a day's records in several parts.
 	for _, log := range []string{mondayLog, tuesdayLog, lastLog} {
 		s.importLogs(Options{}, log)
 		s.maintain()

@@ -17,7 +17,8 @@ import (
 
 const logStart = " 7:00:00 (lmgrd) FlexNet Licensing (v11) started on lic1 (linux) (2/10/2025)\n"
 
-// annCheckouts returns a polled update in which the given checkouts of the user ann end and begin.
+// annCheckouts returns the result of polling a third-party license server, in which the given checkouts of the user ann end and
+// begin.
 func annCheckouts(ended []uint64, begun ...uint64) lease.ExternalChange {
 	c := pool("27000@lic1", ended)
 	for _, id := range begun {
@@ -111,7 +112,7 @@ func TestRenewalReportIsALowerBoundOnlyIfTheLogHasALongGap(t *testing.T) {
 	s.importLogs(Options{}, logStart+use+"7:59:30 (lmgrd) TIMESTAMP 2/10/2025\n")
 	m.poll(8 * time.Second)
 	s.want("false", s.renewalOfCad().LowerBound)
-	m.poll(10 * time.Minute) // the log is no longer followed
+	m.poll(10 * time.Minute) // ten minutes pass in which no debug log lines are imported
 	s.want("true", s.renewalOfCad().LowerBound)
 
 	s.importLogs(Options{}, logStart+use+"8:07:00 (lmgrd) TIMESTAMP 2/10/2025\n")

@@ -39,7 +39,7 @@ func (m *mirror) poll(after time.Duration, pools ...lease.ExternalChange) {
 	}
 }
 
-// lic1Log is the debug log of the server lic1 from 7:00 to 11:00. The mirror's polls miss kim's short checkout, and see the
+// lic1Log is the debug log of the server lic1 from 7:00 to 11:00. Polling the server misses kim's short checkout, and sees the
 // other checkouts up to a minute earlier or later than the log does.
 const lic1Log = ` 7:00:00 (lmgrd) FlexNet Licensing (v11) started on LIC1.example.com (linux) (2/10/2025)
  7:00:00 (acme) OUT: "cad" old@ws  (3 licenses)
@@ -53,7 +53,8 @@ const lic1Log = ` 7:00:00 (lmgrd) FlexNet Licensing (v11) started on LIC1.exampl
 11:00:00 (lmgrd) TIMESTAMP 2/10/2025
 `
 
-// mirroredSite returns a site whose mirror has polled lic1 and the given servers from 8:00 until 12:00, when ann checked in.
+// mirroredSite returns a test node that has polled the third-party license server lic1 and the given servers from 8:00 until
+// 12:00, when ann checked in.
 func mirroredSite(t *testing.T, servers ...string) *site {
 	s := newSite(t, utc("2025-02-10 08:00:00"))
 	m := s.startMirror(3 * time.Hour)
@@ -120,7 +121,7 @@ func TestRenewalReportMergesPolledAndLoggedUsageIntoOneRow(t *testing.T) {
 		s.Apply(lease.SetPrices{Tenant: lease.DefaultTenant, Changes: []lease.PriceChange{{PriceKey: lease.PriceKey{Vendor: "acme", Feature: "cad"}, Cents: 28 * 1200}}})
 		s.importLogs(Options{}, lic1Log)
 		s.want("02-10T07:00 acme cad seats=3 peak=3 full=0.53 denials=1 lower=true", s.renewal(""))
-		// A seat costs 1 for each day of February, and the period has 29 hours.
+		// The price of a seat works out to 1.00 per day in February, and the report covers 29 hours.
 		costs := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{CostBy: "project"})).Costs
 		s.want("1 3.63", len(costs), costs[0].Cost)
 	}

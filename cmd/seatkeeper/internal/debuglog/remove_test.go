@@ -19,7 +19,7 @@ func (s *site) imports(tenant string) []*pb.DebugLogImport {
 	return must(pb.NewDebugLogsClient(s.conn).DebugLogList(s.t.Context(), &pb.DebugLogListRequest{Tenant: tenant})).Imports
 }
 
-// listed describes the imports as "TENANT VENDOR SERVER HOST FROM-TO MISSING".
+// describeImports describes a tenant's debug log imports as "TENANT VENDOR SERVER HOST FROM-TO MISSING".
 func (s *site) describeImports(tenant string) string {
 	var rows []string
 	format := func(at millis) string { return time.UnixMilli(at).UTC().Format("02T15:04") }
@@ -178,8 +178,9 @@ func TestNodeReportsAGapAndAnAlarmForLostImportedRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, march)
-			empty := s.newStore(history.Retention{})    // has only what replaying the Raft log gives
-			must(s.store.Load().Inventory(t.Context())) // waits for the database
+			// This store will have only the history that replaying the Raft log produces.
+			empty := s.newStore(history.Retention{})
+			must(s.store.Load().Inventory(t.Context())) // waits until the history database is ready
 			s.fetch(empty)
 			s.importLogs(Options{}, mondayLog, tuesdayLog, lastLog)
 			s.sync()

@@ -131,7 +131,8 @@ func TestFollowReimportsARemovedPeriodWithNewSharingRules(t *testing.T) {
 		stop()
 		s.wantLogged(1, "set mirror.debug_log_sharing")
 		s.want("4", peak())
-		s.want(fmt.Sprint(recorded), s.View().Ledger.LogImports()[0].To) // appending a batch does not change the ledger
+		// Importing more log lines does not change the import's end time in the replicated state.
+		s.want(fmt.Sprint(recorded), s.View().Ledger.LogImports()[0].To)
 
 		s.sharing = sharing("user")
 		defer s.start()()

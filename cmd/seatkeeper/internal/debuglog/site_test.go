@@ -37,7 +37,7 @@ type site struct {
 	dir     string
 	conn    grpc.ClientConnInterface
 	reports pb.HistoryClient
-	// records counts the checkouts and denials that have been sent.
+	// records counts the checkouts and denials that imports have sent to the node.
 	records atomic.Int64
 	// pending is the number of history parts that the node reports as not yet fetched from other nodes.
 	pending atomic.Int64
@@ -136,7 +136,7 @@ func (s *site) newStore(retention history.Retention) *history.Store {
 // number of records copied.
 func (s *site) fetch(to *history.Store) (records int) {
 	ctx, from := s.t.Context(), s.store.Load()
-	s.maintain() // so that no summary appears during the copy
+	s.maintain() // writes the daily summaries now, so that none is added during the copy
 	for _, part := range must(to.Wanted(ctx, must(from.Inventory(ctx)))) {
 		in := to.NewImport()
 		s.check(from.Export(ctx, part, func(c *history.Chunk) error { records += len(c.Leases) + len(c.Denials); return in.Add(ctx, c) }))
@@ -147,7 +147,7 @@ func (s *site) fetch(to *history.Store) (records int) {
 	return records
 }
 
-// backUp passes the chunks of a backup of the history to add.
+// backUp creates a backup of the usage history, and calls add with each chunk of the backup.
 func (s *site) backUp(add func(*history.Chunk) error) {
 	source, file := must(backupfile.OfHistory(s.t.Context(), s.store.Load(), 0)), &bytes.Buffer{}
 	s.check(cmp.Or(source.Write(s.t.Context(), file), source.HistoryError()))
@@ -186,7 +186,7 @@ func (s *site) importLogs(o Options, logs ...string) *Summary {
 	return summary
 }
 
-// sums returns the totals as "KEY checkouts seat-minutes peak true-denials/attempts".
+// sums returns the usage totals as "KEY checkouts seat-minutes peak unserved-requests/denied-attempts".
 func (s *site) sums(req *pb.UsageSumsRequest) string {
 	var rows []string
 	for _, x := range must(s.reports.UsageSums(s.t.Context(), req)).Sums {
@@ -195,7 +195,7 @@ func (s *site) sums(req *pb.UsageSumsRequest) string {
 	return strings.Join(rows, ", ")
 }
 
-// wantSums checks the totals both before and after the past days have been summarized.
+// wantSums checks the usage totals both before and after the past days have been summarized.
 func (s *site) wantSums(by, want string) {
 	s.t.Helper()
 	s.want(want, s.sums(&pb.UsageSumsRequest{By: by}))

@@ -101,7 +101,7 @@ func generateLog(dir string, from, to time.Time, perDay int) (paths []string, fe
 				write("acme", "OUT: %s", who)
 				f.inUse, f.checkouts, r.holds, wait = f.inUse+r.count, f.checkouts+1, true, 1+int64(random.ExpFloat64()*2*3600)
 				if f.peak = max(f.peak, f.inUse); random.IntN(perDay*5) == 0 {
-					wait = 8 * 86400 // outlasts a whole file
+					wait = 8 * 86400 // the seat is held for 8 days, which is longer than one log file covers
 				}
 			default:
 				write("acme", "DENIED: %s(Licensed number of users already reached. (-4,342))", who)
@@ -119,7 +119,7 @@ func generateLog(dir string, from, to time.Time, perDay int) (paths []string, fe
 		}
 	}
 	fmt.Fprintf(out, "%s (lmgrd) TIMESTAMP %s\n", to.Format(time.TimeOnly), to.Format("1/2/2006"))
-	for _, list := range due { // the log ends while these users are still trying
+	for _, list := range due { // users who are still retrying when the log ends count as denied
 		for _, r := range list {
 			if !r.holds && r.tries > 0 {
 				features[r.feature].trueDenials++
@@ -137,7 +137,7 @@ func liveHeap() uint64 {
 	return m.HeapAlloc
 }
 
-// The period includes the end of daylight saving time. For a whole year, run the test with -days 365 -per-day 2000 -v.
+// The simulated period includes the end of daylight saving time. For a whole year, run the test with -days 365 -per-day 2000 -v.
 func TestImportOfAGeneratedLogMatchesTheSimulatedUsage(t *testing.T) {
 	zone := must(time.LoadLocation("America/Chicago"))
 	end := time.Date(2025, 11, 5, 15, 0, 0, 0, zone)
@@ -163,7 +163,7 @@ func TestImportOfAGeneratedLogMatchesTheSimulatedUsage(t *testing.T) {
 		for i, f := range features {
 			x, p := sums[i], pools[i]
 			s.want(fmt.Sprint(f.peak, f.checkouts, f.attempts, f.trueDenials, f.peak, f.trueDenials), x.Peak, x.Checkouts, x.DeniedAttempts, x.Denials, p.Peak, p.Denials)
-			// The lines of one second are a millisecond apart.
+			// The import spaces log lines with the same timestamp a millisecond apart, so allow a small error for each checkout.
 			if math.Abs(p.SeatHours*3600-float64(f.seatSeconds)) > 1+0.002*float64(f.checkouts) {
 				t.Errorf("f%d has %.3f seat seconds, want %d", i, p.SeatHours*3600, f.seatSeconds)
 			}

@@ -42,7 +42,8 @@ func writeYAML(t *testing.T, file string, v any) {
 func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 	t.Parallel()
 	w := newDoctorWorld(t)
-	w.nodes[2].response.Disk = &pb.DiskProbe{Dir: "/d", FreeBytes: 93 << 30, TotalBytes: 1000 << 30, NearlyFull: proto.Bool(false)} // a low percentage, but plenty of space
+	// Only 9% of the disk is free, but 93 GiB is plenty of space.
+	w.nodes[2].response.Disk = &pb.DiskProbe{Dir: "/d", FreeBytes: 93 << 30, TotalBytes: 1000 << 30, NearlyFull: proto.Bool(false)}
 	for _, n := range w.nodes {
 		n.response.HistoryTrouble = "it has a gap" // a gap on all nodes is normal after a restore into a new cluster
 	}
@@ -72,7 +73,7 @@ type plantedFault struct {
 }
 
 var plantedFaults = []plantedFault{
-	// Connectivity, tested with real sockets.
+	// Connectivity faults, tested with real sockets.
 	{name: "closed port", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
 		level: doctor.LevelFail, check: "api", what: "connection refused", do: "seatkeeper doctor --config FILE", code: 1},
 	{name: "name that does not resolve", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] = "no-such-host.invalid," + w.nodes[0].address },
@@ -91,7 +92,7 @@ var plantedFaults = []plantedFault{
 	{name: "API port unreachable but Raft port reachable", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
 		level: doctor.LevelFail, check: "api", what: "the other nodes can reach its Raft port", do: "api.bind", code: 1},
 
-	// TLS, with real certificates.
+	// TLS faults, tested with real certificates.
 	{name: "wrong DNS name", plant: func(w *doctorWorld) { w.enableTLS(w.certForNames("other.example.com")) },
 		level: doctor.LevelFail, check: "tls/name", what: "is not valid for 127.0.0.1; its names are: other.example.com", do: "--host 127.0.0.1", code: 1},
 	{name: "expired certificate", plant: func(w *doctorWorld) {
@@ -151,7 +152,7 @@ var plantedFaults = []plantedFault{
 	},
 		level: doctor.LevelWarn, check: "clients", what: "input/output error", do: "seatkeeper usage"},
 
-	// Authentication and authorization.
+	// Authentication and authorization faults.
 	{name: "token missing", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.examineErr = clitest.ProblemError(codes.Unauthenticated, "unauthenticated", `this cluster requires an access token; send it as "Authorization: Bearer TOKEN"`)
@@ -161,7 +162,7 @@ var plantedFaults = []plantedFault{
 		w.nodes[0].examineErr = clitest.ProblemError(codes.PermissionDenied, "forbidden", "a token with the role viewer may not do this")
 	}, level: doctor.LevelFail, check: "token", what: "role viewer", do: "role operator", code: 1},
 
-	// Cluster membership and replication.
+	// Faults in cluster membership and replication.
 	{name: "no quorum", plant: func(w *doctorWorld) {
 		w.nodes[1].closed, w.nodes[2].closed, w.leaderless = true, true, true
 		w.nodes[0].response.RaftState.State, w.nodes[0].response.RaftState.Leader = "candidate", ""
@@ -283,7 +284,7 @@ var plantedFaults = []plantedFault{
 		}
 	}, level: doctor.LevelWarn, check: "reach/join", what: "no node is reachable at the join address 10.0.0.9:7802", do: "from join"},
 
-	// The nodes' hosts: clocks, disks, limits and alarms.
+	// Faults on the nodes' hosts: clocks, disks, limits and alarms.
 	{name: "clock off by minutes", plant: func(w *doctorWorld) { w.nodes[1].clockOffset = 3 * time.Minute },
 		level: doctor.LevelFail, check: "clock", what: "node-2 is 3m0", do: "chronyc", code: 1},
 	{name: "clock off by seconds", plant: func(w *doctorWorld) { w.nodes[1].clockOffset = -20 * time.Second },
@@ -330,7 +331,7 @@ var plantedFaults = []plantedFault{
 	{name: "no gossip received from a peer", plant: func(w *doctorWorld) { w.nodes[1].response.RaftState.Members[2].Health = "failed" },
 		level: doctor.LevelWarn, check: "gossip", what: "node-2 receives no gossip from node-3", do: "gossip port"},
 
-	// Licenses.
+	// License faults.
 	{name: "expired license", plant: func(w *doctorWorld) { w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z"}} },
 		level: doctor.LevelFail, check: "licence", what: "the license for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
 	{name: "expired license with a time zone, reported by older nodes", plant: func(w *doctorWorld) { w.pools[0].Expiry, w.pools[0].Tz = "2020-01-02T08:00:00Z", "-08:00" },
@@ -378,7 +379,7 @@ var plantedFaults = []plantedFault{
 	{name: "more seats in use than licensed", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].OverUse = 7, 2 },
 		level: doctor.LevelWarn, check: "pool", what: "cad 1: usage exceeds the license by 2 seats", do: "seatkeeper leases --feature cad"},
 
-	// This host's config and files.
+	// Faults in the config and files of the host on which doctor runs.
 	{name: "bound to loopback only", plant: func(w *doctorWorld) {
 		w.nodes[1].closed = true
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.BootstrapExpect, c.Join = 3, []string{"10.9.9.9:7802"} })}
@@ -597,8 +598,8 @@ func TestTroubleshootingGuideQuotesRealDoctorFindings(t *testing.T) {
 			t.Parallel()
 			var reported []string
 			for _, f := range plantedFaults {
-				// The expectations in plantedFaults only select which faults to run. The quote is compared with doctor's
-				// real output.
+				// The expectations in plantedFaults only select which faults to run. The finding that the manual quotes is
+				// compared with doctor's real output.
 				if !strings.EqualFold(f.level, level) || f.check != check || !strings.Contains(quoted, withoutExampleValues(f.what)) {
 					continue
 				}
@@ -618,7 +619,7 @@ func TestTroubleshootingGuideQuotesRealDoctorFindings(t *testing.T) {
 }
 
 // withoutExampleValues replaces the numbers, addresses, host name and data directory that
-// differ between the page's examples and the test cluster.
+// differ between the examples in troubleshooting.md and the test cluster.
 func withoutExampleValues(s string) string {
 	s = strings.NewReplacer("keeper.example.com", "no-such-host.invalid", "/var/lib/seatkeeper", "/d").Replace(s)
 	return regexp.MustCompile(`[0-9]+([.:-][0-9]+)*`).ReplaceAllString(s, "#")

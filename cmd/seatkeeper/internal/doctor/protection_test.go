@@ -10,7 +10,7 @@ import (
 )
 
 func TestDoctorWarnsAboutMissingBackupsAndMissingVoters(t *testing.T) {
-	// backups enables hourly backups, and gives the first nodes one backup each.
+	// backups enables hourly backups on all nodes, and gives node i a backup of age ages[i].
 	backups := func(ages ...time.Duration) func(*doctorWorld) {
 		return func(w *doctorWorld) {
 			for _, n := range w.nodes {

@@ -12,7 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
 )
 
-// addressee returns the node that must serve a call that n received: the node that the call names if n relays calls, or else n.
+// addressee returns the node that must serve a call that n received. If n relays calls, that is the node named in the call's
+// metadata. Otherwise, it is n.
 func (n *doctorNode) addressee(ctx context.Context) *doctorNode {
 	for _, other := range n.w.nodes {
 		if n.relays && slices.Contains(metadata.ValueFromIncomingContext(ctx, "x-seatkeeper-node"), other.response.Id) {

@@ -45,11 +45,11 @@ type doctorNode struct {
 	clockRate    float64       // the rate of the monotonic clock, which times leases; 1 is correct
 	examineErr   error         // the error that Examine returns, if any
 	old          bool          // runs an old version without the Diagnosis service
-	closed       bool          // its port is closed
+	closed       bool          // the node's port is closed
 	relays       bool          // serves calls that are addressed to other nodes
 	silent       bool          // accepts connections but never responds
-	otherService bool          // an unrelated web server listens on its port
-	stalled      atomic.Bool   // all peer probes time out in its next response
+	otherService bool          // an unrelated web server listens on the node's port
+	stalled      atomic.Bool   // the node's next response reports that all its probes of other nodes timed out
 	tls          *tls.Config
 
 	address string

@@ -123,9 +123,9 @@ func (l *randomLedger) state() *lmState {
 	return s
 }
 
-// The test applies random checkouts, sharing, reservations, bookings, borrowing, draws on other features and license
-// changes. After each step, every lmstat feature header must match the ledger's counts, and the lines below it must add up
-// to the header.
+// The test applies random checkouts, sharing, reservations, seats set aside for jobs, borrowing, checkouts that consume another
+// feature's seats, and license changes. After each step, every lmstat feature header must match the ledger's counts, and the
+// lines below it must add up to the header.
 func TestLmstatCountsMatchTheLedgerAfterRandomCommands(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-e2e runs it")

@@ -159,7 +159,7 @@ func TestStartTimeoutEvictsOnlyPodsThatHaveNotStarted(t *testing.T) {
 					w.want(c.want, 1, 1)
 					return
 				}
-				w.want("b", 1, 0) // the time that b waited for seats does not count toward its start timeout
+				w.want("b", 1, 0) // the time that pod b waited for seats does not count toward the time that it has to start
 				w.wantText(w.Events("a"), "StartTimeout")
 			})
 		})

@@ -29,9 +29,10 @@ type world struct {
 	*rpctest.Cluster
 	*kubetest.Client
 	t        *testing.T
-	settings settings // used by gates that are started later
-	monitor  *monitor // belongs to the most recently started gate
-	// reject holds a function that returns the status with which the API server rejects a request of the gate, or 0.
+	settings settings // the configuration of every gate controller that the test starts from now on
+	monitor  *monitor // serves the health checks and metrics of the most recently started gate controller
+	// reject holds a function that returns the HTTP status with which the Kubernetes API server rejects a request, or 0 to accept
+	// the request. It applies only to the requests of the gate controller.
 	reject atomic.Pointer[func(*http.Request) int]
 }
 
@@ -46,7 +47,7 @@ func (w *world) rejects(pattern string, status int) {
 	}))
 }
 
-// withWorld runs a test with a new world in a synctest bubble.
+// withWorld runs a test in a synctest bubble, with a new Seatkeeper cluster and a fake Kubernetes API server.
 func withWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w, fake := &world{Cluster: rpctest.Start(t), t: t}, kubetest.NewFake()
@@ -97,8 +98,8 @@ func (p pipeListener) dial(context.Context, string, string) (net.Conn, error) {
 	}
 }
 
-// crashingConn forwards a gate's calls to Seatkeeper and to Kubernetes. After a set number of calls, it kills the gate
-// before the gate receives the last response.
+// crashingConn forwards the calls of a gate controller to Seatkeeper and to Kubernetes. After a set number of calls, it kills the
+// controller before the last response arrives.
 type crashingConn struct {
 	grpc.ClientConnInterface
 	transport http.RoundTripper
@@ -122,11 +123,12 @@ func (m *crashingConn) RoundTrip(r *http.Request) (*http.Response, error) {
 	return m.transport.RoundTrip(r)
 }
 
-// neverKilled is the call limit for a gate that runs until the test ends.
+// neverKilled, passed as the number of calls after which a gate controller is killed, lets the controller run until the test
+// ends.
 const neverKilled = 0
 
-// start runs a gate that is killed after the given number of calls. It returns a context that is canceled when the gate is
-// killed, and the counter of remaining calls.
+// start runs a gate controller, and kills it after it has made the given number of API calls. It returns a context that is
+// canceled when the controller is killed, and the counter of remaining calls.
 func (w *world) start(calls int) (life context.Context, left *atomic.Int64) {
 	life, kill := context.WithCancel(w.t.Context())
 	m := &crashingConn{ClientConnInterface: w.Cluster.Client(), transport: w.HTTP.Transport, kill: kill}
@@ -135,7 +137,7 @@ func (w *world) start(calls int) (life context.Context, left *atomic.Int64) {
 	return life, &m.calls
 }
 
-// The run method runs a gate with the given connections until ctx is canceled.
+// The run method runs the controller for the Kubernetes scheduling gate, with the given connections, until ctx is canceled.
 func (w *world) run(ctx context.Context, kube http.RoundTripper, cluster grpc.ClientConnInterface) {
 	settings := w.settings
 	settings.name, settings.tenant = cmp.Or(settings.name, "prod"), cmp.Or(settings.tenant, lease.DefaultTenant)
@@ -148,7 +150,8 @@ func (w *world) run(ctx context.Context, kube http.RoundTripper, cluster grpc.Cl
 	w.t.Cleanup(running.Wait)
 }
 
-// ungated waits one second and returns the live pods that have no scheduling gate. It checks that each of them has a booking.
+// ungated waits one second and returns the live pods that have no scheduling gate. It checks that seats are booked for each of
+// these pods.
 func (w *world) ungated() (names []string) {
 	w.t.Helper()
 	time.Sleep(time.Second)
@@ -169,7 +172,8 @@ func (w *world) ungated() (names []string) {
 	return names
 }
 
-// want checks the names of the pods that may run, the number of bookings, and the number of queue entries.
+// want checks the names of the pods that may run, the number of bookings (seats set aside for a pod or Job), and the number of
+// queue entries.
 func (w *world) want(ungated string, bookings, places int) {
 	w.t.Helper()
 	got, booked, queued := strings.Join(w.ungated(), " "), 0, 0
@@ -191,10 +195,11 @@ func TestGateCrashAfterAnyCallNeverDuplicatesOrLeaksBookings(t *testing.T) {
 			w.Delete("d")
 			w.ungated()
 			w.Delete("b")
-			w.Create("b", "cad") // a new pod that reuses the name
+			w.Create("b", "cad") // a new pod reuses the name of the deleted pod
 			w.ungated()
 			killed = life.Err() != nil
-			left.Store(neverKilled) // if the first gate is still alive, two gates run from here on
+			// If the first gate controller is still alive, it is not killed any more, and runs alongside a second one.
+			left.Store(neverKilled)
 			w.start(neverKilled)
 			w.want("c e", 2, 2)
 			for _, name := range []string{"c", "e", "f", "b"} {

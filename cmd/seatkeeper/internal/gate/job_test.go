@@ -29,7 +29,7 @@ func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
 			w.wantText(w.Events("b")+w.bookings()[0].Job.Label, "WaitingForSeats: waiting for mesh for each of 2 pods", "job default/a")
 			w.wantText(w.Events("b-1"), "WaitingForSeats")
 			w.Finish("a-0", "Failed")
-			w.CreatePodsOf("a", "2") // the replacement pod does not wait behind Job b
+			w.CreatePodsOf("a", "2") // pod 2 replaces a failed pod of Job a, and does not wait in the queue behind Job b
 			w.want("a-1 a-2", 1, 1)
 			w.DeleteJob("a")
 			w.Finish("a-1", "Failed")
@@ -152,7 +152,8 @@ func TestAnEvictedJobGoesToTheEndOfTheQueue(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout = 10 * time.Second
 		w.CreateJob("a", 2, "cad")
-		w.CreatePodsOf("a", "0", "1", "2") // the third pod represents a replacement that is created immediately
+		// Pod 2 stands for the replacement that Kubernetes creates immediately after an eviction.
+		w.CreatePodsOf("a", "0", "1", "2")
 		w.Create("b", "cad=2")
 		w.start(neverKilled)
 		w.want("a-0 a-1", 1, 1)
@@ -226,7 +227,9 @@ func TestChangingThePermissionForJobsKeepsTheBookings(t *testing.T) {
 		w.CreateJob("b", 2, "mesh")
 		w.CreatePodsOf("b", "0", "1")
 		time.Sleep(permissionGrace / 2)
-		w.want("a-0 a-1", 1, 0) // a brief loss of the permission does not make the gate book Jobs pod by pod
+		// If the permission to read Jobs is lost only briefly, the gate controller does not fall back to booking seats pod by
+		// pod.
+		w.want("a-0 a-1", 1, 0)
 		time.Sleep(permissionGrace)
 		w.want("a-0 a-1 b-0", 2, 1)
 		w.reject.Store(nil)
@@ -262,7 +265,7 @@ func TestJobReleasesSeatsThatItsRemainingPodsDoNotNeed(t *testing.T) {
 		w.Create("b", "mesh=2")
 		w.Finish("a-0", "Succeeded")
 		w.PatchJob("a", `{"status": {"succeeded": 1}}`)
-		w.Finish("a-1", "Failed") // its replacement needs the seat
+		w.Finish("a-1", "Failed") // the Job keeps this pod's seat for the pod that will replace it
 		w.want("a-2", 1, 1)
 		w.CreatePodsOf("a", "3")
 		w.want("a-2 a-3", 1, 1)

@@ -129,7 +129,7 @@ func TestHigherPriorityWorkloadsAreAdmittedFirst(t *testing.T) {
 	})
 }
 
-// Two gate processes that move the same entries concurrently can leave an older pod behind a newer one.
+// If two gate controllers reorder the wait queue concurrently, an older pod can end up behind a newer one.
 func TestTheGateRestoresTheOrderOfItsQueueEntries(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		for _, name := range []string{"a", "b", "c", "d"} {
@@ -139,7 +139,7 @@ func TestTheGateRestoresTheOrderOfItsQueueEntries(t *testing.T) {
 		w.want("a", 1, 3)
 		w.Apply(lease.CancelBooking{ID: podPrefix + "prod:default:" + w.List()[1].Metadata.UID})
 		w.want("a", 1, 2)
-		time.Sleep(requestInterval) // b joins the queue again, behind c and d
+		time.Sleep(requestInterval) // pod b joins the queue again, behind pods c and d
 		w.Finish("a", "Succeeded")
 		w.want("b", 1, 2)
 		w.Finish("b", "Succeeded")
@@ -152,7 +152,7 @@ func TestAWorkloadThatCouldNotStartStaysBehindNewerOnes(t *testing.T) {
 		"evicted": func(w *world) {
 			w.settings.startTimeout = 25 * time.Second
 			w.CreateJob("a", 2, "cad")
-			w.CreatePodsOf("a", "0", "1", "2") // the third pod represents a replacement
+			w.CreatePodsOf("a", "0", "1", "2") // pod 2 stands for the replacement of an evicted pod
 		},
 		"rejected": func(w *world) {
 			w.rejects("PATCH .*/pods/a", http.StatusForbidden)

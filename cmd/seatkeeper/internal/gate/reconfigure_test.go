@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// startWith runs a gate with the given settings, and returns a function that stops it.
+// startWith runs a gate controller with the given settings, and returns a function that stops the controller.
 func (w *world) startWith(s settings) (stop func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	w.settings = s

@@ -14,20 +14,22 @@ import (
 	"google.golang.org/grpc"
 )
 
-// A replica is a gate process that takes part in a leader election, and whose connections a test can break.
+// A replica is one process of the Kubernetes gate controller. It takes part in a leader election, and a test can break its
+// connections.
 type replica struct {
 	cluster grpc.ClientConnInterface
 	kube    http.RoundTripper
 	monitor *monitor
 	stop    func()
-	// faults holds the replica's fault, or nil.
+	// faults holds the failure that the test injects into this replica's API calls, or nil.
 	faults atomic.Pointer[fault]
 }
 
-// A fault applies to the calls that match a pattern. A call is a gRPC method, or an HTTP method and path.
+// A fault is an injected failure of the API calls whose name matches a pattern. The name of a call is its gRPC method, or its
+// HTTP method and path.
 type fault struct {
 	pattern *regexp.Regexp
-	status  int // the response of the API server, or 0 if the connection fails
+	status  int // the HTTP status that the call returns, or 0 if the connection fails
 }
 
 func (r *replica) fails(pattern string, status int) {
@@ -43,7 +45,7 @@ func (r *replica) faultOf(call string) *fault {
 
 var errNoConnection = errors.New("no connection")
 
-// Invoke delays each cancellation, so that another replica has time to admit a pod with the booking.
+// Invoke delays each call that cancels a pod's booked seats, so that another replica has time to wrongly admit the pod.
 func (r *replica) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
 	if r.faultOf(method) != nil {
 		return errNoConnection
@@ -58,7 +60,8 @@ func (r *replica) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.C
 	return nil, errors.ErrUnsupported
 }
 
-// RoundTrip delays each write to the Lease, so that replicas that campaign at the same time read the same version.
+// RoundTrip delays each write to the Kubernetes Lease for leader election, so that replicas that campaign at the same time read
+// the same version of the Lease.
 func (r *replica) RoundTrip(request *http.Request) (*http.Response, error) {
 	if request.Method != http.MethodGet && strings.Contains(request.URL.Path, "/leases") {
 		time.Sleep(10 * time.Millisecond)
@@ -102,7 +105,7 @@ func TestNoReplicaAdmitsAPodWhileAnotherCancelsItsBooking(t *testing.T) {
 		withWorld(t, func(t *testing.T, w *world) {
 			w.settings.startTimeout = 25 * time.Second
 			w.CreateJob("a", 2, "cad")
-			w.CreatePodsOf("a", "0", "1", "2") // the third pod represents a replacement
+			w.CreatePodsOf("a", "0", "1", "2") // pod 2 stands for the replacement of an evicted pod
 			w.Create("b", "cad=2")
 			w.Create("c", "cad=2")
 			w.startReplica()
@@ -133,7 +136,8 @@ func TestNoReplicaAdmitsAPodWhileAnotherCancelsItsBooking(t *testing.T) {
 			w.Finish("a-0", "Failed")
 			time.Sleep(idleLimit / 2)
 			w.startReplica()
-			time.Sleep(idleLimit/2 + pollInterval/2) // the first replica is canceling the booking
+			// After this, the first replica is in the middle of releasing the idle Job's seats.
+			time.Sleep(idleLimit/2 + pollInterval/2)
 			w.CreatePodsOf("a", "1")
 			w.neverAdmits("a-1", 10)
 			w.want("b", 1, 1)
@@ -141,7 +145,7 @@ func TestNoReplicaAdmitsAPodWhileAnotherCancelsItsBooking(t *testing.T) {
 	})
 }
 
-// wantLeader checks that exactly the given replica is active. Nil means that none is.
+// wantLeader checks that leader is the only active replica. If leader is nil, no replica may be active.
 func (w *world) wantLeader(leader *replica, all ...*replica) {
 	w.t.Helper()
 	for i, r := range all {
@@ -248,7 +252,7 @@ func TestReplicasThatStartTogetherElectOneLeader(t *testing.T) {
 		w.rejects("leases", http.StatusForbidden)
 		all := []*replica{w.startReplica()}
 		for range 2 {
-			time.Sleep(electionInterval - pollInterval/2) // the replicas then campaign at the same instant
+			time.Sleep(electionInterval - pollInterval/2) // this delay makes all replicas campaign at the same instant
 			all = append(all, w.startReplica())
 		}
 		w.Create("a", "cad")
@@ -265,7 +269,7 @@ func TestReplicasThatStartTogetherElectOneLeader(t *testing.T) {
 func TestDeletingTheElectionLeaseDoesNotCreateASecondLeader(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		first, second := w.startReplica(), w.startReplica()
-		time.Sleep(electionInterval - 3*pollInterval/4) // the standby reads the Lease next
+		time.Sleep(electionInterval - 3*pollInterval/4) // after this, the standby reads the election Lease before the leader does
 		w.Call(http.MethodDelete, leaseKind.path("licensing")+"/gate", "")
 		w.keepsLeader(2*takeoverDelay, first, first, second)
 	})

@@ -14,7 +14,7 @@ var (
 	farmTable = flag.Bool("table", false, "also run the farm with other headrooms and without a mirror")
 )
 
-const meanCheckoutSeconds = 1200 // seconds
+const meanCheckoutSeconds = 1200
 
 // farm simulates a compute farm with three schedulers that always have jobs waiting, and people who use the third-party
 // server directly. These people make a tenth of the checkouts, and retry every minute until they get a seat. A job checks
@@ -64,8 +64,9 @@ func (f *farm) startJob(scheduler int) {
 	})
 }
 
-// runFarm returns the percentage of jobs that found no seat, and the mean number of seats in use. A scheduler without a
-// mirror polls the server every 30 seconds, and allows for the headroom and for its own jobs that are starting.
+// runFarm simulates a compute farm, and returns the percentage of jobs that found no seat and the mean number of seats in use. If
+// mirrored is false, the schedulers do not use Seatkeeper. Each then polls the license server every 30 seconds, and subtracts the
+// headroom (seats to leave free) and its own starting jobs from the free seats.
 func runFarm(t *testing.T, mirrored bool, seats, headroom int) (percent, inUse float64) {
 	started, inVain, seatSeconds, seconds := 0, 0, 0, 0
 	for seed := range *farmSeeds {
@@ -108,7 +109,7 @@ func (f *farm) step(mirrored bool, seats, headroom int) {
 	pass(time.Second)
 }
 
-// The manual says that with one seat of headroom, fewer than 2% of the jobs find no seat.
+// The manual says that fewer than 2% of the jobs find no seat if Seatkeeper leaves one seat of the third-party server free.
 func TestOneSeatOfHeadroomKeepsJobFailuresBelowTwoPercent(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: simulates several days")

@@ -63,7 +63,8 @@ func TestMirroredReservationIsCountedOnceThroughoutAJob(t *testing.T) {
 			pass(every)
 			s.want("batch u1", 6)
 			s.Apply(lease.CheckIn{Session: s.session()})
-			s.want("u1", 6) // the seats return to the reservation immediately, before the next lmstat report
+			// After the check-in, the seats are reserved again immediately, without waiting for the next lmstat report.
+			s.want("u1", 6)
 			text.Store(new(idle))
 			pass(every)
 			s.want("u1", 6)
@@ -97,7 +98,7 @@ func TestMirroredPoolHasTheDetailsFromTheLmstatReport(t *testing.T) {
 		}
 		s.want("u1 u2", 3)
 		s.expect(lease.BadVersion, "ann", "crane:20240101", 1)
-		s.expect("", "ann", "idle:20240101", 1) // only the server knows the version of an unused feature
+		s.expect("", "ann", "idle:20240101", 1) // lmstat shows no version for an unused feature, so any version is granted
 	})
 }
 
@@ -222,8 +223,8 @@ func policyWithRules(n int) (policy lease.Policy) {
 	return policy
 }
 
-// A pool with a stale report must stop granting seats without the help of a policy rule, because the policy may have no room
-// for another rule.
+// If the last status report of a third-party server is stale, its pools must stop granting seats. That must not depend on adding
+// a policy rule, because the policy may already have the maximum number of rules.
 func TestStalePoolsStopGrantingSeatsRegardlessOfPolicySize(t *testing.T) {
 	for name, c := range map[string]struct{ rules, mirrors, features int }{
 		"full policy":           {lease.MaxPolicyRules, 1, 1},
@@ -284,8 +285,8 @@ func TestLargeSiteIsMirroredCompletelyAndFailsClosed(t *testing.T) {
 			pass(every)
 			return s.LogBytes() - before
 		}
-		// These are the size limits in the Raft log, in bytes. An update holds its tenant, mirror and claim. A change holds
-		// a pool, one new checkout and one ended checkout.
+		// These are the most bytes that mirroring a server may write to the Raft log. perUpdate covers a command's tenant, mirror
+		// name and fencing token. perChange covers one changed pool with one new checkout and one ended checkout.
 		const perUpdate, perChange = 50, 150
 		for _, changes := range []int{0, 30, 300} {
 			if n, most := written(changes), int64(perUpdate*(1+every/syncInterval))+int64(perChange*changes); n > most {

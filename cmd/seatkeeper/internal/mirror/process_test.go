@@ -19,13 +19,14 @@ func TestSeatsOfJobsAreNotCountedTwice(t *testing.T) {
 		s.book("job", "bob")
 		s.book("pod", "")
 		pass(every)
-		s.want(`CORP\ann eve`, 6) // the pod's unused booking has no user, but is not matched to eve's checkout
+		// The seat that is set aside for the pod names no user. Eve's checkout must not be mistaken for the use of that seat.
+		s.want(`CORP\ann eve`, 6)
 		s.checkOutDirectly("Ann WS1")
 		s.checkOutDirectly("root pod-7")
 		s.checkOutDirectly("bob cn01")
 		pass(every)
 		s.want(`CORP\ann bob eve root`, 6)
-		s.cancel("job") // the booking is canceled, but the job's program keeps running
+		s.cancel("job") // Seatkeeper no longer sets a seat aside for the job, but the job's program keeps running
 		s.checkInDirectly("eve")
 		pass(every)
 		s.want(`CORP\ann bob root`, 7)
@@ -80,7 +81,7 @@ func TestABookedJobIsInUseUnderItsUserAndProject(t *testing.T) {
 		if p, l := s.pools()[0], s.leases()[1]; p.InUse != 4 || p.Reserved != 0 || l.Principal.Project != "wing" || l.Principal.Host != "cn01" {
 			t.Errorf("%d in use, %d reserved, the job's lease is for %+v", p.InUse, p.Reserved, l.Principal)
 		}
-		pass(time.Hour) // the booking expires, but the job keeps running
+		pass(time.Hour) // the job's booking of seats expires, but the job keeps running
 		s.want("ann ann ann desk", 0)
 	})
 }
@@ -176,7 +177,7 @@ func TestStandbyMirrorTakesOverWithTheSameLeases(t *testing.T) {
 		s.checkInDirectly("dan")
 		s.checkOutDirectly("bob ws7")
 		pass(20 * time.Second)
-		s.want("dan eve", 3) // the standby has not taken over yet
+		s.want("dan eve", 3) // the leases are out of date, because the standby process has not taken over polling yet
 		pass(20 * time.Second)
 		s.want("bob eve", 3)
 		if pass(5 * time.Minute); s.leases()[0].Ref != eve {
@@ -186,7 +187,7 @@ func TestStandbyMirrorTakesOverWithTheSameLeases(t *testing.T) {
 }
 
 func TestOnlyOneOfTheProcessesThatStartTogetherPolls(t *testing.T) {
-	for range 20 { // the processes race, so one round can miss a faulty election
+	for range 20 { // the leader election is a race, so a single round could miss a bug
 		withSite(t, 5, func(t *testing.T, s *site) {
 			var polls atomic.Int32
 			for range 16 {

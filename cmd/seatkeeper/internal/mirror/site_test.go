@@ -29,12 +29,13 @@ type site struct {
 	sessions byte
 
 	mu      sync.Mutex
-	total   int // 0: the server is down
+	total   int // the number of seats on the FlexNet server, or 0 if the server is down
 	holders []string
 	handle  int
 }
 
-// withSite runs a test in a synctest bubble, with a new site whose FlexNet server has the given number of seats.
+// withSite runs a test in a synctest bubble, with a new Seatkeeper cluster and a simulated FlexNet server that has the given
+// number of seats.
 func withSite(t *testing.T, seats int, test func(*testing.T, *site)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := rpctest.Start(t)
@@ -80,36 +81,39 @@ func (s *site) lmstat(context.Context) ([]byte, error) {
 	return fmt.Appendf(nil, "Users of flow:  (Total of %d licenses issued;  Total of %d licenses in use)\n%s", s.total, len(s.holders), strings.Join(s.holders, "")), nil
 }
 
-// withReport makes a mirror read a fixed report.
+// withReport returns an option that makes the mirror process read a fixed text as the third-party server's status report.
 func withReport(text string) func(*settings) { return withMutableReport(mutableReport(text)) }
 
-// mutableReport returns a report text that a test can replace while a mirror reads it.
+// mutableReport holds the text of a license server's status report, so that a test can replace the text between polls.
 func mutableReport(text string) *atomic.Pointer[string] {
 	p := new(atomic.Pointer[string])
 	p.Store(&text)
 	return p
 }
 
-// withMutableReport makes a mirror read the current value of text at each poll.
+// withMutableReport returns an option that makes the mirror process read the current value of text as the third-party server's
+// status report at each poll.
 func withMutableReport(text *atomic.Pointer[string]) func(*settings) {
 	return func(c *settings) {
 		c.format, c.read = report.Guess([]byte(*text.Load())), func(context.Context) ([]byte, error) { return []byte(*text.Load()), nil }
 	}
 }
 
-// describedByLicense configures a mirror whose features have an installed license.
+// describedByLicense returns an option that mirrors the given feature of the third-party server, and uses a license that is
+// installed in Seatkeeper to describe that feature.
 func describedByLicense(feature string) func(*settings) {
 	return func(c *settings) { c.features, c.useLicense = map[string]bool{feature: true}, true }
 }
 
-// start runs a mirror process and lets it send its first report. The returned function stops it as a crash would.
+// start runs a mirror process, which copies the FlexNet server's status to Seatkeeper, and waits for its first update. The
+// returned function stops the process as a crash would.
 func (s *site) start(change ...func(*settings)) (kill func()) {
 	kill = s.launch(change...)
 	pass(time.Second)
 	return kill
 }
 
-// launch is like start, but returns immediately.
+// launch runs a mirror process, which copies the FlexNet server's status to Seatkeeper, without waiting for its first update.
 func (s *site) launch(change ...func(*settings)) (kill func()) {
 	sdk := s.Client()
 	cfg := settings{client: sdk, logger: slog.New(slog.DiscardHandler), name: "old", read: s.lmstat, format: report.Lmstat, every: every, stale: stale}
@@ -132,8 +136,8 @@ func (s *site) launch(change ...func(*settings)) (kill func()) {
 
 var oneSeat = []lease.Item{{Feature: "flow", Count: 1}}
 
-// book requests one seat for a job, and reports whether it was booked. If not, the job joins the queue or keeps its position
-// in it.
+// book asks Seatkeeper to set one seat aside for a job, and reports whether that succeeded. If not, the job joins the queue or
+// keeps its position in the queue.
 func (s *site) book(job, user string) bool {
 	return s.Apply(lease.HoldBooking{Wait: lease.MaxBookingWait,
 		MakeBooking: lease.MakeBooking{ID: job, Items: oneSeat, For: 24 * time.Hour, Only: lease.Principal{User: user}}}).Refusal == nil
@@ -179,7 +183,8 @@ func (s *site) leases() (list []lease.Lease) {
 	return list
 }
 
-// want checks the sorted users of all leases, the total number of free seats, and a substring of each alarm.
+// want checks the sorted users of all leases and the total number of free seats. Each raised alarm must contain the corresponding
+// string in alarms.
 func (s *site) want(users string, free int, alarms ...string) {
 	s.t.Helper()
 	s.Read(func(b *lease.Ledger) {

@@ -27,7 +27,7 @@ func decodeStrictly(body io.Reader, into any) bool {
 	return d.Decode(into) == nil
 }
 
-// unescaped returns what a service displays for text in which angle brackets are markup.
+// unescaped returns the text that a chat service displays for a message, if the service treats angle brackets as markup.
 func unescaped(text string) string {
 	if strings.ContainsAny(text, "<>") {
 		return "markup"
@@ -119,7 +119,7 @@ func TestEveryActionOfATemplateIsEscaped(t *testing.T) {
 	}
 }
 
-// startAlertmanager runs Debian's Alertmanager on loopback without clustering, and returns the URL of its alerts.
+// startAlertmanager runs Debian's Alertmanager on loopback without clustering, and returns the URL of its alerts API.
 func startAlertmanager(t *testing.T) string {
 	program, err := exec.LookPath("prometheus-alertmanager")
 	if err != nil && os.Getenv("REQUIRE_ALERTMANAGER") == "" {
@@ -169,7 +169,7 @@ func TestAlertmanagerTemplateFiresAndResolvesAlerts(t *testing.T) {
 		return alerts
 	}
 	n := problem()
-	for range 2 { // a repetition must extend the same alert
+	for range 2 { // a repeated notification must extend the existing alert, not create a second one
 		earliest := timestamp().Add(17 * time.Minute)
 		if got := activeAfter(n); len(got) != 1 || got[0].Labels["cluster"] != "prod" || got[0].Labels["subject"] != hostile ||
 			got[0].Annotations["summary"] != hostile+" (cluster prod)" || !got[0].StartsAt.Equal(n.Time) || got[0].EndsAt.Before(earliest) {

@@ -27,7 +27,7 @@ type world struct {
 	leader    string
 	alarms    []lease.Alarm
 	health    cluster.Autopilot
-	faults    map[string]error // by node
+	faults    map[string]error // the errors that the notifiers report, keyed by node name
 
 	hook                 config.Notify
 	hookErr              error
@@ -77,7 +77,7 @@ func inWorld(t *testing.T, test func(*world)) {
 	})
 }
 
-// restart replaces both notifiers, so that only the replicated state remains.
+// restart simulates a restart of both nodes. It replaces their notifiers, so that only the replicated state remains.
 func (w *world) restart() {
 	w.notifiers = nil
 	for _, id := range []string{"a", "b"} {

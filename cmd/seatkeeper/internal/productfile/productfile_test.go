@@ -12,7 +12,7 @@ import (
 
 const header = "product,features,seats,price,renewal date\n"
 
-// describe returns the rows of a file in a short form, or the error.
+// describe parses the CSV text of a product list, and returns a short form of its rows, or the parse error.
 func describe(text string) string {
 	f, err := Parse([]byte(text))
 	if err != nil {

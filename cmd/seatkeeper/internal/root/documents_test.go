@@ -117,7 +117,8 @@ func TestDocsMentionOnlyExistingCommandsAndFlags(t *testing.T) {
 	}
 }
 
-// Every SEATKEEPER_ variable in the documents must be read by config.Load, or appear in the source code or the deployment files.
+// Every SEATKEEPER_ environment variable that the documentation mentions must be read by config.Load, or appear in the source
+// code or the deployment files.
 func TestDocsMentionOnlyExistingEnvironmentVariables(t *testing.T) {
 	there := map[string]bool{}
 	if _, err := config.Load("", func(name string) (string, bool) {

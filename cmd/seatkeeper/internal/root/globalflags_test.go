@@ -13,11 +13,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
-// changeAllTenants lists the commands that would change other tenants if they ignored --tenant.
+// changeAllTenants lists the commands that affect every tenant. They must refuse --tenant, because ignoring the flag would change
+// tenants that it does not name.
 var changeAllTenants = []string{"snapshot restore", "backup restore", "restore", "license trust", "license untrust"}
 
-// changeOneTenant lists the commands that would revoke or grant something in another tenant if they ignored an empty
-// --tenant.
+// changeOneTenant lists the commands that must refuse an empty --tenant. If they ignored it, they would revoke or grant something
+// in the wrong tenant.
 var changeOneTenant = []string{"connection-string", "kill", "license remove", "mirror remove", "operator lift-fence", "policy apply", "token create",
 	"usage imports remove"}
 
@@ -96,8 +97,8 @@ func TestRepeatedGlobalFlagUsesItsLastValueAndEmptyOneIsIgnored(t *testing.T) {
 	}
 }
 
-// Each of these command lines names its target more precisely than the global flag does. The server refuses every
-// request, but records whether it named the tenant beta.
+// A command's own argument or input file can name a tenant (here "beta") or a config file, and then overrides the global flag.
+// The mock server refuses every request, but records whether the request named the tenant "beta".
 func TestMoreSpecificArgumentOverridesAGlobalFlag(t *testing.T) {
 	files := strings.NewReplacer(
 		"POLICY", clitest.WriteFile(t, "policy.yaml", "tenant: beta\n"),

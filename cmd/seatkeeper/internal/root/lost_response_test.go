@@ -18,8 +18,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// electingCluster loses its leader during the first write. Like a real cluster, it refuses a write that it has already
-// applied.
+// electingCluster is a mock cluster that loses its leader during the first write. Like a real cluster, it refuses a write that it
+// has already applied.
 type electingCluster struct {
 	pb.UnimplementedClusterServer
 	pb.UnimplementedPoliciesServer
@@ -33,7 +33,7 @@ type electingCluster struct {
 	file    []byte
 }
 
-// start serves the cluster on a loopback port, and returns the environment in which commands use it.
+// start serves the mock cluster on a loopback port, and returns the environment variables that point CLI commands to it.
 func (c *electingCluster) start(t *testing.T) map[string]string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

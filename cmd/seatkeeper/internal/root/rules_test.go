@@ -21,7 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
-// eachCommand visits every command of a new tree, including the hidden ones.
+// eachCommand builds a new tree of the CLI's commands, and calls visit for every runnable command, including the hidden ones.
 func eachCommand(visit func(cmd *cobra.Command, path []string)) {
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {
@@ -48,7 +48,7 @@ func parse(path []string, args ...string) (code int, stderr string) {
 	return a.RunLine(context.Background(), tree, slices.Concat(path, args)), errOut.String()
 }
 
-// mayBeEmpty lists the flags for which an empty value is harmless, with the commands that have them.
+// mayBeEmpty maps each flag that accepts an empty value to the commands in which it does. "*" stands for all commands.
 var mayBeEmpty = map[string]string{
 	"description": "*", "search": "*", "instance-id": "*",
 	"audit-log": "server", "output": "debug", "display": "*", "vendor-defined": "*", "booking": "*",
@@ -61,7 +61,7 @@ func TestEveryFlagHandlesEmptyRepeatedAndDurationValuesConsistently(t *testing.T
 	eachCommand(func(cmd *cobra.Command, path []string) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			if !cmd.HasParent() {
-				return // the global flags have their own rules
+				return // skip the root command's global flags, which follow different rules
 			}
 			flag := "--" + f.Name + "="
 			refused := func(why string, args ...string) {
@@ -137,8 +137,8 @@ var tenantArgs = map[string]string{
 
 const someSession = "00112233445566778899aabbccddeeff"
 
-// tenantUsedOtherwise lists the commands that use --tenant as a filter or a check, or that need a real cluster or
-// terminal before they send it.
+// tenantUsedOtherwise lists the commands that need not send --tenant to the mock server. They use the flag only as a filter or a
+// check, or need a real cluster or terminal before they send a request.
 var tenantUsedOtherwise = []string{
 	"agent", "bench aggressors", "bench cycle", "bench fleet", "bench heartbeat", "borrow list", "borrow renew", "borrow verify",
 	"config show", "connection-string", "debug bundle", "doctor", "gate kubernetes", "license apply", "license import", "mirror", "return", "token list", "top",
@@ -173,13 +173,13 @@ func sendsTenant(t *testing.T, path []string, args string) bool {
 	return sent
 }
 
-// runRefused runs a command line against a server that refuses every request. It reports whether a request contained
-// the tenant beta.
+// runRefused runs a command line against a server that refuses every request. It reports whether a request contained the tenant
+// name "beta".
 func runRefused(t *testing.T, args []string) (code int, stderr string, sent bool) {
 	ctx, seen := context.WithCancel(t.Context())
 	defer seen()
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
-		var request emptypb.Empty // keeps all fields as unknown fields
+		var request emptypb.Empty // decoding into Empty keeps every field of any request as an unknown field
 		if stream.RecvMsg(&request) == nil {
 			if wire, _ := proto.Marshal(&request); bytes.Contains(wire, []byte("beta")) {
 				seen()

@@ -12,7 +12,8 @@ import (
 
 var testFeatures = []string{"solver", "mesh"}
 
-// describe returns a request as "mesh:1 solver:2|mesh:2", or "error".
+// describe formats a job's seat request as in "mesh:1 solver:2|mesh:2", where | separates alternatives. It returns "error" if err
+// is not nil.
 func describe(r request, err error) string {
 	if err != nil {
 		return "error"

@@ -50,7 +50,7 @@ var configTables = map[string]string{
 	"mirror":         "mirror",
 }
 
-// deprecatedKeys are still accepted, but neither "config init" nor the page offers them.
+// deprecatedKeys are config keys that are still accepted, but that neither "config init" nor the configuration reference lists.
 var deprecatedKeys = []string{"log_store", "mirror.key"}
 
 func TestTheConfigReferenceIsCurrent(t *testing.T) {
@@ -122,14 +122,14 @@ func keyDescriptions() map[string]string {
 func reloadable(section string, index int) string {
 	withTLS := func() *config.Loaded {
 		l := &config.Loaded{Config: config.Default(), Origin: map[string]string{}}
-		l.TLS.Cert, l.TLS.Key, l.TLS.CA = "cert", "key", "ca" // the files are reloadable only if TLS is already on
+		l.TLS.Cert, l.TLS.Key, l.TLS.CA = "cert", "key", "ca" // certificate files can be reloaded only if TLS is already on
 		return l
 	}
 	old, next := withTLS(), withTLS()
 	changeValue(next.Fields()[index].Value)
 	switch {
 	case section == "client":
-		return "–" // commands read these keys each time they run
+		return "–" // reloading does not apply to client settings, because each CLI command reads them when it starts
 	case section == "agent" && reflect.DeepEqual(next.Agent.Settings(), old.Agent.Settings()), len(revertRestartOnly(next, old)) > 0:
 		return "no"
 	}
@@ -149,7 +149,7 @@ func TestTheMetricsReferenceIsCurrent(t *testing.T) {
 func changeValue(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.String:
-		v.SetString("return") // a valid value for agent.on_exit
+		v.SetString("return") // any string would do for most settings, but agent.on_exit needs a valid value such as this one
 	case reflect.Int:
 		v.SetInt(v.Int() + 1)
 	case reflect.Float64:

@@ -18,7 +18,7 @@ func TestRepeatedLogErrorsAboutAnUnreachablePeerAreRateLimited(t *testing.T) {
 		var out bytes.Buffer
 		log := NewLogger(config.Log{Level: "info", Format: "text"}, &out)
 		lost, other := raft.Server{ID: "n1-1", Address: "127.0.0.1:1"}, raft.Server{ID: "n2-2", Address: "127.0.0.1:2"}
-		for range 100 { // ten seconds, ten times a second
+		for range 100 { // log the errors ten times a second for ten seconds
 			log.Error("failed to appendEntries to", "peer", lost, "error", "connection refused")
 			log.Error("failed to make requestVote RPC", "target", lost, "error", "connection refused", "term", time.Now().UnixNano())
 			log.Error("giving up", "reason", "no reason")

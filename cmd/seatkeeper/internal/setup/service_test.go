@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// serviceHost returns a host on which a mock of systemctl reports the packaged service.
+// serviceHost returns a host on which a mock systemctl reports that Seatkeeper's systemd service is installed.
 func serviceHost(t *testing.T) *host {
 	dir := t.TempDir()
 	const script = "#!/bin/sh\ncase $2 in *LoadState) echo loaded ;; *) echo yes ;; esac\n"

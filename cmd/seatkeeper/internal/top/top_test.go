@@ -23,7 +23,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// fakeTop is a mock data source for top. It returns the frame or error that a test sets, and records the revoked leases.
+// fakeTop is a mock data source for "seatkeeper top". It returns the cluster state or the error that a test sets, and records the
+// revoked leases.
 type fakeTop struct {
 	mu     sync.Mutex
 	frame  top.Frame
@@ -123,7 +124,8 @@ func TestTopRevokesALeaseOnlyAfterConfirmation(t *testing.T) {
 		}
 	})
 	s.Type("K")
-	// The list changes while the prompt is open. top must revoke the lease that the prompt names, not the one now in that row.
+	// The lease list changes while the confirmation prompt is open. "seatkeeper top" must revoke the lease that the prompt names,
+	// not the lease that is now in the selected row.
 	source.set(func() {
 		source.frame.Leases = append([]*pb.LeaseEntry{clitest.LeaseEntry(9, "cad", "aaa", "ws0", 1)}, source.frame.Leases...)
 	})
@@ -143,7 +145,7 @@ func TestTopRevokesALeaseOnlyAfterConfirmation(t *testing.T) {
 func TestTopSaysWhoElseLosesASharedSeat(t *testing.T) {
 	source := busyTop()
 	for _, l := range source.frame.Leases[:2] {
-		l.Charge, l.Sharers = 7, 2 // the third session that shares the seat is not in the list
+		l.Charge, l.Sharers = 7, 2 // the listed leases share seat 7 with two other sessions each, so one sharer is not listed
 	}
 	s := clitest.OpenTop(t, source)
 	s.See("ann")
@@ -234,7 +236,7 @@ func TestTopKeepsTheMostImportantColumnsOnANarrowTerminal(t *testing.T) {
 		t.Errorf("the confirmation prompt is incomplete:\n%s", text)
 	}
 	m.Update(tea.KeyPressMsg{Code: 'n', Text: "n"})
-	// The sort key cycles through the visible columns only.
+	// The keyboard shortcut for sorting cycles through the visible columns only.
 	for _, want := range []string{"USER↑", "SEATS↑", "STATE↑", "FEATURE↑"} {
 		m.Update(tea.KeyPressMsg{Code: 's', Text: "s"})
 		if text := render(m, 40, 20); !strings.Contains(text, want) {
@@ -282,7 +284,7 @@ func TestTopReplacesControlCharactersInNames(t *testing.T) {
 	}
 }
 
-// The terminal library selects the profile Ascii if NO_COLOR is set.
+// The terminal library selects the color profile Ascii, which has no colors, if NO_COLOR is set.
 func TestTopUsesColorOnlyIfTheProfileAllowsIt(t *testing.T) {
 	colorCode := regexp.MustCompile(`\x1b\[(\d+;)*3[1-4][;m]`)
 	for profile, want := range map[colorprofile.Profile]bool{colorprofile.ANSI: true, colorprofile.Ascii: false} {

@@ -18,7 +18,7 @@ func TestProgressBarShowsTheProgressOfATransfer(t *testing.T) {
 		{20 << 20, 0, "sending 20 MiB"},
 		{0, 300, "sending [                              ]   0% of 300 bytes"},
 		{150, 300, "sending [===============               ]  50% of 300 bytes"},
-		{64 << 10, 20 << 10, "sending [==============================] 100% of 20 KiB"}, // a file that grew
+		{64 << 10, 20 << 10, "sending [==============================] 100% of 20 KiB"}, // the file grew during the transfer
 	} {
 		if got := (&view.Bar{What: "sending", Done: c.done, Total: c.total}).Text(); got != c.want {
 			t.Errorf("%d of %d: %q, want %q", c.done, c.total, got, c.want)

@@ -77,8 +77,8 @@ func TestClockRarelyReadsTheBootClock(t *testing.T) {
 	}
 }
 
-// If the clock did not repeat its readings, it would mistake each pause between them for a clock jump and run further
-// ahead every time.
+// Clock reads several system clocks in turn, and reads them again if the process was paused in between. Otherwise it would
+// mistake each such pause for a clock jump, and run further ahead every time.
 func TestClockRetriesIfTheProcessIsPausedBetweenReadings(t *testing.T) {
 	for _, at := range []string{"wall and monotonic clock", "these and the clock since boot"} {
 		t.Run(at, func(t *testing.T) {

@@ -69,7 +69,7 @@ func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 func try(dial DialFunc) (string, time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
-	defer time.Sleep(time.Second) // lets the attempt that lost finish
+	defer time.Sleep(time.Second) // the direct and proxied dials race, so let the slower one finish
 	start := time.Now()
 	conn, err := dial(ctx, target)
 	if err != nil {

@@ -27,9 +27,9 @@ type historyServer struct {
 	pb.UnimplementedClusterServer
 	pb.UnimplementedHistoryServer
 	records   []*pb.UsageRecord
-	coverage  *pb.Coverage // nil for an older server
+	coverage  *pb.Coverage // nil simulates an older server, which does not report gaps in the history
 	truncated bool
-	failAt    string // the page token that fails
+	failAt    string // the request with this page token fails
 	onPage    func(*pb.UsageRequest)
 	renewal   *pb.RenewalResponse
 
@@ -144,7 +144,7 @@ func TestUsagePrintsEachPageBeforeFetchingTheNext(t *testing.T) {
 			}
 			printed, ends[r.To] = out.lines, true
 		}}
-		h.records[6].End = "2999-01-01T00:00:00Z" // the cluster's clock is ahead
+		h.records[6].End = "2999-01-01T00:00:00Z" // simulates a cluster whose clock is ahead of the client's
 		a := &cli.App{Stdout: out, Stderr: t.Output(), LookupEnv: clitest.NoEnv}
 		code := a.RunLine(t.Context(), root.Command(a), []string{"usage", "-o", format, "--addr", h.serve(t)["SEATKEEPER_ADDR"]})
 		if code != 0 || len(ends) != 1 || !ends["2999-01-01T00:00:01Z"] {
@@ -196,7 +196,7 @@ func TestUsageReportsWarnAboutGapsInTheHistory(t *testing.T) {
 			}
 		}
 	}
-	// Only a report that asks for all available history is complete without the expired records.
+	// If old records have expired, a report exits with 0 only if it asks for whatever history is still available.
 	for command, want := range map[string]int{"usage": 0, "usage --concurrency 1h": 1} {
 		h := &historyServer{records: someRecords(3), coverage: gap("expired"), truncated: true}
 		if code, _, stderr := h.run(t, command+" -o csv"); code != want || !strings.Contains(stderr, "no data "+span) {

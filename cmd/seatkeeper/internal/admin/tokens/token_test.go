@@ -55,7 +55,7 @@ func TestTokenCreateScopesTheTokenToAVendorOrReportsWhyNot(t *testing.T) {
 		flags  string
 		old    bool
 		stderr string
-		listed string // the last column of token list; empty if no token may exist afterward
+		listed string // the last column that "token list" prints; empty if no token may exist afterward
 	}{
 		{"--role vendor --vendor acme", false, "all tenants and vendor acme", "acme"},
 		{"--role vendor", false, "all vendors", "-"},

@@ -48,7 +48,7 @@ func sample(t testing.TB, f Format) string {
 	return string(data)
 }
 
-// summary describes each pool as "SERVER/VENDOR/FEATURE/VERSION TOTAL DETAILS", and then each failure.
+// summary describes each pool as "SERVER/VENDOR/FEATURE/VERSION TOTAL DETAILS", followed by each server that is down.
 func summary(r *Report) (all []string) {
 	for _, p := range r.Pools {
 		s := fmt.Sprintf("%s/%s/%s/%s", p.Server, p.Vendor, p.Feature, p.Version)
@@ -76,7 +76,7 @@ func summary(r *Report) (all []string) {
 	return all
 }
 
-// parse parses a report in which every line must be understood.
+// parse parses a license server's status report, and fails the test if the parser does not understand every line.
 func parse(t *testing.T, text string) *Report {
 	t.Helper()
 	r, err := Parse(Guess([]byte(text)), []byte(text), now)
@@ -241,7 +241,7 @@ func TestParseReadsHolderStartTimeVersionAndLinger(t *testing.T) {
 		{"", "Mon 2/16 8:00", "2026-02-16 08:00:00"},
 		{"", "Sun 2/16 8:00", "2025-02-16 08:00:00"},
 		{"", "Thu 2/29 8:00", "2024-02-29 08:00:00"},
-		{"", "Mon 3/2 18:00", "2026-03-02 18:00:00"}, // the server is in a time zone to the east
+		{"", "Mon 3/2 18:00", "2026-03-02 18:00:00"}, // a start time can be in the future if the server's time zone is ahead
 		{"", "Di 12/30 8:00", "2025-12-30 08:00:00"},
 		{"", "Mon 2/10/2025 9:25:07", "2025-02-10 09:25:07"},
 		{"", "Mon 13/45 8:00", ""},
@@ -319,7 +319,7 @@ func TestUnusableReportsAreRefused(t *testing.T) {
 	}
 }
 
-// checkInvariants checks what the documentation of the types guarantees.
+// checkInvariants checks that a parsed report has the properties that the doc comments of Report and its field types promise.
 func checkInvariants(t *testing.T, r *Report) {
 	t.Helper()
 	keys := map[[4]string]bool{}

@@ -24,7 +24,8 @@ func TestParseRejectsReportsFromUnsupportedLicenseServers(t *testing.T) {
 	if _, err := Parse(Guess(unknown), unknown, now); err == nil || !strings.Contains(err.Error(), "not in a supported format") {
 		t.Errorf("an unknown format: %v", err)
 	}
-	// A report in the list format may have been converted from an unsupported one, and may mention that server in a comment.
+	// A report in Seatkeeper's own list format may have been converted from the output of an unsupported license server. A
+	// comment line that names that server must not cause an error.
 	if _, err := Parse(List, []byte("# LM-X License Server on 6200@lic1:\nann ws mesh 2\n"), now); err != nil {
 		t.Error(err)
 	}
