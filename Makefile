@@ -29,13 +29,13 @@ SEQUENTIAL_PACKAGES = $(filter-out ./lease/plan,$(filter ./lease ./lease/% ./fsm
 # The tests in ./deploy start only other programs.
 RACE_PACKAGES = $(filter-out $(SEQUENTIAL_PACKAGES) ./deploy,$(PACKAGES))
 # These tests repeat the same code many times, which takes minutes under the race detector. make test runs them without it.
-STATISTICAL_TESTS := TestPlanAgreesWithErlang|TestPlanPredictsASimulatedOfficeAtOtherSeatCounts
+STATISTICAL_TESTS := TestPlanAgreesWithErlang|TestPlanPredictsRefusalsAndWaitsOfASimulatedOfficeWithMoreOrFewerSeats
 # These tests check the simulator's own monitor and search. They run the same code as TestInvariantsHoldUnderFaults.
 SIMULATOR_TESTS := TestSimulatorDetectsDeliberateDefects|TestLivenessCheckDetectsUnreclaimedSeats|TestSearchFindsNoViolation
 # The packages whose tests skip cases under -short. test-e2e runs them in full.
 SHORTENED = $(filter-out $(E2E)/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin -e 'testing.Short()' -e 'proptest.Test' .))))
 # The tests of $(E2E) that "make test" also runs: one leader kill, and two that start no cluster.
-SMOKE_TESTS := TestFiftyClientsSurviveALeaderKill|TestCLIScriptsProduceExpectedOutput|TestNothingIsMissingFromTheReleasedSurface
+SMOKE_TESTS := TestFiftyClientsSurviveALeaderKill|TestCLIScriptsProduceExpectedOutput|TestCurrentBuildKeepsThePublicInterfaceOfEarlierReleases
 TOOLS := bin/tools
 WEB_TOOLS := tools/web/node_modules
 # The messages in this file are on the hot path, so they get generated encoders (vtprotobuf).
@@ -161,7 +161,7 @@ AFTERNOON_ZONE = Etc/GMT$(shell printf %+d $$((($$(date -u +%-H) + 22) % 24 - 12
 screenshots: ## regenerate the dashboard's screenshots in docs/images from a real cluster (needs Chromium)
 	@command -v chromium chromium-browser google-chrome chrome >/dev/null || { echo 'Chromium is missing: apt-get install chromium' >&2; exit 1; }
 	@export TZ=$(AFTERNOON_ZONE); [ "$$(date +%u)" -le 5 ] || { echo 'the sample site is idle at weekends; run this on a weekday' >&2; exit 1; }; \
-	  CGO_ENABLED=0 SEATKEEPER_SCREENSHOTS=$(CURDIR)/docs/images go test -vet=off -count=1 -run '^TestDashboardRendersPagesForManualScreenshots$$' $(E2E)
+	  CGO_ENABLED=0 SEATKEEPER_SCREENSHOTS=$(CURDIR)/docs/images go test -vet=off -count=1 -run '^TestDashboardRendersPagesForScreenshotsInTheManual$$' $(E2E)
 
 .PHONY: third-party
 third-party: ## collect the license texts of all linked libraries in bin/third-party.txt

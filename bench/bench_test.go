@@ -204,7 +204,7 @@ func TestEveryBenchmarkMeasuresSomething(t *testing.T) {
 	}
 }
 
-func TestSurgeMeasuresBothTenants(t *testing.T) {
+func TestSurgeBenchmarkMeasuresTheQuietAndTheAggressiveTenant(t *testing.T) {
 	target := server(t)
 	s := Surge{Quiet: 2, QuietRate: 50, Aggressive: 8, Warmup: short / 4,
 		Aggressors: func(ctx context.Context, a Aggression, working func()) (*load.Report, error) {
@@ -241,7 +241,7 @@ func TestSurgeMeasuresBothTenants(t *testing.T) {
 	}
 }
 
-func TestFillCreatesExactlyTheRequestedNumberOfLeases(t *testing.T) {
+func TestBenchmarkSetupCreatesExactlyTheRequestedNumberOfLeases(t *testing.T) {
 	target := server(t)
 	f := &filler{t: target, per: 2}
 	if err := f.fill(t.Context(), 51, BatchFeature); err != nil {
@@ -340,7 +340,7 @@ func TestParseMetricsReadsPrometheusText(t *testing.T) {
 
 // Another module (bench/peers) generates the page that compares Seatkeeper with other systems. That module looks up the rows and
 // values of benchmark reports by name, so its names must match the names in this package.
-func TestComparisonPageUsesTheNamesInReports(t *testing.T) {
+func TestComparisonPageUsesTheRowAndValueNamesOfBenchmarkReports(t *testing.T) {
 	var text string
 	for _, file := range []string{"figures.go", "page.go", "fleetpage.go", "sitepage.go"} {
 		part, err := os.ReadFile("peers/" + file)

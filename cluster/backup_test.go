@@ -262,7 +262,7 @@ func TestOversizedBackupIsRefusedAndErrorNamesTheLimit(t *testing.T) {
 
 // A new cluster restores the backup of an older one. Its cluster time continues from the later of the two clusters' times, and
 // then advances at the rate of real time.
-func TestNewClusterContinuesTimeAndTokensFromABackup(t *testing.T) {
+func TestNewClusterContinuesClusterTimeAndFencingTokensFromABackup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		old := newCADCluster(t, 1)

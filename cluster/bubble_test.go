@@ -298,7 +298,7 @@ func TestLeaderThatReachesOnlyANonVoterServesNoReads(t *testing.T) {
 	})
 }
 
-func TestClusterTimeSkipsAnOutageOfTheLeadersDisk(t *testing.T) {
+func TestClusterTimeAdvancesOnlySlightlyWhileTheLeadersDiskHangs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.Watchdog = time.Minute })

@@ -94,7 +94,7 @@ func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 	})
 }
 
-func TestClockJumpIsDisputedByNodesThatObservedIt(t *testing.T) {
+func TestNewDateIsDistrustedIfRunningNodesSawTheirClocksJump(t *testing.T) {
 	const years = 3 * 365 * 24 * time.Hour
 	restarted := ahead{known: true}
 	jumped := ahead{known: true, witness: true, stepped: years}

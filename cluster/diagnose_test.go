@@ -45,7 +45,7 @@ func findProbe(list []transport.Reached, id, port string) *transport.Reached {
 	return &list[i]
 }
 
-func TestReachProbesEveryPortOfEveryPeer(t *testing.T) {
+func TestReachabilityCheckProbesEveryPortOfEveryPeer(t *testing.T) {
 	var logs lockedBuffer
 	nodes := startThreeWith(t, func(c *Config) {
 		c.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: &logs})
@@ -83,7 +83,7 @@ func TestReachProbesEveryPortOfEveryPeer(t *testing.T) {
 	}
 }
 
-func TestTryDiskMeasuresTheDiskAndTimesOutIfItHangs(t *testing.T) {
+func TestDiskCheckMeasuresSyncLatencyAndTimesOutIfTheDiskHangs(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a")
 	cfg := testConfig(t, "a", dir, 1)
 	hang := make(chan struct{})
@@ -112,7 +112,7 @@ func TestTryDiskMeasuresTheDiskAndTimesOutIfItHangs(t *testing.T) {
 	eventually(t, "the disk probe succeeds again", func() bool { return a.TryDisk(t.Context()).Err == nil })
 }
 
-func TestConcurrentTryDiskCallsShareOneProbe(t *testing.T) {
+func TestConcurrentDiskChecksShareOneMeasurement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, tries := &Node{cfg: Config{DataDir: t.TempDir()}.withDefaults()}, 0

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestClusterClockComputesTimestampsAndLostTime(t *testing.T) {
+func TestClusterClockComputesTimestampsAndTimeDroppedDuringOutages(t *testing.T) {
 	const base = lease.Time(1000 * time.Second)
 	const anchor = 77 * time.Hour
 	type step struct {

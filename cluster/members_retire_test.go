@@ -54,7 +54,7 @@ func admitAndWaitForVoter(t *testing.T, n, leader *Node, retiredID string) {
 	})
 }
 
-func TestRetiredNodeIsLockedOutUntilItIsAdmitted(t *testing.T) {
+func TestRetiredNodeCannotRejoinUntilAnOperatorReadmitsIt(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		out, other := followers[0], followers[1]
@@ -114,7 +114,7 @@ func TestALeaderThatIsRetiredTransfersLeadership(t *testing.T) {
 	})
 }
 
-func TestAnInterruptedRetirementIsFinished(t *testing.T) {
+func TestClusterCompletesAnInterruptedRetirementOfANode(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		_, err := leader.Propose(t.Context(), fsm.RetireNode{ID: leader.ID()})
@@ -123,7 +123,7 @@ func TestAnInterruptedRetirementIsFinished(t *testing.T) {
 	})
 }
 
-func TestARefusedRetirementChangesNothing(t *testing.T) {
+func TestRefusedRequestToRetireANodeChangesNothing(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
 		crash(t, followers[0]) // the crash is so recent that the node's last response still looks fresh

@@ -101,7 +101,7 @@ func TestGossipCarriesTheLongestNamesAndAddresses(t *testing.T) {
 	})
 }
 
-func TestClusterGrowsWithoutRestartAndExplainsNonVoters(t *testing.T) {
+func TestClusterGrowsWithoutRestartAndReportsWhyANodeIsNotAVoter(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		first := leaderOf(t, start(t, testConfig(t, "n1", t.TempDir(), 1)))
 		var nodes []*Node

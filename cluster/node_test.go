@@ -297,7 +297,7 @@ func TestWipedNodeNeverActsUnderItsOldServerID(t *testing.T) {
 	})
 }
 
-func TestLeaderCrashStartsANewEpochAndClusterTimeContinues(t *testing.T) {
+func TestLeaderCrashElectsANewLeaderAndClusterTimeContinues(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)

@@ -78,7 +78,7 @@ func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
 	})
 }
 
-func TestSubmissionIsQueuedCompletelyOrNotAtAll(t *testing.T) {
+func TestCommandsSubmittedTogetherAreAllQueuedOrAllRefused(t *testing.T) {
 	withProposer(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		if _, err := p.submitMany(t.Context(), ticks(3)); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("three commands for a queue of two: %v", err)
@@ -92,7 +92,7 @@ func TestSubmissionIsQueuedCompletelyOrNotAtAll(t *testing.T) {
 	})
 }
 
-func TestAbandonedSubmissionReportsEachCommandsOutcome(t *testing.T) {
+func TestTimedOutBatchOfCommandsReportsEachCommandsOutcome(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -137,7 +137,7 @@ func TestAbandonedSubmissionReportsEachCommandsOutcome(t *testing.T) {
 
 // Several commands are submitted together. The checkout among them is refused immediately because the disk is full, but the other
 // commands are still applied.
-func TestRefusedCommandDoesNotAffectTheRestOfItsSubmission(t *testing.T) {
+func TestRefusedCommandDoesNotAffectCommandsSubmittedWithIt(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		full := &fullError{"full"}
 		p.full.Store(full)
@@ -170,7 +170,7 @@ func TestRefusedCommandDoesNotAffectTheRestOfItsSubmission(t *testing.T) {
 	})
 }
 
-func TestLateOutcomeOfAnAbandonedSubmissionIsNotDelivered(t *testing.T) {
+func TestCommandResultsAreNotDeliveredAfterTheCallerHasCanceled(t *testing.T) {
 	withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		var got []Proposed
 		w := &submission{answered: func(_ int, answers []Proposed) { got = append(got, answers...) }}

@@ -49,7 +49,7 @@ func equalPauses(pause time.Duration, n int) []time.Duration {
 	return list
 }
 
-func TestHeartbeatsShareEntriesAtEveryFleetSize(t *testing.T) {
+func TestHeartbeatsShareRaftEntriesAtLowAndHighRates(t *testing.T) {
 	const span = 2 * time.Second
 	for _, perSecond := range []int{30, 140, 2800} {
 		for _, commit := range []time.Duration{2 * time.Millisecond, 55 * time.Millisecond} {
@@ -68,7 +68,7 @@ func TestHeartbeatsShareEntriesAtEveryFleetSize(t *testing.T) {
 	}
 }
 
-func TestARareHeartbeatIsProposedImmediately(t *testing.T) {
+func TestInfrequentHeartbeatsAreProposedWithoutABatchingDelay(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = 2 * time.Millisecond
 		if longest := slices.Max(sendHeartbeats(t, p, equalPauses(heartbeatTick, 20)...)); longest != r.latency {
@@ -164,7 +164,7 @@ func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 
 // Under high concurrency, the proposer waits for the callers that just got a response to send their next commands. The wait is
 // limited to maxRegroupDelay, because those callers may not come back.
-func TestBatchWaitsALimitedTimeForReturningCallers(t *testing.T) {
+func TestBatchWaitsALimitedTimeForRecentCallersToSendTheirNextCommands(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = time.Millisecond
 		var all sync.WaitGroup
@@ -210,7 +210,7 @@ func TestBatchWaitsALimitedTimeForReturningCallers(t *testing.T) {
 
 // Commands that arrive while an entry is in flight also wait for that entry's callers to send their next commands, so that both
 // groups share the next entry.
-func TestQueuedCommandsWaitForCallersOfThePreviousEntry(t *testing.T) {
+func TestQueuedCommandsAreBatchedWithFollowUpsFromThePreviousEntrysCallers(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = 5 * time.Millisecond
 		var all sync.WaitGroup
@@ -256,7 +256,7 @@ func TestCheckoutBatchedWithHeartbeatsKeepsItsShorterDelay(t *testing.T) {
 }
 
 // A hung entry does not prevent the next entry from being passed to Raft.
-func TestBatchWaitsAtMostMaxEntryWaitForAnEntryInFlight(t *testing.T) {
+func TestHungRaftEntryDelaysTheNextBatchOnlyForALimitedTime(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -306,7 +306,7 @@ func TestCommandCanceledBeforeEncodingIsRemovedFromTheQueue(t *testing.T) {
 	})
 }
 
-func TestEndOfEpochFailsQueuedCommandsButNotEntriesInFlight(t *testing.T) {
+func TestLossOfLeadershipFailsQueuedCommandsButNotEntriesInFlight(t *testing.T) {
 	withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, stop func()) {
 		inFlight := proposeTicks(t.Context(), p, 1)
 		second := proposeTicks(t.Context(), p, 1)
@@ -349,7 +349,7 @@ func TestInternalCommandsBypassTheQueueLimit(t *testing.T) {
 	})
 }
 
-func TestEntriesAreStampedWhenTheyAreEncoded(t *testing.T) {
+func TestEntriesGetTheirTimestampWhenEncodedNotWhenQueued(t *testing.T) {
 	withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		proposeTicks(t.Context(), p, 1)
 		proposeTicks(t.Context(), p, 1)

@@ -70,7 +70,7 @@ func verifyAll(ctx context.Context, v *verifier, n int) chan error {
 
 func alwaysConfirmed(uint64) bool { return true }
 
-func TestReadsShareALeaderCheckThatStartsAfterThem(t *testing.T) {
+func TestConcurrentReadsShareALeadershipCheckThatStartsAfterTheyArrive(t *testing.T) {
 	withVerifier(t, alwaysConfirmed, func(t *testing.T, v *verifier, c *fakeChecker) {
 		first := verifyAll(t.Context(), v, 1)
 		late := verifyAll(t.Context(), v, 100)
@@ -126,7 +126,7 @@ func TestLeaderCheckResultDeterminesTheReadError(t *testing.T) {
 	}
 }
 
-func TestReaderDoesNotWaitPastItsDeadlineForAHungCheck(t *testing.T) {
+func TestReadDoesNotWaitPastItsDeadlineForAHungLeadershipCheck(t *testing.T) {
 	withVerifier(t, alwaysConfirmed, func(t *testing.T, v *verifier, _ *fakeChecker) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -58,7 +58,7 @@ func TestRecoveryRequiresAStoppedMemberAndALostQuorum(t *testing.T) {
 	wantOneLineError(t, err, "was never a member")
 }
 
-func TestRecoveryRefusesCheckoutsAndKeepsExistingLeases(t *testing.T) {
+func TestRecoveredClusterRefusesCheckoutsForAWhileAndKeepsExistingLeases(t *testing.T) {
 	t.Parallel()
 	n := start(t, testConfig(t, "solo", filepath.Join(t.TempDir(), "solo"), 1))
 	leaderOf(t, n)

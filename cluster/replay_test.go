@@ -101,7 +101,7 @@ func TestReplayOfAStoppedNodeMatchesItsAuditLog(t *testing.T) {
 	}
 }
 
-func TestReplayOfACompactedLogBeginsWithTheState(t *testing.T) {
+func TestReplayOfACompactedLogBeginsWithTheSnapshotsState(t *testing.T) {
 	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 	n := start(t, cfg)
 	leaderOf(t, n)
@@ -132,7 +132,7 @@ func TestReplayOfACompactedLogBeginsWithTheState(t *testing.T) {
 	}
 }
 
-func TestReplayOmitsUnappliedEntriesUnlessTailIsSet(t *testing.T) {
+func TestReplayPrintsUnappliedEntriesOnlyWithTheTailOption(t *testing.T) {
 	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 	n := start(t, cfg)
 	leaderOf(t, n)

@@ -79,7 +79,7 @@ func hasLicense(n *Node) (has bool) {
 	return has
 }
 
-func TestRevertedNodesWaitForTheNodeWithCommittedEntries(t *testing.T) {
+func TestNodesRevertedToOldDataWaitForTheNodeWithAllCommittedEntries(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(map[bool]string{false: "the node comes back", true: "the node is lost"}[lost], func(t *testing.T) {
 			onFakeNetwork(t, func(t *testing.T) {
@@ -133,7 +133,7 @@ func recoverFrom(t *testing.T, survivor *Node, others []*Node) *Node {
 	return leaderOf(t, start(t, restartConfig(survivor)))
 }
 
-func TestRevertedNodeDoesNotVoteAgainInAForgottenTerm(t *testing.T) {
+func TestNodeRevertedToOldDataDoesNotVoteTwiceInOneTerm(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		r := revertFollowers(t, true)
 		term := r.witness.raft.CurrentTerm()
@@ -155,7 +155,7 @@ func TestRevertedNodeDoesNotVoteAgainInAForgottenTerm(t *testing.T) {
 	})
 }
 
-func TestForkedNodeIsExcludedAndKeepsItsCommittedEntries(t *testing.T) {
+func TestNodeWithDivergentCommittedEntriesIsExcludedAndKeepsThoseEntries(t *testing.T) {
 	for name, c := range map[string]struct{ sameTerm, running, snapshot, noLandmarks bool }{
 		"stopped":                     {},
 		"term reused":                 {sameTerm: true},
@@ -223,7 +223,7 @@ func hideLandmarks(t *testing.T, nodes []*Node) {
 	}
 }
 
-func TestDirectoryInvalidatedByAForkCanBeRecovered(t *testing.T) {
+func TestDataDirectoryInvalidatedForDivergentEntriesCanBeUsedForRecovery(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		r := revertFollowers(t, false)
 		crash(t, r.witness)

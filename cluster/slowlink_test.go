@@ -245,7 +245,7 @@ func TestALeaderWaitsForASlowFollowerThatItNeedsForAQuorum(t *testing.T) {
 	})
 }
 
-func TestAFollowerThatDoesNotAdvanceIsReported(t *testing.T) {
+func TestFollowerWhoseReplicationStallsIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := newFakeNetworkCluster(t, 3, func(*Config) {})

@@ -252,7 +252,7 @@ func TestPackageHasTheAgentsFiles(t *testing.T) {
 	}
 }
 
-func TestSidecarSharesItsSocketWithTheProgram(t *testing.T) {
+func TestExampleAgentSidecarSharesItsSocketWithTheApplicationContainer(t *testing.T) {
 	text, err := os.ReadFile("examples/sidecar.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -130,7 +130,7 @@ func TestBackupRestoreDoesNotReviveRevokedAccessTokens(t *testing.T) {
 	}
 }
 
-func TestOnlyAVendorTokenCanBeBoundToAVendor(t *testing.T) {
+func TestOnlyAnAccessTokenWithTheVendorRoleCanBeScopedToAVendor(t *testing.T) {
 	_, admin := newToken(1, access.Admin)
 	table, _ := (*access.Table)(nil).Create(admin, true, 0)
 	for _, c := range []struct {

@@ -117,7 +117,7 @@ func checkSameStateFromAnySnapshot(t *testing.T, logs []*raft.Log) {
 	}
 }
 
-func TestRestoreNeedsEveryPieceOfItsBackup(t *testing.T) {
+func TestRestoreFailsUnlessEveryPartOfTheBackupWasUploaded(t *testing.T) {
 	f := fsm.New(fsm.Options{})
 	for _, l := range randomLog(t, 7, 40) {
 		f.Apply(l)

@@ -42,7 +42,7 @@ func randomBorrowCommand(f *fsm.FSM, rnd *rand.Rand, s int) lease.Command {
 }
 
 // The random logs that this package's tests use must produce every kind of snapshot record that borrowing needs.
-func TestRandomHistoriesProduceEveryBorrowingRecord(t *testing.T) {
+func TestRandomCommandSequencesProduceEveryStoredRecordTypeForBorrowing(t *testing.T) {
 	found := map[string]int{}
 	for seed := range uint64(5) {
 		f := fsm.New(fsm.Options{})

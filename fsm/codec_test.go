@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestEveryFieldOfEveryCommandSurvivesTheLog(t *testing.T) {
+func TestEveryFieldOfEveryCommandSurvivesLogEncodingAndDecoding(t *testing.T) {
 	cmds := fsm.EveryCommand()
 	if kinds := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0).Fields().Len(); kinds != len(cmds) {
 		t.Fatalf("the log format has %d kinds of commands, but EveryCommand returns %d", kinds, len(cmds))
@@ -56,7 +56,7 @@ func TestEveryFieldOfEveryRecordSurvivesASnapshot(t *testing.T) {
 	}
 }
 
-func TestZeroValueCommandsSurviveTheLog(t *testing.T) {
+func TestZeroValueCommandsSurviveLogEncodingAndDecoding(t *testing.T) {
 	for _, c := range fsm.EveryCommand() {
 		zero := reflect.Zero(reflect.TypeOf(c)).Interface().(lease.Command)
 		data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{zero})

@@ -71,7 +71,7 @@ func TestStateHashesOfRecentEntriesAreKept(t *testing.T) {
 
 // No response shows which queued request was granted seats, or from which pool a job's seats were booked. Replicas that disagree
 // about either must still get different state hashes.
-func TestTheStateHashCoversQueueGrantsAndBookings(t *testing.T) {
+func TestStateHashCoversGrantsFromTheQueueAndSeatsSetAsideForJobs(t *testing.T) {
 	cad := []lease.Item{{Feature: "cad", Count: 1}}
 	for name, diverge := range map[string]func(r *logv1.SnapshotRecord){
 		"queue order": func(r *logv1.SnapshotRecord) {

@@ -71,7 +71,7 @@ func (p fieldPath) proposedFrom(t *testing.T) uint32 {
 // An old build skips protobuf fields that it does not know, so it would get a different result during a rolling upgrade. A
 // command that uses a new field must therefore be encoded as a new kind of command. The new kind may reuse the protobuf message
 // of the old kind, as install_licence_v2 does.
-func TestAReleasedKindOfEntryGetsNoNewField(t *testing.T) {
+func TestReleasedKindOfLogEntryNeverGainsAProtobufField(t *testing.T) {
 	cameWith := map[string]uint32{}
 	for version := uint32(fsm.FirstVersion); ; version++ {
 		text, err := os.ReadFile(fieldsFile(version))

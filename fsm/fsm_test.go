@@ -170,7 +170,7 @@ func counts(f *fsm.FSM) (sessions, leases int) {
 }
 
 // A log entry from another Raft term or epoch (one leader's period of leadership) is stale, and must leave the state unchanged.
-func TestEntryOfAnotherEpochOrTermChangesNothing(t *testing.T) {
+func TestEntryFromAnotherLeadershipPeriodOrRaftTermChangesNothing(t *testing.T) {
 	logs := randomLog(t, 7, 50)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs {
@@ -201,7 +201,7 @@ func TestEntryOfAnotherEpochOrTermChangesNothing(t *testing.T) {
 	}
 }
 
-func TestLeadEntryStartsAnEpochWithoutAdvancingClusterTime(t *testing.T) {
+func TestNewLeadersFirstEntryRecordsTheLeaderWithoutAdvancingClusterTime(t *testing.T) {
 	logs := randomLog(t, 3, 30)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs {
@@ -240,7 +240,7 @@ func TestFlippedBitInAnEntryIsFatal(t *testing.T) {
 	}
 }
 
-func TestFailedRestoreLeavesTheOldState(t *testing.T) {
+func TestFailedRestoreLeavesTheStateUnchanged(t *testing.T) {
 	f := fsm.New(fsm.Options{})
 	for _, l := range randomLog(t, 11, 60) {
 		f.Apply(l)

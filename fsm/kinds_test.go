@@ -65,7 +65,7 @@ func kindOf(what string, m proto.Message) string {
 
 // Every kind of command and snapshot record must have a fixture. Each fixture must decode without unknown fields, and
 // encode to the same bytes again.
-func TestEveryKindHasAFixture(t *testing.T) {
+func TestEveryKindOfCommandAndSnapshotRecordHasAFixture(t *testing.T) {
 	found := kindFixtures(t)
 	for _, kind := range append(kindsOf("command", &logv1.Command{}), kindsOf("record", &logv1.SnapshotRecord{})...) {
 		if len(found[kind]) == 0 {

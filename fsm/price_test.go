@@ -56,7 +56,7 @@ func TestPricesAndProductsAreInSnapshots(t *testing.T) {
 	})
 }
 
-func TestTheLargestProductCommandFitsInALogEntry(t *testing.T) {
+func TestTheLargestSetProductsCommandFitsInALogEntry(t *testing.T) {
 	const nameBytes = lease.MaxProductBytes / lease.MaxProducts
 	c := lease.SetProducts{Tenant: strings.Repeat("t", lease.MaxNameLen), By: strings.Repeat("b", lease.MaxNameLen), From: 1 << 47}
 	for i := range lease.MaxProducts {

@@ -41,7 +41,7 @@ func TestRecordLogs(t *testing.T) {
 }
 
 // The log of a new log version is recorded only once, so this test keeps the recording code working between releases.
-func TestNewRecordingsReplay(t *testing.T) {
+func TestNewlyRecordedLogsCanBeReplayed(t *testing.T) {
 	for _, version := range []uint32{fsm.FirstVersion + 1, lastRecordedVersion} {
 		file := filepath.Join(t.TempDir(), "new.gz")
 		writeRecording(t, file, recordedInputs(t, version, 0, 50))

@@ -30,7 +30,7 @@ var recordings = flag.String("recordings", "testdata/recordings", "directory of 
 
 // Nodes of different releases apply the same log during a rolling upgrade. A rule may therefore change
 // only with a new log version, and every recorded result must stay as it is.
-func TestRecordedLogsReplayUnchanged(t *testing.T) {
+func TestLogsRecordedByEarlierReleasesReplayWithTheSameResults(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(*recordings, "*.gz"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no recordings in %s: %v", *recordings, err)
@@ -43,7 +43,7 @@ func TestRecordedLogsReplayUnchanged(t *testing.T) {
 	}
 }
 
-func TestRecordingsContainEveryKindOfCommand(t *testing.T) {
+func TestRecordedLogsContainEveryKindOfCommand(t *testing.T) {
 	kinds := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0)
 	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
 		files, _ := filepath.Glob(filepath.Join(*recordings, fmt.Sprintf("v%d-*.gz", version)))
@@ -72,7 +72,7 @@ func TestRecordingsContainEveryKindOfCommand(t *testing.T) {
 
 // The recordings of each log version must exercise the licensing features of that version. A feature counts only if a
 // command that uses it succeeded at that version.
-func TestRecordingsCoverTheFeaturesOfEachVersion(t *testing.T) {
+func TestRecordedLogsCoverTheFeaturesOfEachLogVersion(t *testing.T) {
 	firstVersion := map[string]uint32{
 		"variant": 1, "superseding entry": 1, "signed license": 1, "hidden rules": 1, "booking": 1,
 		"bound license": 3,
@@ -152,7 +152,7 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 }
 
 // The replay test loads every recorded snapshot, so this test ensures that every kind of snapshot record is loaded at least once.
-func TestRecordingsContainEveryKindOfSnapshotRecord(t *testing.T) {
+func TestRecordedLogsContainEveryKindOfSnapshotRecord(t *testing.T) {
 	files, _ := filepath.Glob(filepath.Join(*recordings, "*.gz"))
 	// These kinds need not be in a recording. TestASnapshotKeepsAPartlyServedQueue covers "stirred" (pools with unserved
 	// waiters).

@@ -118,7 +118,7 @@ func TestARestoredReplicaOrdersPoolsAsTheOthersDo(t *testing.T) {
 
 // A cluster that restores another cluster's backup has the access tokens of both. Its snapshot must load even if the total
 // exceeds MaxTokens.
-func TestMergedAccessTokensAboveTheLimitCanBeReloaded(t *testing.T) {
+func TestSnapshotLoadsAfterARestoreExceedsTheAccessTokenLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("makes thousands of tokens; make test-e2e runs it")
 	}

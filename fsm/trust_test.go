@@ -44,7 +44,7 @@ func TestRestoreAdoptsTrustedKeysOnlyFromAnotherCluster(t *testing.T) {
 	wantTrusted(t, fresh)
 }
 
-func TestTrustedKeysAreLimited(t *testing.T) {
+func TestTrustedVendorKeysAreLimitedInNumber(t *testing.T) {
 	r := newReplica(t, "c")
 	for i := range lease.MaxTrustedKeys {
 		r.must(lease.TrustKey{Key: fmt.Sprint("k", i)})

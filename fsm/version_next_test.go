@@ -10,7 +10,7 @@ import (
 )
 
 // A command that exists only in the next log version must require that version, and must survive encoding and decoding.
-func TestCommandOfTheNextVersionSurvivesEncoding(t *testing.T) {
+func TestCommandOfTheNextLogVersionSurvivesEncodingAndDecoding(t *testing.T) {
 	note := fsm.Note{Text: "hello"}
 	e, err := fsm.EncodeCommand(note)
 	if err != nil {

@@ -130,7 +130,7 @@ func raiseVersion(t *testing.T, f *fsm.FSM, to uint32) {
 	f.Apply(&raft.Log{Index: st.AppliedIndex + 1, Term: st.Epoch.Term, Data: data})
 }
 
-func TestRaisedVersionStopsANodeThatDoesNotUnderstandIt(t *testing.T) {
+func TestRaisingTheLogVersionStopsANodeThatDoesNotSupportIt(t *testing.T) {
 	if _, fatal := fsmRaisedToVersion2(t, 2); *fatal != nil {
 		t.Fatal(*fatal)
 	}
@@ -145,7 +145,7 @@ func TestRaisedVersionStopsANodeThatDoesNotUnderstandIt(t *testing.T) {
 
 // The log version never decreases, and every snapshot and backup records it. A node that does not support the cluster's log
 // version therefore cannot join by loading a snapshot.
-func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
+func TestRaisedLogVersionIsStoredInSnapshotsAndBackups(t *testing.T) {
 	f, _ := fsmRaisedToVersion2(t, 2)
 	raiseVersion(t, f, 1)
 	if got := f.Status().LogVersion; got != 2 {
@@ -191,7 +191,7 @@ func TestRaisedVersionIsInSnapshotsAndBackups(t *testing.T) {
 }
 
 // Older builds cannot parse a license file that has a plus sign in a feature name.
-func TestAPlusSignInAFeatureNameNeedsVersion5(t *testing.T) {
+func TestAPlusSignInAFeatureNameNeedsLogVersion5(t *testing.T) {
 	for _, e := range []lease.Entitlement{
 		{Feature: "c++"},
 		{Feature: "f", Supersedes: []string{"c++"}},
@@ -207,7 +207,7 @@ func TestAPlusSignInAFeatureNameNeedsVersion5(t *testing.T) {
 
 // A request can restrict which licenses it accepts, which needs the log version AcceptVersion. During a rolling upgrade, a
 // cluster below that version may ignore only those restrictions that the SDK verifies itself.
-func TestUpgradingClusterIgnoresOnlyRestrictionsThatTheSDKVerifies(t *testing.T) {
+func TestUpgradingClusterIgnoresOnlyLicenseFiltersThatTheSDKVerifiesItself(t *testing.T) {
 	for accept, want := range map[lease.Accept]uint32{
 		{Keys: "acme+01020304", Bound: true}:    fsm.FirstVersion,
 		{Keys: "acme+01020304", Variant: "pro"}: fsm.AcceptVersion,

@@ -11,7 +11,7 @@ func ruleForAnn(kind lease.RuleKind, feature string, seats int) lease.Rule {
 	return lease.Rule{Kind: kind, Feature: feature, Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: seats}
 }
 
-func TestOneRequestCannotAddItsReservationToItsCap(t *testing.T) {
+func TestReservedSeatsDoNotLetAUserExceedTheirSeatLimitInOneRequest(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(ruleForAnn(lease.RuleReserve, "cad", 2), ruleForAnn(lease.RuleMax, "cad", 3))
 	w.mustRefuse(lease.MaxReached, asUser(checkout(1, "cad", 5), "ann", "ws"))
@@ -27,7 +27,7 @@ func tokenFeature(name string, cost int) lease.Entitlement {
 	return e
 }
 
-func TestTokenCapIsReportedBeforeSeatShortage(t *testing.T) {
+func TestRefusalNamesTheUsersLicenseTokenLimitEvenIfThePoolIsAlsoEmpty(t *testing.T) {
 	w := newWorld(t, feature("units", 2), tokenFeature("sim", 1))
 	w.policy(ruleForAnn(lease.RuleMax, "units", 1))
 	w.must(asUser(checkout(1, "sim", 1), "ann", "ws"))
@@ -40,7 +40,7 @@ func queued(c lease.Checkout) lease.Checkout {
 	return c
 }
 
-func TestWaitersDoNotKeepAJobFromItsBookedTokens(t *testing.T) {
+func TestWaitersDoNotBlockAJobFromUsingLicenseTokensBookedForIt(t *testing.T) {
 	w := newWorld(t, feature("units", 2), tokenFeature("sim", 1))
 	w.must(booking("job", lease.Item{Feature: "units", Count: 2}))
 	w.mustRefuse(lease.InQueue, queued(checkout(1, "sim", 2)))
@@ -65,7 +65,7 @@ func TestRequestLargerThanACapIsRefusedInsteadOfQueued(t *testing.T) {
 	}
 }
 
-func TestOwnersOfAReservationAreServedInOrderAcrossVersions(t *testing.T) {
+func TestWaitersForAReservedSeatAreServedInOrderEvenIfTheirVersionsDiffer(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), inVersion(feature("cad", 2), "2027.0"))
 	w.policy(ruleForAnn(lease.RuleReserve, "cad", 1), ruleForAnn(lease.RuleMax, "cad", 1))
 	job := booking("job", lease.Item{Feature: "cad", Count: 1})
@@ -97,7 +97,7 @@ func TestSeatFreedByReusingALingeringLeaseGoesToTheFirstWaiter(t *testing.T) {
 
 // A policy's limit on license tokens counts both the tokens that pay for one item of a request and the tokens that another item
 // requests directly. The order of the items does not matter.
-func TestCapCountsPaidAndDirectlyRequestedTokensTogether(t *testing.T) {
+func TestLicenseTokenLimitCountsTokensSpentOnFeaturesAndRequestedDirectly(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 3)}}, feature("units", 9), tokens("cad", 2, "units"))
 	w.mustRefuse(lease.MaxReached, asUser(withItem(checkout(1, "cad", 1), "units", 2), "ann", "ws"))
 	w.mustRefuse(lease.MaxReached, asUser(withItem(checkout(1, "units", 2), "cad", 1), "ann", "ws"))
@@ -106,7 +106,7 @@ func TestCapCountsPaidAndDirectlyRequestedTokensTogether(t *testing.T) {
 }
 
 // A checkout or booking requests two versions of a feature. Each policy rule counts only the versions that it applies to.
-func TestRuleCountsOnlyMatchingVersionsOfARequest(t *testing.T) {
+func TestPolicyRuleCountsOnlyTheRequestedVersionsThatItAppliesTo(t *testing.T) {
 	both := []lease.Item{{Feature: "cad", Version: "2026.0", Count: 1}, {Feature: "cad", Version: "2027.0", Count: 1}}
 	only := rule(lease.RuleInclude, "cad", user("bob"), 0)
 	for _, c := range []struct {

@@ -61,7 +61,7 @@ func apply(t testing.TB, b *lease.Ledger, c lease.Command) {
 	}
 }
 
-func TestAllocationsDoNotGrowWithTheLiveLeases(t *testing.T) {
+func TestMemoryAllocationsDoNotGrowWithTheNumberOfLiveLeases(t *testing.T) {
 	measure := func(live int) (renew, cycle float64) {
 		b := ledgerWithLeasesOf(t, live, shared("cad", lease.MaxCount, 4), sdkCheckout)
 		renew = testing.AllocsPerRun(200, func() { apply(t, b, lease.Renew{Session: nthSession(live / 2)}) })

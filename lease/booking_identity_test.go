@@ -26,7 +26,7 @@ func (w *world) leaseList() string {
 	return fmt.Sprint(list)
 }
 
-func TestBookingRestrictionIsCheckedAgainstTheClientsIdentity(t *testing.T) {
+func TestBookingForOneUserOrProjectChecksTheClientsIdentityNotTheJobs(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	job := jobBooking("job", annsJob, 2)
 	job.Only = lease.Principal{User: "ann"}
@@ -45,7 +45,7 @@ func TestBookingRestrictionIsCheckedAgainstTheClientsIdentity(t *testing.T) {
 	w.must(program)
 }
 
-func TestAnOpenBookingGivesTheRightsOfItsJobOnlyForItsSeats(t *testing.T) {
+func TestClientOfAnUnrestrictedBookingGetsTheJobsPolicyRightsOnlyForBookedSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 5), feature("secret", 1), feature("mesh", 1))
 	w.policy(rule(lease.RuleExclude, "cad", user("bob"), 0), rule(lease.RuleInclude, "secret", user("ann"), 0))
 	w.must(jobBooking("job", annsJob, 1))
@@ -63,7 +63,7 @@ func TestAnOpenBookingGivesTheRightsOfItsJobOnlyForItsSeats(t *testing.T) {
 	w.equal("users of the usage records", ended[0].Principal.User+" "+ended[1].Principal.User, "ann bob")
 }
 
-func TestBookedLicenseTokensGiveTheRightsOfTheJob(t *testing.T) {
+func TestCheckoutPaidWithBookedLicenseTokensGetsThePolicyRightsOfTheJobsUser(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokenPriced("render", 2))
 	w.policy(rule(lease.RuleInclude, "render", user("ann"), 0), rule(lease.RuleMax, "units", user("ann"), 4))
 	job := jobBooking("job", annsJob, 4)
@@ -75,7 +75,7 @@ func TestBookedLicenseTokensGiveTheRightsOfTheJob(t *testing.T) {
 	w.mustRefuse(lease.MaxReached, checkoutBy(2, "ann", "render", 1))
 }
 
-func TestTheCapAndTheSettingsOfAJobApplyToItsLeases(t *testing.T) {
+func TestSeatLimitAndLingerTimeOfAJobsUserApplyToTheJobsLeases(t *testing.T) {
 	w := newWorld(t, shared("cad", 5, 4), feature("mesh", 1))
 	perUser := lease.Rule{Kind: lease.RuleMax, Feature: "cad", Per: lease.SubjectUser, Seats: 1}
 	w.policy(perUser, lease.Rule{Kind: lease.RuleLinger, Who: user("ann"), Time: time.Hour})
@@ -93,7 +93,7 @@ func TestTheCapAndTheSettingsOfAJobApplyToItsLeases(t *testing.T) {
 	w.mustRefuse(lease.MaxReached, asUser(checkout(5, "cad", 1), "app", "pod")) // the lingering seat counts toward the cap of ann
 }
 
-func TestVerifiedUserIsNotReplacedByTheJobsUserAfterWaiting(t *testing.T) {
+func TestQueuedJobCheckoutKeepsItsAuthenticatedUserInsteadOfTheJobsUser(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(jobBooking("job", annsJob, 1))
 	w.must(jobStep(1, "app", "pod", "cad", 1))
@@ -106,7 +106,7 @@ func TestVerifiedUserIsNotReplacedByTheJobsUserAfterWaiting(t *testing.T) {
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 bob@desk/wing]")
 }
 
-func TestAProgramWaitsForBookedSeatsThatOnlyItsJobMayUse(t *testing.T) {
+func TestJobStepMayQueueForABookedSeatThatThePolicyAllowsOnlyToTheJobsUser(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.policy(rule(lease.RuleInclude, "cad", user("ann"), 0))
 	w.must(jobBooking("job", annsJob, 1))
@@ -118,7 +118,7 @@ func TestAProgramWaitsForBookedSeatsThatOnlyItsJobMayUse(t *testing.T) {
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 ann@pod-2/wing]")
 }
 
-func TestABorrowedSeatKeepsItsJobInARestore(t *testing.T) {
+func TestSeatBorrowedByAJobKeepsTheJobsIdentityAfterARestore(t *testing.T) {
 	w := newWorld(t, borrowable("cad", 2, 168))
 	w.must(newBorrowKey("a"))
 	w.policy(rule(lease.RuleInclude, "cad", user("ann"), 0))
@@ -156,7 +156,7 @@ func (s *mirrorSite) listed(pool lease.ExternalChange, name, host, version strin
 	return pool
 }
 
-func TestAMirroredJobIsCountedOnce(t *testing.T) {
+func TestJobsSeatIsCountedOnceWhenAThirdPartyServerAlsoReportsIt(t *testing.T) {
 	s := newMirrorSite(t, cadPool(2))
 	s.must(jobBooking("job", annsJob, 1))
 	s.must(jobStep(1, "app", "pod", "cad", 1))
@@ -165,7 +165,7 @@ func TestAMirroredJobIsCountedOnce(t *testing.T) {
 	s.must(booking("next", seatOf("cad")))
 }
 
-func TestExternalCheckoutIsAttributedOnlyToAMatchingJob(t *testing.T) {
+func TestCheckoutOnAThirdPartyServerIsAttributedOnlyToAJobWithMatchingUserOrHost(t *testing.T) {
 	ann := lease.Principal{User: "ann"}
 	annOnNode := lease.Principal{User: "ann", Host: "node-1"}
 	for _, c := range []struct {
@@ -193,7 +193,7 @@ func TestExternalCheckoutIsAttributedOnlyToAMatchingJob(t *testing.T) {
 	}
 }
 
-func TestExternalCheckoutPrefersTheJobOfTheSameUser(t *testing.T) {
+func TestCheckoutOnAThirdPartyServerIsAttributedToItsUsersJobFirst(t *testing.T) {
 	s := newMirrorSite(t, cadPool(2))
 	s.must(jobBooking("first", lease.Principal{User: "ann"}, 1))
 	s.must(jobBooking("second", lease.Principal{User: "bob"}, 1))
@@ -201,7 +201,7 @@ func TestExternalCheckoutPrefersTheJobOfTheSameUser(t *testing.T) {
 	s.equal("used seats of the second booking", s.ListBookings("", 2)[1].Lines[0].Used, 1)
 }
 
-func TestExternalCheckoutByAJobsUserIsCountedInItsOwnPool(t *testing.T) {
+func TestThirdPartyCheckoutOfAnotherVersionIsCountedSeparatelyFromItsUsersJob(t *testing.T) {
 	version := func(v string) lease.ExternalChange {
 		pool := cadPool(1)
 		pool.Version = v
@@ -238,7 +238,7 @@ func TestJobProcessesShareTheBookedSeatEvenIfAnotherPoolIsFree(t *testing.T) {
 	w.equal("seats in use", w.used("cad"), 1)
 }
 
-func TestExternalCheckoutIsCountedAgainstItsVendorsLicense(t *testing.T) {
+func TestCheckoutOnAThirdPartyServerIsCountedAgainstItsVendorsLicense(t *testing.T) {
 	pool := cadPool(2)
 	pool.Version = "2026.0"
 	pool.UseLicense = true
@@ -253,7 +253,7 @@ func TestExternalCheckoutIsCountedAgainstItsVendorsLicense(t *testing.T) {
 
 // The newer lease has the lower index in the ledger's lease table. All tenants share that table, so the index must not decide
 // which lease is matched to a checkout on a third-party license server.
-func TestExternalCheckoutIsMatchedToTheOldestLeaseOfItsUser(t *testing.T) {
+func TestCheckoutOnAThirdPartyServerIsMatchedToTheOldestLeaseOfItsUser(t *testing.T) {
 	s := newMirrorSite(t, cadPool(3))
 	s.must(checkoutBy(1, "bob", "cad", 1))
 	older := s.must(asUser(checkout(2, "cad", 1), "ann", "desk")).Leases[0]

@@ -43,7 +43,7 @@ func TestABookingOfTwoEditionsCanWaitAndBeExtended(t *testing.T) {
 	w.equal("time left", extended.Booking.Remaining, 2*day)
 }
 
-func TestABookingShrinksInTheEditionThatIsNamed(t *testing.T) {
+func TestShrinkingAJobsBookingReducesOnlyTheNamedEdition(t *testing.T) {
 	w := twoEditions(t, 4)
 	w.must(booking("job", editionSeats("basic", 4), editionSeats("pro", 4)))
 	shrink := func(items ...lease.Item) lease.HoldBooking {
@@ -76,7 +76,7 @@ func TestAllCommandsRefuseAFeatureThatIsListedTwice(t *testing.T) {
 	}
 }
 
-func TestABookingFollowsItsEditionThroughARenewal(t *testing.T) {
+func TestSeatsBookedForAJobKeepTheirEditionWhenTheLicenseIsRenewed(t *testing.T) {
 	w := newWorld(t, soldAs("pro", feature("cad", 2)))
 	w.must(booking("job", seatOf("cad")))
 	w.replaceLicense(soldAs("basic", inVersion(feature("cad", 2), "2027.0")), soldAs("pro", inVersion(feature("cad", 2), "2027.0")))

@@ -46,7 +46,7 @@ func TestThePolicyTreatsAJobLikeACheckoutWithItsIdentity(t *testing.T) {
 	}
 }
 
-func TestFreeForReturnsTheBestResultAmongJobs(t *testing.T) {
+func TestFreeSeatCountForSeveralJobsIsTheMostThatAnyOfThemCouldBook(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 4), rule(lease.RuleExclude, "cad", user("eve"), 0)}}, feature("cad", 5))
 	free, _ := w.FreeFor("", seatOf("cad"), []lease.Principal{{User: "eve"}, {User: "bob"}, annsJob, {User: "joe"}})
 	w.equal("free", free, 5)
@@ -55,7 +55,7 @@ func TestFreeForReturnsTheBestResultAmongJobs(t *testing.T) {
 	}
 }
 
-func TestAJobKeepsItsFirstIdentityWhileItWaitsAndRuns(t *testing.T) {
+func TestRepeatedBookingRequestDoesNotChangeTheJobsUserOrLabel(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 2)}}, feature("cad", 5))
 	w.must(jobBooking("first", annsJob, 2))
 	second := lease.HoldBooking{MakeBooking: jobBooking("second", annsJob, 2), Wait: time.Minute}

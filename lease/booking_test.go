@@ -68,7 +68,7 @@ func TestBookingIsRefusedIfThePolicyWouldRefuseItsJob(t *testing.T) {
 	w.must(book("ann", "", seats("cad", 1)))
 }
 
-func TestBookingsFillTheirOwnersReservationOnce(t *testing.T) {
+func TestSeatsBookedForAUsersJobsCountOnceAgainstThatUsersReservation(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(rule(lease.RuleReserve, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("bob"), 5))
 	for i := range 5 {
@@ -84,7 +84,7 @@ func TestBookingsFillTheirOwnersReservationOnce(t *testing.T) {
 	w.must(withBooking(checkoutBy(2, "ann", "cad", 2), "job"))
 }
 
-func TestBookedSeatsCountTowardACap(t *testing.T) {
+func TestSeatsBookedForAJobCountTowardThePolicysSeatLimit(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 2))
 	w.must(bookingFor("ann", "job", "cad", 2))
@@ -93,7 +93,7 @@ func TestBookedSeatsCountTowardACap(t *testing.T) {
 	w.must(withBooking(checkoutBy(1, "ann", "cad", 2), "job"))
 }
 
-func TestABookingFollowsALicenseUpgradeWhileItsJobRuns(t *testing.T) {
+func TestSeatsBookedForARunningJobMoveToTheNewLicenseVersion(t *testing.T) {
 	for _, running := range []int{1, 2} {
 		w := newWorld(t, feature("cad", 2))
 		w.must(bookingFor("ann", "job", "cad", 2))
@@ -199,7 +199,7 @@ func TestInvalidBookingsAreRefused(t *testing.T) {
 
 // A job reuses the seats that linger after a check-in by the same user and host. The seat that was booked for the job still
 // counts as used.
-func TestJobReusesItsPrincipalsLingeringSeats(t *testing.T) {
+func TestJobReusesSeatsThatLingerAfterItsUsersCheckIn(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 3))
 	w.must(asUser(checkout(1, "cad", 2), "ann", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})

@@ -26,7 +26,7 @@ func withBooking(c lease.Checkout, id string) lease.Checkout {
 	return c
 }
 
-func TestABookingKeepsTheTokensThatItsSeatsCost(t *testing.T) {
+func TestBookingSeatsForAJobSetsAsideTheLicenseTokensThatTheyCost(t *testing.T) {
 	w := newWorld(t, feature("units", 10), priced("sim", 5, 4), priced("post", 9, 1))
 	w.must(booking("job", lease.Item{Feature: "sim", Count: 2}))
 	w.equal("units in use", w.used("units"), 0)
@@ -46,7 +46,7 @@ func TestABookingKeepsTheTokensThatItsSeatsCost(t *testing.T) {
 	w.must(checkout(5, "post", 1))
 }
 
-func TestBookedTokensPayOnlyForTheirJob(t *testing.T) {
+func TestLicenseTokensBookedForAJobPayOnlyForThatJobsCheckouts(t *testing.T) {
 	w := newWorld(t, feature("units", 10), priced("sim", 5, 4))
 	w.must(booking("job", lease.Item{Feature: "units", Count: 8}))
 	w.mustRefuse(lease.NoSeats, checkout(1, "sim", 1))

@@ -58,7 +58,7 @@ func TestJobsThatWantTheSameFeaturesInOppositeOrderDoNotDeadlock(t *testing.T) {
 	w.wantBookings("b")
 }
 
-func TestUncollectedBookingExpiresAtItsQueueDeadline(t *testing.T) {
+func TestQueuedJobBookingWhoseClientStopsPollingExpiresAtItsQueueDeadline(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(waitingJob("a", "cad"))
 	w.mustRefuse(lease.InQueue, waitingJob("killed", "cad"))
@@ -72,7 +72,7 @@ func TestUncollectedBookingExpiresAtItsQueueDeadline(t *testing.T) {
 	w.equal("remaining once it is collected", w.must(waitingJob("c", "cad")).Booking.Remaining, time.Hour)
 }
 
-func TestHoldBookingExtendsABookingButDoesNotReviveIt(t *testing.T) {
+func TestHoldBookingCommandExtendsALiveBookingButNotACanceledOne(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(waitingJob("a", "cad"))
 	for range 3 {
@@ -90,7 +90,7 @@ func TestHoldBookingExtendsABookingButDoesNotReviveIt(t *testing.T) {
 	w.equal("free", w.Pools("")[0].Free, 1)
 }
 
-func TestBookingWaitsAtACapButNotAfterAFinalRefusal(t *testing.T) {
+func TestJobBookingQueuesAtASeatLimitButNotAfterANonRetryableRefusal(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{
 		rule(lease.RuleExclude, "mesh", user("eve"), 0), rule(lease.RuleMax, "cad", user("ann"), 1),
 	}}, feature("cad", 2), feature("mesh", 1))
@@ -108,7 +108,7 @@ func TestBookingWaitsAtACapButNotAfterAFinalRefusal(t *testing.T) {
 	w.wantBookings("acapped")
 }
 
-func TestJobsUnderACapAreBookedOneAfterAnother(t *testing.T) {
+func TestJobsOfAUserLimitedToOneSeatGetTheirSeatsOneAfterAnother(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}}, feature("cad", 3))
 	of := func(user, id string) lease.HoldBooking {
 		c := waitingJob(id, "cad")
@@ -166,7 +166,7 @@ func TestRestartedJobStepWaitsForItsOwnBookedSeats(t *testing.T) {
 	w.wantHolders("cad", 2, 3)
 }
 
-func TestAHoldWithoutItemsKeepsAWaitingBooking(t *testing.T) {
+func TestExtendingAJobBookingWithoutListingItsItemsKeepsItInTheQueue(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.mustRefuse(lease.InQueue, waitingBooking("ann", "job", 1))

@@ -12,7 +12,7 @@ func expiringIn(e lease.Entitlement, in time.Duration) lease.Entitlement {
 	return e
 }
 
-func TestACheckInByIDAloneKeepsABorrowedSeat(t *testing.T) {
+func TestCheckInByLeaseIDAloneDoesNotReleaseABorrowedSeat(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 1, 720))
 	lent := w.must(borrow(1, "cad", 72*time.Hour)).Leases[0]
 	w.mustRefuse(lease.Fenced, lease.CheckIn{Session: session(1), Refs: []lease.Ref{{ID: lent.ID}}})
@@ -29,7 +29,7 @@ func TestBorrowedSeatsFitTheLicenseAtEveryDate(t *testing.T) {
 	w.mustRefuse(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: short.Ref, For: 25 * day})
 }
 
-func TestBorrowCannotOutlastAnEntryThatWillBeSuperseded(t *testing.T) {
+func TestBorrowPeriodCannotExtendPastTheDateWhenItsLicenseIsSuperseded(t *testing.T) {
 	next := borrowable("cad", 1, 720)
 	next.Version, next.Start, next.Issued, next.Supersedes = "2027.0", startDate+lease.Date(day.Milliseconds()), startDate, []string{"cad"}
 	w := newBorrowWorld(t, borrowable("cad", 5, 720), next)
@@ -56,7 +56,7 @@ func TestBorrowCannotOutlastTheLicenseTokensThatPayForIt(t *testing.T) {
 	w.mustRefuse(lease.BorrowOff, lease.RenewBorrow{Ref: lent.Ref, For: 2 * time.Hour})
 }
 
-func TestTheLowWaterMarkAppliesToSuitesAndTokens(t *testing.T) {
+func TestMinimumOfUnborrowedSeatsAlsoAppliesToSuitesAndLicenseTokens(t *testing.T) {
 	w := newBorrowWorld(t, studioSuite(3), feature("units", 10), tokenPriced("render", 5))
 	w.policy(rule(lease.RuleBorrowLow, "studio", lease.Subject{}, 2), rule(lease.RuleBorrowLow, "units", lease.Subject{}, 5))
 	w.must(borrow(1, "paint", day))
@@ -65,7 +65,7 @@ func TestTheLowWaterMarkAppliesToSuitesAndTokens(t *testing.T) {
 	w.mustRefuse(lease.BorrowNoneLeft, borrow(4, "render", day))
 }
 
-func TestKillHonorsTheSignedLingerAndMinimumCheckout(t *testing.T) {
+func TestKillingALeaseHonorsTheLicensesLingerAndMinimumCheckoutTimes(t *testing.T) {
 	for _, terms := range []lease.Terms{{LingerMin: time.Hour}, {MinCheckout: time.Hour}} {
 		cad := feature("cad", 1)
 		cad.Terms = terms
@@ -81,7 +81,7 @@ func TestKillHonorsTheSignedLingerAndMinimumCheckout(t *testing.T) {
 	}
 }
 
-func TestAnEarlyReturnHonorsTheSignedLinger(t *testing.T) {
+func TestEarlyReturnOfABorrowedSeatHonorsTheLicensesLingerTime(t *testing.T) {
 	cad := borrowable("cad", 1, 720)
 	cad.LingerMin = time.Hour
 	w := newBorrowWorld(t, cad)
@@ -89,7 +89,7 @@ func TestAnEarlyReturnHonorsTheSignedLinger(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 }
 
-func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
+func TestAlarmIsRaisedIfAKilledLeasesSeatIsGrantedWhileItsHolderMayStillRun(t *testing.T) {
 	for name, holderStops := range map[string]func(w *world){
 		"the holder's heartbeat":     func(w *world) { w.must(lease.Renew{Session: session(1)}) },
 		"the holder's lease expires": func(w *world) { w.wait(4 * time.Minute) },
@@ -108,7 +108,7 @@ func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
 
 // Two leases of one session can share a suite seat, but the borrowed seats of each suite component must still fit that
 // component's licensed count.
-func TestBorrowedComponentsFitTheCountOfTheirSuite(t *testing.T) {
+func TestBorrowedSeatsOfASuiteComponentCannotExceedItsLicensedCount(t *testing.T) {
 	w := newBorrowWorld(t, studioSuite(2))
 	w.must(lease.RevokeBorrow{ID: w.must(borrow(1, "post", 2*day)).Leases[0].ID})
 	lent := w.must(borrow(1, "post", day)).Leases[0]
@@ -116,7 +116,7 @@ func TestBorrowedComponentsFitTheCountOfTheirSuite(t *testing.T) {
 	w.mustRefuse(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: lent.Ref, For: 3 * day})
 }
 
-func TestASharerCannotBorrowSeatsThatNoLongerFitTheLicense(t *testing.T) {
+func TestSessionCannotBorrowSharedSeatsThatExceedAReducedLicense(t *testing.T) {
 	cad := borrowable("cad", 3, 168)
 	cad.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 4}
 	w := newBorrowWorld(t, cad)
@@ -175,7 +175,7 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 }
 
 // The low-water mark is the number of seats that may not be borrowed. Ordinary checkouts can still use those seats.
-func TestSeatsBelowTheLowWaterMarkCannotBeBorrowed(t *testing.T) {
+func TestBorrowingMustLeaveThePolicysMinimumOfUnborrowedSeats(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, borrowable("cad", 3, 48))
 	w.must(newBorrowKey("first"))
 	first := w.must(borrow(1, "cad", time.Hour)).Leases[0]
@@ -189,7 +189,7 @@ func TestSeatsBelowTheLowWaterMarkCannotBeBorrowed(t *testing.T) {
 }
 
 // The low-water mark counts the seats of all versions that its rule applies to, including versions that cannot be borrowed.
-func TestLowWaterMarkCountsSeatsOfAllVersions(t *testing.T) {
+func TestMinimumOfUnborrowedSeatsCountsSeatsOfAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 2), borrowable("cad", 3, 48)
 	old.Version, fresh.Version = "1.0", "2.0"
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 3)}}, old, fresh)

@@ -140,7 +140,7 @@ func TestBorrowingAHeldSeatKeepsItsLeaseAndNeverShortensIt(t *testing.T) {
 	w.equal("asked again for less", l.Remaining, time.Hour)
 }
 
-func TestDuplicateBorrowRequestIsReplayed(t *testing.T) {
+func TestDuplicateBorrowRequestGetsTheOriginalLease(t *testing.T) {
 	w := newBorrowWorld(t)
 	c := borrow(1, "cad", time.Hour)
 	c.Session.Seq = 1
@@ -188,7 +188,7 @@ func TestBorrowTokenNamesTheLicenseOfAPackageComponent(t *testing.T) {
 }
 
 // The borrow limit applies even to a seat that was granted to a waiting client that has not yet polled for the result.
-func TestBorrowLimitAppliesToASeatOfferedByTheQueue(t *testing.T) {
+func TestBorrowLimitAppliesToASeatJustGrantedToAWaitingClient(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 2, 100))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, Expected: lease.AnyVersion})
 	w.must(checkout(1, "cad", 2))
@@ -355,7 +355,7 @@ func TestPrivateBorrowKeyIsNeverPrinted(t *testing.T) {
 	}
 }
 
-func TestALicenseForbidsReclaimingABorrowedSeat(t *testing.T) {
+func TestALicenseCanForbidReclaimingABorrowedSeatImmediately(t *testing.T) {
 	cad := borrowable("cad", 1, 168)
 	cad.NoBorrowReclaim = true
 	w := newBorrowWorld(t, cad)

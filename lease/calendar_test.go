@@ -25,7 +25,7 @@ func (w *world) restartOn(date lease.Date) {
 	w.must(lease.Tick{Agreed: date})
 }
 
-func TestDisputedClockJumpIsIgnoredUntilTheClocksAreCorrected(t *testing.T) {
+func TestWallClockJumpThatMonotonicClocksContradictIsIgnoredUntilCorrected(t *testing.T) {
 	w := expiringWorld(t)
 	wrong := startDate + ms(threeYears)
 	w.Advance(w.Now(), wrong)
@@ -41,7 +41,7 @@ func TestDisputedClockJumpIsIgnoredUntilTheClocksAreCorrected(t *testing.T) {
 	w.equal("alarm", w.hasAlarm(lease.AlarmCalendar), false)
 }
 
-func TestConfirmDateUndoesAnAcceptedClockJump(t *testing.T) {
+func TestConfirmDateCommandUndoesAClockJumpThatAllNodesAgreedOn(t *testing.T) {
 	w := expiringWorld(t)
 	w.restartOn(startDate + ms(threeYears) - ms(time.Minute))
 	refusal := w.do(checkout(2, "cad", 1)).Refusal
@@ -66,13 +66,13 @@ func TestUndoingAClockJumpDoesNotReviveAnExpiredLicense(t *testing.T) {
 	w.mustRefuse(lease.Invalid, lease.ConfirmDate{Date: startDate})
 }
 
-func TestConfirmDateCannotRewindWithoutAClockJump(t *testing.T) {
+func TestConfirmDateCannotSetTheDateBackUnlessTheClockJumped(t *testing.T) {
 	w := expiringWorld(t)
 	w.wait(101 * day)
 	w.mustRefuse(lease.Invalid, lease.ConfirmDate{Date: startDate})
 }
 
-func TestTheFirstDateCanBeCorrectedUntilASeatIsGranted(t *testing.T) {
+func TestANewClustersDateCanBeSetBackUntilASeatIsGranted(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(lease.ConfirmDate{Date: startDate - ms(30*day)})
 	w.equal("date", w.Calendar(), startDate-ms(30*day))

@@ -41,7 +41,7 @@ func TestDeniedEventDescribesTheRequestAndItsRefusal(t *testing.T) {
 }
 
 // Lease.Charge identifies a group of seats. It is equal for leases that share a seat, and different for all other leases.
-func TestLeasesThatShareASeatReportTheSameCharge(t *testing.T) {
+func TestLeasesThatShareASeatReportTheSameSeatGroupID(t *testing.T) {
 	w := newWorld(t, shared("cad", 3, 4))
 	take := func(n byte, user string) lease.Lease {
 		return w.must(asUser(checkout(n, "cad", 1), user, "h")).Leases[0]

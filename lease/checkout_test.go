@@ -45,7 +45,7 @@ func TestCheckoutOfSeveralFeaturesIsAllOrNothing(t *testing.T) {
 	}
 }
 
-func TestCheckoutRefusalHasTheRightReasonAndFinalFlag(t *testing.T) {
+func TestCheckoutRefusalHasTheRightReasonAndSaysWhetherItIsRetryable(t *testing.T) {
 	old := feature("old", 1)
 	old.Expiry = startDate
 	soon := feature("soon", 1)
@@ -153,7 +153,7 @@ func TestARequestIsServedUpToTheLicensedVersion(t *testing.T) {
 	}
 }
 
-func TestSeatsAreHandedOutLowestFirst(t *testing.T) {
+func TestLowestFreeSeatNumbersAreGrantedFirst(t *testing.T) {
 	w := newWorld(t, feature("cad", 6))
 	for n := byte(1); n <= 5; n++ {
 		w.must(checkout(n, "cad", 1))
@@ -191,7 +191,7 @@ func TestASessionHoldsABoundedNumberOfLeases(t *testing.T) {
 	w.must(checkout(2, ents[0].Feature, 1))
 }
 
-func TestNoSessionJoinsExcessSharedSeatsAfterADowngrade(t *testing.T) {
+func TestNoSessionMayShareSeatsThatExceedAReducedLicense(t *testing.T) {
 	w := newWorld(t, shared("cad", 2, 4))
 	w.must(asUser(checkout(1, "cad", 2), "ann", "ws1"))
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4)), Replace: true})

@@ -35,7 +35,7 @@ func (w *world) pool(feature string) lease.PoolStatus {
 	return lease.PoolStatus{}
 }
 
-func TestAFeaturePaidInTokensChargesTheSharedPool(t *testing.T) {
+func TestFeaturesPricedInLicenseTokensUseACommonTokenPool(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokens("cad", 5, "units"), tokens("mesh", 3, "units"))
 	w.equal("cad at most", w.pool("cad").Total, 4)
 	w.must(checkout(1, "cad", 2))
@@ -76,7 +76,7 @@ func TestHeldSuiteSeatIsUsedBeforeAnIndividualSeat(t *testing.T) {
 	w.must(checkout(4, "cad", 1))
 }
 
-func TestARequestNeverPaysTwiceWithTheSameTokens(t *testing.T) {
+func TestItemsOfOneRequestCannotSpendTheSameLicenseTokens(t *testing.T) {
 	w := newWorld(t, feature("units", 9), tokens("cad", 5, "units"), tokens("mesh", 4, "units"))
 	w.mustRefuse(lease.NoSeats, withItem(checkout(1, "cad", 1), "units", 5))
 	w.mustRefuse(lease.NoSeats, withItem(checkout(1, "units", 5), "cad", 1))
@@ -87,7 +87,7 @@ func TestARequestNeverPaysTwiceWithTheSameTokens(t *testing.T) {
 	w.equal("units", w.used("units"), 9)
 }
 
-func TestAShareGroupPaysItsTokensOnce(t *testing.T) {
+func TestSessionsThatShareASeatPayItsLicenseTokensOnce(t *testing.T) {
 	cad := tokens("cad", 2, "units")
 	cad.Share = lease.ShareRule{By: lease.MaskUser, MaxSessions: 3}
 	w := newWorld(t, feature("units", 7), cad)
@@ -144,7 +144,7 @@ func TestASuiteSeatCoversAllComponentsOfOneHolder(t *testing.T) {
 	w.mustRefuse(lease.NoFeature, checkout(4, "studio", 1))
 }
 
-func TestAShareGroupHoldsOneSuiteSeat(t *testing.T) {
+func TestSessionsOfOneUserAndHostShareOneSuiteSeatAcrossComponents(t *testing.T) {
 	e := bundle("studio", 1, true, component("cad", 1), component("mesh", 1))
 	e.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	w := newWorld(t, e)
@@ -196,7 +196,7 @@ func TestSmallerLicenseDoesNotRevokeTokensInUse(t *testing.T) {
 	w.equal("units", w.used("units"), 8)
 }
 
-func TestLoaderRejectsCorruptDrawRecords(t *testing.T) {
+func TestSnapshotLoaderRejectsCorruptRecordsOfLicenseTokenPayments(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokens("cad", 5, "units"))
 	w.must(checkout(1, "cad", 2))
 	for name, damage := range map[string]func(d *lease.DrawRecord){
@@ -222,7 +222,7 @@ func TestLoaderRejectsCorruptDrawRecords(t *testing.T) {
 	}
 }
 
-func TestTokenFeaturesUseTheOverdraftOfTheirPayer(t *testing.T) {
+func TestFeatureUsesTheOverdraftOfTheTokenPoolOrSuiteThatPaysForIt(t *testing.T) {
 	units, suite := feature("units", 10), studioSuite(2)
 	units.Overdraft, suite.Overdraft = 10, 1
 	w := newWorld(t, units, tokenPriced("render", 5), tokenPriced("mesh", 5), suite)

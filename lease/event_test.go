@@ -64,7 +64,7 @@ func TestUsageRecordsAddUpToSeatTime(t *testing.T) {
 	}
 }
 
-func TestGroupingFindsAllGroupsOfAClient(t *testing.T) {
+func TestGroupingFindsAllPolicyGroupsThatAUserOrHostBelongsTo(t *testing.T) {
 	g := lease.NewGrouping(&lease.Policy{Groups: []lease.PolicyGroup{
 		designers, {Name: "leads", Members: []string{"ann"}}, {Name: "lab", Hosts: true, Members: []string{"10.0.0.0/8"}},
 	}})

@@ -28,7 +28,7 @@ func testSession(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), by
 
 // The expiry index stores lease deadlines, which heartbeats make outdated. Even on a node that never searches for expired
 // leases, each log entry corrects a bounded number of the outdated deadlines.
-func TestEachLogEntryCorrectsABoundedNumberOfExpiryKeys(t *testing.T) {
+func TestEachLogEntryUpdatesABoundedNumberOfOutdatedDeadlinesInTheExpiryIndex(t *testing.T) {
 	const n = 3 * correctStep
 	ld := ledgerWithSessions(t, n)
 	ld.Advance(Time(100*time.Second), 0)
@@ -56,7 +56,7 @@ func TestEachLogEntryCorrectsABoundedNumberOfExpiryKeys(t *testing.T) {
 }
 
 // DueStep does a bounded amount of work per call, and repeated calls still find the expired lease.
-func TestDueStepFindsExpiredLeasesInBoundedSteps(t *testing.T) {
+func TestSearchForExpiredLeasesDoesBoundedWorkPerCall(t *testing.T) {
 	const n = 4 * dueStep
 	ld := ledgerWithSessions(t, n)
 	ld.Advance(Time(100*time.Second), 0)
@@ -153,7 +153,7 @@ func TestOneCommandReclaimsABoundedNumberOfLeases(t *testing.T) {
 
 // A checkout can reclaim an expired lease of its own session. The response must be the same whether or not a snapshot was
 // just taken.
-func TestFreezeDoesNotAffectACheckoutThatReclaimsItsOwnLease(t *testing.T) {
+func TestTakingASnapshotDoesNotAffectACheckoutThatReclaimsItsSessionsExpiredLease(t *testing.T) {
 	run := func(freeze bool) Reply {
 		ld := NewLedger()
 		ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -186,7 +186,7 @@ func TestFreezeDoesNotAffectACheckoutThatReclaimsItsOwnLease(t *testing.T) {
 
 // A checkout must never be denied while reclaiming an expired lease could help. That lease may be in a requested pool, in
 // the license token pool that pays for a requested pool, or in any other pool that spends those license tokens.
-func TestCheckoutIsNeverDeniedWhileARelevantLeaseHasExpired(t *testing.T) {
+func TestCheckoutIsNeverDeniedWhileReclaimingAnExpiredLeaseCouldHelp(t *testing.T) {
 	seeds, enough, refused := uint64(40), 1000, 0
 	if testing.Short() { // "make test-e2e" runs the test with all 40 seeds
 		seeds, enough = 12, 300

@@ -47,7 +47,7 @@ func TestExpiredLeasesAreReclaimedBeforeACheckoutIsDenied(t *testing.T) {
 	}
 }
 
-func TestExpireIsValidatedAgainWhenItIsApplied(t *testing.T) {
+func TestExpireCommandIsRefusedIfTheLeaseChangedAfterItWasProposed(t *testing.T) {
 	setup := func() (*world, lease.Expire) {
 		w := newWorld(t, feature("cad", 1))
 		w.must(checkout(1, "cad", 1))
@@ -69,7 +69,7 @@ func TestExpireIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	w.mustRefuse(lease.Fenced, e) // e would expire the seat's previous lease, which has already ended
 }
 
-func TestFullShareGroupReclaimsAnExpiredLeaseBeforeDenying(t *testing.T) {
+func TestCheckoutAtASharedSeatsSessionLimitReclaimsAnExpiredLease(t *testing.T) {
 	w := newWorld(t)
 	// From log version 2, a session that cannot join a fully shared seat takes another seat instead.
 	if err := w.SetLogVersion(1); err != nil {
@@ -114,7 +114,7 @@ func TestCheckoutRenewsItsSessionsUnreclaimedLeasesInOtherPools(t *testing.T) {
 	w.equal("lost by the other", len(w.must(lease.Renew{Session: session(2)}).Lost), 1)
 }
 
-func TestEachProfileHasItsOwnDeadline(t *testing.T) {
+func TestLeaseExpiresAfterTheTTLAndGracePeriodOfItsTimingProfile(t *testing.T) {
 	for name, p := range lease.Profiles {
 		e := feature("cad", 1)
 		e.Profile = p
@@ -133,7 +133,7 @@ func TestEachProfileHasItsOwnDeadline(t *testing.T) {
 	}
 }
 
-func TestDueRespectsItsLimitAndEventuallyExpiresEverything(t *testing.T) {
+func TestExpiryInLimitedBatchesEventuallyRemovesAllExpiredLeasesAndSessions(t *testing.T) {
 	w := newWorld(t, feature("cad", 20))
 	for n := range byte(20) {
 		w.must(checkout(n+1, "cad", 1))
@@ -153,7 +153,7 @@ func TestDueRespectsItsLimitAndEventuallyExpiresEverything(t *testing.T) {
 
 // A heartbeat does not extend a borrowed or lingering lease. The lease's Expire command therefore succeeds even if a
 // heartbeat precedes the command in the log.
-func TestHeartbeatDoesNotPreventExpiryOfAPinnedLease(t *testing.T) {
+func TestHeartbeatDoesNotPreventExpiryOfABorrowedOrLingeringLease(t *testing.T) {
 	expire := func(w *world) {
 		t.Helper()
 		due := w.Due(10)

@@ -36,7 +36,7 @@ func withLeaseTime(e lease.Entitlement, total time.Duration) lease.Entitlement {
 	return e
 }
 
-func TestAnotherTenantsRuleDoesNotLengthenAFence(t *testing.T) {
+func TestAnotherTenantsLongTTLDoesNotProlongTheCheckoutPauseAfterARestore(t *testing.T) {
 	for _, sameCluster := range []bool{true, false} {
 		w := newWorld(t, feature("cad", 1))
 		backup := w.backup()
@@ -48,7 +48,7 @@ func TestAnotherTenantsRuleDoesNotLengthenAFence(t *testing.T) {
 	}
 }
 
-func TestEachFeatureIsFencedForItsOwnLeaseTime(t *testing.T) {
+func TestRestorePausesCheckoutsOfEachFeatureForItsOwnTTLAndGracePeriod(t *testing.T) {
 	w := newWorld(t, withLeaseTime(feature("cad", 1), 30*time.Second), withLeaseTime(feature("slow", 1), time.Hour), feature("ruled", 1),
 		feature("units", 10), withLeaseTime(tokenPriced("render", 5), 20*time.Minute), tokenPriced("mesh", 5))
 	backup := w.backup()
@@ -64,7 +64,7 @@ func TestEachFeatureIsFencedForItsOwnLeaseTime(t *testing.T) {
 	w.wantFence(15*time.Minute, "mesh")
 }
 
-func TestALicenseInstalledAfterARestoreOfUnknownAgeIsFenced(t *testing.T) {
+func TestCheckoutPauseAfterARestoreOfUnknownAgeAlsoCoversNewlyInstalledLicenses(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.wait(time.Hour)
 	w.restore(w.backup(), false)
@@ -76,7 +76,7 @@ func TestALicenseInstalledAfterARestoreOfUnknownAgeIsFenced(t *testing.T) {
 	w.must(checkout(1, "cad", 1))
 }
 
-func TestARestoreKeepsCurrentBookingsAndBorrowTokens(t *testing.T) {
+func TestRestoreKeepsSeatsThatWereBookedForJobsOrBorrowedSinceTheBackup(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 6, 168))
 	w.must(bookingFor("ann", "finished", "cad", 2))
 	backup := w.backup()
@@ -95,7 +95,7 @@ func TestARestoreKeepsCurrentBookingsAndBorrowTokens(t *testing.T) {
 	w.must(withBooking(checkoutBy(3, "ann", "cad", 2), "running"))
 }
 
-func TestLiftingAFenceRaisesAnAlarm(t *testing.T) {
+func TestEndingTheCheckoutPauseAfterARestoreEarlyRaisesAnAlarm(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("units", 5), withLeaseTime(tokenPriced("render", 5), time.Hour))
 	w.mustRefuse(lease.Invalid, lease.LiftFence{})
 	w.restore(w.backup(), false)
@@ -115,7 +115,7 @@ func TestLiftingAFenceRaisesAnAlarm(t *testing.T) {
 	w.equal("alarm after the fence would have ended", w.hasAlarm(lease.AlarmFenceLifted), false)
 }
 
-func TestAFencedFeatureReportsTheFenceOfItsTokensAndNoFreeSeats(t *testing.T) {
+func TestAfterARestoreAFeatureHasNoFreeSeatsWhileItsLicenseTokensAreBlocked(t *testing.T) {
 	w := newWorld(t, withLeaseTime(feature("units", 10), time.Hour), withLeaseTime(tokenPriced("render", 5), 30*time.Second))
 	w.restore(w.backup(), true)
 	w.wantFence(time.Hour, "render")
@@ -127,7 +127,7 @@ func TestAFencedFeatureReportsTheFenceOfItsTokensAndNoFreeSeats(t *testing.T) {
 
 // After a restore, checkouts are refused until leases that the backup lacks must have expired (the fence), but renewals
 // continue. The cluster simulator checks this rule as invariant D1.
-func TestFenceBlocksCheckoutsUntilUnknownLeasesHaveExpired(t *testing.T) {
+func TestRestoreBlocksCheckoutsUntilLeasesMissingFromTheBackupHaveExpired(t *testing.T) {
 	wan := feature("cad", 2)
 	wan.Profile = lease.Profiles["wan"]
 	w := newWorld(t, wan)
@@ -150,7 +150,7 @@ func TestFenceBlocksCheckoutsUntilUnknownLeasesHaveExpired(t *testing.T) {
 	w.equal("alarms", len(w.Alarms("")), 0)
 }
 
-func TestRestartedProgramCannotResumeALeaseWhoseCheckInMayBeLost(t *testing.T) {
+func TestRestartedProgramCannotResumeALeaseIfARestoreMayHaveLostItsCheckIn(t *testing.T) {
 	restarted := session(1)
 	restarted.Incarnation++
 	for name, known := range map[string]bool{"the later state is lost": false, "the later state is known": true} {

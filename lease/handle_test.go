@@ -66,7 +66,7 @@ func (n *handleLedger) handles() map[Handle]bool {
 	return seen
 }
 
-func TestLeasesAndQueueEntriesShareOneHandleSequence(t *testing.T) {
+func TestLeasesAndQueueEntriesNeverHaveTheSameNumericHandle(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 5)
 	for i := range 12 {
 		n.requestSeat(i)
@@ -77,7 +77,7 @@ func TestLeasesAndQueueEntriesShareOneHandleSequence(t *testing.T) {
 }
 
 // A handle is a lease's short numeric ID. An operator may still be looking at output that shows the handle of an ended lease.
-func TestFreedHandleIsNotReusedSoon(t *testing.T) {
+func TestNumericHandleOfAnEndedLeaseIsNotReusedSoon(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 1)
 	given := map[Handle]bool{}
 	for range 3000 {
@@ -91,7 +91,7 @@ func TestFreedHandleIsNotReusedSoon(t *testing.T) {
 }
 
 // A handle (short numeric ID) that an operator saw before the upgrade must not refer to another lease afterward.
-func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
+func TestRaisingTheLogVersionGivesLeasesAndQueueEntriesNewNumericHandles(t *testing.T) {
 	n := newHandleLedger(t, 1, 5)
 	shown := map[Handle]bool{}
 	for i := range 150 {
@@ -122,7 +122,7 @@ func TestRaisingTheLogVersionGivesNewHandles(t *testing.T) {
 
 // When the counter for handles (short numeric IDs) wraps around, existing leases keep their handles and the counter skips
 // those numbers.
-func TestHandleSequenceSkipsHandlesInUseAfterWrapping(t *testing.T) {
+func TestLeaseHandleCounterSkipsNumbersInUseAfterWrappingAround(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 1000)
 	for i := range 500 {
 		n.requestSeat(i)
@@ -139,7 +139,7 @@ func TestHandleSequenceSkipsHandlesInUseAfterWrapping(t *testing.T) {
 	}
 }
 
-func TestHandleSequenceWrapsLaterWithManyLeases(t *testing.T) {
+func TestLeaseHandleCounterWrapsAtAHigherNumberWhenThereAreManyLeases(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 1)
 	n.Handles, n.leaseIndex.live = lastHandle, MaxLeases
 	if h := n.nextHandle(); h <= lastHandle {

@@ -20,7 +20,7 @@ func replace(ents ...lease.Entitlement) lease.InstallLicense {
 
 // A replacement license may put its seats in other pools. Leases in the old pools then remain valid, are shown as overuse,
 // and count against the new pools until they are checked in.
-func TestLeasesOfAReplacedLicenseCountAgainstItsNewPools(t *testing.T) {
+func TestLeasesOfAReplacedLicenseCountAgainstThePoolsOfTheReplacement(t *testing.T) {
 	changed := func(change func(e *lease.Entitlement)) []lease.Entitlement {
 		e := feature("cad", 3)
 		change(&e)
@@ -124,7 +124,7 @@ func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 
 // If a pool has more seats in use than are licensed, as many free seats of the feature's other pools are withheld: first of the
 // overused version, then of the next higher versions, and then of lower versions. Another vendor's seats are never withheld.
-func TestOveruseHoldsBackSameThenHigherThenLowerVersions(t *testing.T) {
+func TestOveruseOfAVersionBlocksFreeSeatsOfThatThenHigherThenLowerVersions(t *testing.T) {
 	w := newWorld(t, inVersion(feature("cad", 6), "3.0"))
 	w.must(checkout(1, "cad", 5))
 	w.must(checkout(7, "cad", 1))
@@ -183,7 +183,7 @@ func TestCheckoutReclaimsExpiredLeasesOfAReplacedLicense(t *testing.T) {
 }
 
 // Seats that are set aside for a job (a booking) but not yet checked out move to the pools of the replacement license.
-func TestABookingFollowsItsSeatsToTheNewLicense(t *testing.T) {
+func TestSeatsBookedForAJobMoveToTheReplacementLicense(t *testing.T) {
 	cad := func(version string, n int) lease.Entitlement { return inVersion(feature("cad", n), version) }
 	w := newWorld(t, cad("2026.0", 3), inVersion(feature("units", 9), "1"), priced("sim", 3, 2))
 	w.must(checkout(1, "cad", 1))
@@ -211,7 +211,7 @@ func TestABookingFollowsItsSeatsToTheNewLicense(t *testing.T) {
 	w.must(checkout(5, "cad", 3))
 }
 
-func TestReservationsKeepOnlyWhatIsNotHeldBack(t *testing.T) {
+func TestSeatsInUseUnderAReplacedLicenseReduceTheSeatsLeftForReservations(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("zoe"), 2)}}, feature("cad", 4))
 	w.must(asUser(checkout(1, "cad", 1), "ann", "ws"))
 	w.must(asUser(checkout(2, "cad", 1), "bob", "ws"))
@@ -244,7 +244,7 @@ func (w *world) survivors(sessions ...byte) (n int) {
 	return n
 }
 
-func TestAReplacedVariantDoesNotDisplaceTheProgramsOfItsSuccessor(t *testing.T) {
+func TestLeasesOfAReplacedEditionDoNotEndTheLeasesOfTheLicensedEdition(t *testing.T) {
 	edition := func(name, version string, count int) lease.Entitlement {
 		e := variant(name, endingSoon("cad", count))
 		e.Version = version
@@ -266,7 +266,7 @@ func TestAReplacedVariantDoesNotDisplaceTheProgramsOfItsSuccessor(t *testing.T) 
 	}
 }
 
-func TestABorrowedSeatOfAReplacedVariantDisplacesNoProgram(t *testing.T) {
+func TestBorrowedSeatOfAReplacedEditionEndsNoLeaseOfTheLicensedEdition(t *testing.T) {
 	pro := variant("pro", endingSoon("cad", 1))
 	w := newBorrowWorld(t, pro)
 	w.must(checkout(1, "cad", 1))
@@ -277,7 +277,7 @@ func TestABorrowedSeatOfAReplacedVariantDisplacesNoProgram(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 }
 
-func TestLeasesEndAtExpiryUnlessARenewalCoversThem(t *testing.T) {
+func TestLeasesEndWithAnEndAtExpiryLicenseUnlessARenewedLicenseCoversThem(t *testing.T) {
 	renewal := func(count int, version, edition string) lease.Entitlement {
 		e := variant(edition, endingSoon("cad", count))
 		e.Version, e.Expiry = version, startDate+1000_000
@@ -312,7 +312,7 @@ func TestLeasesEndAtExpiryUnlessARenewalCoversThem(t *testing.T) {
 	}
 }
 
-func TestEveryKindOfHeartbeatNoticesAnUnlicensedLease(t *testing.T) {
+func TestSingleAndBatchedHeartbeatsAndCheckoutsDetectThatALeaseLostItsLicense(t *testing.T) {
 	solve := feature("solve", 9)
 	solve.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1}
 	w := newWorld(t, endingSoon("units", 9), solve, feature("plain", 1))

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestLikelyMistakesInFinalFilesAreReported(t *testing.T) {
+func TestLikelyMistakesInSupersedingAndRevokingLicenseFilesAreReported(t *testing.T) {
 	w := newWorld(t)
 	office := feature("office", 1)
 	office.Package.Components = []lease.Component{{Feature: "write", Count: 1}}
@@ -25,7 +25,7 @@ func TestLikelyMistakesInFinalFilesAreReported(t *testing.T) {
 	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: issuedOn(500, revocation)})
 }
 
-func TestAFinalFileCannotBeUndone(t *testing.T) {
+func TestIrreversibleLicenseFileCannotBeReplacedByAnOlderOne(t *testing.T) {
 	order := func(day, seats int, final bool) lease.License {
 		x := issuedOn(day, license("order", feature("cad", seats)))
 		x.Final = final
@@ -48,7 +48,7 @@ func TestAFinalFileCannotBeUndone(t *testing.T) {
 	w.equal("seats", w.pool("cad").Total, 20)
 }
 
-func TestAFinalSupersessionOutlivesItsFile(t *testing.T) {
+func TestIrreversiblySupersededLicenseStaysSupersededAfterItsSuccessorIsRemoved(t *testing.T) {
 	for _, final := range []bool{false, true} {
 		w := newWorld(t)
 		w.replace(issuedOn(1, license("old", feature("cad", 10), feature("mesh", 1))))
@@ -74,7 +74,7 @@ func TestAFinalSupersessionOutlivesItsFile(t *testing.T) {
 	}
 }
 
-func TestARevocationRemovesItsLicense(t *testing.T) {
+func TestInstallingARevocationFileRemovesTheRevokedLicense(t *testing.T) {
 	for _, final := range []bool{false, true} {
 		w := newWorld(t)
 		order, revocation := signedBy(issuedOn(1, license("order", feature("cad", 1))), 1), issuedOn(2, license("order"))
@@ -97,7 +97,7 @@ func TestARevocationRemovesItsLicense(t *testing.T) {
 	}
 }
 
-func TestBorrowingEndsBeforeTheSupersessionOfARemovedFinalFile(t *testing.T) {
+func TestBorrowCannotOutlastALicenseThatARemovedFileIrreversiblySupersedes(t *testing.T) {
 	w := newWorld(t)
 	w.must(newBorrowKey("k1"))
 	w.replace(issuedOn(1, license("old", borrowable("cad", 10, 24))))

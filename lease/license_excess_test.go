@@ -19,7 +19,7 @@ func (w *world) lingerFor(d time.Duration) {
 	w.policy(timeRule(lease.RuleLinger, "cad", lease.Subject{}, d))
 }
 
-func TestRemovingOneSharedSeatEndsOnlyTheProgramsOnThatSeat(t *testing.T) {
+func TestReducingALicenseByOneSharedSeatEndsOnlyTheLeasesOnThatSeat(t *testing.T) {
 	for _, version := range []string{"2026.0", "2027.0"} {
 		t.Run(version, func(t *testing.T) {
 			w := newWorld(t, endAtExpiry(shared("cad", 10, 4)))
@@ -33,7 +33,7 @@ func TestRemovingOneSharedSeatEndsOnlyTheProgramsOnThatSeat(t *testing.T) {
 	}
 }
 
-func TestTheSeatWithTheFewestProgramsIsTheExcessSeat(t *testing.T) {
+func TestLicenseReductionRevokesTheSeatThatTheFewestProgramsShare(t *testing.T) {
 	w := newWorld(t, endAtExpiry(shared("cad", 2, 4)))
 	w.must(checkoutBy(1, "ann", "cad", 1))
 	w.must(checkoutBy(2, "bob", "cad", 1))
@@ -43,7 +43,7 @@ func TestTheSeatWithTheFewestProgramsIsTheExcessSeat(t *testing.T) {
 	w.equal("Ann's programs", w.survivors(1), 0)
 }
 
-func TestOneLargeProgramEndsInsteadOfTwoSmallOnes(t *testing.T) {
+func TestLicenseReductionEndsOneTwoSeatLeaseRatherThanTwoOneSeatLeases(t *testing.T) {
 	w := newWorld(t, endAtExpiry(feature("cad", 4)))
 	w.must(checkout(1, "cad", 2))
 	w.must(checkout(2, "cad", 1))
@@ -53,7 +53,7 @@ func TestOneLargeProgramEndsInsteadOfTwoSmallOnes(t *testing.T) {
 	w.equal("the large program", w.survivors(1), 0)
 }
 
-func TestLingeringSeatsAreFreedBeforeAProgramEnds(t *testing.T) {
+func TestLicenseReductionFreesLingeringSeatsBeforeEndingActiveLeases(t *testing.T) {
 	w := newWorld(t, endAtExpiry(feature("cad", 4)))
 	w.lingerFor(day)
 	for _, s := range sessionsUpTo(4) {
@@ -65,7 +65,7 @@ func TestLingeringSeatsAreFreedBeforeAProgramEnds(t *testing.T) {
 	w.equal("seats in use", w.used("cad"), 2)
 }
 
-func TestBorrowedSeatsAreKeptWhateverTheirNumbers(t *testing.T) {
+func TestLicenseReductionKeepsBorrowedSeatsWhateverTheirSeatNumbers(t *testing.T) {
 	for name, borrowFirst := range map[string]bool{"lowest numbers": true, "highest numbers": false} {
 		t.Run(name, func(t *testing.T) {
 			w := newBorrowWorld(t, endAtExpiry(borrowable("cad", 3, 168)))
@@ -83,7 +83,7 @@ func TestBorrowedSeatsAreKeptWhateverTheirNumbers(t *testing.T) {
 	}
 }
 
-func TestAnExcessSeatIsKeptIfAnotherProgramExitsFirst(t *testing.T) {
+func TestLeaseBeyondAReducedLicenseSurvivesIfAnotherProgramExitsFirst(t *testing.T) {
 	for _, first := range []byte{1, 2} {
 		w := newWorld(t, endAtExpiry(feature("cad", 2)))
 		w.must(checkout(1, "cad", 1))
@@ -94,7 +94,7 @@ func TestAnExcessSeatIsKeptIfAnotherProgramExitsFirst(t *testing.T) {
 	}
 }
 
-func TestAProgramThatNeedsFewerSeatsThanItsSharerKeepsRunning(t *testing.T) {
+func TestLicenseReductionEndsOnlyTheLargerOfTwoLeasesThatShareSeats(t *testing.T) {
 	w := newWorld(t, endAtExpiry(shared("cad", 4, 4)))
 	w.must(checkoutBy(1, "ann", "cad", 4))
 	w.must(checkoutBy(2, "ann", "cad", 1))
@@ -103,7 +103,7 @@ func TestAProgramThatNeedsFewerSeatsThanItsSharerKeepsRunning(t *testing.T) {
 	w.equal("the program with four seats", w.survivors(1), 0)
 }
 
-func TestTwoExcessLeasesCannotBothKeepTheLastLicensedSeat(t *testing.T) {
+func TestOnlyOneOfTwoUsersKeepsASeatAfterALicenseIsReducedToOneSeat(t *testing.T) {
 	for _, endsLeases := range []bool{false, true} {
 		e := shared("cad", 4, 4)
 		e.EndAtExpiry = endsLeases
@@ -122,7 +122,7 @@ func TestTwoExcessLeasesCannotBothKeepTheLastLicensedSeat(t *testing.T) {
 	}
 }
 
-func TestALingerRuleDoesNotDefeatARevocation(t *testing.T) {
+func TestLingeringSeatsOfARevokedLicenseCannotBeReused(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.replace(issuedOn(1, license("rental", feature("cad", 9))))
 	w.lingerFor(30 * day)
@@ -143,7 +143,7 @@ func TestALingerRuleDoesNotDefeatARevocation(t *testing.T) {
 	w.equal("programs that start again", granted, 1)
 }
 
-func TestSeatLingeringByLicenseIsNotReusedInAnOverusedPool(t *testing.T) {
+func TestLingeringSeatIsNotReusedWhileMoreSeatsAreInUseThanLicensed(t *testing.T) {
 	lingering := func(count int) lease.Entitlement {
 		e := feature("cad", count)
 		e.LingerMin = time.Hour
@@ -158,7 +158,7 @@ func TestSeatLingeringByLicenseIsNotReusedInAnOverusedPool(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkoutBy(3, "ann", "cad", 1))
 }
 
-func TestOverlappingProgramsDoNotDefeatADowngrade(t *testing.T) {
+func TestNewSessionsCannotShareSeatsThatAReducedLicenseNoLongerCovers(t *testing.T) {
 	w := newWorld(t, shared("cad", 6, 4))
 	for _, s := range sessionsUpTo(6) {
 		w.must(checkoutBy(s, fmt.Sprint("user", s), "cad", 1))
@@ -173,7 +173,7 @@ func TestOverlappingProgramsDoNotDefeatADowngrade(t *testing.T) {
 	w.equal("seats in use", w.used("cad"), 2)
 }
 
-func TestALingeringSeatOfAMirroredPoolIsNotGrantedTwice(t *testing.T) {
+func TestLingeringSeatIsNotReusedIfTheThirdPartyServerMayHaveGrantedIt(t *testing.T) {
 	for name, meanwhile := range map[string]func(w *world, claim uint64){
 		"the server has granted it": func(w *world, claim uint64) {
 			taken := cadPool(1)
@@ -195,7 +195,7 @@ func TestALingeringSeatOfAMirroredPoolIsNotGrantedTwice(t *testing.T) {
 	}
 }
 
-func TestAMirrorDoesNotKeepTheLeasesOfARemovedLicense(t *testing.T) {
+func TestSeatsOnAThirdPartyServerDoNotKeepTheLeasesOfARemovedLicenseAlive(t *testing.T) {
 	w := newWorld(t, endAtExpiry(feature("cad", 2)))
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cadPool(2)))
 	held := w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: "acme"})).Leases[0]
@@ -204,7 +204,7 @@ func TestAMirrorDoesNotKeepTheLeasesOfARemovedLicense(t *testing.T) {
 	w.equal("programs that keep running", w.survivors(1), 0)
 }
 
-func TestAnOverbookedLedgerOfLogVersion5Drains(t *testing.T) {
+func TestLeasesGrantedBeyondTheLicenseAtLogVersion5EndAfterTheUpgrade(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(5); err != nil {
 		t.Fatal(err)

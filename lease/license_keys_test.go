@@ -52,7 +52,7 @@ func issuedOn(day int, x lease.License) lease.License {
 	return x
 }
 
-func TestEveryCommandUsesOnlyTheAcceptedVendorsPools(t *testing.T) {
+func TestEveryKindOfRequestGetsSeatsOnlyFromTheVendorThatTheClientAccepts(t *testing.T) {
 	w := newWorld(t)
 	render := feature("render", 2)
 	render.BorrowHours = 24
@@ -78,7 +78,7 @@ func TestEveryCommandUsesOnlyTheAcceptedVendorsPools(t *testing.T) {
 	w.equal("vendor of the seat from the queue", w.must(lease.Renew{Session: session(2)}).Leases[0].Vendor, "zeta")
 }
 
-func TestRefusalReasonSaysWhichAcceptConditionFailed(t *testing.T) {
+func TestRefusalReasonSaysWhichOfTheClientsLicenseRequirementsIsNotMet(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("a", variant("basic", feature("cad", 2))), 1))
 	ended := feature("cad", 2)
@@ -108,7 +108,7 @@ func TestASessionCanHoldTwoEditionsOfAFeature(t *testing.T) {
 	w.equal("seats in use", w.used("cad"), 2)
 }
 
-func TestPaidSeatsAreUsedBeforeALeftoverTrial(t *testing.T) {
+func TestPurchasedSeatsAreGrantedBeforeSeatsOfATrialLicense(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("trial", feature("draw", 2)), 1))
 	w.replace(boundAndSigned(license("paid", feature("draw", 2))))
@@ -119,7 +119,7 @@ func TestPaidSeatsAreUsedBeforeALeftoverTrial(t *testing.T) {
 	w.equal("the remaining license", w.must(checkout(3, "draw", 1)).Leases[0].Origin.Licence, "trial")
 }
 
-func TestLicenseTokensMustBeAcceptedToo(t *testing.T) {
+func TestClientsLicenseRequirementsAlsoApplyToTheLicenseTokensThatItSpends(t *testing.T) {
 	w := newWorld(t)
 	solve := feature("solve", 9)
 	solve.Draw = lease.Draw{Of: "units", Cost: 2, Per: 1}
@@ -133,7 +133,7 @@ func TestLicenseTokensMustBeAcceptedToo(t *testing.T) {
 	w.must(checkout(3, "units", 10))
 }
 
-func TestSeatsUnderTheOldKeyAreLeftToProgramsThatNeedThem(t *testing.T) {
+func TestClientThatTrustsBothSigningKeysLeavesOldKeySeatsToOlderClients(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("first", feature("cad", 1)), 1))
 	w.replace(signedBy(license("second", feature("cad", 1)), 2))
@@ -156,7 +156,7 @@ func TestALicenseWithTwoSignaturesCountsOnce(t *testing.T) {
 	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 4, 5, 6), Replace: true})
 }
 
-func TestAddingASignatureDoesNotMoveSeatsInUse(t *testing.T) {
+func TestAddingASignatureToALicenseKeepsItsSeatsInUseInTheSamePool(t *testing.T) {
 	w := newWorld(t)
 	first, second := license("first", feature("cad", 1)), license("second", feature("cad", 1))
 	w.replace(signedBy(first, 1))
@@ -170,7 +170,7 @@ func TestAddingASignatureDoesNotMoveSeatsInUse(t *testing.T) {
 	}
 }
 
-func TestPoolsJoinOnceTheirLicensesHaveTheSameKeys(t *testing.T) {
+func TestPoolsMergeOnceTheirLicensesAreSignedWithTheSameKeys(t *testing.T) {
 	w := newWorld(t)
 	first := license("first", feature("cad", 1))
 	w.replace(signedBy(first, 1))
@@ -181,7 +181,7 @@ func TestPoolsJoinOnceTheirLicensesHaveTheSameKeys(t *testing.T) {
 	w.must(checkout(2, "cad", 2))
 }
 
-func TestPaidLicenseTokensAreUsedBeforeALeftoverTrial(t *testing.T) {
+func TestPurchasedLicenseTokensAreUsedBeforeSeatsOfATrialLicense(t *testing.T) {
 	w := newWorld(t)
 	paid := feature("draw", 1)
 	paid.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1}
@@ -191,7 +191,7 @@ func TestPaidLicenseTokensAreUsedBeforeALeftoverTrial(t *testing.T) {
 	w.equal("license", w.must(checkout(1, "draw", 1)).Leases[0].Origin.Licence, "paid")
 }
 
-func TestLicensesOfAnEarlierReleaseKeepTheirPool(t *testing.T) {
+func TestLicensesThatSharedAPoolBeforeAnUpgradeStillShareItAfterward(t *testing.T) {
 	w := newWorld(t)
 	w.equal("error from setting log version 4", w.SetLogVersion(4), error(nil))
 	w.replace(signedBy(license("unbound", feature("cad", 2)), 1))
@@ -203,7 +203,7 @@ func TestLicensesOfAnEarlierReleaseKeepTheirPool(t *testing.T) {
 
 // A vendor can read the denial records that name that vendor, so a record must not reveal another vendor's user or license
 // token pool.
-func TestADenialNamesTheVendorWhoseLicenseCoversIt(t *testing.T) {
+func TestDenialNamesTheVendorWhoseLicenseCoversTheRequestedVersion(t *testing.T) {
 	w := newWorld(t)
 	old, current := feature("cad", 1), feature("cad", 1)
 	old.Version, current.Version, old.Draw = "1.0", "2.0", lease.Draw{Of: "units", Cost: 5, Per: 1}

@@ -92,7 +92,7 @@ func TestLeasesSurviveAReducedOrRemovedLicenseUntilCheckIn(t *testing.T) {
 
 // After a license is removed, its pool remains for the existing leases, but the feature is unlicensed. A request for a
 // higher version is therefore refused with NoFeature, not BadVersion.
-func TestRemovedLicenseIsRefusedAsNoFeatureForAnyVersion(t *testing.T) {
+func TestCheckoutAfterLicenseRemovalIsRefusedWithNoFeatureForAnyVersion(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
@@ -131,7 +131,7 @@ func TestTenantsHaveSeparateLicensesQueuesAndBookings(t *testing.T) {
 	w.wantQueue()
 }
 
-func TestLicensesOfOnePoolAddUp(t *testing.T) {
+func TestSeatsOfSeveralLicensesInOnePoolAddUp(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(lease.InstallLicense{Licence: license("L-2", feature("cad", 2))})
 	w.equal("pools", len(w.Pools("")), 1)
@@ -212,7 +212,7 @@ func TestVendorsMayUseTheSameLicenseID(t *testing.T) {
 	seats("both are removed", 0, 0)
 }
 
-func TestAnUncountedFeatureIsAlwaysGrantedAndStillLeased(t *testing.T) {
+func TestFeatureWithoutASeatLimitIsAlwaysGrantedButStillTrackedByLeases(t *testing.T) {
 	e := feature("viewer", 0)
 	e.Uncounted = true
 	w := newWorld(t, e)
@@ -247,7 +247,7 @@ func TestLicenseInItsGraceDaysIsUsableAndRaisesAnAlarm(t *testing.T) {
 	w.equal("standing", w.Standings(&lease.License{Tenant: "default", Vendor: "acme", ID: "L-1"})[0], lease.Expired)
 }
 
-func TestSupersedingEntryReplacesEarlierEntriesOfItsVendor(t *testing.T) {
+func TestSupersedingLicenseEntryReplacesOnlyEarlierEntriesOfTheSameVendor(t *testing.T) {
 	hour := lease.Date(time.Hour / time.Millisecond)
 	older, newer, same := license("L-1", feature("cad", 10), feature("mesh", 4)), license("L-2", feature("cad", 3)), license("L-3", feature("cad", 1))
 	older.Issued, newer.Issued, same.Issued = startDate-2*hour, startDate-hour, startDate-hour
@@ -272,7 +272,7 @@ func TestSupersedingEntryReplacesEarlierEntriesOfItsVendor(t *testing.T) {
 
 // License entries share a pool if and only if they agree in vendor, feature, version and terms. Dates, serials, counts and
 // overdraft may differ.
-func TestEntriesWithDifferentTermsGetSeparatePools(t *testing.T) {
+func TestLicenseEntriesWithDifferentTermsGetSeparatePools(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(l *lease.License, e *lease.Entitlement)
 		pools  int

@@ -7,7 +7,7 @@ import (
 )
 
 // Loading a snapshot fails on duplicate records, because the ledger's indexes could not find the seats of the second record.
-func TestLoaderRejectsDuplicateSessionsAndShareKeys(t *testing.T) {
+func TestSnapshotLoaderRejectsDuplicateSessionsAndDuplicateSharedSeats(t *testing.T) {
 	ld := NewLedger()
 	// From log version 2, one user may have several groups of shared seats, so a duplicate share key is no longer an error.
 	if err := ld.SetLogVersion(1); err != nil {

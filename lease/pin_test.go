@@ -43,7 +43,7 @@ func (ld *Ledger) advanceAndExpire(d time.Duration) (ended []Event) {
 	return ended
 }
 
-func TestPinnedLeaseExpiresExactlyAtItsFixedEnd(t *testing.T) {
+func TestLeaseWithAFixedEndTimeExpiresExactlyAtThatTime(t *testing.T) {
 	term := DefaultProfile.Lifespan + DefaultProfile.Grace
 	for _, c := range []struct {
 		name  string
@@ -75,7 +75,7 @@ func TestPinnedLeaseExpiresExactlyAtItsFixedEnd(t *testing.T) {
 	}
 }
 
-func TestHeartbeatDoesNotExtendAPinnedLease(t *testing.T) {
+func TestHeartbeatDoesNotExtendALeaseWithAFixedEndTime(t *testing.T) {
 	ld := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: Time(100 * time.Second)})
 	ld.advanceAndExpire(90 * time.Second)
 	r := ld.Apply(3, Renew{Session: testSession(1)})
@@ -87,7 +87,7 @@ func TestHeartbeatDoesNotExtendAPinnedLease(t *testing.T) {
 	}
 }
 
-func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
+func TestLeaseWithAFixedEndTimeOutlivesItsSession(t *testing.T) {
 	for _, how := range []string{"closed", "silent"} {
 		t.Run(how, func(t *testing.T) {
 			ld := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
@@ -113,7 +113,7 @@ func TestPinnedLeaseOutlivesItsSession(t *testing.T) {
 }
 
 // A lease that lingers after check-in, or a borrowed lease that was revoked (quarantined), no longer belongs to its session.
-func TestSessionDoesNotHoldALingeringOrQuarantinedLease(t *testing.T) {
+func TestLingeringOrRevokedBorrowedLeaseNoLongerBelongsToItsSession(t *testing.T) {
 	for _, p := range []Pin{{Kind: PinLingering, End: Time(time.Hour)}, {Kind: PinBorrowed, Revoked: true, End: Time(time.Hour)}} {
 		ld := ledgerWithPin(t, p)
 		l := ld.showLease(1)
@@ -133,7 +133,7 @@ func TestSessionDoesNotHoldALingeringOrQuarantinedLease(t *testing.T) {
 	}
 }
 
-func TestUnpinnedLeaseExpiresByItsTTLAgain(t *testing.T) {
+func TestLeaseExpiresByItsTTLAgainOnceItsFixedEndTimeIsRemoved(t *testing.T) {
 	ld := ledgerWithPin(t, Pin{Kind: PinLingering, End: Time(time.Hour)})
 	ld.unpin(1)
 	mustBeConsistent(t, ld)
@@ -145,7 +145,7 @@ func TestUnpinnedLeaseExpiresByItsTTLAgain(t *testing.T) {
 	}
 }
 
-func TestLoaderRejectsCorruptPinRecords(t *testing.T) {
+func TestSnapshotLoaderRejectsCorruptRecordsOfFixedLeaseEndTimes(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		pins []PinRecord

@@ -32,7 +32,7 @@ func TestADenialNamesTheRuleThatCausedIt(t *testing.T) {
 	}
 }
 
-func TestADeniedWaiterNamesTheRuleThatCausedIt(t *testing.T) {
+func TestDenialOfAQueuedRequestNamesThePolicyRuleThatCausedTheDenial(t *testing.T) {
 	limit := rule(lease.RuleMax, "cad", user("ann"), 1)
 	exclusion := rule(lease.RuleExclude, "cad", user("ann"), 0)
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{limit}}, feature("cad", 3))
@@ -50,7 +50,7 @@ func TestADeniedWaiterNamesTheRuleThatCausedIt(t *testing.T) {
 	w.equal("after the policy has changed", *w.lastDenial().Rule, exclusion)
 }
 
-func TestRefusalsOfEarlierLogVersionsHaveNoRule(t *testing.T) {
+func TestRefusalsAtEarlierLogVersionsDoNotNameThePolicyRule(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "cad", user("ann"), 0)}}, feature("cad", 3))
 	if err := w.SetLogVersion(5); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestColonsInFeatureNamesAreDistinguishedFromSelectors(t *testing.T) {
+func TestColonInAFeatureNameIsNotMistakenForAVersionOrAttributeSeparator(t *testing.T) {
 	for text, want := range map[string][3]string{
 		"a:b": {"a:b"}, "a:b:sn=x:y=z": {"a:b", "SN", "x:y=z"}, "a:2:VENDOR=v": {"a:2", "VENDOR", "v"}, "a:2.0": {"a", "2.0"}, "a:version": {"a", "VERSION"},
 	} {
@@ -22,7 +22,7 @@ func TestColonsInFeatureNamesAreDistinguishedFromSelectors(t *testing.T) {
 	}
 }
 
-func TestPackageRulesColonsAndDisplayFallbackNeedLogVersion4(t *testing.T) {
+func TestRulesForPackagesColonsInNamesAndSharingWithoutADisplayNeedLogVersion4(t *testing.T) {
 	tug := feature("tug", 9)
 	tug.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskDisplay, MaxSessions: 8}
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "kit", user("eve"), 0)}}, bundle("kit", 5, false, component("hook", 1)), tug)
@@ -44,7 +44,7 @@ func TestPackageRulesColonsAndDisplayFallbackNeedLogVersion4(t *testing.T) {
 	w.equal("seats once sessions share by host", w.used("tug"), 4)
 }
 
-func TestPackageRuleAppliesToAPoolWhileThePackageSuppliesIt(t *testing.T) {
+func TestPolicyRuleForAPackageAppliesToAPoolOnlyWhileThePackageAddsSeatsToIt(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "kit", user("ann"), 1)}}, feature("hook", 5))
 	w.must(asUser(checkout(1, "hook", 1), "ann", "a"))
 	kit := bundle("kit", 5, false, component("hook", 1), component("rope", 1))

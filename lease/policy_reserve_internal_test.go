@@ -10,7 +10,7 @@ import (
 
 // By Hall's theorem, the number of unfilled reserved seats equals the largest shortfall of any subset of the reservations:
 // the seats that the subset reserves minus the seats that its users hold. The test computes that shortfall by brute force.
-func TestReservationsAreFilledAsFullyAsPossible(t *testing.T) {
+func TestSeatsInUseAreAssignedToReservationsSoThatFewestStayUnfilled(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		want, held := make([]int, 1+rnd.IntN(6)), map[class]int{}
@@ -100,7 +100,7 @@ func TestCheckoutNeverTakesASeatThatAnotherReservationNeeds(t *testing.T) {
 // Seat holders who match the same reservations form a class, and there may be thousands of classes. Every checkout assigns
 // the holders' seats to reservations, on every node. That should take a millisecond or two, but takes minutes if the
 // algorithm repeats failed searches.
-func TestFillingReservationsIsFastWithThousandsOfHolderClasses(t *testing.T) {
+func TestAssigningSeatsToReservationsIsFastWithThousandsOfGroupCombinations(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	want, held := make([]int, MaxReservations), map[class]int{}
 	for r := range want {

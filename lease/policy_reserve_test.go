@@ -9,7 +9,7 @@ import (
 
 // A seat is set aside for Ann's job without naming her, and the policy also reserves a seat for Ann. When the job starts,
 // its seat fills her reservation, so another seat becomes available.
-func TestWaiterIsServedWhenAJobFillsAReservation(t *testing.T) {
+func TestWaiterIsServedWhenABookedJobStartsAndUsesItsUsersReservedSeat(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 1)}}, feature("cad", 3))
 	w.must(asUser(checkout(1, "cad", 1), "zoe", "ws"))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
@@ -23,7 +23,7 @@ func TestWaiterIsServedWhenAJobFillsAReservation(t *testing.T) {
 
 // License tokens are set aside for Ann's job without naming her, and the policy also reserves tokens for Ann. When the job
 // starts, its tokens fill her reservation, so other tokens become available.
-func TestWaiterIsServedWhenAJobsTokensFillAReservation(t *testing.T) {
+func TestWaiterIsServedWhenABookedJobStartsAndUsesItsUsersReservedLicenseTokens(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "units", user("ann"), 2)}}, feature("units", 6), draft)
@@ -69,7 +69,7 @@ func TestReservationCountsOnceAcrossAllVersions(t *testing.T) {
 
 // A seat that fills the requester's reservation is exempt from INCLUDE rules. This also holds if the seat is reused while
 // it lingers, or is shared.
-func TestReservedSeatOverridesIncludeWhenLingeringOrShared(t *testing.T) {
+func TestReservedSeatIsExemptFromTheAllowListEvenWhenLingeringOrShared(t *testing.T) {
 	rules := []lease.Rule{
 		rule(lease.RuleReserve, "cad", user("ann"), 1), rule(lease.RuleInclude, "cad", user("bob"), 0),
 		timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute),
@@ -101,7 +101,7 @@ func TestReservedSeatOverridesIncludeWhenLingeringOrShared(t *testing.T) {
 
 // Ann waits for two features and has reached her cap on the second. Until she is below that cap, her request does not keep
 // free seats of the first feature from other users.
-func TestWaiterAtACapDoesNotBlockItsOtherFeatures(t *testing.T) {
+func TestWaiterAtItsCapOnOneFeatureDoesNotBlockSeatsOfOtherRequestedFeatures(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "mesh", user("ann"), 1)}}, feature("cad", 2), feature("mesh", 3))
 	held := w.must(asUser(withItem(checkout(1, "mesh", 1), "cad", 1), "ann", "ws")).Leases[0]
 	w.must(asUser(checkout(3, "cad", 1), "zoe", "ws"))
@@ -194,7 +194,7 @@ func TestRefusalSaysHowManySeatsAreAvailable(t *testing.T) {
 
 // A feature has one seat in each of two versions, and one seat of either version is reserved. A waiter that needs both
 // seats can never be served, so neither seat is kept for it.
-func TestWaiterForAllVersionsDoesNotBlockTheUnreservedSeat(t *testing.T) {
+func TestWaiterThatNeedsAReservedAndAnUnreservedSeatDoesNotBlockTheUnreservedOne(t *testing.T) {
 	old, next := feature("cad", 1), feature("cad", 1)
 	old.Version, next.Version = "1.0", "2.0"
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 1)}}, old, next)

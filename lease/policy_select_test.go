@@ -35,14 +35,14 @@ func TestARuleSelectsPoolsByVariantVersionAndVendor(t *testing.T) {
 	}
 }
 
-func TestARuleWithSeveralTermsIsExplained(t *testing.T) {
+func TestExplanationOfAPolicyRuleListsBothItsVariantAndVersionConditions(t *testing.T) {
 	r := rule(lease.RuleExclude, "cad:VARIANT=pro:VERSION=2027.0", user("ann"), 0)
 	if got, want := r.Explain(), "user ann may not use cad where VARIANT is pro and VERSION is 2027.0"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-func TestAReservationPrefersABoundLicenseToATrial(t *testing.T) {
+func TestReservationTakesSeatsOfAClusterBoundLicenseBeforeTrialSeats(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("trial", feature("cad", 1)), 1))
 	w.replace(boundAndSigned(license("order", feature("cad", 1))))

@@ -47,7 +47,7 @@ func TestPolicySetsTheTTLAndGracePeriodOfNewLeases(t *testing.T) {
 	w.equal("TTL without a policy", l.Remaining, lease.DefaultProfile.Lifespan)
 }
 
-func TestASeatLingersForItsPrincipal(t *testing.T) {
+func TestLingeringSeatCanBeReusedOnlyByTheUserWhoCheckedItIn(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		ent  lease.Entitlement
@@ -107,7 +107,7 @@ func TestIdleSeatIsReclaimedButNotBeforeTheVendorsMinimum(t *testing.T) {
 	w.equal("held", len(idle(time.Hour).Leases), 0)
 }
 
-func TestKillIsRefusedBeforeTheMinimumKillTime(t *testing.T) {
+func TestOperatorCannotRevokeALeaseYoungerThanThePolicysMinimumAge(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleMinKill, "cad", lease.Subject{}, 2*time.Minute)}}, feature("cad", 2), feature("mesh", 1))
 	a := w.must(checkout(1, "mesh", 1)).Leases[0].Ref
 	b := w.must(checkout(2, "cad", 1)).Leases[0].Ref
@@ -139,7 +139,7 @@ func TestOverdraftMustBeAllowedByBothLicenseAndPolicy(t *testing.T) {
 
 // The policy's overdraft limit applies to the whole feature, not to each version. The overdraft is allotted to the highest
 // version first, because that version's seats can serve every request.
-func TestOverdraftIsAllowedOnceForAllVersions(t *testing.T) {
+func TestPolicysOverdraftLimitIsSharedByAllVersionsOfAFeature(t *testing.T) {
 	old, fresh := feature("cad", 1), inVersion(feature("cad", 1), "2027.0")
 	old.Overdraft, fresh.Overdraft = 2, 2
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 3)}}, old, fresh)
@@ -214,7 +214,7 @@ func TestExplainPolicyDescribesEachRulesCurrentEffect(t *testing.T) {
 	w.equal("policy", w.Policy("").Version, uint64(0)) // ExplainPolicy did not apply any policy
 }
 
-func TestALicenseBoundsTheLeaseTimeOfAPolicy(t *testing.T) {
+func TestLicenseLimitsTheTTLAndGracePeriodThatAPolicyCanSet(t *testing.T) {
 	cad := withLeaseTime(feature("cad", 1), 30*time.Second)
 	cad.MaxLeaseTime = 20 * time.Second
 	w := newWorld(t)

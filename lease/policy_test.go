@@ -182,7 +182,7 @@ func TestRuleSubjectsMatchByNameWildcardAndNetwork(t *testing.T) {
 	}
 }
 
-func TestAReservationShrinksAsItFills(t *testing.T) {
+func TestReservationKeepsFewerSeatsFreeAsItsUsersCheckSeatsOut(t *testing.T) {
 	p := lease.Policy{Groups: []lease.PolicyGroup{designers}, Rules: []lease.Rule{rule(lease.RuleReserve, "cad", group("designers"), 2)}}
 	w := newPolicyWorld(t, p, feature("cad", 4))
 	w.wantReserved("cad", 2)
@@ -288,7 +288,7 @@ func TestCapsAndExclusionsHoldInEveryKindOfPool(t *testing.T) {
 	}
 }
 
-func TestAGroupAndAHostGroupShareANameFromLogVersion5(t *testing.T) {
+func TestUserGroupAndHostGroupMayHaveTheSameNameFromLogVersion5(t *testing.T) {
 	users, hosts := lease.PolicyGroup{Name: "Lab", Members: []string{"ann"}}, lease.PolicyGroup{Name: "lab", Hosts: true, Members: []string{"pc"}}
 	p := lease.Policy{FoldCase: true, Groups: []lease.PolicyGroup{users, hosts},
 		Rules: []lease.Rule{rule(lease.RuleExclude, "cad", lease.Subject{Type: lease.SubjectHostGroup, Name: "lab"}, 0)}}

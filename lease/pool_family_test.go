@@ -35,7 +35,7 @@ func (w *world) exit(sessions ...byte) {
 	}
 }
 
-func TestARenewalIsCountedAgainstItsOwnEdition(t *testing.T) {
+func TestAfterALicenseRenewalSeatsInUseCountOnlyAgainstTheirOwnEdition(t *testing.T) {
 	for _, names := range [][2]string{{"pro", "basic"}, {"basic", "pro"}} {
 		used, other := names[0], names[1]
 		t.Run(used, func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestARenewalIsCountedAgainstItsOwnEdition(t *testing.T) {
 
 // The license lacks the end-at-expiry term, so running programs keep their seats after the renewal in any case. The test
 // checks which edition's new seats they count against.
-func TestARenewalOfTwoEditionsGrantsTheLicensedSeatsOfEach(t *testing.T) {
+func TestRenewedLicenseWithTwoEditionsGrantsExactlyTheLicensedSeatsOfEach(t *testing.T) {
 	renewed := func(t *testing.T) *world {
 		w := newWorld(t, editions(feature("cad", 1), "2026.0")...)
 		w.must(edition(1, "pro"))
@@ -70,7 +70,7 @@ func TestARenewalOfTwoEditionsGrantsTheLicensedSeatsOfEach(t *testing.T) {
 	t.Run("the other edition", func(t *testing.T) { renewed(t).must(edition(2, "basic")) })
 }
 
-func TestRenewalInstalledInAdvanceKeepsProgramsOfItsEdition(t *testing.T) {
+func TestLicenseRenewalInstalledInAdvanceKeepsLeasesOfTheSameEditionAlive(t *testing.T) {
 	thisYear, nextYear := endAtExpiry(feature("cad", 1)), endAtExpiry(feature("cad", 1))
 	thisYear.Expiry = startDate + ms(time.Minute)
 	nextYear.Start = thisYear.Expiry
@@ -81,7 +81,7 @@ func TestRenewalInstalledInAdvanceKeepsProgramsOfItsEdition(t *testing.T) {
 	w.equal("programs that keep running", w.survivors(1), 1)
 }
 
-func TestTheOverdraftOfARenewedSuiteKeepsItsPrograms(t *testing.T) {
+func TestLeasesSurviveASuiteRenewalWithFewerSeatsIfItsOverdraftCoversThem(t *testing.T) {
 	suite := func(version string, count, overdraft int) lease.Entitlement {
 		e := endAtExpiry(feature("studio", count))
 		e.Version = version
@@ -95,7 +95,7 @@ func TestTheOverdraftOfARenewedSuiteKeepsItsPrograms(t *testing.T) {
 	w.equal("programs that keep running", w.survivors(1), 1)
 }
 
-func TestSeatsBorrowedBeforeARenewalCountAgainstTheirEdition(t *testing.T) {
+func TestSeatsBorrowedBeforeALicenseRenewalCountAgainstTheirOwnEdition(t *testing.T) {
 	licensed := func(version string) []lease.Entitlement {
 		list := editions(borrowable("cad", 1, 720), version)
 		list[0].Count = 10
@@ -113,7 +113,7 @@ func TestSeatsBorrowedBeforeARenewalCountAgainstTheirEdition(t *testing.T) {
 	w.must(borrowEdition(3, "basic"))
 }
 
-func TestAnotherEditionDoesNotHideAnExpiry(t *testing.T) {
+func TestPoolReportsItsExpiryEvenIfALicenseForAnotherEditionStartsThen(t *testing.T) {
 	pro := variant("pro", feature("cad", 5))
 	pro.Expiry = startDate + lease.Date((8 * day).Milliseconds())
 	w := newWorld(t, pro)
@@ -129,7 +129,7 @@ func TestAnotherEditionDoesNotHideAnExpiry(t *testing.T) {
 
 // If a renewed FlexNet license has a different VENDOR_STRING, it is imported as a different variant of the same product.
 // The old variant's seats in use must count against the new variant.
-func TestAVariantThatReplacesAnotherHoldsBackItsSeats(t *testing.T) {
+func TestSeatsInUseOfAReplacedLicenseVariantCountAgainstTheNewVariant(t *testing.T) {
 	w := newWorld(t, variant("site A", feature("cad", 2)))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
@@ -140,7 +140,7 @@ func TestAVariantThatReplacesAnotherHoldsBackItsSeats(t *testing.T) {
 	w.must(checkout(4, "cad", 1))
 }
 
-func TestRemovingOneEditionTakesNoSeatsFromTheOther(t *testing.T) {
+func TestSeatsInUseOfARemovedEditionDoNotCountAgainstTheRemainingEdition(t *testing.T) {
 	both := editions(feature("cad", 1), "2026.0")
 	w := newWorld(t, both...)
 	w.must(edition(1, "pro"))
@@ -148,7 +148,7 @@ func TestRemovingOneEditionTakesNoSeatsFromTheOther(t *testing.T) {
 	w.must(edition(2, "basic"))
 }
 
-func TestSeatsFromBeforeAChangeToTokensHoldBackTokens(t *testing.T) {
+func TestSeatsInUseCountAgainstLicenseTokensAfterASwitchToTokenLicensing(t *testing.T) {
 	w := newWorld(t, feature("cad", 4))
 	for _, s := range sessionsUpTo(4) {
 		w.must(checkout(s, "cad", 1))
@@ -177,7 +177,7 @@ func TestSecondSessionDoesNotShareASeatOfAnotherEdition(t *testing.T) {
 	w.equal("variant", second.Origin.Variant, "pro")
 }
 
-func TestSecondSessionSharesAnOldSeatOnlyIfTheRenewalAllowsSharing(t *testing.T) {
+func TestSeatOfAReplacedLicenseCanBeSharedOnlyIfTheNewLicenseAllowsSharing(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 4))
 	w.must(checkoutBy(1, "ann", "cad", 1))
 	w.must(replace(inVersion(shared("cad", 1, 4), "2027.0")))
@@ -186,7 +186,7 @@ func TestSecondSessionSharesAnOldSeatOnlyIfTheRenewalAllowsSharing(t *testing.T)
 	w.mustRefuse(lease.NoSeats, checkoutBy(3, "ann", "cad", 1))
 }
 
-func TestABookingFollowsARenewalThatHasFewerSeats(t *testing.T) {
+func TestSeatsBookedForAJobMoveToARenewedLicenseEvenIfItHasFewerSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(bookingFor("ann", "job", "cad", 2))
 	w.must(replace(inVersion(feature("cad", 1), "2027.0")))
@@ -196,7 +196,7 @@ func TestABookingFollowsARenewalThatHasFewerSeats(t *testing.T) {
 	w.must(step)
 }
 
-func TestTheSessionLimitOfAShareRuleCountsAllPools(t *testing.T) {
+func TestUsersLimitOnSeatSharingSessionsAppliesAcrossAllPoolsOfAFeature(t *testing.T) {
 	e := shared("cad", 2, 2)
 	e.Share.Total = 3
 	w := newWorld(t, e, inVersion(e, "2027.0"))

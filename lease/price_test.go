@@ -15,7 +15,7 @@ func setPrices(tenant string, changes ...lease.PriceChange) lease.SetPrices {
 	return lease.SetPrices{Tenant: tenant, Changes: changes}
 }
 
-func TestPriceOfPrefersTheVersionsOwnPrice(t *testing.T) {
+func TestPriceForASpecificVersionOverridesTheFeaturesGeneralPrice(t *testing.T) {
 	w := newWorld(t)
 	want := func(tenant, vendor, version string, cents int64, ok bool) {
 		t.Helper()
@@ -42,7 +42,7 @@ func TestPriceOfPrefersTheVersionsOwnPrice(t *testing.T) {
 	}
 }
 
-func TestInvalidPricesChangeNothing(t *testing.T) {
+func TestCommandWithAnInvalidPriceIsRefusedAsAWhole(t *testing.T) {
 	w := newWorld(t)
 	good := priceChange("cad", "1", 100)
 	for _, bad := range []lease.PriceChange{

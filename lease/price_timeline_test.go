@@ -27,7 +27,7 @@ func (w *world) monthlyPrices() (cents []int64) {
 	return cents
 }
 
-func TestANewPriceDoesNotChangeAClosedMonth(t *testing.T) {
+func TestNewPriceDoesNotApplyToPastMonths(t *testing.T) {
 	w := newWorld(t)
 	w.must(priceFrom(0, 100))
 	w.wait(40 * day)
@@ -52,7 +52,7 @@ func TestTheMostSpecificPriceWins(t *testing.T) {
 	w.equalText("price of another variant", cents, int64(2))
 }
 
-func TestAStartDateBeforeTheFirstPriceKeepsTheEarlierMonths(t *testing.T) {
+func TestPriceBackdatedBeforeTheFirstPriceDoesNotChangeMonthsBeforeItsStart(t *testing.T) {
 	w := newWorld(t)
 	w.wait(100 * day)
 	w.must(priceFrom(0, 100))
@@ -60,7 +60,7 @@ func TestAStartDateBeforeTheFirstPriceKeepsTheEarlierMonths(t *testing.T) {
 	w.equalText("prices", w.monthlyPrices(), []int64{100, 100, 200, 200, 200})
 }
 
-func TestAStartDateReplacesTheLaterPrices(t *testing.T) {
+func TestPriceWithAStartDateReplacesAllPricesThatStartLater(t *testing.T) {
 	w := newWorld(t)
 	w.must(priceFrom(0, 100))
 	w.must(priceFrom(startOf(time.June, 1), 500))
@@ -73,7 +73,7 @@ func TestAStartDateReplacesTheLaterPrices(t *testing.T) {
 	w.mustRefuse(lease.Invalid, priceFrom(-1, 1))
 }
 
-func TestOnlyTheFirstPriceAndTheLastPriceOfADayAreKept(t *testing.T) {
+func TestPriceHistoryKeepsOnlyTheInitialPriceAndTheLastChangeOfEachDay(t *testing.T) {
 	w := newWorld(t)
 	w.wait(day)
 	w.must(priceFrom(0, 50))
@@ -86,7 +86,7 @@ func TestOnlyTheFirstPriceAndTheLastPriceOfADayAreKept(t *testing.T) {
 	w.equalText("history", w.Prices("lab")[0].History, lease.Timeline{{From: startDate + ms(day), Value: 50}, {From: startDate + ms(day+time.Hour), Value: 200}})
 }
 
-func TestPricesOfOneDayAreKeptIfAMonthEndsBetweenThem(t *testing.T) {
+func TestTwoPricesSetOnOneUTCDayAreBothKeptIfALocalMonthEndsBetweenThem(t *testing.T) {
 	w := newWorld(t)
 	w.must(priceFrom(0, 50))
 	w.wait(30*day + 9*time.Hour) // March 31, 22:00 in UTC+1
@@ -97,7 +97,7 @@ func TestPricesOfOneDayAreKeptIfAMonthEndsBetweenThem(t *testing.T) {
 	w.equalText("price of March in UTC+1", cents, int64(100))
 }
 
-func TestAPriceOfLogVersion5IsTheOldestPrice(t *testing.T) {
+func TestLastPriceSetAtLogVersion5AppliesToAllMonthsBeforeTheUpgrade(t *testing.T) {
 	w := newWorldAt(t, 5)
 	w.must(priceFrom(0, 50))
 	w.wait(40 * day)
@@ -109,7 +109,7 @@ func TestAPriceOfLogVersion5IsTheOldestPrice(t *testing.T) {
 	w.equalText("prices", w.monthlyPrices(), []int64{100, 100, 200, 200, 200})
 }
 
-func TestSettingTheCalendarBackMovesOnlyTheWrongPriceDates(t *testing.T) {
+func TestCorrectingAFutureClusterDateRedatesOnlyPricesStampedWithTheWrongDate(t *testing.T) {
 	for _, granted := range []bool{false, true} {
 		w := newWorld(t, feature("cad", 1))
 		if granted {
@@ -130,7 +130,7 @@ func TestSettingTheCalendarBackMovesOnlyTheWrongPriceDates(t *testing.T) {
 	}
 }
 
-func TestTheDatesOfPricesAreLimited(t *testing.T) {
+func TestNumberOfDatedEntriesInPriceHistoriesIsLimited(t *testing.T) {
 	w := newWorld(t)
 	for i := range lease.MaxDates {
 		w.must(priceFrom(startDate+lease.Date(i), int64(i)))

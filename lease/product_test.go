@@ -25,7 +25,7 @@ func setProducts(tenant string, changes ...lease.ProductChange) lease.SetProduct
 	return lease.SetProducts{Tenant: tenant, Changes: changes}
 }
 
-func TestAProductKeepsItsEarlierSeatsAndPrices(t *testing.T) {
+func TestProductKeepsTheHistoryOfItsSeatCountsAndPrices(t *testing.T) {
 	w := newWorld(t)
 	first := product("Design Suite", 5, "sim", "cad", "sim")
 	first.Renewal = startOf(time.June, 30)
@@ -49,7 +49,7 @@ func TestAProductKeepsItsEarlierSeatsAndPrices(t *testing.T) {
 	w.equalText("products of all tenants", len(w.Products("")), 2)
 }
 
-func TestAFeatureBelongsToOneProductOfAServer(t *testing.T) {
+func TestFeatureBelongsToAtMostOneProductPerVendorAndLicenseServer(t *testing.T) {
 	w := newWorld(t)
 	w.must(setProducts("lab", product("A", 1, "cad", "sim")))
 	other := product("B", 1, "cad")
@@ -61,7 +61,7 @@ func TestAFeatureBelongsToOneProductOfAServer(t *testing.T) {
 	w.must(setProducts("lab", other))
 }
 
-func TestInvalidProductsChangeNothing(t *testing.T) {
+func TestCommandWithAnInvalidProductIsRefusedAsAWhole(t *testing.T) {
 	w := newWorld(t)
 	good := product("A", 1, "cad")
 	for _, bad := range []lease.ProductChange{

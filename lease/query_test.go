@@ -117,7 +117,7 @@ func TestVerifyRequiresTheCurrentFencingToken(t *testing.T) {
 
 // A preview is a dry run of a checkout. The property-based tests compare previews with real checkouts, and this test checks
 // the details of a preview.
-func TestPreviewSaysWhatEachItemWouldGet(t *testing.T) {
+func TestCheckoutDryRunReportsTheOutcomeForEachRequestedFeature(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	before := w.Header
@@ -180,7 +180,7 @@ func TestPoolReportsTheTimeZoneOfItsLatestExpiry(t *testing.T) {
 	}
 }
 
-func TestPreviewReportsTheExpectedQueuePosition(t *testing.T) {
+func TestCheckoutDryRunReportsTheExpectedQueuePosition(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))

@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestWaiterDoesNotClaimAPoolThatThePolicyForbids(t *testing.T) {
+func TestWaiterDoesNotBlockSeatsOfAPoolThatThePolicyForbidsItToUse(t *testing.T) {
 	const newer = "cad:VERSION=2027.0"
 	rules := map[string]lease.Rule{
 		"exclude": rule(lease.RuleExclude, newer, user("ann"), 0),
@@ -33,7 +33,7 @@ func TestWaiterDoesNotClaimAPoolThatThePolicyForbids(t *testing.T) {
 	}
 }
 
-func TestWaiterDoesNotClaimAnotherVendorsForbiddenPool(t *testing.T) {
+func TestWaiterDoesNotBlockSeatsOfAVendorThatThePolicyForbidsItToUse(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	other := license("Z-1", feature("cad", 1))
 	other.Vendor = "zeta"
@@ -46,7 +46,7 @@ func TestWaiterDoesNotClaimAnotherVendorsForbiddenPool(t *testing.T) {
 	w.equal("vendor", w.must(checkoutBy(3, "bob", "cad", 1)).Leases[0].Vendor, "zeta")
 }
 
-func TestAWaiterClaimsAPoolOnlyWhileItsCapThereHasRoom(t *testing.T) {
+func TestWaiterBlocksAPoolsFreeSeatsOnlyWhileItIsBelowItsCapForThatPool(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), inVersion(feature("cad", 3), "2027.0"), feature("mesh", 1))
 	w.policy(rule(lease.RuleMax, "cad:VERSION=2027.0", user("ann"), 1))
 	w.must(withItem(checkoutBy(1, "carl", "cad", 1), "mesh", 1))
@@ -57,7 +57,7 @@ func TestAWaiterClaimsAPoolOnlyWhileItsCapThereHasRoom(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkoutBy(5, "bob", "cad", 1))
 }
 
-func TestWaiterAtAPoolsSessionLimitDoesNotClaimThatPool(t *testing.T) {
+func TestWaiterAtAPoolsSessionLimitDoesNotBlockThatPoolsFreeSeats(t *testing.T) {
 	limited := inVersion(shared("cad", 2, 1), "2027.0")
 	limited.Share.Total = 1
 	w := newWorld(t, feature("cad", 1), limited)
@@ -70,7 +70,7 @@ func TestWaiterAtAPoolsSessionLimitDoesNotClaimThatPool(t *testing.T) {
 	w.wantHolders("cad", 1, 3, 5)
 }
 
-func TestWaiterDoesNotClaimLicenseTokensThatItMayNotSpend(t *testing.T) {
+func TestWaiterDoesNotBlockLicenseTokensThatItMayNotSpend(t *testing.T) {
 	const newer = "units:VERSION=2027.0"
 	w := newWorld(t, feature("units", 2), inVersion(feature("units", 2), "2027.0"), tokenPriced("draft", 2))
 	w.policy(rule(lease.RuleExclude, newer, user("ann"), 0))
@@ -79,7 +79,7 @@ func TestWaiterDoesNotClaimLicenseTokensThatItMayNotSpend(t *testing.T) {
 	w.must(checkoutBy(3, "bob", "draft", 1))
 }
 
-func TestWaiterDoesNotClaimLicenseTokensForAForbiddenPool(t *testing.T) {
+func TestWaiterDoesNotBlockLicenseTokensThatPayForAPoolItMayNotUse(t *testing.T) {
 	w := newWorld(t, feature("units", 2), feature("cad", 1), inVersion(tokenPriced("cad", 2), "2027.0"))
 	w.policy(rule(lease.RuleExclude, "cad:VERSION=2027.0", user("ann"), 0))
 	w.must(checkoutBy(1, "carl", "cad", 1))
@@ -87,7 +87,7 @@ func TestWaiterDoesNotClaimLicenseTokensForAForbiddenPool(t *testing.T) {
 	w.must(checkoutBy(3, "bob", "units", 2))
 }
 
-func TestAWaiterClaimsLicenseTokensOnceForSeveralPools(t *testing.T) {
+func TestWaiterThatCanUseSeveralPoolsBlocksLicenseTokensForOnlyOne(t *testing.T) {
 	w := newWorld(t, feature("units", 4), tokenPriced("cad", 2), inVersion(tokenPriced("cad", 2), "2027.0"), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 1), "mesh", 1)))
@@ -97,7 +97,7 @@ func TestAWaiterClaimsLicenseTokensOnceForSeveralPools(t *testing.T) {
 
 // Ann waits for cad and mesh. The only seat of cad that she may use lingers beyond her deadline, so the free seat of mesh
 // must not be kept for her.
-func TestAPoolThatAWaiterMayNotUseDoesNotMakeItServable(t *testing.T) {
+func TestWaiterThatOnlyAForbiddenPoolCouldServeInTimeBlocksNoSeats(t *testing.T) {
 	for _, kind := range []lease.RuleKind{lease.RuleExclude, lease.RuleMax} {
 		lingering := feature("cad", 1)
 		lingering.LingerMin = day

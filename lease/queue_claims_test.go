@@ -12,7 +12,7 @@ func waitingBooking(name, id string, count int) lease.HoldBooking {
 	return lease.HoldBooking{MakeBooking: bookingFor(name, id, "cad", count), Wait: lease.MaxBookingWait}
 }
 
-func TestHolderOvertakesAWaiterThatNeedsItsSeats(t *testing.T) {
+func TestSessionOvertakesAWaiterThatIsWaitingForSeatsThatTheSessionHolds(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("solver", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 1), "solver", 1)))
@@ -24,7 +24,7 @@ func TestHolderOvertakesAWaiterThatNeedsItsSeats(t *testing.T) {
 
 // Two sessions hold the seats of cad, and a waiter needs one of those seats and the solver. If both holders queued for the
 // solver behind the waiter, all three would deadlock, so the second holder overtakes the waiter.
-func TestTwoHoldersDoNotDeadlockWithAWaiter(t *testing.T) {
+func TestTwoSeatHoldersDoNotDeadlockByQueuingBehindAWaiterThatNeedsTheirSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("solver", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
@@ -54,7 +54,7 @@ func TestAWaiterThatCannotBeServedInTimeBlocksNobody(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 }
 
-func TestAWaiterBehindManyCappedOnesIsServed(t *testing.T) {
+func TestWaiterIsServedBehindManyWaitersThatAreBlockedByASeatCap(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 1))
 	w.must(checkout(1, "cad", 2))
@@ -66,7 +66,7 @@ func TestAWaiterBehindManyCappedOnesIsServed(t *testing.T) {
 	w.wantHolders("cad", 2)
 }
 
-func TestRequestsUnderOneCapAreServedInOrder(t *testing.T) {
+func TestRequestsLimitedByTheSameSeatCapAreServedInArrivalOrder(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 4))
 	w.must(waitingBooking("ann", "first", 1))
@@ -80,7 +80,7 @@ func TestRequestsUnderOneCapAreServedInOrder(t *testing.T) {
 	w.equal("booking", w.ListBookings("", 10)[0].ID, "small")
 }
 
-func TestARequestThatCannotFitItsCapInTimeBlocksNobody(t *testing.T) {
+func TestWaiterThatWouldExceedItsSeatCapUntilItsDeadlineBlocksNobody(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 10, 168))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 4))
 	away := borrow(1, "cad", 168*time.Hour)
@@ -90,7 +90,7 @@ func TestARequestThatCannotFitItsCapInTimeBlocksNobody(t *testing.T) {
 	w.must(checkoutBy(2, "ann", "cad", 1))
 }
 
-func TestACheckoutWaitsForItsCap(t *testing.T) {
+func TestCheckoutWaitsInTheQueueUntilItsUserIsBelowTheSeatCap(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 1))
 	w.must(checkoutBy(1, "ann", "cad", 1))
@@ -124,7 +124,7 @@ func TestServingTheQueueResumesWhereItStopped(t *testing.T) {
 	w.wantHolders(first, 2)
 }
 
-func TestAWaiterGivesUpItsClaimsWhenAnotherRequestFillsItsCap(t *testing.T) {
+func TestWaiterStopsBlockingFreeSeatsWhenAnotherRequestUsesUpItsUsersCap(t *testing.T) {
 	for _, fill := range []lease.Command{checkoutBy(3, "ann", "mesh", 1), bookingFor("ann", "job", "mesh", 1)} {
 		w := newWorld(t, feature("cad", 2), feature("mesh", 2))
 		w.policy(rule(lease.RuleMax, "mesh", user("ann"), 1))
@@ -138,7 +138,7 @@ func TestAWaiterGivesUpItsClaimsWhenAnotherRequestFillsItsCap(t *testing.T) {
 	}
 }
 
-func TestAWaiterKeepsItsTurnAtOneCapWhenAnotherCapFills(t *testing.T) {
+func TestWaiterKeepsItsTurnUnderItsUserCapWhenOthersUseUpItsHostCap(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(rule(lease.RuleMax, "cad", lease.Subject{Type: lease.SubjectHost, Name: "h1"}, 2), rule(lease.RuleMax, "cad", user("ann"), 2))
 	w.must(asUser(checkout(1, "cad", 1), "ann", "h2"))
@@ -149,7 +149,7 @@ func TestAWaiterKeepsItsTurnAtOneCapWhenAnotherCapFills(t *testing.T) {
 	w.mustRefuse(lease.MaxReached, asUser(checkout(4, "cad", 1), "ann", "h2"))
 }
 
-func TestAReservationThatReopensServesItsOwnerFromAnotherVersion(t *testing.T) {
+func TestWaiterGetsAReservedSeatOfAnotherVersionAfterItsUserChecksIn(t *testing.T) {
 	for _, version := range queueVersions {
 		older, newer := feature("cad", 2), feature("cad", 1)
 		older.Version, newer.Version, newer.Serial = "1", "2", "newer"
@@ -167,7 +167,7 @@ func TestAReservationThatReopensServesItsOwnerFromAnotherVersion(t *testing.T) {
 	}
 }
 
-func TestWaiterDropsItsClaimsWhenABorrowMakesItUnservable(t *testing.T) {
+func TestWaiterStopsBlockingFreeSeatsWhenASeatItNeedsIsBorrowedPastItsDeadline(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 3, 168), feature("mesh", 1))
 	w.policy(rule(lease.RuleReserve, "cad", user("cy"), 1))
 	lent := borrow(1, "cad", day)
@@ -181,7 +181,7 @@ func TestWaiterDropsItsClaimsWhenABorrowMakesItUnservable(t *testing.T) {
 	w.must(checkoutBy(5, "fay", "mesh", 1))
 }
 
-func TestAWaiterGivesUpItsClaimsWhenItsOwnSessionFillsItsCap(t *testing.T) {
+func TestWaiterStopsBlockingFreeSeatsWhenItsOwnSessionUsesUpItsCap(t *testing.T) {
 	for _, version := range queueVersions {
 		older, newer := feature("mesh", 1), feature("mesh", 1)
 		older.Version, newer.Version, newer.Serial = "1", "2", "newer"
@@ -196,7 +196,7 @@ func TestAWaiterGivesUpItsClaimsWhenItsOwnSessionFillsItsCap(t *testing.T) {
 	}
 }
 
-func TestAWaiterThatGotOneItemWaitsForTheNext(t *testing.T) {
+func TestWaiterWhoseSessionGotOneRequestedFeatureIsServedWhenTheOtherIsFree(t *testing.T) {
 	for _, version := range queueVersions {
 		w := newWorldAt(t, version, feature("cad", 1), feature("mesh", 1))
 		w.must(checkoutBy(1, "bob", "cad", 1))
@@ -211,7 +211,7 @@ func TestAWaiterThatGotOneItemWaitsForTheNext(t *testing.T) {
 	}
 }
 
-func TestWaiterReusesItsLingeringSeatWhenItsTokenBookingEnds(t *testing.T) {
+func TestWaiterReusesItsLingeringSeatOnceItsLicenseTokensAreNoLongerBookedForAJob(t *testing.T) {
 	cad := tokenFeature("cad", 1)
 	cad.LingerMin = time.Hour
 	w := newWorld(t, feature("units", 1), cad)
@@ -225,7 +225,7 @@ func TestWaiterReusesItsLingeringSeatWhenItsTokenBookingEnds(t *testing.T) {
 	w.wantHolders("cad", 2)
 }
 
-func TestOwnersOfReservedTokensAreServedInOrderAcrossFeatures(t *testing.T) {
+func TestWaitersForReservedLicenseTokensAreServedInOrderAcrossFeatures(t *testing.T) {
 	w := newWorld(t, feature("units", 1), tokenFeature("cad", 1), tokenFeature("mesh", 1))
 	w.policy(rule(lease.RuleReserve, "units", user("ann"), 1))
 	w.must(checkoutBy(1, "ann", "cad", 1))

@@ -12,7 +12,7 @@ import (
 
 // A request for cad and draft waits, because cad would use the license tokens that draft needs. The request is served when
 // a seat of cad that costs no tokens becomes free.
-func TestAFreeSeatForAnEarlierItemServesAWaiter(t *testing.T) {
+func TestWaiterShortOfLicenseTokensIsServedWhenASeatThatCostsNoTokensIsFreed(t *testing.T) {
 	w := newWorld(t, feature("units", 4), feature("cad", 1), inVersion(tokenPriced("cad", 2), "2027.0"), tokenPriced("draft", 2))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "units", 2))
@@ -23,7 +23,7 @@ func TestAFreeSeatForAnEarlierItemServesAWaiter(t *testing.T) {
 
 // Session 3 waits for mesh and for one of the two seats of cad. Once both holders of cad are also waiting, they may
 // overtake session 3.
-func TestAHolderIsServedWhenAnotherHolderStartsToWait(t *testing.T) {
+func TestWaitingSeatHolderOvertakesAWaiterOnceAllHoldersOfItsSeatsAreWaiting(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1), feature("paint", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
@@ -43,7 +43,7 @@ func TestAWaiterAtACapIsServedWhenItsReservedSeatBecomesFree(t *testing.T) {
 	w.wantHolders("cad", 2)
 }
 
-func TestAWaiterIsServedWhenAFenceEnds(t *testing.T) {
+func TestWaiterIsServedWhenTheCheckoutPauseAfterARestoreEnds(t *testing.T) {
 	ends := map[string]func(w *world){
 		"by time": func(w *world) {
 			for w.FenceLeft("") > 0 {
@@ -70,7 +70,7 @@ func TestAWaiterIsServedWhenAFenceEnds(t *testing.T) {
 	}
 }
 
-func TestASessionsOwnExpiredEntryDoesNotDenyItsNextRequest(t *testing.T) {
+func TestExpiredQueueEntryDoesNotBlockTheNextRequestOfItsOwnSession(t *testing.T) {
 	w := newWorld(t, feature("cad", 3), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 3), "mesh", 1)))
@@ -78,7 +78,7 @@ func TestASessionsOwnExpiredEntryDoesNotDenyItsNextRequest(t *testing.T) {
 	w.must(checkout(2, "cad", 1))
 }
 
-func TestASessionThatHoldsASeatCanJoinTheWaitersOfACap(t *testing.T) {
+func TestSessionThatHoldsASeatCanQueueBehindAWaiterWithTheSameSeatCap(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 2))
 	w.policy(rule(lease.RuleMax, "mesh", user("ann"), 2))
 	w.must(checkoutBy(1, "ann", "mesh", 1))
@@ -89,7 +89,7 @@ func TestASessionThatHoldsASeatCanJoinTheWaitersOfACap(t *testing.T) {
 
 // Seats are set aside for a job (a booking), but the job waits for more seats or for another feature. Canceling the booking
 // must end the wait, whether or not another tenant has lingering seats.
-func TestAJobStopsWaitingWhenItsBookingEnds(t *testing.T) {
+func TestJobsQueuedRequestIsDroppedWhenItsSeatBookingIsCanceled(t *testing.T) {
 	for _, booked := range []string{"cad", "mesh"} {
 		for _, linger := range []time.Duration{0, time.Hour} {
 			t.Run(fmt.Sprint(booked, "/", linger), func(t *testing.T) {
@@ -134,7 +134,7 @@ func backlogWorld(t *testing.T) (*world, lease.Command) {
 	return w, install("default", "M", feature("cad", 300))
 }
 
-func TestALargeChangeIsServedInOrderOverSeveralCommands(t *testing.T) {
+func TestLongQueueIsServedInOrderOverSeveralCommandsAfterSeatsAreAdded(t *testing.T) {
 	w, change := backlogWorld(t)
 	w.must(change)
 	if w.QueueCounts() == 0 {
@@ -166,7 +166,7 @@ func TestALargeChangeIsServedInOrderOverSeveralCommands(t *testing.T) {
 	w.equal("served requests", next, 300)
 }
 
-func TestOneTenantsBacklogDoesNotAffectAnother(t *testing.T) {
+func TestOneTenantsLongQueueDoesNotDelayAnotherTenantsWaiters(t *testing.T) {
 	w, change := backlogWorld(t)
 	w.must(install("lab", "L", feature("cad", 1)))
 	w.must(request("lab", 1000, "ann", seatOf("cad")))
@@ -178,7 +178,7 @@ func TestOneTenantsBacklogDoesNotAffectAnother(t *testing.T) {
 	w.equal("waiting in default", len(w.Queue("default", "", 1000)), backlog)
 }
 
-func TestWaitersOfLogVersion5AreServedAfterTheUpgrade(t *testing.T) {
+func TestRequestsQueuedAtLogVersion5AreServedAfterTheUpgrade(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), inVersion(feature("cad", 1), "2027.0"))
 	if err := w.SetLogVersion(5); err != nil {
 		t.Fatal(err)

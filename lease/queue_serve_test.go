@@ -9,7 +9,7 @@ import (
 
 // If a session checks in a feature that its own queued request also needs, the freed seats are kept for that request, ahead
 // of all later requests. So are the license tokens that pay for the feature.
-func TestQueueEntryClaimsAnItemAgainAfterItsSessionReleasesIt(t *testing.T) {
+func TestSeatsThatASessionChecksInAreKeptForItsOwnQueuedRequest(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
 	w := newWorld(t, feature("units", 2), draft, feature("mesh", 1))
@@ -31,7 +31,7 @@ func TestQueueEntryClaimsAnItemAgainAfterItsSessionReleasesIt(t *testing.T) {
 
 // If a session gets one item of its queued request through another request, the queue entry is served as soon as its other
 // items are free.
-func TestQueueEntryCountsItemsThatItsSessionAlreadyHolds(t *testing.T) {
+func TestQueuedRequestDoesNotWaitForFeaturesThatItsSessionAlreadyHolds(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 		w.must(checkout(1, "cad", 1))
@@ -53,7 +53,7 @@ func TestQueueEntryCountsItemsThatItsSessionAlreadyHolds(t *testing.T) {
 
 // Free seats are kept for a waiter only in pools that are large enough for its request. Free seats in smaller pools remain
 // available to other requests.
-func TestWaiterDoesNotClaimAPoolThatIsTooSmallForIt(t *testing.T) {
+func TestWaiterDoesNotBlockSeatsOfAPoolThatIsTooSmallForItsRequest(t *testing.T) {
 	small, large := feature("cad", 2), feature("cad", 3)
 	small.Version, large.Version = "1.0", "2.0"
 	w := newWorld(t, small, large)
@@ -86,7 +86,7 @@ func TestExpiredQueueEntryDoesNotBlockOtherRequests(t *testing.T) {
 
 // A client does not yet know about a seat that it was granted from the queue (an offer). Checking in another lease, successfully
 // or not, therefore does not accept the offer, and neither does a batched heartbeat. The offer still expires after one TTL.
-func TestCheckInAndBatchedHeartbeatDoNotCollectAnOffer(t *testing.T) {
+func TestCheckInAndBatchedHeartbeatDoNotAcceptALeaseGrantedFromTheQueue(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		cmd  func(held lease.Ref) lease.CheckIn
@@ -118,7 +118,7 @@ func TestCheckInAndBatchedHeartbeatDoNotCollectAnOffer(t *testing.T) {
 	}
 }
 
-func TestCheckInOfAllLeasesAlsoReleasesUncollectedOffers(t *testing.T) {
+func TestCheckInOfAllLeasesAlsoReleasesUnacceptedLeasesGrantedFromTheQueue(t *testing.T) {
 	for _, end := range []bool{false, true} {
 		w := newWorld(t, feature("cad", 1))
 		w.must(checkout(1, "cad", 1))

@@ -180,7 +180,7 @@ func TestQueueEntryOfASilentSessionExpiresDespiteABorrowedSeat(t *testing.T) {
 	w.wantHolders("van", 2)
 }
 
-func TestUncollectedOfferExpiresAfterOneTTL(t *testing.T) {
+func TestLeaseGrantedFromTheQueueExpiresAfterOneTTLUnlessTheClientAcceptsIt(t *testing.T) {
 	w := newWorld(t, feature("cad", 1)) // the TTL and the grace period are 120 s each
 	w.must(checkout(1, "cad", 1))
 	for n := byte(2); n <= 4; n++ {
@@ -213,7 +213,7 @@ func TestUncollectedOfferExpiresAfterOneTTL(t *testing.T) {
 	w.wantHolders("cad", 3)
 }
 
-func TestLeaveCloseAndNonWaitingRetryRemoveAQueueEntry(t *testing.T) {
+func TestLeavingTheQueueClosingTheSessionOrRetryingWithoutAWaitRemovesTheEntry(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 2))
 	w.wantQueuedAt(1, waiting(checkout(2, "cad", 2)))
@@ -271,7 +271,7 @@ func TestRequestThatCanNeverBeGrantedIsNotQueued(t *testing.T) {
 }
 
 // If a waiting request becomes impossible to grant, the Denied event names the refused item.
-func TestADenialAfterAWaitNamesTheItem(t *testing.T) {
+func TestDenialOfAQueuedRequestNamesTheRefusedFeature(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wantQueuedAt(1, waiting(withItem(asUser(checkout(2, "cad", 1), "bob", "ws"), "mesh", 1)))
@@ -286,7 +286,7 @@ func TestADenialAfterAWaitNamesTheItem(t *testing.T) {
 
 // A ledger that was loaded from a snapshot must emit the same events in the same order as the original, even if a
 // session's queue entries have different priorities.
-func TestReloadedLedgerDequeuesASessionsEntriesInTheSameOrder(t *testing.T) {
+func TestLoadingASnapshotKeepsTheOrderInWhichASessionsRequestsLeaveTheQueue(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(withItem(checkout(1, "cad", 1), "mesh", 1))
 	w.wantQueuedAt(1, waiting(asUser(checkout(2, "cad", 1), "ann", "ws")))

@@ -100,7 +100,7 @@ func TestKillFreesTheSeatImmediatelyAndNotifiesTheHolder(t *testing.T) {
 	}
 }
 
-func TestKillOfAWrongTokenChangesNothing(t *testing.T) {
+func TestKillingALeaseWithAWrongFencingTokenChangesNothing(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	a := w.must(checkout(1, "cad", 1)).Leases[0].Ref
 	for _, r := range []lease.Ref{{ID: a.ID, Token: a.Token + 1}, {ID: a.ID + 1, Token: a.Token}, {}} {

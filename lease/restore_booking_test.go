@@ -16,7 +16,7 @@ func (w *world) restoreBackup(backup *lease.Ledger) {
 	w.must(lease.LiftFence{})
 }
 
-func TestARestoreKeepsAShrunkBookingSmall(t *testing.T) {
+func TestRestoreDoesNotUndoAReductionOfTheSeatsBookedForAJob(t *testing.T) {
 	w := newWorld(t, feature("cad", 8))
 	w.must(booking("big", lease.Item{Feature: "cad", Count: 8}))
 	w.must(withBooking(checkout(1, "cad", 1), "big"))
@@ -31,7 +31,7 @@ func TestARestoreKeepsAShrunkBookingSmall(t *testing.T) {
 	w.must(withBooking(checkout(3, "cad", 6), "next"))
 }
 
-func TestARestoreKeepsABookingInThePoolThatItMovedTo(t *testing.T) {
+func TestRestoreDoesNotMoveAJobsBookedSeatsBackToTheirFormerPool(t *testing.T) {
 	newer := feature("cad", 2)
 	newer.Version = "2027.0"
 	w := newWorld(t, feature("cad", 2), newer)
@@ -43,7 +43,7 @@ func TestARestoreKeepsABookingInThePoolThatItMovedTo(t *testing.T) {
 	w.equal("version after the restore", w.ListBookings("", 1)[0].Lines[0].Version, "2027.0")
 }
 
-func TestARestoreKeepsWhenABookingWasLastUsed(t *testing.T) {
+func TestRestoreKeepsTheTimeAtWhichAJobLastUsedItsBookedSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(jobBooking("job", annsJob, 1))
 	backup := w.backup()
@@ -54,7 +54,7 @@ func TestARestoreKeepsWhenABookingWasLastUsed(t *testing.T) {
 	w.equal("alarm", w.hasAlarm(lease.AlarmBookingUnused), false)
 }
 
-func TestARestoreForgetsASessionWhoseIDWasUsedAgain(t *testing.T) {
+func TestRestoreDropsASessionWhoseIDWasReusedAfterTheBackup(t *testing.T) {
 	for _, closes := range []bool{true, false} {
 		w := newWorld(t, feature("cad", 2))
 		w.must(numbered(checkoutBy(1, "ann", "cad", 1), 1))

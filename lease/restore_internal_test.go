@@ -31,7 +31,7 @@ func TestRestoreNeverShortensABorrowPeriod(t *testing.T) {
 }
 
 // A restore keeps the seat number that a borrow token names. Otherwise, that seat could be granted to another client.
-func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
+func TestRestoreDoesNotRenumberBorrowedSeats(t *testing.T) {
 	ledger := func() *Ledger {
 		ld := NewLedger()
 		ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -120,7 +120,7 @@ func TestRestoreEmitsOneDequeuedEventForEachQueueEntry(t *testing.T) {
 
 // Seats that were borrowed after the backup stay in use until their borrow tokens expire. The seats are quarantined (revoked
 // but not freed) if the backup is from another cluster, and always before log version 5.
-func TestRestoreKeepsSeatsThatWereBorrowedSince(t *testing.T) {
+func TestRestoreKeepsSeatsThatWereBorrowedAfterTheBackup(t *testing.T) {
 	for _, share := range []ShareRule{{}, DefaultShareRule} {
 		for version, known := range map[uint32]bool{4: true, LatestLogVersion: false} {
 			terms := Terms{BorrowHours: 100}

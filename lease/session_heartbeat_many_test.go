@@ -11,7 +11,7 @@ func heartbeatOf(r lease.SessionRef) lease.Heartbeat {
 	return lease.Heartbeat{ID: r.ID, Digest: r.Digest, Incarnation: r.Incarnation}
 }
 
-func TestRenewManyValidatesEachSessionSeparately(t *testing.T) {
+func TestBatchedHeartbeatValidatesEachSessionSeparately(t *testing.T) {
 	lan := feature("mesh", 1)
 	lan.Profile = lease.Profiles["lan"]
 	w := newWorld(t, feature("cad", 9), lan)
@@ -54,7 +54,7 @@ func TestRenewManyValidatesEachSessionSeparately(t *testing.T) {
 
 // Before the leader proposes a batched heartbeat, it looks up each session's slot in the session table. By the time the command
 // is applied, a session may be closed, or its slot may belong to a different session.
-func TestRenewAtValidatesItsSessionsAgainWhenApplied(t *testing.T) {
+func TestBatchedHeartbeatValidatesItsSessionsAgainWhenApplied(t *testing.T) {
 	w := newWorld(t, feature("cad", 9))
 	many := lease.RenewMany{}
 	for n := byte(1); n <= 5; n++ {
@@ -175,7 +175,7 @@ func BenchmarkRenewMany(b *testing.B) {
 
 // After a restore, a client may rely on a lease that the ledger has lost. An ordinary response to a batched heartbeat would
 // confirm that lease, although its seat can go to another client once the restored cluster accepts checkouts again.
-func TestRenewManyRequestsAFullHeartbeatAfterARestore(t *testing.T) {
+func TestBatchedHeartbeatAfterARestoreAsksForIndividualHeartbeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	news := func() bool {

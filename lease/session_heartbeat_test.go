@@ -74,7 +74,7 @@ func TestRenewOfAnUnknownSessionIsRefused(t *testing.T) {
 	w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: session(1)})
 }
 
-func TestRenewsWithinFindsLeasesThatAreAboutToExpire(t *testing.T) {
+func TestLedgerDetectsHeartbeatsForLeasesThatAreAboutToExpire(t *testing.T) {
 	w := newWorld(t, feature("cad", 9))
 	w.must(checkout(1, "cad", 1))
 	w.wait(time.Minute)

@@ -42,7 +42,7 @@ type SessionRecord struct {
 }
 
 // sessionRow is the stored form of a SessionRecord, without the tenant, principal and instance ID. The row must stay at
-// 96 bytes; see TestRowsFillTheirPages.
+// 96 bytes; see TestTableRowSizesWasteNoSpaceInAMemoryPage.
 type sessionRow struct {
 	ID               SessionID // zero if the slot is free
 	Digest           SecretDigest

@@ -78,7 +78,7 @@ func TestDuplicateOfARefusedCheckoutIsNeverGranted(t *testing.T) {
 	w.must(numbered(checkout(2, "cad", 1), 3))
 }
 
-func TestTentativeRefusalDoesNotConsumeItsSequenceNumber(t *testing.T) {
+func TestRefusedCheckoutMarkedForRetryCanReuseItsSequenceNumber(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	ask := numbered(checkout(2, "cad", 1), 1)
@@ -96,7 +96,7 @@ func TestTentativeRefusalDoesNotConsumeItsSequenceNumber(t *testing.T) {
 	w.equal("a final refusal is remembered", w.do(final).Replayed, true)
 }
 
-func TestNewIncarnationResumesTheSessionAndLocksOutTheOldOne(t *testing.T) {
+func TestRestartedClientResumesItsSessionAndLocksOutTheOldProcess(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	first := w.must(numbered(checkout(1, "cad", 2), 1)).Leases[0]
 	w.must(numbered(checkout(1, "mesh", 1), 2))
@@ -140,7 +140,7 @@ func TestClosedSessionIsKeptUntilItWouldHaveExpired(t *testing.T) {
 	w.must(ask)
 }
 
-func TestAnEphemeralSessionIsForgottenAtOnce(t *testing.T) {
+func TestSessionWithAServerGeneratedIDIsDeletedAsSoonAsItCloses(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	c := checkout(1, "cad", 1)
 	c.Ephemeral = true
@@ -194,7 +194,7 @@ func TestExpireSessionIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	w.mustRefuse(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 4})
 }
 
-func TestARequestNumberCannotBeReusedForAnotherFeature(t *testing.T) {
+func TestSequenceNumberOfACheckoutCannotBeReusedForAnotherFeature(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 2))
 	w.must(numbered(checkout(1, "cad", 1), 1))
 	w.mustRefuse(lease.StaleRequest, numbered(checkout(1, "mesh", 1), 1))

@@ -55,7 +55,7 @@ func TestSessionTakesAnotherSeatWhenTheSharedSeatIsFull(t *testing.T) {
 
 // A share group is a set of sessions that share seats. Among the groups that have room, a new session joins the one with the
 // most seats, because that needs the fewest new seats.
-func TestSessionJoinsTheShareGroupWithTheMostSeats(t *testing.T) {
+func TestNewSessionSharesWithTheSessionsThatHoldTheMostSeats(t *testing.T) {
 	w := newWorld(t, shared("cad", 4, 2))
 	ann := func(n byte, count int) []int {
 		t.Helper()
@@ -70,7 +70,7 @@ func TestSessionJoinsTheShareGroupWithTheMostSeats(t *testing.T) {
 	}
 }
 
-func TestFourCrashedProgramsDoNotLockTheirUserOut(t *testing.T) {
+func TestRepeatedCrashesOnASharedSeatDoNotLockTheUserOut(t *testing.T) {
 	e := feature("cad", 10)
 	e.Share = lease.DefaultShareRule
 	w := newWorld(t, e)
@@ -87,7 +87,7 @@ func TestFourCrashedProgramsDoNotLockTheirUserOut(t *testing.T) {
 
 // On a shared seat that is full, a new session replaces a session whose TTL has passed, even if other seats are free. A session
 // that is within its TTL is never replaced.
-func TestNewSessionReplacesASilentSharerBeforeTakingAFreeSeat(t *testing.T) {
+func TestNewSessionEvictsASessionPastItsTTLFromASharedSeatDespiteFreeSeats(t *testing.T) {
 	w := newWorld(t, shared("cad", 9, 2))
 	silent := w.wantAnnOnSeat(1, 1)
 	w.wait(time.Second)
@@ -111,7 +111,7 @@ func TestNewSessionReplacesASilentSharerBeforeTakingAFreeSeat(t *testing.T) {
 
 // A session that missed its heartbeats and was replaced on a shared seat may keep using the seat until its grace period ends.
 // No other user gets the seat before then, even if all other sessions on the seat have checked in.
-func TestSeatOfAReplacedSessionStaysInUseUntilItsGraceEnds(t *testing.T) {
+func TestSharedSeatStaysInUseUntilAnEvictedSessionsGracePeriodEnds(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 1))
 	for n := byte(1); n <= 2; n++ {
 		w.wantAnnOnSeat(1, n)
@@ -195,7 +195,7 @@ func TestEachAdditionalSharedSeatCostsLicenseTokens(t *testing.T) {
 
 // Until all nodes support log version 2, the cluster acts like its oldest node. It refuses a session that does not fit on the
 // user's shared seat, instead of granting another seat.
-func TestFullShareGroupTakesAnotherSeatFromLogVersion2(t *testing.T) {
+func TestSessionBeyondASharedSeatsLimitGetsAnotherSeatSinceLogVersion2(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(1); err != nil {
 		t.Fatal(err)
@@ -224,7 +224,7 @@ func TestFullShareGroupTakesAnotherSeatFromLogVersion2(t *testing.T) {
 	w.equal("studio", w.used("studio"), 2)
 }
 
-func TestShareGroupUsesAsManySeatsAsItsLargestLease(t *testing.T) {
+func TestSessionsThatShareSeatsUseAsManyAsTheirLargestLease(t *testing.T) {
 	w := newWorld(t, shared("cad", 5, 4))
 	ann := func(n byte, count int) lease.Lease {
 		return w.must(asUser(checkout(n, "cad", count), "ann", "ws1")).Leases[0]
@@ -254,7 +254,7 @@ func TestShareGroupUsesAsManySeatsAsItsLargestLease(t *testing.T) {
 	w.equal("after the last", w.used("cad"), 2)
 }
 
-func TestSessionsShareASeatOnlyIfTheSelectedFieldsMatch(t *testing.T) {
+func TestSessionsShareASeatOnlyIfTheFieldsInTheLicensesShareRuleMatch(t *testing.T) {
 	full := lease.Principal{User: "ann", Host: "ws1", Display: ":0", VendorDefined: "x"}
 	for _, c := range []struct {
 		name   string
@@ -284,7 +284,7 @@ func TestSessionsShareASeatOnlyIfTheSelectedFieldsMatch(t *testing.T) {
 	}
 }
 
-func TestSessionsWithAnEmptyUserOrHostNeverShare(t *testing.T) {
+func TestSessionsWithAnEmptyUserOrHostNeverShareASeat(t *testing.T) {
 	w := newWorld(t, shared("cad", 9, 4))
 	for n, who := range [][2]string{{"", ""}, {"", ""}, {"", "ws1"}, {"", "ws1"}, {"ann", ""}, {"ann", ""}} {
 		w.must(asUser(checkout(byte(n+1), "cad", 1), who[0], who[1]))
@@ -292,7 +292,7 @@ func TestSessionsWithAnEmptyUserOrHostNeverShare(t *testing.T) {
 	}
 }
 
-func TestKillingOneSharerKeepsTheSeatForTheOthers(t *testing.T) {
+func TestKillingOneLeaseOnASharedSeatKeepsTheSeatForTheOtherLeases(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 4))
 	a := w.must(asUser(checkout(1, "cad", 1), "ann", "ws1")).Leases[0]
 	b := w.must(asUser(checkout(2, "cad", 1), "ann", "ws1")).Leases[0]
@@ -307,7 +307,7 @@ func TestKillingOneSharerKeepsTheSeatForTheOthers(t *testing.T) {
 
 // A lingering lease keeps its seat for a while after check-in. If a shared seat has no room for a new session, that session can
 // replace a lingering lease, even from another display, and even if the seat is paid for by license tokens or a suite.
-func TestNewSessionReplacesALingeringLeaseInAFullShareGroup(t *testing.T) {
+func TestNewSessionReplacesALeaseLingeringAfterCheckInOnAFullSharedSeat(t *testing.T) {
 	two := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	cad, studio := tokens("cad", 2, "units"), bundle("studio", 4, true, component("cad", 1), component("post", 1))
 	cad.Share, studio.Share = two, two
@@ -338,7 +338,7 @@ func TestNewSessionReplacesALingeringLeaseInAFullShareGroup(t *testing.T) {
 // A job's seat lingers (stays held after check-in) separately from the seat that the user's other sessions share. A new session
 // that reuses the job's seat must keep it separate. Otherwise the shared seat would exceed its session limit, and a snapshot of
 // that state could not be loaded.
-func TestReusingAJobsLingeringSeatDoesNotOverfillAShareGroup(t *testing.T) {
+func TestReusingASeatHeldAfterAJobEndsRespectsTheSessionsPerSeatLimit(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, shared("cad", 4, 2))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
 	job := asUser(checkout(1, "cad", 1), "ann", "ws")

@@ -9,7 +9,7 @@ import (
 
 // The tables that grow with the number of leases have row sizes that make a page fill one of the allocator's size classes
 // exactly. The rows contain no pointers, so the garbage collector does not scan them.
-func TestRowsFillTheirPages(t *testing.T) {
+func TestTableRowSizesWasteNoSpaceInAMemoryPage(t *testing.T) {
 	for _, x := range []struct {
 		row   any
 		bytes uintptr
@@ -162,7 +162,7 @@ func expireEverything(ld *Ledger) {
 }
 
 // When a session or lease is removed from its table, any data that it has outside the table row must be removed too.
-func TestExpiredSessionsLeaveNoSideDataOrIndexEntries(t *testing.T) {
+func TestExpiredSessionsLeaveNoDataOrIndexEntriesBehind(t *testing.T) {
 	ld := busyLedger(t)
 	used := func() (n int) {
 		ld.owners.All(func(_ sessionSlot, o *owner) bool { n += len(*o); return true })
@@ -191,7 +191,7 @@ func TestExpiredSessionsLeaveNoSideDataOrIndexEntries(t *testing.T) {
 
 // A session's tenant, user and host are packed into one string, separated by NUL bytes. A valid name never contains NUL, but a
 // name in a corrupt snapshot may. Such a name must not crash the node.
-func TestOwnerWithEmbeddedSeparatorsDoesNotPanic(t *testing.T) {
+func TestUserOrHostNameWithANULByteDoesNotCauseAPanic(t *testing.T) {
 	p := Principal{User: "a\x00b", Host: "c\x00d", IP: "e", Display: "f", VendorDefined: "g", Project: "h"}
 	if f := packOwner("t", p, "i").fields(); f[ownerTenant] != "t" || f[ownerUser] != "a" {
 		t.Errorf("read as %q", f)

@@ -106,7 +106,7 @@ func ledgerAtStartDate() *lease.Ledger {
 	return b
 }
 
-func TestCostDoesNotDependOnOtherTenants(t *testing.T) {
+func TestMemoryAllocatedByATenantsCommandsDoesNotDependOnOtherTenants(t *testing.T) {
 	// The test tolerates this many extra allocated bytes, because a license change copies the list of all tenants' licenses,
 	// and tables grow a page at a time.
 	const slack = 64 << 10
@@ -140,7 +140,7 @@ func TestCostDoesNotDependOnOtherTenants(t *testing.T) {
 
 // An earlier release may have committed a license whose package exceeds today's size limit, so every node must be able to apply
 // and load that license.
-func TestRulesForAHugePackageAreStoredOnce(t *testing.T) {
+func TestPolicyRulesForAHugePackageAreNotCopiedForEachComponent(t *testing.T) {
 	b := ledgerAtStartDate()
 	if err := b.SetLogVersion(4); err != nil {
 		t.Fatal(err)
@@ -170,7 +170,7 @@ func (w *world) wantTooLarge(mention string, c lease.Command) {
 	}
 }
 
-func TestExpandedSizeIsBounded(t *testing.T) {
+func TestLicenseAndPolicySizeLimitsCountEachPackageComponent(t *testing.T) {
 	w := newWorld(t)
 	w.wantTooLarge("10001 entries", install("default", "L", append(packageLines(10, 1000), feature("cad", 1))...))
 	w.must(install("default", "L", packageLines(1, 1000)...))
@@ -199,20 +199,20 @@ func addLargeSite(t testing.TB, b *lease.Ledger) lease.ApplyPolicy {
 	return policyFor("default", rules...)
 }
 
-func TestALargeSiteIsWithinTheLimits(t *testing.T) {
+func TestTenantWith5000FeaturesAnd4000PolicyRulesIsAccepted(t *testing.T) {
 	w := newWorld(t)
 	w.must(addLargeSite(t, w.Ledger))
 	w.mustRefuse(lease.Excluded, request("default", 1, "x1999", seatOf("f4-999")))
 }
 
-func TestSurplusReservationsAreRefused(t *testing.T) {
+func TestMoreThan256ReservationRulesForOneFeatureAreRefused(t *testing.T) {
 	w := newWorld(t, feature("c0", 1000))
 	w.wantTooLarge("257 reservations", policyFor("default", rulesPerUser(lease.RuleReserve, "c0", 257)...))
 	w.must(policyFor("default", append(rulesPerUser(lease.RuleReserve, "c0", 256), rule(lease.RuleReserve, "pkg", user("ann"), 1))...))
 	w.wantTooLarge("257 reservations", install("default", "P", packageLines(1, 1)...))
 }
 
-func TestPolicyCheckWarnsIfAReservationOmitsItsTokensOrSuite(t *testing.T) {
+func TestPolicyCheckWarnsIfAFeatureIsReservedWithoutItsLicenseTokensOrSuite(t *testing.T) {
 	render, suite := feature("render", 10), packageLines(1, 2)[0]
 	render.Draw, suite.Package.Suite = lease.Draw{Of: "units", Cost: 5, Per: 1}, true
 	w := newWorld(t, feature("units", 10), render, suite)
@@ -224,7 +224,7 @@ func TestPolicyCheckWarnsIfAReservationOmitsItsTokensOrSuite(t *testing.T) {
 	}
 }
 
-func TestOneTenantCannotUseUpAnothersQueueOrBookings(t *testing.T) {
+func TestLimitsOnQueueEntriesAndJobBookingsApplyToEachTenantSeparately(t *testing.T) {
 	const features = lease.MaxQueueEntries / lease.MaxQueue
 	w := newWorld(t, feature("cad", 2))
 	ents := []lease.Entitlement{feature("large", lease.MaxBookings+1)}

@@ -44,7 +44,7 @@ func heap() int {
 
 // The ledger stores a limited number of sessions that never got a seat. Beyond that limit, a refused request changes
 // nothing, but a request that can be granted still succeeds.
-func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
+func TestLedgerLimitsATenantsSessionsThatNeverGotASeat(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	before := heap()
@@ -127,7 +127,7 @@ func TestUnlicensedTenantsShareOneSessionLimit(t *testing.T) {
 
 // The ledger limits the number of sessions that never had a lease. Such a session counts toward the limit even if it renews,
 // closes or waits in the queue. It stops counting when it gets a seat.
-func TestASessionCountsAsUnleasedUntilItHasALease(t *testing.T) {
+func TestSessionCountsTowardTheLimitOnSeatlessSessionsUntilItsFirstLease(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	unleased := func(want int) {
 		t.Helper()

@@ -28,7 +28,7 @@ func TestSettingTheClockBackDoesNotReviveAnExpiredLicense(t *testing.T) {
 	w.equal("alarms", len(w.Alarms("")), 0)
 }
 
-func TestForwardClockJumpIsAcceptedOnlyAfterTheHoldTime(t *testing.T) {
+func TestLargeForwardClockJumpIsAcceptedOnlyAfterAWaitingPeriod(t *testing.T) {
 	w := expiring(t)
 	jumped := startDate + ms(400*day)
 	w.wait(time.Minute)
@@ -75,7 +75,7 @@ func TestCorrectedClockJumpHasNoLastingEffect(t *testing.T) {
 	w.equal("calendar", w.Calendar(), startDate+ms(400*time.Minute))
 }
 
-func TestSmallClockJumpIsAcceptedUpToCalendarSlack(t *testing.T) {
+func TestClockJumpWithinTheToleranceIsAcceptedImmediately(t *testing.T) {
 	w := newWorld(t)
 	w.Advance(w.Now(), startDate+ms(lease.CalendarSlack))
 	w.equal("calendar", w.Calendar(), startDate+ms(lease.CalendarSlack))
@@ -86,7 +86,7 @@ func TestSmallClockJumpIsAcceptedUpToCalendarSlack(t *testing.T) {
 
 // Cluster time, which measures lease TTLs, deliberately runs slightly slower than the wall clock. That difference alone must
 // never raise an alarm or delay the date that licenses are checked against.
-func TestSlowClusterTimeIsNotTreatedAsAClockJump(t *testing.T) {
+func TestSlowDriftBetweenClusterTimeAndTheWallClockIsNotAClockJump(t *testing.T) {
 	w := newWorld(t)
 	wall := startDate
 	for range 30 * 24 * 6 { // one month in steps of ten minutes

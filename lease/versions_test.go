@@ -9,7 +9,7 @@ import (
 
 // Log version 4 let bookings (seats set aside for jobs) exceed per-user limits and take seats that were reserved for other
 // users. It also left bookings in pools that no longer had a license.
-func TestOverbookedStateDrainsAfterAnUpgrade(t *testing.T) {
+func TestExcessJobBookingsFromBeforeAnUpgradeStayUsableUntilCanceled(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(4); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 
 // A frozen view is an immutable copy of the ledger that shares each session's list of lost leases with the live ledger. The
 // view must not change when a session loses more leases.
-func TestFrozenViewKeepsItsListOfLostLeases(t *testing.T) {
+func TestReadOnlyLedgerViewIsUnchangedWhenASessionLosesMoreLeases(t *testing.T) {
 	ld := NewLedger()
 	l := License{ID: "L", Vendor: "v", Tenant: "default"}
 	var items []Item
@@ -46,7 +46,7 @@ func TestFrozenViewKeepsItsListOfLostLeases(t *testing.T) {
 	}
 }
 
-func TestFrozenViewIsUnaffectedByLaterCommands(t *testing.T) {
+func TestReadOnlyLedgerViewIsUnaffectedByLaterCommands(t *testing.T) {
 	ld := busyLedger(t)
 	dump := func(f *View) (out []any) {
 		f.Sessions(func(i uint32, r *SessionRecord) bool { out = append(out, i, *r); return true })

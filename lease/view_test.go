@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestAFrozenViewReportsTheStateWhenItWasTaken(t *testing.T) {
+func TestReadOnlyLedgerViewReportsTheStateAtItsCreation(t *testing.T) {
 	w := newWorld(t)
 	addBusyTenant(t, w.Ledger, "other", 1000, 100)
 	addBusyTenant(t, w.Ledger, "default", 0, 100)

@@ -58,7 +58,7 @@ func formatRoles(r auth.Rule) string {
 }
 
 // The generated API reference has only the calls with an HTTP route, so docs/reference/api.md must list the gRPC-only calls.
-func TestAPIPageHasEveryGRPCOnlyCallWithItsRoles(t *testing.T) {
+func TestManualListsEveryGRPCOnlyCallWithTheRolesThatMayCallIt(t *testing.T) {
 	want, routes := map[string]string{}, readText(t, "proto/gateway.yaml")
 	for _, m := range allAPIMethods() {
 		if !strings.Contains(routes, "selector: "+string(m.FullName())+",") {
@@ -68,7 +68,7 @@ func TestAPIPageHasEveryGRPCOnlyCallWithItsRoles(t *testing.T) {
 	comparePage(t, "docs/reference/api.md", "([A-Z]\\w+\\.\\w+)` \\| [^|]+ \\| ([^|]+) \\|$", want)
 }
 
-func TestAPIPageHasEveryRole(t *testing.T) {
+func TestManualListsEveryAccessRole(t *testing.T) {
 	want := map[string]string{}
 	for role := access.Role(1); ; role++ {
 		if _, err := access.ParseRole(role.String()); err != nil {

@@ -181,7 +181,7 @@ func TestNoMethodRevealsOtherUsersToAClient(t *testing.T) {
 	}
 }
 
-func TestShowHoldersLetsClientsSeeWhoHoldsSeats(t *testing.T) {
+func TestShowHoldersSettingLetsClientsSeeWhoHoldsSeats(t *testing.T) {
 	o := startOffice(t, nil)
 	o.setClientSettings(t, true, "127.0.0.1=default")
 	for _, a := range []*api{o.leader, o.follower} {
@@ -210,7 +210,7 @@ func TestShowHoldersLetsClientsSeeWhoHoldsSeats(t *testing.T) {
 	}
 }
 
-func TestClientAlarmsOmitOtherUsersAndAdminCommands(t *testing.T) {
+func TestAlarmsShownToClientsOmitOtherUsersAndAdminCommands(t *testing.T) {
 	all := []lease.Alarm{
 		{Kind: lease.AlarmMirror, Text: "zelda has taken a seat"},
 		{Kind: lease.AlarmBookingUnused, Text: "seats have been booked by zoltan-1"},
@@ -225,7 +225,7 @@ func TestClientAlarmsOmitOtherUsersAndAdminCommands(t *testing.T) {
 	}
 }
 
-func TestClientNetworkCanUseSeatsWithoutAToken(t *testing.T) {
+func TestClientInATrustedNetworkCanUseSeatsWithoutAnAccessToken(t *testing.T) {
 	o := startOffice(t, nil)
 	const checkout = `{"feature":"cad","user":"bob"}`
 	wantRefusal(t, o.leader.post(t, "/v1/checkout", checkout), 401, apierror.Unauthenticated)
@@ -255,7 +255,7 @@ func TestClientNetworkCanUseSeatsWithoutAToken(t *testing.T) {
 	}
 }
 
-func TestClientNetworkIsMatchedByTheRealClientAddress(t *testing.T) {
+func TestTrustedNetworkIsMatchedByTheRealClientAddressNotASpoofedOne(t *testing.T) {
 	proxied := startOffice(t, trustLoopback)
 	proxied.setClientSettings(t, false, "198.51.100.0/24=lab", "127.0.0.1=default")
 	if got := proxied.leader.call(t, "GET", "/v1/whoami", "", auth.ForwardedForKey, "198.51.100.7"); got.str(t, "tenant") != "lab" {
@@ -282,7 +282,7 @@ func TestClientNetworkIsMatchedByTheRealClientAddress(t *testing.T) {
 	}
 }
 
-func TestClientNetworkCanWaitForASeatWithoutAToken(t *testing.T) {
+func TestClientInATrustedNetworkCanWaitForASeatWithoutAnAccessToken(t *testing.T) {
 	o := startOffice(t, nil)
 	o.setClientSettings(t, false, "127.0.0.1=default")
 	o.leader.post(t, "/v1/checkout", `{"feature":"solver","count":5,"user":"carl"}`)
@@ -292,7 +292,7 @@ func TestClientNetworkCanWaitForASeatWithoutAToken(t *testing.T) {
 
 // A session that was opened before authentication was enabled needs no access token. It must still be able to renew if its
 // address is in a client network that is assigned to another tenant.
-func TestPreAuthSessionRenewsFromAnotherTenantsNetwork(t *testing.T) {
+func TestSessionOpenedBeforeAuthWasEnabledRenewsFromAnotherTenantsNetwork(t *testing.T) {
 	node := newFakeNode(t)
 	networks, _ := auth.ParseNetworks([]string{"127.0.0.1=lab"})
 	a := startAPI(t, node, func(c *Config) { c.Clients.Networks = networks })

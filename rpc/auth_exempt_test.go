@@ -16,7 +16,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestSessionsFromBeforeAuthenticationKeepTheirSeats(t *testing.T) {
+func TestSessionsOpenedBeforeAuthenticationWasEnabledKeepTheirSeats(t *testing.T) {
 	leader := startAPI(t, newFakeNode(t), nil)
 	ctx := t.Context()
 	seats := pb.NewSeatsClient(leader.dial(t))

@@ -42,7 +42,7 @@ func fullName(m protoreflect.MethodDescriptor) string {
 	return fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())
 }
 
-func TestEveryMethodIsListedInTheMethodAndRoleTables(t *testing.T) {
+func TestEveryAPIMethodDeclaresItsRetryRuleAndAllowedRoles(t *testing.T) {
 	known := map[string]bool{}
 	for _, m := range allAPIMethods() {
 		name := fullName(m)
@@ -322,7 +322,7 @@ func TestTenantScopedAdminIsLimitedToItsTenant(t *testing.T) {
 	}
 }
 
-func TestTokensRequiredRefusesCallsBeforeBootstrap(t *testing.T) {
+func TestNodeThatRequiresTokensRefusesCallsUntilTheFirstTokenIsCreated(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.TokensRequired = true })
 	if r := a.call(t, "GET", "/v1/status", ""); r.status != http.StatusUnauthorized || !strings.Contains(r.text, "seatkeeper acl bootstrap") {
 		t.Errorf("%d %s", r.status, r.text)
@@ -350,7 +350,7 @@ func TestFollowerRedirectsAnUnknownTokenToTheLeader(t *testing.T) {
 
 // A client may use the cluster's first token immediately after it was created, on a follower that has not replicated any
 // token yet.
-func TestFollowerWithoutTokensRedirectsTheFirstToken(t *testing.T) {
+func TestFollowerThatHasNoAccessTokensYetRedirectsACallWithAToken(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.TokensRequired = true })
 	node.set(func() { node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "192.0.2.1:7800" })
@@ -364,7 +364,7 @@ func TestFollowerWithoutTokensRedirectsTheFirstToken(t *testing.T) {
 }
 
 // A node that is new, or that has restarted without a quorum, cannot know whether the cluster has any tokens.
-func TestLeaderlessNodeDoesNotSuggestACLBootstrap(t *testing.T) {
+func TestLeaderlessNodeDoesNotAdviseCreatingTheFirstAccessToken(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.TokensRequired = true })
 	node.set(func() { node.leading, node.known = false, false })

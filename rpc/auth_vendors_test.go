@@ -279,7 +279,7 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 }
 
 // A leader that runs an earlier release would ignore the request's vendor field, and create an access token for all vendors.
-func TestVendorBoundTokenIsNotRequestedFromAnOlderLeader(t *testing.T) {
+func TestCreatingAVendorScopedTokenIsRefusedIfTheLeaderIsTooOldToScopeIt(t *testing.T) {
 	leader, follower := startPair(t)
 	admin := leader.node.createToken(t, access.Token{Role: access.Admin})
 	before := leader.node.commands()

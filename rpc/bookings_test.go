@@ -17,7 +17,7 @@ func holdMesh(job, more string) string {
 	return fmt.Sprintf(`{"id":%q,"items":[{"feature":"mesh"}],"for_ms":"3600000"%s}`, job, more)
 }
 
-func TestABookingWaitsForTheSeatsOfAKilledJob(t *testing.T) {
+func TestBookingSeatsForAJobWaitsUntilAKilledJobsSeatsAreFreed(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/bookings/hold", holdMesh("killed", ""))
 	if got := a.post(t, "/v1/checkout", `{"feature":"mesh","booking":"killed"}`); got.status != 200 {
@@ -42,7 +42,7 @@ func TestABookingWaitsForTheSeatsOfAKilledJob(t *testing.T) {
 	}
 }
 
-func TestBookedCheckoutIsAttributedToTheJobsUserAndProject(t *testing.T) {
+func TestCheckoutOfSeatsBookedForAJobIsAttributedToTheJobsUserAndProject(t *testing.T) {
 	for _, version := range []uint32{lease.JobsVersion, lease.LatestLogVersion} {
 		t.Run(fmt.Sprint("log version ", version), func(t *testing.T) { testProgramsOfAJob(t, version) })
 	}
@@ -79,13 +79,13 @@ func testProgramsOfAJob(t *testing.T, version uint32) {
 }
 
 // Seats that are booked for the user ann are refused to a program that reports another user, even if the job belongs to ann.
-func TestBookingForOneUserRefusesACheckoutByAnother(t *testing.T) {
+func TestSeatsBookedForOneUserCannotBeCheckedOutByAnotherUser(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","user":"ann","job":{"user":"ann"}}`)
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","booking":"job","user":"bob"}`), http.StatusForbidden, lease.Forbidden)
 }
 
-func TestProofOfABookedSeatNamesTheUserInTheRequest(t *testing.T) {
+func TestSignedProofOfAJobsSeatNamesTheRequestingUserNotTheJobOwner(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","job":{"user":"ann"}}`)
 	nonce := proof.NewNonce()
@@ -107,7 +107,7 @@ func TestProofOfABookedSeatNamesTheUserInTheRequest(t *testing.T) {
 	}
 }
 
-func TestJobsPolicyRightsApplyOnlyToItsBookedFeatures(t *testing.T) {
+func TestJobOwnersPolicyPermissionsApplyOnlyToFeaturesBookedForTheJob(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	onlyAnn := lease.Rule{Kind: lease.RuleInclude, Feature: "mesh", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}}
 	applyTo(t, a.node, lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{onlyAnn}}})
@@ -116,7 +116,7 @@ func TestJobsPolicyRightsApplyOnlyToItsBookedFeatures(t *testing.T) {
 	wantRefusal(t, got, http.StatusForbidden, lease.NotIncluded)
 }
 
-func TestMirroredJobCountsOnceIfItsProgramReportsAnotherUser(t *testing.T) {
+func TestJobsSeatOnAThirdPartyServerCountsOnceEvenUnderAnotherUserName(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	claim := applyTo(t, a.node, lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "old", Process: "a", StaleAfter: time.Minute}).Claim
 	report := func(revision uint64, begun ...lease.ExternalCheckout) {

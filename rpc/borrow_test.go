@@ -128,7 +128,7 @@ func TestBorrowRefusalsHaveTheExpectedReasons(t *testing.T) {
 	}
 }
 
-func TestRevokedBorrowIsQuarantinedOrFreedWithAnAlarm(t *testing.T) {
+func TestRevokedBorrowedSeatStaysBlockedUnlessFreedEarlyWhichRaisesAnAlarm(t *testing.T) {
 	a := startBorrowAPI(t)
 	first, second := a.post(t, "/v1/borrow", borrowForAnHour), a.post(t, "/v1/borrow", borrowForAnHour)
 	got := a.post(t, "/v1/borrow/revoke", fmt.Sprintf(`{"lease_id":%q}`, first.str(t, "lease", "id")))
@@ -148,7 +148,7 @@ func TestRevokedBorrowIsQuarantinedOrFreedWithAnAlarm(t *testing.T) {
 	}
 }
 
-func TestRotatedKeySignsAndTheOldOneStaysPublished(t *testing.T) {
+func TestAfterRotationTheNewKeySignsBorrowTokensAndTheOldKeyStaysPublished(t *testing.T) {
 	a := startBorrowAPI(t)
 	old := a.post(t, "/v1/borrow", borrowForAnHour).str(t, "token")
 	got := a.post(t, "/v1/borrow/keys/rotate", `{}`)
@@ -171,7 +171,7 @@ func TestRotatedKeySignsAndTheOldOneStaysPublished(t *testing.T) {
 	}
 }
 
-func TestNoResponseRevealsThePrivateBorrowKey(t *testing.T) {
+func TestNoResponseRevealsThePrivateKeyThatSignsBorrowTokens(t *testing.T) {
 	a := startBorrowAPI(t)
 	a.post(t, "/v1/borrow", borrowForAnHour)
 	var seed [32]byte

@@ -54,7 +54,7 @@ func preview(ctx context.Context, c grpc.ClientConnInterface) error {
 	return err
 }
 
-func TestOnlyTheClientsBeyondTheConnectionLimitReconnect(t *testing.T) {
+func TestAtTheConnectionLimitOnlyTheExcessClientsMustReconnect(t *testing.T) {
 	const limit, resident, clients, rounds = 16, 14, 24, 3
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Connections = limit })
 	dialers := make([]countingDialer, clients)
@@ -174,7 +174,7 @@ func TestAnOrdinaryElectionDrainsNoConnection(t *testing.T) {
 
 // Behind a load balancer that routes only to the leader, an SDK of an earlier release keeps its connection to the former
 // leader.
-func TestAClientThatCannotFollowARedirectIsDrained(t *testing.T) {
+func TestFollowerDrainsTheConnectionOfAClientThatIgnoresRedirects(t *testing.T) {
 	node := newFakeNode(t)
 	node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "127.0.0.1:1"
 	a := startAPI(t, node, func(c *Config) { c.LeaderlessAfter = time.Millisecond })
@@ -183,7 +183,7 @@ func TestAClientThatCannotFollowARedirectIsDrained(t *testing.T) {
 	eventually(t, "the client reconnects", func() bool { return preview(t.Context(), c) != nil && dialer.dials.Load() > 1 })
 }
 
-func TestTheSDKKeepsOneConnection(t *testing.T) {
+func TestSDKReusesOneConnectionForItsCalls(t *testing.T) {
 	leader, follower := startPair(t)
 	c, err := sdk.New(sdk.Config{Addresses: []string{follower.addr, leader.addr}})
 	if err != nil {

@@ -40,7 +40,7 @@ func nextLogLine(t *testing.T, s grpc.ServerStreamingClient[pb.MonitorResponse])
 	return m.GetLine()
 }
 
-func TestMonitorStreamsRecentAndNewLines(t *testing.T) {
+func TestLogMonitorStreamsRecentAndNewLines(t *testing.T) {
 	log, logs, out := bufferedLog(hclog.Info)
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	for i := range 5 {
@@ -93,7 +93,7 @@ func TestMonitorStreamsRecentAndNewLines(t *testing.T) {
 
 // A log line can quote invalid UTF-8 from an untrusted client, or be truncated in the middle of a character. Neither may
 // break a reader's stream.
-func TestMonitorHandlesLinesWithInvalidUTF8(t *testing.T) {
+func TestLogMonitorHandlesLinesWithInvalidUTF8(t *testing.T) {
 	log, logs, _ := bufferedLog(hclog.Info)
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	log.Info("noise \xff\xfe here")
@@ -161,7 +161,7 @@ func TestSlowLogReaderIsDisconnectedAndToldHowManyLinesItMissed(t *testing.T) {
 	eventually(t, "the reader is unregistered", func() bool { return logs.Watchers() == 0 })
 }
 
-func TestCollectSendsProfilesAndRefusesInvalidRequests(t *testing.T) {
+func TestDiagnosticDataCollectionSendsProfilesAndRefusesInvalidRequests(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) {
 		c.Diagnosis.Settings = func() []diagnosis.Setting { return []diagnosis.Setting{{Key: "name", Value: "n1", Source: "default"}} }
 	})
@@ -203,7 +203,7 @@ func TestCollectSendsProfilesAndRefusesInvalidRequests(t *testing.T) {
 	}
 }
 
-func TestProfilesRequireTheOperatorOrAdminRole(t *testing.T) {
+func TestRuntimeProfilingRequiresTheOperatorOrAdminRole(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	node.createToken(t, access.Token{Role: access.Admin})
@@ -218,7 +218,7 @@ func TestProfilesRequireTheOperatorOrAdminRole(t *testing.T) {
 	}
 }
 
-func TestExamineProbesTheOtherNodesOfARealCluster(t *testing.T) {
+func TestNodeDiagnosisProbesConnectionsToTheOtherNodesOfARealCluster(t *testing.T) {
 	_, verifier, err := license.GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)

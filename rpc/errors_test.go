@@ -82,7 +82,7 @@ func TestEveryRefusalReasonMapsToItsHTTPStatusAndGRPCCode(t *testing.T) {
 	}
 }
 
-func TestClusterErrorsMapToDistinctOutcomes(t *testing.T) {
+func TestClusterErrorsMapToTheirGRPCCodeReasonAndRetryHint(t *testing.T) {
 	leader := func() (fsm.Epoch, bool) {
 		return fsm.Epoch{Index: 9, Node: "n2-00000002", APIAddress: "10.0.0.2:7800"}, true
 	}

@@ -7,7 +7,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestSlowCommitsDoNotLimitHeartbeatsAndCheckIns(t *testing.T) {
+func TestManyHeartbeatsAndCheckInsCanWaitForASlowCommitWithoutBeingRefused(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -38,7 +38,7 @@ func TestSlowCommitsDoNotLimitHeartbeatsAndCheckIns(t *testing.T) {
 	})
 }
 
-func TestMemberListForAnSDKClientComesFromLocalState(t *testing.T) {
+func TestFollowerListsClusterMembersForAnSDKClientWithoutAskingTheLeader(t *testing.T) {
 	leader, follower := startPair(t)
 	follower.node.set(func() {
 		p := &follower.node.peers[0]

@@ -19,7 +19,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestCurlIsForwardedWhereARedirectWouldFail(t *testing.T) {
+func TestFollowerForwardsCurlRequestsToTheLeaderIfARedirectWouldFail(t *testing.T) {
 	_, follower := startPair(t)
 	for name, change := range map[string]func(*http.Request){
 		"with an access token": func(r *http.Request) { r.Header.Set("Authorization", "Bearer anything") },
@@ -93,7 +93,7 @@ func clientBehindFirewall(t *testing.T, a *api) *sdk.Client {
 	return c
 }
 
-func TestAForwardedWaitDoesNotDelayShutdown(t *testing.T) {
+func TestForwardedCheckoutThatWaitsForASeatDoesNotDelayFollowerShutdown(t *testing.T) {
 	leader, follower := startPair(t)
 	leader.checkout(t, "mesh", "ann")
 	ctx := metadata.AppendToOutgoingContext(t.Context(), auth.ForwardKey, "1")

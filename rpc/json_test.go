@@ -113,7 +113,7 @@ func TestCurlSessionCanRenewVerifyAndCheckIn(t *testing.T) {
 	}
 }
 
-func TestWrongSecretIsForbidden(t *testing.T) {
+func TestWrongSessionSecretIsRefusedAsForbidden(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, _, _ := a.checkout(t, "cad", "ann")
 	for _, path := range []string{"/v1/renew", "/v1/checkin"} {
@@ -293,7 +293,7 @@ func TestLeaseListIsPaginated(t *testing.T) {
 	}
 }
 
-func TestKillSupportsDryRunAndRevokesOnlySelectedLeases(t *testing.T) {
+func TestKillRequestSupportsDryRunAndRevokesOnlySelectedLeases(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, got := a.checkout(t, "cad", "ann")
 	handle := dig(got.body, "leases", 0, "handle")
@@ -333,7 +333,7 @@ func TestKillSupportsDryRunAndRevokesOnlySelectedLeases(t *testing.T) {
 }
 
 // A handle is a number that identifies a seat. A shared seat becomes free only when all of its leases are revoked.
-func TestKillByHandleFreesASharedSeat(t *testing.T) {
+func TestRevokingASharedSeatByItsHandleRevokesAllOfItsLeases(t *testing.T) {
 	n := newFakeNode(t)
 	shared := lease.License{ID: "lic-3", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("signed"), Entitlements: []lease.Entitlement{{
 		Feature: "gaea", Version: "1", Count: 10, Serial: "g1", Profile: lease.DefaultProfile, Share: lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 4}}}}
@@ -368,7 +368,7 @@ func TestKillByHandleFreesASharedSeat(t *testing.T) {
 
 // A queue entry holds no seat that could be revoked. The entry's handle (its identifying number) must not select another
 // client's seat.
-func TestKillAndRevokeRefuseTheHandleOfAQueueEntry(t *testing.T) {
+func TestRequestsToRevokeASeatRefuseTheHandleOfAQueueEntry(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann")
 	a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob","queue_ms":60000}`)
@@ -383,7 +383,7 @@ func TestKillAndRevokeRefuseTheHandleOfAQueueEntry(t *testing.T) {
 	}
 }
 
-func TestPreviewDoesNotCheckOutSeats(t *testing.T) {
+func TestCheckoutPreviewTakesNoSeats(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	got := a.post(t, "/v1/preview", `{"items":[{"feature":"mesh"},{"feature":"nope"}]}`)
 	if got.body["granted"] != false || dig(got.body, "items", 0, "granted") != true ||

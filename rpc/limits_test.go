@@ -81,7 +81,7 @@ func TestOversizedBodiesAreRefused(t *testing.T) {
 	a.checkout(t, "cad", "ann")
 }
 
-func TestGarbageClosesThatConnectionOnly(t *testing.T) {
+func TestMalformedBytesCloseOnlyTheConnectionThatSentThem(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	_, _, _ = a.checkout(t, "cad", "ann")
 	random := make([]byte, 4096)
@@ -138,7 +138,7 @@ func TestConnectionLimitEvictsTheOldestUnusedConnection(t *testing.T) {
 	}
 }
 
-func TestIdleHTTP2ConnectionGetsSettingsWithoutARequest(t *testing.T) {
+func TestIdleHTTP2ConnectionGetsASettingsFrameWithoutARequest(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	c := dialTCP(t, a)
 	_, _ = io.WriteString(c, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")

@@ -24,7 +24,7 @@ func (a *api) callReport(ctx context.Context, handler func(context.Context) erro
 	return err
 }
 
-func TestReportGetsALongDeadlineAndHoldsNoConcurrencySlot(t *testing.T) {
+func TestUsageReportGetsALongDeadlineAndHoldsNoConcurrencySlot(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	err := a.callReport(t.Context(), func(ctx context.Context) error {
 		if deadline, _ := ctx.Deadline(); time.Until(deadline) < 10*time.Minute {
@@ -40,7 +40,7 @@ func TestReportGetsALongDeadlineAndHoldsNoConcurrencySlot(t *testing.T) {
 	}
 }
 
-func TestReportsInProgressAreLimited(t *testing.T) {
+func TestNumberOfConcurrentUsageReportsIsLimited(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	running := 0
 	var nested func(context.Context) error
@@ -59,7 +59,7 @@ func TestReportsInProgressAreLimited(t *testing.T) {
 	}
 }
 
-func TestAReportDoesNotDelayShutdown(t *testing.T) {
+func TestRunningUsageReportDoesNotDelayShutdown(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
@@ -73,7 +73,7 @@ func TestAReportDoesNotDelayShutdown(t *testing.T) {
 	}
 }
 
-func TestFailedReportIsReportedAsNotLeaderInsteadOfUnknown(t *testing.T) {
+func TestFailedUsageReportReturnsNotLeaderInsteadOfUnknownOutcome(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	err := a.callReport(t.Context(), func(context.Context) error { return errors.New("input/output error") })
 	if p := apierror.ProblemOf(status.Convert(err)); p.GetReason() != string(apierror.NotLeader) || !strings.Contains(p.GetMessage(), "input/output error") {

@@ -74,7 +74,7 @@ func TestMembershipCallsValidateInputAndReportFailures(t *testing.T) {
 
 // A failed membership change is reported as an invalid request only if the node definitely refused it. An unknown outcome and a
 // change that was not applied each have their own error reason.
-func TestMembershipChangeErrorsMapToDistinctOutcomes(t *testing.T) {
+func TestMembershipChangeErrorsDistinguishRefusedNotAppliedAndUnknownOutcome(t *testing.T) {
 	n := newFakeNode(t)
 	s := startAPI(t, n, nil)
 	n.set(func() {

@@ -35,7 +35,7 @@ func TestPricesAreSetListedAndRemoved(t *testing.T) {
 	wantRefusal(t, got, http.StatusBadRequest, lease.Invalid, "names the tenant")
 }
 
-func TestProductsAreSetListedAndRemoved(t *testing.T) {
+func TestPurchasedProductsCanBeSetListedAndRemoved(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	const suite = `{"vendor":"acme","name":"Design Suite","features":["cad"],"seats":5,"price":12.5,"renewal":"2027-03-31"}`
 	listed := func() string { return strings.ReplaceAll(a.get(t, "/v1/products").text, " ", "") }
@@ -66,7 +66,7 @@ func TestProductsAreSetListedAndRemoved(t *testing.T) {
 	}
 }
 
-func TestProductsNeedLogVersion6(t *testing.T) {
+func TestStoringPurchasedProductsRequiresRaftLogVersion6(t *testing.T) {
 	node := newFakeNode(t)
 	node.ReadStale(func(ledger *lease.Ledger) {
 		if err := ledger.SetLogVersion(5); err != nil {

@@ -67,7 +67,7 @@ func fileRequest(t *testing.T, signer, more string) string {
 	return `{"file":"` + base64.StdEncoding.EncodeToString(file) + `"` + more + `}`
 }
 
-func TestTrustedKeysAreRefusedBelowTheirLogVersion(t *testing.T) {
+func TestAddingATrustedKeyIsRefusedIfTheRaftLogVersionIsTooOld(t *testing.T) {
 	a, signer, key := startAPIWithVendorKey(t, lease.TrustVersion-1, false)
 	if got := a.post(t, "/v1/trusted-keys", keyRequest(key)); !strings.Contains(got.text, string(apierror.NotUpgraded)) || !strings.Contains(got.text, "needs log version 5") {
 		t.Error(got.text)

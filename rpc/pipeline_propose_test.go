@@ -14,7 +14,7 @@ import (
 
 // Checkouts on a Pipeline stream have the same concurrency limit as unary calls. Heartbeats and check-ins on the stream bypass
 // that limit.
-func TestPipelinedCheckoutsObeyTheTenantLimit(t *testing.T) {
+func TestPipelinedCheckoutsObeyTheTenantsConcurrencyLimit(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 3, 20*time.Millisecond })
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -65,7 +65,7 @@ func (a *api) waitUntilIdle(t *testing.T) {
 
 // A checkout that is queued for a concurrency slot continues as soon as a slot is free. The queued checkout does not block the
 // other calls on its stream.
-func TestPipelinedCheckoutsWaitInTheAdmissionQueue(t *testing.T) {
+func TestPipelinedCheckoutsQueueForAConcurrencySlot(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, testTimeout })
 	hold := make(chan struct{})
@@ -92,7 +92,7 @@ func (a *api) queuedRequests() int {
 
 // If a refused client retries immediately, its checkout is delayed until its Retry-After time. The other calls on the stream
 // are not delayed.
-func TestEarlyRetryOnAPipelineDelaysOnlyThatCheckout(t *testing.T) {
+func TestPipelinedCheckoutRetriedTooEarlyIsDelayedWithoutDelayingOtherCalls(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, time.Millisecond })
 	hold := make(chan struct{})
@@ -119,7 +119,7 @@ func TestEarlyRetryOnAPipelineDelaysOnlyThatCheckout(t *testing.T) {
 
 // Canceling a stream frees the concurrency slots and other resources of its calls, whether the calls are in flight, queued, or
 // delayed because they were retried too early.
-func TestCanceledPipelineReleasesItsConcurrencySlots(t *testing.T) {
+func TestCanceledPipelineStreamReleasesItsConcurrencySlots(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 2, testTimeout })
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -140,7 +140,7 @@ func TestCanceledPipelineReleasesItsConcurrencySlots(t *testing.T) {
 
 // If the node cannot accept all commands that arrive in one stream message, it refuses the checkouts and accepts the
 // heartbeats.
-func TestPipelineProposesHeartbeatsBeforeCheckouts(t *testing.T) {
+func TestPipelineStreamProposesHeartbeatsToRaftBeforeCheckouts(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -167,7 +167,7 @@ func TestPipelineProposesHeartbeatsBeforeCheckouts(t *testing.T) {
 
 // All streams share one limit on renewals in flight, and a stream waits when that limit is reached. If the stream is canceled
 // while it waits, the concurrency slots of its checkouts are freed.
-func TestPipelineWaitsForTheSharedRenewalLimit(t *testing.T) {
+func TestPipelineStreamWaitsAtTheNodeWideLimitOnRenewalsInFlight(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	if !a.streamedRenewals.TryAcquire(maxStreamedRenewals) {

@@ -130,7 +130,7 @@ func renewBatchRequest(t *testing.T, sessions ...[2]string) *pb.RenewBatchReques
 	return b
 }
 
-func TestPipelineRespondsToEveryCallAndSurvivesRefusals(t *testing.T) {
+func TestPipelineStreamRespondsToEveryCallAndStaysOpenAfterRefusals(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	id2, secret2, _ := a.checkout(t, "solver", "bob")
@@ -165,7 +165,7 @@ func TestPipelineRespondsToEveryCallAndSurvivesRefusals(t *testing.T) {
 	}
 }
 
-func TestPipelineReplaysACheckoutWithTheSameSequenceNumber(t *testing.T) {
+func TestPipelinedCheckoutWithARepeatedSequenceNumberGetsTheOriginalLease(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	p := a.openPipeline(t)
 	r := &pb.CheckoutRequest{Feature: "cad", SessionId: fmt.Sprintf("%032x", 7), SessionSecret: "s", Incarnation: 1, Seq: 1}
@@ -182,7 +182,7 @@ func TestPipelineReplaysACheckoutWithTheSameSequenceNumber(t *testing.T) {
 }
 
 // Calls that arrive together on a stream are proposed to Raft together, and at most pipeWindow calls are in flight at once.
-func TestPipelineLimitsCallsInFlightToItsWindow(t *testing.T) {
+func TestPipelineStreamLimitsTheNumberOfCallsInFlight(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -229,7 +229,7 @@ func TestPipelineLimitsCallsInFlightToItsWindow(t *testing.T) {
 	}
 }
 
-func TestPipelineRefusesEmptyAndOversizedMessages(t *testing.T) {
+func TestPipelineStreamRefusesEmptyAndOversizedMessages(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for _, n := range []int{0, pipeWindow + 1} {
 		p := a.openPipeline(t)
@@ -240,7 +240,7 @@ func TestPipelineRefusesEmptyAndOversizedMessages(t *testing.T) {
 	}
 }
 
-func TestPipelineOnANonLeaderClosesWithTheLeadersAddress(t *testing.T) {
+func TestPipelineStreamOnANonLeaderClosesWithTheLeadersAddress(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	a.pipelineTimes.tick = 50 * time.Millisecond
@@ -289,7 +289,7 @@ func TestPipelineOnANonLeaderClosesWithTheLeadersAddress(t *testing.T) {
 	leads(err)
 }
 
-func TestPipelineReportsAnUnknownOutcomeAndStaysOpen(t *testing.T) {
+func TestPipelineStreamReportsACallsUnknownOutcomeAndStaysOpen(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.RequestTimeout = 30 * time.Millisecond })
 	a.pipelineTimes.tick = 10 * time.Millisecond
@@ -313,7 +313,7 @@ func TestPipelineReportsAnUnknownOutcomeAndStaysOpen(t *testing.T) {
 	})
 }
 
-func TestPipelinesAreLimitedPerNodeAndPerConnection(t *testing.T) {
+func TestPipelineStreamsAreLimitedPerNodeAndPerConnection(t *testing.T) {
 	full := func(err error) {
 		t.Helper()
 		if p, _ := apierror.Details(status.Convert(err)); p.GetReason() != string(lease.Overloaded) || p.GetRetryAfterMs() == 0 {
@@ -348,7 +348,7 @@ func TestPipelinesAreLimitedPerNodeAndPerConnection(t *testing.T) {
 }
 
 // If a client sends calls but does not read the responses, the server closes the stream and reports an unknown outcome.
-func TestPipelineIsClosedIfItsResponsesAreNotRead(t *testing.T) {
+func TestPipelineStreamIsClosedIfItsResponsesAreNotRead(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.pipelineTimes.tick, a.pipelineTimes.unread = 5*time.Millisecond, 50*time.Millisecond
 	p := a.openPipeline(t)
@@ -373,7 +373,7 @@ func TestPipelineIsClosedIfItsResponsesAreNotRead(t *testing.T) {
 	}
 }
 
-func TestIdlePipelineClosesWithoutError(t *testing.T) {
+func TestIdlePipelineStreamClosesWithoutError(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.pipelineTimes.tick, a.pipelineTimes.idle = 5*time.Millisecond, time.Second
 	p := a.openPipeline(t)

@@ -123,7 +123,7 @@ func trustLoopback(c *Config) {
 	c.TrustedProxies, _ = listener.ParseProxies([]string{"127.0.0.1", "192.0.2.0/24"})
 }
 
-func TestAddressRulesSeeTheClientBehindATrustedProxy(t *testing.T) {
+func TestIPAddressRulesUseTheAddressOfTheClientBehindATrustedProxy(t *testing.T) {
 	trusting, other := startAPI(t, newFakeNode(t), trustLoopback), startAPI(t, newFakeNode(t), nil)
 	excludeNetwork(t, trusting)
 	excludeNetwork(t, other)
@@ -175,7 +175,7 @@ func TestPROXYProtocolIsAcceptedOnlyFromTrustedProxies(t *testing.T) {
 	}
 }
 
-func TestACallFromAnUnrecognizedNodeCannotBypassAnAddressRule(t *testing.T) {
+func TestCallForwardedByAnUnrecognizedNodeCannotBypassAnIPAddressRule(t *testing.T) {
 	leader, follower := startPair(t) // the leader does not know the follower's IP address
 	forwarded := func() httpResponse {
 		return follower.post(t, "/v1/checkout", `{"feature":"cad"}`, auth.ForwardKey, "1")

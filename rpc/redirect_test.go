@@ -221,7 +221,7 @@ func TestForwardedCallIsAttributedToTheOriginalCaller(t *testing.T) {
 	}
 }
 
-func TestForwardIsOneHopOnly(t *testing.T) {
+func TestForwardedRequestIsNotForwardedASecondTime(t *testing.T) {
 	first, second := startPair(t)
 	// Each of the two nodes believes that the other node is the leader.
 	first.node.set(func() {
@@ -243,7 +243,7 @@ func TestForwardIsOneHopOnly(t *testing.T) {
 	}
 }
 
-func TestForwardToADeadLeaderIsNotApplied(t *testing.T) {
+func TestRequestForwardedToADeadLeaderIsReportedAsNotApplied(t *testing.T) {
 	_, follower := startPair(t)
 	follower.node.set(func() { follower.node.epoch.APIAddress = "127.0.0.1:1" })
 	got := follower.post(t, "/v1/checkout", `{"feature":"cad"}`, "X-Seatkeeper-Forward", "1")
@@ -297,7 +297,7 @@ func TestStatusDoesNotWaitForANodeThatIsDown(t *testing.T) {
 	}
 }
 
-func TestTransferLeadershipChecksTheSuccessor(t *testing.T) {
+func TestLeadershipTransferValidatesTheTargetNode(t *testing.T) {
 	leader, follower := startPair(t)
 	post := func(body string) httpResponse { return leader.post(t, "/v1/operator/transfer-leader", body) }
 	wantRefusal(t, post(`{"to":"n9"}`), 400, lease.Invalid, "n9")

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestARefusalNamesItsRule(t *testing.T) {
+func TestRefusalNamesThePolicyRuleThatCausedIt(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	applyTo(t, a.node, lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant,
 		Rules: []lease.Rule{{Kind: lease.RuleExclude, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "eve"}}}}})
@@ -25,7 +25,7 @@ func TestARefusalNamesItsRule(t *testing.T) {
 	}
 }
 
-func TestRefusalDetailDistinguishesCausesOfNoSeats(t *testing.T) {
+func TestNoSeatsRefusalHasADetailThatIdentifiesItsCause(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	want := func(got httpResponse, reason lease.Reason, detail any) {
 		t.Helper()
@@ -47,7 +47,7 @@ func TestRefusalDetailDistinguishesCausesOfNoSeats(t *testing.T) {
 	want(a.post(t, "/v1/checkout", `{"feature":"fem","user":"bob"}`), lease.NoSeats, "stale_mirror")
 }
 
-func TestRefusalDetailNamesABorrowedSeatOrAFence(t *testing.T) {
+func TestRefusalDetailNamesABorrowedSeatOrTheCheckoutPauseAfterARestore(t *testing.T) {
 	a := startBorrowAPI(t)
 	want := func(got httpResponse, reason lease.Reason, detail string) {
 		t.Helper()
@@ -67,7 +67,7 @@ func TestRefusalDetailNamesABorrowedSeatOrAFence(t *testing.T) {
 
 // Google's load balancer reuses an idle connection for 600 seconds, and requires its backend to keep the connection open for
 // longer than that.
-func TestIdleConnectionsOutlastThoseOfALoadBalancer(t *testing.T) {
+func TestIdleConnectionTimeoutIsLongerThanThatOfALoadBalancer(t *testing.T) {
 	if idle := startAPI(t, newFakeNode(t), nil).http.IdleTimeout; idle <= 600*time.Second {
 		t.Errorf("idle connections are closed after %v", idle)
 	}

@@ -142,7 +142,7 @@ func TestSDKAndFollowerAgreeOnWhichRequestsToRetry(t *testing.T) {
 	}
 }
 
-func TestTheSDKDoesNotRepeatAnUnknownMethod(t *testing.T) {
+func TestSDKDoesNotRetryAMethodThatItDoesNotKnow(t *testing.T) {
 	leader := startStubLeader(t, errResponseLost)
 	err := leader.client(t).Invoke(t.Context(), "/seatkeeper.v1.Seats/Future", &emptypb.Empty{}, &emptypb.Empty{})
 	if attempts := leader.attempts.Load(); attempts != 1 || sdk.ReasonOf(err) != sdk.UnknownOutcome {
@@ -150,7 +150,7 @@ func TestTheSDKDoesNotRepeatAnUnknownMethod(t *testing.T) {
 	}
 }
 
-func TestAFailedReadNeverHasAnUnknownOutcome(t *testing.T) {
+func TestFailedReadRequestIsNeverReportedAsAnUnknownOutcome(t *testing.T) {
 	for _, request := range []proto.Message{
 		&pb.LeasesRequest{}, &pb.VerifyRequest{}, &pb.BorrowKeysRequest{}, &pb.ExamineRequest{}, &pb.ClockRequest{},
 		&pb.SignInOptionsRequest{}, &pb.SignInStartRequest{}, &pb.GossipKeysRequest{},
@@ -180,7 +180,7 @@ func TestAFailedReadNeverHasAnUnknownOutcome(t *testing.T) {
 	})
 }
 
-func TestRefusedRetryKeepsTheFirstAttemptsOutcomeUnknown(t *testing.T) {
+func TestOutcomeStaysUnknownIfAResponseIsLostAndTheRetryIsRefused(t *testing.T) {
 	refusal := status.Error(codes.InvalidArgument, "refused")
 	for _, c := range []struct {
 		request proto.Message

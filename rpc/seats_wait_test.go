@@ -21,7 +21,7 @@ var waitRetryInterval = lease.DefaultProfile.Lifespan / lease.HeartbeatFraction
 
 func hasWaiters(a *api) bool { return a.waiters.count() > 0 }
 
-func TestWaitGetsTheSeatWhenItIsReleased(t *testing.T) {
+func TestWaitingCheckoutGetsASeatWhenOneIsReleased(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
 	client := pb.NewSeatsClient(a.dial(t))
@@ -58,7 +58,7 @@ func TestWaitGetsTheSeatWhenItIsReleased(t *testing.T) {
 	}
 }
 
-func TestWaitDoesNotMissASeatFreedRightAfterTheRefusal(t *testing.T) {
+func TestWaitingCheckoutDoesNotMissASeatFreedRightAfterItWasRefused(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
@@ -74,7 +74,7 @@ func TestWaitDoesNotMissASeatFreedRightAfterTheRefusal(t *testing.T) {
 	}
 }
 
-func TestWaitTimesOutWithNoSeats(t *testing.T) {
+func TestWaitingCheckoutIsRefusedWithNoSeatsWhenItTimesOut(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann")
 	start := time.Now()
@@ -90,7 +90,7 @@ func TestWaitTimesOutWithNoSeats(t *testing.T) {
 
 // A waiting checkout keeps its sequence number however often the server retries it. The refusals while it waits are temporary,
 // so it can still be granted. The sequence number is refused permanently only when the wait times out.
-func TestWaitKeepsItsSequenceNumberUntilTheResultIsFinal(t *testing.T) {
+func TestWaitingCheckoutKeepsItsSequenceNumberUntilGrantedOrTimedOut(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
@@ -127,7 +127,7 @@ func TestNumberOfWaitingRequestsIsLimited(t *testing.T) {
 	eventually(t, "the canceled request no longer counts as waiting", func() bool { return !hasWaiters(a) })
 }
 
-func TestOneTenantCannotUseAllWaitingSlots(t *testing.T) {
+func TestOneTenantCannotUseUpTheLimitOnWaitingCheckouts(t *testing.T) {
 	w := newTenantLimit(8)
 	for i := range 7 {
 		if got := w.enter("greedy"); got != (i < 6) {
@@ -147,7 +147,7 @@ func TestOneTenantCannotUseAllWaitingSlots(t *testing.T) {
 
 // If an access token is revoked while its checkout waits for a seat, the checkout fails. A seat that was granted in the
 // meantime is released.
-func TestWaitFailsIfItsTokenIsRevoked(t *testing.T) {
+func TestWaitingCheckoutFailsIfItsAccessTokenIsRevoked(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	admin, user := node.createToken(t, access.Token{Role: access.Admin}), node.createToken(t, access.Token{Role: access.Client})
@@ -172,7 +172,7 @@ func TestWaitFailsIfItsTokenIsRevoked(t *testing.T) {
 // A session that waits for a seat has a queue entry, whatever the result of its last checkout attempt. If a node that shuts
 // down told the client only that nothing was applied, the client would abandon the entry, and the next free seat would be held
 // for a client that never collects it.
-func TestShutdownEndsWaitsAndReportsRemainingQueueEntries(t *testing.T) {
+func TestShutdownEndsWaitingCheckoutsAndReportsRemainingQueueEntries(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		session string
@@ -213,7 +213,7 @@ func TestShutdownEndsWaitsAndReportsRemainingQueueEntries(t *testing.T) {
 	}
 }
 
-func TestQueuedResponseHasThePositionAndTheSession(t *testing.T) {
+func TestResponseToAQueuedCheckoutHasItsQueuePositionAndSession(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
 	first := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob","queue_ms":60000}`)
@@ -261,7 +261,7 @@ func TestDisconnectedCallerWithoutASessionLosesItsQueueEntry(t *testing.T) {
 	})
 }
 
-func TestBookingsCanBeCreatedUsedAndCanceledOverHTTP(t *testing.T) {
+func TestSeatBookingsForJobsCanBeCreatedUsedAndCanceledOverHTTP(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	const job = `{"id":"job-7","feature":"cad","count":9,"for_ms":"60000","user":"ann"}`
 	made := a.post(t, "/v1/bookings", job)
@@ -290,7 +290,7 @@ func TestBookingsCanBeCreatedUsedAndCanceledOverHTTP(t *testing.T) {
 }
 
 // Schedulers have thousands of jobs, and job IDs can contain any characters.
-func TestBookingAndQueueListsArePaginated(t *testing.T) {
+func TestListsOfJobBookingsAndQueueEntriesArePaginated(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for _, job := range []string{"a/b", "c d", "é"} {
 		if got := a.post(t, "/v1/bookings", fmt.Sprintf(`{"id":%q,"feature":"cad","for_ms":"60000"}`, job)); got.status != 200 {
@@ -331,7 +331,7 @@ func TestBookingAndQueueListsArePaginated(t *testing.T) {
 	}
 }
 
-func TestPartialCheckoutGrantsAvailableItemsAndListsTheRest(t *testing.T) {
+func TestPartialCheckoutGrantsAvailableFeaturesAndListsTheRefusedOnes(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	got := a.post(t, "/v1/checkout", `{"items":[{"feature":"cad"},{"feature":"old"},{"feature":"mesh","count":2}],"partial":true}`)
 	if got.status != 200 || dig(got.body, "leases", 1) != nil || got.str(t, "refused", 0, "reason") != "license_expired" || got.str(t, "refused", 1, "reason") != "too_many_requested" {

@@ -105,7 +105,7 @@ func TestBackupCanBeDownloadedAndRestored(t *testing.T) {
 	}
 }
 
-func TestCorruptUploadGetsAFinalRefusal(t *testing.T) {
+func TestCorruptBackupUploadIsRefusedAsNotRetryable(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	file, err := download(t, a)
 	if err != nil {
@@ -122,7 +122,7 @@ func TestCorruptUploadGetsAFinalRefusal(t *testing.T) {
 	}
 }
 
-func TestRestoreErrorsMapToDistinctOutcomes(t *testing.T) {
+func TestDifferentRestoreFailuresMapToDifferentAPIErrors(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	for _, c := range []struct {
@@ -142,7 +142,7 @@ func TestRestoreErrorsMapToDistinctOutcomes(t *testing.T) {
 	}
 }
 
-func TestFollowerRedirectsBackupsToTheLeader(t *testing.T) {
+func TestFollowerRedirectsBackupRequestsToTheLeader(t *testing.T) {
 	node := newFakeNode(t)
 	node.leading, node.epoch = false, fsm.Epoch{Index: 3, Term: 2, Node: "n2-00000002", APIAddress: "n2:7800"}
 	a := startAPI(t, node, nil)

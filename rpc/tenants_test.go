@@ -32,7 +32,7 @@ func installTenantLicense(t *testing.T, n *fakeNode, tenant string) {
 
 // A tenant gets its own share of the request capacity (an admission bucket) if it has a license or an access token. All other
 // tenant names share one bucket for unknown tenants.
-func TestOnlyKnownTenantsGetTheirOwnAdmissionBucket(t *testing.T) {
+func TestOnlyKnownTenantsGetTheirOwnShareOfRequestCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode(t)
 		registry := prometheus.NewRegistry()

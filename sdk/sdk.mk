@@ -108,7 +108,7 @@ sdk-test: build sdk ## install each SDK package and run the conformance suite ag
 	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -vet=off -count=1 -timeout 20m -parallel 4 $(SDK_TEST_FLAGS) . -platforms '$(CLIENT_PLATFORMS)'
 
 sdk-test-installs: build sdk-python ## install the Python and Node SDKs from the last git commit, and build a program with PyInstaller (Linux)
-	@cd sdk/conformance && go test -count=1 -timeout 30m -run 'TestInstalls|TestVendorGuide' -v . -repository 'file://$(CURDIR)'
+	@cd sdk/conformance && go test -count=1 -timeout 30m -run 'TestSDKInstallsWithPipNpmAndPyInstaller|TestExampleProgramsOfTheVendorGuideBuildAndRun' -v . -repository 'file://$(CURDIR)'
 
 # Aliases for the former target names.
 .PHONY: clients clients-c clients-python clients-node clients-java clients-dotnet clients-lint clients-test

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestArrivalsDoNotWaitForResponses(t *testing.T) {
+func TestScheduledRequestsStartWithoutWaitingForEarlierResponses(t *testing.T) {
 	const calls = 50
 	step := Step{Rate: 1000, Duration: calls * time.Millisecond}
 	tally := NewTally()

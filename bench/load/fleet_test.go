@@ -84,7 +84,7 @@ func twoProcesses(t *testing.T, s scripted) *Fleet {
 	return f
 }
 
-func TestFleetAccountsForEveryProgram(t *testing.T) {
+func TestLoadGeneratorCountsEverySimulatedClientAsSuccessOrFailure(t *testing.T) {
 	f := twoProcesses(t, scripted{"renews", "renews", "renews", "refused", "silent", "lost", "expired"})
 	for _, step := range []struct {
 		name   string
@@ -106,14 +106,14 @@ func TestFleetAccountsForEveryProgram(t *testing.T) {
 	}
 }
 
-func TestFleetReportsWhyALoadProcessExited(t *testing.T) {
+func TestLoadGeneratorReportsWhyAChildProcessExited(t *testing.T) {
 	_, err := twoProcesses(t, nil).Storm("", 1, "", time.Second)
 	if err == nil || !strings.Contains(err.Error(), "does not support a connection storm") {
 		t.Errorf("got %v, want the message of the load process", err)
 	}
 }
 
-func TestCostPerProgramIsTheDifferenceFromIdle(t *testing.T) {
+func TestServerCPUAndMemoryPerClientExcludeIdleUsage(t *testing.T) {
 	idle := Interval{nodes: []nodeUse{{0.25, 50e6, 5}, {0.25, 60e6, 5}}, kernel: kernelUse{100e6, 10}}
 	busy := Interval{nodes: []nodeUse{{0.5, 60e6, 5}, {0.75, 90e6, 1005}}, kernel: kernelUse{108e6, 2010}}
 	r := &Report{}

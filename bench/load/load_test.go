@@ -106,7 +106,7 @@ func TestRefusalsAreCountedSeparatelyAndPauseTheClient(t *testing.T) {
 	}
 }
 
-func TestFatalErrorStopsTheStep(t *testing.T) {
+func TestFatalErrorStopsTheLoadRun(t *testing.T) {
 	_, closed, err := runStep(t, Step{Name: "x", Clients: 3, Duration: time.Hour}, func(ctx context.Context, m *Meter) error {
 		time.Sleep(time.Second)
 		return Fatal(errors.New("the disk is gone"))
@@ -116,7 +116,7 @@ func TestFatalErrorStopsTheStep(t *testing.T) {
 	}
 }
 
-func TestCancellationStopsTheStepWithAnError(t *testing.T) {
+func TestCancellationStopsTheLoadRunWithAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -143,7 +143,7 @@ func TestRunFailsIfAWorkerCannotBeCreated(t *testing.T) {
 	}
 }
 
-func TestInvalidStepsAreRejected(t *testing.T) {
+func TestInvalidLoadSettingsAreRejected(t *testing.T) {
 	for name, s := range map[string]Step{
 		"no clients":       {Duration: time.Second},
 		"too many clients": {Clients: MaxClients + 1, Duration: time.Second},
@@ -157,7 +157,7 @@ func TestInvalidStepsAreRejected(t *testing.T) {
 	}
 }
 
-func TestMeterReportsPartsAsRowsAndCountsUnits(t *testing.T) {
+func TestMeterTimesEachPhaseOfAnOperationAndCountsItsUnitsOfWork(t *testing.T) {
 	rows, _, err := runStep(t, Step{Name: "cycle", Clients: 1, Duration: 10 * time.Second}, func(_ context.Context, m *Meter) error {
 		began := m.Start()
 		time.Sleep(400 * time.Millisecond)
@@ -205,7 +205,7 @@ func TestReportJSONFieldNamesAreStable(t *testing.T) {
 	}
 }
 
-func TestReportOmitsARatioToAnEmptyRow(t *testing.T) {
+func TestReportOmitsInfiniteAndUndefinedRatios(t *testing.T) {
 	var empty Row
 	r := &Report{}
 	r.Add("infinite", 5/empty.Latency.P50, "")

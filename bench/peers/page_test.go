@@ -36,7 +36,7 @@ func round(ours, etcdEach, etcdOnce float64) map[string]*load.Report {
 	return got
 }
 
-func TestRatiosAreComputedWithinEachRound(t *testing.T) {
+func TestSpeedRatiosToEtcdAreComputedWithinEachBenchmarkRound(t *testing.T) {
 	// The machine is twice as fast in the second round, and the faster variant of etcd differs between the rounds. Seatkeeper is
 	// 5 times as fast as the faster variant in the first round, and 4 times as fast in the second.
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200), round(2000, 500, 400)}}
@@ -56,7 +56,7 @@ func TestRatiosAreComputedWithinEachRound(t *testing.T) {
 	}
 }
 
-func TestPageReportsWhereSeatkeeperIsSlower(t *testing.T) {
+func TestBenchmarkPageReportsWhereSeatkeeperIsSlowerThanOtherSystems(t *testing.T) {
 	text := string(page(saved{"throughput": {Rounds: []map[string]*load.Report{round(100, 100, 200)}}}, "", "bench"))
 	for line, want := range map[string]bool{
 		"unary, 64 clients: slower than etcd":                       true,
@@ -69,7 +69,7 @@ func TestPageReportsWhereSeatkeeperIsSlower(t *testing.T) {
 	}
 }
 
-func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
+func TestBenchmarkPageAndPlotsAreGeneratedFromSavedResults(t *testing.T) {
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200)}, Commands: []string{"seatkeeper bench cycle"}, Single: map[string][]*load.Report{
 		"surge": {surgeReport(1, 0), surgeReport(9, 2), surgeReport(2, 0)},
 	}}
@@ -126,7 +126,7 @@ func fleetReport(starts, bytes, micros float64) *load.Report {
 	return r
 }
 
-func TestFleetSectionComparesWithEtcd(t *testing.T) {
+func TestBenchmarkPageComparesCostPerClientWithEtcd(t *testing.T) {
 	r := &results{Rounds: []map[string]*load.Report{{runFleet: fleetReport(900, 30_000, 8), runEtcdFleet: fleetReport(600, 60_000, 4)}}}
 	text := string(page(saved{"fleet": r}, "", "bench"))
 	for _, want := range []string{
@@ -141,7 +141,7 @@ func TestFleetSectionComparesWithEtcd(t *testing.T) {
 	}
 }
 
-func TestSizingSaysWhichRowsAreExtrapolated(t *testing.T) {
+func TestHardwareSizingTableSaysWhichRowsAreExtrapolated(t *testing.T) {
 	site := &load.Report{Settings: map[string]string{"rate": fullPlan.siteRate}}
 	site.Add(coresOfRow+rowSite, 0.35, "cores")
 	for rate := range strings.SplitSeq(fullPlan.siteSteps, ",") {
@@ -168,7 +168,7 @@ func TestSizingSaysWhichRowsAreExtrapolated(t *testing.T) {
 	}
 }
 
-func TestAFailedSectionDoesNotLoseTheOthers(t *testing.T) {
+func TestFailedBenchmarkDoesNotDiscardResultsOfOtherBenchmarks(t *testing.T) {
 	dir := t.TempDir()
 	binary, out := filepath.Join(dir, "seatkeeper"), filepath.Join(dir, "page.md")
 	script := `#!/bin/sh
@@ -185,7 +185,7 @@ echo '{"schema": "` + load.Schema + `", "settings": {"leases": "77"}}'
 	}
 }
 
-func TestSectionsThatWereNotMeasuredKeepTheirText(t *testing.T) {
+func TestPageSectionsKeepTheirTextIfTheirBenchmarkWasNotRerun(t *testing.T) {
 	throughput := func(rate float64) *results {
 		return &results{Rounds: []map[string]*load.Report{round(rate, 100, 200)}}
 	}
@@ -198,7 +198,7 @@ func TestSectionsThatWereNotMeasuredKeepTheirText(t *testing.T) {
 	}
 }
 
-func TestTextOutsideTheSectionsIsKept(t *testing.T) {
+func TestBenchmarkPageKeepsTextOutsideItsGeneratedSections(t *testing.T) {
 	const head, tail = "# Title\n\nAn introduction.\n\n<!-- section failover -->\n", "<!-- end of section failover -->\n\n## Another figure\n"
 	got := string(page(saved{"failover": {}}, head+"an outdated figure\n"+tail, "bench"))
 	if !strings.HasPrefix(got, head+"\n## Failover\n") || !strings.HasSuffix(got, tail) || strings.Contains(got, "outdated") {
@@ -208,7 +208,7 @@ func TestTextOutsideTheSectionsIsKept(t *testing.T) {
 
 // The page generator finds each section of the manual's benchmark page by a pair of HTML comments. If these markers were missing,
 // the generator would append the section to the page a second time.
-func TestTheManualHasTheMarkersOfEverySection(t *testing.T) {
+func TestBenchmarkPageHasStartAndEndMarkersForEveryGeneratedSection(t *testing.T) {
 	text, err := os.ReadFile("../../docs/reference/benchmarks.md")
 	if err != nil {
 		t.Fatal(err)

@@ -99,7 +99,7 @@ func (n *node) wantRequests(want string) {
 	}
 }
 
-func TestBookingStaysOneRecordAcrossMidnightAndShrinking(t *testing.T) {
+func TestJobBookingStaysOneRecordAcrossMidnightAndSeatReductions(t *testing.T) {
 	f := newBookingNode(t, monday.Add(22*time.Hour))
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
@@ -122,7 +122,7 @@ func TestBookingStaysOneRecordAcrossMidnightAndShrinking(t *testing.T) {
 	}
 }
 
-func TestABookingBeginsWhenItsWaitEnds(t *testing.T) {
+func TestJobBookingIsRecordedAsStartingWhenItLeavesTheQueue(t *testing.T) {
 	f := newBookingNode(t, monday)
 	f.apply(booking("first", "cad", 10))
 	second := booking("second", "cad", 3)
@@ -141,7 +141,7 @@ func TestABookingBeginsWhenItsWaitEnds(t *testing.T) {
 	}
 }
 
-func TestSeatsExceedingOrOutlivingABookingAreCountedOnce(t *testing.T) {
+func TestCheckoutsThatExceedOrOutliveAJobBookingAreCountedOnce(t *testing.T) {
 	f := newBookingNode(t, monday.Add(21*time.Hour))
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
@@ -159,7 +159,7 @@ func TestSeatsExceedingOrOutlivingABookingAreCountedOnce(t *testing.T) {
 	}
 }
 
-func TestBookedLicenseTokensCountOnce(t *testing.T) {
+func TestLicenseTokensBookedForAJobAreCountedOnceInUsageTotals(t *testing.T) {
 	f := newBookingNode(t, monday)
 	f.apply(booking("seats", "cfd", 2))
 	f.apply(booking("tokens", "units", 50))
@@ -174,7 +174,7 @@ func TestBookedLicenseTokensCountOnce(t *testing.T) {
 	f.wantTotals(hv1.Part_PART_FEATURE, "cfd 2 4 9, units 2 90 240")
 }
 
-func TestBookingWithoutAJobIsAttributedToItsCheckout(t *testing.T) {
+func TestJobBookingWithoutAnOwnerIsAttributedToTheProjectThatChecksOut(t *testing.T) {
 	f := newBookingNode(t, monday)
 	anonymous := booking("job", "cad", 2)
 	anonymous.Job = lease.Job{}
@@ -185,7 +185,7 @@ func TestBookingWithoutAJobIsAttributedToItsCheckout(t *testing.T) {
 	f.wantTotals(hv1.Part_PART_PROJECT, "cad 1 2 2, cad bridge 0 2 6")
 }
 
-func TestBookingShrunkAndCanceledInOneEntryIsRecordedAsEnded(t *testing.T) {
+func TestJobBookingShrunkAndCanceledInOneLogEntryIsRecordedAsEnded(t *testing.T) {
 	ledger := lease.NewLedger()
 	view := func() history.View { return history.View{Cluster: "c", Index: 3, Ledger: ledger.Freeze()} }
 	n := &node{Store: history.Open(history.Config{Dir: t.TempDir(), View: view, Wall: func() time.Time { return monday }}), t: t}
@@ -210,7 +210,7 @@ func TestBookingShrunkAndCanceledInOneEntryIsRecordedAsEnded(t *testing.T) {
 	n.wantRequests("4 cad for 2")
 }
 
-func TestBookingLiveDuringABackupIsCountedOnceAfterRestore(t *testing.T) {
+func TestJobBookingActiveDuringABackupIsCountedOnceAfterRestore(t *testing.T) {
 	f := newBookingNode(t, monday)
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
@@ -227,7 +227,7 @@ func TestBookingLiveDuringABackupIsCountedOnceAfterRestore(t *testing.T) {
 	restored.wantRequests("4 cad for 3")
 }
 
-func TestBookingTotalsAreCorrectAfterTheClocksAreSetBack(t *testing.T) {
+func TestUsageTotalsOfJobBookingsAreCorrectAfterClocksAreSetBack(t *testing.T) {
 	f := newBookingNode(t, monday.Add(20*time.Hour))
 	f.site.Outage(clockError)
 	f.apply(booking("job", "cad", 4))
@@ -244,7 +244,7 @@ func TestBookingTotalsAreCorrectAfterTheClocksAreSetBack(t *testing.T) {
 	f.wantRequests("1 cad for 1, 1 cad for 2, 4 cad for 7")
 }
 
-func TestADebugLogReplacesTheBookingsOfAMirroredPool(t *testing.T) {
+func TestThirdPartyServersDebugLogOverridesJobBookingsInUsageTotals(t *testing.T) {
 	f := newBookingNode(t, monday)
 	claim := f.apply(lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "old", Process: "p", StaleAfter: 12 * time.Hour}).Claim
 	f.apply(lease.UpdateMirror{Tenant: lease.DefaultTenant, Name: "old", Claim: claim, Complete: true, Pools: []lease.ExternalChange{{

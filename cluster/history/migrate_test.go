@@ -166,7 +166,7 @@ func TestInterruptedMigrationResumesAndLosesNoRecords(t *testing.T) {
 
 // A lease spans several days and ends in a period that is missing from one node's history files. When that node fetches the
 // missing period from a peer, the usage totals of the lease's earlier days are repaired too.
-func TestFetchingAMigratedGapRepairsTheDaysBeforeIt(t *testing.T) {
+func TestFillingAGapInMigratedHistoryRepairsTheTotalsOfEarlierDays(t *testing.T) {
 	const h = time.Hour
 	whole, gapped := newOldHistory(t), newOldHistory(t)
 	for _, o := range []*oldHistory{whole, gapped} {

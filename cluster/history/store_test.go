@@ -126,7 +126,7 @@ func (n *node) contents() contents {
 	return c
 }
 
-func TestRangesMatchANaiveSetOfDates(t *testing.T) {
+func TestDateRangeOperationsAgreeWithANaiveModel(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	pick := func() history.Range {
 		return history.Dates(lease.Date(1+random.IntN(40)), lease.Date(1+random.IntN(40)))
@@ -205,7 +205,7 @@ func TestFloodOfDenialsDoesNotEvictUsageRecords(t *testing.T) {
 	}
 }
 
-func TestHistoryShrinksOnLowDiskSpaceAndRefetchesLater(t *testing.T) {
+func TestHistoryDropsRecordsOnLowDiskSpaceAndLaterFetchesThemFromAPeer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the history must grow beyond the 16 MiB that it always keeps")
 	}

@@ -38,7 +38,7 @@ func auditEntry(index int, what string) string {
 	return fmt.Sprintf(`{"index":"%d","hash":"%s","commands":[]}`, index, what)
 }
 
-func TestAuditLogIsChainedAcrossRuns(t *testing.T) {
+func TestAuditLogHashChainContinuesAcrossRestarts(t *testing.T) {
 	text := writeAuditRuns(t, []string{auditEntry(1, "aa"), auditEntry(2, "bb")}, []string{auditEntry(2, "bb"), auditEntry(3, "cc")})
 	r, err := VerifyAudit(strings.NewReader(text), nil)
 	if err != nil || r.Lines != 6 || r.Entries != 3 || r.First != 1 || r.Last != 3 || r.Hash != "cc" {
@@ -115,7 +115,7 @@ func TestAuditLogStaysVerifiableAfterAFullDisk(t *testing.T) {
 	}
 }
 
-func TestCutChainSplitsOffOnlyAValidChainHash(t *testing.T) {
+func TestOnlyAWellFormedHashIsSplitOffAnAuditLine(t *testing.T) {
 	var c chain
 	line := []byte(`{"a":"x\"}","chain":"not this one"}`)
 	object, got, ok := cutChain(c.appendChained(nil, line))

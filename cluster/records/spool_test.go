@@ -15,7 +15,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestSpoolBuffersItemsUntilItsDelayOrAFlush(t *testing.T) {
+func TestBackgroundWriterBuffersItemsUntilATimeoutOrAFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var writes []string
 		began := time.Now()
@@ -32,7 +32,7 @@ func TestSpoolBuffersItemsUntilItsDelayOrAFlush(t *testing.T) {
 	})
 }
 
-func TestSpoolOnAHungDiskCountsDroppedItemsAndNeverBlocks(t *testing.T) {
+func TestBackgroundWriterOnAHungDiskCountsDroppedItemsAndNeverBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := make(chan batch[int], 1)
 		disk <- batch[int]{} // the next write hangs

@@ -149,7 +149,7 @@ func TestMonitorChecksEachCommandOfAnEntrySeparately(t *testing.T) {
 
 // No correct state machine lets a checkout jump the queue, so the test itself builds the states before and after such a grant and
 // passes them to the invariant monitor.
-func TestMonitorReportsQueueJumpingUnlessSeatsAreBorrowed(t *testing.T) {
+func TestMonitorReportsQueueJumpingUnlessTheWaiterNeedsBorrowedSeats(t *testing.T) {
 	for state, overtakes := range map[lease.State]bool{lease.Active: true, lease.Borrowed: false} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(Config{Seed: 1, Ruled: true})

@@ -22,7 +22,7 @@ func revertConfig(seed uint64) Config {
 	return cfg
 }
 
-func TestRevertedNodesLoseNoCommittedEntries(t *testing.T) {
+func TestRevertingNodesToOldDataLosesNoCommittedEntries(t *testing.T) {
 	injected := 0
 	for i := range uint64(*reverts) {
 		r := simulate(t, revertConfig(*first+i))
@@ -36,7 +36,7 @@ func TestRevertedNodesLoseNoCommittedEntries(t *testing.T) {
 	}
 }
 
-func TestRevertedNodesLoseEntriesWithoutTheGuard(t *testing.T) {
+func TestRevertingNodesToOldDataLosesEntriesIfRevertDetectionIsDisabled(t *testing.T) {
 	lost, runs := 0, 0
 	for ; runs < *reverts || lost == 0 && runs < 20; runs++ {
 		cfg := revertConfig(*first + uint64(runs))
@@ -50,7 +50,7 @@ func TestRevertedNodesLoseEntriesWithoutTheGuard(t *testing.T) {
 	}
 }
 
-func TestQuorumKeepsServingWhenForkedNodesReturn(t *testing.T) {
+func TestQuorumKeepsServingWhenNodesWithDivergentEntriesReturn(t *testing.T) {
 	for i := range uint64(8 * *reverts) {
 		f := Fork{ReturningHasHigherTerm: i&1 != 0, Running: i&2 != 0, Compacted: i&4 != 0, LostLease: i&8 != 0}
 		synctest.Test(t, func(t *testing.T) {

@@ -107,7 +107,7 @@ func TestDataDirectoryIsPrivateLockedAndKeepsItsID(t *testing.T) {
 	s.Close()
 }
 
-func TestEmptySpentFileInvalidatesTheDirectory(t *testing.T) {
+func TestInvalidationMarkerFileInvalidatesTheDataDirectoryEvenIfEmpty(t *testing.T) {
 	dir := t.TempDir()
 	checkSpent := func(want bool) {
 		t.Helper()

@@ -273,7 +273,7 @@ func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 	}
 }
 
-func TestAppendBypassesTheJournalOnlyIfLargerThanOneHalf(t *testing.T) {
+func TestAppendBypassesTheJournalOnlyIfLargerThanHalfTheJournalFile(t *testing.T) {
 	const half = 128 << 10
 	w := &journalHarness{t: t, rnd: rand.New(rand.NewPCG(1, 0)), want: map[uint64]string{}}
 	w.open(&crashState{file: newFakeFile(make([]byte, 2*half)), bolt: map[uint64]*raft.Log{}})
@@ -331,7 +331,7 @@ func (b slowBolt) StoreLogs(logs []*raft.Log) error {
 
 // Appends share the disk with the background task that moves entries from the journal (a write-ahead log) to the bolt database.
 // The task therefore pauses between transactions, unless an append needs the half of the journal file that is being emptied.
-func TestMoveToBoltIsThrottledUnlessAnAppendIsWaiting(t *testing.T) {
+func TestMovingJournalEntriesToBoltIsThrottledUnlessAnAppendIsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &journalHarness{t: t, rnd: rand.New(rand.NewPCG(1, 0))}
 		w.open(&crashState{file: newFakeFile(make([]byte, 2<<20)), bolt: map[uint64]*raft.Log{}})
@@ -364,7 +364,7 @@ func TestMoveToBoltIsThrottledUnlessAnAppendIsWaiting(t *testing.T) {
 	})
 }
 
-func TestFailedMoveToBoltIsFatal(t *testing.T) {
+func TestFailureToMoveJournalEntriesToBoltIsFatal(t *testing.T) {
 	s, said := storageInUse(t)
 	must(t, s.Log.bolt.Close())
 	var err error

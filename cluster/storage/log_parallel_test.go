@@ -240,7 +240,7 @@ func TestADeletedEntryIsNotReadFromTheCache(t *testing.T) {
 	}
 }
 
-func TestWriteThatCompletesAfterRefuseWritesIsNotDurable(t *testing.T) {
+func TestWriteDoesNotCountAsDurableIfItCompletesAfterWritesAreDisabled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, held := newLeadersLog(t)
 		storeAll(t, p, command(1))

@@ -85,7 +85,7 @@ func cutRecoveryShort(t *testing.T, original string, cut int, r Recovered, old c
 	}
 }
 
-func TestMissingSnapshotOfARecoveryIsExplained(t *testing.T) {
+func TestRecoveryErrorSaysThatTheSnapshotIsMissing(t *testing.T) {
 	d, err := Open(filepath.Join(t.TempDir(), "data"), "n", hclog.NewNullLogger())
 	must(t, err)
 	defer d.Close()
@@ -94,7 +94,7 @@ func TestMissingSnapshotOfARecoveryIsExplained(t *testing.T) {
 	}
 }
 
-func TestOversizedSnapshotMetadataIsExplained(t *testing.T) {
+func TestErrorForOversizedSnapshotMetadataNamesTheLimit(t *testing.T) {
 	huge := raft.Server{ID: raft.ServerID(strings.Repeat("n", maxSnapshotMeta))}
 	_, err := snapshotHead(&raft.SnapshotMeta{Configuration: raft.Configuration{Servers: []raft.Server{huge}}})
 	if err == nil || !strings.HasSuffix(err.Error(), fmt.Sprintf("the limit is %d", maxSnapshotMeta)) {

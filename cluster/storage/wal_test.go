@@ -123,7 +123,7 @@ func TestInterruptedWALImportLosesNoEntries(t *testing.T) {
 	}
 }
 
-func TestFlippedBitsInSegmentsAreNeverServed(t *testing.T) {
+func TestFlippedBitsInWALSegmentsAreNeverServed(t *testing.T) {
 	dir, want := usedWAL(t)
 	rnd := rand.New(rand.NewPCG(3, 4))
 	for _, path := range segmentsOf(t, dir) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestPathProbeFillsOnePacket(t *testing.T) {
+func TestNetworkProbeIsPaddedToTheLargestInterfaceMTU(t *testing.T) {
 	lo := net.Interface{MTU: 65536, Flags: net.FlagUp | net.FlagLoopback}
 	ethernet, jumbo := net.Interface{MTU: 1500, Flags: net.FlagUp}, net.Interface{MTU: 9000, Flags: net.FlagUp}
 	for name, c := range map[string]struct {

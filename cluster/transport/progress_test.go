@@ -49,7 +49,7 @@ func TestDeadlineIsExtendedWhileTheKernelDeliversData(t *testing.T) {
 	}
 }
 
-func TestAFrozenPeerTimesOutAtTheOriginalDeadline(t *testing.T) {
+func TestConnectionDeadlineIsNotExtendedIfThePeerIsFrozen(t *testing.T) {
 	for name, size := range map[string]int{"a heartbeat that fits in its buffer": 100, "a message that does not fit": maxMessage} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

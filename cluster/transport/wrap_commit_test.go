@@ -48,7 +48,7 @@ func TestCommitIndexIsSentOnlyIfTheFollowerMayNeedIt(t *testing.T) {
 	})
 }
 
-func TestCommitIndexIsCappedAtTheLastEntryOfTheRequest(t *testing.T) {
+func TestCommitIndexIsCappedAtTheLastEntryOfAnAppendEntriesRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a := raft.NewInmemTransport("a")
 		_, b := raft.NewInmemTransport("b")

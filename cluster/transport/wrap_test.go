@@ -26,7 +26,7 @@ func (s *spyTransport) SetHeartbeatHandler(func(raft.RPC)) { s.handler = true }
 // oldTransport is a transport that does not support pre-vote.
 type oldTransport struct{ raft.Transport }
 
-func TestWrapDisablesRaftsHeartbeatFastPath(t *testing.T) {
+func TestTransportWrapperDisablesRaftsHeartbeatFastPath(t *testing.T) {
 	_, inner := raft.NewInmemTransport("")
 	spy := &spyTransport{InmemTransport: inner}
 	rc := raft.DefaultConfig()
@@ -42,7 +42,7 @@ func TestWrapDisablesRaftsHeartbeatFastPath(t *testing.T) {
 	}
 }
 
-func TestWrapSupportsPreVoteOnlyIfTheInnerTransportDoes(t *testing.T) {
+func TestTransportWrapperSupportsPreVoteOnlyIfTheInnerTransportDoes(t *testing.T) {
 	_, inner := raft.NewInmemTransport("")
 	if _, ok := Wrap(inner, &Acks{}, uncapped).(raft.WithPreVote); !ok {
 		t.Error("pre-vote was lost in the wrapper")
@@ -55,7 +55,7 @@ func TestWrapSupportsPreVoteOnlyIfTheInnerTransportDoes(t *testing.T) {
 	}
 }
 
-func TestWrapRecordsAcknowledgedEntries(t *testing.T) {
+func TestTransportWrapperRecordsAcknowledgedEntries(t *testing.T) {
 	_, a := raft.NewInmemTransport("a")
 	_, b := raft.NewInmemTransport("b")
 	a.Connect("b", b)

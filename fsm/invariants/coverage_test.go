@@ -39,7 +39,7 @@ var neverGenerated = map[string]string{
 
 // The random command generator must produce every command, field and kind of policy rule. If this test fails after you have added
 // one, generate it in package generator, and extend the invariant checks to handle it.
-func TestGeneratorCoversEveryInput(t *testing.T) {
+func TestRandomGeneratorProducesEveryCommandFieldAndRuleType(t *testing.T) {
 	const mostPrograms = 500
 	inputs := newCoverage()
 	p := property{program: func(r *run) {

@@ -74,7 +74,7 @@ func TestFailedWriteRemovesTheTempFile(t *testing.T) {
 	}
 }
 
-func TestSingleWriterReusesALeftoverTempFile(t *testing.T) {
+func TestSingleWriterOptionReusesATempFileLeftByACrash(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
 	must(t, os.WriteFile(path+".tmp", []byte("left by a crash"), 0o600))
 	must(t, Write(path, []byte("new"), SingleWriter))

@@ -23,7 +23,7 @@ var example = String{
 	Tenant:    "lab",
 }
 
-func TestParseAcceptsQuotedWrappedOrSplitStrings(t *testing.T) {
+func TestParseAcceptsQuotedLineWrappedOrSplitConnectionStrings(t *testing.T) {
 	text := example.Encode()
 	if strings.ContainsAny(text, ",;: =+/\"'$&%") {
 		t.Errorf("%s needs quoting", text)
@@ -40,7 +40,7 @@ func TestParseAcceptsQuotedWrappedOrSplitStrings(t *testing.T) {
 	}
 }
 
-func TestParseRejectsADamagedStringWithoutRevealingIt(t *testing.T) {
+func TestParseRejectsADamagedConnectionStringWithoutRevealingIt(t *testing.T) {
 	text := example.Encode()
 	plain := example
 	plain.Addresses = []string{"10.0.0.1"}
@@ -58,7 +58,7 @@ func TestParseRejectsADamagedStringWithoutRevealingIt(t *testing.T) {
 	}
 }
 
-func TestFindReadsTheFirstFileInAnyEncoding(t *testing.T) {
+func TestFindReadsTheConnectionStringFromTheFirstExistingFileInAnyEncoding(t *testing.T) {
 	dir := t.TempDir()
 	text := example.Encode()
 	content := "# from the administrator\r\n\r\n" + text + "\r\n"
@@ -104,7 +104,7 @@ func issue(t *testing.T, name string, ca *x509.Certificate, caKey ed25519.Privat
 	return cert, key
 }
 
-func TestTrustAcceptsOnlyServersOfItsCAs(t *testing.T) {
+func TestTrustAcceptsOnlyServerCertificatesIssuedByATrustedCA(t *testing.T) {
 	ca, caKey := issue(t, "ca", nil, nil)
 	other, otherKey := issue(t, "ca", nil, nil)
 	trust := Trust{Fingerprints: []Fingerprint{{}, FingerprintOf(ca)}, NodeName: "node.example"}

@@ -37,7 +37,7 @@ func TestShrinkingFindsTheSmallestProgram(t *testing.T) {
 	}
 }
 
-func TestShrinkingKeepsTheViolatedInvariant(t *testing.T) {
+func TestShrunkProgramViolatesTheSameInvariantAsTheOriginal(t *testing.T) {
 	p := Property{Run: func(r *Run) {
 		steps := 0
 		for range r.Steps(50) {
@@ -81,7 +81,7 @@ func TestShrinkingRemovesElementsOfAList(t *testing.T) {
 	}
 }
 
-func TestShrinkingRemovesStepsSpannedByALaterBackReference(t *testing.T) {
+func TestShrinkingRemovesStepsBetweenAStepAndTheEarlierStepThatItRefersTo(t *testing.T) {
 	p := Property{Run: func(r *Run) {
 		var sent []int
 		for range r.Steps(100) {
@@ -99,7 +99,7 @@ func TestShrinkingRemovesStepsSpannedByALaterBackReference(t *testing.T) {
 	}
 }
 
-func TestAPanicIsShrunk(t *testing.T) {
+func TestAProgramThatPanicsIsShrunk(t *testing.T) {
 	p := Property{Run: func(r *Run) {
 		var list [3]int
 		for i := range r.Steps(50) {
@@ -143,7 +143,7 @@ func TestAFailureThatDoesNotRecurIsReportedUnshrunk(t *testing.T) {
 	}
 }
 
-func TestBothCommandsOfAReportReproduceTheFailure(t *testing.T) {
+func TestBothShellCommandsInAFailureReportReproduceTheFailure(t *testing.T) {
 	_, report := faultyStack.search(settings{firstSeed: 7}, "go test")
 	if report == nil {
 		t.Fatal("the bug was not found")
@@ -164,7 +164,7 @@ func TestBothCommandsOfAReportReproduceTheFailure(t *testing.T) {
 	}
 }
 
-func TestAProgramSurvivesPrintingAndParsing(t *testing.T) {
+func TestAGeneratedProgramSurvivesPrintingAndParsing(t *testing.T) {
 	p := program{{0, []int{0, 0, 0, 7, 1}}, {1, []int{}}, {2, []int{4, 0, 9}}}
 	parsed, err := parseProgram(p.String())
 	if p.String() != "0:z3,7,1/1:/2:4,z1,9" || err != nil || !reflect.DeepEqual(parsed, p) {
@@ -191,7 +191,7 @@ func TestInvalidSettingsAreRefused(t *testing.T) {
 	}
 }
 
-func TestFullRunFailsIfARequiredCaseOccursTooRarely(t *testing.T) {
+func TestRunOfAllSeedsFailsIfARequiredScenarioIsGeneratedTooRarely(t *testing.T) {
 	p := Property{Seeds: 3, Cases: []string{"often", "seldom"}, MinCount: 4, Run: func(r *Run) {
 		r.Note("often", true)
 		r.Note("often", true)
@@ -208,7 +208,7 @@ func TestFullRunFailsIfARequiredCaseOccursTooRarely(t *testing.T) {
 	}
 }
 
-func TestRepeatGivesEachCallTheSameChoices(t *testing.T) {
+func TestRepeatGivesEachCallTheSameRandomValues(t *testing.T) {
 	p := Property{Run: func(r *Run) {
 		for range r.Steps(20) {
 			var got [2][2]int

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestForReturnsAfterTheDurationOrWhenTheContextIsDone(t *testing.T) {
+func TestSleepReturnsAfterTheDurationOrWhenTheContextIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

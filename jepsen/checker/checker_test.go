@@ -165,7 +165,7 @@ func TestRunWithTooLittleEvidenceIsInconclusive(t *testing.T) {
 	}
 }
 
-func TestLacksListsMissingOperations(t *testing.T) {
+func TestRunListsTheOperationsThatItStillNeedsForAVerdict(t *testing.T) {
 	for _, c := range []struct {
 		bug  string
 		want int // the minimum number of entries that Lacks must return, or 0 if it must return none

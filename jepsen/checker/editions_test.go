@@ -24,7 +24,7 @@ func deniedEditionCmd(name string) history.Command {
 	return history.Command{Kind: history.KindCheckout, Items: []history.Item{{Feature: "cad", Variant: name, Count: 1}}, Result: history.CommandResult{Reason: "no_seats"}}
 }
 
-func TestEditionsAreCountedAcrossRenewals(t *testing.T) {
+func TestSeatsOfEachEditionAreCountedAcrossLicenseRenewals(t *testing.T) {
 	downgrade := installEditionsCmd("2", 1, 1)
 	for name, c := range map[string]struct {
 		then []any

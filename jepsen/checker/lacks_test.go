@@ -10,7 +10,7 @@ import (
 
 // The test truncates a Jepsen run at many points. Whenever a check is inconclusive because of too little load, Lacks or
 // LacksInLog must say what evidence is missing.
-func TestARunListsTheEvidenceThatItsChecksLack(t *testing.T) {
+func TestRunListsTheMissingEvidenceWhenACheckIsInconclusive(t *testing.T) {
 	test, ops, audits := newMini(3, "none").run()
 	listed := map[string]bool{}
 	for n := 1; n < len(ops); n += 1 + n/2 {
@@ -50,7 +50,7 @@ func runSoFar(t *testing.T, test Test, ops []history.Op, audits []*history.Audit
 	return r
 }
 
-func TestTheFirstFaultWaitsForOperationsAndSteadyHolders(t *testing.T) {
+func TestFaultsStartOnlyAfterOperationsSucceedAndLongRunningClientsHoldSeats(t *testing.T) {
 	test := Test{Steady: Steady{Feature: "desk", Holders: 1}, Require: Require{Healthy: 1}}
 	ops := []history.Op{
 		{Index: 0, Type: history.Invoke, F: history.FRenew, Value: &history.Renew{}},

@@ -274,7 +274,7 @@ var mutations = []struct {
 // do.
 const mutationSeeds = 3
 
-func TestEveryMutationFailsTheExpectedChecks(t *testing.T) {
+func TestEveryInjectedBugOrCorruptedHistoryFailsTheExpectedChecks(t *testing.T) {
 	seeds := uint64(mutationSeeds)
 	if testing.Short() { // make test-e2e runs all seeds
 		seeds = 1
@@ -310,7 +310,7 @@ func TestEveryMutationFailsTheExpectedChecks(t *testing.T) {
 }
 
 // Each bug in the toy service must also be detected with other seeds, so that detection does not depend on one lucky run.
-func TestServiceBugsAreDetectedWithOtherSeeds(t *testing.T) {
+func TestBugsInjectedIntoTheToyServiceAreDetectedWithSeveralSeeds(t *testing.T) {
 	for _, c := range []struct {
 		bug, name string
 	}{

@@ -200,7 +200,7 @@ func searchWindow(t *testing.T, ops []history.Op, at, size int) Result {
 
 // The linearizability check examines a history in windows. A check-in whose response arrives late may have freed its seat before
 // the start of the window that contains the response.
-func TestSlowCheckinMayTakeEffectBeforeItsWindow(t *testing.T) {
+func TestLinearizabilityCheckLetsASlowCheckinTakeEffectLongBeforeItsResponse(t *testing.T) {
 	back := completedOp(10, 100, 0, history.FCheckin, "a", &history.Checkin{Result: history.Done, Released: []history.Ended{{ID: 1, Feature: "cad"}}})
 	for used, want := range map[int]Result{1: Valid, 2: Invalid} {
 		look := &history.Status{Result: history.Done, Pools: []history.PoolUse{{Feature: "cad", Total: 3, InUse: used}}}
@@ -214,7 +214,7 @@ func TestSlowCheckinMayTakeEffectBeforeItsWindow(t *testing.T) {
 
 // If the first response to a check-in is lost, the check-in has taken effect once its retry gets a response. From then on,
 // other clients may get the seat.
-func TestReplayedCheckinFreesItsSeat(t *testing.T) {
+func TestCheckinWhoseRetryGetsAResponseFreesItsSeat(t *testing.T) {
 	lost := completedOp(10, 20, 0, history.FCheckin, "a", &history.Checkin{})
 	lost[1].Type, lost[1].RaftIndex = history.Info, 0
 	for _, replayed := range []bool{true, false} {
@@ -285,7 +285,7 @@ func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
 
 // A checkout whose response was lost may have been granted a seat. The SDK discovers such a seat with its next heartbeat and
 // releases it, and the history does not record that release. Clients that do not use the SDK keep the seat.
-func TestOnlyTheSDKMaySilentlyReleaseAnUnacknowledgedLease(t *testing.T) {
+func TestOnlyTheSDKMaySilentlyReleaseALeaseWhoseGrantResponseWasLost(t *testing.T) {
 	for transport, want := range map[string]Result{"sdk": Valid, "grpc": Invalid} {
 		op := func(at, done int64, p history.Process, f history.F, typ history.Type, v any) []history.Op {
 			x := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Session: "a", Transport: transport, Value: v}
@@ -346,7 +346,7 @@ func TestHeartbeatMayRevealALeaseBeforeTheCheckoutResponse(t *testing.T) {
 
 // The server stores a request's denial just as it stores a grant. The response to a retry may therefore repeat the denial
 // of the first attempt, whose response was lost, even if seats are free by now.
-func TestReplayedDenialIsValidEvenIfSeatsAreFree(t *testing.T) {
+func TestRetryMayRepeatTheOriginalDenialEvenIfSeatsAreFree(t *testing.T) {
 	for first, want := range map[uint64]Result{2: Valid, 1: Invalid} {
 		refused := &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}, Result: "no_seats"}
 		lost := completedOp(0, 5, 0, history.FCheckout, "b", &history.Checkout{Items: refused.Items})
@@ -363,7 +363,7 @@ func TestReplayedDenialIsValidEvenIfSeatsAreFree(t *testing.T) {
 }
 
 // An operator may kill a lease whose holder never received the grant.
-func TestKillMayRevokeAnUnacknowledgedLease(t *testing.T) {
+func TestKillMayRevokeALeaseWhoseHolderNeverReceivedTheGrant(t *testing.T) {
 	for owner, want := range map[string]Result{"a": Valid, "b": Invalid} {
 		op := func(at int64, p history.Process, f history.F, typ history.Type, v any) []history.Op {
 			x := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Value: v}

@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-func TestSteadyHoldersMustKeepTheirSeats(t *testing.T) {
+func TestCheckFailsIfAHealthyLongRunningClientLosesItsSeat(t *testing.T) {
 	const second = int64(1e9)
 	holds := func(from, until int64) history.Op {
 		return history.Op{Time: from * second, Process: history.Observer, Type: history.Info, F: history.FBelieve, Client: "steady-1",

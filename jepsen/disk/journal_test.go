@@ -179,7 +179,7 @@ func TestPowerFailureUndoesUnsyncedRenamesRemovalsAndTruncations(t *testing.T) {
 	b.wantContent("long", "0123456789")
 }
 
-func TestUndoneDirectoryRenameKeepsSyncedContents(t *testing.T) {
+func TestPowerFailureUndoesADirectoryRenameButKeepsItsSyncedFiles(t *testing.T) {
 	b := newBacking(t)
 	b.check(os.Mkdir(b.path("snap.tmp"), 0o700))
 	b.made(b.dir("."), "snap.tmp")
@@ -193,7 +193,7 @@ func TestUndoneDirectoryRenameKeepsSyncedContents(t *testing.T) {
 	b.wantContent("snap.tmp/state", "state")
 }
 
-func TestPrefixPowerFailureKeepsTheOldestWrites(t *testing.T) {
+func TestPowerFailureInPrefixModeKeepsOnlyTheOldestUnsyncedWrites(t *testing.T) {
 	b := newBacking(t)
 	f := b.durable("log", "")
 	const n = 50

@@ -101,7 +101,7 @@ func TestWriterKeepsConcurrentOperationsInOrder(t *testing.T) {
 	}
 }
 
-func TestPairsRejectsMalformedHistories(t *testing.T) {
+func TestPairingInvocationsWithCompletionsRejectsMalformedHistories(t *testing.T) {
 	line := func(i int64, p Process, ty Type) Op { return Op{Index: i, Time: i, Process: p, Type: ty, F: FRenew} }
 	for _, c := range []struct {
 		name string
@@ -123,7 +123,7 @@ func TestPairsRejectsMalformedHistories(t *testing.T) {
 	}
 }
 
-func TestBeliefsComputesWhenAClientHoldsALease(t *testing.T) {
+func TestHistoryYieldsThePeriodsInWhichAClientBelievesItHoldsALease(t *testing.T) {
 	believe := func(at, until int64) Op {
 		return Op{Process: Observer, Type: Info, F: FBelieve, Client: "c", Session: "s", Value: &Believe{Lease: Lease{ID: 1, Seats: []int{1}}, At: at, Until: until}}
 	}

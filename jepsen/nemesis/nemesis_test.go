@@ -29,7 +29,7 @@ func attemptOn(t *testing.T, nodes int, seed uint64) *attempt {
 	return &attempt{World: &World{Cluster: c}, rng: rand.New(rand.NewPCG(seed, 0)), name: "test", free: c.Nodes}
 }
 
-func TestFaultFamiliesAreCompleteAndUniquelyNamed(t *testing.T) {
+func TestEveryFaultTypeHasItsRequiredFieldsAndAUniqueName(t *testing.T) {
 	seen := map[string]bool{}
 	for _, f := range All() {
 		if seen[f.Name] || f.Name == "" || f.For <= 0 || f.begin == nil {
@@ -84,7 +84,7 @@ func TestRingPartitionLetsEveryNodeReachAQuorumButNotAllNodes(t *testing.T) {
 	}
 }
 
-func TestSplitCutsOnlyLinksBetweenTheTwoSides(t *testing.T) {
+func TestNetworkPartitionCutsOnlyLinksBetweenItsTwoSides(t *testing.T) {
 	a := attemptOn(t, 5, 1)
 	list := a.Cluster.Nodes
 	r := rules{}
@@ -99,7 +99,7 @@ func TestSplitCutsOnlyLinksBetweenTheTwoSides(t *testing.T) {
 	}
 }
 
-func TestFaultIsMarkedWhenItCausesQuorumLoss(t *testing.T) {
+func TestFaultRecordSaysWhetherTheFaultCausesQuorumLoss(t *testing.T) {
 	a := attemptOn(t, 3, 1)
 	a.Cluster.Options.Nodes = 3
 	n := New(a.World, 1)
@@ -117,7 +117,7 @@ func TestFaultIsMarkedWhenItCausesQuorumLoss(t *testing.T) {
 	}
 }
 
-func TestRepairKeepsBytesThatTheServerOverwrote(t *testing.T) {
+func TestUndoingInjectedBitFlipsKeepsBytesThatTheServerOverwrote(t *testing.T) {
 	a := attemptOn(t, 1, 3)
 	path := filepath.Join(t.TempDir(), "file")
 	before := []byte("abcdefghijklmnopqrstuvwxyz")
@@ -149,7 +149,7 @@ func TestRepairKeepsBytesThatTheServerOverwrote(t *testing.T) {
 	}
 }
 
-func TestHarmlessListsFaultFamiliesThatNeverTookEffect(t *testing.T) {
+func TestFaultTypesThatNeverTookEffectAreListedAsHarmless(t *testing.T) {
 	stop := func(family string, bit bool) Event {
 		return Event{F: history.FStop, Fault: &history.Fault{Family: family, Bit: bit}}
 	}
@@ -163,7 +163,7 @@ func TestHarmlessListsFaultFamiliesThatNeverTookEffect(t *testing.T) {
 	}
 }
 
-func TestFaultsAreRetriedIfAMixedPhaseInjectedNone(t *testing.T) {
+func TestFaultsAreRetriedIfThePhaseOfRandomFaultsInjectedNone(t *testing.T) {
 	n := New(&World{Progress: t.Logf, Rec: workload.NewRecorder(history.NewWriter(io.Discard, func() time.Duration { return 0 }), 1)}, 1)
 	families := []Family{{Name: "a", Needs: func(*World) string { return "not yet" }}}
 	if err := n.Mixed(t.Context(), families, 2); err != nil {

@@ -117,7 +117,7 @@ func TestSpoofedUnroutableAndMalformedPacketsAreDropped(t *testing.T) {
 	}
 }
 
-func TestCutLinkDropsPacketsInOneDirectionUntilRemoved(t *testing.T) {
+func TestCutLinkDropsPacketsInOneDirectionUntilTheFaultIsRemoved(t *testing.T) {
 	s, a, b := twoPorts(t)
 	s.Apply("cut", map[Link]Rule{{"a", "b"}: {Cut: true}})
 	a.out <- packet(addrA, addrB, 1)
@@ -186,7 +186,7 @@ func TestLossAndDuplicationFollowTheirProbabilities(t *testing.T) {
 	}
 }
 
-func TestLinksOnOneLineShareItsBandwidth(t *testing.T) {
+func TestLinksWithACommonRateLimitShareItsBandwidth(t *testing.T) {
 	s, a, b := twoPorts(t)
 	p := packet(addrA, addrB, 1)
 	line := &Line{Rate: 100 * len(p)} // a packet takes 10 ms
@@ -207,7 +207,7 @@ func TestLinksOnOneLineShareItsBandwidth(t *testing.T) {
 	}
 }
 
-func TestABlockedLinkStaysBlockedWhenFaultsAreRemoved(t *testing.T) {
+func TestPermanentlyBlockedLinkStaysBlockedWhenFaultsAreRemoved(t *testing.T) {
 	s, a, _ := twoPorts(t)
 	s.Block(Link{"a", "b"})
 	s.RemoveAll()

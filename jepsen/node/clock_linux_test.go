@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-func TestBendSkewsTheClocksOfARunningProcess(t *testing.T) {
+func TestClocksOfARunningProcessCanBeSkewed(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("clocks of another process can be skewed on amd64 only: NOT tested here")
 	}

@@ -16,7 +16,7 @@ func TestProcessIsIdentifiedByPIDAndStartTime(t *testing.T) {
 	}
 }
 
-func TestUndoKillsOnlyTheRecordedProcesses(t *testing.T) {
+func TestCleanupKillsOnlyProcessesWithTheRecordedPIDAndStartTime(t *testing.T) {
 	sleeper := func() (*exec.Cmd, Process) {
 		t.Helper()
 		cmd := exec.Command("sleep", "60")

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-func TestSeriesKeepsAValueUntilItIsSetAgain(t *testing.T) {
+func TestTimeSeriesKeepsEachValueUntilTheNextOneIsSet(t *testing.T) {
 	s := newSeries(newSpan(100, 4))
 	s.set(0, 1)
 	s.set(50, 3)
@@ -26,7 +26,7 @@ func TestSeriesKeepsAValueUntilItIsSetAgain(t *testing.T) {
 	}
 }
 
-func TestEntryTimesAreEstimatedFromResponses(t *testing.T) {
+func TestLogEntryTimesAreEstimatedFromClientResponses(t *testing.T) {
 	m := &runBuilder{}
 	m.lead(1, 2, 0, "n1")
 	m.entry(2, 2, 1*second)
@@ -62,7 +62,7 @@ func seats(t *testing.T, m *runBuilder) *usage {
 	return seatsOverTime(r, log, p, p.order)[0]
 }
 
-func TestSeatChartTracksCommittedBelievedAndLicensedSeats(t *testing.T) {
+func TestSeatChartShowsSeatsGrantedInTheLogHeldByClientsAndLicensed(t *testing.T) {
 	u := seats(t, smallRun(""))
 	at := func(s *series, sec float64) float64 { return s.mean[s.bucket(int64(sec*1e9))] }
 	for _, x := range []struct {
@@ -89,7 +89,7 @@ func TestSeatChartWarnsOfOveruseUnlessTheSeatIsShared(t *testing.T) {
 	}
 }
 
-func TestSeatChartDropsAReclaimedLeaseThatNoResultLists(t *testing.T) {
+func TestSeatChartStopsCountingAnExpiredLeaseEvenIfTheLogOmitsItsEnd(t *testing.T) {
 	m := &runBuilder{test: checker.Test{Pools: []checker.Pool{{Feature: "cad", Total: 1}}}}
 	m.lead(3, 2, 0, "n1")
 	m.entry(4, 2, 1, history.Command{Kind: history.KindInstall, Tenant: "default", License: &history.LicenseFile{ID: "L", Tenant: "default",
@@ -156,7 +156,7 @@ func TestLagIsMeasuredFromTheMostAdvancedNode(t *testing.T) {
 	}
 }
 
-func TestFaultFamiliesMapToColorClasses(t *testing.T) {
+func TestFaultTypesMapToTheirColorCategoriesInTheReport(t *testing.T) {
 	for name, want := range map[string]string{"partition-ring": "network", "kill": "process", "power-all-torn": "power", "bit-flip-log": "disk",
 		"clock-rate": "clock", "leader-flap": "cluster", "client-delay": "network", "old-nodes-return": "cluster", "connection-limit": "network", "meteor": "other"} {
 		if got := classOfFamily(name); got != want {
@@ -165,7 +165,7 @@ func TestFaultFamiliesMapToColorClasses(t *testing.T) {
 	}
 }
 
-func TestOutageAboveItsLimitIsMarked(t *testing.T) {
+func TestReportMarksAnOutageThatIsLongerThanItsFaultTypeAllows(t *testing.T) {
 	m := smallRun("")
 	m.test.Limits.GapsNS = map[string]int64{"partition-one": second}
 	r := m.run(t)
@@ -175,7 +175,7 @@ func TestOutageAboveItsLimitIsMarked(t *testing.T) {
 	}
 }
 
-func TestGuessRepeatReturnsTheCommandThatRepeatsTheRun(t *testing.T) {
+func TestReportDerivesTheMakeCommandThatRepeatsTheRun(t *testing.T) {
 	m := smallRun("")
 	if got := guessRepeat(m.run(t)); got != "make jepsen SEED=7" {
 		t.Error(got)

@@ -97,7 +97,7 @@ func drawings(t *testing.T, page string, look func(xml.StartElement)) int {
 	}
 }
 
-func TestDrawingsAreWellFormed(t *testing.T) {
+func TestSVGChartsAreWellFormed(t *testing.T) {
 	m := smallRun("")
 	if n := drawings(t, page(t, m.run(t), &m.report, Extra{}), func(xml.StartElement) {}); n < 9 {
 		t.Errorf("%d drawings", n)

@@ -14,7 +14,7 @@ import (
 
 // The checks for seat leaks (C5) and for cluster time (C11) need a period without faults. The phases of a run must guarantee that
 // period, because the faults can follow each other closely, and because no client has to write once the load has stopped.
-func TestEveryScheduleLeavesTimeForTheChecks(t *testing.T) {
+func TestEveryFaultScheduleLeavesFaultFreeTimeForTheLeakAndClockChecks(t *testing.T) {
 	seeds := []uint64{1798437536829721424}
 	for seed := range uint64(100) {
 		seeds = append(seeds, seed)

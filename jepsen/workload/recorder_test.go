@@ -100,7 +100,7 @@ func TestRecordedDenialKeepsTheRequestAndItsReason(t *testing.T) {
 	}
 }
 
-func TestResourceRejectsAnOlderFencingToken(t *testing.T) {
+func TestGuardedResourceRejectsAWriteWithAnOlderFencingToken(t *testing.T) {
 	r := &Resource{Name: "press"}
 	for i, c := range []struct {
 		token uint64

@@ -155,7 +155,7 @@ func TestLoadRefusesInvalidTokenLists(t *testing.T) {
 	}
 }
 
-func TestResetAddsOnlyAnUnrestrictedAdminToken(t *testing.T) {
+func TestAccessResetAcceptsOnlyAnUnrestrictedAdminToken(t *testing.T) {
 	_, admin := newToken(1, Admin)
 	_, fresh := newToken(2, Admin)
 	table := must(t)((*Table)(nil).Create(admin, true, 1))

@@ -16,7 +16,7 @@ func withLines(lines string) string {
 	return "seatkeeper-license/1\nlicense: L\nvendor: acme\ntenant: t\ncluster: any\nissued: 2026-01-01\nfeature: cad\nversion: 1\ncount: 1\nserial: s\n" + lines + "\n"
 }
 
-func TestSignWritesDurationsAndDatesInTheReleasedSyntax(t *testing.T) {
+func TestSignConvertsDurationsAndDatesToTheSyntaxThatReleasedSDKsRead(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	for written, want := range map[string]string{
 		"borrow: 7d":                              "borrow: 168h",
@@ -74,7 +74,7 @@ func TestSignKeepsTheSpellingOfValidValues(t *testing.T) {
 	}
 }
 
-func TestSignNeverRoundsAValue(t *testing.T) {
+func TestDurationOrDateThatWouldNeedRoundingIsRejected(t *testing.T) {
 	for written, want := range map[string]string{
 		"borrow: 90m":                  `line 11, column 9: borrow: "90m" is not a whole number of hours: use a value such as "2h"`,
 		"borrow: 367d":                 "use 0 to 8784 hours",
@@ -95,7 +95,7 @@ func TestSignNeverRoundsAValue(t *testing.T) {
 	}
 }
 
-func TestSignedDurationsEqualTheWrittenOnes(t *testing.T) {
+func TestSigningALicenseDoesNotChangeTheLengthOfItsDurations(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 100 {

@@ -17,7 +17,7 @@ func (s *site) seats() (n int) {
 	return n
 }
 
-func TestValuesInBracesAreOneWord(t *testing.T) {
+func TestFlexNetImportReadsAValueInBracesAsOneWord(t *testing.T) {
 	for _, c := range []struct {
 		name, text string
 		seats      int

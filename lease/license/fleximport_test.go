@@ -251,7 +251,7 @@ func poolsText(b *lease.Ledger) string {
 }
 
 // The rule for sharing a suite's seats comes from SUITE_DUP_GROUP on the INCREMENT line that licenses the suite.
-func TestImportedSuiteGetsItsShareRuleFromSuiteDupGroup(t *testing.T) {
+func TestFlexNetSuiteDupGroupDecidesWhoSharesASeatOfAnImportedSuite(t *testing.T) {
 	m, err := ImportFlexNet([]Source{{Name: "x.lic", Data: []byte("PACKAGE s acme 1.0 COMPONENTS=\"sa sb\" OPTIONS=SUITE SIGN=0\n" +
 		"INCREMENT s acme 1.0 permanent 2 SUITE_DUP_GROUP=UH SN=2\n")}}, ImportOptions{ID: "L", Tenant: "default", Issued: day(2026, 2, 10)})
 	if err != nil {

@@ -141,7 +141,7 @@ func TestImportedFilesGrantAndRefuseAsFlexNetDoes(t *testing.T) {
 	}
 }
 
-func TestARuleSelectsLinesByAnyAttribute(t *testing.T) {
+func TestOptionsFileRuleCanSelectFlexNetLicenseLinesByAnyAttribute(t *testing.T) {
 	long := strings.Repeat("0A1B ", 40)
 	for selector, attribute := range map[string]string{
 		`"tower VENDOR_STRING=site:A"`: "VENDOR_STRING=site:A", `tower:VENDOR_STRING="` + long + `"`: `VENDOR_STRING="` + long + `"`,
@@ -160,7 +160,7 @@ func TestARuleSelectsLinesByAnyAttribute(t *testing.T) {
 	}
 }
 
-func TestALargeFileKeepsTheAttributesThatRulesName(t *testing.T) {
+func TestImportOfALargeFlexNetFileKeepsTheAttributesThatPolicyRulesReferTo(t *testing.T) {
 	var file strings.Builder
 	for i := range 1000 {
 		fmt.Fprintf(&file, "INCREMENT f%d acme 1.0 permanent 1 SN=%d NOTICE=%0120d\n", i, i, i)

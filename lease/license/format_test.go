@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestFormatRoundTrip(t *testing.T) {
+func TestFormattedLicenseParsesBackToTheSameLicense(t *testing.T) {
 	profiles := slices.Collect(maps.Values(lease.Profiles))
 	for _, lifespan := range []time.Duration{lease.MinTTL, 1500 * time.Millisecond, 45 * time.Second, 90 * time.Second, time.Hour, lease.MaxTTL} {
 		for _, grace := range []time.Duration{0, time.Millisecond, time.Minute, lease.MaxGrace} {
@@ -40,7 +40,7 @@ func TestFormatRoundTrip(t *testing.T) {
 	}
 }
 
-func TestFormatReproducesTheSampleWithoutComments(t *testing.T) {
+func TestFormattingAParsedLicenseReproducesItsTextWithoutComments(t *testing.T) {
 	l, err := Parse([]byte(sample))
 	if err != nil {
 		t.Fatal(err)

@@ -62,7 +62,7 @@ func TestImportReportCoversEveryLineOfAnOptionsFile(t *testing.T) {
 	}
 }
 
-func TestOptionsBecomeRules(t *testing.T) {
+func TestFlexNetOptionLinesAreConvertedToPolicyRules(t *testing.T) {
 	ann := lease.Subject{Type: lease.SubjectUser, Name: "ann"}
 	for _, c := range []struct {
 		text string
@@ -93,7 +93,7 @@ func TestOptionsBecomeRules(t *testing.T) {
 
 // A line of an options file is refused if it cannot be imported with its intended meaning. Importing it as a rule for other
 // seats, or for a group with other members, would silently lift a restriction.
-func TestOptionThatWouldChangeItsMeaningIsMalformed(t *testing.T) {
+func TestOptionLineThatCannotBeImportedWithItsIntendedMeaningIsAnError(t *testing.T) {
 	for text, want := range map[string]string{
 		"GROUP banned \"joe sue\nEXCLUDE cad GROUP banned": "1:14 this quote is not closed: close it",
 		"EXCLUDE cad USER joe \"":                          "1:22 this quote is not closed: close it",

@@ -49,7 +49,7 @@ func compareRows[T lease.License | lease.Entitlement](t *testing.T, part, page s
 
 // Programs that verify their seats parse the license with the SDK that they were built with, so attributes must look like
 // comments to older SDKs.
-func TestAttributesAreCommentsToEarlierReaders(t *testing.T) {
+func TestLicenseAttributesLookLikeCommentsToOlderSDKs(t *testing.T) {
 	l := lease.License{ID: "l", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1.0", Count: 1, Serial: "s"}}}
 	without := Format(l)
 	l.Entitlements[0].Attributes = []string{"SN=4711"}

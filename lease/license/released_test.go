@@ -10,7 +10,7 @@ import (
 
 // testdata/v1.lic was signed by a released version, and its private key no longer exists. Every later version must verify
 // it and read the same values from it. Never regenerate it.
-func TestReleasedFormat1StillVerifies(t *testing.T) {
+func TestLicenseSignedByAReleasedVersionInFormat1StillVerifies(t *testing.T) {
 	file, err := os.ReadFile("testdata/v1.lic")
 	if err != nil {
 		t.Fatal(err)

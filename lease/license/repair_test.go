@@ -38,7 +38,7 @@ func resaved(t *testing.T, text string) map[string]string {
 
 var sampleWithUmlauts = strings.Replace(sample, "tenant: default\n", "tenant: default\ncustomer: Müller à Zürich\n", 1)
 
-func TestAResavedDocumentIsSignedLikeTheOriginal(t *testing.T) {
+func TestSigningIgnoresEncodingAndWhitespaceChangesMadeByEditors(t *testing.T) {
 	signer, _ := keyPair(t, "acme")
 	want := signedUnchecked(t, sampleWithUmlauts, signer)
 	for how, document := range resaved(t, sampleWithUmlauts) {
@@ -51,7 +51,7 @@ func TestAResavedDocumentIsSignedLikeTheOriginal(t *testing.T) {
 	}
 }
 
-func TestAResavedLicenseVerifiesAndIsStoredAsItWasSigned(t *testing.T) {
+func TestLicenseReencodedByAnEditorVerifiesAndIsStoredInItsOriginalForm(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	file := string(signed(t, sampleWithUmlauts, signer))
 	forms := resaved(t, file)
@@ -79,7 +79,7 @@ func TestAResavedLicenseVerifiesAndIsStoredAsItWasSigned(t *testing.T) {
 	}
 }
 
-func TestAnEncodingThatLostCharactersIsNamedAsTheCause(t *testing.T) {
+func TestVerifyErrorBlamesTheEncodingIfReencodingALicenseLostCharacters(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	file := string(signed(t, strings.Replace(sample, "order 4711", "Müller, Москва", 1), signer))
 	for _, page := range []*charmap.Charmap{charmap.Windows1252, charmap.Windows1251, charmap.MacintoshCyrillic} {
@@ -89,7 +89,7 @@ func TestAnEncodingThatLostCharactersIsNamedAsTheCause(t *testing.T) {
 	}
 }
 
-func TestErrorsKeepTheirLineNumbersBelowEmptyLines(t *testing.T) {
+func TestLineNumbersInParseErrorsCountLeadingEmptyLines(t *testing.T) {
 	_, err := Parse([]byte("\n\n" + strings.Replace(sample, "count: 10", "count: ten", 1)))
 	if err == nil || !strings.HasPrefix(err.Error(), "line 13, column 8: count") {
 		t.Error(err)

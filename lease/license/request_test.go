@@ -10,7 +10,7 @@ import (
 
 var oneKey, otherKey = KeyName(bytes.Repeat([]byte{0xfb}, 32)), KeyName(bytes.Repeat([]byte{2}, 32))
 
-func TestParseRequestAcceptsReencodedAndQuotedText(t *testing.T) {
+func TestLicenseRequestIsParsedAfterBeingReencodedOrQuotedInAnEmail(t *testing.T) {
 	plain := string(Request(oneKey, "c1"))
 	wide := func(order binary.ByteOrder) string {
 		text, _ := binary.Append(nil, order, utf16.Encode([]rune("\ufeffGrüße, 李\r\n"+plain)))
@@ -36,7 +36,7 @@ func TestParseRequestAcceptsReencodedAndQuotedText(t *testing.T) {
 	}
 }
 
-func TestSignForFillsInTheClusterLineOnly(t *testing.T) {
+func TestSigningForALicenseRequestChangesOnlyTheClusterLineOfTheLicense(t *testing.T) {
 	signerKey, _, err := GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestParseReadsEveryTerm(t *testing.T) {
+func TestParseReadsEveryLicenseTerm(t *testing.T) {
 	document, err := os.ReadFile("testdata/rich.lic")
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func TestParseReadsEveryTerm(t *testing.T) {
 	sameLicense(t, again, want)
 }
 
-func TestParseSaysWhatIsWrongWithATerm(t *testing.T) {
+func TestParseErrorExplainsWhyALicenseTermIsInvalid(t *testing.T) {
 	block := func(lines string) string {
 		return "seatkeeper-license/1\nlicense: L\nvendor: v\ntenant: t\ncluster: any\nissued: 2026-01-01\n" + lines + "\nversion: 1\nexpiry: never\nserial: s\n"
 	}

@@ -25,7 +25,7 @@ max-lease-time: 5m
 borrow-reclaim: off
 `
 
-func TestSignWritesNewTermsAsCommentsForEarlierReaders(t *testing.T) {
+func TestSignWritesNewLicenseTermsAsCommentsSoThatOlderSDKsIgnoreThem(t *testing.T) {
 	private, public, err := GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestSignWritesNewTermsAsCommentsForEarlierReaders(t *testing.T) {
 	}
 }
 
-func TestInvalidVendorTermsAreRejected(t *testing.T) {
+func TestInvalidMaxLeaseTimeAndBorrowReclaimTermsAreRejected(t *testing.T) {
 	for _, line := range []string{"max-lease-time: 0s", "max-lease-time: 1m", "max-lease-time: 49h", "#@max-lease-time: soon",
 		"max-lease-time: 5m\n#@max-lease-time: 6m", "borrow-reclaim: no"} {
 		document, _, _ := strings.Cut(withVendorTerms, "max-lease-time")

@@ -198,7 +198,7 @@ func TestVerifyAcceptsChangedLineEndingsAndByteOrderMarks(t *testing.T) {
 	}
 }
 
-func TestVerifyAcceptsDuplicatePaddedAndMultipleKeys(t *testing.T) {
+func TestVerifyAcceptsTrustedKeyListsWithDuplicatesWhitespaceAndOtherKeys(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	_, other := keyPair(t, "acme")
 	file := signed(t, sample, signer)

@@ -37,7 +37,7 @@ func token(t *testing.T, private ed25519.PrivateKey, header string, c any) strin
 
 const goodHeader = `{"alg":"EdDSA","kid":"key-1","typ":"seat+jwt"}`
 
-func TestReadRefusesMalformedAndForgedTokens(t *testing.T) {
+func TestReadRefusesMalformedAndForgedBorrowTokens(t *testing.T) {
 	private, public := key(1)
 	other, otherPublic := key(2)
 	keys := offline.Keys{Keys: []offline.Key{otherPublic, public}}
@@ -83,7 +83,7 @@ func TestReadRefusesMalformedAndForgedTokens(t *testing.T) {
 	}
 }
 
-func TestChangingAnyBitInvalidatesAToken(t *testing.T) {
+func TestChangingAnyBitInvalidatesABorrowToken(t *testing.T) {
 	private, public := key(1)
 	keys := offline.Keys{Keys: []offline.Key{public}}
 	good := token(t, private, goodHeader, claims())
@@ -102,7 +102,7 @@ func TestChangingAnyBitInvalidatesAToken(t *testing.T) {
 	}
 }
 
-func TestTokenIsValidFromItsStartMinusLeewayUntilItsExpiry(t *testing.T) {
+func TestBorrowTokenIsValidFromItsStartMinusClockLeewayUntilItsExpiry(t *testing.T) {
 	c := claims()
 	for _, x := range []struct {
 		name string
@@ -121,7 +121,7 @@ func TestTokenIsValidFromItsStartMinusLeewayUntilItsExpiry(t *testing.T) {
 	}
 }
 
-func TestTokenIsValidOnlyForItsUserHostOrInstance(t *testing.T) {
+func TestBorrowTokenIsValidOnlyForItsUserHostOrInstance(t *testing.T) {
 	person, domain, anybody, instance := claims(), claims(), claims(), claims()
 	domain.Host = "ws1.example.com"
 	anybody.User = ""
@@ -156,7 +156,7 @@ func TestTokenIsValidOnlyForItsUserHostOrInstance(t *testing.T) {
 	}
 }
 
-func TestKeysOfOtherTypesOrUsesAreIgnored(t *testing.T) {
+func TestBorrowTokenVerificationIgnoresKeysThatAreNotEd25519SigningKeys(t *testing.T) {
 	private, public := key(1)
 	set := `{"keys":[{"kty":"RSA","kid":"key-1","n":"x","e":"AQAB"},{"kty":"OKP","crv":"X25519","kid":"key-1","x":"` + public.X + `"},{"kty":"OKP","crv":"Ed25519","kid":"key-1","use":"enc","x":"` + public.X + `"}]}`
 	keys, err := offline.ParseKeys([]byte(set))

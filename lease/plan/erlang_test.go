@@ -139,7 +139,7 @@ func TestPlanAgreesWithErlang(t *testing.T) {
 	}
 }
 
-func TestTheTargetSetsTheRecommendation(t *testing.T) {
+func TestTargetRefusalRateDeterminesTheRecommendedSeatCount(t *testing.T) {
 	in := record(10, jobs(*seed, 20_000, 20, 1, true))
 	in.Target, in.Counts = 10, []int{22, 23}
 	if r := mustPlan(t, in); r.Recommended < 22 || r.Recommended > 24 { // Erlang B gives 10.7% for 22 seats and 8.5% for 23

@@ -28,7 +28,7 @@ func addNewestFirst(in *plan.Input, who func(int) lease.Principal) (n int) {
 	}
 }
 
-func TestALongPeriodIsCutToItsMostRecentRecords(t *testing.T) {
+func TestPlanUsesOnlyTheMostRecentUsageRecordsIfThereAreTooMany(t *testing.T) {
 	in := inputOf(1)
 	if n := addNewestFirst(&in.Input, func(int) lease.Principal { return lease.Principal{User: "ann"} }); n != plan.MaxRecords {
 		t.Fatalf("%d records were accepted", n)
@@ -53,7 +53,7 @@ func longNames(i int) lease.Principal {
 	return lease.Principal{User: fmt.Sprintf("%0200d", i), Host: strings.Repeat("h", 200)}
 }
 
-func TestInputLimitsTheMemoryOfDistinctNames(t *testing.T) {
+func TestPlannerInputLimitsTheMemoryUsedByDistinctUserAndHostNames(t *testing.T) {
 	in := inputOf(1)
 	if n := addNewestFirst(&in.Input, longNames); n < 10_000 || n*400 > 16<<20 {
 		t.Errorf("%d records with 400 bytes of names each were accepted", n)

@@ -76,7 +76,7 @@ func use(user string, from, to date) lease.UsageRecord {
 		StartDate: monday + from*hour, EndDate: monday + to*hour, Reason: lease.ReleasedNormal}
 }
 
-func TestReplayAppliesTheLedgersSharingAndPolicyRules(t *testing.T) {
+func TestPlannerAppliesSeatSharingAndPolicyRulesWhenReplayingUsage(t *testing.T) {
 	policy := func(rules ...lease.Rule) *lease.Policy { return &lease.Policy{Rules: rules} }
 	ann := lease.Subject{Type: lease.SubjectUser, Name: "ann"}
 	linger := policy(lease.Rule{Kind: lease.RuleLinger, Who: ann, Time: 2 * time.Hour})
@@ -116,7 +116,7 @@ func TestReplayAppliesTheLedgersSharingAndPolicyRules(t *testing.T) {
 	}
 }
 
-func TestMakeRefusesInvalidInputAndACanceledContext(t *testing.T) {
+func TestPlannerRefusesInvalidInputAndACanceledContext(t *testing.T) {
 	for want, change := range map[string]func(*input){
 		"no license has":                   func(in *input) { in.Feature = "cam" },
 		"each from 1":                      func(in *input) { in.Counts = []int{0} },
@@ -146,7 +146,7 @@ func TestAPlanStopsWhenItIsCanceled(t *testing.T) {
 	}
 }
 
-func TestAnUnusedFeatureIsNotAnError(t *testing.T) {
+func TestPlanningForAnUnusedFeatureIsNotAnError(t *testing.T) {
 	in := inputOf(50)
 	in.Denials = []usage.Denial{{Date: monday, Count: 1, Reason: lease.Invalid}}
 	r := mustPlan(t, in)
@@ -162,7 +162,7 @@ func TestAnUnusedFeatureIsNotAnError(t *testing.T) {
 	wantNote(t, r, "held its seats for 1 hour")
 }
 
-func TestTheSeatsOfTwoVendorsAddUp(t *testing.T) {
+func TestPlanAddsUpTheSeatsThatTwoVendorsLicenseForOneFeature(t *testing.T) {
 	in := inputOf(2)
 	in.Pools, in.Counts = append(in.Pools, in.Pools[0]), []int{1, 4, 5, 7}
 	in.Pools[1].Vendor, in.Pools[1].Total = "bolt", 3
@@ -177,7 +177,7 @@ func TestTheSeatsOfTwoVendorsAddUp(t *testing.T) {
 	}
 }
 
-func TestGapInTheHistoryDoesNotCountAsUnusedTime(t *testing.T) {
+func TestGapInTheUsageHistoryDoesNotCountAsUnusedSeatTime(t *testing.T) {
 	in := inputOf(1, use("ann", 0, 4), use("bob", 100, 101))
 	in.Gaps = []plan.Gap{{To: monday}, {From: monday + day, To: monday + 3*day}, {From: monday + 9*day, To: monday + 20*day}}
 	r := mustPlan(t, in)
@@ -198,7 +198,7 @@ func TestReplayedRequestWaitsOnlyForItsRecordedWaitLimit(t *testing.T) {
 }
 
 // Ann holds the only seat, and the user ci is denied five times in five minutes. The attempts may be retries or separate jobs.
-func TestAmbiguousRetriesGiveARangeOfRecommendedSeats(t *testing.T) {
+func TestPlanRecommendsARangeOfSeatsIfDenialsMayBeRetriesOrSeparateRequests(t *testing.T) {
 	for instances, want := range map[string]string{"": "2 4 4 2 6", "aaaaa": "2 4 0 2 2", "abcde": "6 0 0 6 6"} {
 		in := inputOf(1, use("ann", 0, 4))
 		in.Pools[0].Share = unshared

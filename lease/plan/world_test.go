@@ -194,7 +194,7 @@ var (
 	days = flag.Int("days", 1700, "number of days to simulate")
 )
 
-func TestPlanPredictsASimulatedOfficeAtOtherSeatCounts(t *testing.T) {
+func TestPlanPredictsRefusalsAndWaitsOfASimulatedOfficeWithMoreOrFewerSeats(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs ten simulations of several years each")
 	}

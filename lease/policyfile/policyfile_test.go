@@ -111,7 +111,7 @@ func TestInvalidPolicyFileIsRefusedWithLineAndColumn(t *testing.T) {
 	}
 }
 
-func TestReadUntrustedLimitsSizeNestingAndAliases(t *testing.T) {
+func TestUntrustedPolicyFileIsLimitedInSizeNestingAndYAMLAliases(t *testing.T) {
 	if _, wrong := ReadUntrusted(everyRule); wrong != nil {
 		t.Error(wrong.Message)
 	}

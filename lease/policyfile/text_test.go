@@ -11,7 +11,7 @@ import (
 )
 
 // Earlier releases read durations with time.ParseDuration, which has no days.
-func TestDaysAreReadButWrittenAsHours(t *testing.T) {
+func TestPolicyDurationsInDaysAreAcceptedButWrittenBackAsHours(t *testing.T) {
 	src, err := Read("p.yaml", []byte("profile: [{lifespan: 1d, grace: 1 min}]\nlinger: [{time: 1d12h}]\nidle_timeout: [{time: 2 weeks}]\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestDaysAreReadButWrittenAsHours(t *testing.T) {
 	}
 }
 
-func TestAResavedPolicyIsTheSamePolicy(t *testing.T) {
+func TestPolicyFileReadsTheSameAfterAnEditorChangesItsEncodingOrWhitespace(t *testing.T) {
 	text := "# Büro\n" + strings.Replace(everyRule, "[ann,", "[jörg,", 1) + "tenant: lab # ours\n"
 	want, err := Read("p.yaml", []byte(text))
 	if err != nil {
@@ -54,7 +54,7 @@ func TestAResavedPolicyIsTheSamePolicy(t *testing.T) {
 }
 
 // The limits on an untrusted policy file must apply to the decoded text, so that an encoding such as UTF-16 cannot bypass them.
-func TestReadUntrustedAppliesItsLimitsAfterDecoding(t *testing.T) {
+func TestLimitsOnAnUntrustedPolicyFileApplyAfterItsTextIsDecoded(t *testing.T) {
 	nested := "max:\n" + strings.Repeat("- ", 100)
 	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String(nested)
 	for _, text := range []string{strings.ReplaceAll(nested, " ", "\u00a0"), wide} {

@@ -15,7 +15,7 @@ import (
 
 // A program whose request names the signing key, cluster binding and variant that it accepts is granted exactly the seats that it
 // can verify. The test computes the expected number from the license files, and runs the verifier on each granted seat.
-func TestAProgramGetsAllTheSeatsThatItAcceptsAndNoOthers(t *testing.T) {
+func TestProgramIsGrantedExactlyTheSeatsThatMeetItsLicenseRequirements(t *testing.T) {
 	type key struct{ vendor, signer, public string }
 	var keys []key
 	for i, vendor := range []string{"acme", "acme", "zeta"} {
@@ -66,7 +66,7 @@ func TestAProgramGetsAllTheSeatsThatItAcceptsAndNoOthers(t *testing.T) {
 
 // The test sends no heartbeat, so the ledger keeps the lease after the license expires, as would a server that ignores the
 // end-at-expiry term.
-func TestAProgramEnforcesEndAtExpiryItself(t *testing.T) {
+func TestClientEndsItsLeaseAtLicenseExpiryEvenIfTheServerDoesNot(t *testing.T) {
 	const expiring = "; count: 5; expiry: 2026-06-01; grace: 1 days; end-at-expiry: yes"
 	for name, c := range map[string]struct {
 		blocks  []string
@@ -104,7 +104,7 @@ func TestAProgramEnforcesEndAtExpiryItself(t *testing.T) {
 	}
 }
 
-func TestOnlyTheVendorsLicensesKeepALeaseRunningAfterADowngrade(t *testing.T) {
+func TestForgedLicenseDoesNotKeepALeaseValidAfterTheGenuineLicenseIsReduced(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "order", "feature: cad; count: 2; expiry: never; end-at-expiry: yes")
 	first, second := s.take("ann"), s.take("bob")

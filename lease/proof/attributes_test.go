@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTheAttributesOfOneSeatDoNotApplyToOthers(t *testing.T) {
+func TestLicenseAttributesApplyOnlyToTheSeatsOfTheirOwnLicense(t *testing.T) {
 	for name, expiries := range map[string][2]string{
 		"the upgrade expires last":  {"2027-01-01", "2027-02-01"},
 		"the upgrade expires first": {"2027-02-01", "2027-01-01"},

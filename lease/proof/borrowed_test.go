@@ -79,7 +79,7 @@ func TestBorrowedSeatMustNotOutlastItsLicenseEntries(t *testing.T) {
 	}
 }
 
-func TestBorrowedSeatMayHaveANumberAboveTheLongTermSeatCount(t *testing.T) {
+func TestBorrowedSeatVerifiesEvenIfItsNumberExceedsTheSeatsLicensedUntilItsReturn(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", lastingSeat, expiringSeats)
 	s.take("ann")
@@ -89,7 +89,7 @@ func TestBorrowedSeatMayHaveANumberAboveTheLongTermSeatCount(t *testing.T) {
 	}
 }
 
-func TestASeatInTheOverdraftOfItsPayerIsGenuine(t *testing.T) {
+func TestSeatThatUsesTheOverdraftOfItsTokenPoolOrSuitePassesVerification(t *testing.T) {
 	for payer, blocks := range map[string][]string{
 		"units":  {pricedSeats, "feature: units; count: 5; overdraft: 10"},
 		"studio": {"suite: studio; count: 1; overdraft: 2; component: cad; borrow: 720h"},
@@ -109,7 +109,7 @@ func TestASeatInTheOverdraftOfItsPayerIsGenuine(t *testing.T) {
 }
 
 // A server of log version 4 ignores the newer license terms, so it puts entries that differ only in those terms into one pool.
-func TestLinesThatDifferOnlyInNewTermsAddUp(t *testing.T) {
+func TestVerifierAddsUpLicenseEntriesThatDifferOnlyInTermsThatOldServersIgnore(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1", "feature: cad; count: 1; max-lease-time: 5m; borrow-reclaim: off")
 	l := s.ledger.Licenses("")[0]

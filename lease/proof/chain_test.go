@@ -15,7 +15,7 @@ import (
 
 // Each string in a test case is installed as a separate license. Users take seats until none is left, first with only the
 // purchased licenses, and then with a forged license as well.
-func TestExactlyTheBoughtSeatsAreGenuine(t *testing.T) {
+func TestExactlyThePurchasedSeatsPassVerification(t *testing.T) {
 	const (
 		two, many = "feature: cad; count: 2", "feature: cad; count: 99"
 		priced    = "feature: cad; count: uncounted; tokens: 3 of units"
@@ -69,7 +69,7 @@ func TestExactlyTheBoughtSeatsAreGenuine(t *testing.T) {
 	}
 }
 
-func TestOverdraftIsGenuineAsFarAsItIsLicensed(t *testing.T) {
+func TestOverdraftSeatsPassVerificationOnlyUpToTheLicensedOverdraft(t *testing.T) {
 	s := newPoolingSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1; overdraft: 1")
 	s.install(customer, "b", "feature: cad; count: 9")
@@ -78,7 +78,7 @@ func TestOverdraftIsGenuineAsFarAsItIsLicensed(t *testing.T) {
 	s.want("seat 3", s.take("eve"), lease.NotGenuine)
 }
 
-func TestProofGivesASeatsOriginAndSendsEachLicenseOnce(t *testing.T) {
+func TestSeatProofNamesTheSeatsLicenseAndOmitsLicensesThatTheClientHas(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1; variant: pro; expiry: 2026-06-30")
 	s.install(vendor, "b", "feature: cad; count: 1; variant: pro; expiry: 2026-12-31")

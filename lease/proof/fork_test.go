@@ -9,7 +9,7 @@ import (
 )
 
 // Each test case is a sequence of responses from a cluster, in which only the last response contradicts the earlier ones.
-func TestMarkDetectsAClonedOrRolledBackCluster(t *testing.T) {
+func TestClientDetectsAClonedOrRolledBackCluster(t *testing.T) {
 	for name, answers := range map[string][]Position{
 		"rolled back":                              {{"h", 5, 50, "a"}, {"h", 5, 49, "a"}},
 		"two copies from the same position":        {{"h", 5, 10, "a"}, {"h", 5, 90, "b"}},
@@ -29,7 +29,7 @@ func TestMarkDetectsAClonedOrRolledBackCluster(t *testing.T) {
 
 // A client must not mistake one cluster for a clone when leaders change, backups are restored, and responses arrive in any
 // order and more than once.
-func TestMarkNeverReportsASingleClusterAsForked(t *testing.T) {
+func TestClientNeverMistakesASingleClusterForAClone(t *testing.T) {
 	type answer struct {
 		asked Mark
 		at    Position

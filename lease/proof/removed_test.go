@@ -35,7 +35,7 @@ func (s *site) countVerified(all [][]lease.Lease) (n int) {
 	return n
 }
 
-func TestASeatOfARemovedForgedLicenseStartsNoProgram(t *testing.T) {
+func TestSeatOfARemovedForgedLicenseFailsVerification(t *testing.T) {
 	s := newSite(t)
 	s.install(customer, "forged", "feature: cad; count: 4")
 	forged := s.takeAll()
@@ -47,7 +47,7 @@ func TestASeatOfARemovedForgedLicenseStartsNoProgram(t *testing.T) {
 	}
 }
 
-func TestAForgedLicenseCannotTakeOverRunningPrograms(t *testing.T) {
+func TestMovingLeasesToAForgedLicenseDoesNotFreeGenuineSeatsForMorePrograms(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "bought", "feature: cad; count: 2")
 	running := s.countVerified(s.takeAll())

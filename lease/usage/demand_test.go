@@ -56,7 +56,7 @@ func verdictsOf(list []checkout) string {
 	return strings.Join(slices.DeleteFunc(verdicts, func(v string) bool { return v == "" }), " ")
 }
 
-func TestDemandJoinsTheAttemptsOfARequest(t *testing.T) {
+func TestDemandCountsADeniedCheckoutAndItsRetriesAsOneRequest(t *testing.T) {
 	held := checkout{at: 1, end: 199}
 	for name, c := range map[string]struct {
 		list []checkout

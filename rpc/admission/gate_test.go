@@ -243,7 +243,7 @@ func TestFullQueueEvictsFromTheClientWithTheMostRequests(t *testing.T) {
 	})
 }
 
-func TestTenantGetsFewerSlotsWhileAnotherTenantIsActive(t *testing.T) {
+func TestTenantGetsFewerConcurrencySlotsWhileAnotherTenantIsActive(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		in := d.admit("a", wire.Asking, 60)
 		leaveAll(d.admitConcurrently("b", maxQuietRequests+1)) // tenant b is admitted immediately, although tenant a is at its limit
@@ -262,7 +262,7 @@ func TestTenantGetsFewerSlotsWhileAnotherTenantIsActive(t *testing.T) {
 
 // A quiet tenant has only a few checkouts and reads in flight. A busy tenant would delay it, so the busy tenant is limited
 // to InFlightBesideQuiet slots while the quiet tenant is active.
-func TestBusyTenantGetsFewSlotsWhileAQuietTenantIsActive(t *testing.T) {
+func TestBusyTenantsConcurrencyIsReducedWhileALightlyLoadedTenantIsActive(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		has := func(want int, c wire.Class, why string) {
 			t.Helper()
@@ -311,7 +311,7 @@ func TestBusyTenantGetsFewSlotsWhileAQuietTenantIsActive(t *testing.T) {
 }
 
 // A client that sends many requests at once must not slow down the lightly loaded ("quiet") clients of the same tenant.
-func TestBusyClientGetsFewSlotsWhileAQuietClientIsActive(t *testing.T) {
+func TestBusyClientsConcurrencyIsReducedWhileALightlyLoadedClientIsActive(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		const work = 2 * time.Millisecond // requests this fast do not make the gate pause between a busy client's requests
 		greedy := func(n int) (asked []chan error, in *atomic.Int32) {
@@ -390,7 +390,7 @@ func TestBusyClientGetsFewSlotsWhileAQuietClientIsActive(t *testing.T) {
 // Clients that send requests back to back use all of the CPU time, however few concurrency slots they have. A slow request
 // indicates that the CPUs are busy. So while a lightly loaded ("quiet") tenant or client is active, the gate leaves the slot of
 // each slow request empty for a while after the request finishes, and then reopens those slots together.
-func TestBusySlotsAreThrottledWhileAQuietCallerIsActive(t *testing.T) {
+func TestBusyCallersSlowRequestsAreSpacedOutWhileALightlyLoadedCallerIsActive(t *testing.T) {
 	const entry = time.Millisecond // the Raft commit time that fastCommitTime reports to the gate
 	for name, c := range map[string]struct {
 		other      string // the tenant of the competing requests; "loud" is the busy tenant itself
@@ -451,7 +451,7 @@ func TestBusySlotsAreThrottledWhileAQuietCallerIsActive(t *testing.T) {
 	}
 }
 
-func TestNodeLimitReservesCapacityForHeartbeats(t *testing.T) {
+func TestNodesConcurrencyLimitReservesCapacityForHeartbeats(t *testing.T) {
 	limits := testLimits
 	limits.MaxInFlight = 4
 	withGate(t, limits, func(d testGate) {

@@ -21,7 +21,7 @@ func (d testGate) admitHeartbeats(tenant string) (running []*Ticket) {
 
 // Heartbeats run without taking a concurrency slot, up to 64 times the tenant's limit on requests in flight. Each further
 // heartbeat needs a slot.
-func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
+func TestHeartbeatsBypassTheTenantsConcurrencyLimitUpTo64TimesThatLimit(t *testing.T) {
 	limits := testLimits
 	limits.InFlightOf = map[string]int{"small": 2}
 	for tenant, want := range map[string]int{"usual": 64*60 + 60, "small": 64*2 + 2, UnknownTenants: limits.InFlightStrangers} {
@@ -40,7 +40,7 @@ func TestHeartbeatsUseSlotsOnlyBeyondTheirTenantsAllowance(t *testing.T) {
 
 // On one node, up to 2*MaxInFlight heartbeats can run without taking a concurrency slot. If one tenant uses all of that
 // allowance, the other tenants can still use their own slots.
-func TestATenantKeepsItsSlotsWhenOthersUseTheNodesAllowance(t *testing.T) {
+func TestTenantKeepsItsConcurrencySlotsDuringAnotherTenantsHeartbeatFlood(t *testing.T) {
 	limits := testLimits
 	limits.MaxInFlight = 200
 	withGate(t, limits, func(d testGate) {
@@ -58,7 +58,7 @@ func TestATenantKeepsItsSlotsWhenOthersUseTheNodesAllowance(t *testing.T) {
 	})
 }
 
-func TestHeartbeatsDoNotReduceTheSlotsOfAnotherTenant(t *testing.T) {
+func TestHeartbeatsDoNotReduceTheConcurrencyLimitOfAnotherTenant(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		heartbeat := d.ticket("fleet", wire.Keeping, "program")
 		heartbeat.Slotless = true

@@ -102,7 +102,7 @@ func TestBurstIsServedUpToTheTenantLimitAndRefusedBeyondItsQueue(t *testing.T) {
 }
 
 // The limit on one client's requests in flight applies only while all concurrency slots of the client's tenant are in use.
-func TestOneClientCanUseAllSlotsOfItsTenant(t *testing.T) {
+func TestOneClientCanUseAllConcurrencySlotsOfItsTenant(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		var in []*Ticket
 		for i := range testLimits.InFlight {
@@ -178,7 +178,7 @@ func TestRaisingATenantsLimitAdmitsItsQueuedRequests(t *testing.T) {
 }
 
 // A tenant never announces that it has gone idle, so it stops counting as active shortly after its last request has finished.
-func TestBusyTenantRegainsItsSlotsAfterAQuietTenantGoesIdle(t *testing.T) {
+func TestBusyTenantRegainsFullConcurrencyAfterALightlyLoadedTenantGoesIdle(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		in := d.admitConcurrently("busy", 30)
 		quiet := d.admit("quiet", wire.Asking, 1)
@@ -259,7 +259,7 @@ func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 
 // A tenant with 16 clients that check seats out and in sometimes has fewer than nine checkouts in flight. If the gate then
 // classified the tenant as lightly loaded ("quiet"), it would limit all other tenants to a few throttled slots.
-func TestBriefDropInLoadDoesNotMarkABusyTenantAsQuiet(t *testing.T) {
+func TestBriefDropInLoadDoesNotReclassifyABusyTenantAsLightlyLoaded(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		leaveAll(d.admitConcurrently("busy", 2*maxQuietRequests))
 		asksLittleFor := func(span time.Duration) {

@@ -146,7 +146,7 @@ func TestConnectionBeyondTheLimitGetsAnOverloadedResponse(t *testing.T) {
 	}
 }
 
-func TestConnectionAndWaitLimitsApplyPerUser(t *testing.T) {
+func TestLimitsOnConnectionsAndWaitingCallsApplyPerUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to connect as two different users")
 	}
@@ -247,7 +247,7 @@ func TestSessionTTLIsPausedWhileACallWaits(t *testing.T) {
 
 // A restarted agent starts a timer that releases a caller's seats unless the caller reconnects. The caller may reconnect even
 // before that timer starts.
-func TestNoReleaseTimerStartsIfTheCallerHasAlreadyReconnected(t *testing.T) {
+func TestNoSeatReleaseTimerStartsIfTheCallerHasAlreadyReconnected(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byConnection})
 	h.attach()
@@ -337,7 +337,7 @@ func TestResumeIsRetriedIfTheSessionCannotBeSaved(t *testing.T) {
 	}
 }
 
-func TestProcessSessionHasOneUserAndSurvivesAChangeOfUID(t *testing.T) {
+func TestSessionBoundToAProcessHasOneUserAndSurvivesAChangeOfUID(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	me, _, err := identify(os.Getpid())
 	if err != nil {

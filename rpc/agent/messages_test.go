@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-func TestMalformedRequestErrorsUseJSONTerms(t *testing.T) {
+func TestMalformedRequestErrorsNameJSONTypesInsteadOfGoTypes(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"feature":"cad","pid":"4711"}`:         "pid must be a whole number, not a JSON string",
 		`{"feature":"cad","count":1.5}`:          "count must be a whole number, not a JSON number 1.5",

@@ -16,7 +16,7 @@ func sampleRecord() record {
 		Leases: []lostView{{ID: 1 << 40, FencingToken: 9, Feature: "cad", Count: 1}}}
 }
 
-func TestSessionRecordIsPrivateAndSurvivesReopening(t *testing.T) {
+func TestSessionFileIsReadableOnlyByItsOwnerAndSurvivesReopeningTheStore(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	st, err := openStore(dir)
 	if err != nil {
@@ -49,7 +49,7 @@ func TestSessionRecordIsPrivateAndSurvivesReopening(t *testing.T) {
 }
 
 // The agent starts whatever its state directory contains. It renames damaged records instead of deleting them.
-func TestDamagedRecordsAreRenamedAndSkipped(t *testing.T) {
+func TestDamagedSessionFilesAreRenamedAndSkipped(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	st, err := openStore(dir)
 	if err != nil {

@@ -14,7 +14,7 @@ func licenseEdition(c *clienttest.Cluster, variant string) {
 	c.License("cad", 1, "license: "+variant, "serial: "+variant, "variant: "+variant)
 }
 
-func TestCheckoutAndRetakeUseOnlyTheRequestedVariant(t *testing.T) {
+func TestCheckoutAndLostLeaseRecoveryUseOnlyTheRequestedLicenseVariant(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		licenseEdition(c, "basic")
 		licenseEdition(c, "pro")
@@ -30,7 +30,7 @@ func TestCheckoutAndRetakeUseOnlyTheRequestedVariant(t *testing.T) {
 	})
 }
 
-func TestCheckoutFailsIfTheServerIgnoresTheRequestedVariant(t *testing.T) {
+func TestCheckoutFailsIfTheServerIgnoresTheRequestedLicenseVariant(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		licenseEdition(c, "basic")
 		r, relayed := startRelay(t, c)
@@ -49,7 +49,7 @@ func TestCheckoutFailsIfTheServerIgnoresTheRequestedVariant(t *testing.T) {
 	})
 }
 
-func TestRenewShowsARenewedLicenseImmediately(t *testing.T) {
+func TestExplicitHeartbeatPicksUpTheTermsOfARenewedLicense(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "expiry: 2101-06-30", "#@attribute: CORES=8")
 		lic := mustCheckoutCAD(t, c.Option())
@@ -60,7 +60,7 @@ func TestRenewShowsARenewedLicenseImmediately(t *testing.T) {
 	})
 }
 
-func TestLeaseIsLostWhenAnEndAtExpiryLicenseExpires(t *testing.T) {
+func TestLeaseIsLostAtLicenseExpiryIfTheLicenseSaysToEndLeasesThen(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "expiry: "+time.Now().UTC().Format(time.DateOnly), "end-at-expiry: yes")
 		lic := mustCheckoutCAD(t, c.Option())
@@ -75,7 +75,7 @@ func TestLeaseIsLostWhenAnEndAtExpiryLicenseExpires(t *testing.T) {
 	})
 }
 
-func TestCheckoutRequiringABoundLicenseSkipsAnUnboundBorrowedSeat(t *testing.T) {
+func TestCheckoutRequiringAClusterBoundLicenseSkipsAnUnboundBorrowedSeat(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "license: trial", "serial: trial", "cluster: any")
 		c.Borrow("cad", time.Hour)

@@ -504,7 +504,7 @@ func TestRevokedBorrowedSeatIsRejectedByAllLocalPrograms(t *testing.T) {
 	}
 }
 
-func TestFailedReturnKeepsTheSeatUsableOnlyIfNothingWasSent(t *testing.T) {
+func TestBorrowedSeatStaysUsableAfterAFailedReturnOnlyIfNoRequestWasSent(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	s := mustBorrow(t, c, dir)

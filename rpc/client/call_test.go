@@ -106,7 +106,7 @@ func TestDeniedCheckoutSucceedsOnceASeatIsFree(t *testing.T) {
 	})
 }
 
-func TestUnknownSessionThatNeverHeldALeaseIsReopenedWithItsID(t *testing.T) {
+func TestSessionThatTheClusterForgotKeepsItsIDIfItNeverHeldALease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.total = 0
@@ -334,7 +334,7 @@ func TestClientWithOneAddressSurvivesTheLossOfThatNode(t *testing.T) {
 	})
 }
 
-func TestBlackHoledFirstAddressCostsOneAttempt(t *testing.T) {
+func TestUnresponsiveFirstAddressDelaysTheClientByOnlyOneAttemptTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1", "c:1")
 		f.nodes["a:1"].blackhole, f.leader = true, "c:1"
@@ -584,7 +584,7 @@ func TestAdminCallsReachTheLeaderAndNonIdempotentOnesAreNotRetried(t *testing.T)
 
 // A node may be slow because it has many handshakes to serve. If clients started a new handshake after every timeout, that node
 // would never recover.
-func TestASlowHandshakeEventuallyGetsTimeToFinish(t *testing.T) {
+func TestClientEventuallyLetsASlowConnectionHandshakeFinish(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "node-1:7800")
 		cfg := f.config("node-1:7800")

@@ -74,7 +74,7 @@ func TestEnvironmentSetsOnlyEmptyConfigFields(t *testing.T) {
 	}
 }
 
-func TestTimingVariablesAreRaisedToTheirMinimumOrIgnoredIfInvalid(t *testing.T) {
+func TestRetryAndIntervalEnvVarsAreRaisedToTheirMinimumOrIgnoredIfInvalid(t *testing.T) {
 	c, err := Config{}.withEnv(lookupIn(map[string]string{EnvCheckInterval: "-1", EnvRetryCount: "0", EnvRetryInterval: "0"}))
 	if err != nil {
 		t.Fatal(err)

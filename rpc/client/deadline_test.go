@@ -36,7 +36,7 @@ func (m *deadlineMirror) want(t *testing.T, valid bool) {
 	}
 }
 
-func TestWatchDeadlineFollowsRenewalLossAndRetake(t *testing.T) {
+func TestWatchDeadlineReportsWhenALeaseIsRenewedLostAndCheckedOutAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -96,7 +96,7 @@ func TestWatchDeadlineReportsExpiryBeforeTheCheckInIsSent(t *testing.T) {
 	}
 }
 
-func TestWatchDeadlineFollowsABorrowedSeat(t *testing.T) {
+func TestWatchDeadlineReportsWhenABorrowedSeatIsRenewedAndReturned(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		lender, c := newLender(t)
 		start, dir := time.Now(), t.TempDir()

@@ -32,7 +32,7 @@ func saveFile(t *testing.T, path, content string) string {
 	return path
 }
 
-func TestOptionsAndVariablesTakePrecedenceOverSavedConnections(t *testing.T) {
+func TestOptionsAndEnvVarsTakePrecedenceOverSavedConnectionFiles(t *testing.T) {
 	dir := t.TempDir()
 	home := map[string]string{"HOME": dir, "APPDATA": dir}
 	saveFile(t, connection.UserFile(lookupIn(home)), connectionStringFor("user"))
@@ -105,7 +105,7 @@ func statusError(t *testing.T, cfg Config, env map[string]string) *Error {
 	return err.(*Error)
 }
 
-func TestConnectionErrorsNameTheSettingsOfTheProgram(t *testing.T) {
+func TestConnectionErrorsNameTheProgramsVendorPrefixedEnvVars(t *testing.T) {
 	var requests atomic.Int32
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 	server.EnableHTTP2 = true

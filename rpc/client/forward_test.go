@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestClientInForwardModeUsesOnlyItsConfiguredAddress(t *testing.T) {
+func TestClientThatAsksNodesToForwardCallsUsesOnlyItsConfiguredAddress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "node-1.inside:7800", "node-2.inside:7800")
 		n := f.addNode(t, "balancer:7800")
@@ -42,7 +42,7 @@ func TestClientInForwardModeUsesOnlyItsConfiguredAddress(t *testing.T) {
 	})
 }
 
-func TestClientInForwardModeDoesNotFollowRedirects(t *testing.T) {
+func TestClientThatAsksNodesToForwardCallsDoesNotFollowRedirects(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "node-1.inside:7800")
 		f.addNode(t, "balancer:7800")

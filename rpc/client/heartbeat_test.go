@@ -31,7 +31,7 @@ func TestHeartbeatEveryThirdOfTheTTLKeepsLeasesActive(t *testing.T) {
 	})
 }
 
-func TestHeartbeatJitterIsEarlyAndNeverLate(t *testing.T) {
+func TestJitterOnlyShortensTheHeartbeatInterval(t *testing.T) {
 	for _, c := range []struct {
 		random float64
 		want   time.Duration
@@ -223,7 +223,7 @@ func TestRevokedLeaseIsLostAtTheNextHeartbeat(t *testing.T) {
 	})
 }
 
-func TestUnknownSessionLosesItsLeasesAndGetsANewID(t *testing.T) {
+func TestSessionThatTheClusterForgotLosesItsLeasesAndGetsANewID(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -251,7 +251,7 @@ func TestCheckoutOnAnUnknownSessionRetriesWithANewOne(t *testing.T) {
 	})
 }
 
-func TestNewerIncarnationFencesTheSession(t *testing.T) {
+func TestClientIsLockedOutWhenANewerProcessResumesItsSession(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -342,7 +342,7 @@ func TestLeaseOfAnAbandonedCheckoutIsCheckedIn(t *testing.T) {
 	})
 }
 
-func TestLeaseThatIsAlreadyExpiringWhenGrantedIsRenewedImmediately(t *testing.T) {
+func TestLeaseThatIsPastItsTTLWhenTheGrantArrivesIsRenewedImmediately(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})

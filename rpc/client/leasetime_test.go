@@ -9,7 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestSignedMaxLeaseTimeOverridesALongerTTLFromTheServer(t *testing.T) {
+func TestMaxLeaseTimeInTheSignedLicenseOverridesALongerTTLFromTheServer(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "profile: lifespan 2m grace 2m", "max-lease-time: 4m")
 		r, relayed := startRelay(t, c)
@@ -35,7 +35,7 @@ func TestSignedMaxLeaseTimeOverridesALongerTTLFromTheServer(t *testing.T) {
 	})
 }
 
-func TestProofIsRequestedHourlyEvenIfHeartbeatsAreLessFrequent(t *testing.T) {
+func TestLicenseProofIsRequestedHourlyEvenIfHeartbeatsAreLessFrequent(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "profile: lifespan 24h grace 24h")
 		r, relayed := startRelay(t, c)

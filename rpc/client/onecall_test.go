@@ -107,7 +107,7 @@ func TestWaitingCheckoutAndOpenSessionSurviveAServerRestart(t *testing.T) {
 	})
 }
 
-func TestRetakeRecoversAnExpiredLeaseButNotARevokedOne(t *testing.T) {
+func TestExpiredLeaseCanBeCheckedOutAgainButARevokedLeaseCannot(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		lic := mustCheckoutCAD(t, c.Option())

@@ -92,7 +92,7 @@ func (r *relay) Checkin(ctx context.Context, req *pb.CheckinRequest) (*pb.Checki
 	return r.to.Checkin(ctx, req)
 }
 
-func TestReplayedOrMissingProofIsRejectedAsNotGenuine(t *testing.T) {
+func TestReplayedOrMissingLicenseProofIsRejectedAsNotGenuine(t *testing.T) {
 	for name, instead := range map[string]func(*relay) *pb.Proof{
 		"replayed": func(r *relay) *pb.Proof { return r.first },
 		"missing":  func(*relay) *pb.Proof { return nil },
@@ -113,7 +113,7 @@ func TestReplayedOrMissingProofIsRejectedAsNotGenuine(t *testing.T) {
 	}
 }
 
-func TestProofsAreRequestedHourlyAndOnlyWithVendorKeys(t *testing.T) {
+func TestLicenseProofsAreRequestedHourlyAndOnlyIfTheClientHasVendorKeys(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 2)
 		plain, relayed := startRelay(t, c)
@@ -149,7 +149,7 @@ func TestClientTrustsOnlyTheSignedDetailsOfALease(t *testing.T) {
 	})
 }
 
-func TestProofIsVerifiedForASeatGrantedFromTheQueue(t *testing.T) {
+func TestLicenseProofIsVerifiedForASeatGrantedFromTheQueue(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		wait := client.WithWait(time.Minute)
 		holdBriefly := func() {
@@ -168,7 +168,7 @@ func TestProofIsVerifiedForASeatGrantedFromTheQueue(t *testing.T) {
 	})
 }
 
-func TestResumedSessionAdoptsOnlyLeasesWithAValidProof(t *testing.T) {
+func TestResumedSessionKeepsOnlyLeasesWithAValidLicenseProof(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.Forge("cad", 1)
 		c.License("mesh", 1)
@@ -211,7 +211,7 @@ func TestRequireBoundRejectsALicenseNotBoundToTheCluster(t *testing.T) {
 	})
 }
 
-func TestBorrowedSeatIsVerifiedOnlyByItsOwnProofFile(t *testing.T) {
+func TestBorrowedSeatIsRejectedIfItsLicenseProofFileIsMissingOrSwapped(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		folder := c.SessionConfig().BorrowFolder
 		proofs := func() []string {

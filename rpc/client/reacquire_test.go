@@ -232,7 +232,7 @@ func TestReacquireReplacesAnExpiredBorrowedSeat(t *testing.T) {
 	})
 }
 
-func TestReacquireStopsAtAFinalDenial(t *testing.T) {
+func TestReacquiringALostSeatStopsAtANonRetryableDenial(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		var log changeLog

@@ -305,7 +305,7 @@ func TestCloseReportsAnUnreachableClusterAndStopsHeartbeats(t *testing.T) {
 	})
 }
 
-func TestCloseInterruptsAWait(t *testing.T) {
+func TestClosingASessionInterruptsACheckoutThatWaitsForASeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.total = 0
@@ -326,7 +326,7 @@ func TestCloseInterruptsAWait(t *testing.T) {
 	})
 }
 
-func TestStateFileIsPrivateAndNotShared(t *testing.T) {
+func TestStateFileIsReadableOnlyByItsOwnerAndUsedByOneSessionAtATime(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "app.json")
 	f := newFake(t, "a:1")
 	c, s := f.open(t, f.config("a:1"), SessionConfig{StateFile: path})
@@ -481,7 +481,7 @@ func TestCheckoutUsesTheServerAddressFromTheEnvironment(t *testing.T) {
 
 // A checkout's last attempt was not applied, but an earlier attempt created a queue entry. Unless the client closes the session
 // on the cluster, the next free seat is held for a client that no longer waits.
-func TestCloseRemovesTheQueueEntryEvenIfTheLastAttemptFailed(t *testing.T) {
+func TestSessionCloseRemovesItsQueueEntryEvenIfTheLastCheckoutAttemptFailed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -612,7 +612,7 @@ func TestStaleSessionUnknownResponseToACheckoutKeepsTheSession(t *testing.T) {
 
 // If a checkout times out but is granted, the program has no handle for the lease. It cannot check that lease in before it
 // requests a different count of the same feature, so the client library must check the lease in.
-func TestAbandonedCheckoutDoesNotBlockOneWithADifferentCount(t *testing.T) {
+func TestTimedOutCheckoutDoesNotBlockANewCheckoutWithADifferentSeatCount(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Minute} {
 		t.Run(wait.String(), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

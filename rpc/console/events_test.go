@@ -182,7 +182,7 @@ func TestEventStreamShowsStaleLocalStateWithoutALeader(t *testing.T) {
 	})
 }
 
-func TestViewersShareOnePollerThatStopsWithTheLastViewer(t *testing.T) {
+func TestDashboardViewersShareOneStatusPollerThatStopsWhenTheLastLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &fakeAPI{leader: true}
 		c := New(api, nil)
@@ -222,7 +222,7 @@ func TestViewersShareOnePollerThatStopsWithTheLastViewer(t *testing.T) {
 	})
 }
 
-func TestEachViewerIsAuthorizedWithItsOwnToken(t *testing.T) {
+func TestEachDashboardViewerIsAuthorizedWithItsOwnAccessToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &fakeAPI{leader: true, token: "right"}
 		c := New(api, nil)
@@ -276,7 +276,7 @@ func TestEventStreamsCloseWhenTheNodeStops(t *testing.T) {
 	})
 }
 
-func TestLargerFramesAreSentLessOften(t *testing.T) {
+func TestLargerDashboardUpdatesAreSentLessOften(t *testing.T) {
 	for size, want := range map[int]time.Duration{0: pollInterval, maxBytesPerSecond: pollInterval, 3 * maxBytesPerSecond: 3 * pollInterval, 1000 * maxBytesPerSecond: maxPollInterval} {
 		if got := pauseAfter(size); got != want {
 			t.Errorf("after %d bytes: %s, want %s", size, got, want)

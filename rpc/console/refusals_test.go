@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestOnlyTheDashboardGetsErrorStatusesInAHeader(t *testing.T) {
+func TestOnlyDashboardRequestsGetErrorsAsHTTP200WithTheRealStatusInAHeader(t *testing.T) {
 	for _, c := range []struct {
 		name, method, mark string
 		code               int

@@ -12,7 +12,7 @@ import (
 
 // The diagnostic call Examine reports the access tokens that expire soon or have just expired. It must not reveal their
 // secrets, users or descriptions.
-func TestExamineListsExpiringTokensWithoutSensitiveFields(t *testing.T) {
+func TestNodeDiagnosisListsExpiringAccessTokensWithoutSensitiveFields(t *testing.T) {
 	now := time.Date(2030, 6, 1, 0, 0, 0, 0, time.UTC)
 	var table *access.Table
 	give := func(x access.Token) {

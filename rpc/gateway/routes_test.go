@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/grpclog"
 )
 
-func TestAnUnprintableHeaderIsNotLogged(t *testing.T) {
+func TestRequestHeaderWithUnprintableCharactersCausesNoLogMessage(t *testing.T) {
 	var log strings.Builder
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, &log))
 	routes, err := NewRoutes(NewInProcess(nil))

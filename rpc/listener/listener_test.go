@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/http2"
 )
 
-func TestGoAwayIsInsertedOnlyBetweenFrames(t *testing.T) {
+func TestGoAwayIsInsertedOnlyBetweenHTTP2Frames(t *testing.T) {
 	var out bytes.Buffer
 	frames := http2.NewFramer(&out, nil)
 	allowed := map[int]bool{}
@@ -89,7 +89,7 @@ func TestHandshakeQueueServesPriorityClientsFirstWithoutStarvation(t *testing.T)
 	}
 }
 
-func TestCanceledHandshakeDoesNotLeakASlot(t *testing.T) {
+func TestCanceledTLSHandshakeDoesNotLeakAConcurrencySlot(t *testing.T) {
 	q := newHandshakeQueue(1, prometheus.NewGauge(prometheus.GaugeOpts{}))
 	_ = q.enter(t.Context(), new(handshakeTurn), false)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -103,7 +103,7 @@ func TestCanceledHandshakeDoesNotLeakASlot(t *testing.T) {
 	}
 }
 
-func TestBadProxyListsAreRefused(t *testing.T) {
+func TestInvalidListsOfTrustedProxiesAreRefused(t *testing.T) {
 	for _, entries := range [][]string{{""}, {"lb.example.com"}, {"10.0.0.0/33"}, {"10.0.0.1:80"}, strings.Fields(strings.Repeat("::1 ", MaxProxies+1))} {
 		if _, err := ParseProxies(entries); err == nil {
 			t.Errorf("%.40q is accepted", entries)

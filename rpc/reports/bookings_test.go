@@ -22,7 +22,7 @@ func (s *site) usageBy(by string) (list []any) {
 	return list
 }
 
-func TestBookedSeatsAreChargedToTheJob(t *testing.T) {
+func TestSeatsSetAsideForAJobCountAsUsageOfItsUserAndProject(t *testing.T) {
 	s := newSite(t, 5)
 	s.apply(bookingOf("job", 4, lease.Principal{User: "ann", Project: "bridge"}))
 	s.pass(time.Hour)
@@ -41,7 +41,7 @@ func TestBookedSeatsAreChargedToTheJob(t *testing.T) {
 	s.want("1 3 node1 3600000", len(records), records[0].Count, records[0].Host, records[0].DurationMs)
 }
 
-func TestRefusedBookingIsRecordedAsADenialOfItsJob(t *testing.T) {
+func TestRefusalToSetSeatsAsideForAJobIsRecordedAsADenialOfThatJob(t *testing.T) {
 	s := newSite(t, 1)
 	s.requestSeat("bob", "", 0)
 	farm := lease.Principal{User: "farm", Host: "head"}
@@ -58,7 +58,7 @@ func TestRefusedBookingIsRecordedAsADenialOfItsJob(t *testing.T) {
 	s.want("[booking:a false booking:b false booking:a true booking:c false booking:a true]", got)
 }
 
-func TestThePlanReplaysBookingsThatWaited(t *testing.T) {
+func TestCapacityPlanIncludesJobsThatWaitedForSeatsToBeSetAside(t *testing.T) {
 	s := newSite(t, 1)
 	for i := range 3 {
 		s.apply(lease.HoldBooking{MakeBooking: bookingOf(fmt.Sprint(i), 1, lease.Principal{User: fmt.Sprint("u", i)}), Wait: lease.MaxBookingWait})

@@ -192,7 +192,7 @@ func (s *site) checkSums(truth []observed, from, to time.Time) {
 
 // The reported seat time and peaks equal what the ledger counted, in every grouping and period, whether a report is computed
 // from individual usage records or from daily summaries.
-func TestReportsAgreeWithTheLedger(t *testing.T) {
+func TestUsageReportsAgreeWithTheLedgersSeatCounts(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			s, random := newMixedSite(t), rand.New(rand.NewPCG(seed, 1))
@@ -318,7 +318,7 @@ func TestLateJoiningNodeReportsItsHistoryGapAndThenFillsIt(t *testing.T) {
 	}
 }
 
-func TestSummariesStillServeReportsAfterRecordsExpire(t *testing.T) {
+func TestReportsUseDailySummariesAfterIndividualUsageRecordsExpire(t *testing.T) {
 	full := newMixedSite(t)
 	short := full.addNode(history.Retention{RecordDays: 2})
 	short.fetch(full)
@@ -347,7 +347,7 @@ func TestSummariesStillServeReportsAfterRecordsExpire(t *testing.T) {
 
 // A node that replays its Raft log applies many days of usage before it has written them to its history database. If those days
 // are already older than the retention period, they must still be summarized before their records are deleted.
-func TestRetentionSummarizesTheDaysThatAreStillQueued(t *testing.T) {
+func TestExpiredUsageNotYetWrittenToDiskIsSummarizedBeforeDeletion(t *testing.T) {
 	full := newMixedSite(t)
 	replay := sync.OnceFunc(func() {
 		for range 6 {
@@ -381,7 +381,7 @@ func TestRetentionSummarizesTheDaysThatAreStillQueued(t *testing.T) {
 // If a lease is released during a gap in a node's history, the node has no record of the lease, so the history before the gap
 // is also incomplete. Once the gap is filled, the node must reevaluate whether a request that was denied before the gap was
 // later granted.
-func TestHistoryGapMarksTheHoursBeforeItAsIncomplete(t *testing.T) {
+func TestGapInUsageHistoryMarksTheHoursBeforeTheGapAsIncomplete(t *testing.T) {
 	full, dir := newEmptySite(t), t.TempDir()
 	start := func() *site {
 		n := &site{Site: full.Site, t: t, store: full.Open(history.Config{Dir: dir})}

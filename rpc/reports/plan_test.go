@@ -18,12 +18,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-var planRecords = flag.Int("records", 3000, "how many requests TestPlanReproducesTheRecordedHistory records")
+var planRecords = flag.Int("records", 3000, "how many requests TestCapacityPlanReproducesTheRecordedRefusalsAndWaits records")
 
 // A capacity plan simulates the recorded demand with different numbers of seats. With the licensed number, it must reproduce
 // the recorded refusals and waits. The duration that the test logs covers the whole call, from reading the history files to the
 // response.
-func TestPlanReproducesTheRecordedHistory(t *testing.T) {
+func TestCapacityPlanReproducesTheRecordedRefusalsAndWaits(t *testing.T) {
 	const seed, licensed = 1, 10
 	s, rnd := newSite(t, licensed), rand.New(rand.NewPCG(seed, 0))
 	leaving, refused := map[int][]func(){}, 0
@@ -67,7 +67,7 @@ func TestPlanReproducesTheRecordedHistory(t *testing.T) {
 	}
 }
 
-func TestPlanSupportsAFeaturePaidWithLicenseTokens(t *testing.T) {
+func TestCapacityPlanSupportsAFeaturePaidWithLicenseTokens(t *testing.T) {
 	s := newMixedSite(t)
 	for i := range 7 { // the license tokens pay for five seats
 		s.Pass(time.Minute)
@@ -81,7 +81,7 @@ func TestPlanSupportsAFeaturePaidWithLicenseTokens(t *testing.T) {
 	s.want("5 2 7", answer.Licensed, answer.Outcomes[0].Refused, answer.Recommended)
 }
 
-func TestPlannerRunsOnePlanAtATimeWithATimeout(t *testing.T) {
+func TestOnlyOneCapacityPlanIsComputedAtATimeAndWithATimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p planner
 		var started atomic.Int32
@@ -130,7 +130,7 @@ func newSiteWithSim(t *testing.T) *site {
 	return s
 }
 
-func TestPlanRecommendsTwentySeatsForTwentyConcurrentJobs(t *testing.T) {
+func TestCapacityPlanRecommendsTwentySeatsForTwentyConcurrentJobs(t *testing.T) {
 	s := newSiteWithSim(t)
 	for i := range 20 {
 		s.submit("ci", fmt.Sprint("j", i))
@@ -147,7 +147,7 @@ func TestPlanRecommendsTwentySeatsForTwentyConcurrentJobs(t *testing.T) {
 	}
 }
 
-func TestThePlanAgreesWithTheDenialsReport(t *testing.T) {
+func TestCapacityPlanAgreesWithTheDenialsReport(t *testing.T) {
 	s, rnd := newSiteWithSim(t), rand.New(rand.NewPCG(1, 0))
 	s.submit("ci", "")
 	s.submit("ci", "")

@@ -122,7 +122,7 @@ func TestRepeatedDenialsOfARetryingProgramCountAsOneRequest(t *testing.T) {
 	})
 }
 
-func TestImportedDenialFollowedByAGrantIsNotCounted(t *testing.T) {
+func TestImportedDenialIsNotCountedIfTheUserGetsASeatRightAfterIt(t *testing.T) {
 	for _, held := range []int{1, 3} {
 		s := newEmptySite(t)
 		l := s.mirror("acme", "27000@lic", map[string]int{"view": 6})
@@ -139,7 +139,7 @@ func TestImportedDenialFollowedByAGrantIsNotCounted(t *testing.T) {
 	}
 }
 
-func TestEachRenewalRowHasItsOwnObservedDays(t *testing.T) {
+func TestRenewalReportCountsTheDaysOfUsageDataSeparatelyForEachPool(t *testing.T) {
 	s := newEmptySite(t)
 	month := s.mirror("acme", "27000@lic", map[string]int{"cad": 5, "idle": 5})
 	month.everyDay("cad", 2, 9*hour)
@@ -161,7 +161,7 @@ func TestEachRenewalRowHasItsOwnObservedDays(t *testing.T) {
 	})
 }
 
-func TestTimeWithoutRecordsDoesNotCountAsObservedDays(t *testing.T) {
+func TestTimeWithoutRecordsDoesNotCountAsDaysOfUsageData(t *testing.T) {
 	s := newSite(t, 5)
 	s.Pass(10 * 24 * time.Hour)
 	s.Outage(15 * 24 * time.Hour)
@@ -177,7 +177,7 @@ func TestTimeWithoutRecordsDoesNotCountAsObservedDays(t *testing.T) {
 	s.want("true true", rows["acme/cad/1"].Recommended == nil, rows["acme/cad/1"].ObservedDays <= 1)
 }
 
-func TestEachServerHasItsOwnRenewalRow(t *testing.T) {
+func TestRenewalReportHasARowForEachThirdPartyServer(t *testing.T) {
 	s := newEmptySite(t)
 	for server, from := range map[string]lease.Date{"27000@eu": 8 * hour, "27000@us": 15 * hour} {
 		l := s.mirror("acme", server, map[string]int{"cad": 3})
@@ -197,7 +197,7 @@ func TestEachServerHasItsOwnRenewalRow(t *testing.T) {
 	})
 }
 
-func TestLogsWithoutAServerAreToldApartByTheirHosts(t *testing.T) {
+func TestImportedLogsWithoutAServerAddressAreDistinguishedByHostName(t *testing.T) {
 	s := newEmptySite(t)
 	for host, users := range map[string]int{"eu": 2, "us": 3} {
 		l := s.unmirrored("acme", "")
@@ -219,7 +219,7 @@ func TestLogsWithoutAServerAreToldApartByTheirHosts(t *testing.T) {
 	s.want("[27000@eu 5 2 28; 27000@us 5 3 28; 27000@without-log 5 0 0;]", describe())
 }
 
-func TestPlanKeepsVendorsOfTheSameFeatureSeparate(t *testing.T) {
+func TestCapacityPlanKeepsVendorsOfTheSameFeatureSeparate(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "hpc", "1.0", 2)
 	l := s.mirror("zenith", "27000@lic", map[string]int{"hpc": 3})
@@ -231,7 +231,7 @@ func TestPlanKeepsVendorsOfTheSameFeatureSeparate(t *testing.T) {
 	s.want("3 3", one.Licensed, one.Recommended)
 }
 
-func TestEachVariantHasItsOwnRenewalRow(t *testing.T) {
+func TestRenewalReportHasARowForEachVariantOfAFeature(t *testing.T) {
 	s := newEmptySite(t)
 	install := func(version string) {
 		l := lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant}
@@ -262,7 +262,7 @@ func TestEachVariantHasItsOwnRenewalRow(t *testing.T) {
 	})
 }
 
-func TestPeakAboveTheMirroredSeatsGivesNoRecommendation(t *testing.T) {
+func TestNoSeatCountIsRecommendedIfPeakUsageExceedsAThirdPartyServersSeats(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"calc": 2})
 	l.everyDay("calc", 6, 9*hour)
@@ -274,7 +274,7 @@ func TestPeakAboveTheMirroredSeatsGivesNoRecommendation(t *testing.T) {
 	wantWarning(t, []string{row.NoRecommendation}, "--share")
 }
 
-func TestARunawayAccountGetsAWarningAndCanBeExcluded(t *testing.T) {
+func TestRenewalReportWarnsOfAUserWhoCausesMostDenialsAndCanExcludeThatUser(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 6})
 	l.everyDay("sim", 3, 9*hour)
@@ -307,7 +307,7 @@ func TestARunawayAccountGetsAWarningAndCanBeExcluded(t *testing.T) {
 	})
 }
 
-func TestInvalidExclusionsAreRefused(t *testing.T) {
+func TestRenewalReportRefusesInvalidExcludedUsersAndPeriods(t *testing.T) {
 	s := newSite(t, 1)
 	for _, r := range []*pb.RenewalRequest{
 		{ExcludeUsers: []string{""}},
@@ -322,7 +322,7 @@ func TestInvalidExclusionsAreRefused(t *testing.T) {
 	}
 }
 
-func TestTheRecommendationCoversASeasonalPeak(t *testing.T) {
+func TestRecommendedSeatCountCoversASeasonalPeak(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs more records than one replay holds")
 	}
@@ -370,7 +370,7 @@ func TestQueuedRequestsCountAsDemandEvenAcrossMidnight(t *testing.T) {
 	})
 }
 
-func TestBookedSeatsCountAsUsageInTheRenewalReport(t *testing.T) {
+func TestSeatsSetAsideForAJobCountAsUsageInTheRenewalReport(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "mesh", "1.0", 2)
 	for i := range 3 {
@@ -385,7 +385,7 @@ func TestBookedSeatsCountAsUsageInTheRenewalReport(t *testing.T) {
 	s.want("2 1 3", row.Peak, row.Denials, row.GetRecommended())
 }
 
-func TestReservedSeatsAreNeededEvenIfTheyAreIdle(t *testing.T) {
+func TestRecommendedSeatCountIncludesIdleReservedSeats(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 20)
 	s.Apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{
@@ -414,7 +414,7 @@ func (s *site) costs(r *pb.RenewalRequest) (list []string) {
 	return list
 }
 
-func TestCostsIncludeUnusedAndRarelyUsedMirroredPools(t *testing.T) {
+func TestCostReportIncludesUnusedAndRarelyUsedPoolsOfThirdPartyServers(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"idle": 10, "rare": 5})
 	l.use("rare", "ann", february+20*history.Day, hour)
@@ -426,7 +426,7 @@ func TestCostsIncludeUnusedAndRarelyUsedMirroredPools(t *testing.T) {
 	})
 }
 
-func TestANewPriceDoesNotChangeAClosedMonth(t *testing.T) {
+func TestNewPriceDoesNotChangeTheCostsOfAPastMonth(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 1)
 	s.price("cad", 1200_00)
@@ -437,7 +437,7 @@ func TestANewPriceDoesNotChangeAClosedMonth(t *testing.T) {
 	s.want("2400", s.row(&pb.RenewalRequest{}).GetAnnualCost())
 }
 
-func TestAProductsFirstPriceDoesNotChangeAClosedMonth(t *testing.T) {
+func TestFirstPriceOfAPurchasedProductDoesNotChangeTheCostsOfAPastMonth(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 1)
 	s.price("cad", 1200_00)
@@ -447,7 +447,7 @@ func TestAProductsFirstPriceDoesNotChangeAClosedMonth(t *testing.T) {
 	s.want(`[2026-04 "" 100; 2026-05 "" 200;]`, s.costs(&pb.RenewalRequest{From: "2026-04-01T00:00:00Z", To: "2026-06-01T00:00:00Z"}))
 }
 
-func TestPackageGetsTheRecommendationAndCostOfItsComponents(t *testing.T) {
+func TestLicensePackagesRecommendedSeatsAndCostFollowFromItsComponentsUsage(t *testing.T) {
 	s := newEmptySite(t)
 	s.Install(lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "office", Version: "1.0", Serial: "1", Count: 3,
@@ -470,7 +470,7 @@ func TestPackageGetsTheRecommendationAndCostOfItsComponents(t *testing.T) {
 	wantWarning(t, s.plan(&pb.PlanRequest{Feature: "write"}).Notes, "recommends 2 seats of office")
 }
 
-func TestImportedLogsAndProductsSufficeForARenewalReport(t *testing.T) {
+func TestRenewalReportNeedsOnlyImportedLogsAndAListOfPurchasedProducts(t *testing.T) {
 	s := newEmptySite(t)
 	for _, server := range []string{"27000@eu", "27000@us"} {
 		l := s.unmirrored("adsk", server)
@@ -501,7 +501,7 @@ func TestImportedLogsAndProductsSufficeForARenewalReport(t *testing.T) {
 	s.want("10 4", p.Licensed, p.Recommended)
 }
 
-func TestAMisspelledFeatureOfAProductGetsAWarning(t *testing.T) {
+func TestRenewalReportWarnsOfAMisspelledFeatureInAPurchasedProduct(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.unmirrored("acme", "27000@lic")
 	l.everyDay("draw", 2, 9*hour)
@@ -515,7 +515,7 @@ func TestAMisspelledFeatureOfAProductGetsAWarning(t *testing.T) {
 	}
 }
 
-func TestCostReportNotesMissingData(t *testing.T) {
+func TestCostReportWarnsOfMissingData(t *testing.T) {
 	s := newEmptySite(t)
 	for _, server := range []string{"27000@eu", "27000@us"} {
 		l := s.unmirrored("acme", server)
@@ -530,7 +530,7 @@ func TestCostReportNotesMissingData(t *testing.T) {
 	wantWarning(t, answer.Notes, "also includes the time for which a row has no usage data")
 }
 
-func TestWarningNamesTheUserWhoseRetriesAffectTheEstimate(t *testing.T) {
+func TestRenewalReportNamesTheUserWhoseRetriesAffectTheRecommendedSeatCount(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 3})
 	l.everyDay("sim", 3, 9*hour)
@@ -541,7 +541,7 @@ func TestWarningNamesTheUserWhoseRetriesAffectTheEstimate(t *testing.T) {
 	wantWarning(t, s.row(inFebruary(&pb.RenewalRequest{})).Warnings, `"robot"`)
 }
 
-func TestThePlanKeepsTheLeasesThatOutlastAnExcludedPeriod(t *testing.T) {
+func TestCapacityPlanCountsLeasesThatContinueAfterAPeriodExcludedFromIt(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 20})
 	l.everyDay("sim", 3, 9*hour)
@@ -570,7 +570,7 @@ func roundedCosts(s *site) (list []string) {
 
 // A daily usage summary that an earlier release wrote has no per-pool data. It also has a higher value in the field Lacking,
 // which measures how many records the summary is missing.
-func TestSummariesOfAnEarlierReleaseStillGiveARecommendation(t *testing.T) {
+func TestUsageSummariesOfAnEarlierReleaseStillYieldARecommendedSeatCount(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 3)
 	var releases []func()

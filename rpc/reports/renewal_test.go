@@ -77,7 +77,7 @@ func TestRenewalReportComparesEachPoolWithItsUsage(t *testing.T) {
 	s.want("8 true", len(answer.Pools), sim.Price == nil)
 }
 
-func TestRenewalReportSeparatesVendorsAndFollowsAnUpgrade(t *testing.T) {
+func TestRenewalReportSeparatesVendorsAndKeepsUsageAcrossAFeatureVersionUpgrade(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "hpc", "1.0", 2)
 	s.license("b", "zenith", "hpc", "1.0", 3)
@@ -106,7 +106,7 @@ func erlangB(load float64) (seats int32) {
 
 // The recommended number of seats is within 10% of the result of the Erlang B formula, even if the pool was too small to show
 // the full demand.
-func TestRenewalRecommendsSeatsForRefusedJobs(t *testing.T) {
+func TestRecommendedSeatCountIncludesTheDemandOfRefusedJobs(t *testing.T) {
 	const load = 20
 	for _, seats := range []int{10, 25, 60} {
 		for _, length := range []time.Duration{2 * time.Minute, 10 * time.Minute, time.Hour} {
@@ -126,7 +126,7 @@ func TestRenewalRecommendsSeatsForRefusedJobs(t *testing.T) {
 	}
 }
 
-func TestCostsAreSplitByLocalMonthAndAddUp(t *testing.T) {
+func TestCostsAreSplitByMonthInLocalTimeAndAddUpToTheTotal(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 10)
 	s.license("b", "acme", "cam", "1.0", 1)
@@ -179,7 +179,7 @@ func TestOneNameInTwoSpellingsIsOneUserIfThePolicyIgnoresCase(t *testing.T) {
 	s.want("Émile", must(s.api.Usage(t.Context(), &pb.UsageRequest{User: "émile"})).Records[0].User)
 }
 
-func TestPagesListEveryRecordOnceInBothDirections(t *testing.T) {
+func TestPaginationListsEveryUsageRecordOnceOldestFirstAndNewestFirst(t *testing.T) {
 	s := newSite(t, 100)
 	for day := range 3 {
 		var refs []lease.Ref
@@ -207,7 +207,7 @@ func TestPagesListEveryRecordOnceInBothDirections(t *testing.T) {
 	}
 }
 
-func TestACanceledReportStops(t *testing.T) {
+func TestReportComputationStopsWhenItsRequestIsCanceled(t *testing.T) {
 	s := busySite(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	err := s.api.read(ctx, s.api.historySlots, func(r reader) error {
@@ -223,7 +223,7 @@ func TestACanceledReportStops(t *testing.T) {
 	}
 }
 
-func TestRecommendationsCountRequestsOfSeveralSeats(t *testing.T) {
+func TestRecommendedSeatCountAccountsForRequestsOfSeveralSeats(t *testing.T) {
 	s := newMixedSite(t)
 	s.Apply(s.Checkout("sim", 1000, lease.Principal{User: "typo"}))
 	for i := range 200 {

@@ -77,7 +77,7 @@ func (s *site) want(want string, got ...any) {
 	}
 }
 
-func TestLeasesAreSortedOverAllPages(t *testing.T) {
+func TestLeaseListIsSortedAcrossAllResultPages(t *testing.T) {
 	const n = 2500
 	s := newSite(t, n)
 	leave := map[string]func(){}
@@ -148,7 +148,7 @@ func TestUsageIsReportedSeparatelyForEachVersion(t *testing.T) {
 	s.want("0 1", len(must(s.api.Usage(t.Context(), &pb.UsageRequest{Version: "1"})).Records), len(must(s.api.Usage(t.Context(), &pb.UsageRequest{Version: "2"})).Records))
 }
 
-func TestDenialsAreFilteredAndCountedOverAllPages(t *testing.T) {
+func TestDenialsAreFilteredAndCountedAcrossAllResultPages(t *testing.T) {
 	s := busySite(t)
 	for want, r := range map[string]*pb.DenialsRequest{
 		"kim 3 2 2 eve": {}, "eve 2 2 1 eve": {OnlyTrue: true}, "eve 1 1 1 eve": {Reason: "version"}, "kim 1 0 1 kim": {Search: "KÍM cad"},

@@ -114,7 +114,7 @@ func (r *testSSO) signIn(changed claims) (*access.Token, error) {
 	return token, err
 }
 
-func TestClaimsDetermineNameRoleAndTenant(t *testing.T) {
+func TestIDTokenClaimsDetermineNameRoleAndTenant(t *testing.T) {
 	r := newTestSSO(t)
 	for want, changed := range map[string]claims{
 		"ann viewer lab":           nil,
@@ -146,7 +146,7 @@ func TestInvalidOrUnauthorizedIDTokenGetsNoAccessToken(t *testing.T) {
 	}
 }
 
-func TestSignInRevokesExcessAndExpiredTokens(t *testing.T) {
+func TestSignInRevokesExpiredAccessTokensAndThoseOverThePerUserLimit(t *testing.T) {
 	r := newTestSSO(t)
 	must(r.SignOut(t.Context(), nil)) // has no effect, because the admin's token does not come from a sign-in
 	oldest := must(r.signIn(nil))
@@ -163,7 +163,7 @@ func TestSignInRevokesExcessAndExpiredTokens(t *testing.T) {
 	}
 }
 
-func TestVendorClaimBindsOnlyUsersWithTheVendorRole(t *testing.T) {
+func TestIDTokensVendorClaimScopesOnlyUsersWithTheVendorRoleToAVendor(t *testing.T) {
 	r := newTestSSO(t)
 	r.provider.Vendors = []string{"suppliers"}
 	r.provider.VendorClaim = "company"
@@ -180,7 +180,7 @@ func TestVendorClaimBindsOnlyUsersWithTheVendorRole(t *testing.T) {
 	}
 }
 
-func TestHostedDomainsKeepOutPersonalAccounts(t *testing.T) {
+func TestSignInRefusesAccountsOutsideTheAllowedGoogleWorkspaceDomains(t *testing.T) {
 	r := newTestSSO(t)
 	r.provider.HostedDomains = []string{"example.com", "example.org"}
 	for domain, admitted := range map[any]bool{"example.com": true, "Example.ORG": true, nil: false, "": false, "example.net": false} {

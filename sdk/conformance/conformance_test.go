@@ -178,7 +178,7 @@ var scenarios = []struct {
 	}},
 }
 
-func TestConformance(t *testing.T) {
+func TestEverySDKPassesTheConformanceScenarios(t *testing.T) {
 	// Child processes inherit ignored signals, as under nohup, but not signal handlers. Installing a handler here therefore
 	// restores the default signal action in the SDK test programs.
 	for _, ending := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {

@@ -18,8 +18,8 @@ type guide struct {
 	root string
 }
 
-// TestVendorGuide builds the Python and C programs of the vendor guide with the guide's own commands, and runs them.
-func TestVendorGuide(t *testing.T) {
+// TestExampleProgramsOfTheVendorGuideBuildAndRun builds the Python and C programs of the vendor guide with the guide's own commands, and runs them.
+func TestExampleProgramsOfTheVendorGuideBuildAndRun(t *testing.T) {
 	t.Parallel()
 	for _, program := range []struct {
 		name, section string

@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-var repository = flag.String("repository", "", "the git URL that TestInstalls installs from")
+var repository = flag.String("repository", "", "the git URL that TestSDKInstallsWithPipNpmAndPyInstaller installs from")
 
 // This test covers the SDK installations that are too slow for every test run. Run it with "make sdk-test-installs".
-func TestInstalls(t *testing.T) {
+func TestSDKInstallsWithPipNpmAndPyInstaller(t *testing.T) {
 	if *repository == "" {
 		t.Skip("run make sdk-test-installs")
 	}

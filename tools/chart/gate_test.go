@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-func TestGateIsDisabledByDefaultAndReportsMissingValues(t *testing.T) {
+func TestSchedulingGateIsDisabledByDefaultAndReportsMissingHelmValues(t *testing.T) {
 	if text := mustRender(t, "").gate; strings.TrimSpace(text) != "" {
 		t.Error(text)
 	}
@@ -29,7 +29,7 @@ func TestGateIsDisabledByDefaultAndReportsMissingValues(t *testing.T) {
 	}
 }
 
-func TestGateMayOnlyWatchAndPatchPodsInItsNamespaces(t *testing.T) {
+func TestSchedulingGateMayOnlyWatchAndPatchPodsInItsNamespaces(t *testing.T) {
 	for namespaces, want := range map[string]string{"[]": "[ClusterRole/]", "[cad, ci]": "[Role/cad Role/ci]"} {
 		r := mustRender(t, "nodeSelector: {a: b}\nnetworkPolicy: {clients: [{ipBlock: {cidr: 192.0.2.0/24}}]}\n"+
 			"gate: {enabled: true, name: prod, tokenSecret: t, certSecret: c, wholeJobs: false, namespaces: "+namespaces+"}")
@@ -68,7 +68,7 @@ func permissions(role rbacv1.Role) (text string) {
 	return text
 }
 
-func TestGatePermissionsArgumentsAndProbesMatchItsValues(t *testing.T) {
+func TestSchedulingGatePermissionsArgumentsAndProbesMatchTheHelmValues(t *testing.T) {
 	docs := strings.Split(mustRender(t, `serviceMonitor: {enabled: true}
 gate: {enabled: true, name: prod, tokenSecret: t, namespaces: [cad], replicas: 2, userFrom: namespace, priorityClasses: true,
   startTimeout: 15m, beforeGates: [example.com/gpu]}`).gate, "\n---\n")
@@ -91,7 +91,7 @@ gate: {enabled: true, name: prod, tokenSecret: t, namespaces: [cad], replicas: 2
 	}
 }
 
-func TestEvenOneReplicaOfTheGateUsesALeaderElection(t *testing.T) {
+func TestSchedulingGateUsesLeaderElectionEvenWithOneReplica(t *testing.T) {
 	docs := strings.Split(mustRender(t, "gate: {enabled: true, name: prod, tokenSecret: t, namespaces: [cad]}").gate, "\n---\n")
 	role, binding := objectOf[rbacv1.Role](t, docs[3]), objectOf[rbacv1.RoleBinding](t, docs[4])
 	gate := objectOf[appsv1.Deployment](t, docs[5]).Spec.Template.Spec

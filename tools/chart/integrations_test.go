@@ -51,7 +51,7 @@ func TestSecretsAreMountedAsFiles(t *testing.T) {
 	}
 }
 
-func TestEachWebhookTemplateIsMounted(t *testing.T) {
+func TestChartMountsEachMessageTemplateForNotificationWebhooks(t *testing.T) {
 	for _, name := range []string{"alertmanager", "slack", "teams", "google-chat"} {
 		r := mustRender(t, "notify: {existingSecret: hook, template: "+name+"}")
 		var config struct{ Notify struct{ Template string } }
@@ -65,7 +65,7 @@ func TestEachWebhookTemplateIsMounted(t *testing.T) {
 	}
 }
 
-func TestEgressAllowsTheProviderAndTheWebhook(t *testing.T) {
+func TestNetworkPolicyAllowsEgressToTheSSOProviderAndNotificationWebhook(t *testing.T) {
 	for values, want := range map[string]string{
 		"": "[]",
 		"config: {oidc: {issuer: 'https://id.example.com'}}":                                      "[443]",
@@ -88,7 +88,7 @@ func TestEgressAllowsTheProviderAndTheWebhook(t *testing.T) {
 	}
 }
 
-func TestEnvironmentAndSecurityContextsCanBeChanged(t *testing.T) {
+func TestHelmValuesCanSetEnvironmentVariablesAndSecurityContexts(t *testing.T) {
 	pod := mustRender(t, `
 extraEnv: [{name: HTTPS_PROXY, value: "http://proxy.example.com:3128"}]
 envFrom: [{secretRef: {name: more}}]
@@ -107,7 +107,7 @@ securityContext: {readOnlyRootFilesystem: false}`).set.Spec.Template.Spec
 }
 
 // With "helm upgrade --reuse-values", values that an earlier chart did not have are missing.
-func TestValuesOfAnEarlierChartKeepTheDefaults(t *testing.T) {
+func TestChartUsesDefaultsForValuesThatAnEarlierChartVersionLacked(t *testing.T) {
 	r := mustRender(t, "{oidc: null, notify: null, extraEnv: null, envFrom: null, podSecurityContext: null, securityContext: null}")
 	if got, want := r.set, mustRender(t, "").set; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %s\nwant %s", got, want)

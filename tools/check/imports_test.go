@@ -168,7 +168,7 @@ func (g importGraph) check(pkg string, rule importRule) (found []string) {
 	return found
 }
 
-func TestImportRules(t *testing.T) {
+func TestPackagesObeyTheImportRules(t *testing.T) {
 	for _, v := range loadImportGraph(t).violations() {
 		t.Error(v)
 	}
@@ -214,7 +214,7 @@ func TestImportRulesRejectForbiddenImports(t *testing.T) {
 }
 
 // Unlike the rules in importRules, the restriction on importing go-metrics also applies to test files.
-func TestMetricsAreImportedAsCompatOnly(t *testing.T) {
+func TestGoMetricsLibraryIsImportedOnlyThroughItsCompatPackage(t *testing.T) {
 	const metrics, compat patterns = "github.com/hashicorp/go-metrics/... github.com/armon/go-metrics/...", "github.com/hashicorp/go-metrics/compat/..."
 	for _, s := range sources(t) {
 		for _, imp := range s.imports() {

@@ -45,7 +45,7 @@ func image(t *testing.T, binary, version string) string {
 	return out
 }
 
-func TestImageIsReproducibleAndRunsInAnEmptyRoot(t *testing.T) {
+func TestImageIsReproducibleAndRunsInAChrootWithOnlyItsOwnFiles(t *testing.T) {
 	binary := program(t)
 	first, second := image(t, binary, "v1.2.3"), image(t, binary, "v1.2.3")
 	a, err := os.ReadFile(first)

@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/run"
 )
 
-func TestEveryMutantAppliesToTheCurrentSource(t *testing.T) {
+func TestEveryMutantsPatchAppliesToTheCurrentSource(t *testing.T) {
 	files, err := mutate("../..", mutants)
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +39,7 @@ func TestEveryMutantHasATestOrAChaosScenario(t *testing.T) {
 	}
 }
 
-func TestChooseRejectsUnknownNames(t *testing.T) {
+func TestSelectingMutantsRejectsUnknownNames(t *testing.T) {
 	if list, err := choose(mutants, "seq,max,seq"); err != nil || len(list) != 2 {
 		t.Errorf("got %d mutants and error %v, want 2 mutants", len(list), err)
 	}

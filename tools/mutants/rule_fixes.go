@@ -59,7 +59,7 @@ var ruleFixes = []mutant{
 	{
 		name: "job-wrong-pool", what: "a job keeps a checkout of another pool after its own is listed",
 		edits: []edit{{"lease/mirror_jobs.go", "ld.findMisplaced(m, g, elsewhere)", ""}},
-		tests: []test{regression("TestExternalCheckoutByAJobsUserIsCountedInItsOwnPool")},
+		tests: []test{regression("TestThirdPartyCheckoutOfAnotherVersionIsCountedSeparatelyFromItsUsersJob")},
 	},
 
 	// Bookings of a feature with several pools.
@@ -71,14 +71,14 @@ var ruleFixes = []mutant{
 	{
 		name: "booking-other-edition", what: "a renewal moves a booking to another edition",
 		edits: []edit{{"lease/booking_seats.go", "p.Continues(&old.PoolKey)", "p.Vendor == old.Vendor"}},
-		tests: []test{regression("TestABookingFollowsItsEditionThroughARenewal")},
+		tests: []test{regression("TestSeatsBookedForAJobKeepTheirEditionWhenTheLicenseIsRenewed")},
 	},
 
 	// Renewals that change the variant.
 	{
 		name: "replaced-displaces", what: "the seats of a replaced variant take the room of its successor's programs",
 		edits: []edit{{"lease/license_excess.go", "ld.pools.At(pool).ReplacedBy == nil {", "true {"}},
-		tests: []test{regression("TestABorrowedSeatOfAReplacedVariantDisplacesNoProgram")},
+		tests: []test{regression("TestBorrowedSeatOfAReplacedEditionEndsNoLeaseOfTheLicensedEdition")},
 	},
 
 	// Borrowing.
@@ -234,7 +234,7 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-rivals", what: "the owners of a reservation are served out of order",
 		edits: []edit{{"lease/queue_retry.go", "slices.SortFunc(s.round, compareWaiters)", "slices.SortFunc(s.round, func(x, y *waiter) int { return compareWaiters(y, x) })"}},
-		tests: []test{regression("TestOwnersOfReservedTokensAreServedInOrderAcrossFeatures")},
+		tests: []test{regression("TestWaitersForReservedLicenseTokensAreServedInOrderAcrossFeatures")},
 	},
 	{
 		name: "queue-freed", what: "seats that a served waiter frees skip earlier waiters",
@@ -244,27 +244,27 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-cap-filled", what: "a waiter keeps its claims after its cap has filled",
 		edits: []edit{{"lease/queue_claims.go", "ld.markWaiter(x.waiter, true)", ""}},
-		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenAnotherRequestFillsItsCap")},
+		tests: []test{regression("TestWaiterStopsBlockingFreeSeatsWhenAnotherRequestUsesUpItsUsersCap")},
 	},
 	{
 		name: "queue-own-cap", what: "a waiter keeps its claims after its own session has filled its cap",
 		edits: []edit{{"lease/checkout.go", " && slices.Contains(x.Items, p.item)", ""}},
-		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenItsOwnSessionFillsItsCap")},
+		tests: []test{regression("TestWaiterStopsBlockingFreeSeatsWhenItsOwnSessionUsesUpItsCap")},
 	},
 	{
 		name: "queue-cap-turn", what: "a waiter loses its turn at one cap when another fills",
 		edits: []edit{{"lease/policy_admit.go", " || d.cap != 0 && d.cap == ld.claimedCap(req)", ""}},
-		tests: []test{regression("TestAWaiterKeepsItsTurnAtOneCapWhenAnotherCapFills")},
+		tests: []test{regression("TestWaiterKeepsItsTurnUnderItsUserCapWhenOthersUseUpItsHostCap")},
 	},
 	{
 		name: "queue-reopened", what: "a reservation that reopens does not serve its owner",
 		edits: []edit{{"lease/policy_admit.go", "!x.counting && n < 0 && ld.applies(reservationsWakeWaiters)", "false"}},
-		tests: []test{regression("TestAReservationThatReopensServesItsOwnerFromAnotherVersion")},
+		tests: []test{regression("TestWaiterGetsAReservedSeatOfAnotherVersionAfterItsUserChecksIn")},
 	},
 	{
 		name: "queue-pinned", what: "a waiter keeps its claims after a borrow has put its seats out of reach",
 		edits: []edit{{"lease/queue_marks.go", "return x.by.at < pin.End", "return false"}},
-		tests: []test{regression("TestWaiterDropsItsClaimsWhenABorrowMakesItUnservable")},
+		tests: []test{regression("TestWaiterStopsBlockingFreeSeatsWhenASeatItNeedsIsBorrowedPastItsDeadline")},
 	},
 	{
 		name: "queue-closed-pool", what: "a waiter claims pools that it may not use",
@@ -274,27 +274,27 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-new-holder", what: "a holder is not served when another holder starts to wait",
 		edits: []edit{{"lease/queue_claims.go", "ld.setHolder(session, held)", ""}},
-		tests: []test{regression("TestAHolderIsServedWhenAnotherHolderStartsToWait")},
+		tests: []test{regression("TestWaitingSeatHolderOvertakesAWaiterOnceAllHoldersOfItsSeatsAreWaiting")},
 	},
 	{
 		name: "queue-unbounded", what: "one command does all the queue work of a license change",
 		edits: []edit{{"lease/queue_retry.go", "work < limit &&", "limit > 0 &&"}},
-		tests: []test{regression("TestALargeChangeIsServedInOrderOverSeveralCommands")},
+		tests: []test{regression("TestLongQueueIsServedInOrderOverSeveralCommandsAfterSeatsAreAdded")},
 	},
 	{
 		name: "queue-unbooked", what: "a job keeps its claims after its booking has ended",
 		edits: []edit{{"lease/booking.go", "ld.reviewJob(bookingKey{x.Tenant, x.ID})", ""}},
-		tests: []test{regression("TestAJobStopsWaitingWhenItsBookingEnds")},
+		tests: []test{regression("TestJobsQueuedRequestIsDroppedWhenItsSeatBookingIsCanceled")},
 	},
 	{
 		name: "borrow-component", what: "borrowed components exceed the count of their suite",
 		edits: []edit{{"lease/borrow.go", "return min(seats, covered)", "return seats"}},
-		tests: []test{regression("TestBorrowedComponentsFitTheCountOfTheirSuite")},
+		tests: []test{regression("TestBorrowedSeatsOfASuiteComponentCannotExceedItsLicensedCount")},
 	},
 	{
 		name: "borrow-sharer", what: "a sharer borrows seats that no longer fit the license",
 		edits: []edit{{"lease/borrow.go", " || date < u.borrowedUntil {", " || more == 0 {"}},
-		tests: []test{regression("TestASharerCannotBorrowSeatsThatNoLongerFitTheLicense")},
+		tests: []test{regression("TestSessionCannotBorrowSharedSeatsThatExceedAReducedLicense")},
 	},
 	{
 		name: "quota-places", what: "all tenants share one quota of queue entries",

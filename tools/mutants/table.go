@@ -97,7 +97,7 @@ var single = []mutant{
 	{
 		name: "linger", what: "a lingering seat is freed immediately",
 		edits: []edit{{"lease/release.go", "if kept.End <= ld.Now() {", "if true {"}},
-		tests: []test{{pkg: "lease", run: "^TestASeatLingersForItsPrincipal$"}, ruledSimulator("L4")},
+		tests: []test{{pkg: "lease", run: "^TestLingeringSeatCanBeReusedOnlyByTheUserWhoCheckedItIn$"}, ruledSimulator("L4")},
 	},
 
 	// Licenses.
@@ -189,7 +189,7 @@ var single = []mutant{
 	{
 		name: "lack", what: "a queue entry that got one item does not wait for the next",
 		edits: []edit{{"lease/queue_index.go", "if lacks(p.Items[p.Short]) {", "if true {"}},
-		tests: []test{regression("TestAWaiterThatGotOneItemWaitsForTheNext")},
+		tests: []test{regression("TestWaiterWhoseSessionGotOneRequestedFeatureIsServedWhenTheOtherIsFree")},
 	},
 	{
 		name: "booked", what: "booked seats are granted to other users",
@@ -276,7 +276,7 @@ var single = []mutant{
 	{
 		name: "forked", what: "nodes on different sides of a fork exchange Raft messages",
 		edits: []edit{{"cluster/forks.go", "return r.forked || r.conflict != 0", "return false"}},
-		tests: []test{{pkg: "cluster/sim", run: "^TestQuorumKeepsServingWhenForkedNodesReturn$", want: "violated: K"}},
+		tests: []test{{pkg: "cluster/sim", run: "^TestQuorumKeepsServingWhenNodesWithDivergentEntriesReturn$", want: "violated: K"}},
 	},
 	{
 		name: "identity", what: "a node with an empty data directory keeps its old identity",

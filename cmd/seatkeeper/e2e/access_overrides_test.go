@@ -20,7 +20,7 @@ import (
 
 // An operator can cancel a waiting checkout, and an admin can end the period after a restore in which checkouts are refused.
 // Every client knows only the address of a follower.
-func TestOperatorsCanCancelWaitersAndAdminsCanLiftFences(t *testing.T) {
+func TestOperatorsCanCancelQueuedCheckoutsAndAdminsCanUnblockCheckoutsAfterRestore(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("cad", 1, longTTLProfile), unsharedFeature("mesh", 1, longTTLProfile)), withLogs())
 	leader, follower := s.leader(t), s.follower(t)

@@ -41,7 +41,7 @@ func benchReport(t *testing.T, args ...string) *load.Report {
 }
 
 // The benchmark tests check the contents of the report, and never the measured speed.
-func TestBenchCycleReportsResultsAndCleansUp(t *testing.T) {
+func TestCheckoutCycleBenchmarkReportsResultsAndCleansUp(t *testing.T) {
 	skipIfShort(t)
 	r := benchReport(t, "cycle", "--nodes", "1", "--clients", "1,4", "--duration", "500ms", "--warmup", "50ms", "--probe", "50ms")
 	if r.Schema != load.Schema || r.Bench != "cycle" || r.System != "seatkeeper" || r.Settings["clients"] != "1,4" || r.Machine.Cores < 1 {
@@ -70,7 +70,7 @@ func TestBenchFailoverMeasuresRecoveryFromALeaderKill(t *testing.T) {
 	}
 }
 
-func TestBenchSurgeReportsEveryStyleOfAggressiveClient(t *testing.T) {
+func TestSurgeBenchmarkReportsResultsForEachTypeOfAggressiveClient(t *testing.T) {
 	skipIfShort(t)
 	r := benchReport(t, "surge", "--nodes", "1", "--aggressive", "10", "--duration", "1s", "--warmup", "50ms")
 	for _, style := range bench.Styles {
@@ -84,7 +84,7 @@ func TestBenchSurgeReportsEveryStyleOfAggressiveClient(t *testing.T) {
 var smallFleet = []string{"--programs", "12", "--idle", "50ms", "--hold", "50ms", "--clients", "2", "--duration", "1s", "--warmup", "0",
 	"--storm-holders", "3", "--storm-callers", "3", "--storm-duration", "1s"}
 
-func TestBenchFleetRunsEveryPhaseOverTLS(t *testing.T) {
+func TestFleetBenchmarkOfManyProgramsRunsAllItsPhasesOverTLS(t *testing.T) {
 	skipIfShort(t)
 	r := benchReport(t, append([]string{"fleet", "--phases", strings.Join(bench.Phases, ","), "--profile", "ci", "--server-cpus", firstCPU(t)}, smallFleet...)...)
 	for name, want := range map[string]int64{load.RowHold: 12, bench.RowRenewed: 12, load.RowExit: 12, bench.RowStormExit: 3} {
@@ -105,7 +105,7 @@ func TestBenchFleetRunsEveryPhaseOverTLS(t *testing.T) {
 	}
 }
 
-func TestBenchSiteAddsNetworkLatencyAndServesBothTenants(t *testing.T) {
+func TestBenchSiteCommandSimulatesNetworkLatencyAndServesTwoTenants(t *testing.T) {
 	skipIfShort(t)
 	r := benchReport(t, "site", "--sessions", "20", "--rate", "40", "--duration", "1s", "--freeze", "0", "--round-trip", "20ms",
 		"--steps", "20", "--step-duration", "500ms")
@@ -130,7 +130,7 @@ func firstCPU(t *testing.T) string {
 	return strconv.Itoa(cpu)
 }
 
-func TestBenchFleetFailsIfAProgramGetsNoSeat(t *testing.T) {
+func TestFleetBenchmarkFailsIfASimulatedProgramGetsNoSeat(t *testing.T) {
 	skipIfShort(t)
 	s := startCluster(t, plain(), withNodes(1), withFeatures(sampleFeature("cad", 10, lease.DefaultProfile))) // "bench --addr" does not support TLS
 	p := start(t, nil, append([]string{"bench", "fleet", "--addr", s.Address(), "--feature", "cad", "--phases", "hold"}, smallFleet...)...)

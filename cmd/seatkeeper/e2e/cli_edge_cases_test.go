@@ -88,7 +88,7 @@ var commandCases = []struct {
 	{"restore from stdin", `gunzip <b.gz | seatkeeper restore - --yes`, 0, []string{"^restored - "}},
 }
 
-func TestCLIHandlesFlagPipeAndTypoEdgeCases(t *testing.T) {
+func TestCLIHandlesEdgeCasesOfFlagsPipesAndTypos(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	if _, err := exec.LookPath("script"); err != nil {

@@ -511,7 +511,7 @@ func (c runCase) terminatesIfSeatIsGoneAfterSuspension() {
 	c.wantExit(p, 128+int(syscall.SIGTERM))
 }
 
-func TestWaitingCommandsReportAnUnreachableCluster(t *testing.T) {
+func TestCommandsThatWaitForASeatReportAnUnreachableCluster(t *testing.T) {
 	t.Parallel()
 	addr := unusedAddress(t)
 	var waiting []*process
@@ -523,7 +523,7 @@ func TestWaitingCommandsReportAnUnreachableCluster(t *testing.T) {
 	}
 }
 
-func TestRunRejectsInvalidKillAfter(t *testing.T) {
+func TestRunCommandRejectsAnInvalidKillAfterFlag(t *testing.T) {
 	for _, value := range []string{"-1s", "25h"} {
 		code, _, stderr := run(t, nil, "run", "cad", "--addr", unusedAddress(t), "--kill-after="+value, "--", "true")
 		if code != cli.ExitUsage || !strings.Contains(stderr, "--kill-after") {
@@ -532,7 +532,7 @@ func TestRunRejectsInvalidKillAfter(t *testing.T) {
 	}
 }
 
-func TestRunReportsLostSeatAndAppliesOnLostAction(t *testing.T) {
+func TestRunCommandReportsALostSeatAndObeysItsOnLostFlag(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
 	// The shell would report on stderr that SIGTERM has also reached its sleep command.

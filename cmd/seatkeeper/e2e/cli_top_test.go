@@ -13,7 +13,7 @@ import (
 )
 
 // One session of "seatkeeper top" shows new checkouts, follows a leader change, and revokes a lease.
-func TestTopFollowsAClusterOverALeaderChange(t *testing.T) {
+func TestTopCommandKeepsUpdatingAcrossALeaderChange(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longTTLProfile), sampleFeature("mesh", 2, longTTLProfile)))

@@ -47,7 +47,7 @@ func supervise(n *dev.Node, stop <-chan struct{}) (code int, err error) {
 
 // After "operator recover" on one node, the other two nodes restart with their old data. They form a quorum of the old cluster,
 // and their configs do not name the recovered node. They must exit permanently without granting a seat.
-func TestOldNodesExitWithoutGrantingSeatsAfterRecovery(t *testing.T) {
+func TestNodesLeftOutOfAQuorumRecoveryExitWithoutGrantingSeats(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const total = 10

@@ -28,7 +28,7 @@ func dailyLog(vendor, feature, user string, first time.Time, days int) string {
 
 // A site starts with its own license. It adds a mirror (a copy of a third-party license server's seats), imports two FlexNet
 // debug logs, and then removes the license.
-func TestDashboardShowsMirrorsAndImportedLogs(t *testing.T) {
+func TestDashboardShowsThirdPartyLicenseServersAndImportedDebugLogs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -145,7 +145,7 @@ func testConsoleTrust(t *testing.T, p *page, s *testCluster) {
 	p.checkDesktopAndPhone("licenses")
 }
 
-func TestDashboardExplainsWhyASiteHasNoPools(t *testing.T) {
+func TestDashboardExplainsWhyAClusterHasNoLicensePools(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)

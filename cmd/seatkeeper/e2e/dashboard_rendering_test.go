@@ -125,7 +125,7 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 	p.waitFor("a link that keeps the tenant", `document.querySelector('td a')?.href === 'http://127.0.0.1:1/ui/?tenant=acme#cluster'`)
 }
 
-func TestDashboardHandlesNonVotersMirrorsAndOlderLeaders(t *testing.T) {
+func TestDashboardHandlesNonVotersThirdPartySeatsAndLeadersOfOlderReleases(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -243,7 +243,7 @@ func officeRecords(pools []*pb.PoolStatus) map[string]proto.Message {
 	return map[string]proto.Message{"/v1/usage/concurrency": day, "/v1/usage/sums": sums, "/v1/usage/heatmap": week, "/v1/plan": plan}
 }
 
-func TestDashboardRendersASiteWithUsageAndSeveralProblems(t *testing.T) {
+func TestDashboardRendersAClusterWithUsageHistoryAndSeveralProblems(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -41,7 +41,7 @@ func (p *page) waitForReports() {
 }
 
 // The test checks the renewal report and the feature and user pages, served by a follower of a real cluster.
-func TestDashboardShowsRenewalFeatureAndUserReports(t *testing.T) {
+func TestDashboardShowsReportsOnLicenseRenewalFeaturesAndUsers(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -247,7 +247,7 @@ func TestDashboardMarksGapsAndSampleDataInReports(t *testing.T) {
 
 // The mock API records the requests for charts and never responds to a request for the renewal report, so the dashboard
 // has to abort it. The API also has three pages of denials, which the CSV download must combine.
-func TestDashboardRequestsTheRightPeriodsAndAbortsStaleRequests(t *testing.T) {
+func TestDashboardRequestsTheSelectedTimeRangeAndAbortsObsoleteRequests(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -319,7 +319,7 @@ func TestDashboardRequestsTheRightPeriodsAndAbortsStaleRequests(t *testing.T) {
 }
 
 // The vendor omega appears only in an imported FlexNet debug log, and must still be offered in the vendor filter.
-func TestDashboardShowsTheDataBehindEachRenewalRecommendation(t *testing.T) {
+func TestDashboardShowsTheDataBehindEachLicenseRenewalRecommendation(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -14,9 +14,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// TestDashboardRendersPagesForManualScreenshots shows a small site with the sample history in the dashboard of a real cluster.
+// TestDashboardRendersPagesForScreenshotsInTheManual shows a small site with the sample history in the dashboard of a real cluster.
 // "make screenshots" saves the pages in docs/images.
-func TestDashboardRendersPagesForManualScreenshots(t *testing.T) {
+func TestDashboardRendersPagesForScreenshotsInTheManual(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)

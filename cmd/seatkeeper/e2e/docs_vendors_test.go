@@ -19,7 +19,7 @@ import (
 
 // The test writes every file in docs/integrate/vendors.md and runs every command. It uses its own port, and replaces "go mod
 // tidy", which needs the network, with commands that resolve the imports from the module cache.
-func TestVendorPageCommandsWorkAsDocumented(t *testing.T) {
+func TestCommandsInTheGuideForVendorsWorkAsDocumented(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	root, err := filepath.Abs("../../..")
@@ -30,7 +30,7 @@ func TestVendorPageCommandsWorkAsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// TestVendorGuide in sdk/conformance runs the section on Python and C, because that section needs the native library.
+	// TestExampleProgramsOfTheVendorGuideBuildAndRun in sdk/conformance runs the section on Python and C, because that section needs the native library.
 	page = regexp.MustCompile(`(?s)\n## Programs in Python and C\n.*?\n## `).ReplaceAll(page, []byte("\n## "))
 	dir, port := t.TempDir(), reservePorts(t)
 	site := dev.Ready{Addresses: []string{loopback(port)}}

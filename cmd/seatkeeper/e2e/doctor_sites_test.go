@@ -166,7 +166,7 @@ func (s *site) checkFault(f siteFault) {
 	}
 }
 
-func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
+func TestDoctorReportsNoProblemsOnHealthySites(t *testing.T) {
 	const lastLine = "acl: {required: true}"
 	sites := []struct {
 		name    string

@@ -22,7 +22,7 @@ func dataRaces(log string) []string {
 	})
 }
 
-func TestOnlyTheKnownRaceInRaftIsIgnored(t *testing.T) {
+func TestDataRaceFilterIgnoresOnlyTheKnownRaceInTheRaftLibrary(t *testing.T) {
 	report := func(writer, reader string) string {
 		return "WARNING: DATA RACE\nWrite at 0x00c0094ac018 by goroutine 79:\n  " + writer + "()\n      a.go:1 +0x4c4\n\n" +
 			"Previous read at 0x00c0094ac018 by goroutine 438:\n  " + reader + "()\n      b.go:2 +0xc9\n==================\n"

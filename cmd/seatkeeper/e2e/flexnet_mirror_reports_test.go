@@ -56,7 +56,7 @@ func replaceReport(t *testing.T, name, text string) {
 
 // Each case mirrors the lmstat report of a third-party license server, and checks how commands treat the mirrored seats. The
 // cases use only commands and config keys that the release with log version 4 also has.
-func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
+func TestCommandsHandleSeatsCopiedFromAThirdPartyServersLmstatReport(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withSitesBinary(), withFeatures(sampleFeature("cad", 10, lease.DefaultProfile)))
@@ -135,7 +135,7 @@ func TestCommandsHandleSeatsMirroredFromLmstatReports(t *testing.T) {
 	}
 }
 
-func TestMirrorWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
+func TestSyncFromAThirdPartyServerWritesOnlyChangedFeaturesToAuditLog(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	audit := writeTempFile(t, "audit.log", "")

@@ -48,7 +48,7 @@ func (f lmstatFile) awaitInUse(s *testCluster, want int32) {
 	})
 }
 
-func TestWaitingJobGetsMirroredSeatAfterMirrorFailover(t *testing.T) {
+func TestWaitingJobGetsThirdPartySeatAfterStandbyMirrorProcessTakesOver(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t)
@@ -83,7 +83,7 @@ func TestWaitingJobGetsMirroredSeatAfterMirrorFailover(t *testing.T) {
 	foreign.awaitInUse(s, -1)
 }
 
-func TestMirrorCheckSummarizesReportsAndExplainsErrors(t *testing.T) {
+func TestMirrorCheckCommandSummarizesThirdPartyServerReportsAndExplainsErrors(t *testing.T) {
 	config := func(keys string) string {
 		return writeTempFile(t, "mirror.yaml", "mirror: {name: old, features: [flow], "+keys+"}")
 	}

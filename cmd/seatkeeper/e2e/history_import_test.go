@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
+func TestUsageImportedFromAFlexNetDebugLogReachesEveryNode(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := &historyTest{testCluster: startCluster(t)}
@@ -74,7 +74,7 @@ func TestAnImportedDebugLogReachesEveryNode(t *testing.T) {
 	}
 }
 
-func TestDebugLogImportCanBePreviewedListedAndRemovedAfterDataLoss(t *testing.T) {
+func TestDebugLogImportHasADryRunAndCanBeRemovedAfterUsageHistoryIsLost(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := newHistoryTest(t, withNodes(1))

@@ -23,7 +23,7 @@ import (
 
 // The test puts one cluster through each kind of failure that leases survive, while one lease stays active. The first
 // step compacts the log, so that no node can rebuild the first periods of its history by replaying the log.
-func TestHistorySurvivesTheLossOfNodesAndFiles(t *testing.T) {
+func TestUsageHistorySurvivesTheLossOfNodesAndDatabaseFiles(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := newHistoryTest(t)
@@ -217,7 +217,7 @@ func (h *historyTest) destroyHistory(t *testing.T, nodes ...*dev.Node) {
 	}
 }
 
-func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
+func TestRemovingTheNodeWithTheLastCopyOfUsageHistoryRequiresAFlag(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	for _, command := range []string{"remove-peer", "replace-peer", "retire-peer"} {
@@ -281,7 +281,7 @@ func TestTheLastCopyOfHistoryIsNotDiscardedByAccident(t *testing.T) {
 	}
 }
 
-func TestAFollowerReportsAPriceThatWasJustSet(t *testing.T) {
+func TestRenewalReportOnAFollowerShowsASeatPriceThatWasJustSet(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := newHistoryTest(t)

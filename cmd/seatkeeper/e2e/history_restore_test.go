@@ -23,7 +23,7 @@ import (
 )
 
 // The test gives "snapshot save" and "snapshot restore" only a follower's address.
-func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
+func TestUsageHistoryIsRestoredFromABackupIntoANewCluster(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := newHistoryTest(t)
@@ -75,7 +75,7 @@ func TestHistoryIsRestoredIntoANewCluster(t *testing.T) {
 		heldSeat{count: 1, began: second(gap.To), ended: ended})
 }
 
-func TestReportsSayThatABackupHadNoHistory(t *testing.T) {
+func TestReportsAfterARestoreSayThatTheBackupHadNoUsageHistory(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := newHistoryTest(t, withNodes(1))
@@ -150,7 +150,7 @@ func pastDaysBackup(t *testing.T, clusterID string, until time.Time, days int) s
 	return writeTempFile(t, "past.backup", file.String())
 }
 
-func TestScheduledBackupsShareTheHistoryFilesOfPastDays(t *testing.T) {
+func TestScheduledBackupsReuseTheUsageHistoryFilesOfPastDays(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const days = 4

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestRetiringRunningLeaderDoesNotInterruptLeases(t *testing.T) {
+func TestDecommissioningTheRunningLeaderDoesNotInterruptLeases(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 4)

@@ -22,7 +22,7 @@ import (
 
 var certLifetime = flag.Duration("cert-lifetime", 10*time.Second, "lifetime of the certificates in TestCertificatesRenewUnderLoad")
 
-func TestJoinRefusesBadTokens(t *testing.T) {
+func TestJoinCommandRejectsInvalidJoinTokens(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)

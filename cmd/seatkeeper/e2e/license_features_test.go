@@ -45,7 +45,7 @@ share: none
 
 // A suite's seat and the tokens of a token-based feature stay in use across a leader failure. Installing a smaller
 // license revokes nothing, and the status shows the excess use until those seats are checked in.
-func TestTokenPoolsAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
+func TestLeasesOfTokenPoolsAndSuitesSurviveALeaderKillAndALicenseDowngrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(sampleFeature("cad", 1, shortProfile)))
@@ -95,7 +95,7 @@ func TestTokenPoolsAndSuitesSurviveALeaderKillAndASmallerLicense(t *testing.T) {
 }
 
 // A license with 100,000 features is refused in one line that names the limit.
-func TestLicenseWithTooManyFeaturesIsRejectedInOneLine(t *testing.T) {
+func TestLicenseWithTooManyFeaturesIsRejectedWithAOneLineError(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("seatkeeper-license/1\nlicense: big\nvendor: v\ntenant: default\ncluster: any\nissued: 2026-01-01\n")
 	for range 100_000 {
@@ -132,7 +132,7 @@ func signerFile(t *testing.T) string {
 // Listing the leases of a license token pool or a suite can include the leases of other features that use its tokens or seats.
 // Revoking by feature never includes those leases, and neither does the list of leases that older clients request to choose what
 // they revoke.
-func TestPoolListingIncludesLeasesThatDrawFromIt(t *testing.T) {
+func TestLeaseListOfATokenPoolOrSuiteCanIncludeFeaturesThatUseIt(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(sampleFeature("cad", 1, longTTLProfile)))

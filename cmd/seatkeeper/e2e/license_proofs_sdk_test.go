@@ -161,7 +161,7 @@ func TestSDKDetectsTwoCopiesOfOneCluster(t *testing.T) {
 
 // The SDK must never report a single cluster as copied or rolled back, even across a leader kill and a restore. Concurrent
 // sessions share one stream, so their responses can arrive out of order.
-func TestSDKNeverMistakesOneClusterForACopy(t *testing.T) {
+func TestSDKNeverReportsAClusterAsClonedAfterALeaderKillOrRestore(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const sessions = 8
@@ -251,7 +251,7 @@ func TestClientsFindFeatureAmongTwoClustersInOneAddressList(t *testing.T) {
 }
 
 // The program in testdata/released/sdk uses every name that the first release's SDK exported.
-func TestProgramWrittenForFirstSDKWorksUnchanged(t *testing.T) {
+func TestProgramWrittenForTheFirstSDKReleaseWorksUnchanged(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	// TLS and authentication are off, because the program is configured with only an address.

@@ -90,7 +90,7 @@ func TestProcedureClientsLoseTheirSeats(t *testing.T) {
 	p.waitForCount(p.command("seatkeeper usage"), "missed_heartbeat", 2)
 }
 
-func TestProcedureAgentHasNoSeat(t *testing.T) {
+func TestProcedureTroubleshootAnAgentThatHoldsNoSeat(t *testing.T) {
 	p := startProcedure(t, "A program that uses the agent has no seat")
 	const (
 		call     = "curl -s --unix-socket /run/seatkeeper-agent/agent.sock http://agent"
@@ -162,7 +162,7 @@ func TestProcedureClusterIsOverloaded(t *testing.T) {
 	p.checkServing(3)
 }
 
-func TestProcedureReachableOnlyOnLocalhost(t *testing.T) {
+func TestProcedureServerIsReachableOnlyOnLocalhost(t *testing.T) {
 	p := startProcedure(t, "The server is reachable only on localhost")
 	const second = " --addr https://10.9.0.2:7800"
 	p.sh(onMachines("cp "+nodeConfig+" /root/config;"+editConfig("s/[0-9.]*:7800/127.0.0.1:7800/")+restartNode, 2))
@@ -179,7 +179,7 @@ func TestProcedureReachableOnlyOnLocalhost(t *testing.T) {
 	p.checkServing(3)
 }
 
-func TestProcedureDoctorAndLogs(t *testing.T) {
+func TestProcedureRunDoctorCommandAndCollectLogs(t *testing.T) {
 	p := startProcedure(t, "Run the doctor and collect logs")
 	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor")+clientFlags, 4), nothingFound, "3 nodes answered")
 	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor --config"), 2), nothingFound)

@@ -187,7 +187,7 @@ func TestProcedureMoveToNewMachines(t *testing.T) {
 	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 }
 
-func TestProcedureChangeAddresses(t *testing.T) {
+func TestProcedureChangeNodeAddresses(t *testing.T) {
 	p := startProcedure(t, "Change the addresses of all nodes")
 	p.useOwnCertificate(3)
 	p.sh("(cd pki; " + p.command("seatkeeper tls cert renew", "NAME", "node-3", "ADDRESS", "10.9.2.3") + ")\n" + copyPair("pki/node-3", "node-3"))

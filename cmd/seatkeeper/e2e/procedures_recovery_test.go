@@ -56,7 +56,7 @@ func TestProcedureRecoverFromLostQuorum(t *testing.T) {
 	}
 }
 
-func TestProcedureRecoveryFails(t *testing.T) {
+func TestProcedureRecoveryFromLostQuorumFails(t *testing.T) {
 	p := startProcedure(t, "If the recovery fails")
 	recovery := onMachines("seatkeeper operator recover --yes --config "+nodeConfig, 3)
 	p.fails(recovery, "stop the server first")
@@ -80,7 +80,7 @@ func TestProcedureRecoveryFails(t *testing.T) {
 	p.checkSeatKept()
 }
 
-func TestProcedureOldNodesAfterRecovery(t *testing.T) {
+func TestProcedureNodesLeftOutOfARecoveryExitUntilTheirDataIsCleared(t *testing.T) {
 	p := startProcedure(t, "Old nodes after a recovery")
 	p.sh(onMachines(powerCut, 1, 2))
 	p.recoverFrom(3)
@@ -156,7 +156,7 @@ func TestProcedureRestoreIntoNewCluster(t *testing.T) {
 	p.fails("seatkeeper license apply floating.lic --replace", "trust")
 }
 
-func TestProcedureFenceExpiresAfterRestore(t *testing.T) {
+func TestProcedureCheckoutsAreRefusedForALimitedTimeAfterRestore(t *testing.T) {
 	p := startProcedure(t, "Fences after a restore or recovery")
 	p.sh(applyLicenseCommands("L-2", "brief", "expiry: never\nprofile: lifespan 2s grace 2s"))
 	p.sh(asClient("seatkeeper checkout cad --user carl --state carl.seat"))
@@ -170,7 +170,7 @@ func TestProcedureFenceExpiresAfterRestore(t *testing.T) {
 	p.checkSeatKept()
 }
 
-func TestProcedureLiftFenceEarly(t *testing.T) {
+func TestProcedureAllowCheckoutsEarlyAfterRestore(t *testing.T) {
 	p := startProcedure(t, "Lift a fence early")
 	p.sh(applyLicenseCommands("L-2", "mesh", "expiry: never"))
 	p.backUp()

@@ -10,7 +10,7 @@ import (
 
 const autopilotState = "seatkeeper operator autopilot state"
 
-func TestProcedureRetireAndAdmitHost(t *testing.T) {
+func TestProcedureRetireHostFromClusterAndAdmitItAgain(t *testing.T) {
 	p := startProcedure(t, "Retire a host")
 	p.join(4, "")
 	p.succeeds(p.command("seatkeeper operator raft retire-peer"), "is retired", "--untrusted")

@@ -21,7 +21,7 @@ func (s *site) snapshotVMs(machines ...int) {
 	}
 }
 
-func TestProcedureRevertNodesSafely(t *testing.T) {
+func TestProcedureRevertNodesToVMSnapshotsOneAtATime(t *testing.T) {
 	p := startProcedure(t, "Reverted VM snapshots")
 	doctor := p.command("seatkeeper doctor")
 	p.snapshotVMs(1, 2)
@@ -37,7 +37,7 @@ func TestProcedureRevertNodesSafely(t *testing.T) {
 	p.checkServing(3)
 }
 
-func TestProcedureRevertedNodeIsHeldBack(t *testing.T) {
+func TestProcedureRevertedVMsElectNoLeaderWhileTheyLackCommittedEntries(t *testing.T) {
 	for _, outcome := range []string{"the member is reconnected", "the member is lost"} {
 		t.Run(outcome, func(t *testing.T) {
 			p := startProcedure(t, "A node is held back")
@@ -65,7 +65,7 @@ func TestProcedureRevertedNodeIsHeldBack(t *testing.T) {
 	}
 }
 
-func TestProcedureNodeHasChangesThatOthersLost(t *testing.T) {
+func TestProcedureOneNodeHasChangesThatRevertedVMsLost(t *testing.T) {
 	for _, choice := range []string{"replace the node", "continue from the node"} {
 		t.Run(choice, func(t *testing.T) {
 			p := startProcedure(t, "A node has changes that the others lost")

@@ -187,7 +187,7 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 	})
 }
 
-func TestPlanAndReportCommandsPrintExpectedResults(t *testing.T) {
+func TestCapacityPlanAndReportCommandsPrintExpectedResults(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(sampleFeature("cad", 2, longTTLProfile)))

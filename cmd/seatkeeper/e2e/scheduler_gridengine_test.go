@@ -39,7 +39,7 @@ qconf -sq | sed "s/^qname.*/qname all.q/; s/^hostlist.*/hostlist localhost/; s/^
 	s,^epilog.*,epilog root@$PWD/gridengine/epilog \$job_id \$ja_task_id," >object; qconf -Aq object
 qconf -mattr exechost complex_values solver=16,mesh=16 global`
 
-func TestGridEngineAppliesThePolicyLikeSeatkeeperRun(t *testing.T) {
+func TestGridEngineJobsGetTheSamePolicyDecisionsAsTheRunCommand(t *testing.T) {
 	packages := os.Getenv("SEATKEEPER_GRIDENGINE")
 	if packages == "" {
 		t.Skip("slow: make test-gridengine runs it")

@@ -64,7 +64,7 @@ var mockSchedulers = []mockScheduler{{
 	sensor: `printf '\nquit\n\n' | gridengine/load-sensor`, sensorOutput: "begin\nglobal:solver:1\nglobal:mesh:1\nend\n",
 }}
 
-func TestSchedulerScriptsDelayJobsUntilSeatsAreBooked(t *testing.T) {
+func TestSchedulerScriptsDelayAJobUntilSeatsAreSetAsideForIt(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	onBothFarms(t, func(t *testing.T, f *farm) {
@@ -225,7 +225,7 @@ func postponePBSJobs(t *testing.T, f *farm) {
 
 var extendedBookings = flag.Int("bookings", 20, "how many bookings the test of the scheduler scripts extends")
 
-func TestOneProcessExtendsTheBookingsOfAllActiveJobs(t *testing.T) {
+func TestSchedulerScriptExtendsSeatBookingsOfAllActiveJobsWithOneCommand(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	n := *extendedBookings

@@ -45,7 +45,7 @@ TaskProlog=FARM/slurm/task-prolog
 var slurmPrograms = []string{"slurmctld", "slurmd", "sbatch", "munged"}
 
 // SEATKEEPER_SLURM_JOBS sets the number of jobs that compete for the seats. "make test-slurm" uses 500.
-func TestSlurmStartsNoJobBeforeItsSeatsAreBooked(t *testing.T) {
+func TestSlurmStartsNoJobBeforeSeatsAreSetAsideForIt(t *testing.T) {
 	skipIfShort(t)
 	if os.Getenv("IN_FARM_NAMESPACES") == "" {
 		t.Parallel()
@@ -176,7 +176,7 @@ func testSlurmRequeue(t *testing.T, f *farm) {
 	f.waitFree(t, farmSeats-2)
 }
 
-func TestSlurmAppliesSamePolicyAsRunCommand(t *testing.T) {
+func TestSlurmJobsGetTheSamePolicyDecisionsAsTheRunCommand(t *testing.T) {
 	if os.Getenv("SEATKEEPER_SLURM_JOBS") == "" {
 		t.Skip("slow: make test-slurm runs it")
 	}
@@ -235,7 +235,7 @@ func startSlurmWithDatabase(t *testing.T, f *farm) {
 	startSlurmDaemons(t, f)
 }
 
-func TestSlurmRemoteLicensesAreBookedAndSynced(t *testing.T) {
+func TestSlurmDatabaseLicensesAreSetAsideForJobsAndSyncedWithFreeSeats(t *testing.T) {
 	if os.Getenv("SEATKEEPER_SLURM_JOBS") == "" {
 		t.Skip("slow: make test-slurm runs it")
 	}

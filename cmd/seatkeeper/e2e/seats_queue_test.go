@@ -27,7 +27,7 @@ var queuedUsers = []struct {
 // Five users wait for two seats, and one of them needs both. Two seats of another feature are set aside (booked) for a job. After
 // a leader kill, the queue keeps its order, the user who needs two seats is not starved, and the job can check out its booked
 // seats.
-func TestQueueOrderAndBookingSurviveLeaderKill(t *testing.T) {
+func TestQueueOrderAndSeatsSetAsideForAJobSurviveLeaderKill(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("solver", 2, longGraceProfile)))
 	_, holder := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
@@ -118,7 +118,7 @@ func (s *testCluster) checkQueue(n int) error {
 // "booking create --wait" queues until seats are free, even across a leader kill. Commands and clients of the agent use the
 // booking that SEATKEEPER_BOOKING names. If that booking does not exist, they check out without it, whereas an unknown --booking
 // is an error.
-func TestBookingsQueueForSeatsAndAreSelectedByEnvironment(t *testing.T) {
+func TestJobBookingsWaitForFreeSeatsAndAreSelectedByAnEnvironmentVariable(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("mesh", 1, longGraceProfile)))

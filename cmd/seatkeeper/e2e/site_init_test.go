@@ -63,7 +63,7 @@ func (s *site) joinCommand(machine int, flags string) string {
 	return onMachines(p.command("seatkeeper join", "TOKEN", token)+" "+flags, machine)
 }
 
-func TestSiteFromInitAndJoinSurvivesTheLossOfAnyNode(t *testing.T) {
+func TestSiteCreatedWithInitAndJoinCommandsSurvivesTheLossOfAnyNode(t *testing.T) {
 	s := newSite(t)
 	s.initAndJoin()
 	s.waitUntilHealthy(3)
@@ -116,7 +116,7 @@ func TestSiteFromInitAndJoinSurvivesTheLossOfAnyNode(t *testing.T) {
 	})
 }
 
-func TestSiteInitCreatesOnlyAServiceThatCanStart(t *testing.T) {
+func TestSiteInitCommandCreatesASystemdServiceOnlyIfItCanStart(t *testing.T) {
 	s := newSite(t)
 	s.fails(onMachines("seatkeeper init --data-dir /root/data", 1), "ProtectHome")
 	s.sh(onMachines("test ! -e /root/data; test ! -e "+nodeConfig, 1))

@@ -87,7 +87,7 @@ func copyPair(pair, machine string) string {
 		scp PAIR.pem MACHINE:/etc/seatkeeper/node.pem; ssh MACHINE 'chown seatkeeper: /etc/seatkeeper/*'`)
 }
 
-func TestSiteFollowsItsHostNamesToNewAddresses(t *testing.T) {
+func TestSiteRecoversWhenNodeHostNamesResolveToNewAddresses(t *testing.T) {
 	s := newSite(t)
 	s.install()
 	s.waitUntilHealthy(3)

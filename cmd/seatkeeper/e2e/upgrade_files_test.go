@@ -237,8 +237,8 @@ func readReleasedFiles(t *testing.T, set string) {
 	}
 }
 
-// TestWriteReleasedSet writes the current release's set of files to testdata/released. It runs only with -released.
-func TestWriteReleasedSet(t *testing.T) {
+// TestWriteReleasedFilesForCompatibilityTests writes the current release's set of files to testdata/released. It runs only with -released.
+func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 	if !*writeReleased {
 		t.Skip("run with -released to write the files of this release")
 	}

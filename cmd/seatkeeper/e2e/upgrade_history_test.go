@@ -47,7 +47,7 @@ func oldHistoryFiles(n *dev.Node) []string {
 
 // Each node takes a Raft snapshot after the usage is recorded. An upgraded node therefore cannot rebuild the usage records from
 // the Raft log, and must read them from the old release's history files.
-func TestHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
+func TestUsageHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	for _, commit := range []string{firstRelease, version4Release} {

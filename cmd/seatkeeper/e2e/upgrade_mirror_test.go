@@ -15,7 +15,7 @@ import (
 // A mirror process copies a third-party license server's seats. One from the release with log version 4 keeps working while its
 // cluster is upgraded. A process of the current build then takes over with the same config file, and a job keeps its seat
 // throughout.
-func TestReleasedMirrorSurvivesClusterUpgradeAndHandsOver(t *testing.T) {
+func TestOldThirdPartyServerMirrorSurvivesClusterUpgradeAndHandsOverToNewBuild(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withRelease(releasedBuild(t, version4Release)))

@@ -56,7 +56,7 @@ func releasedBuild(t *testing.T, commit string) string {
 
 // A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have seats set aside for
 // jobs.
-func TestRollingUpgradeFromLatestReleaseKeepsQueueAndBookings(t *testing.T) {
+func TestRollingUpgradeFromLatestReleaseKeepsQueueAndSeatsSetAsideForJobs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withRelease(releasedBuild(t, latestRelease)))
@@ -85,7 +85,7 @@ func (s *testCluster) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
 // The first release mishandled reservations if a suite and a standalone feature had the same name. The corrected rule denies some
 // checkouts that used to succeed, so a node that switched to it alone would diverge. All nodes must therefore switch at once,
 // when the last one is upgraded. No seat may be lost or granted twice.
-func TestUpgradeFromFirstReleaseSwitchesRulesOnAllNodesAtOnce(t *testing.T) {
+func TestUpgradeFromFirstReleaseChangesReservationLogicOnAllNodesAtOnce(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withRelease(releasedBuild(t, firstRelease)))

@@ -32,7 +32,7 @@ const neverServedPath = "path /v1/borrows"
 
 // A release's surface is its public interface: commands, flags, config keys, routes, metrics, and Go and C declarations. The
 // current build must keep every item that testdata/released lists for an earlier release.
-func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
+func TestCurrentBuildKeepsThePublicInterfaceOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	if *surfaceOf != "" {
 		recordSurface(t, *surfaceOf)

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/nemesis"
 )
 
-func TestShortRunsCoverEveryFaultOverTime(t *testing.T) {
+func TestShortRunsCoverEveryKindOfFaultAcrossSeeds(t *testing.T) {
 	if _, err := nemesis.Named(fixedFaults...); err != nil {
 		t.Fatal(err)
 	}

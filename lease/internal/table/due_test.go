@@ -7,7 +7,7 @@ import (
 )
 
 // Each pool has its own heap of lease deadlines, so a heap with few deadlines must use little memory.
-func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
+func TestExpiryIndexOfAPoolWithOneLeaseUsesLittleMemory(t *testing.T) {
 	var d DueByPool[uint32, uint32, int64]
 	d.Push(3, 1, 10)
 	if n := len(d.heap(3).keys.chunks[0]); n > firstChunk {
@@ -29,7 +29,7 @@ func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
 
 // Earliest and Top both return the row with the earliest deadline, but only Top corrects outdated deadlines in the heap. If
 // the heap's first deadline is up to date, Earliest looks up no other deadline.
-func TestEarliestAgreesWithTopWithoutCorrectingKeys(t *testing.T) {
+func TestReadOnlyAndUpdatingHeapLookupsFindTheSameEarliestDeadline(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 9))
 	for range 200 {
 		var d Due[uint32, int64]

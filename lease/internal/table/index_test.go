@@ -9,7 +9,7 @@ import (
 
 // The index must agree with a map, both with a good hash function and with two bad ones. The first bad one maps all rows
 // to a few positions. The second gives all hashes a common prefix that is longer than the 16 bits that the index stores.
-func TestIndexAgreesWithAMap(t *testing.T) {
+func TestHashIndexBehavesLikeAGoMap(t *testing.T) {
 	seed := maphash.MakeSeed()
 	good := func(slot uint32) uint64 { return maphash.Comparable(seed, slot) }
 	for name, hash := range map[string]func(slot uint32) uint64{
@@ -49,7 +49,7 @@ func TestIndexAgreesWithAMap(t *testing.T) {
 	}
 }
 
-func TestATableOfTheIndexFillsASizeClass(t *testing.T) {
+func TestHashIndexTableExactlyFillsAGoAllocatorSizeClass(t *testing.T) {
 	if size := unsafe.Sizeof(indexTable{}); size != 1536 {
 		t.Errorf("a table of the index has %d bytes, which is not an allocator size class", size)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSumsAgreeWithAMap(t *testing.T) {
+func TestRangeSumTreeGivesTheSameSumsAsScanningAMap(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var sums Sums[int64]
 	amounts := map[int64]int{}

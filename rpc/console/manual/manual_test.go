@@ -33,7 +33,7 @@ func filesOf(pages map[string]string) fs.FS {
 	return files
 }
 
-func TestEveryPageIsInTheMenuAndNoLinkIsBroken(t *testing.T) {
+func TestEveryManualPageIsInTheMenuAndNoLinkIsBroken(t *testing.T) {
 	h := manual.New(docs.Files)
 	bodies := map[string]string{}
 	fetch := func(target string) string {
@@ -74,7 +74,7 @@ func TestEveryPageIsInTheMenuAndNoLinkIsBroken(t *testing.T) {
 	}
 }
 
-func TestPagesRenderWithoutScriptsOrLinksToTheSourceTree(t *testing.T) {
+func TestManualPagesRenderWithoutScriptsOrLinksToTheSourceTree(t *testing.T) {
 	h := manual.New(filesOf(map[string]string{
 		"README.md": "# Manual\n\n## Guides\n\n- [Page](a/page.md): an example.\n",
 		"a/page.md": "# Page\n\n## The `run` command\n\n## The `run` command\n\n<script>alert(1)</script>\n\n" +
@@ -107,7 +107,7 @@ func search(h http.Handler, query string) (status int, body string, links []stri
 	return status, body, links
 }
 
-func TestSearchFindsTheSectionsThatMatchBest(t *testing.T) {
+func TestManualSearchFindsTheSectionsThatMatchBest(t *testing.T) {
 	h := manual.New(filesOf(map[string]string{
 		"README.md": "# Manual\n",
 		"a/one.md":  "# One\n\n## Backups\n\nRestore a backup on a *new* host.\n\n## Hosts\n\n| Key |\n|---|\n| `limits.connections` |\n",

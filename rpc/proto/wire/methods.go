@@ -30,7 +30,7 @@ type Method struct {
 }
 
 // Methods describes every API method, by its full gRPC name. A name without a row yields the zero Method, which has the
-// lowest priority and is never repeated. TestEveryMethodIsListedInTheMethodAndRoleTables fails if a row is missing.
+// lowest priority and is never repeated. TestEveryAPIMethodDeclaresItsRetryRuleAndAllowedRoles fails if a row is missing.
 var Methods = map[string]Method{
 	pb.Seats_Checkout_FullMethodName:   {Class: Asking, safety: ifSequenced, RequestsSeats: true, AnyCluster: true},
 	pb.Seats_Renew_FullMethodName:      {Class: Keeping, Slotless: true, safety: idempotent, AnyCluster: true},

@@ -9,7 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestEveryMethodHasARetryRule(t *testing.T) {
+func TestEveryRPCMethodDeclaresWhetherItMayBeRetried(t *testing.T) {
 	for name, m := range Methods {
 		if m.safety == nil {
 			t.Errorf("%s has no retry rule", name)
@@ -20,7 +20,7 @@ func TestEveryMethodHasARetryRule(t *testing.T) {
 	}
 }
 
-func TestMethodTableAgreesWithTheHTTPRoutes(t *testing.T) {
+func TestTableOfRPCMethodsAgreesWithTheHTTPRoutes(t *testing.T) {
 	config, err := os.ReadFile("../gateway.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestMethodTableAgreesWithTheHTTPRoutes(t *testing.T) {
 	}
 }
 
-func TestMethodLookupDoesNotAllocate(t *testing.T) {
+func TestRPCMethodLookupDoesNotAllocate(t *testing.T) {
 	checkout := &pb.CheckoutRequest{SessionId: "s", Seq: 1}
 	renew := &pb.RenewRequest{}
 	allocs := testing.AllocsPerRun(100, func() {

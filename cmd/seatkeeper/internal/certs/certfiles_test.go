@@ -123,7 +123,7 @@ func TestSingleNodeCertificateDoesNotNeedClientAuthUsage(t *testing.T) {
 	}
 }
 
-func TestAPICertificateIsServedOnlyForItsOwnNames(t *testing.T) {
+func TestAPICertificateIsServedOnlyForTheHostNamesThatItCovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, corporate := newPKI(t), newPKI(t)
 		web := func(c *x509.Certificate) {

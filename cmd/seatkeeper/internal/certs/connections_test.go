@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-func TestOnlyClientsMayUseTLS12(t *testing.T) {
+func TestClientsMayUseTLS12ButNodesMustUseTLS13(t *testing.T) {
 	p := newPKI(t)
 	usual := p.open(p.nodeConfig(config.TLS{CAKey: p.key}))
 	strict := p.open(p.nodeConfig(config.TLS{CAKey: p.key, MinVersion: config.TLS13}))

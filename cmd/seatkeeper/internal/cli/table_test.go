@@ -18,7 +18,7 @@ func drawAt(width int, draw func(*Table)) string {
 	return out.String()
 }
 
-func TestATableHidesEmptyColumnsFirstAndThenSecondaryOnes(t *testing.T) {
+func TestTooWideTableHidesEmptyColumnsFirstAndThenLowPriorityColumns(t *testing.T) {
 	draw := func(t *Table) {
 		t.Secondary("SINCE")
 		t.Row("USER", "DISPLAY", "SINCE", "HOST")
@@ -66,7 +66,7 @@ func TestRandomTablesFitTheWidthWithoutSilentlyDroppingText(t *testing.T) {
 	}
 }
 
-func TestSimilarSuggestsNamesCloseToTheTypedOne(t *testing.T) {
+func TestSimilarNamesAreSuggestedForAMistypedName(t *testing.T) {
 	names := []string{"cad", "cam", "solver", "mesh"}
 	for typed, want := range map[string][]string{"CAD": {"cad"}, "cax": {"cad", "cam"}, "sol": {"solver"}, "x": nil, "renderer": nil} {
 		if got := Similar(typed, names); !slices.Equal(got, want) {

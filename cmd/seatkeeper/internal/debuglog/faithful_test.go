@@ -25,7 +25,7 @@ func TestRequestsForUnsupportedFeaturesAreNotCountedAsUnmetDemand(t *testing.T) 
 	s.want("1 acme 0", len(totals), totals[0].Vendor, totals[0].TrueDenials)
 }
 
-func TestUpgradeLinesChangeTheSizeOfACheckout(t *testing.T) {
+func TestUpgradeLinesInADebugLogChangeTheSeatCountOfACheckout(t *testing.T) {
 	s := newSite(t, march)
 	summary := s.importLogs(Options{}, morningTimestamp+` 9:00:00 (acme) OUT: "cores" hal@n4  (4 licenses)
 10:00:00 (acme) UPGRADE: "cores" hal@n4  (4->12 licenses)
@@ -37,7 +37,7 @@ func TestUpgradeLinesChangeTheSizeOfACheckout(t *testing.T) {
 	s.want("0 1", summary.NotUnderstood, summary.Vendors[0].Earlier)
 }
 
-func TestUnknownUsageLinesAreReported(t *testing.T) {
+func TestImportReportsUnrecognizedUsageLinesInADebugLog(t *testing.T) {
 	summary := newSite(t, march).importLogs(Options{}, mondayLog+`23:10:00 (acme) TRANSFER: "cad" ann@ws1
 23:20:00 (acme) WARNING: "cad" expires soon
 23:30:00 (acme) UPGRADE: "cad" ann@ws1

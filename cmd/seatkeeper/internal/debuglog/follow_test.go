@@ -84,7 +84,7 @@ func (s *followerSite) importLag() time.Duration {
 	return time.Since(time.UnixMilli(state.Imported[len(state.Imported)-1].ToMs))
 }
 
-func TestFollowSurvivesLogRotationRestartsAndLeaderChanges(t *testing.T) {
+func TestLogTailingSurvivesLogRotationRestartsAndLeaderChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(23*time.Hour + 50*time.Minute)
 		s := newFollowed(t)
@@ -147,7 +147,7 @@ const quietLog = `18:00:00 (lmgrd) TIMESTAMP 1/1/2000
 12:30:00 (acme) OUT: "cad" ann@ws
 `
 
-func TestFollowExtendsTheImportedPeriodWhileTheLogIsIdle(t *testing.T) {
+func TestLogTailingExtendsTheImportedPeriodWhileTheLogIsIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(day + 15*time.Hour)
 		s := newFollowed(t)
@@ -163,7 +163,7 @@ func TestFollowExtendsTheImportedPeriodWhileTheLogIsIdle(t *testing.T) {
 	})
 }
 
-func TestFollowLogsTheStartAndEndOfTheInitialImport(t *testing.T) {
+func TestLogTailingReportsTheStartAndEndOfTheInitialImport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(day + 15*time.Hour)
 		s := newFollowed(t)

@@ -176,7 +176,7 @@ func TestImportedUsageIsAttributedToPolicyGroups(t *testing.T) {
 	s.wantSums("group", "eu_cad 0 60m 1 1/2, design 2 840m 3 0/0")
 }
 
-func TestAFileWithoutADateIsDatedByItsModificationTime(t *testing.T) {
+func TestDebugLogWithoutADateIsDatedByItsModificationTime(t *testing.T) {
 	s := newSite(t, march)
 	path := s.write("log", "23:00:00 (acme) OUT: \"cad\" ann@ws1\n 1:00:00 (acme) IN: \"cad\" ann@ws1\n")
 	for _, modified := range []string{"2025-02-11 09:00:00", "2025-02-11 01:00:01"} {
@@ -285,7 +285,7 @@ func TestDenialIsNotUnmetDemandIfALaterImportShowsACheckout(t *testing.T) {
 	s.wantSums("", "cad 1 10m 1 0/1")
 }
 
-func TestTheSizeLimitAppliesToImportedRecords(t *testing.T) {
+func TestSizeLimitOfTheDenialHistoryAppliesToImportedRecords(t *testing.T) {
 	s := newSite(t, march, history.Retention{DenialsMiB: 1})
 	var log strings.Builder
 	const days, perDay = 4, 700

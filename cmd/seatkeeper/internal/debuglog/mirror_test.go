@@ -76,7 +76,7 @@ func mirroredSite(t *testing.T, servers ...string) *site {
 	return s
 }
 
-func TestACheckoutCountsOnceIfBothTheLogAndPollingSawIt(t *testing.T) {
+func TestCheckoutCountsOnceIfSeenInBothTheDebugLogAndLicenseServerPolls(t *testing.T) {
 	s := mirroredSite(t)
 	s.wantSums("user", "ann 1 180m 1 0/0, job 1 60m 1 0/0")
 	s.want("27000@lic1", s.importLogs(Options{}, lic1Log).Vendors[0].Server)
@@ -102,7 +102,7 @@ func TestACheckoutCountsOnceIfBothTheLogAndPollingSawIt(t *testing.T) {
 	s.want("old,kim,job,ann 1 331.0 2025-02-10T11:00:00Z", row)
 }
 
-func TestALogThatWasImportedBeforeTheMirrorStartedIsNotImportedAgain(t *testing.T) {
+func TestLogImportedBeforeLicenseServerPollingStartedIsNotImportedAgain(t *testing.T) {
 	for _, server := range []string{"", "LIC1.example.com"} {
 		s := newSite(t, utc("2025-02-10 12:00:00"))
 		s.importLogs(Options{Server: server}, lic1Log)
@@ -156,7 +156,7 @@ func (s *site) plan(to string) (plan *pb.PlanResponse) {
 	return plan
 }
 
-func TestReportsAreLowerBoundsWhereNoLogCoversAMirroredPool(t *testing.T) {
+func TestThirdPartyServerUsageIsALowerBoundForTimesThatNoDebugLogCovers(t *testing.T) {
 	s := mirroredSite(t)
 	const logged = "2025-02-10T11:00:00Z"
 	s.want("02-10T08:00 acme cad seats=3 peak=2 full=0.00 denials=0 lower=true", s.renewal(logged))
@@ -171,7 +171,7 @@ func TestReportsAreLowerBoundsWhereNoLogCoversAMirroredPool(t *testing.T) {
 	s.want("true", s.plan("").LowerBound)
 }
 
-func TestUsageIsUnknownWhileTheMirrorReportIsStale(t *testing.T) {
+func TestUsageIsUnknownWhileDataPolledFromAThirdPartyServerIsStale(t *testing.T) {
 	s := newSite(t, utc("2025-02-10 08:00:00"), history.Retention{RecordDays: 2})
 	m := s.startMirror(10 * time.Minute)
 	m.poll(0, pool("27000@lic1", nil, "ann"))

@@ -31,7 +31,7 @@ func (s *followerSite) copyTruncate(suffix string) {
 	s.check(os.Truncate(s.path, 0))
 }
 
-func TestFollowReadsTheRestOfATruncatedLogFromItsRotatedCopy(t *testing.T) {
+func TestLogTailingReadsTheRestOfATruncatedLogFromItsRotatedCopy(t *testing.T) {
 	for name, suffix := range map[string]string{"plain": ".1", "compressed": ".1.gz", "no copy": ""} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -69,7 +69,7 @@ func (c beforeCall) Invoke(ctx context.Context, method string, req, reply any, o
 	return c.ClientConnInterface.Invoke(ctx, method, req, reply, opts...)
 }
 
-func TestFollowHandlesTruncationWhileImportingOlderLogFiles(t *testing.T) {
+func TestLogTailingHandlesTruncationWhileImportingOlderLogFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(day + 15*time.Hour)
 		s := newFollowed(t)

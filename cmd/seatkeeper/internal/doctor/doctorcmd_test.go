@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-func TestSummaryHasCorrectPlurals(t *testing.T) {
+func TestDoctorSummaryLineHasCorrectPlurals(t *testing.T) {
 	for want, r := range map[string]*Report{
 		"0 failed, 1 warning, 0 ok; 1 node answered\n":   {Warnings: 1, Reached: 1},
 		"0 failed, 0 warnings, 0 ok; 3 nodes answered\n": {Reached: 3},

@@ -20,7 +20,7 @@ func mirroredPools() []*pb.PoolStatus {
 	}
 }
 
-func TestLmstatShowsMissingDetailsOfMirroredPoolsAsUnknown(t *testing.T) {
+func TestLmstatShowsMissingDetailsOfThirdPartyServerPoolsAsUnknown(t *testing.T) {
 	const since = "2026-02-16T09:05:00Z"
 	var out bytes.Buffer
 	writeSystem(&out, systemOf(&lmState{now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC),

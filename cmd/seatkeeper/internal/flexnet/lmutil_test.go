@@ -133,7 +133,7 @@ func TestServersAreReadFromFlexNetEnvironmentVariables(t *testing.T) {
 	}
 }
 
-func TestHungNodeDoesNotDelayTheFallbackWithoutALeader(t *testing.T) {
+func TestHungNodeDoesNotDelayQueryingOtherNodesWhenNoLeaderResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hangs := func(ctx context.Context) (string, error) {
 			<-ctx.Done()

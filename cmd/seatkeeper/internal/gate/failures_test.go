@@ -30,7 +30,7 @@ func (w *world) get(path string, status int) string {
 	return response.Body.String()
 }
 
-func TestGateReleasesSeatsIfThePodPatchIsRejected(t *testing.T) {
+func TestSeatsAreReleasedIfKubernetesRejectsThePatchThatAdmitsAPod(t *testing.T) {
 	for _, status := range []int{http.StatusForbidden, http.StatusUnprocessableEntity, http.StatusInternalServerError} {
 		withWorld(t, func(t *testing.T, w *world) {
 			w.rejects("PATCH .*/a$", status)
@@ -69,7 +69,7 @@ func TestPodsKeepTheirSeatsDuringAShortAPIServerOutage(t *testing.T) {
 	}
 }
 
-func TestAPatchThatTimesOutAndIsAppliedLaterKeepsTheBooking(t *testing.T) {
+func TestPodKeepsItsSeatsIfItsAdmissionPatchTimesOutButIsAppliedLater(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.rejects("PATCH .*/a$", http.StatusGatewayTimeout)
 		w.Create("a", "cad=2")
@@ -82,7 +82,7 @@ func TestAPatchThatTimesOutAndIsAppliedLaterKeepsTheBooking(t *testing.T) {
 	})
 }
 
-func TestOneForbiddenNamespaceDoesNotStopTheOthers(t *testing.T) {
+func TestForbiddenNamespaceDoesNotStopPodAdmissionInOtherNamespaces(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		var attempts atomic.Int32
 		w.reject.Store(new(func(r *http.Request) int {
@@ -110,7 +110,7 @@ func TestOneForbiddenNamespaceDoesNotStopTheOthers(t *testing.T) {
 	})
 }
 
-func TestTheGateSurvivesRejectedCredentials(t *testing.T) {
+func TestPodAdmissionResumesAfterKubernetesTemporarilyRejectsCredentials(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.rejects("", http.StatusUnauthorized)
 		w.Create("a", "cad")
@@ -166,7 +166,7 @@ func TestStartTimeoutEvictsOnlyPodsThatHaveNotStarted(t *testing.T) {
 	}
 }
 
-func TestAPodStuckInTerminatingKeepsOnlyItsLeases(t *testing.T) {
+func TestPodStuckInTerminatingKeepsCheckedOutSeatsAndReleasesUnusedOnes(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout = time.Minute
 		w.Create("a", "cad=2")
@@ -183,7 +183,7 @@ func TestAPodStuckInTerminatingKeepsOnlyItsLeases(t *testing.T) {
 	})
 }
 
-func TestBeforeGateFlagSkipsWaitingForTheListedSchedulingGates(t *testing.T) {
+func TestPodGetsSeatsWithoutWaitingForSchedulingGatesListedInBeforeGateFlag(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout, w.settings.beforeGates = time.Minute, []string{"example.com/gpu"}
 		w.Create("a", "cad", `{"spec": {"schedulingGates": [{"name": "seatkeeper.dev/seats"}, {"name": "example.com/gpu"}]}}`)

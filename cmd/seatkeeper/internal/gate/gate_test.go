@@ -183,7 +183,7 @@ func (w *world) want(ungated string, bookings, places int) {
 	}
 }
 
-func TestGateCrashAfterAnyCallNeverDuplicatesOrLeaksBookings(t *testing.T) {
+func TestControllerCrashAfterAnyAPICallNeverDuplicatesOrLeaksSeatsOfPods(t *testing.T) {
 	for calls, killed := 1, true; killed && !t.Failed(); calls++ {
 		withWorld(t, func(t *testing.T, w *world) {
 			for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
@@ -212,7 +212,7 @@ func TestGateCrashAfterAnyCallNeverDuplicatesOrLeaksBookings(t *testing.T) {
 	}
 }
 
-func TestCheckoutsUseThePodBookingAndEndWhenThePodIsDeleted(t *testing.T) {
+func TestCheckoutsUseTheSeatsSetAsideForAPodAndEndWhenThePodIsDeleted(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("a", " cad:1.0 = 2 ")
 		w.Create("b", "cad=2")
@@ -230,7 +230,7 @@ func TestCheckoutsUseThePodBookingAndEndWhenThePodIsDeleted(t *testing.T) {
 	})
 }
 
-func TestPodsWaitForOtherBookingsWithoutBlockingOtherFeatures(t *testing.T) {
+func TestPodsWaitingForSeatsOfOneFeatureDoNotBlockPodsThatNeedAnother(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		const other = "k8s:prod-2:default:1"
 		w.Apply(lease.MakeBooking{ID: other, Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour})
@@ -269,7 +269,7 @@ func TestRefusedPodIsAnnotatedAndDoesNotBlockOtherPods(t *testing.T) {
 	}
 }
 
-func TestGateWaitsForOtherGatesAndBooksSeatsForUngatedPods(t *testing.T) {
+func TestPodGetsSeatsOnlyOnceItHasNoSchedulingGatesOfOtherControllers(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("a", "cad")
 		w.Patch("a", `{"spec":{"schedulingGates":[{"name":"seatkeeper.dev/seats"},{"name":"example.com/quota"}]}}`)

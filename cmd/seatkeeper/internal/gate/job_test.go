@@ -46,7 +46,7 @@ func TestAJobGetsAllOfItsSeatsOrNone(t *testing.T) {
 	}
 }
 
-func TestJobBooksAndReleasesTheRequestedLicenseVariants(t *testing.T) {
+func TestKubernetesJobGetsAndReleasesSeatsOfTheRequestedLicenseVariants(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		editions := lease.License{ID: "editions", Vendor: "acme", Tenant: lease.DefaultTenant}
 		for _, name := range []string{"basic", "pro", "team"} {
@@ -77,7 +77,7 @@ func TestJobBooksAndReleasesTheRequestedLicenseVariants(t *testing.T) {
 	})
 }
 
-func TestAJobReleasesTheSeatsOfFailedIndexes(t *testing.T) {
+func TestIndexedKubernetesJobReleasesTheSeatsOfFailedIndexes(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 6)
 		w.CreateJob("a", 6, "mesh", `{"spec": {"backoffLimitPerIndex": 0}}`)
@@ -96,7 +96,7 @@ func TestAJobReleasesTheSeatsOfFailedIndexes(t *testing.T) {
 	})
 }
 
-func TestASuspendedJobIsResumedOnce(t *testing.T) {
+func TestSuspendedJobIsResumedWhenItGetsSeatsButNotIfAUserSuspendsIt(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("first", "cad")
 		w.CreateJob("job", 2, "", kubetest.Suspended("cad"), annotated(userKey, "ann"))
@@ -162,7 +162,7 @@ func TestAnEvictedJobGoesToTheEndOfTheQueue(t *testing.T) {
 	})
 }
 
-func TestJobIsBookedPodByPodIfItCannotBeBookedAsAWhole(t *testing.T) {
+func TestJobGetsSeatsPodByPodIfAllOrNothingAdmissionIsUnavailable(t *testing.T) {
 	const workQueue = `{"spec": {"completionMode": null, "completions": null}}`
 	for name, prepare := range map[string]func(*world){
 		"larger than the license": func(w *world) { w.CreateJob("a", 3, "cad", workQueue) },
@@ -202,7 +202,7 @@ func TestAllOrNothingJobIsRefusedIfItExceedsTheLicense(t *testing.T) {
 	}
 }
 
-func TestAJobThatGrowsBooksItsAdditionalPodsSeparately(t *testing.T) {
+func TestPodsAddedByRaisingAJobsParallelismGetTheirSeatsIndividually(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 3)
 		w.CreateJob("a", 2, "mesh", `{"spec": {"completions": 9}}`)
@@ -215,7 +215,7 @@ func TestAJobThatGrowsBooksItsAdditionalPodsSeparately(t *testing.T) {
 	})
 }
 
-func TestChangingThePermissionForJobsKeepsTheBookings(t *testing.T) {
+func TestPodsKeepTheirSeatsWhenControllerLosesAndRegainsAccessToJobs(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 3)
 		w.CreateJob("a", 2, "mesh")
@@ -242,7 +242,7 @@ func TestChangingThePermissionForJobsKeepsTheBookings(t *testing.T) {
 	})
 }
 
-func TestJobWithAnUnknownFeatureIsNotBookedPodByPod(t *testing.T) {
+func TestJobWithAnUnknownFeatureDoesNotFallBackToPodByPodAdmission(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.CreateJob("a", 2, "mesh")
 		w.CreatePodsOf("a", "0", "1")

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
 )
 
-func TestAJobThatBypassesTheGateGetsAWarning(t *testing.T) {
+func TestKubernetesJobThatIsResumedWithoutSeatsGetsAWarningEvent(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("first", "cad=2")
 		w.CreateJob("job", 2, "", kubetest.Suspended("cad"))
@@ -22,7 +22,7 @@ func TestAJobThatBypassesTheGateGetsAWarning(t *testing.T) {
 	})
 }
 
-func TestTheUserOfAJobAppliesToItsPods(t *testing.T) {
+func TestUserAnnotationOfAJobAppliesToTheSeatsOfItsPods(t *testing.T) {
 	for _, parallelism := range []int{1, 2} {
 		withWorld(t, func(t *testing.T, w *world) {
 			w.CreateJob("job", parallelism, "cad", annotated(userKey, "ann"))
@@ -35,7 +35,7 @@ func TestTheUserOfAJobAppliesToItsPods(t *testing.T) {
 	}
 }
 
-func TestEmptySeatsAnnotationIsReportedInAnEvent(t *testing.T) {
+func TestPodWithAnEmptySeatsAnnotationGetsAKubernetesEvent(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("pod", " ")
 		w.start(neverKilled)
@@ -44,7 +44,7 @@ func TestEmptySeatsAnnotationIsReportedInAnEvent(t *testing.T) {
 	})
 }
 
-func TestAnIdleGateKeepsCheckingTheCluster(t *testing.T) {
+func TestIdleKubernetesControllerKeepsSendingRequestsToDetectOutages(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		_, left := w.start(neverKilled)
 		time.Sleep(time.Second)
@@ -55,7 +55,7 @@ func TestAnIdleGateKeepsCheckingTheCluster(t *testing.T) {
 	})
 }
 
-func TestTheConnectionIsReplacedOnlyIfTheTokenFileHasChanged(t *testing.T) {
+func TestControllerReconnectsOnlyIfItsAccessTokenFileHasANewToken(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	env := map[string]string{"SEATKEEPER_TOKEN_FILE": file}
 	c := &clusterConn{app: &cli.App{LookupEnv: func(name string) (string, bool) { return env[name], env[name] != "" }}}

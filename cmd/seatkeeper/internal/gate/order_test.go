@@ -20,7 +20,7 @@ func annotated(key, value string) string {
 	return fmt.Sprintf(`{"metadata": {"annotations": {%q: %q}}}`, key, value)
 }
 
-func TestBookingTakesItsUserAndProjectFromThePod(t *testing.T) {
+func TestSeatsOfAPodAreAttributedToTheUserAndProjectInItsManifest(t *testing.T) {
 	const env = `{"spec": {"serviceAccountName": "robot", "containers": [{"env": [{"name": "USER", "value": "bob"}, {"name": "LM_PROJECT", "value": "wing"}]}]}}`
 	for _, c := range []struct {
 		userFrom, projectFrom string
@@ -70,7 +70,7 @@ func TestThePolicyAppliesToTheUserAndProjectOfAPod(t *testing.T) {
 	}
 }
 
-func TestInvalidUserNameAndLongPodNameDoNotBlockAdmission(t *testing.T) {
+func TestPodWithAnInvalidUserIsRefusedAndPodWithALongNameIsAdmitted(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		long := strings.Repeat("x", 253)
 		w.Create("a", "cad", annotated(userKey, "two\nlines"))
@@ -81,7 +81,7 @@ func TestInvalidUserNameAndLongPodNameDoNotBlockAdmission(t *testing.T) {
 	})
 }
 
-func TestACappedUserDoesNotDelayOthers(t *testing.T) {
+func TestPodsOfAUserAtTheSeatLimitDoNotDelayPodsOfOtherUsers(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		capped := lease.Rule{Kind: lease.RuleMax, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1}
 		if r := w.Apply(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{capped}}}); r.Refusal != nil {
@@ -130,7 +130,7 @@ func TestHigherPriorityWorkloadsAreAdmittedFirst(t *testing.T) {
 }
 
 // If two gate controllers reorder the wait queue concurrently, an older pod can end up behind a newer one.
-func TestTheGateRestoresTheOrderOfItsQueueEntries(t *testing.T) {
+func TestOlderPodThatFellBehindNewerPodsInTheQueueRegainsItsPosition(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		for _, name := range []string{"a", "b", "c", "d"} {
 			w.Create(name, "cad=2")
@@ -147,7 +147,7 @@ func TestTheGateRestoresTheOrderOfItsQueueEntries(t *testing.T) {
 	})
 }
 
-func TestAWorkloadThatCouldNotStartStaysBehindNewerOnes(t *testing.T) {
+func TestWorkloadThatFailedToStartStaysBehindNewerWorkloadsInTheQueue(t *testing.T) {
 	for name, create := range map[string]func(*world){
 		"evicted": func(w *world) {
 			w.settings.startTimeout = 25 * time.Second

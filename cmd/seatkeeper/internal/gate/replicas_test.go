@@ -100,7 +100,7 @@ func (w *world) neverAdmits(pod string, seconds int) {
 	}
 }
 
-func TestNoReplicaAdmitsAPodWhileAnotherCancelsItsBooking(t *testing.T) {
+func TestNoReplicaAdmitsAPodWhileAnotherReplicaReleasesThePodsSeats(t *testing.T) {
 	t.Run("after an eviction", func(t *testing.T) {
 		withWorld(t, func(t *testing.T, w *world) {
 			w.settings.startTimeout = 25 * time.Second
@@ -214,7 +214,7 @@ func TestAStandbyTakesOverFromAFailingLeader(t *testing.T) {
 	}
 }
 
-func TestALeaderThatShutsDownHandsOverEarly(t *testing.T) {
+func TestLeaderThatShutsDownHandsOverBeforeItsElectionLeaseExpires(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		first := w.startReplica()
 		w.startReplica()
@@ -275,7 +275,7 @@ func TestDeletingTheElectionLeaseDoesNotCreateASecondLeader(t *testing.T) {
 	})
 }
 
-func TestAStandbyDoesNotHideAFailingNamespaceFromTheAlerts(t *testing.T) {
+func TestStandbyReplicaExportsNoHealthMetricThatCouldMaskALeadersFailure(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.rejects("pods", http.StatusForbidden)
 		leader, standby := w.startReplica(), w.startReplica()
@@ -286,7 +286,7 @@ func TestAStandbyDoesNotHideAFailingNamespaceFromTheAlerts(t *testing.T) {
 	})
 }
 
-func TestAnOutageDoesNotRestartTheStartTimeout(t *testing.T) {
+func TestSeatkeeperOutageDoesNotResetTheTimeoutForAPodToStart(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout = time.Minute
 		w.Create("a", "cad=2")

@@ -25,7 +25,7 @@ func check(t *testing.T, text string, flags ...string) (code int, stdout, stderr
 	return clitest.Run(t, nil, append([]string{"mirror", "check", clitest.WriteFile(t, "report.txt", text)}, flags...)...)
 }
 
-func TestMirrorCheckShowsEachPool(t *testing.T) {
+func TestMirrorCheckCommandShowsEachPoolOfAnLmstatReport(t *testing.T) {
 	const want = "FEATURE TOTAL IN USE HOLDER SEATS SERVER VENDOR VERSION EXPIRY RESERVED QUEUED " +
 		"dual 5 2 ann@ws1 2 1@a acme unknown 2030-12-31 3 1 " +
 		"dual 4 0 - 0 1@b unknown unknown unknown 0 0"
@@ -34,7 +34,7 @@ func TestMirrorCheckShowsEachPool(t *testing.T) {
 	}
 }
 
-func TestMirrorCheckKeepsItsReleasedJSONFields(t *testing.T) {
+func TestMirrorCheckCommandKeepsTheJSONFieldsOfEarlierReleases(t *testing.T) {
 	_, out, _ := check(t, twoServers, "-o", "json")
 	var got struct {
 		Features map[string]struct {
@@ -55,7 +55,7 @@ func TestMirrorCheckKeepsItsReleasedJSONFields(t *testing.T) {
 	}
 }
 
-func TestMirrorCheckFailsForAnIncompleteReport(t *testing.T) {
+func TestMirrorCheckCommandFailsForAnIncompleteLmstatReport(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"", "the report is empty"},
 		{" \n\n", "the report is empty"},

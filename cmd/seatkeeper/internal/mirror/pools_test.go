@@ -30,7 +30,7 @@ func holder(names string, handle, count int) string {
 	return fmt.Sprintf("%s (v8.0) (lic1/27000 %d), start Fri 12/17 8:00, %d licenses", names, handle, count)
 }
 
-func TestMirroredReservationIsGrantedOnlyToItsOwner(t *testing.T) {
+func TestReservationOnAThirdPartyServerIsGrantedOnlyToItsOwner(t *testing.T) {
 	policy := lease.Policy{Groups: []lease.PolicyGroup{{Name: "farm", Members: []string{"batch"}}, {Name: "rack", Hosts: true, Members: []string{"cn*"}}}}
 	owner := lease.Principal{User: "batch", Host: "cn01.example.com", IP: "10.1.2.3", Display: ":7", Project: "wing"}
 	for _, reservation := range []string{"USER batch", "HOST cn01", "DISPLAY :7", "INTERNET 10.1.*.*", "PROJECT wing", "GROUP farm", "HOST_GROUP rack"} {
@@ -47,7 +47,7 @@ func TestMirroredReservationIsGrantedOnlyToItsOwner(t *testing.T) {
 	}
 }
 
-func TestMirroredReservationIsCountedOnceThroughoutAJob(t *testing.T) {
+func TestReservationOnAThirdPartyServerIsCountedOnceThroughoutAJob(t *testing.T) {
 	for _, inPolicy := range []bool{false, true} {
 		withSite(t, 0, func(t *testing.T, s *site) {
 			if inPolicy {
@@ -72,7 +72,7 @@ func TestMirroredReservationIsCountedOnceThroughoutAJob(t *testing.T) {
 	}
 }
 
-func TestMirroredPoolHasTheDetailsFromTheLmstatReport(t *testing.T) {
+func TestPoolOfAThirdPartyServerHasTheDetailsFromItsLmstatReport(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) { // the simulated clock starts on 1 January 2000
 		s.start(withReport(server("lic1", feature("crane", 2, 2, `"crane" v9.0, vendor: acme, expiry: 3-jan-2000`,
 			holder("u1 ws1 ws1", 101, 1), holder("u2 ws2 ws2", 201, 1)+" (linger: 6900 / 604800)",
@@ -102,7 +102,7 @@ func TestMirroredPoolHasTheDetailsFromTheLmstatReport(t *testing.T) {
 	})
 }
 
-func TestEachMirroredServerHasItsOwnPool(t *testing.T) {
+func TestEachThirdPartyServerHasItsOwnPool(t *testing.T) {
 	dual := feature("dual", 5, 3, holder("a h1 h1", 101, 3))
 	withSite(t, 0, func(t *testing.T, s *site) {
 		s.start(withReport(server("s1", dual) + server("s2", dual)))
@@ -115,7 +115,7 @@ func TestEachMirroredServerHasItsOwnPool(t *testing.T) {
 	})
 }
 
-func TestEachMirroredVersionHasItsOwnPool(t *testing.T) {
+func TestEachFeatureVersionOnAThirdPartyServerHasItsOwnPool(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		s.start(withReport(`acme license pool status on lic2 (port 5054)
 			paint v2019.0, pool: 1
@@ -130,7 +130,7 @@ func TestEachMirroredVersionHasItsOwnPool(t *testing.T) {
 	})
 }
 
-func TestExternalCheckoutCountsAgainstTheInstalledPoolOfItsVersion(t *testing.T) {
+func TestThirdPartyCheckoutCountsAgainstTheInstalledLicenseOfItsVersion(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		line := func(version string) lease.Entitlement {
 			return lease.Entitlement{Feature: "cad", Version: version, Count: 4, Serial: version, Profile: lease.DefaultProfile}
@@ -142,7 +142,7 @@ func TestExternalCheckoutCountsAgainstTheInstalledPoolOfItsVersion(t *testing.T)
 	})
 }
 
-func TestJobsKeepTheirSeatsWhenTheServersLicenseIsUpgraded(t *testing.T) {
+func TestJobsKeepTheirSeatsWhenAThirdPartyServersLicenseIsUpgraded(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		rlm := func(version string) string {
 			return "acme license pool status on lic2 (port 5054)\nflow v" + version + ", pool: 1\ncount: 2, # reservations: 0, inuse: 0, exp: permanent"
@@ -159,7 +159,7 @@ func TestJobsKeepTheirSeatsWhenTheServersLicenseIsUpgraded(t *testing.T) {
 	})
 }
 
-func TestAServerThatDropsOutOfTheReportRaisesAnAlarm(t *testing.T) {
+func TestServerThatDisappearsFromTheLmstatReportRaisesAnAlarm(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		dual := feature("dual", 5, 3, holder("a h1 h1", 101, 3))
 		both := server("s1", dual) + server("s2", dual)
@@ -176,7 +176,7 @@ func TestAServerThatDropsOutOfTheReportRaisesAnAlarm(t *testing.T) {
 	})
 }
 
-func TestOveruseOnTheServerDoesNotEnlargeThePool(t *testing.T) {
+func TestOveruseOnAThirdPartyServerDoesNotRaiseThePoolsSeatTotal(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		s.start(withReport(server("lic1", feature("cad", 5, 7, holder("a h1 h1", 101, 7)))))
 		if s.want("a", 0, "2 seats are in use beyond the licensed count"); s.pools()[0].Total != 5 {
@@ -185,7 +185,7 @@ func TestOveruseOnTheServerDoesNotEnlargeThePool(t *testing.T) {
 	})
 }
 
-func TestAUserNameWithASpaceIsMatchedToItsJob(t *testing.T) {
+func TestLmstatUserNameWithASpaceIsMatchedToThatUsersLease(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		text := mutableReport(server("lic1", feature("hook", 3, 0)))
 		s.start(withMutableReport(text))
@@ -196,7 +196,7 @@ func TestAUserNameWithASpaceIsMatchedToItsJob(t *testing.T) {
 	})
 }
 
-func TestPoolTooLargeForOneUpdateIsMirroredCompletely(t *testing.T) {
+func TestThirdPartyPoolTooLargeForOneRaftCommandIsCopiedCompletely(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		const n = 2*lease.MaxMirrorChanges + 500
 		generation := func(first int) string {
@@ -225,7 +225,7 @@ func policyWithRules(n int) (policy lease.Policy) {
 
 // If the last status report of a third-party server is stale, its pools must stop granting seats. That must not depend on adding
 // a policy rule, because the policy may already have the maximum number of rules.
-func TestStalePoolsStopGrantingSeatsRegardlessOfPolicySize(t *testing.T) {
+func TestPoolsWithAStaleThirdPartyReportGrantNoSeatsEvenIfThePolicyIsFull(t *testing.T) {
 	for name, c := range map[string]struct{ rules, mirrors, features int }{
 		"full policy":           {lease.MaxPolicyRules, 1, 1},
 		"more pools than rules": {0, 3, lease.MaxPolicyRules/3 + 1},
@@ -254,7 +254,7 @@ func TestStalePoolsStopGrantingSeatsRegardlessOfPolicySize(t *testing.T) {
 
 var siteFeatures = flag.Int("features", 5000, "features of the large site, each with two holders")
 
-func TestLargeSiteIsMirroredCompletelyAndFailsClosed(t *testing.T) {
+func TestLargeThirdPartyServerIsCopiedCompletelyAndGrantsStopWhenItIsDown(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		features, changed, down := *siteFeatures, new(atomic.Int64), new(atomic.Bool)
 		s.policy(policyWithRules(4000))

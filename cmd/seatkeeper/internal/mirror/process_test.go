@@ -11,7 +11,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestSeatsOfJobsAreNotCountedTwice(t *testing.T) {
+func TestJobSeatKnownToBothSeatkeeperAndAThirdPartyServerIsCountedOnce(t *testing.T) {
 	withSite(t, 10, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start()
@@ -33,7 +33,7 @@ func TestSeatsOfJobsAreNotCountedTwice(t *testing.T) {
 	})
 }
 
-func TestCheckoutOnAnotherHostMatchesAJobOnlyWithAnyHost(t *testing.T) {
+func TestThirdPartyCheckoutMatchesALeaseOnAnotherHostOnlyWithAnyHostOption(t *testing.T) {
 	for anyHost, users := range map[bool]string{false: "ann ann", true: "ann"} {
 		withSite(t, 2, func(t *testing.T, s *site) {
 			s.start(func(c *settings) { c.anyHost = anyHost })
@@ -45,7 +45,7 @@ func TestCheckoutOnAnotherHostMatchesAJobOnlyWithAnyHost(t *testing.T) {
 	}
 }
 
-func TestASeatIsFreeWhenItsJobEndsEvenIfAnOlderReportStillListsIt(t *testing.T) {
+func TestSeatIsFreeWhenItsJobEndsEvenIfAnOlderLmstatReportStillListsIt(t *testing.T) {
 	withSite(t, 1, func(t *testing.T, s *site) {
 		var endsDuringPoll atomic.Bool
 		s.start(func(c *settings) {
@@ -68,7 +68,7 @@ func TestASeatIsFreeWhenItsJobEndsEvenIfAnOlderReportStillListsIt(t *testing.T) 
 	})
 }
 
-func TestABookedJobIsInUseUnderItsUserAndProject(t *testing.T) {
+func TestThirdPartyCheckoutsOfAJobAreAttributedToItsUserAndProject(t *testing.T) {
 	withSite(t, 4, func(t *testing.T, s *site) {
 		s.checkOutDirectly("desk ws1")
 		s.start()
@@ -86,7 +86,7 @@ func TestABookedJobIsInUseUnderItsUserAndProject(t *testing.T) {
 	})
 }
 
-func TestAlarmNamesTheExternalUserWhoTookABookedSeat(t *testing.T) {
+func TestAlarmNamesTheUserWhoBypassedSeatkeeperAndTookASeatHeldForAJob(t *testing.T) {
 	withSite(t, 2, func(t *testing.T, s *site) {
 		s.start()
 		s.book("a", "ann")
@@ -111,7 +111,7 @@ func TestAlarmNamesTheExternalUserWhoTookABookedSeat(t *testing.T) {
 	})
 }
 
-func TestMirroredPoolSizeFollowsTheTotalOnTheServer(t *testing.T) {
+func TestPoolSizeFollowsTheSeatTotalOnTheThirdPartyServer(t *testing.T) {
 	for _, licensed := range []bool{true, false} {
 		withSite(t, 5, func(t *testing.T, s *site) {
 			s.checkOutDirectly("eve ws9")
@@ -130,7 +130,7 @@ func TestMirroredPoolSizeFollowsTheTotalOnTheServer(t *testing.T) {
 	}
 }
 
-func TestUnreachableServerBlocksNewGrantsButKeepsBookings(t *testing.T) {
+func TestUnreachableThirdPartyServerBlocksNewGrantsButJobsKeepTheirSeats(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start()
@@ -153,7 +153,7 @@ func TestUnreachableServerBlocksNewGrantsButKeepsBookings(t *testing.T) {
 	})
 }
 
-func TestFeatureMissingFromTheReportStopsGrantingSeats(t *testing.T) {
+func TestNoSeatsAreGrantedForAFeatureThatAThirdPartyServerNoLongerLists(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start()()
@@ -165,7 +165,7 @@ func TestFeatureMissingFromTheReportStopsGrantingSeats(t *testing.T) {
 	})
 }
 
-func TestStandbyMirrorTakesOverWithTheSameLeases(t *testing.T) {
+func TestStandbyTakesOverPollingAThirdPartyServerWithoutReplacingLeases(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.checkOutDirectly("dan ws8")
@@ -186,7 +186,7 @@ func TestStandbyMirrorTakesOverWithTheSameLeases(t *testing.T) {
 	})
 }
 
-func TestOnlyOneOfTheProcessesThatStartTogetherPolls(t *testing.T) {
+func TestOnlyOneOfSeveralProcessesStartedTogetherPollsTheThirdPartyServer(t *testing.T) {
 	for range 20 { // the leader election is a race, so a single round could miss a bug
 		withSite(t, 5, func(t *testing.T, s *site) {
 			var polls atomic.Int32
@@ -202,7 +202,7 @@ func TestOnlyOneOfTheProcessesThatStartTogetherPolls(t *testing.T) {
 	}
 }
 
-func TestAMirrorThatGetsReportsTakesOverFromOneThatDoesNot(t *testing.T) {
+func TestStandbyTakesOverFromAProcessWhosePollsOfAThirdPartyServerHang(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start(func(c *settings) {
@@ -214,7 +214,7 @@ func TestAMirrorThatGetsReportsTakesOverFromOneThatDoesNot(t *testing.T) {
 	})
 }
 
-func TestStoppedMirrorBlocksNewGrantsAndKeepsTheLastReport(t *testing.T) {
+func TestWhenPollingOfAThirdPartyServerStopsLeasesRemainAndGrantsStop(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start()()
@@ -229,7 +229,7 @@ func TestStoppedMirrorBlocksNewGrantsAndKeepsTheLastReport(t *testing.T) {
 	})
 }
 
-func TestRemovingAStoppedMirrorDeletesItsPoolsAndLeases(t *testing.T) {
+func TestRemovingAThirdPartyServerThatIsNotPolledDeletesItsPoolsAndLeases(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		kill := s.start()
@@ -250,7 +250,7 @@ func TestRemovingAStoppedMirrorDeletesItsPoolsAndLeases(t *testing.T) {
 	})
 }
 
-func TestMirroringALocallyLicensedFeatureRequiresAPrefix(t *testing.T) {
+func TestThirdPartyFeatureNeedsANamePrefixIfItIsAlsoLicensedInSeatkeeper(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		kill := s.start()
@@ -264,14 +264,14 @@ func TestMirroringALocallyLicensedFeatureRequiresAPrefix(t *testing.T) {
 	})
 }
 
-func TestListFormatReportWithoutATotalRaisesAnAlarm(t *testing.T) {
+func TestThirdPartyCheckoutListWithoutASeatTotalRaisesAnAlarm(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start(withReport("ann ws1 flow 1"))
 		s.want("", 0, "the report has no total for them: flow")
 	})
 }
 
-func TestListFormatReportTakesItsTotalFromAnInstalledLicense(t *testing.T) {
+func TestThirdPartyCheckoutListTakesItsSeatTotalFromAnInstalledLicense(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.License("flow", 10)
 		list := mutableReport("# nothing is in use")
@@ -283,7 +283,7 @@ func TestListFormatReportTakesItsTotalFromAnInstalledLicense(t *testing.T) {
 	})
 }
 
-func TestAnInstalledLicenseGrantsNothingBeforeTheFirstReport(t *testing.T) {
+func TestLicenseForAThirdPartyServerGrantsNothingUntilThatServerResponds(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		s.License("flow", 10)
 		s.start(describedByLicense("flow"))
@@ -294,7 +294,7 @@ func TestAnInstalledLicenseGrantsNothingBeforeTheFirstReport(t *testing.T) {
 	})
 }
 
-func TestMirrorDoesNotModifyThePolicy(t *testing.T) {
+func TestMirroringAThirdPartyServerDoesNotModifyThePolicy(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start(func(c *settings) { c.headroomPercent = 20 })
 		s.policy(lease.Policy{Rules: []lease.Rule{{Kind: lease.RuleExclude, Feature: "flow", Who: lease.Subject{Type: lease.SubjectUser, Name: "eve"}}}})
@@ -309,7 +309,7 @@ func TestMirrorDoesNotModifyThePolicy(t *testing.T) {
 	})
 }
 
-func TestRequestsThatUseTheMirrorProjectNameAreForbidden(t *testing.T) {
+func TestRequestsWithAProjectNameReservedForThirdPartyServersAreForbidden(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start(func(c *settings) { c.headroomSeats = 2 })
 		who := lease.Principal{User: "u9", Project: "mirror:old"}
@@ -327,7 +327,7 @@ func TestRequestsThatUseTheMirrorProjectNameAreForbidden(t *testing.T) {
 	})
 }
 
-func TestMirrorProjectNameDoesNotBypassAStalePool(t *testing.T) {
+func TestReservedProjectNameGetsNoSeatWhileTheThirdPartyServerIsDown(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start()
 		s.setTotal(0)
@@ -339,7 +339,7 @@ func TestMirrorProjectNameDoesNotBypassAStalePool(t *testing.T) {
 	})
 }
 
-func TestHeadroomPercentRoundsUpButLeavesAtLeastOneSeat(t *testing.T) {
+func TestPercentageOfSeatsKeptFreeRoundsUpButLeavesOneSeatToGrant(t *testing.T) {
 	for total, free := range map[int]int{1: 1, 2: 1, 5: 4, 24: 23, 50: 48} {
 		withSite(t, total, func(t *testing.T, s *site) {
 			s.start(func(c *settings) { c.headroomPercent = 4 })
@@ -348,7 +348,7 @@ func TestHeadroomPercentRoundsUpButLeavesAtLeastOneSeat(t *testing.T) {
 	}
 }
 
-func TestJobBlockedByExternalCheckoutsDoesNotBlockTheQueue(t *testing.T) {
+func TestJobWaitingForSeatsOfUsersWhoBypassSeatkeeperDoesNotBlockTheQueue(t *testing.T) {
 	withSite(t, 4, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start()

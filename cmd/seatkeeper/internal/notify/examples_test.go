@@ -109,7 +109,7 @@ func TestExampleChatTemplatesDisplayUntrustedTextLiterally(t *testing.T) {
 	}
 }
 
-func TestEveryActionOfATemplateIsEscaped(t *testing.T) {
+func TestOutputOfEveryActionInANotificationTemplateIsJSONEscaped(t *testing.T) {
 	file := writeFile(t, `{{define "t"}}{{.}}{{end}}{{$t := .Text}}["{{$t}}", "{{template "t" .Text}}", "{{with .Text}}{{.}}{{end}}",
 		"{{if false}}{{else if true}}{{printf "%s" .Text}}{{end}}", "{{range 1}}{{$.Text}}{{end}}"]`)
 	body, err := problem().encode(mustLoad(t, "command: cat, template: %q", file))
@@ -184,7 +184,7 @@ func TestAlertmanagerTemplateFiresAndResolvesAlerts(t *testing.T) {
 	}
 }
 
-func TestTheManualShowsTheTestedTemplates(t *testing.T) {
+func TestTheManualContainsTheExampleNotificationTemplatesVerbatim(t *testing.T) {
 	manual, err := os.ReadFile("../../../../docs/reference/notifications.md")
 	if err != nil {
 		t.Fatal(err)

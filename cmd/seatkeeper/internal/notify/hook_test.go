@@ -42,7 +42,7 @@ func TestWebhookRequiresA2xxResponseAndErrorsHideTheURL(t *testing.T) {
 	try("good", "refused")
 }
 
-func TestNotifyCommandReceivesTheTextAsDataAndNoSecrets(t *testing.T) {
+func TestNotifyCommandGetsTheMessageViaStdinAndEnvironmentButNoSecrets(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("SEATKEEPER_GOSSIP_KEY", "secret")
 	run := func(ctx context.Context, command string) error {

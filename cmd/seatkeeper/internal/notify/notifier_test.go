@@ -135,7 +135,7 @@ func backupAlarm(text string) []lease.Alarm {
 	return []lease.Alarm{{Kind: cluster.FaultBackup, Subject: "a", Text: text}}
 }
 
-func TestAlarmIsNotifiedOnceUntilItHasStayedClear(t *testing.T) {
+func TestAlarmIsNotifiedAgainOnlyAfterItHasBeenClearForAWhile(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.alarms = backupAlarm("first")
 		w.expect(time.Minute, "first")
@@ -172,7 +172,7 @@ func TestFailedNotificationIsRetriedForADayAcrossLeaders(t *testing.T) {
 	}
 }
 
-func TestLeaderChangeDuringDeliveryResendsWithTheSameID(t *testing.T) {
+func TestNotificationIsResentWithTheSameIDIfTheLeaderChangesDuringDelivery(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.alarms, w.duringHook = backupAlarm("fails"), func() { w.leader = "b" }
 		if w.expect(time.Hour, "fails", "fails"); w.distinctIDs() != 1 {
@@ -210,7 +210,7 @@ func TestFullPoolIsReportedAfterAllVersionsAreFullForTenMinutes(t *testing.T) {
 	})
 }
 
-func TestLostNodesAndLeadersAreReportedAfterAMinute(t *testing.T) {
+func TestUnreachableNodeOrMissingLeaderIsNotifiedAfterAMinute(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.health.Servers = []cluster.ServerHealth{{Peer: cluster.Peer{ID: "c"}}}
 		w.expect(lossDelay)

@@ -36,7 +36,7 @@ func TestResolvedNotificationSurvivesLeaderChangesAndRestarts(t *testing.T) {
 	})
 }
 
-func TestOnlyARenewalResolvesALicenseWarning(t *testing.T) {
+func TestLicenseExpiryWarningIsResolvedOnlyByRenewingTheLicense(t *testing.T) {
 	for _, renewed := range []bool{false, true} {
 		inWorld(t, func(w *world) {
 			w.hook.Resolved = true
@@ -53,7 +53,7 @@ func TestOnlyARenewalResolvesALicenseWarning(t *testing.T) {
 	}
 }
 
-func TestEachOutageIsReportedAndResolved(t *testing.T) {
+func TestEachLossOfTheLeaderGetsItsOwnFiringAndResolvedNotifications(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.hook.Resolved, w.hook.Repeat = true, "1h"
 		for range 2 {
@@ -88,7 +88,7 @@ func TestNotificationRepeatsOnScheduleUntilTheProblemIsResolved(t *testing.T) {
 	})
 }
 
-func TestRetryAfterPausesAllDeliveriesToThatURL(t *testing.T) {
+func TestRetryAfterHeaderPausesAllDeliveriesToTheWebhookThatSentIt(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.alarms = append(backupAlarm("first"), lease.Alarm{Kind: lease.AlarmSoftLimit, Text: "second"})
 		w.hookErr = &rejection{status: http.StatusTooManyRequests, retryAfter: 10 * time.Minute}
@@ -103,7 +103,7 @@ func TestRetryAfterPausesAllDeliveriesToThatURL(t *testing.T) {
 	})
 }
 
-func TestRetryAfterIsReadAndBounded(t *testing.T) {
+func TestRetryAfterHeaderIsParsedAndCappedAtOneHour(t *testing.T) {
 	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Retry-After", r.Header.Get("Echo"))
 		w.WriteHeader(http.StatusTooManyRequests)

@@ -65,7 +65,7 @@ func TestDefaultWebhookBodyHasStableFieldsAndNamesTheCluster(t *testing.T) {
 	}
 }
 
-func TestErrorsQuoteTheResponseWithoutSecrets(t *testing.T) {
+func TestWebhookErrorsQuoteTheHTTPResponseWithoutSecrets(t *testing.T) {
 	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		_, password, _ := r.BasicAuth()
 		w.WriteHeader(http.StatusBadRequest)
@@ -82,7 +82,7 @@ func TestErrorsQuoteTheResponseWithoutSecrets(t *testing.T) {
 	}
 }
 
-func TestHeadersComeFromTheConfigTheEnvironmentOrAFile(t *testing.T) {
+func TestWebhookHeadersComeFromTheConfigTheEnvironmentOrAFile(t *testing.T) {
 	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Digest a=SECRET, b=2" || r.Host != "hooks.example" || fmt.Sprint(r.Header["Content-Type"]) != "[text/json]" {
 			http.Error(w, "wrong headers", http.StatusUnauthorized)
@@ -110,7 +110,7 @@ func TestHeadersComeFromTheConfigTheEnvironmentOrAFile(t *testing.T) {
 	}
 }
 
-func TestInvalidSettingsAreRefusedWithoutShowingSecrets(t *testing.T) {
+func TestInvalidNotificationSettingsAreRefusedWithoutShowingSecrets(t *testing.T) {
 	const url = `url: "http://localhost/SECRET", `
 	template := func(text string) string { return fmt.Sprintf("%stemplate: %q", url, writeFile(t, text)) }
 	for _, c := range []struct{ section, want string }{

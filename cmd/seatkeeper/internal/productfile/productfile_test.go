@@ -43,7 +43,7 @@ func inUTF16(text string) string {
 	return string(data)
 }
 
-func TestFilesFromDifferentSpreadsheetsGiveTheSameProducts(t *testing.T) {
+func TestCSVExportsOfDifferentSpreadsheetProgramsParseToTheSameProductList(t *testing.T) {
 	const want = "Café Suite[cad sim] 1200x 129950 2027-03-31; view[view] 5x 400000 2027-02-01"
 	for name, text := range map[string]string{
 		"plain": header + "Café Suite,cad sim,1200,1299.5,2027-03-31\nview,,5,4000,2027-02-01",
@@ -85,7 +85,7 @@ func TestNumberAndDateFormatsAreInferredFromTheWholeFile(t *testing.T) {
 	}
 }
 
-func TestErrorsNameTheCellAndTheFix(t *testing.T) {
+func TestCSVParseErrorsNameTheInvalidCellAndSayHowToFixIt(t *testing.T) {
 	for text, want := range map[string]string{
 		"product\tprice\na\t1,200":                          `line 2, column 2 (price): "1,200" means different numbers in different countries: write 1200 or 1.20`,
 		"product;price\na;1.200\nb;1.5\nc;1,5":              "line 2, column 2 (price): \"1.200\" means different numbers",
@@ -120,7 +120,7 @@ func TestErrorsNameTheCellAndTheFix(t *testing.T) {
 	}
 }
 
-func TestIgnoredColumnsAndRowsAreReported(t *testing.T) {
+func TestCSVParserReportsTheColumnsAndRowsThatItIgnores(t *testing.T) {
 	f, err := Parse([]byte("product,seats,price per month\na,1,5\nTotal:,1,5\n"))
 	if err != nil {
 		t.Fatal(err)

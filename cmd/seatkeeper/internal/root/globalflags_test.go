@@ -99,7 +99,7 @@ func TestRepeatedGlobalFlagUsesItsLastValueAndEmptyOneIsIgnored(t *testing.T) {
 
 // A command's own argument or input file can name a tenant (here "beta") or a config file, and then overrides the global flag.
 // The mock server refuses every request, but records whether the request named the tenant "beta".
-func TestMoreSpecificArgumentOverridesAGlobalFlag(t *testing.T) {
+func TestCommandArgumentOrInputFileOverridesTheGlobalTenantOrConfigFlag(t *testing.T) {
 	files := strings.NewReplacer(
 		"POLICY", clitest.WriteFile(t, "policy.yaml", "tenant: beta\n"),
 		"STATE", clitest.WriteFile(t, "seat", `{"session_id": "`+someSession+`", "session_secret": "`+someSession+`", "tenant": "beta"}`))
@@ -119,7 +119,7 @@ func TestMoreSpecificArgumentOverridesAGlobalFlag(t *testing.T) {
 	}
 }
 
-func TestGlobalFlagsCanPrecedeAFlexNetTool(t *testing.T) {
+func TestGlobalFlagsCanPrecedeAFlexNetCompatibleSubcommand(t *testing.T) {
 	code, stdout, stderr := clitest.Run(t, nil, "-o", "json", "--tenant", "lab", "lmutil", "-help")
 	if code != 0 || !strings.Contains(stdout, "usage: lmutil") || !strings.Contains(stderr, "prints only text") {
 		t.Errorf("exit code %d, stdout %q, stderr %q", code, stdout, stderr)

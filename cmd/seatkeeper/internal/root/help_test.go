@@ -31,7 +31,7 @@ func TestRootHelpStartsWithTheCommonCommands(t *testing.T) {
 	}
 }
 
-func TestHelpComparesTheHealthCommands(t *testing.T) {
+func TestClusterHealthHelpTopicListsEveryCommandThatShowsHealth(t *testing.T) {
 	_, help, _ := clitest.Run(t, nil, "help", "cluster-health")
 	for _, name := range []string{"status", "health", "doctor", "members", "top", "operator raft list-peers", "operator autopilot state"} {
 		if !strings.Contains(help, "\n    "+name+"  ") {

@@ -116,7 +116,7 @@ func (c *electingCluster) Checkin(context.Context, *pb.CheckinRequest) (*pb.Chec
 	return &pb.CheckinResponse{}, c.write(nil)
 }
 
-func TestCheckinSucceedsIfItsFirstAttemptClosedTheSession(t *testing.T) {
+func TestRetriedCheckinSucceedsIfItsFirstAttemptAlreadyClosedTheSession(t *testing.T) {
 	t.Parallel()
 	env := (&electingCluster{commitsFirstWrite: true}).start(t)
 	args := []string{"checkin", "--session", "0123456789abcdef0123456789abcdef"}
@@ -130,7 +130,7 @@ func TestCheckinSucceedsIfItsFirstAttemptClosedTheSession(t *testing.T) {
 	}
 }
 
-func TestCommandsReportTheTrueOutcomeAfterAnElection(t *testing.T) {
+func TestCommandsReportSuccessOrUnknownOutcomeIfTheLeaderIsLostMidWrite(t *testing.T) {
 	t.Parallel()
 	signer, _, err := license.GenerateKey("acme")
 	if err != nil {

@@ -2,7 +2,7 @@ package root
 
 import "testing"
 
-func TestHelpTextIsNotReadAsRoffRequests(t *testing.T) {
+func TestHelpTextIsEscapedInManPagesSoThatRoffDoesNotInterpretIt(t *testing.T) {
 	got := roffParagraphs(".key files are in\n'C:\\fonts'.\n\n    ./solve \\\n      input.dat")
 	want := `\&.key files are in
 \&'C:\efonts'.

@@ -106,7 +106,7 @@ func TestEveryCommandRefusesEmptyArgumentsAndHasExamples(t *testing.T) {
 	})
 }
 
-func TestEveryCommandHasJSONOutputOrWarns(t *testing.T) {
+func TestEveryCommandSupportsTheJSONFlagOrWarnsThatItIgnoresIt(t *testing.T) {
 	var ignoring []string
 	eachCommand(func(cmd *cobra.Command, path []string) {
 		if _, stderr := parse(path, "--json"); stderr != "" && !cmd.Hidden && path[0] != "completion" {

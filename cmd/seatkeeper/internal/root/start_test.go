@@ -49,7 +49,7 @@ func TestPackageInitializationAllocatesLittle(t *testing.T) {
 	}
 }
 
-func TestRunBehavesTheSameWithTheReducedCommandTree(t *testing.T) {
+func TestRunCommandBehavesTheSameWhetherOrNotOtherCommandsAreRegistered(t *testing.T) {
 	if cmd, _, _ := root.CommandFor(&cli.App{}, []string{"run"}).Find([]string{"server"}); cmd.Name() == "server" {
 		t.Error("the tree for run contains other commands")
 	}

@@ -121,7 +121,7 @@ func TestGridEngineRequestsAreScaledByConsumableType(t *testing.T) {
 	}
 }
 
-func TestOnlyPermanentJobSpecificRefusalsTerminateAJob(t *testing.T) {
+func TestJobIsTerminatedOnlyIfItsOwnSeatRequestCanNeverBeGranted(t *testing.T) {
 	for reason, never := range map[lease.Reason]bool{
 		lease.TooManyRequested: true, lease.Excluded: true, lease.NotIncluded: true, lease.MaxReached: true,
 		lease.NoFeature: false, lease.LicenseExpired: false, lease.Fenced: false, lease.Forbidden: false, lease.ReservedForOthers: false,
@@ -136,7 +136,7 @@ func TestOnlyPermanentJobSpecificRefusalsTerminateAJob(t *testing.T) {
 	}
 }
 
-func TestAJobWaitsForTheAlternativeThatCanGetSeats(t *testing.T) {
+func TestJobWithAlternativeSeatRequestsWaitsForOneThatCanBeGranted(t *testing.T) {
 	var awaited string
 	r := firstAvailable(request{{"solver": 9}, {"mesh": 1}}, time.Hour, func(d demand, wait time.Duration) *refusal {
 		if wait > 0 {
@@ -152,7 +152,7 @@ func TestAJobWaitsForTheAlternativeThatCanGetSeats(t *testing.T) {
 	}
 }
 
-func TestPlacementsIncludeEveryOwnerAndHost(t *testing.T) {
+func TestSampleOfJobOwnerAndHostPairsIncludesEveryOwnerAndEveryHost(t *testing.T) {
 	for _, c := range []struct{ owners, hosts, want int }{{3, 4, 12}, {4, 3, 12}, {40, 300, 900}, {5000, 7, 5000}} {
 		owners, hosts := make([]owner, c.owners), make([]host, c.hosts)
 		for i := range owners {

@@ -8,7 +8,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestResourceDefinitionsAreParsedOrRejected(t *testing.T) {
+func TestMappingsFromSchedulerResourcesToFeaturesAreParsedOrRejected(t *testing.T) {
 	for definitions, want := range map[string]string{
 		"cad mesh cad": "cad=cad///[] mesh=mesh///[]",
 		"tool:2":       "tool:2=tool:2///[]",
@@ -44,7 +44,7 @@ func TestResourceDefinitionsAreParsedOrRejected(t *testing.T) {
 	}
 }
 
-func TestBookedSeatsAreCountedUnderTheirResource(t *testing.T) {
+func TestSeatsHeldForJobsAreCountedUnderTheMatchingSchedulerResource(t *testing.T) {
 	all, err := parseResources([]string{"cad", "pro=cad:VARIANT=pro", "new=cad:VERSION=2027", "mesh:VENDOR=acme"})
 	if err != nil {
 		t.Fatal(err)

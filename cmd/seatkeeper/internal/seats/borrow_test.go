@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-func TestReturnDoesNotMistakeAFeatureNameSuffixForAVersion(t *testing.T) {
+func TestReturnCommandDoesNotMistakeAFeatureNameSuffixForAVersion(t *testing.T) {
 	seats := []*client.BorrowedSeat{{}, {}}
 	seats[0].Claims.Feature, seats[1].Claims.Feature = "tool", "tool:2"
 	for word, want := range map[string]string{"tool": "tool", "tool:3": "tool", "tool:2": "tool:2", "tool:2:": "tool:2", "tool:2:1.0": "tool:2"} {

@@ -9,7 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestQueueListsTheUsersOfAThirdPartyServer(t *testing.T) {
+func TestQueueTableListsTheUsersWaitingOnAThirdPartyServer(t *testing.T) {
 	var out bytes.Buffer
 	table := cli.NewTable(&out)
 	drawExternalQueues(table, []*pb.ExternalQueue{{Mirror: "old", Key: &pb.ExternalKey{Server: "27000@lic1", Feature: "cad"},

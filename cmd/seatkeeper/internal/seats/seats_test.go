@@ -6,7 +6,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestPreviewErrorNamesTheFeatureOnlyOnce(t *testing.T) {
+func TestCheckoutPreviewErrorNamesTheFeatureOnlyOnce(t *testing.T) {
 	for message, want := range map[string]string{
 		"feature cad: not allowed":    "excluded: feature cad: not allowed",
 		"ann may not use cad":         "excluded: ann may not use cad",

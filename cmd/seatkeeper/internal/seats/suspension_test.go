@@ -11,7 +11,7 @@ import (
 
 // "seatkeeper run" delays the termination of its program only if the process has just resumed from a suspension. It must not
 // do so during an ordinary outage, because the cluster may then grant the seat to someone else.
-func TestJustResumedIsTrueOnlyShortlyAfterASuspension(t *testing.T) {
+func TestJustResumedIsTrueOnlyShortlyAfterTheProcessWasSuspended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		var asleep atomic.Int64

@@ -153,7 +153,7 @@ func TestBackupScheduleAndRetentionSurviveClockJumps(t *testing.T) {
 	}
 }
 
-func TestAFutureBackupIsNotReportedAsTheNewest(t *testing.T) {
+func TestBackupWithAFutureTimestampIsNotReportedAsTheNewest(t *testing.T) {
 	k, _, now := newTestScheduler(t, config.Backups{Dir: t.TempDir(), Every: "1h", Keep: 4})
 	k.writeIfDue(t.Context())
 	*now = now.AddDate(3, 0, 0)
@@ -189,7 +189,7 @@ func TestBackupsStayWithinTheirSizeLimit(t *testing.T) {
 	}
 }
 
-func TestBackupsDoNotGrowOnANearlyFullDataDisk(t *testing.T) {
+func TestNewBackupReplacesTheOldestIfTheDataDiskIsNearlyFull(t *testing.T) {
 	dir := t.TempDir()
 	k, leader, now := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 48})
 	k.inDataDir = true

@@ -22,7 +22,7 @@ func residentBytes(t *testing.T) int {
 }
 
 // The test runs in a new process, whose heap is as small as that of a starting node.
-func TestGCBallastAddsNoResidentMemoryOnAUsedHeap(t *testing.T) {
+func TestGCBallastAddsNoResidentMemoryEvenIfTheHeapWasUsedBefore(t *testing.T) {
 	if os.Getenv("BALLAST_TEST") == "" {
 		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
 		child.Env = []string{"BALLAST_TEST=1"}

@@ -29,7 +29,7 @@ func TestDefaultConnectionLimitDependsOnMemoryAndOpenFileLimit(t *testing.T) {
 	}
 }
 
-func TestTheConnectionLimitIsLoggedWithItsSource(t *testing.T) {
+func TestConnectionLimitIsLoggedWithTheSettingOrResourceThatDeterminesIt(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(300 << 20))
 	var out strings.Builder
 	log := NewLogger(config.Default().Log, &out)

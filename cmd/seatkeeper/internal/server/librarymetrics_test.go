@@ -24,7 +24,7 @@ func gatherMetric(t *testing.T, registry *prometheus.Registry, name string) *dto
 	return nil
 }
 
-func TestLibraryMetricsAreExportedToPrometheusAndExpire(t *testing.T) {
+func TestRaftLibraryMetricsAreExportedToPrometheusAndIdleSeriesExpire(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	sink, err := newLibrarySink(registry)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 // Log lines and the findings of "seatkeeper doctor" quote untrusted input. Control sequences in that input must not reach the
 // terminal.
-func TestLogLinesAndFindingsNeutralizeTerminalEscapeSequences(t *testing.T) {
+func TestTerminalEscapeSequencesInLogLinesAndDiagnosticsAreNeutralized(t *testing.T) {
 	const line = "took a call: name=\x1b[2J\x1b]0;owned\x07\u202eann\n\tstack: here"
 	for format, want := range map[string]string{"table": "\n    stack: here\n", "json": `{"line":"took a call`} {
 		var out bytes.Buffer

@@ -187,7 +187,7 @@ func TestTopKeepsTheLastStateWhileTheClusterIsUnreachable(t *testing.T) {
 	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
 }
 
-func TestTopFitsEveryTerminal(t *testing.T) {
+func TestTopScreenFitsTerminalsOfEverySize(t *testing.T) {
 	m := top.NewModel(t.Context(), busyTop(), time.Second)
 	m.Update(m.Init()())
 	for _, size := range [][2]int{{200, 60}, {110, 20}, {80, 24}, {40, 10}, {20, 5}, {5, 2}, {1, 1}} {
@@ -285,7 +285,7 @@ func TestTopReplacesControlCharactersInNames(t *testing.T) {
 }
 
 // The terminal library selects the color profile Ascii, which has no colors, if NO_COLOR is set.
-func TestTopUsesColorOnlyIfTheProfileAllowsIt(t *testing.T) {
+func TestTopUsesColorOnlyIfTheTerminalColorProfileAllowsIt(t *testing.T) {
 	colorCode := regexp.MustCompile(`\x1b\[(\d+;)*3[1-4][;m]`)
 	for profile, want := range map[colorprofile.Profile]bool{colorprofile.ANSI: true, colorprofile.Ascii: false} {
 		s := clitest.OpenTop(t, busyTop(), tea.WithColorProfile(profile))

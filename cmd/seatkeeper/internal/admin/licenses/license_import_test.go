@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 )
 
-func TestImportCreatesItsOutputDirectory(t *testing.T) {
+func TestLicenseImportCreatesItsOutputDirectory(t *testing.T) {
 	file, dir := clitest.WriteFile(t, "f.lic", "INCREMENT lint acme 1.0 permanent 4\n"), t.TempDir()+"/new/licenses/"
 	code, _, stderr := clitest.Run(t, nil, "license", "import", file, "--id", "x", "--out", dir)
 	if text, _ := os.ReadFile(dir + "x.txt"); code != 0 || !strings.Contains(string(text), "feature: lint\n") {

@@ -213,7 +213,7 @@ func TestUsageFailsIfTheServerIsTooOldForAFlag(t *testing.T) {
 	}
 }
 
-func TestConcurrencyUsesCalendarUnitsAndShowsMissingData(t *testing.T) {
+func TestConcurrentUsageReportUsesCalendarUnitsAndShowsMissingData(t *testing.T) {
 	h := &historyServer{coverage: &pb.Coverage{}}
 	for step, unit := range map[string]string{"24h": "day", "1d": "day", "1w": "week", "month": "month", "48h": ""} {
 		_, out, stderr := h.run(t, "usage --since 2026-10-23 --concurrency "+step)
@@ -237,7 +237,7 @@ func TestConcurrencyUsesCalendarUnitsAndShowsMissingData(t *testing.T) {
 	}
 }
 
-func TestRenewalTableSumsCostsAndMarksMissingValuesAsUnknown(t *testing.T) {
+func TestLicenseRenewalReportSumsCostsAndMarksMissingValuesAsUnknown(t *testing.T) {
 	cad := &pb.RenewalPool{Tenant: "default", Vendor: "acme", Feature: "cad", Version: "1", Seats: 400, Expiry: "2027-03-31T11:00:00Z", Peak: 310, P95: 280,
 		HoursAtCapacity: new(1234.5), Users: 1200, LastUse: "2026-12-24T23:30:00Z", Recommended: new(int32(300)),
 		Price: new(40000.1), AnnualCost: new(16000040.0), AnnualSaving: new(4000010.0)}
@@ -272,7 +272,7 @@ func TestRenewalTableSumsCostsAndMarksMissingValuesAsUnknown(t *testing.T) {
 	}
 }
 
-func TestRenewalTableShowsRangesWarningsAndObservedDays(t *testing.T) {
+func TestLicenseRenewalReportShowsRangesWarningsAndObservedDays(t *testing.T) {
 	row := func(feature, server string, low, high int32) *pb.RenewalPool {
 		return &pb.RenewalPool{Vendor: "acme", Feature: feature, Server: server, Seats: 10, Peak: 6, LastUse: "2026-12-24T12:00:00Z", ObservedDays: 30.5, LowerBound: true,
 			Recommended: &low, RecommendedLow: &low, RecommendedHigh: &high, Price: new(1.0), AnnualCost: new(10.0), AnnualSaving: new(float64(10 - high))}
@@ -310,7 +310,7 @@ func (h *historyServer) Plan(context.Context, *pb.PlanRequest) (*pb.PlanResponse
 	return &pb.PlanResponse{Done: true, Requests: 2, Licensed: 2, Recommended: 2, TargetPercent: 1, LowerBound: true, Coverage: h.coverage}, nil
 }
 
-func TestReportsOnMirroredPoolsMarkUnknownValuesAndLowerBounds(t *testing.T) {
+func TestReportsOnThirdPartyServerPoolsMarkUnknownValuesAndLowerBounds(t *testing.T) {
 	gaps := []*pb.ExternalGap{
 		{From: "2026-02-10T08:00:00Z", To: "2026-02-10T09:00:00Z", Server: "27000@lic1", Vendor: "acme"},
 		{From: "2026-02-10T09:00:00Z", To: "2026-02-10T10:00:00Z", Server: "27000@lic1", Vendor: "acme", Stale: true},
@@ -341,7 +341,7 @@ func (h *historyServer) UsageSums(context.Context, *pb.UsageSumsRequest) (*pb.Us
 	return &pb.UsageSumsResponse{Sums: []*pb.UsageSum{shared}, Coverage: h.coverage}, nil
 }
 
-func TestChargedSecondsHasTheSameNameInEveryOutputFormat(t *testing.T) {
+func TestUsageColumnChargedSecondsHasTheSameNameInEveryOutputFormat(t *testing.T) {
 	h := &historyServer{coverage: &pb.Coverage{}}
 	for format, want := range map[string]string{
 		"table": `^FEATURE +KEY +CHECKOUTS +SEAT_SECONDS +PEAK +DENIALS +CHARGED_SECONDS\ncad +ann +2 +2.000 +1 +0 +2.000\n`,

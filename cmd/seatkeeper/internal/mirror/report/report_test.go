@@ -98,7 +98,7 @@ func expect(t *testing.T, text string, want ...string) {
 	}
 }
 
-func TestEachFormatIsReadInEachEncoding(t *testing.T) {
+func TestEachStatusReportFormatIsParsedInEachTextEncoding(t *testing.T) {
 	for format, want := range samples {
 		text := sample(t, format)
 		crlf := strings.ReplaceAll(text, "\n", "\r\n")
@@ -143,7 +143,7 @@ const (
 	rlmUsage = "acme license usage status on r (port 40100)\n"
 )
 
-func TestParseBuildsPoolsFromEachReportLayout(t *testing.T) {
+func TestParseBuildsPoolsFromEachLayoutOfALicenseServerStatusReport(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{"reservations are not in use", header(9, 7) + holder("ann a a") + "3 RESERVATIONs for USER batch (s/1)\n1 RESERVATION for HOST_GROUP farm (s/1)\n" +
 			"1 RESERVATION for USER batch (s/1)\n1 RESERVATION for PROJECT big bridge (s/1)",
@@ -263,7 +263,7 @@ func TestParseReadsHolderStartTimeVersionAndLinger(t *testing.T) {
 	}
 }
 
-func TestAHolderKeepsItsIDWhileItsCheckoutLasts(t *testing.T) {
+func TestCheckoutKeepsItsIDAcrossSuccessiveLmstatReports(t *testing.T) {
 	const ann = "ann a a (v1.0) (s/1 101), start Mon 3/2 8:00, 2 licenses"
 	first := parse(t, header(9, 2)+ann).Pools[0].Holders[0].ID
 	for text, same := range map[string]bool{
@@ -300,7 +300,7 @@ func TestParseShortensOrRejectsNamesThatAreTooLong(t *testing.T) {
 	}
 }
 
-func TestUnusableReportsAreRefused(t *testing.T) {
+func TestParseRejectsEmptyMalformedOrOversizedStatusReports(t *testing.T) {
 	for _, c := range []struct {
 		format     Format
 		text, want string
