@@ -148,8 +148,7 @@ func wantNothingHeld(t *testing.T, target *Target) {
 	}
 }
 
-// short and long are the two durations that a test can choose for its first attempt at a benchmark. A benchmark with sixty
-// concurrent clients needs long.
+// short and long are initial benchmark durations for measureUntilCounted. A benchmark with sixty concurrent clients needs long.
 const short, long = 300 * time.Millisecond, 2 * time.Second
 
 func TestEveryBenchmarkMeasuresSomething(t *testing.T) {
@@ -232,7 +231,7 @@ func TestSurgeBenchmarkMeasuresTheQuietAndTheAggressiveTenant(t *testing.T) {
 			t.Errorf("%s: the report lacks the number of refused requests of the quiet tenant", style)
 		}
 		if style == StyleGreedy {
-			// The greedy style of load has only one client, so there is no number of served clients to check.
+			// StyleGreedy simulates a single client, so the report has no count of served clients to check.
 			continue
 		}
 		if v, ok := r.Find(ServedClients(style)); !ok || v.Value < 1 || v.Value > 8 {

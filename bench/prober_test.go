@@ -80,7 +80,8 @@ func TestFailoverTimeoutListsTheErrorsThatClientsReceived(t *testing.T) {
 	a := newFirstAck()
 	a.failed(&load.Reasoned{Reason: "before_the_kill"})
 	a.expect(time.Now())
-	// This request was sent before the node was killed, so its response does not end the failover.
+	// The failover ends with the first successful checkout that was sent after the leader was killed. This checkout was sent
+	// earlier, so it must be ignored.
 	a.acked(time.Now().Add(-time.Minute))
 	for range 3 {
 		a.failed(&load.Reasoned{Reason: "sessions_exceeded", Err: errors.New("as many as may share it do")})

@@ -101,7 +101,7 @@ func TestStateDivergenceIsDecidedByAQuorumOfVoters(t *testing.T) {
 	old, silent := report{}, report{err: raft.ErrTransportShutdown}
 	for _, c := range []struct {
 		name string
-		// The reports of the other voters. The comparing node is a voter too, but has no report here.
+		// The state hashes that the other voters report. The node under test compares them with its own hash.
 		reports                                  []report
 		quorumAgrees, quorumDisagrees, undecided bool
 	}{

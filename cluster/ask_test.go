@@ -15,8 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// The first release sends a status query with three arguments and responds with four fields. A node must respond to such a
-// query, and must accept such a response.
+// Nodes of Seatkeeper's first release use an older format for status queries and responses. A current node must respond to the
+// old query, and must accept the old response.
 func TestStatusQueriesAreCompatibleWithTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	n := start(t, testConfig(t, "n1", filepath.Join(t.TempDir(), "n1"), 1))
@@ -24,7 +24,7 @@ func TestStatusQueriesAreCompatibleWithTheFirstRelease(t *testing.T) {
 	own := n.FSM().Status().ClusterID
 	for id, want := range map[string]transport.Answer{
 		n.ID():        {ID: n.ID(), ClusterID: own, LogVersion: n.Understands(), Build: "test"},
-		"n1-00000000": {ID: n.ID(), ClusterID: own}, // the ID of an earlier node at this address
+		"n1-00000000": {ID: n.ID(), ClusterID: own}, // a query for a node that previously had this address
 	} {
 		conn := dialWithDeadline(t, n.raftAddress)
 		fmt.Fprintf(conn, "seatkeeper-version 1 %s %s 1\n", id, own)

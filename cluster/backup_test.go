@@ -260,8 +260,8 @@ func TestOversizedBackupIsRefusedAndErrorNamesTheLimit(t *testing.T) {
 	})
 }
 
-// A new cluster restores the backup of an older one. Its cluster time continues from the later of the two clusters' times, and
-// then advances at the rate of real time.
+// A new cluster restores an older cluster's backup. The new cluster's clock must continue from the later of the two clusters'
+// times, and then advance at the rate of real time.
 func TestNewClusterContinuesClusterTimeAndFencingTokensFromABackup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -441,8 +441,8 @@ func TestReplacementClusterRejectsNodesOfTheLostCluster(t *testing.T) {
 		_, err := Start(joining)
 		wantOneLineError(t, err, "replaced from a backup")
 		wantOneLineError(t, err, "restart with an empty one")
-		// The new node is no longer among the old node's join addresses, and the file that invalidates the old node's data
-		// directory is removed. The old node therefore serves as the lost cluster until it learns of the new cluster.
+		// Remove the marker file that prevents the old node from starting. Without join addresses, the old node then starts and
+		// serves until it learns that a new cluster has replaced it.
 		must(t, os.Remove(filepath.Join(lost.cfg.DataDir, "spent")))
 		fatal := make(chan string, 1)
 		cfg := restartConfig(lost)
@@ -460,16 +460,16 @@ func TestReplacementClusterRejectsNodesOfTheLostCluster(t *testing.T) {
 			return err == nil && len(h.Servers) == 1 && len(h.Waiting) == 1 && strings.Contains(h.Waiting[0].Why, "recovery or restore")
 		})
 
-		// Restoring the cluster's own backup does not change its lineage (the ID of its latest recovery), so that members that
-		// are down can come back.
+		// Restoring the cluster's own backup must not count as another disaster recovery, so that members that are down can still
+		// rejoin.
 		if _, err := taker.Restore(t.Context(), bytes.NewReader(backupFile(t, taker)), RestoreOptions{TakeClusterID: true}); err != nil {
 			t.Fatal(err)
 		}
 		if now := taker.FSM().Status(); now.Recoveries != 1 || now.Lineage != st.Lineage {
 			t.Errorf("after restoring its own backup: %+v", now)
 		}
-		// The new lineage (the ID of the cluster's latest recovery) must be on disk. Before a restarted node votes or serves, it
-		// needs that ID to check whether its cluster was recovered without it.
+		// The lineage, which identifies the cluster's latest disaster recovery, must be on disk. A restarted node needs it to
+		// check, before it votes or serves, whether it has missed a recovery.
 		eventually(t, "a snapshot with the new lineage is written", func() bool {
 			list, err := filepath.Glob(filepath.Join(taker.cfg.DataDir, "snapshots", "*", "state.bin"))
 			return err == nil && len(list) > 0

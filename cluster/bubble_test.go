@@ -287,7 +287,7 @@ func TestLeaderThatReachesOnlyANonVoterServesNoReads(t *testing.T) {
 		if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err != nil {
 			t.Fatal(err)
 		}
-		// The leader still reaches node 3, a non-voter whose response Raft's VerifyLeader counts.
+		// Cut the leader off from all nodes except the non-voter, node 3. Raft's VerifyLeader counts a non-voter's response too.
 		b.partition(b.index(leader), 3)
 		for leader.Leading() {
 			if _, err := leader.Read(t.Context(), func(*lease.Ledger) {}); err == nil {

@@ -63,7 +63,7 @@ func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 		leader := leaderOf(t, nodes...)
 		date := func() (ahead time.Duration, held bool) {
 			leader = leaderOf(t, nodes...)
-			<-time.After(DefaultTick / 10) // virtual time; proposing an entry at every poll would cost thousands of syncs
+			<-time.After(DefaultTick / 10) // poll slowly, because each poll writes a log entry to disk
 			_, _ = leader.Propose(t.Context(), lease.Tick{})
 			leader.fsm.Read(func(b *lease.Ledger) { ahead, held = time.Until(b.Calendar().Time()), b.HeldSince != 0 })
 			return ahead, held
@@ -156,8 +156,8 @@ func (c *clockedCluster) restartAll(clockError time.Duration) {
 	}
 }
 
-// waitFor waits until the cluster's date is off by calendarError, and the leader's alarm about the date contains the text in
-// alarm. If that text is empty, the leader must have no alarm about the date.
+// waitFor waits until the cluster's date differs from the real date by calendarError, and the leader has a calendar alarm that
+// contains the text alarm. An empty text means that there must be no calendar alarm.
 func (c *clockedCluster) waitFor(what string, calendarError time.Duration, alarm string) {
 	c.t.Helper()
 	eventually(c.t, what, func() (ok bool) {

@@ -62,7 +62,7 @@ func TestReachabilityCheckProbesEveryPortOfEveryPeer(t *testing.T) {
 		}
 		return len(list) == 6
 	})
-	// A completed gossip join shows that peer n has handled the port probes that were sent before the join.
+	// Wait until each peer has handled the earlier port probes, by completing a gossip join with that peer.
 	for _, n := range nodes[1:] {
 		if err := a.gossip.Join(gossipAddr(n)); err != nil {
 			t.Error(err)

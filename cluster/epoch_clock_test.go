@@ -27,8 +27,8 @@ func TestClusterClockComputesTimestampsAndTimeDroppedDuringOutages(t *testing.T)
 		{"is not moved by a clock that goes back", []step{{time.Second, true, 998 * time.Millisecond}, {500 * time.Millisecond, true, 998 * time.Millisecond}, {-time.Hour, true, 998 * time.Millisecond}}, 0},
 		{"is held at MaxStep past the last commit", []step{{time.Minute, false, MaxStep}, {2 * time.Minute, false, MaxStep}}, 120*time.Second - 240*time.Millisecond - MaxStep},
 		{"never catches up", []step{
-			{10 * time.Second, true, MaxStep},               // cluster time advances by only MaxStep and loses 6.98 s
-			{11 * time.Second, true, MaxStep + 998_000_000}, // cluster time advances 1 s and does not make up the lost 7 s
+			{10 * time.Second, true, MaxStep},               // after a 10 s outage, cluster time has advanced by only MaxStep
+			{11 * time.Second, true, MaxStep + 998_000_000}, // cluster time then runs at normal speed and does not catch up
 			{12 * time.Second, true, MaxStep + 1_996_000_000},
 		}, 6980 * time.Millisecond},
 	} {
@@ -50,8 +50,8 @@ func TestClusterClockComputesTimestampsAndTimeDroppedDuringOutages(t *testing.T)
 	}
 }
 
-// Two log entries cannot commit during an outage, and the second got its timestamp during that outage. Committing both must not
-// advance cluster time twice by MaxStep, the limit for one outage.
+// Cluster time may advance by at most MaxStep during an outage. That limit must hold even if two log entries wait for the outage
+// to end, and one of them got its timestamp during the outage.
 func TestOneOutageAdvancesClusterTimeByAtMostMaxStep(t *testing.T) {
 	c := newClock(0, 0)
 	first, second := c.stamp(time.Second), c.stamp(4*time.Second)
@@ -63,9 +63,8 @@ func TestOneOutageAdvancesClusterTimeByAtMostMaxStep(t *testing.T) {
 	}
 }
 
-// These invariants hold for any readings of the leader's clock and any pattern of commits. Cluster time never goes backward,
-// and never runs faster than real time between two timestamps. It advances by at most MaxStep past the last commit, and time
-// that was dropped is never made up.
+// The test uses random clock readings and commits. Cluster time must never go backward or run faster than real time. It must stay
+// within MaxStep of the last committed timestamp, and must never catch up after falling behind.
 func TestClusterClockInvariantsHoldOnRandomRuns(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -99,7 +98,7 @@ func TestClusterClockInvariantsHoldOnRandomRuns(t *testing.T) {
 					t.Fatalf("seed %d: time moved by %v while %v passed", seed, s.Sub(p.t), real-p.real)
 				}
 			}
-			if rnd.IntN(3) > 0 { // only committed timestamps constrain later ones
+			if rnd.IntN(3) > 0 { // commit about two in three timestamps
 				c.commit(s, mono)
 				lastCommit = s
 				all = append(all, seen{real, s})

@@ -219,7 +219,7 @@ func TestMembershipChangeIsRefusedIfItWouldLoseQuorum(t *testing.T) {
 		{voting(false, false, true), false, false},
 		{voting(true, true, true), true, true},
 		{voting(true, true), true, true},
-		{voting(true, false), false, true}, // only the dead voter would remain
+		{voting(true, false), false, true}, // removing the only live voter is refused
 		{voting(false, true), true, true},
 		{voting(false, false, true, true, true), true, true},
 		{voting(false, false, false, true, true), false, false},

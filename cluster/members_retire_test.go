@@ -126,7 +126,7 @@ func TestClusterCompletesAnInterruptedRetirementOfANode(t *testing.T) {
 func TestRefusedRequestToRetireANodeChangesNothing(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		leader, followers := startForRetirement(t)
-		crash(t, followers[0]) // the crash is so recent that the node's last response still looks fresh
+		crash(t, followers[0]) // the leader has not noticed this crash yet when the following requests arrive
 		for _, c := range []struct{ node, want string }{
 			{followers[1].Name(), "a quorum needs 2"},
 			{leader.Name(), "a quorum needs 2"},

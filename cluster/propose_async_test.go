@@ -59,7 +59,7 @@ func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
 		if n := len(r.sent()); n != 2 || r.sent()[0].commands != fsm.MaxBatch {
 			t.Fatalf("%d entries, want two full ones", n)
 		}
-		r.sent()[1].fail(raft.ErrLeadershipLost) // each entry has its own outcome
+		r.sent()[1].fail(raft.ErrLeadershipLost) // only the second log entry fails
 		synctest.Wait()
 		select {
 		case <-done:

@@ -86,7 +86,7 @@ func TestUrgentCommandsNeverWaitForHeartbeats(t *testing.T) {
 			var fleet sync.WaitGroup
 			defer fleet.Wait()
 			fleet.Go(func() { sendHeartbeats(t, p, equalPauses(time.Millisecond, 2000)...) })
-			for range 8 { // the pause puts each command at a different point in the heartbeat batching interval
+			for range 8 { // send commands at eight different points in the heartbeat batching interval
 				time.Sleep(heartbeatTick + 63*time.Millisecond)
 				began := time.Now()
 				if _, err := p.submit(t.Context(), cmd); err != nil || time.Since(began) != r.latency {
@@ -149,8 +149,8 @@ func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 					})
 				}
 				all.Wait()
-				// Two log entries can be in flight at once, so a command waits for its own entry and for half the latency of
-				// another.
+				// Each command may take up to twice the latency of a log entry, because it may first have to wait for an entry
+				// that is already in flight.
 				if rounds := float64(done.Load()) / float64(clients); rounds < float64(span/r.latency)/2 {
 					t.Errorf("%d clients: %.0f %s each in %v", clients, rounds, name, span)
 				}
@@ -162,8 +162,8 @@ func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 	}
 }
 
-// Under high concurrency, the proposer waits for the callers that just got a response to send their next commands. The wait is
-// limited to maxRegroupDelay, because those callers may not come back.
+// Under high concurrency, the proposer delays a batch so that clients that just got a response can add their next commands. The
+// delay is limited to maxRegroupDelay, because those clients may send nothing more.
 func TestBatchWaitsALimitedTimeForRecentCallersToSendTheirNextCommands(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = time.Millisecond
@@ -179,7 +179,7 @@ func TestBatchWaitsALimitedTimeForRecentCallersToSendTheirNextCommands(t *testin
 		}
 		asked(64)
 		all.Wait()
-		assumeConcurrency(p, 64) // some of the 64 calls may have started too late to count as concurrent
+		assumeConcurrency(p, 64) // set the concurrency explicitly, because the 64 calls may not all have overlapped
 		before := len(r.sent())
 		asked(20)
 		time.Sleep(maxRegroupDelay / 4)
@@ -208,8 +208,8 @@ func TestBatchWaitsALimitedTimeForRecentCallersToSendTheirNextCommands(t *testin
 	})
 }
 
-// Commands that arrive while an entry is in flight also wait for that entry's callers to send their next commands, so that both
-// groups share the next entry.
+// One group of clients has a log entry in flight when a second group sends commands. The proposer delays those commands until the
+// first group sends again, so that both groups share the next log entry.
 func TestQueuedCommandsAreBatchedWithFollowUpsFromThePreviousEntrysCallers(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = 5 * time.Millisecond
@@ -255,7 +255,7 @@ func TestCheckoutBatchedWithHeartbeatsKeepsItsShorterDelay(t *testing.T) {
 	})
 }
 
-// A hung entry does not prevent the next entry from being passed to Raft.
+// If a log entry never commits, the proposer passes the next batch of commands to Raft after maxEntryWait.
 func TestHungRaftEntryDelaysTheNextBatchOnlyForALimitedTime(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -294,7 +294,7 @@ func TestLargeCommandIsProposedImmediately(t *testing.T) {
 	})
 }
 
-// Heartbeats wait for a batch no longer than the interval heartbeatTick, no matter how long the previous log entry takes.
+// Client heartbeats are passed to Raft within heartbeatTick, even if the previous log entry has not committed.
 func TestSlowEntryDoesNotExtendTheHeartbeatDelay(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = 2 * time.Millisecond
@@ -340,8 +340,8 @@ func TestHeartbeatCanceledWhileQueuedIsNotApplied(t *testing.T) {
 	})
 }
 
-// The proposer remembers a burst of concurrent calls for at least 100 ms. Sequential calls after the burst must not each wait
-// for concurrent callers that are gone.
+// For at least 100 ms after a burst of concurrent calls, the proposer expects more calls to batch together. If calls now arrive
+// one at a time, only the first may be delayed for batching.
 func TestOnlyTheFirstCallAfterABurstIsDelayed(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = time.Millisecond
@@ -370,8 +370,8 @@ func TestMinLatencyTracksTheFastestRecentEntry(t *testing.T) {
 	}{
 		{0, 50, 50},
 		{time.Second, 3, 3},
-		{2 * time.Second, 70, 3},                     // a slow entry does not raise the minimum
-		{minLatencyWindow + time.Second, 60, 3},      // the minimum of the previous window still counts
+		{2 * time.Second, 70, 3},                     // a latency of 70 does not raise the minimum of 3
+		{minLatencyWindow + time.Second, 60, 3},      // the minimum of 3 is still remembered one time window later
 		{2*minLatencyWindow + 2*time.Second, 61, 60}, // the old minimum of 3 has expired, so the minimum rises to 60
 		{2*minLatencyWindow + 3*time.Second, 40, 40},
 		{9 * minLatencyWindow, 80, 80}, // after a long idle period, all earlier samples have expired

@@ -148,7 +148,7 @@ func TestProposerBatchesCommandsWhileEntriesAreInFlight(t *testing.T) {
 		if a := <-second; a.err != nil || a.applied.Index != 11 {
 			t.Errorf("second: %+v", a)
 		}
-		seen := make(map[string]bool) // each caller must get the reply for its own position in the entry
+		seen := make(map[string]bool) // detects a reply that is delivered to two callers
 		for range fsm.MaxBatch + 10 {
 			a := <-rest
 			if a.err != nil {
@@ -217,8 +217,8 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		// Heartbeats in the compact RenewAt form omit session IDs. They take fewer bytes, but are as much work to apply as
-		// heartbeats that include the IDs.
+		// RenewAt is a compact encoding of heartbeats. It takes as much work to apply as the full encoding, so its smaller size
+		// must not let more heartbeats into one log entry.
 		p.located = func(cmd lease.Command) lease.Command {
 			return lease.RenewAt{Sessions: make([]lease.SessionAt, len(cmd.(lease.RenewMany).Sessions))}
 		}
@@ -320,7 +320,7 @@ func TestLossOfLeadershipFailsQueuedCommandsButNotEntriesInFlight(t *testing.T) 
 		if a := <-proposeTicks(t.Context(), p, 1); !errors.Is(a.err, errEpochOver) {
 			t.Errorf("submitted after the epoch ended: %v", a.err)
 		}
-		r.sent()[0].succeed(5) // a known outcome is still delivered after the epoch has ended
+		r.sent()[0].succeed(5) // the caller must learn of this commit, although the leadership has ended
 		r.sent()[1].fail(raft.ErrLeadershipLost)
 		if a := <-inFlight; a.err != nil {
 			t.Errorf("the committed entry: %v", a.err)
@@ -334,7 +334,7 @@ func TestLossOfLeadershipFailsQueuedCommandsButNotEntriesInFlight(t *testing.T) 
 func TestInternalCommandsBypassTheQueueLimit(t *testing.T) {
 	withProposer(t, 1, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		for range 3 {
-			proposeTicks(t.Context(), p, 1) // of the three commands, two go in flight and one stays queued
+			proposeTicks(t.Context(), p, 1) // the first two commands are passed to Raft, and the third fills the queue
 		}
 		own := make(chan error, 1)
 		go func() { own <- p.submitOwn(t.Context(), []lease.Command{lease.Tick{}, lease.Tick{}}) }()

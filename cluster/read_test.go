@@ -38,8 +38,8 @@ func (c *fakeChecker) begun() int {
 	return len(c.checks)
 }
 
-// withVerifier runs test on virtual time with a verifier, which confirms leadership for reads. confirmed reports whether a quorum
-// of voters has responded to requests that were sent after the request with the sequence number mark.
+// withVerifier runs test on virtual time with a verifier, which confirms leadership before a read. The callback confirmed
+// simulates whether a quorum of voters has responded to the leader since the leadership check began.
 func withVerifier(t *testing.T, confirmed func(mark uint64) bool, test func(t *testing.T, v *verifier, c *fakeChecker)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

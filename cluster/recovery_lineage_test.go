@@ -114,13 +114,13 @@ func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 	}
 }
 
-// A cluster restores another cluster's backup by mistake, and then its own. Each restore changes the cluster ID and counts as a
-// recovery. A member that was down in the meantime has the cluster's ID and a lower recovery count, but it is still a member,
-// so it must catch up instead of exiting.
+// While one member is down, its cluster restores another cluster's backup by mistake, and then its own. Each restore changes the
+// cluster ID and counts as a disaster recovery. The member has missed two recoveries, but it still belongs to the cluster, so it
+// must catch up instead of exiting.
 func TestMemberThatMissedTwoClusterIDChangesCatchesUp(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		cfg := testConfig(t, "other", filepath.Join(t.TempDir(), "other"), 1)
-		cfg.Understands = 1 // a backup at log version 1 can be restored while a member is down
+		cfg.Understands = 1 // use log version 1, whose backups can be restored even while a member is down
 		other := start(t, cfg)
 		leaderOf(t, other)
 		nodes := startThreeWith(t, func(c *Config) { c.Understands = 1 })

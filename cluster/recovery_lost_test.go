@@ -71,10 +71,11 @@ func TestRecoveredNodeRefusesFirstStartIfOldQuorumIsBack(t *testing.T) {
 		t.Fatal(kept, err)
 	}
 	o.DataDir = kept[0]
-	recoverNode(t, o) // the files that were kept from before the recovery are still usable
+	recoverNode(t, o) // the copy of the data that the first recovery saved can be recovered again
 }
 
-// A recovery was run on each of two stopped nodes of one cluster, so the second recovery could not detect the first.
+// An operator runs a disaster recovery on two stopped nodes of the same cluster. Neither recovery can detect the other, so the
+// node that starts second must refuse to serve.
 func TestOnlyTheFirstOfTwoRecoveredNodesServes(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)

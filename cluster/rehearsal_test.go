@@ -28,7 +28,7 @@ func TestRecoveryRehearsalDoesNotAffectTheOriginalCluster(t *testing.T) {
 		must(t, err)
 		_, err = recovery.Commit()
 		must(t, errors.Join(err, recovery.Close()))
-		// The node from the trial recovery starts at an address that the original cluster knows.
+		// Start the node of the recovery drill at an address that the production cluster knows.
 		rehearsal := leaderOf(t, start(t, restartConfig(original)))
 		time.Sleep(time.Minute)
 

@@ -18,7 +18,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// reversion is a cluster whose two followers have been stopped and reverted to a time before a license was installed.
+// reversion is a cluster whose two followers have been stopped and reverted to older copies of their data. The copies lack a
+// license that the cluster has installed since.
 type reversion struct {
 	witness  *Node // still running; the only node that has the license
 	reverted []*Node
@@ -209,8 +210,8 @@ func TestNodeWithDivergentCommittedEntriesIsExcludedAndKeepsThoseEntries(t *test
 	}
 }
 
-// hideLandmarks makes nodes omit the landmark from their responses, as an older build does. A landmark identifies a node's log
-// up to an index, and lets peers detect a fork.
+// hideLandmarks makes nodes behave like an older build, whose status responses lack the field (the landmark) that lets peers
+// detect a forked Raft log.
 func hideLandmarks(t *testing.T, nodes []*Node) {
 	t.Helper()
 	for _, n := range nodes {

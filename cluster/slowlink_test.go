@@ -88,8 +88,7 @@ func TestLaggingNodeCatchesUpOverASlowLink(t *testing.T) {
 				fillLog(t, leader, 22<<20, c.size)
 				line.setLink(c.rate, false)
 				waitForCatchUp(t, away, leader)
-				// The follower that has caught up counts toward the quorum again, so the two followers can commit without the
-				// leader.
+				// Disconnect the leader. Now that the slow follower has caught up, the two followers form a quorum.
 				ports[b.index(leader)].setLink(0, true)
 				propose(t, leaderOf(t, others(b.nodes, leader)...))
 			})

@@ -85,7 +85,7 @@ func TestFewerEntriesAreKeptAfterASnapshotIfTheyAreLarge(t *testing.T) {
 		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
 		n := b.nodes[0]
 		leaderOf(t, n)
-		// grow calls the function more repeatedly, until the node has taken another snapshot.
+		// grow appends log entries by calling more() until the node has taken another snapshot.
 		grow := func(more func()) {
 			for from := b.snaps[0].newest(t); b.snaps[0].newest(t) == from; time.Sleep(2 * snapshotCheckInterval) {
 				if unsaved := n.fsm.Unsaved(); unsaved > 10*minSnapshotBytes {

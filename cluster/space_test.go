@@ -82,7 +82,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		for _, cmd := range []lease.Command{
 			lease.Borrow{Tenant: ask.Tenant, Session: ask.Session, Principal: ask.Principal, Item: ask.Items[0], For: time.Hour},
 			lease.MakeBooking{Tenant: ask.Tenant, ID: "job-1", Items: ask.Items, For: time.Hour},
-		} { // like a checkout, these commands take seats
+		} { // Borrow and MakeBooking take seats, so a nearly full disk must refuse them
 			if _, err := do(cmd); !errors.Is(err, ErrOverloaded) {
 				t.Errorf("%T on a nearly full disk: %v", cmd, err)
 			}

@@ -91,7 +91,8 @@ func TestNodesReplicateOverTLSAndRejectUntrustedPeers(t *testing.T) {
 		})
 	}
 	ours, _ := first.RaftTLS()
-	if err := greetRaft(a, ours, 3*time.Second); !isTimeout(err) { // the node may wait two seconds for a greeting, so wait longer
+	// Wait longer than the two seconds after which the node drops a silent peer.
+	if err := greetRaft(a, ours, 3*time.Second); !isTimeout(err) {
 		t.Errorf("a node's own connection: %v, want it to be kept open", err)
 	}
 }

@@ -255,7 +255,8 @@ func TestRPMPackageLifecyclePreservesConfigAndData(t *testing.T) {
 
 	m.rpm("--erase", "seatkeeper")
 	m.checkConfigUnchanged(t, config)
-	// Ignore rpm's own database, and directories that an RPM-based distribution would already have.
+	// These paths do not count as leftovers of the package: rpm's own database, and directories that an RPM-based distribution
+	// would already have.
 	others := []string{"/root/.rpmdb", "/usr/lib/sysusers.d", "/usr/lib/systemd/user", "/usr/share/fish", "/usr/share/zsh"}
 	left := slices.DeleteFunc(m.leftoverFiles(before), func(name string) bool {
 		return slices.ContainsFunc(others, func(o string) bool { return strings.HasPrefix(name, o) })

@@ -101,8 +101,7 @@ func TestSnapshotKeepsAccessTokensButNotTheirSecrets(t *testing.T) {
 	if len(got.List()) != 3 || got.List()[1] != want.List()[1] {
 		t.Errorf("got %+v, want %+v", got.List(), want.List())
 	}
-	// Loading a Raft snapshot from before the access tokens were created removes the tokens. Later changes would be replayed from
-	// the log.
+	// Loading a Raft snapshot that predates the access tokens must remove the tokens.
 	if err := again.Restore(io.NopCloser(bytes.NewReader(open.Bytes()))); err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The audit log must show which command granted seats to which queued request, and what each applied policy contains. It has no
-// separate event for anything that a command's result already shows.
+// The audit log must record the contents of each applied policy, and which command granted seats to a queued request. A direct
+// grant gets no audit event, because the result of the checkout already records it.
 func TestAuditRecordsPoliciesAndGrantsFromTheQueue(t *testing.T) {
 	var told fsm.AuditEntry
 	n := &node{t: t, f: fsm.New(fsm.Options{Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {

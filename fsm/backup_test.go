@@ -81,8 +81,8 @@ func TestRestoreIsTheSameOnEveryReplica(t *testing.T) {
 	}
 }
 
-// leasesOf returns the live leases. It omits quarantined leases, with which a restore keeps blocking the seats that were borrowed
-// after the backup.
+// leasesOf returns the live leases. It omits quarantined leases, which are placeholders that a restore creates for seats that
+// were borrowed after the backup was taken.
 func leasesOf(f *fsm.FSM) map[lease.Ref]bool {
 	held := map[lease.Ref]bool{}
 	f.Read(func(b *lease.Ledger) {

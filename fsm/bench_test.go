@@ -173,7 +173,8 @@ func BenchmarkExpireTogether(b *testing.B) {
 			return n.log(fsm.EncodeBatch(1, lease.Time(t), startDate, batch))
 		}
 		at(25*time.Second, lease.Tick{})
-		// Renew the leases that must not expire. Their original deadline passes too, so they only appear to be due.
+		// Renew the leases that must not expire. Their original deadline still passes, so the search for expired leases has to
+		// skip them.
 		for i := together; i < *live; i += fsm.MaxBatch {
 			var batch []lease.Command
 			for j := i; j < min(*live, i+fsm.MaxBatch); j++ {

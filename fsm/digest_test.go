@@ -69,8 +69,8 @@ func TestStateHashesOfRecentEntriesAreKept(t *testing.T) {
 	}
 }
 
-// No response shows which queued request was granted seats, or from which pool a job's seats were booked. Replicas that disagree
-// about either must still get different state hashes.
+// The state hash must differ between replicas that grant a seat to different queued requests, or that set a job's seats aside in
+// different pools. Hashing only the responses would miss both differences.
 func TestStateHashCoversGrantsFromTheQueueAndSeatsSetAsideForJobs(t *testing.T) {
 	cad := []lease.Item{{Feature: "cad", Count: 1}}
 	for name, diverge := range map[string]func(r *logv1.SnapshotRecord){

@@ -122,7 +122,7 @@ func EveryCommand() []lease.Command {
 			v.FieldByName("By").SetZero()
 			out = append(out, beforeVersion4(v.Interface().(lease.Command)))
 		}
-		// Also add the command without its newer fields, so that older builds can read it.
+		// Also add InstallLicense commands without the fields Customer and Share.Total, which older builds cannot read.
 		if install, ok := out[len(out)-1].(lease.InstallLicense); ok {
 			install.Licence.Customer = ""
 			out = append(out, install)
@@ -211,7 +211,7 @@ func Records() map[string][2]any {
 	}
 	g.N, s.Last.Kind = uint8(len(g.Members)), lease.DoneCheckIn
 	st2, h2 := fromHeader(headerRecord(st, h).GetHeader())
-	// These fields are not compared, because a node takes them from its license state and not from the decoded status.
+	// Copy the fields that a node does not read from the decoded status, so that they cannot fail the round-trip comparison.
 	st2.Now, st2.Calendar, st2.LogVersion = st.Now, st.Calendar, st.LogVersion
 	g2, _ := fromGroup(new(groupMessage).of(1, &g).GetGroup())
 	return map[string][2]any{

@@ -169,7 +169,8 @@ func counts(f *fsm.FSM) (sessions, leases int) {
 	return sessions, leases
 }
 
-// A log entry from another Raft term or epoch (one leader's period of leadership) is stale, and must leave the state unchanged.
+// The leader stamps each log entry with its epoch, which identifies its period of leadership. An entry whose epoch or Raft term
+// is not the current leader's must leave the state unchanged.
 func TestEntryFromAnotherLeadershipPeriodOrRaftTermChangesNothing(t *testing.T) {
 	logs := randomLog(t, 7, 50)
 	f := fsm.New(fsm.Options{})

@@ -84,7 +84,7 @@ func TestRecordedLogsCoverTheFeaturesOfEachLogVersion(t *testing.T) {
 		seen := recordedSubjects(t, version)
 		for subject, first := range firstVersion {
 			if subject == "hidden rules" && version >= lease.ExternalPoolsVersion {
-				continue // from this version on, third-party license servers are no longer stored as hidden policy rules
+				continue // only older log versions store the seats of third-party license servers as hidden policy rules
 			}
 			if first <= version && !seen[subject] {
 				t.Errorf("the recordings of version %d contain no %s", version, subject)
@@ -154,8 +154,8 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 // The replay test loads every recorded snapshot, so this test ensures that every kind of snapshot record is loaded at least once.
 func TestRecordedLogsContainEveryKindOfSnapshotRecord(t *testing.T) {
 	files, _ := filepath.Glob(filepath.Join(*recordings, "*.gz"))
-	// These kinds need not be in a recording. TestASnapshotKeepsAPartlyServedQueue covers "stirred" (pools with unserved
-	// waiters).
+	// The record kinds "end" and "stirred" need not be in a recorded log. A "stirred" record marks a pool whose queue is only
+	// partly served, and TestASnapshotKeepsAPartlyServedQueue covers that kind.
 	seen := map[string]bool{"record end": true, "record stirred": true}
 	seen["record partitioned_license"] = true // no release has written this kind of record yet
 	seen["record product"] = true             // no release has written this kind of record yet
@@ -257,8 +257,8 @@ func withoutMessages(t *testing.T, snapshot []byte) []byte {
 	return fsm.CloseSnapshot(records)
 }
 
-// transcriber is a replica that describes its results as text. It names each field, so that a new
-// field in a response does not invalidate the recordings.
+// A transcriber is a replica that prints its results as text for comparison with recorded logs. It prints only an explicit list
+// of fields, so that a new field in a response does not invalidate the recorded logs.
 type transcriber struct {
 	*fsm.FSM
 	t        *testing.T

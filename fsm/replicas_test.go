@@ -77,9 +77,8 @@ func policyCommand(list ...lease.Rule) lease.Command {
 	return lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Rules: list}}
 }
 
-// A suite and a plain feature with the same name are stored in the pool table in the reverse order of their installation. A
-// replica that applied the whole log and one that was restored from a snapshot must decide the next request in the same
-// way.
+// Two pools with the same name can be stored in a different order than they were installed in. A replica that was restored from a
+// snapshot must still give a checkout the same result as a replica that applied the whole log.
 func TestARestoredReplicaOrdersPoolsAsTheOthersDo(t *testing.T) {
 	reserved := policyCommand(lease.Rule{Kind: lease.RuleReserve, Feature: "a", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1})
 	above := func(e lease.Entitlement) lease.Entitlement { e.Overdraft = 1; return e }

@@ -38,7 +38,7 @@ func TestReusedMessagesKeepNoDataFromEarlierEntries(t *testing.T) {
 		var list []fsm.Encoded
 		var want []lease.Command
 		for range 1 + rnd.IntN(8) {
-			// The first five kinds of command include those whose protobuf messages are reused.
+			// Mostly choose among the first five kinds of command, which include all those with pooled protobuf messages.
 			kind, empty := rnd.IntN(5), rnd.IntN(2)
 			if rnd.IntN(10) == 0 {
 				kind = rnd.IntN(len(every))
@@ -118,8 +118,8 @@ func TestDecodingBatchedHeartbeatsReusesTheBuffer(t *testing.T) {
 	}
 }
 
-// scribble overwrites the parts of a protobuf message that may change when the message is reused from a memory pool. These are
-// the byte slices in the message, in the elements of its lists, and in its pooled submessages at any depth.
+// scribble overwrites the byte slices in a protobuf message, as reusing the message from a memory pool might. It also overwrites
+// those in the message's lists and pooled submessages.
 func scribble(m protoreflect.Message) {
 	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {

@@ -89,7 +89,7 @@ func exerciseState(t *testing.T, f *fsm.FSM) {
 		b.Alarms("")
 	})
 	cmds := []lease.Command{lease.RemoveLicense{Tenant: "default", ID: "L-1"}, lease.InstallLicense{Licence: license()}, lease.Fence{}}
-	for n := range 60 { // these session numbers include all that busySnapshot uses
+	for n := range 60 { // covers every session number in the snapshot that busySnapshot returns
 		cmds = append(cmds, lease.Renew{Session: session(n, 0)}, lease.Checkout{Session: session(n, 0), Items: []lease.Item{{Feature: "cad", Count: 1}}}, lease.CheckIn{Session: session(n, 0)})
 	}
 	for i, at := range []lease.Time{st.Now, st.Now.Add(time.Minute), st.Now.Add(72 * time.Hour)} {
@@ -153,7 +153,7 @@ func randomValue(rnd *rand.Rand, fd protoreflect.FieldDescriptor, old protorefle
 	n := []int64{0, 1, 2, 3, 5, 9, 70, 1 << 31, -1, 1 << 62}[rnd.IntN(10)]
 	switch fd.Kind() {
 	case protoreflect.Uint32Kind:
-		if n > 100 { // a large valid slot number would only waste memory
+		if n > 100 { // the field may be a table index, and a large valid index would allocate a huge table
 			n = lease.MaxLeases + 1
 		}
 		return protoreflect.ValueOfUint32(uint32(n))

@@ -33,7 +33,7 @@ func TestRestoreAdoptsTrustedKeysOnlyFromAnotherCluster(t *testing.T) {
 	restore(source)
 	wantTrusted(t, source, "kept", "later")
 
-	// The new cluster's time is behind the backup's, as it is in practice.
+	// Restore into a new cluster. Its cluster time is earlier than the time in the backup, as it would be in production.
 	fresh := newReplica(t, "fresh")
 	fresh.must(lease.TrustKey{Key: "own"}, lease.TrustKey{Key: "kept"})
 	restore(fresh)

@@ -205,8 +205,8 @@ func TestAPlusSignInAFeatureNameNeedsLogVersion5(t *testing.T) {
 	}
 }
 
-// A request can restrict which licenses it accepts, which needs the log version AcceptVersion. During a rolling upgrade, a
-// cluster below that version may ignore only those restrictions that the SDK verifies itself.
+// A checkout can require a license with a certain signing key or variant, which needs the log version AcceptVersion. A cluster at
+// an older log version may drop such a requirement only if the SDK checks that requirement on the client.
 func TestUpgradingClusterIgnoresOnlyLicenseFiltersThatTheSDKVerifiesItself(t *testing.T) {
 	for accept, want := range map[lease.Accept]uint32{
 		{Keys: "acme+01020304", Bound: true}:    fsm.FirstVersion,

@@ -95,8 +95,8 @@ func TestSeatFreedByReusingALingeringLeaseGoesToTheFirstWaiter(t *testing.T) {
 	w.mustRefuse(lease.InQueue, second)
 }
 
-// A policy's limit on license tokens counts both the tokens that pay for one item of a request and the tokens that another item
-// requests directly. The order of the items does not matter.
+// One request asks for license tokens directly, and also for a feature that costs license tokens. Both amounts count toward the
+// policy's limit on license tokens, in whichever order they are requested.
 func TestLicenseTokenLimitCountsTokensSpentOnFeaturesAndRequestedDirectly(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 3)}}, feature("units", 9), tokens("cad", 2, "units"))
 	w.mustRefuse(lease.MaxReached, asUser(withItem(checkout(1, "cad", 1), "units", 2), "ann", "ws"))

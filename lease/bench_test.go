@@ -330,9 +330,8 @@ func mustWait(b *testing.B, ledger *lease.Ledger, n int, items []lease.Item) {
 	}
 }
 
-// BenchmarkHandOnAmongWaiting measures a handover in a long queue. The holder checks in, the next waiter gets the seats, and the
-// former holder queues again. Each feature also has one unused seat that is set aside for a job, so the ledger tries to serve
-// further waiters.
+// BenchmarkHandOnAmongWaiting measures passing seats to the next waiter in a long queue. The holder checks in and queues again.
+// Each feature also has an unused seat that is booked for a job, which makes the ledger examine further waiters in vain.
 func BenchmarkHandOnAmongWaiting(b *testing.B) {
 	const places = 300
 	for _, items := range []int{1, 64} {

@@ -90,7 +90,8 @@ func TestSeatLimitAndLingerTimeOfAJobsUserApplyToTheJobsLeases(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.must(lease.CheckIn{Session: session(2)})
 	w.equal("seats of cad and mesh", [2]int{w.used("cad"), w.used("mesh")}, [2]int{2, 0})
-	w.mustRefuse(lease.MaxReached, asUser(checkout(5, "cad", 1), "app", "pod")) // the lingering seat counts toward the cap of ann
+	// The job's seat still lingers and counts toward the seat limit of the job's user.
+	w.mustRefuse(lease.MaxReached, asUser(checkout(5, "cad", 1), "app", "pod"))
 }
 
 func TestQueuedJobCheckoutKeepsItsAuthenticatedUserInsteadOfTheJobsUser(t *testing.T) {
@@ -218,7 +219,7 @@ func TestThirdPartyCheckoutOfAnotherVersionIsCountedSeparatelyFromItsUsersJob(t 
 			}
 			other := request("default", 2, "bob", lease.Item{Feature: "cad", Version: "2.0", Count: 1})
 			s.report(s.listed(version("2.0"), "ann", "h", "2.0"))
-			if requested != "" { // without a requested version, the checkout on the third-party server could be the job's own
+			if requested != "" { // a job that requests no version could itself have made the third-party checkout of 2.0
 				s.mustRefuse(lease.NoSeats, other)
 			}
 			s.report(s.listed(version("1.0"), "ann", "h", "1.0"))
@@ -251,8 +252,8 @@ func TestCheckoutOnAThirdPartyServerIsCountedAgainstItsVendorsLicense(t *testing
 	s.equal("holders", s.leaseList(), "[cad:2027.0=1 bob@desk/mirror:old]")
 }
 
-// The newer lease has the lower index in the ledger's lease table. All tenants share that table, so the index must not decide
-// which lease is matched to a checkout on a third-party license server.
+// A user has two leases, and a third-party license server reports one checkout by that user. The checkout must be matched to the
+// older lease, not to the one that comes first in the lease table, because other tenants affect the order of that table.
 func TestCheckoutOnAThirdPartyServerIsMatchedToTheOldestLeaseOfItsUser(t *testing.T) {
 	s := newMirrorSite(t, cadPool(3))
 	s.must(checkoutBy(1, "bob", "cad", 1))

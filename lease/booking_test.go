@@ -153,7 +153,7 @@ func TestABookingKeepsSeatsForItsJob(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	w.must(job)
 	w.wait(time.Hour)
-	w.expireDue() // expires the lease of session 1 and the job's lease as well as the booking
+	w.expireDue() // the booking and both remaining leases expire
 	w.equal("bookings", w.BookingCounts(), 0)
 	w.mustRefuse(lease.BookingUnknown, job)
 	w.must(checkout(2, "cad", 3))
@@ -197,8 +197,8 @@ func TestInvalidBookingsAreRefused(t *testing.T) {
 	}
 }
 
-// A job reuses the seats that linger after a check-in by the same user and host. The seat that was booked for the job still
-// counts as used.
+// A job reuses the seats that linger after a check-in by the same user and host. The job's booking must still report its booked
+// seat as used.
 func TestJobReusesSeatsThatLingerAfterItsUsersCheckIn(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 3))
 	w.must(asUser(checkout(1, "cad", 2), "ann", "ws"))

@@ -90,8 +90,8 @@ func TestBookingUsesOnlySeatsLicensedOutsideASuite(t *testing.T) {
 	}
 }
 
-// The license tokens of version 2025 expire while a job has booked some, and the tokens of version 2026 are all in use. The job
-// starts later, with tokens of 2026. The pool of 2025 must be kept for as long as the booking refers to it.
+// A job books license tokens from a license that then expires, and the job later starts with tokens from a newer license. The
+// expired license's pool must not be deleted while the booking still refers to it.
 func TestPoolIsKeptWhileABookingRefersToIt(t *testing.T) {
 	old, next := feature("units", 4), feature("units", 4)
 	w := newWorld(t, priced("sim", 5, 4))

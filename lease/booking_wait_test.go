@@ -130,7 +130,8 @@ func TestSeatsStayBookedBetweenTheStepsOfAJob(t *testing.T) {
 		w.must(waitingJob("a", "cad"))
 		w.mustRefuse(lease.InQueue, waitingJob("b", "cad"))
 		for n := byte(1); n <= 3; n++ {
-			w.must(withBooking(withItem(asUser(checkout(n, "cad", 1), "ann", "ws"), "mesh", 1), "a")) // mesh is not booked
+			// "mesh" is not part of the booking "a".
+			w.must(withBooking(withItem(asUser(checkout(n, "cad", 1), "ann", "ws"), "mesh", 1), "a"))
 			w.equal("used", w.ListBookings("", 1)[0].Lines[0].Used, 1)
 			w.equal("leases to revoke", len(w.LeasesToTakeBack("", "a")), 1)
 			w.must(lease.CheckIn{Session: session(n), Close: true})
@@ -174,7 +175,7 @@ func TestExtendingAJobBookingWithoutListingItsItemsKeepsItInTheQueue(t *testing.
 	w.equal("waiting", w.QueueCounts(), 1)
 }
 
-// A booking does not overtake waiters, and waiters do not get booked seats.
+// A new booking cannot take seats ahead of queued requests, and queued requests cannot take seats that are already booked.
 func TestBookingsDoNotOvertakeWaitersOrLoseSeatsToThem(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 2))
@@ -187,7 +188,7 @@ func TestBookingsDoNotOvertakeWaitersOrLoseSeatsToThem(t *testing.T) {
 	w.wantQueuedAt(1, waiting(checkout(3, "cad", 1)))
 	job := checkout(4, "cad", 1)
 	job.Booking = "j"
-	w.must(job) // the waiter does not block the job
+	w.must(job) // the job gets its booked seat although another request is queued
 	w.must(lease.CheckIn{Session: session(4)})
 	w.wantHolders("cad", 2)
 	w.wantQueue(3)

@@ -187,7 +187,8 @@ func TestBorrowTokenNamesTheLicenseOfAPackageComponent(t *testing.T) {
 	w.equal("license", w.must(borrow(1, "cad", time.Hour)).Lent.Licence, "L-1")
 }
 
-// The borrow limit applies even to a seat that was granted to a waiting client that has not yet polled for the result.
+// A client in the queue is granted a seat, and asks to borrow that seat before it has seen the grant. The policy's limit on
+// borrowed seats must still apply.
 func TestBorrowLimitAppliesToASeatJustGrantedToAWaitingClient(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 2, 100))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, Expected: lease.AnyVersion})

@@ -202,7 +202,7 @@ func TestNoSessionMayShareSeatsThatExceedAReducedLicense(t *testing.T) {
 
 func TestALeaseKeepsTheVersionThatWasAskedFor(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	// Each lease reuses the previous lease's entry in the ledger's table.
+	// Each lease reuses the previous lease's table entry, and must not inherit that lease's requested version.
 	for _, version := range []string{"2019.1", "", "2026.0"} {
 		l := w.must(lease.Checkout{Session: session(1), Items: []lease.Item{{Feature: "cad", Version: version, Count: 1}}}).Leases[0]
 		if l.RequestedVersion != version || l.Version != "2026.0" {
@@ -232,8 +232,8 @@ func TestPartialCheckoutGrantsTheAvailableItems(t *testing.T) {
 	w.mustRefuse(lease.Invalid, d)
 }
 
-// A refused item of a partial checkout uses no seats or license tokens. The refused item does not pay for the other items, and
-// the seats that it requested remain available to the other items.
+// A partial checkout grants the available features and refuses the rest. A refused feature must not use up seats or license
+// tokens that the other features need, and its suite seat must not cover the other features.
 func TestARefusedItemOfAPartialCheckoutTakesNothing(t *testing.T) {
 	w := newWorld(t, bundle("studio", 1, true, component("paint", 1), component("post", 1)), feature("units", 3), tokens("cad", 3, "units"), tokens("cam", 2, "units"))
 	w.must(checkout(1, "paint", 1))

@@ -53,7 +53,7 @@ func TestFeaturesPricedInLicenseTokensUseACommonTokenPool(t *testing.T) {
 
 // Individually licensed seats are used first, because license tokens and suite seats can also serve other features.
 func TestIndividualSeatIsUsedBeforeTokensOrASuiteSeat(t *testing.T) {
-	alone := shared("cad", 1, 2) // this individually licensed seat is preferred even though its other license terms differ
+	alone := shared("cad", 1, 2) // licensed individually, with a share rule that the suite and the license tokens lack
 	alone.Serial = "alone"
 	for other, costs := range map[string][]lease.Entitlement{
 		"paint": {bundle("studio", 1, true, component("cad", 1), component("paint", 1))},

@@ -26,8 +26,8 @@ func ledgerWithSessions(t *testing.T, n int) *Ledger {
 
 func testSession(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), byte(i >> 8), 1}} }
 
-// The expiry index stores lease deadlines, which heartbeats make outdated. Even on a node that never searches for expired
-// leases, each log entry corrects a bounded number of the outdated deadlines.
+// The expiry index caches lease deadlines, and a heartbeat makes a cached deadline outdated. Each log entry refreshes a
+// bounded number of outdated deadlines, even on a node that never searches for expired leases.
 func TestEachLogEntryUpdatesABoundedNumberOfOutdatedDeadlinesInTheExpiryIndex(t *testing.T) {
 	const n = 3 * correctStep
 	ld := ledgerWithSessions(t, n)

@@ -71,7 +71,7 @@ func TestExpireCommandIsRefusedIfTheLeaseChangedAfterItWasProposed(t *testing.T)
 
 func TestCheckoutAtASharedSeatsSessionLimitReclaimsAnExpiredLease(t *testing.T) {
 	w := newWorld(t)
-	// From log version 2, a session that cannot join a fully shared seat takes another seat instead.
+	// Only at log version 1 is a session refused if its user's seat is already shared by the maximum number of sessions.
 	if err := w.SetLogVersion(1); err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestHeartbeatDoesNotPreventExpiryOfABorrowedOrLingeringLease(t *testing.T) 
 	w.wait(10 * time.Second)
 	expire(w)
 
-	// A heartbeat does accept a lease that was granted from the queue, so the command to expire that lease is then refused.
+	// A heartbeat does extend a lease that was just granted from the queue, so the command to expire that lease is refused.
 	w = newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))

@@ -59,8 +59,8 @@ func TestRestorePausesCheckoutsOfEachFeatureForItsOwnTTLAndGracePeriod(t *testin
 	w.must(checkout(1, "cad", 1))
 	w.wantFence(55*time.Minute, "slow")
 	w.wantFence(115*time.Minute, "ruled")
-	// After the restore, checkouts of mesh are refused for as long as lost leases of render may still use the license
-	// tokens that both features spend.
+	// The backup may lack leases of render, which spend the same license tokens as mesh. Checkouts of mesh are therefore
+	// refused until those leases must have expired.
 	w.wantFence(15*time.Minute, "mesh")
 }
 
@@ -125,8 +125,8 @@ func TestAfterARestoreAFeatureHasNoFreeSeatsWhileItsLicenseTokensAreBlocked(t *t
 	}
 }
 
-// After a restore, checkouts are refused until leases that the backup lacks must have expired (the fence), but renewals
-// continue. The cluster simulator checks this rule as invariant D1.
+// After a restore, checkouts are refused until all leases that the backup lacks must have expired. Renewals continue. The
+// cluster simulator also checks this rule (invariant D1).
 func TestRestoreBlocksCheckoutsUntilLeasesMissingFromTheBackupHaveExpired(t *testing.T) {
 	wan := feature("cad", 2)
 	wan.Profile = lease.Profiles["wan"]

@@ -122,8 +122,8 @@ func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 	}
 }
 
-// If a pool has more seats in use than are licensed, as many free seats of the feature's other pools are withheld: first of the
-// overused version, then of the next higher versions, and then of lower versions. Another vendor's seats are never withheld.
+// For each seat in use beyond a pool's licensed count, one free seat in another pool of the same feature and vendor is
+// withheld. Seats of the overused version are withheld first, then those of higher versions, then those of lower versions.
 func TestOveruseOfAVersionBlocksFreeSeatsOfThatThenHigherThenLowerVersions(t *testing.T) {
 	w := newWorld(t, inVersion(feature("cad", 6), "3.0"))
 	w.must(checkout(1, "cad", 5))
@@ -194,12 +194,12 @@ func TestSeatsBookedForAJobMoveToTheReplacementLicense(t *testing.T) {
 			t.Errorf("%s %s: %d seats are booked, want %d", p.Feature, p.Version, p.Reserved, want)
 		}
 	}
-	// Of the three new seats, one makes up for the seat in use under the old license, and two are set aside for the job.
+	// None of the new license's three seats is free: one covers a lease of the old license, and two are set aside for the job.
 	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	w.must(withBooking(withItem(checkout(3, "cad", 2), "sim", 2), "job"))
 	w.equal("units", w.used("units"), 4)
-	// If the new license's pool has no room, the booking (seats set aside for a job) stays in the old pool, and the job's
-	// checkout is treated like any other request. Seats that are already checked out do not move.
+	// If the new license has too few seats, the seats set aside for a job do not move to it, and the job's checkout is treated
+	// like any other request. Seats that are already checked out never move.
 	w.must(booking("late", lease.Item{Feature: "sim", Count: 1}))
 	w.must(replace(cad("2028.0", 3), inVersion(feature("units", 4), "3"), priced("sim", 3, 2)))
 	w.mustRefuse(lease.NoSeats, withBooking(checkout(4, "sim", 1), "late"))

@@ -201,8 +201,8 @@ func TestLicensesThatSharedAPoolBeforeAnUpgradeStillShareItAfterward(t *testing.
 	w.must(checkout(1, "cad", 5))
 }
 
-// A vendor can read the denial records that name that vendor, so a record must not reveal another vendor's user or license
-// token pool.
+// A vendor can read the denial records that name it. A denial must therefore name the right vendor, and must not reveal
+// another vendor's license token pool.
 func TestDenialNamesTheVendorWhoseLicenseCoversTheRequestedVersion(t *testing.T) {
 	w := newWorld(t)
 	old, current := feature("cad", 1), feature("cad", 1)

@@ -141,7 +141,8 @@ func (m *lockTimer) waiters(items int, rules ...lease.Rule) (release lease.Comma
 	return lease.CheckIn{Session: nthSession(0), Close: true}
 }
 
-// serve releases the seats once, and then measures the later log entries that continue to serve the queue.
+// serve returns a benchmark round that measures 20 commands while the ledger works through the wait queue. The first round
+// starts by applying the release command, which frees the seats.
 func (m *lockTimer) serve(release lease.Command) func(round int) {
 	return func(round int) {
 		if round == 0 {
@@ -218,8 +219,8 @@ func editionCases(name string, pools, seats int, rules ...lease.Rule) []limitCas
 	}
 }
 
-// mirroredEditions sets up 200 pools that mirror a third-party license server, and a full queue that waits for those pools
-// and for a seat of mesh. It returns one benchmark round, which reports a new seat total for one of the pools.
+// mirroredEditions sets up 200 pools whose seat counts come from a third-party license server, and a full queue that waits for
+// those pools and for a seat of mesh. It returns a benchmark round that changes the seat count of one pool.
 func (m *lockTimer) mirroredEditions() func(round int) {
 	var pools []lease.ExternalChange
 	for i := range 200 {

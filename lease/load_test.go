@@ -9,7 +9,7 @@ import (
 // Loading a snapshot fails on duplicate records, because the ledger's indexes could not find the seats of the second record.
 func TestSnapshotLoaderRejectsDuplicateSessionsAndDuplicateSharedSeats(t *testing.T) {
 	ld := NewLedger()
-	// From log version 2, one user may have several groups of shared seats, so a duplicate share key is no longer an error.
+	// Only at log version 1 is it an error for one user to have two separate groups of shared seats in a pool.
 	if err := ld.SetLogVersion(1); err != nil {
 		t.Fatal(err)
 	}

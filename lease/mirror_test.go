@@ -77,8 +77,8 @@ func TestCapacityHistoryIsUpdatedWhenAThirdPartyServerReportGoesStale(t *testing
 	stale(false)
 }
 
-// legacySite returns a ledger of log version 4 in which an earlier release mirrors a third-party license server with 10 seats of
-// cad and 2 of fem. Two seats of cad are checked out directly from that server, one is kept free as headroom, and a job has one.
+// legacySite returns a ledger of log version 4 that tracks a third-party license server with 10 seats of cad and 2 of fem. Of
+// the cad seats, two are checked out directly from that server, one is kept free as a safety margin, and a job holds one.
 func legacySite(t *testing.T, site lease.Policy) *world {
 	w := newWorld(t, feature("other", 1))
 	w.equal("error from setting log version 4", w.SetLogVersion(4), error(nil))
@@ -119,7 +119,7 @@ func TestUpgradeConvertsInternalPolicyRulesForAThirdPartyServerIntoPools(t *test
 	w.mustRefuse(lease.Forbidden, impostor)
 	w.must(legacyCheckout(5, 6))
 
-	w.wait(3 * time.Minute) // the mirror process has stopped, so its report of the third-party server becomes stale
+	w.wait(3 * time.Minute) // no seat counts arrive from the third-party server, so the last ones become stale
 	w.mustRefuse(lease.NoSeats, request("default", 6, "bob", seatOf("fem")))
 	w.must(legacyStatus)
 	w.must(request("default", 7, "bob", seatOf("fem")))

@@ -23,8 +23,8 @@ func (m *model) family(of *modelPool) (pools []*modelPool) {
 	return pools
 }
 
-// unused returns a pool's licensed seats minus its seats in use. Seats in use do not count if they are marked as exceeding
-// the license, or if only replaced leases hold them.
+// unused returns a pool's licensed seats minus its seats in use. It ignores seats that are marked as exceeding the license,
+// and seats whose leases have all been taken over by other sessions.
 func (m *model) unused(p *modelPool) int {
 	n, _, _ := m.total(p)
 	for charge, seats := range p.charges {
@@ -35,14 +35,14 @@ func (m *model) unused(p *modelPool) int {
 	return n
 }
 
-// idle reports whether all leases on a charge (a group of seats that leases share) were replaced by other sessions.
-// Replaced leases can never be renewed, so no running program has to end to make room for them.
+// idle reports whether every lease on the named group of shared seats has been taken over by another session. Such leases
+// cannot be renewed, so no running program has to end to make room for them.
 func (m *model) idle(p *modelPool, charge string) bool {
 	return !slices.ContainsFunc(m.leases, func(l *modelLease) bool { return l.pool == p && l.charge == charge && l.replacedUntil == 0 })
 }
 
-// mayJoin reports whether a new session may use a charge (a group of seats that leases share). If no lease on the charge
-// can be renewed, its seats must fit within the license, as newly granted seats must.
+// mayJoin reports whether a new session may join the named group of shared seats. If the group has no renewable lease, joining
+// is like a new grant, so the group's seats must fit within the license.
 func (m *model) mayJoin(p *modelPool, charge string) bool {
 	overused := func(p *modelPool) bool {
 		total, _, _ := m.total(p)
@@ -110,9 +110,9 @@ func (m *model) keepWhatFits(of *modelPool) {
 	}
 }
 
-// keep removes the excess mark (in use beyond the license) from groups of seats, up to a total of room seats. It prefers
-// the groups with the fewest seats per running program, and then those with the most programs. The values of p.excess
-// encode that order.
+// keep chooses which groups of shared seats survive a license reduction, and removes them from p.excess. The survivors have at
+// most room seats in total. Groups with the fewest seats per running program are chosen first, then those with the most
+// programs.
 func (p *modelPool) keep(room int) {
 	order := func(x, y string) int { return cmp.Or(p.excess[y]-p.excess[x], p.charges[x][0]-p.charges[y][0]) }
 	for _, charge := range slices.SortedFunc(maps.Keys(p.excess), order) {

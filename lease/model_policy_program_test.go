@@ -126,7 +126,7 @@ func (p *policyProgram) checkout(n byte) {
 	who := cmd.Principal
 	for _, s := range p.ledger.Freeze().Sessions {
 		if s.ID == cmd.Session.ID {
-			who = s.Principal // a session keeps the principal of its first request
+			who = s.Principal // the ledger ignores the user and host in a session's later requests
 			predictable = predictable && !s.Closed
 		}
 	}

@@ -70,7 +70,7 @@ func featureStateOf(pools []lease.PoolStatus, all []lease.Lease, policy lease.Po
 	return s
 }
 
-// unfilled returns how many reserved seats of the feature would be unfilled if the principal held n more seats.
+// unfilled returns how many reserved seats of the feature would not be in use by their owners if who held n more seats.
 func (s *featureState) unfilled(who lease.Principal, n int) (left int) {
 	var slots []lease.Subject // one for each reserved seat
 	room := s.status.Total
@@ -127,7 +127,7 @@ func (s *featureState) expectedReason(who lease.Principal, n int) lease.Reason {
 		charged += c.seats
 	}
 	asked, without := n, *s
-	for _, l := range s.leases { // the user's lingering seats are reused, unless the pool is overused
+	for _, l := range s.leases { // a user gets back seats that linger after the user's check-in, unless the pool is overused
 		if l.State == lease.Lingering && l.Principal == who && charged <= s.capacity {
 			n = max(0, n-s.charges[l.Charge].seats)
 			without.charges = maps.Clone(s.charges)
@@ -145,7 +145,7 @@ func (s *featureState) expectedReason(who lease.Principal, n int) lease.Reason {
 		if nobody.unfilled(who, 0)-nobody.unfilled(who, asked) == asked {
 			return lease.ReservedForOthers // the principal has enough reserved seats, but they are in use
 		}
-		return lease.NotIncluded // only seats that fill a reservation are exempt from INCLUDE rules
+		return lease.NotIncluded // a user who is not on the allow list may use only seats reserved for that user
 	}
 	if own := before - after; own < n {
 		for _, x := range s.rulesFor(lease.RuleMax, who) {

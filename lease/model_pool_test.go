@@ -35,9 +35,9 @@ func (m *model) total(p *modelPool) (n int, early, expired bool) {
 	return n, early, expired
 }
 
-// heldBack returns how many free seats of a pool are withheld because other pools of the feature have more seats in use
-// than are licensed. For each surplus seat, one free seat is withheld: of the surplus seat's version, or else of the next
-// higher version that has a free seat, or else of the next lower version.
+// heldBack returns how many free seats of a pool are withheld because other pools of the feature have more seats in use than
+// are licensed. Each seat beyond the license withholds one free seat: of the same version if possible, otherwise of the
+// nearest higher version, otherwise of the nearest lower version.
 func (m *model) heldBack(of *modelPool) (n int) {
 	spare := map[*modelPool]int{}
 	var over []float64 // the version of each seat that is in use beyond its pool's licensed count
@@ -105,9 +105,8 @@ func (p *modelPool) shareKey(who lease.Principal) string {
 	return key
 }
 
-// chooseCharge returns the name of the charge (a group of seats that leases share) that a new session of the principal
-// joins. The charge may not exist yet. If replaces is not nil, the session takes the place of that lease. over is true if
-// the principal has reached the license's session limit.
+// chooseCharge returns the name of the group of shared seats, existing or new, that a new session of who joins. replaces is
+// the lease that the session takes over, or nil. over is true if who has reached the license's session limit.
 func (m *model) chooseCharge(p *modelPool, who lease.Principal) (charge string, replaces *modelLease, over bool) {
 	key := p.shareKey(who)
 	if key == "" {
@@ -167,9 +166,9 @@ func (p *modelPool) newCharge(key string) string {
 	return fmt.Sprint(key, n)
 }
 
-// replace takes the seat from a lease whose session has stopped sending heartbeats. The client may keep using the seat
-// until the lease would have expired, so the lease stays until then. Each group of shared seats keeps only one replaced
-// lease, which stands for all of the group's replaced leases.
+// replace lets another session take over the seat of lease l, whose session has stopped sending heartbeats. The old client may
+// still be using the seat, so l is kept until it would have expired. If a group of shared seats has several such leases, they
+// are merged into one.
 func (m *model) replace(l *modelLease) {
 	end := m.due(l)
 	for _, x := range m.leases {

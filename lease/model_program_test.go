@@ -83,13 +83,13 @@ func (p *sessionProgram) passTime(d time.Duration) {
 	switch {
 	case !p.clockWasWrong:
 		p.model.calendar = wall
-	case p.OneIn(2): // the wall clock jumps back, so the ledger's date stands still
+	case p.OneIn(2): // the wall clock jumps back, and the ledger's date must not follow it
 		behind := 1000 * lease.Date(p.IntN(1e7))
 		wall = p.model.calendar - behind
-		if behind > ms(day) { // if the wall clock is over a day behind, the ledger's date advances with cluster time
+		if behind > ms(day) { // a clock that is over a day behind is ignored, and the date advances by the elapsed time
 			p.model.calendar += millis(p.model.now) - millis(before)
 		}
-	default: // the wall clock jumps ahead, but the ledger's date advances only with cluster time
+	default: // the wall clock jumps ahead, but the ledger's date advances only by the elapsed time
 		wall += 1000 * lease.Date(1e4+p.IntN(1e7))
 		p.model.calendar += millis(p.model.now) - millis(before)
 	}

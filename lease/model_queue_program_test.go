@@ -163,8 +163,8 @@ func senderOf(cmd lease.Command) lease.SessionID {
 	return lease.SessionID{}
 }
 
-// checkNothingOverdue verifies that a lease granted from the queue lasts only one TTL unless its client accepts it, and
-// that no lease outlasts its grace period.
+// checkNothingOverdue checks that no lease outlasts its grace period, and that a lease granted from the queue lasts only one
+// TTL if its client sends no further request.
 func (p *queueProgram) checkNothingOverdue() {
 	profile := lease.Profiles["ci"]
 	for _, l := range p.last.leases {

@@ -8,9 +8,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// This file is the part of the ledger's reference model that checks the queue and bookings (seats set aside for jobs). It
-// states the invariants that each command must preserve, taking into account priorities, reservations, caps, license tokens
-// and lingering seats.
+// This file is the part of the ledger's reference model that checks the wait queue. After each command, it checks that the
+// queue is in order, that no waiter was wrongly overtaken or left waiting, that grants and refusals follow the policy, and
+// that no more seats were handed out than exist.
 
 // view is the ledger's state between two commands, as its query methods report it.
 type view struct {
@@ -99,7 +99,7 @@ type queueStep struct {
 	ofJobs        map[lease.ID]bool
 }
 
-// check returns the invariants that the command violates.
+// check returns an error for each rule about queue order, policy and seat counts that the command broke.
 func (s *queueStep) check() []error {
 	errs := []error{s.checkOrder(), s.checkNoStarvation(), s.checkConservation(), s.checkRefusal()}
 	for i, e := range s.events {
@@ -131,8 +131,8 @@ func (s *queueStep) checkOrder() error {
 	return nil
 }
 
-// entryServedBy returns the queue entry that the grant at events[i] serves. For a request that did not wait, it returns the
-// entry that the request would have had. The ledger emits an entry's Dequeued event right after the entry's grants.
+// entryServedBy returns the queue entry of the request that was granted in events[i]. If the request never waited, it returns
+// a made-up last entry with the request's priority. A request's Dequeued event directly follows its Granted events.
 func (s *queueStep) entryServedBy(i int) lease.QueueEntry {
 	g := s.events[i]
 	c, _ := s.cmd.(lease.Checkout)
@@ -152,7 +152,7 @@ func (s *queueStep) entryServedBy(i int) lease.QueueEntry {
 	return lease.QueueEntry{Ticket: math.MaxUint64, Priority: s.after.priority(g.Principal), Booking: c.Booking}
 }
 
-// checkNoOvertaking checks that grant g leaves enough seats for all queue entries ahead of own, the entry that g serves.
+// checkNoOvertaking checks that grant g leaves enough seats for all waiters ahead of the granted request, whose entry is own.
 func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool string) error {
 	lingered := slices.ContainsFunc(s.events, func(e lease.Event) bool {
 		return e.Release == lease.ReleasedLingerOver && e.Feature == g.Feature && e.Principal == g.Principal
@@ -161,8 +161,8 @@ func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool 
 		return nil // the grant may have used booked, lingering or reserved seats, which earlier queue entries cannot use
 	}
 	for _, e := range s.events {
-		// A grant can invalidate an earlier queued request of the same session. That request was still waiting at the time
-		// of the grant, so only the entries ahead of that request count as overtaken.
+		// Granting seats to a session can cancel an earlier queued request of that session. The grant may then use the
+		// canceled request's position in the queue.
 		x, waited := s.before.entry(e.Ticket)
 		invalidated := waited && e.Kind == lease.Dequeued && e.Reason == lease.Invalid && e.Session == g.Session
 		if invalidated && !x.Aside && servedBefore(x, own) && s.mayNeedSeatsOf(x, g) {
@@ -177,8 +177,8 @@ func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool 
 		old, waited := s.before.entry(x.Ticket)
 		claimedBefore := waited && !old.Aside
 		claims := !x.Aside && s.inReach(x, pool)
-		// Consider whether entry x blocked free seats either before or after the command. The grant itself may have made x
-		// impossible to serve by its deadline, and the command may have only just added x.
+		// Free seats may have been kept for waiter x only before the command (if x can no longer be served in time) or only
+		// after the command (if x has just joined the queue), so consider both.
 		if (claims || claimedBefore) && s.mayNeedSeatsOf(x, g) {
 			break
 		}
@@ -192,8 +192,8 @@ func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool 
 	return nil
 }
 
-// grantedBehind returns how many seats the command granted, after grant g, to queue entries behind the entry own. Those
-// later grants are checked separately, and may be allowed to overtake earlier entries.
+// grantedBehind returns how many seats the command granted, after grant g, to waiters that are behind the queue entry own.
+// Those later grants are checked separately, because they may be allowed to overtake.
 func (s *queueStep) grantedBehind(g lease.Event, own lease.QueueEntry, pool string) (seats int) {
 	after := false
 	for i, e := range s.events {
@@ -224,7 +224,8 @@ func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 	return max(s.before.wants(x, pool), s.after.wants(x, pool)) <= left
 }
 
-// mayNeedSeatsOf reports whether queue entry x waits for a pool in which the session that received grant g had other seats.
+// mayNeedSeatsOf reports whether waiter x needs seats of a pool in which the session g.Session holds or held a lease, other
+// than the lease granted in g.
 func (s *queueStep) mayNeedSeatsOf(x lease.QueueEntry, g lease.Event) bool {
 	return slices.ContainsFunc(slices.Concat(s.before.leases, s.after.leases), func(l lease.Lease) bool {
 		return l.Session == g.Session && l.ID != g.Lease.ID && slices.ContainsFunc(queueFeatures, func(pool string) bool {
@@ -278,7 +279,7 @@ func (s *queueStep) checkPolicy(i int, pool string) error {
 	}
 	for _, limit := range now.rulesFor(lease.RuleMax, who) {
 		held := now.heldBy(limit.Who)
-		// Leave out the command's later grants, which may exceed the cap because they fill a reservation.
+		// Do not count seats that the command granted later. They may be reserved seats, to which the cap does not apply.
 		for _, later := range s.events[i+1:] {
 			if later.Kind == lease.Granted && matchesSubject(later.Principal, limit.Who) {
 				held -= cost(later.Feature, later.Count, pool)
@@ -291,8 +292,8 @@ func (s *queueStep) checkPolicy(i int, pool string) error {
 	return nil
 }
 
-// checkConservation checks that the seats in use, the seats set aside for jobs and the reserved seats together fit in the
-// pool. Only a license or policy change may increase the amount by which they exceed the pool.
+// checkConservation checks that a pool is not overcommitted: its seats in use, set aside for jobs and reserved must fit in the
+// pool. Only a license or policy change may cause or increase an overcommitment.
 func (s *queueStep) checkConservation() error {
 	switch s.cmd.(type) {
 	case lease.InstallLicense, lease.ApplyPolicy:
@@ -318,8 +319,8 @@ func (s *queueStep) checkRefusal() error {
 	it, reason := c.Items[0], s.reply.Refusal.Reason
 	pool := s.before.pools[it.Feature]
 	claimed := slices.ContainsFunc(s.before.entries, func(x lease.QueueEntry) bool { return x.Aside && s.before.wants(x, it.Feature) > 0 })
-	// This test sets seats aside for jobs without naming a user. A cap therefore applies to a job only when the job starts,
-	// and the job may have to wait until its user is below the cap.
+	// Seats are set aside for jobs without naming a user, so the user's seat cap is checked only when the job starts. The job
+	// may then have to wait until its user is below the cap.
 	atCap := pool.expectedReason(c.Principal, it.Count) == lease.MaxReached || claimed && len(pool.rulesFor(lease.RuleMax, c.Principal)) > 0
 	if reason == lease.InQueue && atCap {
 		return nil

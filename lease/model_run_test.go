@@ -10,8 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Each part of the naive model understands only some commands, so each has its own kind of random command sequence
-// (program). See proptest.Test for how to run other seeds.
+// The test compares the ledger with a simple reference model on random command sequences. Each part of the model understands
+// only some commands, so each part has its own generator. See proptest.Test for how to run other seeds.
 func TestLedgerAgreesWithANaiveModel(t *testing.T) {
 	proptest.Test(t, "go test ./lease", []proptest.Property{
 		{Name: "sessions", Run: runSessionProgram, Seeds: 12, Cases: sessionCases},

@@ -28,7 +28,7 @@ type modelPool struct {
 	charges        map[string][]int    // the seat numbers of each charge (a group of seats that leases share), by name
 	last           map[int]lease.Token // highest fencing token of each seat
 	seatNanos      uint64
-	// excess has the groups of shared seats that the licenses no longer cover. The value ranks a group by its running programs.
+	// excess has the groups of shared seats that the licenses no longer cover. Groups with higher values are kept first.
 	excess map[string]int
 }
 
@@ -157,8 +157,8 @@ func (m *model) replay(s *modelSession, seq uint64, kind string) *expected {
 	return again
 }
 
-// matchesLastGrant reports whether a repeated checkout for the items matches the leases that the session's last checkout got. Of
-// a lease that has since been lost, the ledger can compare only the feature. Of one that was checked in, it can compare nothing.
+// matchesLastGrant reports whether a retried checkout asks for the same items as the session's last checkout was granted. If a
+// granted lease has since been lost, only its feature is compared. If it has been checked in, it is not compared at all.
 func (m *model) matchesLastGrant(s *modelSession, items []lease.Item) bool {
 	for _, l := range s.lastResult.granted {
 		live := m.live(l.Ref) != nil
@@ -436,7 +436,7 @@ func (m *model) planIn(p *modelPool, who lease.Principal, count int) (modelPlan,
 	return w, ""
 }
 
-// heartbeat records a heartbeat and increments the session's revision, which stays at 1 until the session has had a lease.
+// heartbeat records a heartbeat. It also increments the session's revision, unless the session has never had a lease.
 func (s *modelSession) heartbeat(now lease.Time) {
 	s.renewed = now
 	if s.rev > 1 {

@@ -112,7 +112,7 @@ func TestLeaseWithAFixedEndTimeOutlivesItsSession(t *testing.T) {
 	}
 }
 
-// A lease that lingers after check-in, or a borrowed lease that was revoked (quarantined), no longer belongs to its session.
+// A session cannot verify, renew or check in a lease that lingers after check-in, or a borrowed lease that was revoked.
 func TestLingeringOrRevokedBorrowedLeaseNoLongerBelongsToItsSession(t *testing.T) {
 	for _, p := range []Pin{{Kind: PinLingering, End: Time(time.Hour)}, {Kind: PinBorrowed, Revoked: true, End: Time(time.Hour)}} {
 		ld := ledgerWithPin(t, p)

@@ -97,9 +97,8 @@ func TestCheckoutNeverTakesASeatThatAnotherReservationNeeds(t *testing.T) {
 	}
 }
 
-// Seat holders who match the same reservations form a class, and there may be thousands of classes. Every checkout assigns
-// the holders' seats to reservations, on every node. That should take a millisecond or two, but takes minutes if the
-// algorithm repeats failed searches.
+// Every checkout matches the seats in use to reservations, on every node. With thousands of combinations of reservations that
+// users qualify for, matching should take a millisecond or two. It takes minutes if the algorithm repeats failed searches.
 func TestAssigningSeatsToReservationsIsFastWithThousandsOfGroupCombinations(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	want, held := make([]int, MaxReservations), map[class]int{}

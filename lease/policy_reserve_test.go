@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A seat is set aside for Ann's job without naming her, and the policy also reserves a seat for Ann. When the job starts,
-// its seat fills her reservation, so another seat becomes available.
+// One seat is set aside for a job of an unnamed user, and the policy reserves another for Ann. When Ann starts the job, the
+// job's seat counts as her reserved seat, so the other seat goes to a waiter.
 func TestWaiterIsServedWhenABookedJobStartsAndUsesItsUsersReservedSeat(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 1)}}, feature("cad", 3))
 	w.must(asUser(checkout(1, "cad", 1), "zoe", "ws"))
@@ -21,8 +21,8 @@ func TestWaiterIsServedWhenABookedJobStartsAndUsesItsUsersReservedSeat(t *testin
 	w.wantQueue()
 }
 
-// License tokens are set aside for Ann's job without naming her, and the policy also reserves tokens for Ann. When the job
-// starts, its tokens fill her reservation, so other tokens become available.
+// Some license tokens are set aside for a job of an unnamed user, and the policy reserves others for Ann. When Ann starts the
+// job, the job's tokens count as her reserved tokens, so the other tokens go to a waiter.
 func TestWaiterIsServedWhenABookedJobStartsAndUsesItsUsersReservedLicenseTokens(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
@@ -67,8 +67,8 @@ func TestReservationCountsOnceAcrossAllVersions(t *testing.T) {
 	})
 }
 
-// A seat that fills the requester's reservation is exempt from INCLUDE rules. This also holds if the seat is reused while
-// it lingers, or is shared.
+// A user who is not on the allow list (INCLUDE) may still use a seat that is reserved for that user, even by sharing the seat
+// or by reusing it while it lingers after check-in.
 func TestReservedSeatIsExemptFromTheAllowListEvenWhenLingeringOrShared(t *testing.T) {
 	rules := []lease.Rule{
 		rule(lease.RuleReserve, "cad", user("ann"), 1), rule(lease.RuleInclude, "cad", user("bob"), 0),

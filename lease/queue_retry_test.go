@@ -21,8 +21,8 @@ func TestWaiterShortOfLicenseTokensIsServedWhenASeatThatCostsNoTokensIsFreed(t *
 	w.wantHolders("draft", 3)
 }
 
-// Session 3 waits for mesh and for one of the two seats of cad. Once both holders of cad are also waiting, they may
-// overtake session 3.
+// Session 3 waits for mesh and for one of the two seats of cad. Once both holders of cad are also waiting, the three sessions
+// could deadlock, so the holders may overtake session 3.
 func TestWaitingSeatHolderOvertakesAWaiterOnceAllHoldersOfItsSeatsAreWaiting(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1), feature("paint", 1))
 	w.must(checkout(1, "cad", 1))

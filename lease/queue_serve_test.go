@@ -84,8 +84,8 @@ func TestExpiredQueueEntryDoesNotBlockOtherRequests(t *testing.T) {
 	w.wantQueue()
 }
 
-// A client does not yet know about a seat that it was granted from the queue (an offer). Checking in another lease, successfully
-// or not, therefore does not accept the offer, and neither does a batched heartbeat. The offer still expires after one TTL.
+// A seat that is granted from the queue expires after one TTL unless the client accepts it. Neither a batched heartbeat nor a
+// check-in of another lease counts as accepting, because the client does not know about the seat yet.
 func TestCheckInAndBatchedHeartbeatDoNotAcceptALeaseGrantedFromTheQueue(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -349,7 +349,7 @@ func TestCappedWaiterIsServedWhenAnotherVersionIsReleased(t *testing.T) {
 	w.wantQueuedAt(1, waiting(ask(2, "ann", "2027.0")))
 	w.must(ask(3, "ann", ""))
 	w.must(lease.CheckIn{Session: session(1)})
-	w.wantHolders("cad", 3) // Ann's waiting session 2 is not served, because her session 3 has used up her cap
+	w.wantHolders("cad", 3) // session 2 keeps waiting, because session 3 has the same user, who is now at the seat cap
 	w.must(lease.CheckIn{Session: session(3)})
 	w.wantHolders("cad", 2)
 }
@@ -471,7 +471,7 @@ func TestWaiterThatNeedsNoFreeSeatIsServedOutOfOrder(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.wantHolders("cad", 2, 4)
 	w.must(lease.CheckIn{Session: session(2)})
-	w.wantHolders("cad", 4, 5) // session 2 checked in, so session 5 can now share Ann's seat
+	w.wantHolders("cad", 4, 5) // the seat can be shared by two sessions, so session 5 takes the place of session 2
 	w.wantQueue(3)
 
 	suite := shared("office", 1, 2)

@@ -66,7 +66,7 @@ func TestRestoreDropsASessionWhoseIDWasReusedAfterTheBackup(t *testing.T) {
 		w.must(again)
 		w.restoreBackup(backup)
 
-		// Bob reopened session 1 after the backup, so the restore drops it like any session that is newer than the backup.
+		// Bob opened a new session with ID 1 after the backup was taken, so the restored ledger does not know that session.
 		w.mustRefuse(lease.SessionUnknown, lease.Renew{Session: session(1)})
 		w.equal("user", w.must(again).Leases[0].Principal.User, "bob")
 	}

@@ -14,7 +14,8 @@ func TestRestoreNeverShortensABorrowPeriod(t *testing.T) {
 	}{
 		{true, time.Hour, time.Hour},
 		{true, 2 * time.Hour, 2 * time.Hour},
-		// A backup from another cluster keeps its full hour of borrow time, although this cluster's clock is at minute 10.
+		// The backup is from another cluster and has one hour of borrow time left. It is restored at minute 10, so the borrow
+		// period ends at minute 70.
 		{false, time.Hour, 70 * time.Minute},
 		{false, 2 * time.Hour, 2 * time.Hour},
 	} {
@@ -51,7 +52,8 @@ func TestRestoreDoesNotRenumberBorrowedSeats(t *testing.T) {
 	}
 }
 
-// A borrow token stays valid regardless of the backup's licenses and seat holders.
+// A seat that is borrowed at the time of a restore is not granted to anyone else, even if the backup has no license for the
+// seat or shows another holder.
 func TestRestoreKeepsBorrowedSeatsWhateverTheBackupContains(t *testing.T) {
 	ann, bob := Principal{User: "ann", Host: "ws"}, Principal{User: "bob", Host: "ws"}
 	file := InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
@@ -79,7 +81,8 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupContains(t *testing.T) {
 				t.Fatal(r.Refusal)
 			}
 		}
-		backup.Resume(later, false) // false treats the backup as another cluster's, so the restore keeps the backup's leases
+		// Restore the backup as if it came from another cluster (false), so that the backup's leases are kept.
+		backup.Resume(later, false)
 		mustBeConsistent(t, backup)
 		if list, _ := backup.Leases(Filter{State: Quarantined}, 0, 10); len(list) != 2 {
 			t.Errorf("%s: want quarantined leases of cad and cam, got %+v", name, list)
@@ -96,7 +99,7 @@ func TestRestoreKeepsBorrowedSeatsWhateverTheBackupContains(t *testing.T) {
 	}
 }
 
-// A restore empties the queue, and clients repeat their requests. A Dequeued event records that the old entry ended.
+// A restore empties the wait queue, so clients must repeat their requests. Each removed entry gets exactly one Dequeued event.
 func TestRestoreEmitsOneDequeuedEventForEachQueueEntry(t *testing.T) {
 	ledger := func() *Ledger {
 		ld := ledgerWithPin(t, Pin{Kind: PinBorrowed, End: Time(time.Hour)})
@@ -118,8 +121,8 @@ func TestRestoreEmitsOneDequeuedEventForEachQueueEntry(t *testing.T) {
 	mustBeConsistent(t, backup)
 }
 
-// Seats that were borrowed after the backup stay in use until their borrow tokens expire. The seats are quarantined (revoked
-// but not freed) if the backup is from another cluster, and always before log version 5.
+// A restore keeps seats in use that were borrowed after the backup, until their borrow tokens expire. If the backup is from
+// another cluster, or the log version is below 5, the restore also revokes the leases of those seats.
 func TestRestoreKeepsSeatsThatWereBorrowedAfterTheBackup(t *testing.T) {
 	for _, share := range []ShareRule{{}, DefaultShareRule} {
 		for version, known := range map[uint32]bool{4: true, LatestLogVersion: false} {

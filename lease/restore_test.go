@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The fencing tokens of a seat strictly increase, whatever happens between two grants.
-// The cluster simulator checks the same rule as invariant L3.
+// Each grant of a seat has a higher fencing token than the previous grant, even within one log entry, after the license is
+// reinstalled, or after a restore. The cluster simulator checks this rule as invariant L3.
 func TestFencingTokensGrowPerSeat(t *testing.T) {
 	var last lease.Token
 	w := newWorld(t, shared("cad", 1, 4))

@@ -173,8 +173,8 @@ func BenchmarkRenewMany(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/batch, "ns/session")
 }
 
-// After a restore, a client may rely on a lease that the ledger has lost. An ordinary response to a batched heartbeat would
-// confirm that lease, although its seat can go to another client once the restored cluster accepts checkouts again.
+// A restore loses the leases that were granted after the backup, and their seats can later go to other clients. A batched
+// heartbeat does not list leases, so the ledger asks each client for a single heartbeat that does.
 func TestBatchedHeartbeatAfterARestoreAsksForIndividualHeartbeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))

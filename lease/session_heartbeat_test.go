@@ -17,7 +17,7 @@ func TestRenewExtendsAllLeasesOfASession(t *testing.T) {
 	w.equal("leases", len(r.Leases), 2)
 	w.equal("cad", r.Leases[0].Remaining, 120*time.Second)
 	w.equal("mesh", r.Leases[1].Remaining, 30*time.Second)
-	w.equal("heartbeat", r.Session.Heartbeat, 10*time.Second) // the interval follows the shortest TTL
+	w.equal("heartbeat", r.Session.Heartbeat, 10*time.Second) // the interval is a third of the session's shortest TTL
 	w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{r.Leases[1].Ref}})
 	w.equal("heartbeat", w.must(lease.Renew{Session: session(1)}).Session.Heartbeat, 40*time.Second)
 }
@@ -35,7 +35,8 @@ func TestLostLeaseIsReportedUntilTheClientStopsListingIt(t *testing.T) {
 		{[]lease.Ref{a}, []lease.Lost{told}}, // the loss is reported again, because the previous response may not have arrived
 		{[]lease.Ref{a}, []lease.Lost{told}},
 		{nil, nil},
-		{[]lease.Ref{a}, []lease.Lost{{Ref: a}}}, // the lease is still reported as lost, but without its feature and reason
+		// The ledger has forgotten why lease a was lost, so it reports the loss without a feature or reason.
+		{[]lease.Ref{a}, []lease.Lost{{Ref: a}}},
 		{[]lease.Ref{{ID: 77, Token: 1}}, []lease.Lost{{Ref: lease.Ref{ID: 77, Token: 1}}}}, // this lease never existed
 	} {
 		r := w.must(lease.Renew{Session: session(1), Held: c.held})

@@ -63,7 +63,7 @@ func TestDuplicateOfARefusedCheckoutIsNeverGranted(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	for _, ask := range []lease.Checkout{
-		// The first refused checkout opens session 2 only so that the ledger can store the refusal.
+		// Although the first checkout is refused, it creates session 2, in which the ledger stores the refusal.
 		numbered(checkout(2, "cad", 1), 0), numbered(checkout(2, "cad", 1), 1),
 		numbered(checkout(2, "cad", 1), 2),
 	} {
@@ -190,7 +190,7 @@ func TestExpireSessionIsValidatedAgainWhenItIsApplied(t *testing.T) {
 	w.mustRefuse(lease.Fenced, due) // a heartbeat renewed the session before the expiry command was applied
 	w.must(checkout(1, "cad", 1))
 	w.wait(time.Hour)
-	// A session cannot expire before its lease has expired.
+	// The ledger refuses to expire a session that still has a lease.
 	w.mustRefuse(lease.Fenced, lease.ExpireSession{ID: session(1).ID, Rev: 4})
 }
 

@@ -42,9 +42,10 @@ func TestSessionTakesAnotherSeatWhenTheSharedSeatIsFull(t *testing.T) {
 		w.wantAnnOnSeat(int(n+1)/2, n)
 	}
 	w.must(lease.CheckIn{Session: session(5)})
-	w.must(asUser(checkout(6, "cad", 1), "bob", "ws1")) // an ordinary checkout takes the last free seat
+	w.must(asUser(checkout(6, "cad", 1), "bob", "ws1")) // Bob takes the last free seat
 	w.mustRefuse(lease.NoSeats, asUser(checkout(5, "cad", 1), "ann", "ws1"))
-	// Shared seats that have room again are filled before a new seat is taken, lowest number first.
+	// Check-ins make room on Ann's two shared seats. Her new sessions must fill that room, lowest seat number first, instead of
+	// taking a free seat.
 	w.must(lease.CheckIn{Session: session(6)})
 	w.must(lease.CheckIn{Session: session(4)})
 	w.must(lease.CheckIn{Session: session(1)})
@@ -53,8 +54,8 @@ func TestSessionTakesAnotherSeatWhenTheSharedSeatIsFull(t *testing.T) {
 	w.equal("in use", w.used("cad"), 2)
 }
 
-// A share group is a set of sessions that share seats. Among the groups that have room, a new session joins the one with the
-// most seats, because that needs the fewest new seats.
+// Ann has one group of sessions that shares one seat and another that shares three. Both have room for her new session, which
+// must join the group with three seats, because it then needs no additional seats.
 func TestNewSessionSharesWithTheSessionsThatHoldTheMostSeats(t *testing.T) {
 	w := newWorld(t, shared("cad", 4, 2))
 	ann := func(n byte, count int) []int {
@@ -79,7 +80,8 @@ func TestRepeatedCrashesOnASharedSeatDoNotLockTheUserOut(t *testing.T) {
 		w.wait(20 * time.Second)
 		w.expireDue()
 	}
-	// Three seats are enough for the sessions of the last two minutes, and for older crashed sessions in their grace period.
+	// A crashed session occupies its shared seat only until its TTL and grace period end, so the 40 crashes must leave at most
+	// three seats in use.
 	if n := w.used("cad"); n > 3 {
 		t.Errorf("%d seats in use", n)
 	}
@@ -93,10 +95,10 @@ func TestNewSessionEvictsASessionPastItsTTLFromASharedSeatDespiteFreeSeats(t *te
 	w.wait(time.Second)
 	w.wantAnnOnSeat(1, 2)
 	w.wait(lease.DefaultProfile.Lifespan - time.Second - 1)
-	w.wantAnnOnSeat(2, 3) // the sessions on seat 1 are within their TTL, so session 3 gets seat 2
+	w.wantAnnOnSeat(2, 3) // seat 1 is shared by the maximum of two sessions, so session 3 gets seat 2
 	w.wait(1)
 	w.must(lease.Renew{Session: session(2)})
-	w.wantAnnOnSeat(2, 4) // seat 2 has room, so no session is replaced
+	w.wantAnnOnSeat(2, 4) // two sessions may share a seat, so session 4 joins session 3 on seat 2
 	w.wantAnnOnSeat(1, 5)
 	if _, ok := w.Verify(silent.Ref); ok {
 		t.Error("the lease that was replaced is still valid")
@@ -106,7 +108,7 @@ func TestNewSessionEvictsASessionPastItsTTLFromASharedSeatDespiteFreeSeats(t *te
 		t.Errorf("the silent session gets %+v", r)
 	}
 	w.equal("leases of the session that kept renewing", len(w.must(lease.Renew{Session: session(2)}).Leases), 1)
-	w.wantAnnOnSeat(3, 1) // session 1 lost its place on seat 1, so it gets seat 3 as a new session would
+	w.wantAnnOnSeat(3, 1) // session 1 was evicted from seat 1, so its new checkout gets seat 3
 }
 
 // A session that missed its heartbeats and was replaced on a shared seat may keep using the seat until its grace period ends.
@@ -117,7 +119,7 @@ func TestSharedSeatStaysInUseUntilAnEvictedSessionsGracePeriodEnds(t *testing.T)
 		w.wantAnnOnSeat(1, n)
 		w.wait(lease.DefaultProfile.Lifespan)
 	}
-	w.wantAnnOnSeat(1, 3) // replaces session 2, which replaced session 1
+	w.wantAnnOnSeat(1, 3) // session 3 takes seat 1 from session 2, whose TTL has passed
 	w.must(lease.CheckIn{Session: session(3)})
 	w.mustRefuse(lease.NoSeats, asUser(checkout(9, "cad", 1), "bob", "ws1"))
 	w.wantAnnOnSeat(1, 4)
@@ -145,7 +147,7 @@ func TestLicenseCanLimitTheTotalSessionsOfAUser(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(3)})
 	w.wantAnnOnSeat(2, 5)
 	w.wait(80 * time.Second)
-	w.wantAnnOnSeat(1, 6) // replaces session 1, whose TTL has passed
+	w.wantAnnOnSeat(1, 6) // session 6 evicts session 1, whose TTL has passed, from seat 1
 	w.mustRefuse(lease.SessionsExceeded, asUser(checkout(7, "cad", 1), "ann", "ws1"))
 }
 
@@ -175,7 +177,7 @@ func TestSessionTakesAnotherSuiteSeatWhenTheSharedOneIsFull(t *testing.T) {
 	w.must(lease.Renew{Session: session(1)})
 	w.must(lease.Renew{Session: session(3)})
 	w.must(lease.Renew{Session: session(4)})
-	w.must(ann(5, "post", "cad")) // replaces session 2, which loses all its leases
+	w.must(ann(5, "post", "cad")) // session 5 evicts session 2, whose TTL has passed, from the shared suite seat
 	w.equal("when one was replaced", w.used("studio"), 2)
 	w.equal("leases lost by the replaced session", len(w.must(lease.Renew{Session: session(2)}).Lost), 2)
 	w.must(ann(6, "cad"))
@@ -216,7 +218,7 @@ func TestSessionBeyondASharedSeatsLimitGetsAnotherSeatSinceLogVersion2(t *testin
 	if err := w.Check(); err != nil {
 		t.Fatal(err)
 	}
-	w.wantAnnOnSeat(1, 3) // replaces session 1
+	w.wantAnnOnSeat(1, 3) // session 3 evicts session 1, whose TTL has passed, from seat 1
 	w.wantAnnOnSeat(2, 4)
 	w.must(asUser(checkout(3, "post", 1), "ann", "ws1"))
 	w.equal("studio", w.used("studio"), 1)
@@ -238,7 +240,7 @@ func TestSessionsThatShareSeatsUseAsManyAsTheirLargestLease(t *testing.T) {
 	}
 	w.equal("in use", w.used("cad"), 3)
 	w.must(asUser(checkout(9, "cad", 2), "bob", "ws1"))
-	// Ann's sessions share three seats, and no fourth seat is free.
+	// Ann's sessions already share three seats. A checkout of four needs one more seat, and none is free.
 	w.mustRefuse(lease.NoSeats, asUser(checkout(4, "cad", 4), "ann", "ws1"))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("after the smallest left", w.used("cad"), 5)
@@ -305,8 +307,9 @@ func TestKillingOneLeaseOnASharedSeatKeepsTheSeatForTheOtherLeases(t *testing.T)
 	w.equal("in use", w.used("cad"), 0)
 }
 
-// A lingering lease keeps its seat for a while after check-in. If a shared seat has no room for a new session, that session can
-// replace a lingering lease, even from another display, and even if the seat is paid for by license tokens or a suite.
+// A lingering lease stays on its seat for a while after check-in. If a shared seat has reached its session limit, a new session
+// of the same user replaces such a lease, even from another display. The test covers plain seats, seats that cost license
+// tokens, and suite seats.
 func TestNewSessionReplacesALeaseLingeringAfterCheckInOnAFullSharedSeat(t *testing.T) {
 	two := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	cad, studio := tokens("cad", 2, "units"), bundle("studio", 4, true, component("cad", 1), component("post", 1))
@@ -335,9 +338,9 @@ func TestNewSessionReplacesALeaseLingeringAfterCheckInOnAFullSharedSeat(t *testi
 	}
 }
 
-// A job's seat lingers (stays held after check-in) separately from the seat that the user's other sessions share. A new session
-// that reuses the job's seat must keep it separate. Otherwise the shared seat would exceed its session limit, and a snapshot of
-// that state could not be loaded.
+// Ann's job has checked in its seat, which stays held for her for a minute. Her other seat is shared by the maximum of two
+// sessions. When a new session reuses the job's seat, the two seats must stay separate. Otherwise three sessions would share
+// one seat, and a snapshot of that state could not be loaded.
 func TestReusingASeatHeldAfterAJobEndsRespectsTheSessionsPerSeatLimit(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, shared("cad", 4, 2))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})

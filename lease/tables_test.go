@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// The tables that grow with the number of leases have row sizes that make a page fill one of the allocator's size classes
-// exactly. The rows contain no pointers, so the garbage collector does not scan them.
+// The ledger's large tables allocate their rows in pages. With these row sizes, a page exactly fills a size class of Go's
+// allocator. The rows contain no pointers, so the garbage collector does not scan them.
 func TestTableRowSizesWasteNoSpaceInAMemoryPage(t *testing.T) {
 	for _, x := range []struct {
 		row   any
@@ -109,7 +109,8 @@ func TestResultsDoNotDependOnTheIndexHashSeed(t *testing.T) {
 	if err := ledgers[1].Check(); err != nil {
 		t.Fatal(err)
 	}
-	if ledgers[0].sessionIndex.byID.Len() <= 256 { // up to 256 sessions fit into a single hash table of the index
+	// The session index splits into several hash tables only above 256 sessions.
+	if ledgers[0].sessionIndex.byID.Len() <= 256 {
 		t.Error("too few sessions for the index layouts to differ")
 	}
 	for _, ld := range ledgers[1:] {

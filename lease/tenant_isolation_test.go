@@ -138,8 +138,8 @@ func TestMemoryAllocatedByATenantsCommandsDoesNotDependOnOtherTenants(t *testing
 	}
 }
 
-// An earlier release may have committed a license whose package exceeds today's size limit, so every node must be able to apply
-// and load that license.
+// The package in this license has more components than the current limit allows. An earlier release may have accepted such a
+// license, so nodes must still apply it without using excessive memory.
 func TestPolicyRulesForAHugePackageAreNotCopiedForEachComponent(t *testing.T) {
 	b := ledgerAtStartDate()
 	if err := b.SetLogVersion(4); err != nil {

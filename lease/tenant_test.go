@@ -75,7 +75,9 @@ func TestLedgerLimitsATenantsSessionsThatNeverGotASeat(t *testing.T) {
 		t.Errorf("duplicate of the first request: %+v", r)
 	}
 	w.must(lease.CheckIn{Session: session(1)})
-	w.must(last) // this request's earlier refusal was not stored, and the session limit never blocks a grant
+	// The ledger refused this request earlier because it stored too many sessions without a seat. Now that a seat is free, the
+	// same request succeeds.
+	w.must(last)
 	w.mustRefuse(lease.StaleRequest, lease.CheckIn{Session: last.Session})
 	other := firstRequest(1<<40, "other", "cad")
 	w.mustRefuse(lease.NoFeature, other)
@@ -91,7 +93,8 @@ func TestLedgerLimitsATenantsSessionsThatNeverGotASeat(t *testing.T) {
 	w.equal("sessions later", fmt.Sprint(w.Unleased()), "1 0")
 }
 
-// All tenants without a license share one session limit, which does not affect licensed tenants.
+// All tenants without a license share one limit on the number of stored sessions. Reaching that limit does not affect tenants
+// that have a license.
 func TestUnlicensedTenantsShareOneSessionLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("opens 100,000 sessions; make test-e2e runs it")

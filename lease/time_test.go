@@ -98,7 +98,8 @@ func TestSlowDriftBetweenClusterTimeAndTheWallClockIsNotAClockJump(t *testing.T)
 	}
 }
 
-// A clock that moves ahead in many small jumps gains no more than CalendarSlack plus the allowed drift of 1%.
+// Many small forward jumps of the wall clock must not move the ledger's date ahead by more than CalendarSlack plus 1% of the
+// elapsed time.
 func TestRepeatedSmallClockJumpsCannotExceedTheDriftLimit(t *testing.T) {
 	w := newWorld(t)
 	for range 600 {

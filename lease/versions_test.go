@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Log version 4 let bookings (seats set aside for jobs) exceed per-user limits and take seats that were reserved for other
-// users. It also left bookings in pools that no longer had a license.
+// Under log version 4, a job could book seats beyond its user's limit, book seats that were reserved for other users, and keep
+// booked seats in a pool whose license was gone. Such bookings must still work after an upgrade.
 func TestExcessJobBookingsFromBeforeAnUpgradeStayUsableUntilCanceled(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(4); err != nil {

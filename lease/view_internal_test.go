@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A frozen view is an immutable copy of the ledger that shares each session's list of lost leases with the live ledger. The
-// view must not change when a session loses more leases.
+// Freeze returns a read-only view of the ledger without copying each session's list of lost leases. The view must not change
+// when the live ledger adds to such a list.
 func TestReadOnlyLedgerViewIsUnchangedWhenASessionLosesMoreLeases(t *testing.T) {
 	ld := NewLedger()
 	l := License{ID: "L", Vendor: "v", Tenant: "default"}

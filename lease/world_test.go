@@ -25,7 +25,8 @@ func newWorld(t *testing.T, ents ...lease.Entitlement) *world {
 	return newWorldAt(t, lease.LatestLogVersion, ents...)
 }
 
-// queueVersions has one log version with a waitlist for each pool, and one with a waitlist for each feature.
+// queueVersions lists the log versions for queue tests. Version 5 has a wait queue for each pool, and the latest version has
+// one for each feature.
 var queueVersions = []uint32{5, lease.LatestLogVersion}
 
 func newWorldAt(t *testing.T, version uint32, ents ...lease.Entitlement) *world {
@@ -175,8 +176,8 @@ func reloaded(b *lease.Ledger) (*lease.Ledger, error) {
 	return load.Finish()
 }
 
-// loadRecords passes the ledger records in f to a loader, except those of third-party license servers and of settings. The
-// function change can edit each DrawRecord, which holds the license tokens or suite seats that pay for leases.
+// loadRecords feeds the records of the ledger view f to the loader. It skips settings and third-party license servers. The
+// callback change can edit each DrawRecord, which lists the license tokens or suite seats that leases consume.
 func loadRecords(f *lease.View, load *lease.Loader, change func(*lease.DrawRecord)) {
 	for _, x := range f.Licenses() {
 		load.License(x)

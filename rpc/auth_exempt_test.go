@@ -85,7 +85,8 @@ func TestSessionsOpenedBeforeAuthenticationWasEnabledKeepTheirSeats(t *testing.T
 		t.Errorf("a session without a token got a seat from the wait queue: %v, %v", got, err)
 	}
 
-	// A session that checks out with a token needs a token from then on, whenever it was opened.
+	// Once a session has sent a checkout with an access token, all its calls need a token, even if the session was opened
+	// before authentication was enabled.
 	client, err := pb.NewAccessClient(leader.dial(t)).TokenCreate(admin, &pb.TokenCreateRequest{Role: "client"})
 	want("creating a token", codes.OK)(client, err)
 	asClient := withToken(ctx, client.Secret)

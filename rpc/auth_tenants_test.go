@@ -83,8 +83,8 @@ func TestTenantScopedTokenCannotReachAnotherTenantOnAnyRoute(t *testing.T) {
 			rule := auth.Rules[fullName(m)]
 			for _, c := range []struct {
 				fields map[string]any
-				// foreign is true if the request names another tenant or its secrets, and must be refused. Other requests find
-				// nothing.
+				// foreign is true if the request contains another tenant's name or secrets, so the server must refuse it. If
+				// foreign is false, the response must contain none of that tenant's data.
 				foreign bool
 			}{
 				{map[string]any{}, false},

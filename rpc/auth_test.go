@@ -55,8 +55,8 @@ func TestEveryAPIMethodDeclaresItsRetryRuleAndAllowedRoles(t *testing.T) {
 			t.Errorf("%s has no row in auth/roles.go: add one with the roles that may call it", name)
 			continue
 		}
-		// A tenant-scoped token is checked against the request's tenant field. A request without that field must therefore
-		// apply to the whole cluster, or present a session's secret.
+		// The server compares a tenant-scoped token with the request's tenant field. A method without that field must therefore
+		// be cluster-wide, be open to everyone, require a session secret, or be listed in tenantless.
 		in := m.Input().Fields()
 		bySecret := in.ByName("session_secret") != nil || in.ByName("session_secrets") != nil
 		if in.ByName("tenant") == nil && !r.Wide && !r.Open && !bySecret && !tenantless[name] {

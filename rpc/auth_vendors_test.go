@@ -31,7 +31,7 @@ type twoVendors struct {
 	admin            string
 	today            lease.Date // the issue date of new license files
 	signers          map[string]string
-	live             map[string]httpResponse // the response to a checkout that is still held, by vendor
+	live             map[string]httpResponse // for each vendor, the response to a checkout whose seats are still in use
 }
 
 // mustCall makes a call on the leader with the given access token. The test fails unless the call succeeds.
@@ -141,8 +141,8 @@ func dialForwarding(t *testing.T, a *api) *grpc.ClientConn {
 	return conn
 }
 
-// boundMayCall lists the methods that an access token bound to one vendor may call. The value is true if the method shows the
-// data of the other vendor, zeta, to an unbound token, which proves that the test would notice a leak.
+// boundMayCall lists the methods that a vendor-scoped access token may call. For the methods marked true, the test also checks
+// that an unscoped token does see the data of the vendor zeta, which proves that the test would notice a leak.
 var boundMayCall = map[string]bool{
 	"Status": true, "Verify": true, "LicenseCheck": true, "LicenseList": true, "Usage": true, "Denials": true, "UsageSums": true, "Concurrency": true,
 	"Heatmap": false, "LicenseApply": false, "LicenseRemove": false, // separate subtests check these methods' results and effects

@@ -78,7 +78,7 @@ func testProgramsOfAJob(t *testing.T, version uint32) {
 	wantRefusal(t, call(scheduler, http.MethodPost, "/v1/bookings/free", `{"item":{"feature":"cad"},"jobs":[{"ip":"node-1"}]}`), http.StatusBadRequest, lease.Invalid)
 }
 
-// Seats that are booked for the user ann are refused to a program that reports another user, even if the job belongs to ann.
+// A job of the user ann books seats for ann only. A checkout of those seats by the user bob must be refused.
 func TestSeatsBookedForOneUserCannotBeCheckedOutByAnotherUser(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","user":"ann","job":{"user":"ann"}}`)

@@ -172,8 +172,8 @@ func TestAnOrdinaryElectionDrainsNoConnection(t *testing.T) {
 	}
 }
 
-// Behind a load balancer that routes only to the leader, an SDK of an earlier release keeps its connection to the former
-// leader.
+// Behind a load balancer that routes only to the leader, an SDK of an earlier release stays connected to a node that has lost
+// leadership. That node must close the connection to make the SDK reconnect.
 func TestFollowerDrainsTheConnectionOfAClientThatIgnoresRedirects(t *testing.T) {
 	node := newFakeNode(t)
 	node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "127.0.0.1:1"

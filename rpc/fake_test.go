@@ -42,7 +42,7 @@ type fakeNode struct {
 	held            int           // the number of commands that have blocked on the hold channel
 	afterRefusal    func()        // called once, after the node next refuses a command
 	events          []lease.Event
-	more            chan struct{} // closed when events are added
+	more            chan struct{} // closed to signal that the events slice has grown
 	history         *history.Store
 	transferredTo   string // records the argument of the last TransferLeadership call
 	removed         string // records the argument of the last RemovePeer call
@@ -484,7 +484,7 @@ func (a *api) checkout(t *testing.T, feature, user string) (id, secret string, g
 	return got.str(t, "session", "id"), got.str(t, "session", "secret"), got
 }
 
-// wantRefusal checks the status, the reason and the shape of an error.
+// wantRefusal checks that an HTTP error response has the given status and reason, and the standard JSON error fields.
 func wantRefusal(t *testing.T, got httpResponse, status int, reason lease.Reason, words ...string) {
 	t.Helper()
 	if got.status != status || got.body["reason"] != string(reason) {

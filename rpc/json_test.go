@@ -176,7 +176,7 @@ func TestBadRequestsAreRefusedWithAOneLineMessage(t *testing.T) {
 			}
 		})
 	}
-	a.checkout(t, "cad", "ann") // the node still serves requests
+	a.checkout(t, "cad", "ann") // a valid checkout must still succeed after the bad requests
 }
 
 func TestUnknownPathsMethodsAndParametersAreRefused(t *testing.T) {

@@ -51,7 +51,7 @@ func TestPipelinedCheckoutsObeyTheTenantsConcurrencyLimit(t *testing.T) {
 	a.waitUntilIdle(t)
 }
 
-// waitUntilIdle waits until no request holds a concurrency slot or counts toward the limit on streamed renewals.
+// waitUntilIdle waits until all concurrency slots are free and no renewal from a stream is in flight.
 func (a *api) waitUntilIdle(t *testing.T) {
 	t.Helper()
 	eventually(t, "all slots are free again", func() bool {
@@ -73,7 +73,7 @@ func TestPipelinedCheckoutsQueueForAConcurrencySlot(t *testing.T) {
 	p := a.openPipeline(t)
 	p.send(checkoutCallAs(1, "ann"), checkoutCallAs(2, "bob"), checkoutCallAs(3, "eve"))
 	eventually(t, "two checkouts are queued", func() bool { return a.queuedRequests() == 2 })
-	p.send(checkoutCallAs(4, "max")) // the admission queue is already full, because it holds two requests per concurrency slot
+	p.send(checkoutCallAs(4, "max")) // this checkout is refused, because at most two requests may wait for one concurrency slot
 	if r := p.nextResponse(); r.Number != 4 {
 		t.Errorf("%v", r)
 	}

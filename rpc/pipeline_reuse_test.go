@@ -28,7 +28,8 @@ func TestPipelineMemoryReuseLeaksNothingBetweenCalls(t *testing.T) {
 			{Number: 4, Of: &pb.PipelineCall_Renew{Renew: &pb.RenewRequest{SessionId: a, SessionSecret: aSecret, IdleMs: &idle,
 				Held: []*pb.LeaseRef{{Id: 77, FencingToken: 78}, {Id: 79}}}}},
 			renewCall(5, b, bSecret),
-			checkoutCall(6, &pb.CheckoutRequest{Feature: "mesh", User: "bob", SessionId: b, SessionSecret: bSecret, Seq: 2}), // no seat is free
+			// This checkout is refused, because no seat is free.
+			checkoutCall(6, &pb.CheckoutRequest{Feature: "mesh", User: "bob", SessionId: b, SessionSecret: bSecret, Seq: 2}),
 			batchCall(7, renewBatchRequest(t, [2]string{a, aSecret}, [2]string{b, bSecret}, [2]string{strings.Repeat("c", 32), aSecret})),
 			batchCall(8, renewBatchRequest(t, [2]string{b, bSecret})),
 			checkoutCall(9, &pb.CheckoutRequest{Feature: "solver", Count: &two, Project: "q", SessionId: b, SessionSecret: bSecret, Seq: 3}),

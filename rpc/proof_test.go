@@ -13,8 +13,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A proof lets a client verify that its leases come from a license that the vendor signed. In this test the node has no cluster
-// key, as is the case during an upgrade.
+// A proof lets a client verify that its leases come from a license that the vendor signed. In this test the cluster has no
+// signing key of its own yet, as is the case during an upgrade.
 func TestUnaryAndPipelinedCallsReturnALicenseProofForTheClientsNonce(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	seats, stream := pb.NewSeatsClient(a.dial(t)), a.openPipeline(t)

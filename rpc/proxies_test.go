@@ -189,7 +189,7 @@ func TestCallForwardedByAnUnrecognizedNodeCannotBypassAnIPAddressRule(t *testing
 	if got := forwarded(); got.status != http.StatusOK {
 		t.Errorf("from a known node: %d %s", got.status, got.text)
 	}
-	// A client pretends to be a node, and a proxy on a known node's host passes the client's forged metadata on.
+	// A client pretends to be a cluster node by forging gRPC metadata. The call arrives through a proxy on a real node's host.
 	ctx := metadata.AppendToOutgoingContext(t.Context(), auth.ForwardedForKey, "10.88.0.11",
 		auth.HopKey, "1", auth.CallerIPKey, "10.1.0.1", auth.CallerNameKey, "anonymous@10.1.0.1")
 	if _, err := pb.NewSeatsClient(leader.dial(t)).Checkout(ctx, &pb.CheckoutRequest{Feature: "cad"}); err == nil {

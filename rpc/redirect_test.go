@@ -140,7 +140,7 @@ func TestFollowerForwardsARequestWithTheForwardHeader(t *testing.T) {
 	}
 }
 
-// By default, gRPC limits a response to 4 MiB.
+// The response in this test is larger than gRPC's default limit of 4 MiB.
 func TestLargeResponseArrivesCompressedWithAndWithoutForwarding(t *testing.T) {
 	leader, follower := startPair(t)
 	const files, lines = 13, lease.MaxEntitlements

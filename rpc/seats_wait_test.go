@@ -88,8 +88,8 @@ func TestWaitingCheckoutIsRefusedWithNoSeatsWhenItTimesOut(t *testing.T) {
 	}
 }
 
-// A waiting checkout keeps its sequence number however often the server retries it. The refusals while it waits are temporary,
-// so it can still be granted. The sequence number is refused permanently only when the wait times out.
+// The server retries a waiting checkout with the same sequence number, so a refused attempt must not prevent a later attempt
+// from getting a seat. Only after the wait has timed out is every request with that sequence number refused.
 func TestWaitingCheckoutKeepsItsSequenceNumberUntilGrantedOrTimedOut(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
@@ -105,7 +105,7 @@ func TestWaitingCheckoutKeepsItsSequenceNumberUntilGrantedOrTimedOut(t *testing.
 	const other = `{"feature":"mesh","user":"eve","session_id":"1123456789abcdef0123456789abcdef","session_secret":"s","seq":1,"wait_ms":%d}`
 	wantRefusal(t, a.post(t, "/v1/checkout", fmt.Sprintf(other, 50)), http.StatusConflict, lease.NoSeats)
 	a.post(t, "/v1/checkin", `{"session_id":"0123456789abcdef0123456789abcdef","session_secret":"s","close":true}`)
-	// The wait timed out, which refused its sequence number permanently, so a late duplicate of the request gets no seat.
+	// A seat is free now, but this checkout is a duplicate of one that has timed out, so it must be refused again.
 	wantRefusal(t, a.post(t, "/v1/checkout", fmt.Sprintf(other, 0)), http.StatusConflict, lease.NoSeats)
 }
 
@@ -169,9 +169,8 @@ func TestWaitingCheckoutFailsIfItsAccessTokenIsRevoked(t *testing.T) {
 	}
 }
 
-// A session that waits for a seat has a queue entry, whatever the result of its last checkout attempt. If a node that shuts
-// down told the client only that nothing was applied, the client would abandon the entry, and the next free seat would be held
-// for a client that never collects it.
+// If a node shuts down while a session waits for a seat, the session stays in the queue, and the error must tell the client so.
+// Otherwise the client would abandon its queue entry, and the next free seat would be held for a client that never collects it.
 func TestShutdownEndsWaitingCheckoutsAndReportsRemainingQueueEntries(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -227,7 +226,7 @@ func TestResponseToAQueuedCheckoutHasItsQueuePositionAndSession(t *testing.T) {
 	if list.str(t, "places", 0, "user") != "bob" || list.str(t, "places", 1, "user") != "eve" || list.str(t, "places", 0, "session_id") != first.str(t, "session", "id") {
 		t.Fatal(list.text)
 	}
-	// eve leaves the queue. ann's seat goes to bob, who collects it with the session from his first response.
+	// Of the two waiting users, eve leaves the queue, and bob then gets the next free seat by reusing his session.
 	if left := a.post(t, "/v1/queue/leave", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, second.str(t, "session", "id"), second.str(t, "session", "secret"))); left.status != 200 {
 		t.Fatal(left.text)
 	}
@@ -346,8 +345,8 @@ func (w *tenantLimit) count() int {
 	return w.all
 }
 
-// Requests that are blocked by a policy's seat limit may fill only half of a wait queue. Further requests wait without a
-// queue entry.
+// At most half of a queue may be filled by checkouts of users who have reached their seat limit in the policy. Any further such
+// checkout gets no queue entry, but must still wait for a seat instead of being refused immediately.
 func TestRequestBlockedByASeatLimitCanWaitWithoutAQueueEntry(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	propose := func(cmd lease.Command) {

@@ -62,8 +62,8 @@ func TestOnlyKnownTenantsGetTheirOwnShareOfRequestCapacity(t *testing.T) {
 
 		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Client, Tenant: "umbra"}})
 		room(admission.UnknownTenants, "umbra", auth.Caller{Token: &access.Token{Role: access.Client}})
-		// An operator's request for a new tenant gets that tenant's own request capacity, so that its first license can be
-		// installed.
+		// An operator must be able to install a new tenant's first license, so an operator's request does not share the
+		// request limit of unknown tenants.
 		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Operator}})
 		bound := access.Token{ID: "0011223344556677", Digest: [32]byte{1}, Role: access.Client, Tenant: "umbra"}
 		first := access.Token{ID: "0011223344556678", Digest: [32]byte{2}, Role: access.Admin}

@@ -40,7 +40,8 @@ func TestClosedLoopSendsTheNextRequestAfterEachResponse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Four clients do ten operations per second each. An operation at either end may fall on the boundary of the measurement.
+	// Four clients at ten operations per second complete 400 in ten seconds. Each client may be off by one, because an operation
+	// can finish exactly when the measurement starts or ends.
 	if n := rows[0].Count; n < 396 || n > 404 {
 		t.Errorf("%d operations counted, want about 400: the warm-up must not be counted", n)
 	}
@@ -86,7 +87,8 @@ func TestOpenLoopCountsUnsentOperations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// 200 operations are scheduled. Each of the two clients starts ten, and its tenth may finish too late to be counted.
+	// Of the 200 scheduled operations, the two clients have time to start only 20. The last operation of each client may finish
+	// too late to be counted.
 	if r := rows[0]; r.Unsent != 180 || r.Count < 18 || r.Count > 20 {
 		t.Errorf("%d done and %d unsent, want about 20 and 180", r.Count, r.Unsent)
 	}

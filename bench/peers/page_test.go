@@ -11,7 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// round returns the reports of one benchmark round, with the given rates per second for Seatkeeper and two variants of etcd.
+// round returns the reports of one benchmark round. The arguments are the operations per second of Seatkeeper and of two variants
+// of the etcd benchmark.
 func round(ours, etcdEach, etcdOnce float64) map[string]*load.Report {
 	got := map[string]*load.Report{}
 	put := func(run, name string, clients int, perSecond float64) {
@@ -97,8 +98,8 @@ func TestBenchmarkPageAndPlotsAreGeneratedFromSavedResults(t *testing.T) {
 	}
 }
 
-// surgeReport returns the report of a benchmark in which one tenant floods the server. ratio is the latency ratio of the other,
-// quiet tenant, and failed is the number of that tenant's failed requests.
+// surgeReport returns the report of a benchmark in which one tenant floods the server. ratio is the factor by which a second,
+// quiet tenant's latency grew, and failed is the number of the quiet tenant's failed requests.
 func surgeReport(ratio, failed float64) *load.Report {
 	return &load.Report{Rows: []load.Row{{Name: "quiet tenant alone", Clients: 4, Latency: load.Latency{P50: 1, P90: 2, P95: 2, P99: 3, Max: 4}}},
 		Values: []load.Value{{Name: "p99, quiet tenant beside rude ones / alone", Value: ratio}, {Name: "refused or failed, quiet tenant beside rude ones", Value: failed}}}

@@ -146,7 +146,7 @@ func TestCheckoutsThatExceedOrOutliveAJobBookingAreCountedOnce(t *testing.T) {
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
 	first := f.run("job", "cad", 3)
-	second := f.run("job", "cad", 3) // only one of the job's four booked seats is left for this checkout of three
+	second := f.run("job", "cad", 3) // this checkout exceeds the job's booking by two seats
 	f.site.Pass(time.Hour)
 	f.apply(lease.CancelBooking{ID: "job"})
 	f.site.Pass(2 * time.Hour)
@@ -259,7 +259,7 @@ func TestThirdPartyServersDebugLogOverridesJobBookingsInUsageTotals(t *testing.T
 		Events: []lease.Event{{Kind: lease.Ended, Lease: lease.Ref{ID: 1}, Feature: "fea", Count: 2, Principal: lease.Principal{User: "ann", Host: "node1"},
 			StartDate: hour(1), Date: hour(2), Release: lease.ReleasedNormal}},
 	}))
-	// Two seats count for two hours: one hour of use in the imported debug log, and one hour for which the seats stayed set aside
-	// for the job after the end of that log.
+	// The total is four seat-hours. Two seats were in use for one hour according to the imported debug log, and stayed booked for
+	// one more hour after that log ended.
 	f.wantTotals(hv1.Part_PART_FEATURE, "fea 1 2 4")
 }

@@ -7,8 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
 )
 
-// All clocks jump three years ahead, including the node's own, so the node cannot tell from its clock that its usage records are
-// recent and must be kept.
+// After all clocks jump three years ahead, recent usage records look older than the retention period. The node must keep them.
 func TestAJumpOfAllClocksDeletesNoRecords(t *testing.T) {
 	site := simulated.NewSite("c", monday)
 	n := open(t, site, history.Config{})

@@ -164,8 +164,8 @@ func TestInterruptedMigrationResumesAndLosesNoRecords(t *testing.T) {
 	}
 }
 
-// A lease spans several days and ends in a period that is missing from one node's history files. When that node fetches the
-// missing period from a peer, the usage totals of the lease's earlier days are repaired too.
+// One node's history has a gap, and lacks a lease of several days that ended in the gap. Fetching the missing records from a peer
+// must correct the usage totals of every day of that lease.
 func TestFillingAGapInMigratedHistoryRepairsTheTotalsOfEarlierDays(t *testing.T) {
 	const h = time.Hour
 	whole, gapped := newOldHistory(t), newOldHistory(t)

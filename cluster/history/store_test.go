@@ -87,7 +87,7 @@ func (n *node) fetch(from *node) (parts int) {
 // contents summarizes everything in one node's usage history.
 type contents struct {
 	leases, denials int
-	rules           string // the policy rules that caused the denials, concatenated
+	rules           string // the policy rules that denied checkouts, concatenated
 	listed, summed  history.Coverage
 	totals          map[string]*hv1.Total // keyed by the feature and the value of the grouping attribute, such as a user name
 }

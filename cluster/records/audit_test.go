@@ -108,7 +108,7 @@ func TestAuditLogStaysVerifiableAfterAFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The second write had space only for its first line, and the next two writes had space for none.
+	// Five of the ten lines did not fit on the disk, and must be reported as dropped.
 	r, err := VerifyAudit(bytes.NewReader(text), nil)
 	if err != nil || r.Entries != 5 || r.Dropped != 5 || r.Last != 10 || a.failed {
 		t.Errorf("%+v, %v\n%s", r, err, text)

@@ -198,7 +198,7 @@ func TestDebugLogIsCompleteAfterCrashes(t *testing.T) {
 			} else if err := os.WriteFile(l.placePath, place, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			// The debug log's write position was never saved, so the simulated crash also loses the whole log.
+			// If the node has not yet saved how far it wrote the debug log, simulate a crash that loses the whole log file.
 			if place == nil {
 				os.Remove(l.path)
 			} else if text := l.text(); len(text) > int(l.place.Size) {

@@ -110,9 +110,8 @@ func policyOfRules(rules ...lease.Rule) lease.ApplyPolicy {
 	return lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion}
 }
 
-// The invariant monitor checks each command against the states before and after that command, not those before and after its
-// whole log entry. The cases in this test are valid, but would look like violations if only the state after the entry were
-// checked.
+// A log entry can hold several commands, and the invariant monitor must check the state after each one. Each case here is valid,
+// but would look like a violation if the monitor saw only the state after the last command.
 func TestMonitorChecksEachCommandOfAnEntrySeparately(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -21,8 +21,8 @@ var (
 func TestSearchFindsNoViolation(t *testing.T) {
 	var once sync.Once
 	runParallel(*searchSeeds, func(i int) bool {
-		// Every second simulation continues after its first invariant violation, because that invariant may not be one of those
-		// that the flags select.
+		// Half of the simulations continue after their first violation, because a violation of an invariant that the flags select
+		// may come later.
 		seed := uint64(i) + 1
 		r := simulate(t, Config{Seed: seed, Length: 5 * time.Minute, StopAtFirst: i%2 == 0, Ruled: *searchRuled,
 			Faults: strings.Fields(*searchFaults), RaftTimeout: time.Duration(1+i%3) * time.Second})

@@ -233,9 +233,9 @@ func (w *journalHarness) step() {
 	}
 }
 
-// The journal file has two halves that are written alternately. The simulated crashes include a power failure during the first
-// write to a reused half, which leaves only some of that half's old records. Power may also fail between a record's write and its
-// sync, and again at the next start. None of these crashes may prevent the node from starting.
+// No simulated crash may lose an acknowledged entry or prevent the node from starting. The journal file has two halves that are
+// overwritten alternately, and power may fail just as the overwriting of a half begins. Power may also fail between a write and
+// its sync, and again at the next start.
 func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 	crashes, turns := 0, 0
 	for seed := range uint64(20) {
@@ -307,7 +307,7 @@ func TestNodesMoveTheirJournalsToBoltAtDifferentTimes(t *testing.T) {
 		t.Errorf("both nodes leave %d bytes of the first half empty", j.spare)
 	}
 	j.spare = journalHalf / 2
-	var turned []int64 // the bytes used in the active half of the journal file at each switch to its other half
+	var turned []int64 // how many bytes were in use each time the journal switched to the other half of its file
 	for index := uint64(2); len(turned) < 3; index++ {
 		half, used := j.half, j.used
 		must(t, s.Log.StoreLog(entry(index, 1, 400_000)))
@@ -329,8 +329,8 @@ func (b slowBolt) StoreLogs(logs []*raft.Log) error {
 	return b.LogStore.StoreLogs(logs)
 }
 
-// Appends share the disk with the background task that moves entries from the journal (a write-ahead log) to the bolt database.
-// The task therefore pauses between transactions, unless an append needs the half of the journal file that is being emptied.
+// A background task moves entries from the journal (a write-ahead log) to the bolt database. The task pauses between transactions
+// to leave the disk to appends, unless an append is waiting for space in the journal.
 func TestMovingJournalEntriesToBoltIsThrottledUnlessAnAppendIsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &journalHarness{t: t, rnd: rand.New(rand.NewPCG(1, 0))}
@@ -383,7 +383,7 @@ func killedWithJournal(t *testing.T) (dir string, want content) {
 	dir, _ = usedDir(t)
 	s, err := Open(dir, "n", hclog.NewNullLogger())
 	must(t, err)
-	// Let the journal fill its active half completely, so that the following entries fit and none is moved to the bolt database.
+	// Stop the journal from moving entries to the bolt database early, so that the following entries stay in the journal.
 	s.Log.journal.spare = 0
 	for i := range uint64(40) {
 		must(t, s.Log.StoreLog(entry(193+i, 4, 200)))
@@ -430,8 +430,8 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 	if found < flips/4 {
 		t.Errorf("only %d of %d flips were detected; they may have missed the bytes in use", found, flips)
 	}
-	// A power failure may lose markFile, which records how much of the log has reached the disk. Even then, only damage in the
-	// journal's last record may be mistaken for an unfinished write.
+	// A power failure may lose markFile, which records how much of the log has reached the disk. Even without that file, a
+	// flipped bit in any journal record but the last must be reported as damage.
 	must(t, os.Remove(filepath.Join(dir, markFile)))
 	for at := 0; at < used-2*8192; at += 5000 {
 		if len(bytes.TrimRight(file[at:at+8], "\x00")) == 0 {
@@ -522,8 +522,8 @@ func wantLogRange(t *testing.T, log *Log, wantFirst, wantLast uint64) {
 	}
 }
 
-// An append has to wait for a bolt transaction that deletes old entries, so those transactions are kept short. In contrast, new
-// entries that conflict with a new leader's log must be deleted in one transaction, or a gap could remain in the log.
+// Log compaction deletes old entries in short transactions, because each transaction blocks appends. Entries that conflict with a
+// new leader's log are deleted in a single transaction, or a gap could remain in the log.
 func TestOldEntriesAreDeletedInSmallTransactions(t *testing.T) {
 	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)
@@ -545,8 +545,8 @@ func TestOldEntriesAreDeletedInSmallTransactions(t *testing.T) {
 	wantLogRange(t, log, 3*maxDeleteBatch+1, 3*maxDeleteBatch+9)
 }
 
-// Old entries can be deleted later, so a stopping node does not wait for all of them to be deleted. Any other deletion is
-// completed even while the node is stopping.
+// A stopping node interrupts log compaction, which can be finished later. It must still complete a deletion of the newest
+// entries.
 func TestShutdownInterruptsOnlyTheDeletionOfOldEntries(t *testing.T) {
 	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)

@@ -100,7 +100,7 @@ func TestRaftPortLimitsTheNumberOfPeerConnections(t *testing.T) {
 	n, reg := openPorts(t, "a")
 	var kept []net.Conn
 	eventually(t, "a connection is refused because of the limit", func() bool {
-		if len(kept) > 20*maxRaftPeers { // the rate limit admits only some of the connections
+		if len(kept) > 20*maxRaftPeers { // allow many attempts, because the rate limiter rejects some of them
 			t.Fatal("there is no cap")
 		}
 		for range 10 {

@@ -188,7 +188,7 @@ func TestAcksCountOnlyForTheirPeerTermAndRequest(t *testing.T) {
 	if a.Index("b", 4) != 12 || a.Index("b", 5) != 0 {
 		t.Errorf("index %d in term 4, %d in term 5", a.Index("b", 4), a.Index("b", 5))
 	}
-	a.record("b", a.next(), req(4, 0)) // a heartbeat refers to no entry
+	a.record("b", a.next(), req(4, 0)) // server b acknowledges a Raft heartbeat, which has no log index
 	if !a.AnsweredSince("b", 4, mark) || a.AnsweredSince("b", 5, mark) || a.AnsweredSince("c", 4, mark) {
 		t.Error("a response must count for its sender and its term, and for no others")
 	}

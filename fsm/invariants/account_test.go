@@ -15,8 +15,8 @@ type account struct {
 	configuration
 	run *run
 	now lease.Time
-	// terms has the last license entry that was installed for each product. One entry is enough, because the random tests change
-	// a product's counts, dates and versions, but not its price, share rule or vendor terms.
+	// terms maps each product to its most recently installed license entry. The tests read the token cost, sharing rule and
+	// vendor terms from that entry, because these are the same in all entries of a product.
 	terms map[product]lease.Entitlement
 	held  []*holding // the leases that have not ended, oldest first
 	// forgotten lists the leases that were lost when a backup was restored. Their holders do not know yet.
@@ -27,8 +27,8 @@ type account struct {
 	// pools lists, for each variant of a feature, the distinct combinations of version, signature and terms that its license
 	// entries have ever had. Entries with the same combination share a pool.
 	pools map[family][]lineKind
-	// era counts the changes, such as a license update, after which the state machine may choose again which seats in use exceed
-	// the license. eraDate is the date on which era was last updated.
+	// era counts the license updates and other events that can change which leases are covered by a license. eraDate is the date
+	// on which era was last updated.
 	era     int
 	eraDate lease.Date
 }
@@ -37,9 +37,9 @@ type account struct {
 type holding struct {
 	lease.Ref
 	family
-	number  int // the position of this grant among all grants
+	number  int // 1 for the first lease that was granted, 2 for the second, and so on
 	version string
-	license string // the license ID that the holder of the lease is shown
+	license string // the ID of the license that the lease was granted from
 	count   int
 	client  int
 	who     lease.Principal
@@ -53,8 +53,7 @@ type holding struct {
 	// reported is true if a third-party server has granted the lease, so that Seatkeeper could not refuse it.
 	reported bool
 	granted  lease.Time
-	// coveredIn is the value of account.era, a counter of license changes, when the state machine last treated the lease as
-	// covered by a license.
+	// coveredIn records when the lease was last known to be covered by a license, as a value of the change counter account.era.
 	coveredIn int
 	// usableUntil is when the lease runs out according to the last response to its holder.
 	usableUntil lease.Time
@@ -154,9 +153,8 @@ func (a *account) usage(f family, leases []*holding) (total int) {
 	return total
 }
 
-// record updates the tests' record of leases with one command, and checks the invariants of safety_test.go and excess_test.go. It
-// reads from the state machine only the details that the holder of a new lease is shown, because a grant to a queued request has
-// no response that would contain them.
+// record applies one command's result to the tests' own list of leases, and checks each grant and each ended lease against the
+// licenses. It queries the state machine only for the details of a new lease, because a grant from the queue has no response.
 func (a *account) record(s result, ledger *lease.Ledger) {
 	a.updateEra(s)
 	a.forgotten = slices.DeleteFunc(a.forgotten, func(h *holding) bool { return h.usableUntil <= a.now })
@@ -299,9 +297,9 @@ func (a *account) release(h *holding) {
 		return
 	}
 	h.released = true
-	// The vendor's minimum linger and checkout times do not apply to a lease that has run out, or that was never shown to its
-	// holder. A lease that shares seats runs out at the end of its TTL, because another session may replace it during its grace
-	// period.
+	// A released seat stays in use for the vendor's minimum linger and checkout times, unless its lease had already expired or
+	// its holder never learned of the grant. A lease on a shared seat counts as expired as soon as its grace period starts,
+	// because another session may then replace it.
 	if terms := a.terms[h.product]; h.usableUntil > a.now && (terms.Share.By == 0 || h.usableUntil.Sub(a.now) > h.grace) {
 		h.chargedUntil = max(a.now.Add(terms.LingerMin), h.granted.Add(terms.MinCheckout))
 	}
@@ -317,7 +315,8 @@ func (a *account) recordLease(s result, h *holding, l lease.Lease) {
 	if s.Lent == nil {
 		return
 	}
-	// A lease that is borrowed for less than its TTL outlasts its borrow token.
+	// The lease can outlast its borrow token if the borrow period is shorter than the lease's TTL, so track the two end times
+	// separately.
 	h.usableUntil, h.grace = a.now.Add(l.Remaining), 0
 	if end := min(h.usableUntil, timeAt(l.Until)); end > h.borrowedUntil {
 		from := max(a.now, h.borrowedUntil)

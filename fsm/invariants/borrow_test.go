@@ -13,8 +13,8 @@ var borrowCases = []string{
 	"borrowed", "renewed", "refused because seats expire", "renewal refused", "refused at the low-water mark", "check-in of a borrowed seat",
 }
 
-// borrowing is a property test that borrows seats and renews the borrows, with license entries that start and expire at different
-// dates. The licenses must cover every borrow period, and a request that they clearly cover must be granted.
+// borrowing is a property test that borrows seats under licenses with random start and expiry dates. No seat may be borrowed
+// beyond the expiry of the licenses, and a request for which enough seats stay licensed must be granted.
 func borrowing(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
 	counted, lowWater := acme(f.counted()), pick(r, 0, 0, 1, 2)
@@ -51,8 +51,8 @@ func borrowing(r *run) {
 			used := c.usage(counted, after)
 			s := c.do(borrower.borrow(cad(count), term))
 			require(!s.ok() || !tooFewStay, "%s: a borrow leaves fewer than %d seats online at some date of its term", f, lowWater)
-			// With several versions the seats are in several pools. A request must fit into one pool, so the test cannot be sure
-			// that it will be granted.
+			// Require a grant only if the feature has one version. Each version has its own pool, and a request cannot span
+			// pools.
 			fits := len(versions) == 1 && !tooFewStay
 			require(s.ok() || !fits, "%s: a borrow that fits the licenses was refused: %v", f, s.Refusal)
 			r.Note("borrowed", s.ok())

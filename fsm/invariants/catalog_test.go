@@ -14,7 +14,7 @@ const (
 	day    = 24 * time.Hour
 )
 
-// A form is a way in which a vendor sells seats of the feature "cad".
+// A form is how a vendor sells the feature "cad": on its own, in a package, in a suite or for license tokens.
 type form string
 
 const (
@@ -97,7 +97,7 @@ func (r *run) person() lease.Principal { return generator.Person(r.Run) }
 
 func user(name string) lease.Subject { return lease.Subject{Type: lease.SubjectUser, Name: name} }
 
-// limits returns random caps and reservations, which may overlap.
+// limits returns random policy rules that cap or reserve seats of the feature. Several rules may apply to the same user.
 func (r *run) limits(feature string) (rules []lease.Rule) {
 	for range r.IntN(4) {
 		rule := lease.Rule{Kind: pick(r, lease.RuleMax, lease.RuleReserve), Feature: feature, Who: generator.Subject(r.Run), Seats: r.Between(1, 3)}

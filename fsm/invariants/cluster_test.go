@@ -32,8 +32,8 @@ const (
 	// listingChecks compare the leases, pools and queue that the state machine lists before and after a command
 	// (listing_test.go).
 	listingChecks
-	// consistencyChecks run Ledger.Check after each command, and not only at the end of a test run. They also make ReloadReplica
-	// compare everything that the replica derives from the snapshot.
+	// consistencyChecks run Ledger.Check after each command, and not only at the end of a test run. They also compare the replica
+	// with the original state machine after ReloadReplica has restored the replica from a snapshot.
 	consistencyChecks
 	// interferenceChecks verify that queries, snapshots and batching change no result (interference_test.go).
 	interferenceChecks
@@ -50,7 +50,8 @@ type cluster struct {
 	clock        generator.Clock
 	index, term  uint64
 	history      history
-	// observe, if set, is called after each command, including the expiries. It must not call the state machine.
+	// observe, if set, is called after each command, including the commands that expire leases. It must not call the state
+	// machine.
 	observe func(result)
 
 	// These fields describe the log entry that is being applied.
@@ -65,7 +66,7 @@ type result struct {
 	cmd lease.Command
 	lease.Reply
 	events []lease.Event
-	// foreign is true if the command restored the backup of another cluster.
+	// foreign is true if the command restored a backup that was taken under a cluster ID other than the current one.
 	foreign bool
 }
 
@@ -212,8 +213,8 @@ func (c *cluster) advance(d time.Duration) {
 	c.ExpireAll()
 }
 
-// ExpireAll applies every expiry that is due. It sorts the expiries by the age of what expires, so that their order does not
-// depend on where the state machine stores its records.
+// ExpireAll expires every lease, queue entry and other record whose deadline has passed. It sorts them by kind and age, so that
+// the order does not depend on where the state machine stores its records.
 func (c *cluster) ExpireAll() {
 	c.commit(lease.Tick{})
 	rank := func(cmd lease.Command) uint64 {
@@ -241,7 +242,7 @@ func (c *cluster) ExpireAll() {
 		}
 	}
 	if c.listings != nil {
-		// The check that no request waits for free seats runs only when no retry of a queued request is pending.
+		// Finish the pending retries of queued requests, because checkNoServableWaiter skips its check while any are pending.
 		c.finishQueueWork()
 		c.listings.last.checkNothingOverdue()
 	}
@@ -306,8 +307,7 @@ func (c *cluster) Backup() generator.Backup {
 	return b
 }
 
-// restore replaces the state with a backup, and sets the cluster ID to id. The checks treat the backup as another cluster's if it
-// was taken under a different ID than the cluster had just before the restore.
+// restore replaces the cluster's state with a backup, and sets the cluster ID to id.
 func (c *cluster) restore(b generator.Backup, id string) {
 	for _, cmd := range b.Commands(id) {
 		s := c.commit(cmd)

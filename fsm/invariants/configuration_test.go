@@ -28,8 +28,7 @@ func acme(feature string) family { return family{product: product{tenant, "acme"
 // A configuration is the licenses and policy rules that a cluster has accepted.
 type configuration struct {
 	licenses map[[2]string]*licenseFile // by tenant and id
-	// finals lists the license files that are marked final, which means that they cannot be undone. They stay in effect after
-	// they are replaced or removed.
+	// finals lists the license files that have the Final flag. Such a file stays in effect even after it is replaced or removed.
 	finals []*licenseFile
 	rules  map[string][]lease.Rule // by tenant
 }
@@ -101,7 +100,8 @@ func expand(e lease.Entitlement) (lines []lease.Entitlement) {
 	return lines
 }
 
-// withdrawn reports whether the license x has been replaced by a license file that is marked final, and so cannot be undone.
+// withdrawn reports whether the license x can never be installed again, because a license file with the Final flag has replaced
+// it.
 func (c *configuration) withdrawn(x lease.License) bool {
 	document, _ := generator.Signature(x)
 	return slices.ContainsFunc(c.finals, func(final *licenseFile) bool {
@@ -110,7 +110,8 @@ func (c *configuration) withdrawn(x lease.License) bool {
 	})
 }
 
-// files yields, in no particular order, the installed licenses and those that stay in effect because they are marked final.
+// files yields the installed license files and the files with the Final flag, which stay in effect after their removal. The order
+// is unspecified.
 func (c *configuration) files(yield func(*licenseFile) bool) {
 	for _, file := range c.licenses {
 		if !yield(file) {

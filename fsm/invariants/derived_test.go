@@ -9,9 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The lookup indexes that a ledger (the replicated license state) derives from its tables decide its next responses. Two ledgers
-// with equal tables must have equal indexes, whatever their history. Comparing the indexes finds a bug long before a response
-// differs.
+// This file compares the lookup indexes of two ledgers (copies of the replicated license state). Ledgers with equal tables must
+// have equal indexes, whatever their history. A wrong index shows up here long before it causes a wrong response.
 
 // notCompared lists the fields of lease.Ledger that are not replicated state, or that the comparison of snapshots already covers.
 var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", "recounted"}
@@ -20,8 +19,8 @@ var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", 
 // earlier queries. Ledger.Check verifies these types instead.
 var unstableLayoutTypes = []string{"graceBound", "Index", "Due", "DueByPool", "shareIndex", "matcher", "tenantQueue", "waitlist"}
 
-// lazyBound names a field that is not compared between replicas, because it is only a lower bound for the time at which the next
-// report from a third-party server becomes stale.
+// lazyBound names a ledger field that may differ between replicas. The field only caches the earliest time at which a third-party
+// server's status report can become stale.
 const lazyBound = "nextStale"
 
 // derivedDifference describes the first difference between the lookup indexes of two ledgers, or returns "" if there is none.

@@ -21,8 +21,8 @@ func equivalentForms(r *run) {
 	line.MinCheckout = pick(r, 0, 0, 0, 30*time.Second)
 	limits, lowWater, linger := r.limits(""), r.IntN(3), pick(r, 0, 0, 15*time.Second)
 	if other == suite && line.Share.By != 0 {
-		// When a new lease joins the shared seat of a lingering lease, a suite keeps the lingering lease, but a plain feature
-		// ends it. Both are valid, so lingering is turned off here. The property test for lingering covers this combination.
+		// Turn lingering off, because suites and plain features differ here by design: when a new lease shares the seat of a
+		// lingering lease, only a plain feature ends the lingering lease. The property test for lingering covers this case.
 		line.LingerMin, line.MinCheckout, linger = 0, 0, 0
 	}
 	var clusters []*cluster
@@ -137,7 +137,8 @@ func bookThenCheckout(r *run) {
 		books, waiting, started bool
 	}
 	var jobs []*job
-	// ask sends a job's request to both clusters. A queued job calls it again to collect the seats that it was granted.
+	// ask requests a job's seats from both clusters, and checks that they respond alike. For a queued job, a repeated call polls
+	// for the grant.
 	ask := func(j *job, wait time.Duration) result {
 		checkout := j.checkout(j.items...)
 		checkout.Wait = wait
@@ -148,7 +149,8 @@ func bookThenCheckout(r *run) {
 			request = j.book(j.items...)
 		}
 		a, b := direct.do(checkout), booked.do(request)
-		// If several items of a request are refused, the response may give the refusal reason of any of those items.
+		// The two clusters may give different reasons for refusing a request for several features, because each may report a
+		// different feature.
 		bothRefused := len(j.items) > 1 && !a.ok() && !b.ok() && a.Place == nil && b.Place == nil
 		require(a.reason() == b.reason() || bothRefused, "%s: a checkout gives %s, but %T gives %s", f, a.reason(), request, b.reason())
 		j.waiting, j.started = a.reason() == lease.InQueue, a.ok() && !j.books

@@ -8,18 +8,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// After a license has shrunk, more seats can be in use than are licensed. The state machine chooses which of these seats are the
-// excess, and the tests do not predict that choice. They check that a license can cover the seats that the state machine treats
-// as covered, and that no license could cover a seat whose lease the state machine ends.
+// This file checks what happens when a license is reduced to fewer seats than are in use. The state machine may choose which
+// leases to keep. The leases that it counts as licensed must fit within the licenses, and it must not end a lease that would also
+// fit.
 
-// updateEra increments the counter a.era if a command or a new date may change which seats in use the state machine treats as
-// exceeding the license.
+// updateEra increments the counter a.era when a license is installed or removed, starts or expires, or when an existing lease is
+// borrowed. Each of these events can change which leases are covered by a license.
 func (a *account) updateEra(s result) {
 	switch s.cmd.(type) {
 	case lease.InstallLicense, lease.RemoveLicense:
 		a.era++
 	case lease.Borrow:
-		// An existing lease has become borrowed, so it can no longer be among the leases that exceed the license.
+		// A borrowed lease always counts as licensed, so borrowing an existing lease can leave a different lease without a
+		// license.
 		if len(s.Leases) > 0 && a.find(s.Leases[0].ID) != nil {
 			a.era++
 		}
@@ -36,8 +37,8 @@ func (a *account) updateEra(s result) {
 	a.eraDate = today
 }
 
-// A lineKind has the properties in which two license entries for one variant of a feature can differ so that their seats go into
-// different pools.
+// A lineKind holds the fields of a license entry that determine its pool. Entries for one variant of a feature share a pool if
+// these fields are equal.
 type lineKind struct {
 	version, cluster, keys string
 	terms                  lease.Terms
@@ -52,22 +53,21 @@ func (a *account) notePools(file *licenseFile) {
 	}
 }
 
-// checkCovered verifies that the licenses can cover the lease h together with all leases that the state machine has treated as
-// covered since the last license change. Shared and lingering seats are no exception, so the overuse after a license reduction
-// can only shrink.
+// checkCovered verifies that there are enough licensed seats for the lease h, in addition to the leases that have passed this
+// check since the last license change. The check also applies if h shares a seat or reuses a lingering one.
 func (a *account) checkCovered(h *holding) {
 	if slices.ContainsFunc(a.held, func(x *holding) bool { return x.borrowedUntil != 0 && x.sharesSeatWith(h) }) {
-		return // a borrowed seat is kept until it is reclaimed, and checkBorrow has checked it
+		return // borrowed seats survive license changes, and checkBorrow checks them instead
 	}
-	// If h shares its seats with a lease that needs more of them, h may continue on spare seats that are not guaranteed to it. So
-	// h does not count as covered while such a larger lease exists and is not covered itself.
+	// Mark the lease h as covered by a license, unless it shares its seats with a larger lease that is not covered. In that case
+	// h may only be using spare seats, which it can lose again.
 	if !slices.ContainsFunc(a.held, func(x *holding) bool { return a.outsizes(x, h) && x.coveredIn != a.era }) {
 		h.coveredIn = a.era
 	}
 	others := a.where(func(x *holding) bool {
 		running := !x.released && x.usableUntil.Sub(a.now) > x.grace
-		// Borrowed seats have priority for the licensed seats of their own pool, but not for those of a pool that replaces it
-		// after a license change. So they count here only if the feature has always had a single pool.
+		// Count a borrowed lease only if its feature has always had a single pool. A borrowed lease gets licensed seats first in
+		// its own pool, but has no such priority in a pool that a later license creates.
 		borrowedInPool := x.borrowedUntil > a.now && x.family == h.family && len(a.pools[h.family]) == 1
 		return running && x.coveredIn == a.era || borrowedInPool
 	})
@@ -90,12 +90,12 @@ func (a *account) checkHeartbeat(s result) {
 	}
 }
 
-// checkEndIsNeeded verifies that a license change ends the lease h only if the vendor's terms require that, and only if no
-// assignment of the licensed seats could cover h together with the leases of the other running programs.
+// checkEndIsNeeded verifies that a license change had to end the lease h: the license has the term EndAtExpiry, and there are too
+// few licensed seats for both h and the other running programs.
 func (a *account) checkEndIsNeeded(h *holding, held []*holding) {
 	require(a.endsAtExpiry(h), "lease %v ended with its license, which does not have the term EndAtExpiry", h.ID)
-	// Leases that share seats take as many as the largest of them, even if that one only lingers. So a lingering lease counts if
-	// it shares seats with a running program.
+	// Ignore released leases, except those that share seats with a running program. A group of leases that share seats uses as
+	// many seats as its largest lease, even if that lease has been released and is lingering.
 	others := slices.DeleteFunc(slices.Clone(held), func(idle *holding) bool {
 		return !slices.ContainsFunc(held, func(x *holding) bool { return !x.released && x.sharesSeatWith(idle) })
 	})
@@ -145,8 +145,7 @@ func (h *holding) groupIn(f family) seatGroup {
 	return seatGroup{version: versionNumber(h.drawn.Version), draw: int(h.drawn.ID)}
 }
 
-// fits reports whether the licenses for the feature f can cover the seats of the lease h without covering fewer seats of the
-// other leases.
+// fits reports whether the feature f has enough licensed seats for the lease h, without taking any from the leases in others.
 func (a *account) fits(f family, h *holding, others []*holding) bool {
 	own := h.groupIn(f)
 	sizes := map[seatGroup]int{own: a.cost(h, f)}
@@ -165,8 +164,8 @@ func (a *account) fits(f family, h *holding, others []*holding) bool {
 	return with == uncovered(inUse, capacity)
 }
 
-// uncovered returns how many seats in use the best assignment leaves without a licensed seat. A licensed seat covers its own
-// version and all lower ones.
+// uncovered returns how many of the seats in use exceed the licensed capacity. A seat that is licensed for one version can also
+// be used for any lower version.
 func uncovered(inUse, capacity seatsByVersion) (seats int) {
 	for version := range inUse {
 		lacking := 0

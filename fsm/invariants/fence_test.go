@@ -10,7 +10,8 @@ import (
 
 var fenceCases = []string{"same cluster", "other cluster", "recovery", "lost grants", "fence lifted", "fences differ", "license installed later"}
 
-// unknownFence is the minimum time for which checkouts are refused if the cluster cannot know what was granted after the backup.
+// unknownFence is the minimum time for which a cluster refuses checkouts after a restore, if it cannot know which leases were
+// granted after the backup was taken.
 const unknownFence = 4 * time.Minute
 
 // fencedFeatures lists features in groups that compete for the same seats.
@@ -113,7 +114,7 @@ func fences(r *run) {
 }
 
 // configureLeaseTimes installs a license and a policy with random lease TTLs and grace periods. For each feature, it returns the
-// longest time for which a lease without heartbeats can keep seats that the feature needs.
+// longest time that a lease of that feature, or of one that competes for its seats, can last without a heartbeat.
 func configureLeaseTimes(c *cluster, tenant string) map[string]time.Duration {
 	r := c.run
 	var lines []lease.Entitlement

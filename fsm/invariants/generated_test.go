@@ -10,12 +10,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The property tests in this file run random command sequences from package generator, and check invariants without predicting
-// responses. A scope selects what a sequence may contain. The wider the scope, the fewer checks can be applied.
+// These scopes select which kinds of commands and faults the random generator may produce. A property test with a wider scope can
+// check fewer invariants.
 const (
-	// accountScope selects the generated scenarios that the tests' own record of leases (account_test.go) can track.
+	// accountScope is limited to the random scenarios in which the tests can track who holds each seat (account_test.go).
 	accountScope = generator.LateExpiry | generator.Editions | generator.Lifecycle | generator.Mirrors
-	// listingScope selects the generated scenarios that the checks in listing_test.go can handle.
+	// listingScope adds changing license terms, all policy rules, faulty clients and disasters to the random scenarios of
+	// accountScope.
 	listingScope = accountScope | generator.ChangingTerms | generator.AllRules | generator.FaultyClients | generator.Disasters
 )
 
@@ -32,7 +33,8 @@ var mixtureCases = slices.Concat(generatedCases, []string{
 	"lease ends with its license", "lease continues under a renewal", "UpdateMirror ok", "denial names a rule",
 })
 
-// mixture runs random commands in two tenants, and checks the invariants of account_test.go and listing_test.go.
+// mixture is a property test that runs random commands in two tenants. After each command, it checks the response, the events and
+// the listed leases and pools for violations such as granting more seats than are licensed.
 func mixture(r *run) {
 	c := r.newClusterWith(accountChecks | listingChecks)
 	c.observe = r.noteResult
@@ -50,8 +52,8 @@ var listingCases = slices.Concat(generatedCases, []string{
 	"restore of another cluster's backup", "preview compared", "duplicate request", "outdated request",
 })
 
-// listings runs random commands and checks the invariants of listing_test.go. At the end, all clients disappear, and nothing may
-// leak.
+// listings is a property test that runs random commands, and compares the listed leases, pools and queue before and after each
+// one. At the end, all clients disappear, and no seat or session may leak.
 func listings(r *run) {
 	c := r.newClusterWith(consistencyChecks | listingChecks)
 	c.observe = r.noteResult

@@ -13,9 +13,9 @@ var jobRightsCases = []string{
 	"program takes another seat under its own name", "verified user keeps its name",
 }
 
-// jobRights is a property test in which any program tries to use any booking (seats set aside for a job). If a booking is
-// restricted to a user or host, the program must report that user or host. For the booked seats, the program has the policy
-// rights of the job's owner. For other seats, it has only its own rights.
+// jobRights is a property test in which random programs try to check out seats that are booked for a job. If the booking is
+// restricted to a user or host, other programs must be refused. The policy is evaluated for the job's owner if the seat is
+// booked, and for the program's own user otherwise.
 func jobRights(r *run) {
 	c := r.newClusterWith(accountChecks | consistencyChecks)
 	const plenty, excluded = 100, "bob"
@@ -80,8 +80,8 @@ var mirroredJobCases = []string{"job is listed under another name", "job is list
 // A party is a job or a user that uses one seat of a third-party server, or has booked one.
 type party struct {
 	client // has the user and host names that the party's program reports
-	// books is true if the party books its seat in advance. wrapped is true if the party checks out from Seatkeeper before it
-	// checks out on the third-party server.
+	// books is true if this job has its seat set aside in advance. wrapped is true if its program checks out from Seatkeeper
+	// first, and then from the third-party server.
 	books, wrapped bool
 	// leased is true once the party has checked out from Seatkeeper. listed is true once a status report of the third-party
 	// server lists the party's checkout.

@@ -43,7 +43,7 @@ func bookedJobs(r *run) {
 
 	var jobs []*job
 	var saved generator.Backup
-	jobOf := map[int]*job{} // maps a client's number to the job that the client is a step of
+	jobOf := map[int]*job{} // maps a client's number to the job that started the client
 	c.observe = exclusiveSeats(c, jobOf)
 	hasRoom := func(j *job) bool {
 		return j.hasRoom(c.where(func(h *holding) bool { return jobOf[h.client] == j }), line.Version, perSeat)
@@ -108,7 +108,7 @@ func bookedJobs(r *run) {
 				}
 			}
 			c.restore(saved, clusterID)
-			for range 4 { // wait until the period after the restore in which checkouts are refused is over
+			for range 4 { // a cluster refuses checkouts for a while after a restore, so wait until it accepts them again
 				for _, h := range slices.Clone(c.held) {
 					c.do(client{number: h.client}.renew())
 				}
@@ -131,8 +131,8 @@ func bookedJobs(r *run) {
 	}
 }
 
-// hasRoom reports whether a job's leases leave enough of its booked seats for one more session. A seat of a replaced license
-// cannot be shared or reused any more, so it counts as full until it is released.
+// hasRoom reports whether the seats that are booked for a job can take one more session. A seat in use under an older license
+// version counts as full, because new sessions cannot share or reuse it.
 func (j *job) hasRoom(leases []*holding, version string, perSeat int) bool {
 	occupied, steps := 0, map[int]int{} // steps counts the job's sessions on each shared seat
 	for _, h := range leases {
@@ -155,8 +155,8 @@ func (j *job) item() lease.Item {
 	return cad(j.seats)
 }
 
-// shrink makes the job give up one of its booked seats. It does nothing if the job has leases, because seats in use would stay
-// booked.
+// shrink reduces the number of seats that are booked for the job by one. It skips a job that has leases, because a seat in use
+// cannot be given up.
 func (j *job) shrink(c *cluster, jobOf map[int]*job) {
 	if j.seats == 1 || c.run.version < 5 || slices.ContainsFunc(c.held, func(h *holding) bool { return jobOf[h.client] == j }) {
 		return
@@ -188,8 +188,8 @@ func (j *job) stop(c *cluster, i int) {
 	j.steps = slices.Delete(j.steps, i, i+1)
 }
 
-// exclusiveSeats returns an observer which checks that no other client shares a seat that a job was the first to take. If a job's
-// session shares or reuses a seat that the job did not book, that seat does not become the job's.
+// exclusiveSeats returns a callback that fails the test if a client outside a job shares one of the job's seats. A seat belongs
+// to a job if the first lease on that seat was granted to the job.
 func exclusiveSeats(c *cluster, jobOf map[int]*job) func(result) {
 	owners := map[lease.ID]*job{} // maps each lease to the job that owns its seat, or to nil
 	return func(s result) {

@@ -15,10 +15,9 @@ var licenseChangeCases = []string{
 	"shared seat", "lease ends with its license", "lease continues under a renewal",
 }
 
-// licenseChanges renews, reduces and withdraws the licenses for two variants of a feature while their seats are in use, shared,
-// lingering and borrowed. It checks which leases are granted and ended. If a pool has more seats in use than its total, that many
-// seats must be withheld in the other pools of its variant, or of the variant that has replaced it. All remaining seats must be
-// available.
+// licenseChanges is a property test that renews, reduces and removes licenses while their seats are in use. If a pool is then
+// overused by n seats, the other pools of the same feature variant must withhold n free seats, and must grant the rest. A variant
+// that replaces another also takes over its overuse.
 func licenseChanges(r *run) {
 	c := r.newClusterWith(accountChecks | consistencyChecks | listingChecks)
 	variants := pick(r, []string{""}, []string{"basic", "pro"}, []string{"basic", "pro"})
@@ -175,8 +174,8 @@ func (e *editions) checkPools(s result) {
 		if request, ok := s.cmd.(lease.Checkout); ok && s.reason() == lease.NoSeats {
 			item := request.Items[0]
 			anySeat := item.Count == 1 && item.Version == "" && cmp.Or(item.Accept.Variant, variant) == variant
-			// A queued request holds back free seats in every pool that can serve it. That also applies to a request that leaves
-			// the queue at the end of the current command.
+			// A checkout may be refused despite free seats if those seats are kept for a queued request, even for one that left
+			// the queue during this command.
 			claimed := n.queued > 0 || slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Dequeued })
 			require(!anySeat || n.inUse >= n.allowed || claimed || n.reserved > 0, "a request for any seat was refused with %d of %d in use", n.inUse, n.allowed)
 		}

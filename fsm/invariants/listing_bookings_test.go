@@ -43,8 +43,8 @@ func (c *change) checkBookingEvents() {
 	}
 }
 
-// checkDescribedSeats verifies that the usage history counts each seat once. The seats in its events must equal the seats in use
-// plus the unused seats that are booked for jobs.
+// checkDescribedSeats verifies that usage reports would count no seat twice and miss none. For each feature, it adds up the seats
+// in the usage events of all current leases and job bookings, and expects the number of seats that are in use or booked.
 func (c *change) checkDescribedSeats() {
 	type feature struct{ tenant, name string }
 	type seats struct {
@@ -64,7 +64,7 @@ func (c *change) checkDescribedSeats() {
 
 	got := map[feature]int{}
 	described := map[seats]int{}
-	spent := map[seats]int{} // the booked license tokens that pay for other features
+	spent := map[seats]int{} // license tokens that a job booked and then spent on checkouts of other features
 	recorded := map[feature]bool{}
 	for _, e := range c.after.live {
 		if e.Booking != "" {

@@ -6,7 +6,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// checkEnds verifies that a lease ends only for a valid reason.
+// checkEnds verifies that no lease ends before its deadline without a cause, such as a check-in, a revocation or a reduced
+// license.
 func (c *change) checkEnds() {
 	for _, e := range c.events {
 		l := c.before.byID[e.Lease.ID]
@@ -22,7 +23,8 @@ func (c *change) checkEnds() {
 			continue
 		}
 		switch c.cmd.(type) {
-		// These commands can end a lease that they do not name only as a side effect of granting seats to a queued request.
+		// These commands target other leases than l. They can end l only indirectly, by causing a grant to a queued request, so
+		// the queue must not have been empty.
 		case lease.CheckIn, lease.Kill, lease.Expire:
 			require(len(c.before.queue) > 0, "%T ended lease %v, which it does not name correctly", c.cmd, l.ID)
 		}
@@ -76,8 +78,8 @@ func (c *change) grantedSomething() bool {
 	return slices.ContainsFunc(c.events, func(e lease.Event) bool { return e.Kind == lease.Granted })
 }
 
-// replaced reports whether the lease l, which missed its heartbeats on a shared seat, was replaced by another session. A
-// lingering lease must then keep the seats for as long as the holder of l may still use them.
+// replaced reports whether another session took the place of the lease l on a shared seat after l missed its heartbeats. The
+// holder of l may still be running, so a lingering lease must keep the seat in use until l would have ended.
 func (c *change) replaced(l *listedLease) bool {
 	silent := l.Deadline <= c.at || l.State == lease.Lingering
 	return silent && slices.ContainsFunc(c.after.leases, func(other *listedLease) bool {
@@ -96,9 +98,9 @@ func (c *change) reused(l *listedLease) bool {
 	})
 }
 
-// exceedsLicense reports whether a heartbeat ended a lease because the lease's feature, or the license tokens or suite that pay
-// for it, had more seats in use than are licensed. That includes a license that expires only with the date in the heartbeat's own
-// log entry.
+// exceedsLicense reports whether the event e ended a lease at a heartbeat because more seats were in use than licensed. The
+// overuse can be in the lease's feature, or in the license tokens or suite that pay for it, and can begin with this very
+// heartbeat if a license has just expired.
 func (c *change) exceedsLicense(e lease.Event) bool {
 	_, renews := c.cmd.(lease.Renew)
 	return renews && e.Release == lease.ReleasedLicenseExpired && slices.ContainsFunc(c.before.pools, func(p lease.PoolStatus) bool {
@@ -107,8 +109,9 @@ func (c *change) exceedsLicense(e lease.Event) bool {
 	})
 }
 
-// outgrown reports whether a lingering seat was freed because its feature, or the license tokens or suite that pay for it, may
-// have more seats in use than are licensed. A separate check verifies that the license's minimum linger time has passed.
+// outgrown reports whether the lingering lease l was allowed to end early because more seats may be in use than are licensed. The
+// overuse can be in the lease's feature, or in the license tokens or suite that pay for it. The license's minimum linger time is
+// checked elsewhere.
 func (c *change) outgrown(l *listedLease, e lease.Event) bool {
 	if l.State != lease.Lingering || e.Release != lease.ReleasedLingerOver {
 		return false
@@ -121,9 +124,11 @@ func (c *change) outgrown(l *listedLease, e lease.Event) bool {
 	})
 }
 
-// shrinks reports whether the command, or a date that has passed, may have taken seats from a pool of a feature.
+// shrinks reports whether a pool of the feature may have lost seats during the current command, for example because a license was
+// replaced or expired.
 func (c *change) shrinks(feature string) bool {
-	// A new license can replace a pool with one of equal size, which the totals would not show.
+	// Assume that every license installation shrinks a pool. Comparing seat totals would miss a pool that is replaced by another
+	// of equal size.
 	if _, installs := c.cmd.(lease.InstallLicense); installs && c.ok() {
 		return true
 	}

@@ -16,8 +16,8 @@ type previewChecker struct {
 	canceled map[lease.SessionID]bool
 }
 
-// ask does a dry run (preview) of a checkout, but only if the dry run is expected to predict the result exactly. Unlike a real
-// checkout, a dry run reclaims no expired leases, grants nothing to queued requests and ignores sequence numbers.
+// ask does a dry run of a checkout and saves the predicted result. It skips the dry run if the real checkout would also reclaim
+// expired leases, serve the queue or check a sequence number, because a dry run does none of that.
 func (k *previewChecker) ask(ledger *lease.Ledger, at lease.Time, cmd lease.Command) {
 	checkout, ok := cmd.(lease.Checkout)
 	if !ok || checkout.Session.Seq != 0 || checkout.Partial || checkout.Wait > 0 && k.canceled[checkout.Session.ID] {
@@ -55,8 +55,8 @@ func (k *previewChecker) compare(c *change) {
 		return
 	}
 	k.run.Note("preview compared", true)
-	// A request that may wait is queued instead of refused, unless a later feature in the request can never be granted. Either
-	// way, its reason may differ from the one that the dry run gave.
+	// The real checkout may be queued where its dry run was refused, or be refused for a later feature in the request. The two
+	// reasons are therefore not compared if the request may wait.
 	waits := c.cmd.(lease.Checkout).Wait > 0 && !p.Granted && !c.ok()
 	require(predicted == c.reason() || waits, "the preview gave %s, but the checkout gave %s", predicted, c.reason())
 }
@@ -81,17 +81,16 @@ func (c *change) checkNoServableWaiter() {
 	}
 }
 
-// mayReplaceSharer reports whether a queued request may share seats with a session that missed its heartbeats. The request
-// replaces that session only when its client repeats it, so it may still be waiting.
+// mayReplaceSharer reports whether a queued request could take over a shared seat from a session that missed its heartbeats. The
+// takeover happens only when the client polls again, so such a request may still be in the queue.
 func (v *listing) mayReplaceSharer(entry lease.QueueEntry) bool {
 	return slices.ContainsFunc(v.leases, func(l *listedLease) bool {
 		return l.State == lease.Expiring && l.Tenant == entry.Tenant && mayShare(l.pool.Share, l.Principal, entry.Principal)
 	})
 }
 
-// favorsCheckouts reports whether a checkout might get seats that a queued request to book them for a job cannot get. Those are
-// the seats of a suite, seats that the request's user shares or left lingering, and the part of a cap that other bookings take
-// up.
+// favorsCheckouts reports whether a job's queued booking might have to wait although an ordinary checkout would succeed. Unlike a
+// checkout, a booking cannot use suite seats or the user's shared or lingering seats, and other bookings count toward its cap.
 func (c *change) favorsCheckouts(entry lease.QueueEntry) bool {
 	wants := func(feature string) bool {
 		return slices.ContainsFunc(entry.Items, func(item lease.Item) bool { return item.Feature == feature })
@@ -120,8 +119,8 @@ func (c *change) checkBookingIsUsable() {
 	require(p.Granted || refusedByPolicy || c.allowsByUnknownDetail(booking.Tenant), "a booking was accepted, but its job would get %s", describe(p))
 }
 
-// allowsByUnknownDetail reports whether a tenant has an allow list that depends on more than the user and the host. Such a list
-// may deny a job the pool in which its seats are booked, and the job then gets the refusal reason of another pool.
+// allowsByUnknownDetail reports whether a tenant's policy has an include rule for a project, network address or display. Such a
+// rule may keep a job from using its booked seats, and the refusal then gives the reason that applies to another pool.
 func (c *change) allowsByUnknownDetail(tenant string) bool {
 	details := []lease.SubjectType{lease.SubjectProject, lease.SubjectInternet, lease.SubjectDisplay}
 	return slices.ContainsFunc(c.ledger.Policy(tenant).Rules, func(rule lease.Rule) bool {

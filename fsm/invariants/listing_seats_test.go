@@ -67,15 +67,15 @@ func (v *listing) checkSeatsHaveOneCharge() {
 	}
 }
 
-// checkPayments verifies that the license tokens and suite seats in use equal the cost of the leases. Leases that share seats pay
-// their license tokens once. One holder's leases in a suite pay once, for the largest of those leases.
+// checkPayments verifies that the license tokens and suite seats in use add up to what the leases cost. A shared seat costs its
+// license tokens only once. A holder of several components of a suite uses only the suite seats that its largest lease needs.
 func (v *listing) checkPayments() {
 	type payment struct {
 		from         product
 		charge, draw uint32
 	}
 	costs := map[payment]int{}
-	payers := map[uint32]*listedLease{} // keyed by the ID of the payment in license tokens or suite seats
+	payers := map[uint32]*listedLease{} // maps the ID of each allocation of license tokens or suite seats to a lease that uses it
 	for _, l := range v.leases {
 		price := l.pool.Draw
 		require((price.Of != "") == (l.Drawn != nil), "lease %v costs %+v, but is paid with %+v", l.ID, price, l.Drawn)
@@ -123,7 +123,7 @@ type seatChecker struct {
 	beliefs map[lease.Ref]belief
 }
 
-// A belief is what the holder of a lease was last told.
+// A belief records the seats and expiry time that the server last confirmed to a lease's holder.
 type belief struct {
 	who   lease.Principal
 	pool  lease.PoolKey
@@ -154,10 +154,11 @@ func (k seatChecker) check(c *change) {
 			require(l.Token > last, "seat %d of %s was granted with the fencing token %d after %d", n, l.Feature, l.Token, last)
 			k.tokens[seat{l.pool, n}] = l.Token
 		}
-		if l.State == lease.Quarantined { // a restore keeps these seats in use for the client that borrowed them
+		if l.State == lease.Quarantined { // a borrowed lease that a restore carried over is not a new grant
 			continue
 		}
-		// A checkout on a third-party license server is counted even while the cluster refuses checkouts after a restore.
+		// A lease that represents a checkout on a third-party license server is recorded even while the cluster refuses its own
+		// checkouts, so its seats may overlap those of a lease that a restore dropped.
 		if l.External != nil {
 			continue
 		}
@@ -168,8 +169,8 @@ func (k seatChecker) check(c *change) {
 	}
 }
 
-// followRenames updates the recorded pool of each lease holder when a report from a third-party license server renames that pool.
-// A new pool may then take the old name.
+// followRenames updates the checker's records when a third-party license server's usage report renames a pool. Otherwise, the
+// records could refer to a new pool that takes the old name.
 func (k seatChecker) followRenames(c *change) {
 	if _, report := c.cmd.(lease.UpdateMirror); !report {
 		return
@@ -206,13 +207,13 @@ func (k seatChecker) updateBeliefs(c *change) {
 		})
 	}
 	for _, lost := range c.Lost {
-		// A lease that is reported as lost may still be live, because the request may have named another session's lease.
+		// The server also reports a lease as lost to a session that does not own it, so check that the lease has really ended.
 		if l := c.after.byID[lost.ID]; l == nil || l.State == lease.Lingering {
 			k.endBelief(c, lost.Ref)
 		}
 	}
 	switch cmd := c.cmd.(type) {
-	case lease.LiftFence: // the operator accepts that the leases that a restore dropped may still be in use
+	case lease.LiftFence: // an operator resumes checkouts early after a restore, and accepts that dropped leases may be in use
 		maps.DeleteFunc(k.beliefs, func(ref lease.Ref, b belief) bool {
 			return c.ok() && !b.borrowed && b.pool.Tenant == cmd.Tenant && c.before.byID[ref.ID] == nil
 		})
@@ -246,7 +247,7 @@ func (k seatChecker) endBelief(c *change, ref lease.Ref) {
 	}
 }
 
-// checkNothingLeaks removes all copies of third-party license servers and lets all clients time out. No session, lease, booking
+// checkNothingLeaks removes all mirrors of third-party license servers and lets all clients time out. No session, lease, booking
 // or queue entry may remain, and every licensed seat must be available again.
 func checkNothingLeaks(c *cluster) {
 	c.clock.Wait(lease.MirrorTakeover)
@@ -281,7 +282,7 @@ func checkNothingLeaks(c *cluster) {
 	}
 	n := 1_000_000
 	for _, p := range pools {
-		// Check out seats until a request is refused, because other pools of the same feature may serve the first requests.
+		// Use up this pool by checking out seats until one is refused. The first seats may come from the feature's other pools.
 		for granted := exhaustible(p); granted; n++ {
 			newcomer := client{n, p.Tenant, lease.Principal{User: fmt.Sprint("newcomer", n)}}
 			granted = c.commit(newcomer.checkout(lease.Item{Feature: p.Feature, Version: p.Version, Count: 1})).ok()

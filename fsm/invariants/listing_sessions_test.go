@@ -12,8 +12,8 @@ type requestChecker struct {
 	run *run
 	// done contains the requests that had a sequence number and succeeded.
 	done map[requestID]bool
-	// latest has, for each session, the number of its newest client process (incarnation) and the highest sequence number that
-	// succeeded.
+	// latest records two numbers for each session: the number of its newest client process (incarnation), and the highest
+	// sequence number among its successful requests.
 	latest      map[lease.SessionID]requestID
 	closedUntil map[lease.SessionID]lease.Time
 }
@@ -121,8 +121,8 @@ func (k requestChecker) checkBatchedHeartbeats(c *change) {
 	}
 }
 
-// checkNoEffect verifies that a command granted, extended and released no lease. Any command may grant seats to waiting requests,
-// so only the given session's leases are compared if the queue was not empty.
+// checkNoEffect verifies that a command did not grant, extend or release a lease. If requests were waiting in the queue, only the
+// given session's leases are checked, because any command may grant seats to waiters.
 func (c *change) checkNoEffect(what string, session lease.SessionID) {
 	if c.has(lease.Dequeued, session) {
 		return

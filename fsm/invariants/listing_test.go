@@ -14,7 +14,7 @@ type listing struct {
 	queue    []lease.QueueEntry
 	// seatMillis is each pool's total usage by leases that have ended, in seat-milliseconds.
 	seatMillis map[lease.PoolKey]uint64
-	// live has the event that represents each current lease or job booking in the usage history.
+	// live has a usage event for each current lease or job booking, keyed by its ID.
 	live map[lease.ID]lease.Event
 }
 
@@ -78,9 +78,9 @@ type change struct {
 	ledger        *lease.Ledger // after the command
 }
 
-// A listingChecker checks invariants that relate the ledger's query results, responses and events across consecutive commands.
-// Unlike the tests' independent model (type account), it does not interpret licenses or policies, but trusts what the ledger
-// reports about them.
+// A listingChecker lists the ledger's leases, pools, sessions and queue after each command. It checks, for example, that no
+// command exceeds a pool's seats and that every new lease has a grant event. It trusts the seat totals and other terms that the
+// ledger reports, and does not interpret licenses or policies itself.
 type listingChecker struct {
 	last *listing
 
@@ -106,8 +106,8 @@ func (k *listingChecker) afterCommand(s result, ledger *lease.Ledger) {
 	c := &change{result: s, before: k.last, after: listingOf(ledger), ledger: ledger}
 	k.last = c.after
 
-	// These checks are in listing_seats_test.go.
-	// A third-party license server may report more seats in use than its total.
+	// The seat checks are in listing_seats_test.go. The capacity check skips usage reports from a third-party license server,
+	// which may show more seats in use than that server's total.
 	if _, reports := s.cmd.(lease.UpdateMirror); !reports && !c.restored() {
 		c.checkCapacity()
 	}

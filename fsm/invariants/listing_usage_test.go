@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A usageChecker verifies that the events are a complete record. Each lease and each queue entry begins once and ends once,
-// and its handle is never reused.
+// A usageChecker verifies that each lease and each queue entry has exactly one start event and one end event, and that its
+// lease.Handle is never reused.
 type usageChecker struct {
 	open    map[lease.ID]lease.Event // the grants of the leases that have not ended
 	ended   map[lease.ID]bool

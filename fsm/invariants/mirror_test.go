@@ -20,8 +20,8 @@ type mirroredCluster struct {
 	reported        lease.Time
 }
 
-// mirrors is a property that mixes usage reports from a third-party license server with jobs, license changes and policies. The
-// expected seat counts come from the reports that were sent.
+// mirrors is a property-based test that sends a third-party license server's usage reports between random jobs, license changes
+// and policy changes. It checks the cluster's seat counts against those reports.
 func mirrors(r *run) {
 	m := &mirroredCluster{cluster: r.newClusterWith(consistencyChecks)}
 	m.claim = m.must(lease.ClaimMirror{Tenant: tenant, Name: generator.MirrorName, Process: "p", StaleAfter: generator.StaleAfter}).Claim

@@ -8,9 +8,9 @@ import (
 
 var poolChoiceCases = []string{"shares although another pool has room", "session limit reached in several pools", "reserved seat granted"}
 
-// poolChoice checks that spreading a feature over several pools causes no unjustified denial. A user's next program shares that
-// user's seat in any pool that the program may use. The limit on a user's sessions holds for all versions together. A seat that
-// is reserved for certain pools is kept in one of those pools.
+// poolChoice checks three rules for a feature that has several pools. A user's second program shares the user's seat, whichever
+// permitted pool that seat is in. A user's session limit counts the sessions of all versions. A user can always check out a seat
+// that the policy reserves for that user.
 func poolChoice(r *run) {
 	share := sharedBy(r.Between(2, 3))
 	share.Total = pick(r, 0, 4)

@@ -9,7 +9,7 @@ import (
 
 var poolAccessCases = []string{"served from the queue", "passes a waiter that the policy keeps out", "waits behind a claim", "policy ends a wait"}
 
-// A siteRequest is a client and the item that it requests. Each client makes only one checkout.
+// A siteRequest is a client and the feature, version and seat count that it requests. Each client makes only one checkout.
 type siteRequest struct {
 	client
 	item lease.Item
@@ -73,8 +73,8 @@ func (q *siteQueue) remove(x siteRequest) {
 	q.waiting = slices.DeleteFunc(q.waiting, func(w siteRequest) bool { return w == x })
 }
 
-// settle lets the ledger finish serving the queue, which can take several commands. It then removes the requests whose wait has
-// ended, and checks that no remaining request could be served.
+// settle lets the ledger finish serving the queue, which can take several commands. It then removes the granted and refused
+// requests from q.waiting, and checks that no remaining request could be served.
 func (q *siteQueue) settle(s result) {
 	events := slices.Concat(s.events, q.finishQueueWork())
 	var still []siteRequest

@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A site is a test cluster with several pools of the feature "cad", and policy rules that apply to some of those pools. Its
-// licenses never change.
+// A site is a test cluster with several pools of the feature "cad", and policy rules that apply to some of those pools. The
+// cluster's licenses never change.
 type site struct {
 	*cluster
 	pools []sitePool

@@ -9,7 +9,7 @@ import (
 
 var progressCases = []string{"holder asks for more", "holder waits", "booking waits", "step waits inside its booking"}
 
-// A worker sends its requests one after another and releases everything when it has all its seats.
+// A worker is a simulated client that sends its requests one after another. Once all are granted, it releases its seats.
 type worker struct {
 	client
 	requests []lease.Command
@@ -17,8 +17,8 @@ type worker struct {
 	release  []lease.Command
 }
 
-// queueProgress checks that the queue does not deadlock. Workers take "cad" before "solver", or both at
-// once, so they could all finish in some order. They never give up, and all of them must be served.
+// queueProgress checks that the queue does not deadlock. No simulated client holds the feature "solver" while it waits for "cad",
+// so there is no circular wait. The clients wait without giving up, and every one must get its seats.
 func queueProgress(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
 	cads, solvers := r.Between(1, 3), r.Between(1, 3)

@@ -79,7 +79,7 @@ func TestProperties(t *testing.T) {
 	proptest.Test(t, command, list)
 }
 
-// The properties must detect the faults that the rules of earlier log versions are known to have.
+// Earlier log versions have known bugs. The property-based tests must find those bugs when they run at such a version.
 func TestPropertiesDetectTheFaultsOfEarlierLogVersions(t *testing.T) {
 	for _, p := range properties {
 		if p.failsAt == 0 {

@@ -47,7 +47,7 @@ func queueOrder(r *run) {
 		n++
 		return &request{client: client{n, tenant, who}, count: count, books: f != suite && r.OneIn(3)}
 	}
-	if crowd { // many waiters that cannot be served must not block the waiters behind them
+	if crowd { // queue far more requests than one user's seat limit allows; they must not block other users
 		for range 90 {
 			q.ask(arrive(lease.Principal{User: "bob", Host: "h1"}, 1), true)
 		}
@@ -124,8 +124,8 @@ func (q *queueModel) withdraw(x *request) {
 	q.settle(q.must(cmd))
 }
 
-// pin makes one seat unavailable for a day, if the client gets a seat. The client either borrows the seat or checks it in so that
-// it lingers.
+// pin tries to make one seat unavailable for a day. The client either borrows the seat, or checks it out and in again so that the
+// seat lingers.
 func (q *queueModel) pin(c client) {
 	if q.run.OneIn(2) {
 		s := q.do(c.borrow(cad(1), day))
@@ -170,8 +170,8 @@ func (q *queueModel) heldBy(name string) (n int) {
 	return n
 }
 
-// possible reports whether a request can be served before its deadline. A job scheduler keeps extending the deadline of a waiting
-// booking, so a booking can wait until lingering seats are free.
+// possible reports whether enough seats can become free before a request's deadline. Borrowed seats never do. Lingering seats do
+// only for a job's booking, because the job scheduler keeps extending the booking's deadline.
 func (q *queueModel) possible(x *request) bool {
 	return x.count <= q.total-q.borrowed && (x.books || x.count <= q.total-q.borrowed-q.lingering)
 }

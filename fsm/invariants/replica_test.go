@@ -66,8 +66,8 @@ func (r *replica) compareSnapshots(original *fsm.FSM) (snapshot []byte) {
 	return snapshot
 }
 
-// compareViews verifies that the replica and the original state machine have the same derived data, return the same query
-// results, and would respond to checkouts in the same way.
+// compareViews verifies that the replica and the original state machine have the same pools, alarms, queue and bookings, and
+// predict the same checkout results. It also compares the data that a restore rebuilds instead of loading.
 func (r *replica) compareViews(original *fsm.FSM) {
 	original.Read(func(want *lease.Ledger) {
 		r.fsm.Read(func(got *lease.Ledger) {
@@ -85,7 +85,7 @@ func (r *replica) compareViews(original *fsm.FSM) {
 	})
 }
 
-// sampleCheckouts returns a request of each user for each pool. Their sessions and counts vary with n.
+// sampleCheckouts returns one checkout for each user and pool. Different values of n give different sessions and seat counts.
 func sampleCheckouts(pools []lease.PoolStatus, n int) (checkouts []lease.Checkout) {
 	for _, p := range pools {
 		for _, name := range users {

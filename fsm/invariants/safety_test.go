@@ -11,8 +11,8 @@ import (
 
 // The tests' independent model of who holds which seats (type account) checks the invariants in this file after every command.
 
-// checkCapacity verifies that a grant does not raise the use of a feature's variant, or of the license tokens or suite that pay
-// for it, above the licensed count. Use may already be higher, because installing a smaller license revokes no seats.
+// checkCapacity verifies that a grant does not raise the seats, license tokens or suite seats in use above the licensed count. A
+// count that the grant did not raise may exceed the license, because installing a smaller license revokes no seats.
 func (a *account) checkCapacity(h *holding, before []*holding) {
 	for _, p := range a.payers(h.family) {
 		if a.usage(p, a.held) <= a.usage(p, before) {
@@ -27,8 +27,8 @@ func (a *account) checkCapacity(h *holding, before []*holding) {
 	}
 }
 
-// checkAccepted verifies that a granted seat comes from a license whose version, variant, signing key and binding the request
-// accepts.
+// checkAccepted verifies that a granted seat comes from a license that meets the request's requirements, such as its version,
+// variant and signing key.
 func (a *account) checkAccepted(s result, h *holding) {
 	var items []lease.Item
 	switch cmd := s.cmd.(type) {
@@ -55,8 +55,8 @@ func (a *account) checkAccepted(s result, h *holding) {
 	require(false, "lease %v has a seat of %v, version %s, but the request accepts no such license", h.ID, h.family, h.version)
 }
 
-// checkRuleOfDenial verifies that a denial that only a policy rule can cause names the responsible rule, and that any named rule
-// is in the current policy.
+// checkRuleOfDenial verifies that a denial by an include or exclude rule names that rule. Any rule that a denial names must be in
+// the current policy.
 func (a *account) checkRuleOfDenial(e lease.Event) {
 	kind, byRule := map[lease.Reason]lease.RuleKind{lease.Excluded: lease.RuleExclude, lease.NotIncluded: lease.RuleInclude}[e.Reason]
 	if byRule && a.run.version >= 6 {
@@ -107,7 +107,7 @@ func (a *account) seatOf(h *holding) family {
 	return h.family
 }
 
-// checkBorrow verifies that the borrowed seats fit the licenses throughout the newly granted part of a borrow period.
+// checkBorrow verifies that no more seats are borrowed than licensed at any time between "from" and the end of h's borrow period.
 func (a *account) checkBorrow(h *holding, from lease.Time) {
 	for _, p := range a.payers(h.family) {
 		at, over := a.overLent(p, a.borrowed(), 0, from, h.borrowedUntil)

@@ -13,8 +13,8 @@ var tenantCases = []string{"restore with bookings", "served from the queue"}
 // tenantIsolation sends one tenant's random commands to two clusters, of which only the second has another tenant. The first
 // tenant must see the same responses and events on both clusters.
 func tenantIsolation(r *run) {
-	// LateExpiry, which lets expired leases remain for a while, is off so that no step depends on the other tenant's expired
-	// leases.
+	// The generator's LateExpiry option delays the removal of expired leases. It is turned off so that one tenant's expired
+	// leases cannot affect the other tenant's results.
 	const scope = accountScope &^ generator.LateExpiry
 	var seen [2][]string
 	var generators [2]*generator.Generator
@@ -35,8 +35,8 @@ func tenantIsolation(r *run) {
 		generators[i] = generator.New(r.Run, c, scope, tenant)
 	})
 	neighborActs = true
-	// The generated lease times are similar in both tenants. This license of the second tenant has a much longer TTL, so the test
-	// would notice if that TTL lengthened the time for which the first tenant's checkouts are refused after a restore.
+	// After a restore, checkouts are refused for a time that depends on the tenant's lease TTLs. Give the second tenant a license
+	// with a much longer TTL, to check that this license does not prolong the refusals for the first tenant.
 	r.clusters[1].must(install("lab", "acme", "archive", seats("archive", 1)))
 	neighbor := generator.New(r.Run, r.clusters[1], scope, "lab")
 	for range r.Steps(200) {
@@ -54,8 +54,8 @@ func tenantIsolation(r *run) {
 	}
 }
 
-// mayConcernOthers reports whether a command may belong to another tenant or to the whole cluster. For an expiry command, only
-// the resulting events name the tenant.
+// mayConcernOthers reports whether a command names no tenant, and so may affect any tenant. Such commands are expirations and the
+// rotation of the borrow key.
 func mayConcernOthers(cmd lease.Command) bool {
 	switch cmd.(type) {
 	case lease.Expire, lease.ExpireSession, lease.Dequeue, lease.ExpireBooking, lease.RotateBorrowKey:

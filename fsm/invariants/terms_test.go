@@ -9,9 +9,9 @@ import (
 
 var termCases = []string{"killed seat stays in use", "killed seat granted again", "idle timeout", "early return", "reclaim refused", "lease time bounded", "lingering seat reused"}
 
-// vendorTerms simulates a customer who uses its policy and operator commands to free seats early. The tests' independent model
-// checks the license's signed terms for linger, minimum checkout, lease time and reclaiming. vendorTerms itself checks that
-// killing a lease frees its seat immediately without such terms, and that the resulting overuse raises an alarm.
+// vendorTerms checks that a customer's policy and operator commands cannot free a seat earlier than the vendor's license allows.
+// The tests' independent model checks the license's terms for linger, minimum checkout, lease time and reclaiming. Without such
+// terms, killing a lease must free its seat immediately, and any resulting overuse must raise an alarm.
 func vendorTerms(r *run) {
 	c, f := r.newCluster(), pick(r, allForms...)
 	line := seats("cad", r.Between(1, 3))
@@ -21,7 +21,7 @@ func vendorTerms(r *run) {
 		line.MaxLeaseTime, line.NoBorrowReclaim = pick(r, 0, time.Hour), r.OneIn(2)
 	}
 	sold := f.sell(line)
-	if f == tokens && r.OneIn(2) { // put the signed terms on the license tokens instead of on the feature
+	if f == tokens && r.OneIn(2) { // in this case, the license tokens have the vendor's time limits and the feature has none
 		sold[0].Terms, sold[1].Terms = line.Terms, withoutSignedLimits(sold[1].Terms)
 	}
 	c.must(install(tenant, "acme", "a", sold...))

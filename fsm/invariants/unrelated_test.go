@@ -10,9 +10,9 @@ import (
 
 var unrelatedCases = []string{"Checkout ok", "Checkout no_seats", "Checkout too_many_requested", "served from the queue", "job starts"}
 
-// unrelatedAdditions runs the same requests for the edition "pro" of the feature "mesh" on two clusters. Only the second cluster
-// has licenses and users of another feature and another edition, and only its bookings include a job's identity and label. The
-// outcomes must be equal on both clusters.
+// unrelatedAdditions checks that unrelated data does not change the result of a request. Two clusters get the same requests for
+// one edition of a feature, and must give the same results. Only the second cluster also has licenses and users of other features
+// and editions, and a job identity and label in its bookings.
 func unrelatedAdditions(r *run) {
 	alone, crowded := r.newCluster(), r.newCluster()
 	watched := family{product{tenant, "acme", "mesh"}, "pro"}
@@ -67,8 +67,9 @@ func unrelatedAdditions(r *run) {
 		case x < 12:
 			same(pick(r, clients...).renew())
 		case x < 15:
-			// If a smaller license leaves a job's booking without seats, the booking moves to another pool at the next change of
-			// any license. Licenses are therefore replaced only while nothing is booked, and added otherwise.
+			// Replace a license only while no job has booked seats, and otherwise add one. A smaller replacement could leave a
+			// booking without seats, and an unrelated license change would then move that booking to another pool in only one
+			// cluster.
 			if len(jobs) == 0 {
 				order(r.IntN(3))
 			} else {

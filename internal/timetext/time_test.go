@@ -101,7 +101,7 @@ func FuzzParseTime(f *testing.F) {
 			return
 		}
 		if _, offset := got.Zone(); max(offset, -offset) >= 25*3600 {
-			return // the standard library reads the offset 24:60, but not the 25:00 that it prints for it
+			return // time.Parse accepts the zone offset 24:60, but Format prints it as 25:00, which time.Parse rejects
 		}
 		if again, err := ParseTime(got.Format(time.RFC3339Nano), time.UTC); err != nil || !again.Equal(got) {
 			t.Errorf("%q is printed as %v, which reads as %v, %v", text, got, again, err)

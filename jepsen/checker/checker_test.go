@@ -72,9 +72,8 @@ func TestEarlyExpiryIsToleratedDuringAClockFault(t *testing.T) {
 	}
 }
 
-// The nodes' audit logs may be incomplete. They may lack secrets, the date used for license validity, and the reclaimed leases. A
-// restarted node reports entries twice, the log of a node that caught up from a snapshot starts late, and a log may end with an
-// uncommitted entry.
+// A correct run must pass even if the nodes' audit logs lack secrets, calendar dates or reclaimed leases. A log may also repeat
+// entries after a restart, lack the entries that a snapshot covers, or end with an uncommitted entry.
 func TestCorrectRunPassesWithIncompleteAuditLogs(t *testing.T) {
 	for seed := range uint64(4) {
 		test, ops, audits := newMini(20 + seed).run()
@@ -168,8 +167,8 @@ func TestRunWithTooLittleEvidenceIsInconclusive(t *testing.T) {
 func TestRunListsTheOperationsThatItStillNeedsForAVerdict(t *testing.T) {
 	for _, c := range []struct {
 		bug  string
-		want int // the minimum number of entries that Lacks must return, or 0 if it must return none
-	}{{"none", 0}, {"throttled", 4}} { // in the throttled run, no client uses the solver pool
+		want int // the minimum number of missing operations that Run.Lacks must list; 0 means that it must list none
+	}{{"none", 0}, {"throttled", 4}} { // the "throttled" run has too little load, because no client requests "solver"
 		test, ops, _ := newMini(3, c.bug).run()
 		r, err := NewRun(test, ops, nil)
 		if err != nil {

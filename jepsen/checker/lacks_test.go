@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// The test truncates a Jepsen run at many points. Whenever a check is inconclusive because of too little load, Lacks or
-// LacksInLog must say what evidence is missing.
+// The test truncates a Jepsen run at many points. Whenever a check is inconclusive because of too little load, the methods
+// Run.Lacks and Run.LacksInLog must list the evidence that is missing.
 func TestRunListsTheMissingEvidenceWhenACheckIsInconclusive(t *testing.T) {
 	test, ops, audits := newMini(3, "none").run()
 	listed := map[string]bool{}

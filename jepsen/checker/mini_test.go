@@ -123,8 +123,8 @@ func (m *mini) run() (Test, []history.Op, []*history.Audit) {
 		m.at(sec/10*int64(i+1), c.begin)
 	}
 	if m.bugs["dedupe"] || m.bugs["new request"] {
-		// These bugs appear only in a retry, so one client starts first, loses its response and asks again. The client's feature
-		// is shared between the sessions of a user, so a seat is available for the second attempt.
+		// The bugs "dedupe" and "new request" appear only when a checkout is retried, so this client loses its first response. It
+		// starts before the others and requests a feature with shared seats, so that its retry can also get a seat.
 		c := &miniClient{m: m, name: "retry", user: "retry", feature: "solver", process: m.newProcess(), responsesToLose: 1}
 		m.at(sec/50, c.begin)
 	}
@@ -467,8 +467,8 @@ func (m *mini) findSeats(p *Pool, s *miniSession, count int) *miniLease {
 	return &miniLease{feature: p.Feature, count: count, seats: seats, s: s}
 }
 
-// replace removes a lease that missed its heartbeats from a shared seat. The seat stays in use until the lease expires. If
-// several leases on one seat have been replaced, only one is kept, with the latest of their expiry times.
+// replace removes a lease that missed its heartbeats from a shared seat. The seat stays in use until that lease expires. To track
+// this, each seat remembers one replaced lease and the latest expiry time of all its replaced leases.
 func (m *mini) replace(l *miniLease) (ended []history.AuditEnded) {
 	end := m.due(l)
 	for _, x := range m.leases {

@@ -158,7 +158,7 @@ func (c *miniClient) renew(t int64) {
 	c.renewalsLeft--
 	crash := c.m.rnd.IntN(12) == 0 && t < 70*sec
 	if c.m.bugs["late deadline"] || c.m.bugs["stuck"] || c.m.bugs["fast"] {
-		// The enabled bugs appear only when a client crashes, so all clients crash after 70 s, when no new sessions start.
+		// Some injected bugs appear only after a client crash, so crash all clients at 70 s, when no more sessions start.
 		crash = crash || t > 70*sec && t < 72*sec
 	}
 	switch {

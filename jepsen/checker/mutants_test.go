@@ -100,9 +100,10 @@ var mutations = []struct {
 			c.Result.Leases = leases
 		}
 	}, "C1", ""},
-	// The linearizability check (C2) may also fail, if the lease in the altered response has ended by the false log index.
+	// This case gives a heartbeat response a Raft index that is too high. The linearizability check (C2) may also fail, if the
+	// renewed lease has ended by that index.
 	{"the log has an order that real time contradicts", nil, func(tp *recordedRun) {
-		// Give one response the log index of a much later tick. A lease expires between the real index and the false one.
+		// Find a log entry in which a lease expires. A response from just before that entry then gets a Raft index after it.
 		ranOut := tp.entry(0, func(e *history.Entry) bool {
 			return slices.ContainsFunc(e.Ended, func(x history.AuditEnded) bool { return x.Reason == missed })
 		})
@@ -167,8 +168,8 @@ var mutations = []struct {
 		op := tp.completion(history.FWrite, 5*sec, func(op *history.Op) bool { return op.Value.(*history.Write).Result == history.Accepted })
 		op.Value.(*history.Write).Result = history.Rejected
 	}, "C4", ""},
-	// The linearizability check (C2) may also fail. It assumes that the grant with the higher fencing token is the later grant of
-	// a seat, unless the seat was released in between.
+	// Wrong fencing tokens may also fail the linearizability check (C2), which uses the tokens to order the grants of a seat
+	// unless the seat was released in between.
 	{"fencing tokens come from a local counter", []string{"token"}, nil, "C1 C4", "C2"},
 
 	{"a seat that a client holds is not counted as in use", nil, func(tp *recordedRun) {
@@ -188,8 +189,8 @@ var mutations = []struct {
 	{"a retry has a new identity", []string{"new request"}, nil, "C6", ""},
 	{"two responses to one request have different leases", nil, func(tp *recordedRun) {
 		a := tp.completion(history.FCheckout, 5*sec, func(op *history.Op) bool {
-			// Choose a lease that was checked in normally, because a normal check-in does not justify a second lease for the same
-			// request.
+			// Choose a lease that ended with a normal check-in. Other endings could make a second lease for the same request
+			// legal.
 			return isGrant(op) && tp.reason(op.Value.(*history.Checkout).Leases[0].ID) == "normal"
 		})
 		b := tp.completion(history.FCheckout, a.Time+1, func(op *history.Op) bool { return op.Client == a.Client && isGrant(op) })

@@ -8,7 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// In a full run, two checkers would detect each of these cases at once. These small histories test each checker separately.
+// In a full Jepsen run, two checkers would detect each violation, so one could be broken unnoticed. Small histories test each
+// checker separately.
 func TestEachCheckerDetectsViolationsInSmallHistories(t *testing.T) {
 	answered := func(at, done int64, p history.Process, f history.F, index uint64, v any) []history.Op {
 		op := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Value: v}
@@ -90,8 +91,8 @@ func TestEachCheckerDetectsViolationsInSmallHistories(t *testing.T) {
 				{Kind: history.KindRenew, Session: "a", Incarnation: 1, Result: history.CommandResult{Leases: shown}}}}
 	}
 	over := miniTest().Pools[0].LifespanNS + miniTest().Pools[0].GraceNS + sec
-	// looks returns status reads that each show n seats in use. The linearizability check searches the history in chunks, and the
-	// reads fill two chunks, so the pool's state must carry over from one chunk to the next.
+	// looks returns many status reads that each show n seats in use. There are enough reads to make the linearizability check
+	// split the history into chunks, which tests that the seat count carries over between chunks.
 	looks := func(n int) (list []history.Op) {
 		for i := range int64(2 * chunk) {
 			list = append(list, answered(20+10*i, 25+10*i, 1, history.FStatus, 5, used(n))...)
@@ -234,8 +235,8 @@ func TestCheckinWhoseRetryGetsAResponseFreesItsSeat(t *testing.T) {
 	}
 }
 
-// A killed lease is gone once the kill gets a response. The lease is also gone if an earlier attempt of the kill revoked it, so
-// that the response does not list it, or if the holder learns of its grant only after the kill.
+// When an operator kills a lease, the linearizability check must treat the seat as free once the kill gets a response. That holds
+// even if a retried kill no longer lists the lease, or if the grant's response arrives after the kill.
 func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
 	next := completedOp(40, 50, 1, history.FCheckout, "b", grantOfSeatOne(2))
 	for _, c := range []struct {
@@ -267,7 +268,7 @@ func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The checked part of the history first excludes the kill, and then includes it.
+		// Check linearizability twice: first on a part of the history without the kill operation, then on a part with it.
 		for _, whole := range []bool{false, true} {
 			v := r.view(&r.Pools[0], forever)
 			at := 1

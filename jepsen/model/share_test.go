@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Four sessions of one user check out one second apart, two on each seat, and never renew. When the first session is past
-// its deadline of 4 s, a fifth one replaces it.
+// Two sessions may share a seat. Four sessions of one user check out one second apart and never renew. A fifth session must then
+// take the place of the first, whose TTL of 4 s has passed.
 func TestModelDetectsIncorrectSeatSharing(t *testing.T) {
 	for _, c := range []struct {
 		name  string

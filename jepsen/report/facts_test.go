@@ -14,7 +14,7 @@ func TestTimeSeriesKeepsEachValueUntilTheNextOneIsSet(t *testing.T) {
 	s := newSeries(newSpan(100, 4))
 	s.set(0, 1)
 	s.set(50, 3)
-	s.set(50, 5) // this value is replaced at the same instant, but still counts for the peak
+	s.set(50, 5) // the next call overwrites this value at time 50, but 5 must still count as the peak
 	s.set(50, 2)
 	s.set(90, 0)
 	s.set(10, 4) // time 10 is earlier than the previous call's time 90, so it is treated as 90

@@ -280,7 +280,7 @@ func TestPageOfAHugeRunIsSmallAndRendersQuickly(t *testing.T) {
 	if len(r.Pairs) < calls*4/5 || len(all) < 5000 {
 		t.Fatalf("%d operations, %d faults", len(r.Pairs), len(all))
 	}
-	// Fault counts at the page's limits for labeling and drawing, and above both.
+	// Render the page with the most faults that it labels, with the most that it draws, and with more than both limits.
 	for _, faults := range []int{maxLabels, maxDrawn, len(all)} {
 		r.Faults = all[:faults]
 		began := time.Now()

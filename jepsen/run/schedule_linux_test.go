@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
-// The checks for seat leaks (C5) and for cluster time (C11) need a period without faults. The phases of a run must guarantee that
-// period, because the faults can follow each other closely, and because no client has to write once the load has stopped.
+// The checks for seat leaks (C5) and cluster time (C11) need a period without faults. A Jepsen run must schedule such a period
+// explicitly, because random faults may leave no gap, and clients may write nothing after the load stops.
 func TestEveryFaultScheduleLeavesFaultFreeTimeForTheLeakAndClockChecks(t *testing.T) {
 	seeds := []uint64{1798437536829721424}
 	for seed := range uint64(100) {

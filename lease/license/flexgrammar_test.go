@@ -57,7 +57,7 @@ func TestAGroupAndAHostGroupMayHaveTheSameName(t *testing.T) {
 		s.must(lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
 	}
 	apply("sampled", "GROUP g bob\nEXCLUDE f1 GROUP g")
-	for range 2 { // each merge renames acme's user group g, whose name is taken, but not its host group g
+	for range 2 { // both vendors define a user group g, so each merge renames acme's; acme's host group g keeps its name
 		apply("acme", "GROUP g eve\nHOST_GROUP g lab\nEXCLUDE crane GROUP g\nEXCLUDE tower HOST_GROUP g")
 		s.try("eve@ws crane excluded, eve@ws tower, bob@lab crane, bob@lab tower excluded, bob@ws f1 excluded, eve@lab f1")
 	}
@@ -97,8 +97,8 @@ func TestALargeImportIsSplitIntoSeveralLicenses(t *testing.T) {
 		}
 	}
 
-	// A large FlexNet file is imported as several licenses, and no license may take over a serial from another. If the file
-	// grows and is reordered, the newly imported licenses must still be able to replace the installed ones.
+	// A large FlexNet file is imported as several licenses, and a serial number may not move from one license to another.
+	// Licenses imported from a longer, reordered file must still be able to replace the installed ones.
 	s := newSite(t, lines(500, long), nil)
 	for _, file := range []string{lines(1500, long), lines(700, strings.Replace(long, " f", " e", 1)) + lines(1500, long)} {
 		for _, d := range newSite(t, file, nil).imported.Documents {

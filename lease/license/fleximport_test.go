@@ -181,7 +181,8 @@ func FuzzImportFlexNet(f *testing.F) {
 	})
 }
 
-// Each test case is a FlexNet file whose lines affect each other. A naive import would grant the seats to nobody or to everybody.
+// In each test case, the meaning of a FlexNet line depends on other lines of the file. A naive import would grant the seats to
+// nobody or to everybody.
 func TestImportResolvesOverlappingFlexNetLines(t *testing.T) {
 	today := day(2026, 12, 21)
 	for _, c := range []struct {

@@ -43,7 +43,7 @@ func FuzzParse(f *testing.F) {
 		text := Format(l)
 		again, err := Parse(text)
 		if len(text) > MaxFileBytes && CodeOf(err) == TooLarge {
-			return // a document near the size limit can exceed it once Format writes out the defaults
+			return // Format adds default values, which can push a document over the size limit
 		}
 		if err != nil || !reflect.DeepEqual(again, l) {
 			t.Errorf("round trip: %v\n%+v\n%+v", err, again, l)

@@ -91,8 +91,8 @@ func TestFlexNetOptionLinesAreConvertedToPolicyRules(t *testing.T) {
 	}
 }
 
-// A line of an options file is refused if it cannot be imported with its intended meaning. Importing it as a rule for other
-// seats, or for a group with other members, would silently lift a restriction.
+// A line of an options file is refused if importing it would change its meaning. A rule that applied to the wrong seats or the
+// wrong users would silently lift a restriction.
 func TestOptionLineThatCannotBeImportedWithItsIntendedMeaningIsAnError(t *testing.T) {
 	for text, want := range map[string]string{
 		"GROUP banned \"joe sue\nEXCLUDE cad GROUP banned": "1:14 this quote is not closed: close it",

@@ -181,8 +181,8 @@ func TestNightlyJobsDoNotHideTheDemandOfInteractiveUsers(t *testing.T) {
 	}
 }
 
-// checkPeople compares the plan's predictions for its first seat count with refused, the true percentage of refused people.
-// Each of the 60 people makes one request a day. With the batch jobs' user, each day therefore counts as 61 user-days.
+// checkPeople checks the plan's first prediction against refused, the true percentage of people who were refused. The history
+// has 61 users per day: 60 people with one request each, and one user who runs the batch jobs.
 func checkPeople(t *testing.T, r result, refused float64) {
 	t.Helper()
 	if o := r.Outcomes[0]; math.Abs(o.InteractiveRefusedPercent()-refused) > 2 || math.Abs(o.UserDaysRefusedPercent()-refused*60/61) > 2 || o.UserDays != 30*61 {

@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// A program whose request names the signing key, cluster binding and variant that it accepts is granted exactly the seats that it
-// can verify. The test computes the expected number from the license files, and runs the verifier on each granted seat.
+// A program's request can require a signing key, a variant, and a license that is bound to the cluster. The program must be
+// granted exactly as many seats as the matching license files contain, and each granted seat must pass verification.
 func TestProgramIsGrantedExactlyTheSeatsThatMeetItsLicenseRequirements(t *testing.T) {
 	type key struct{ vendor, signer, public string }
 	var keys []key

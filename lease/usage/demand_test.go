@@ -84,7 +84,8 @@ func TestDemandCountsADeniedCheckoutAndItsRetriesAsOneRequest(t *testing.T) {
 	}
 }
 
-// Demand forgets a denial once it has classified the denial as a retry, as served later or as unmet.
+// To bound its memory, Demand keeps a denied checkout only until it knows whether the checkout was a retry, was granted later
+// or was never granted.
 func TestDemandRemembersABoundedNumberOfDenials(t *testing.T) {
 	const denials = 150_000
 	decided := 0

@@ -313,7 +313,7 @@ func TestBusyTenantsConcurrencyIsReducedWhileALightlyLoadedTenantIsActive(t *tes
 // A client that sends many requests at once must not slow down the lightly loaded ("quiet") clients of the same tenant.
 func TestBusyClientsConcurrencyIsReducedWhileALightlyLoadedClientIsActive(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
-		const work = 2 * time.Millisecond // requests this fast do not make the gate pause between a busy client's requests
+		const work = 2 * time.Millisecond // the gate throttles only requests that take longer than this
 		greedy := func(n int) (asked []chan error, in *atomic.Int32) {
 			in = new(atomic.Int32)
 			for range n {
@@ -387,9 +387,9 @@ func TestBusyClientsConcurrencyIsReducedWhileALightlyLoadedClientIsActive(t *tes
 	})
 }
 
-// Clients that send requests back to back use all of the CPU time, however few concurrency slots they have. A slow request
-// indicates that the CPUs are busy. So while a lightly loaded ("quiet") tenant or client is active, the gate leaves the slot of
-// each slow request empty for a while after the request finishes, and then reopens those slots together.
+// A few concurrency slots are enough for a busy caller to use all of the CPU time, which makes requests slow. To leave CPU time
+// for a lightly loaded tenant or client, the gate pauses after the busy caller's slow requests before it admits the next group
+// of that caller's requests.
 func TestBusyCallersSlowRequestsAreSpacedOutWhileALightlyLoadedCallerIsActive(t *testing.T) {
 	const entry = time.Millisecond // the Raft commit time that fastCommitTime reports to the gate
 	for name, c := range map[string]struct {
@@ -467,7 +467,7 @@ func TestNodesConcurrencyLimitReservesCapacityForHeartbeats(t *testing.T) {
 	})
 }
 
-// A client gains nothing by ignoring Retry-After.
+// If a refused client retries before its Retry-After time, the gate holds the request until that time.
 func TestEarlyRetryIsDelayedUntilItsRetryAfterTime(t *testing.T) {
 	limits := testLimits
 	limits.InFlight, limits.InFlightShared = 1, 1
@@ -555,8 +555,8 @@ func TestFiveHundredClientsAreServedWithoutDelayingAnotherTenant(t *testing.T) {
 	for name, heed := range map[string]bool{"that heed Retry-After": true, "that ignore Retry-After": false} {
 		t.Run(name, func(t *testing.T) {
 			withGate(t, testLimits, func(d testGate) {
-				// The test runs long enough for randomness to even out. With only one minute, the least served client would
-				// get just a fifth of its share in about one run of a hundred.
+				// The test runs for 180 seconds so that random differences between clients even out. With 60 seconds, about one
+				// run in a hundred would fail because some client got only a fifth of its fair share of requests.
 				const clients, work, seconds = 500, 3 * time.Millisecond, 180
 				ctx, cancel := context.WithTimeout(d.t.Context(), seconds*time.Second)
 				defer cancel()
@@ -610,7 +610,8 @@ func TestFiveHundredClientsAreServedWithoutDelayingAnotherTenant(t *testing.T) {
 					total += refused[i]
 					most = max(most, refused[i])
 				}
-				// A client is refused at most about once per minimum Retry-After interval.
+				// The gate makes a refused client wait before its next attempt, so each client gets at most about two refusals
+				// a second.
 				if most > seconds*2+2 {
 					t.Errorf("a client was refused %d times in %d s", most, seconds)
 				}

@@ -19,8 +19,7 @@ func (d testGate) admitHeartbeats(tenant string) (running []*Ticket) {
 	}
 }
 
-// Heartbeats run without taking a concurrency slot, up to 64 times the tenant's limit on requests in flight. Each further
-// heartbeat needs a slot.
+// A tenant with N concurrency slots can have 64*N heartbeats in flight that use no slot. Each further heartbeat needs a slot.
 func TestHeartbeatsBypassTheTenantsConcurrencyLimitUpTo64TimesThatLimit(t *testing.T) {
 	limits := testLimits
 	limits.InFlightOf = map[string]int{"small": 2}

@@ -231,7 +231,7 @@ func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		// The known tenant gets all of its concurrency slots, because unknown tenants do not count as competing tenants.
+		// Requests for tenants that do not exist must not reduce the number of concurrency slots that a real tenant gets.
 		in := d.admit("known", wire.Asking, limits.InFlight)
 		leaveAll(in)
 		for ctx.Err() == nil {
@@ -257,8 +257,8 @@ func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 	})
 }
 
-// A tenant with 16 clients that check seats out and in sometimes has fewer than nine checkouts in flight. If the gate then
-// classified the tenant as lightly loaded ("quiet"), it would limit all other tenants to a few throttled slots.
+// Even a busy tenant with 16 clients has moments with few checkouts in flight. The gate must not treat it as lightly loaded at
+// those moments, because the gate throttles all other tenants to protect a lightly loaded one.
 func TestBriefDropInLoadDoesNotReclassifyABusyTenantAsLightlyLoaded(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		leaveAll(d.admitConcurrently("busy", 2*maxQuietRequests))

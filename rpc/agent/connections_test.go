@@ -300,7 +300,8 @@ func TestClosingOrSuspendedSessionGivesARetryableError(t *testing.T) {
 	}
 }
 
-// If the disk is temporarily full, running programs must still keep their seats.
+// A restarted agent saves each session that it resumes. If saving fails, for example on a full disk, the agent must retry so
+// that running programs keep their seats.
 func TestResumeIsRetriedIfTheSessionCannotBeSaved(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	rec := sampleRecord()

@@ -48,7 +48,7 @@ func TestSessionFileIsReadableOnlyByItsOwnerAndSurvivesReopeningTheStore(t *test
 	}
 }
 
-// The agent starts whatever its state directory contains. It renames damaged records instead of deleting them.
+// Damaged session files must not prevent the agent from starting. The agent renames them instead of deleting them.
 func TestDamagedSessionFilesAreRenamedAndSkipped(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	st, err := openStore(dir)

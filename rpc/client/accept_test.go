@@ -80,7 +80,7 @@ func TestCheckoutRequiringAClusterBoundLicenseSkipsAnUnboundBorrowedSeat(t *test
 		c.License("cad", 1, "license: trial", "serial: trial", "cluster: any")
 		c.Borrow("cad", time.Hour)
 		c.License("cad", 1)
-		session := mustCheckoutCAD(t, withoutKeys(c)).Session() // this client verifies no license proofs, as in the local agent
+		session := mustCheckoutCAD(t, withoutKeys(c)).Session() // a client without vendor keys verifies no license signatures
 		if err := session.Leases()[0].Borrowed().Close(); err != nil {
 			t.Fatal(err)
 		}

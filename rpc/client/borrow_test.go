@@ -302,7 +302,7 @@ func TestBorrowedSeatIsRejectedWhileTheClockIsSetBack(t *testing.T) {
 	}
 }
 
-// While a process runs, expiry is measured on the clock that keeps running during suspend.
+// A running program measures the borrow period on a clock that includes the time for which the machine was suspended.
 func TestBorrowedSeatExpiresWhileTheProcessRuns(t *testing.T) {
 	_, c := newLender(t)
 	dir := t.TempDir()
@@ -509,7 +509,7 @@ func TestBorrowedSeatStaysUsableAfterAFailedReturnOnlyIfNoRequestWasSent(t *test
 	dir := t.TempDir()
 	s := mustBorrow(t, c, dir)
 	l.set(func() { l.down = true })
-	c.links.close() // also drop the existing connection
+	c.links.close() // closes the client's open connection to the server
 	if err := c.ReturnBorrowed(context.Background(), s); ReasonOf(err) != Unreachable {
 		t.Fatal(err)
 	}

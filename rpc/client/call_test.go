@@ -211,8 +211,8 @@ func (f *fakeCluster) loseGrantThenOverload(refusals int) (tries *int) {
 	return tries
 }
 
-// While the checkout waits to retry, a heartbeat reports the lease whose response was lost. If the client checked that
-// lease in, another client could take the seat before the retry.
+// A checkout is granted, but its response is lost. Before the retry, a heartbeat response lists the new lease. The client must
+// not check that lease in as unwanted, because another client could then take the seat.
 func TestLeaseFromALostResponseIsKeptWhileTheCheckoutRetries(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -378,8 +378,8 @@ func TestStatusWithAShortDeadlineFailsOverFromAHangingNode(t *testing.T) {
 	})
 }
 
-// The client must not wait in turn for each hanging node, which drops connection attempts or accepts them and never responds.
-// The client also must not abandon a healthy node that is slow to connect in order to try the hanging nodes.
+// Hanging nodes drop connection attempts, or accept them and never respond. The client must reach the leader without waiting
+// for each hanging node to time out, even if the leader is slow to accept the connection.
 func TestHangingNodesBarelyDelayConnectingToTheLeader(t *testing.T) {
 	const late = 600 * time.Millisecond
 	for name, test := range map[string]struct {
@@ -441,7 +441,7 @@ func TestBlackHoledFormerLeaderIsTriedOnlyOnceDuringAnElection(t *testing.T) {
 		cfg.Jitter = func() float64 { return 0.1 }
 		_, s := f.open(t, cfg, SessionConfig{})
 		mustCheckout(t, s, "cad")
-		time.Sleep(10 * time.Second)                         // the client no longer avoids node a
+		time.Sleep(10 * time.Second)                         // waits until the client stops skipping the unresponsive node a
 		f.set(func() { f.leader, f.leaderHint = "", "a:1" }) // the followers still report a as the leader
 		start := time.Now()
 		time.AfterFunc(DefaultAttemptTimeout+time.Second/2, func() { f.set(func() { f.leader = "b:1" }) })

@@ -46,8 +46,8 @@ type fakeCluster struct {
 	streams       streams
 	forwards      int    // the number of calls that asked to be forwarded to the leader
 	leaderHint    string // if set, followers redirect to this address instead of the leader's
-	// omitBatchLosses makes RenewBatch stop reporting lost leases. omitBatchChecksums makes it leave out the checksums
-	// of the sessions' leases.
+	// If omitBatchLosses is set, RenewBatch responses do not report lost leases. If omitBatchChecksums is set, they do not
+	// include the checksum of each session's leases.
 	omitBatchLosses, omitBatchChecksums bool
 	lent                                map[uint64]bool // leases that are borrowed
 }

@@ -16,7 +16,7 @@ func TestClientThatAsksNodesToForwardCallsUsesOnlyItsConfiguredAddress(t *testin
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "node-1.inside:7800", "node-2.inside:7800")
 		n := f.addNode(t, "balancer:7800")
-		// The balancer's address responds in place of the leader, like a node that forwards calls.
+		// Making the load balancer the fake leader simulates a load balancer whose nodes forward each call to the leader.
 		f.leader, f.streams.offered = "balancer:7800", true
 		cfg := f.config("balancer:7800")
 		cfg.Forward = true
@@ -132,7 +132,8 @@ func TestTheOnlyReachableAddressIsRetriedSoonAfterATimeout(t *testing.T) {
 	}
 }
 
-// After a failover a whole fleet reconnects, so the nodes are slow and every extra handshake makes them slower.
+// After a failover, all clients reconnect at once, which makes handshakes slow. A client must wait for its one handshake
+// instead of adding load by dialing other nodes.
 func TestAHeartbeatReconnectsToOneSlowNodeAtATime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "node-1:7800", "node-2:7800", "node-3:7800")

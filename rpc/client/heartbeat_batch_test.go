@@ -78,7 +78,7 @@ func TestHeartbeatsOfManySessionsAreSentInOneBatch(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 200)
-		time.Sleep(2 * time.Minute) // lets the heartbeats converge into one batch
+		time.Sleep(2 * time.Minute) // lets the client align all sessions' heartbeats into one batch
 		f.set(func() { f.calls = nil })
 		for range 100 {
 			time.Sleep(6 * time.Second)
@@ -116,8 +116,8 @@ func TestBatchedHeartbeatDetectsARevokedLease(t *testing.T) {
 	})
 }
 
-// After a restore from a backup, the cluster may hold a different lease for a session than the client does, and have no record
-// that the client's lease was lost. The response to a batched heartbeat must not renew the client's lease then.
+// After a restore from a backup, the cluster and the client may disagree about which leases a session has. The lease checksum
+// in a batched heartbeat's response then does not match, and the client must not treat its lease as renewed.
 func TestBatchResponseWithAWrongChecksumDoesNotRenewTheLease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")

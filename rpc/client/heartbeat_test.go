@@ -100,7 +100,7 @@ func TestLeaseDeadlineIsMeasuredFromWhenTheRequestWasSent(t *testing.T) {
 		f.set(func() { f.nodes["a:1"].blackhole, f.leader = true, "" })
 		time.Sleep(time.Until(sent.Add(29939 * time.Millisecond)))
 		wantState(t, l, Active)
-		time.Sleep(2 * time.Millisecond) // passes the TTL of 30 s minus the safety margin of 60 ms
+		time.Sleep(2 * time.Millisecond) // moves past the client's deadline, which is 60 ms before the 30 s TTL ends
 		wantState(t, l, Expiring)
 		time.Sleep(time.Until(sent.Add(39919 * time.Millisecond)))
 		wantState(t, l, Expiring)
@@ -148,7 +148,8 @@ func TestLeaseLostInAnOutageRecoversIfTheClusterStillHoldsIt(t *testing.T) {
 		token := l.Token()
 		f.set(func() { f.leader = "" })
 		<-l.Lost()
-		// Simulate an outage of the whole cluster. Its lease clock stopped during the outage, so no lease has expired.
+		// Simulate an outage of the whole cluster. The cluster does not count downtime against TTLs, so it has expired no
+		// lease.
 		f.set(func() {
 			f.leader = "a:1"
 			for _, s := range f.sessions {
@@ -163,7 +164,8 @@ func TestLeaseLostInAnOutageRecoversIfTheClusterStillHoldsIt(t *testing.T) {
 	})
 }
 
-// Timers do not advance during a system suspend, so the first validity check must notice that the deadline has passed.
+// Timers stop while the machine is suspended. After the machine wakes up, the program's first check of the lease must notice
+// that the lease's deadline has passed.
 func TestLeaseRecoversWithOneHeartbeatAfterASuspendOrClockJump(t *testing.T) {
 	for _, jump := range []time.Duration{3 * time.Minute, 24 * time.Hour} {
 		t.Run(jump.String(), func(t *testing.T) {
@@ -366,7 +368,7 @@ func TestLeaseThatIsPastItsTTLWhenTheGrantArrivesIsRenewedImmediately(t *testing
 	})
 }
 
-// With a TTL of one to three seconds, the heartbeat has no time to wait for any other call.
+// The TTL in this test is only one to three seconds, so the lease would expire if a heartbeat waited for a hanging call.
 func TestHangingCallsDoNotDelayTheHeartbeat(t *testing.T) {
 	stays := func(t *testing.T, l *Lease) {
 		t.Helper()

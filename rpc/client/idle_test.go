@@ -57,8 +57,8 @@ func TestHeartbeatReportsTheIdleTime(t *testing.T) {
 	})
 }
 
-// A waiting checkout asks the cluster to keep its queue entry slightly longer than the checkout will wait. When the wait is
-// over, a last request removes the entry. The entry therefore never expires, which would be recorded as a separate denial.
+// A checkout that waits for a seat asks for a queue entry that outlasts the wait, and removes the entry when it gives up. If
+// the entry expired first, the cluster would record a second denial for the same checkout.
 func TestQueueEntryLastsLongerThanTheCheckoutWaits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")

@@ -239,7 +239,8 @@ func TestCallOnABrokenStreamIsRetriedWithTheSameSequenceNumber(t *testing.T) {
 	}
 }
 
-// The error that ends a stream names the new leader, but does not say whether the call in flight was applied.
+// A leader change ends the stream with an error that does not say whether the checkout was applied. The client's retry must not
+// take a second seat.
 func TestLeaderChangeDuringAStreamedCheckoutTakesOnlyOneSeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, _, list := newStreamingClient(t, 1, "a:1", "b:1")

@@ -33,7 +33,7 @@ type relay struct {
 	// editRequest and editResponse may be nil. editResponse returns the signed license proof to send to the client.
 	editRequest  func(*pb.CheckoutRequest)
 	editResponse func([]*pb.Lease, *pb.Proof) *pb.Proof
-	// heartbeat, if set, replaces the interval that the cluster asks for.
+	// heartbeat, if set, replaces the heartbeat interval in the cluster's responses.
 	heartbeat time.Duration
 }
 

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// The cluster may give the seat to another client as soon as it has the check-in.
+// The cluster may give the seat to another client as soon as it receives the check-in, so the client must mark its lease
+// invalid first.
 func TestALeaseIsInvalidBeforeItsCheckInArrives(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")

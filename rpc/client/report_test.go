@@ -11,7 +11,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Usage simulates a slow report, which takes PageSize seconds. Any node serves it, not only the leader.
+// Usage simulates a slow usage report. It treats the request's PageSize as the number of seconds to wait. Any node serves the
+// report, not only the leader.
 func (n *fakeNode) Usage(ctx context.Context, r *pb.UsageRequest) (*pb.UsageResponse, error) {
 	n.f.set(func() { n.f.reports++ })
 	select {

@@ -479,8 +479,8 @@ func TestCheckoutUsesTheServerAddressFromTheEnvironment(t *testing.T) {
 	})
 }
 
-// A checkout's last attempt was not applied, but an earlier attempt created a queue entry. Unless the client closes the session
-// on the cluster, the next free seat is held for a client that no longer waits.
+// A waiting checkout gets a queue entry, and then fails because the node is stopping. Close must still tell the cluster to
+// close the session. Otherwise the next free seat would be held for a client that no longer waits.
 func TestSessionCloseRemovesItsQueueEntryEvenIfTheLastCheckoutAttemptFailed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -544,8 +544,8 @@ func TestNoSeatLeaksIfTheRequestThatOpensASessionIsOvertaken(t *testing.T) {
 	}
 }
 
-// The cluster refuses a heartbeat that overtakes the request that opens the session. That response may arrive after
-// the session has been opened and has received a lease.
+// A heartbeat reaches the cluster before the request that opens its session, and is refused with SessionUnknown. The client
+// must ignore that refusal if it arrives after the session has received a lease.
 func TestStaleSessionUnknownResponseToAHeartbeatIsIgnored(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -579,8 +579,8 @@ func TestStaleSessionUnknownResponseToAHeartbeatIsIgnored(t *testing.T) {
 	})
 }
 
-// The cluster refuses a checkout that overtakes the request that opens the session. A heartbeat may find the session
-// open before that response arrives.
+// A checkout reaches the cluster before the request that opens its session, and is refused with SessionUnknown. If a heartbeat
+// has confirmed the session by the time the refusal arrives, the client must keep the session.
 func TestStaleSessionUnknownResponseToACheckoutKeepsTheSession(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -610,15 +610,16 @@ func TestStaleSessionUnknownResponseToACheckoutKeepsTheSession(t *testing.T) {
 	})
 }
 
-// If a checkout times out but is granted, the program has no handle for the lease. It cannot check that lease in before it
-// requests a different count of the same feature, so the client library must check the lease in.
+// A checkout times out but is granted, so the program has a lease that it cannot check in. That lease would block a new
+// checkout of the same feature with a different seat count, so the client library must check it in.
 func TestTimedOutCheckoutDoesNotBlockANewCheckoutWithADifferentSeatCount(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Minute} {
 		t.Run(wait.String(), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				f := newFake(t, "a:1")
 				f.after = func(string, any) error {
-					// Delays every response, including that of the heartbeat that would reveal the lease.
+					// Delay every response, so that the client does not learn from a heartbeat that its timed-out checkout was
+					// granted.
 					time.Sleep(100 * time.Millisecond)
 					return nil
 				}

@@ -18,7 +18,7 @@ import (
 type fakeAPI struct {
 	mu          sync.Mutex
 	index       int    // the raft_index field of the mock's status response
-	leader      bool   // if false, only status requests that allow stale data succeed; the rest get 503
+	leader      bool   // whether the cluster has a leader; if not, status requests get 503 unless they allow stale data
 	token       string // the required access token, if not empty
 	statusReads int    // the number of status requests that succeeded
 	requests    []*http.Request

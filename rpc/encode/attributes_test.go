@@ -112,8 +112,8 @@ func TestEveryEntitlementFieldIsHandledInEveryLayer(t *testing.T) {
 			if !maps.Equal(seatsUsedByCheckout(t, "cad", e, other), seatsUsedByCheckout(t, "cad", other, e)) {
 				t.Error("the chosen pool depends on the order of the entries, so replicas would diverge: see compareTerms and PoolKey.compare in lease")
 			}
-			// A suite cannot cost license tokens (Draw), and its components are always uncounted, so skip the check with a
-			// suite.
+			// The rest of the test turns the entitlement into a suite. Skip entitlements that cost license tokens (Draw) or are
+			// uncounted, because a suite cannot cost license tokens and its components are always uncounted.
 			if e.Draw.Of != "" || e.Uncounted {
 				return
 			}

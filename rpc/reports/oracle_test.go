@@ -248,8 +248,8 @@ func TestUsageOfAPastPeriodNeverChanges(t *testing.T) {
 	usage := func(until time.Time) *pb.UsageSumsResponse {
 		answer := &pb.UsageSumsResponse{}
 		for _, sum := range s.sums("group", sunday, until).Sums {
-			// Denials are not compared, because a denied request can still be granted within the next hour, which changes their
-			// count.
+			// Ignore the number of denials. That number can still change, because a denied request may be granted within the next
+			// hour.
 			if sum.Denials = 0; sum.Checkouts > 0 {
 				answer.Sums = append(answer.Sums, sum)
 			}
@@ -357,8 +357,8 @@ func TestExpiredUsageNotYetWrittenToDiskIsSummarizedBeforeDeletion(t *testing.T)
 			full.Pass(23 * time.Hour)
 		}
 	})
-	// History maintenance calls the Headroom callback (free disk space) after it has summarized the past days, and before it
-	// deletes records.
+	// The history store asks for the free disk space (Headroom) after it summarizes old usage records and before it deletes them.
+	// Once armed is true, the test uses that callback to add more usage at exactly that moment.
 	var armed atomic.Bool
 	short := &site{Site: full.Site, t: t, store: full.Open(history.Config{Dir: t.TempDir(), Retention: history.Retention{RecordDays: 2},
 		Headroom: func() int64 {
@@ -378,9 +378,9 @@ func TestExpiredUsageNotYetWrittenToDiskIsSummarizedBeforeDeletion(t *testing.T)
 	}
 }
 
-// If a lease is released during a gap in a node's history, the node has no record of the lease, so the history before the gap
-// is also incomplete. Once the gap is filled, the node must reevaluate whether a request that was denied before the gap was
-// later granted.
+// A node that is down when a lease is released has no usage record of that lease, so its reports for the hours before the
+// downtime are incomplete too. After the node has fetched the missing records, its reports must equal those of a node that
+// stayed up, including whether a request that was denied before the downtime was later granted.
 func TestGapInUsageHistoryMarksTheHoursBeforeTheGapAsIncomplete(t *testing.T) {
 	full, dir := newEmptySite(t), t.TempDir()
 	start := func() *site {

@@ -69,7 +69,7 @@ func TestCapacityPlanReproducesTheRecordedRefusalsAndWaits(t *testing.T) {
 
 func TestCapacityPlanSupportsAFeaturePaidWithLicenseTokens(t *testing.T) {
 	s := newMixedSite(t)
-	for i := range 7 { // the license tokens pay for five seats
+	for i := range 7 { // seven users request a seat, but there are only enough license tokens for five
 		s.Pass(time.Minute)
 		s.hold("cfd", fmt.Sprint("u", i), "")
 	}

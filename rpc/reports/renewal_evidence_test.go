@@ -568,8 +568,8 @@ func roundedCosts(s *site) (list []string) {
 	return list
 }
 
-// A daily usage summary that an earlier release wrote has no per-pool data. It also has a higher value in the field Lacking,
-// which measures how many records the summary is missing.
+// Earlier releases wrote daily usage summaries without per-pool data. The test imitates such summaries by removing that data
+// and marking the summaries as less complete (Lacking). The report must still recommend a number of seats.
 func TestUsageSummariesOfAnEarlierReleaseStillYieldARecommendedSeatCount(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 3)

@@ -50,7 +50,7 @@ func TestRenewalReportComparesEachPoolWithItsUsage(t *testing.T) {
 	s.hold("sim", "u0", "")
 	s.Pass(19*time.Hour + 30*time.Minute)
 	var leave []func()
-	for i := range 5 { // sim has four seats, and the license tokens pay for five seats of cfd
+	for i := range 5 { // uses up the four seats of the feature "sim", and all license tokens with five seats of "cfd"
 		leave = append(leave, s.hold("sim", fmt.Sprint("u", i+1), ""), s.hold("cfd", fmt.Sprint("u", i), ""))
 	}
 	s.hold("cfd", "u9", "")
@@ -229,7 +229,7 @@ func TestRecommendedSeatCountAccountsForRequestsOfSeveralSeats(t *testing.T) {
 	for i := range 200 {
 		release := s.hold("sim", "ann", "")
 		var jobs []lease.Checkout
-		for range 3 { // two jobs of 40 license tokens run, and the third is served a minute later
+		for range 3 { // each job needs 40 license tokens; two jobs start at once, and the third gets its tokens a minute later
 			jobs = append(jobs, s.Checkout("cfd", 2, lease.Principal{User: fmt.Sprint("u", i, "-", len(jobs))}))
 			s.Apply(jobs[len(jobs)-1])
 		}

@@ -137,7 +137,7 @@ func trueNeed(tasks []task) int {
 	return seats
 }
 
-// demandKind describes the users of a generated pool.
+// demandKind describes how the simulated users of a pool behave, for example whether they retry after a refusal.
 type demandKind struct {
 	name string
 	// adjust turns a default task, whose user gives up after one refusal, into a task with this kind of user behavior.
@@ -200,7 +200,7 @@ func (k demandKind) generate(rnd *rand.Rand, start lease.Date, days int) (tasks 
 	return tasks
 }
 
-// importLog imports what happened on a third-party server, as its debug log shows it.
+// importLog imports simulated events into the usage history, as if they came from the debug log of a third-party license server.
 func (s *site) importLog(source history.Source, feature string, events []simEvent, from, to lease.Date) {
 	s.t.Helper()
 	var records []lease.Event

@@ -109,7 +109,7 @@ func (w mutedWriter) Write(data []byte) (int, error) {
 	return w.to.Write(data)
 }
 
-// This scenario waits for leases to expire, so its repetitions run concurrently to share the wait.
+// childOutlivesParent has to wait for leases to expire, so it runs all of its repetitions concurrently to save time.
 func childOutlivesParent(m *machine) {
 	var parents, children []*driver
 	for range *repeat {

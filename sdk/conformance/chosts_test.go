@@ -13,8 +13,8 @@ import (
 
 const cPrefix = packages + "/" + native
 
-// cHostScenarios run the C library in host programs that create difficult conditions for the library. Each scenario must
-// release all of its seats.
+// cHostScenarios run the C library in programs that fork, load plug-ins, receive signals or have tight resource limits. Each
+// scenario must release all of its seats.
 var cHostScenarios = []struct {
 	name     string
 	repeated bool // whether to run the scenario as often as the -repeat flag says; false if it repeats itself

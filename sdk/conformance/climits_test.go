@@ -12,7 +12,7 @@ func limitsNeverAbort(m *machine) {
 		resource string
 		limit    int
 		stackKiB string
-		// "granted", "refused", or empty if the resource limit is so close to the library's need that both are correct.
+		// want is the expected result: "granted", "refused", or "" if the resource limit is borderline and either is correct.
 		want string
 	}{
 		{"memory", 32 * mib, "8192", "refused"},

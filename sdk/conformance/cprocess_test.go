@@ -39,8 +39,8 @@ func together(start func() *driver, finish func(host *driver)) {
 }
 
 func threadsBlockSignals(m *machine) {
-	// The library's threads need not block these signals: those that cannot be blocked, those raised by faults, and the two
-	// that glibc sends to single threads.
+	// exempt is the mask of signals that the C library's threads need not block: SIGKILL and SIGSTOP, signals raised by faults,
+	// and the two internal signals that glibc sends to single threads.
 	var exempt uint64
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP,
 		syscall.SIGILL, syscall.SIGTRAP, syscall.SIGBUS, syscall.SIGFPE, syscall.SIGSEGV, 32, 33} {

@@ -97,12 +97,12 @@ func (g *guide) shell(script string) {
 	}
 }
 
-// exercise runs an example program with the command from the vendor guide, which names the address of the guide's test cluster.
+// exercise runs an example program with the command from the vendor guide, but substitutes the test's own server address.
 func (g *guide) exercise(command string) {
 	const greeting = "licensed to Janée & Söhne"
 	run := func(address string) *exec.Cmd {
 		cmd := g.bash("exec env "+strings.Replace(command, "127.0.0.1:7800", address, 1)+" 2>&1", "SEATKEEPER_ADDR=")
-		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // PyInstaller starts a second process
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // uses a process group, because a PyInstaller program forks
 		return cmd
 	}
 	program := g.startHost(run(g.Addresses[0]))
@@ -129,7 +129,7 @@ func (g *guide) exercise(command string) {
 		g.t.Fatalf("after the loss of its seat: %v", program.cmd.ProcessState)
 	}
 
-	// A forger's key with the real vendor's name signs the same license text (order.txt) for a second cluster.
+	// Forge a license for a second cluster: sign order.txt with a new key that has the real vendor's name.
 	forger := g.newVendor("acme")
 	forged := &guide{g.onNewNode(forger), g.root}
 	forged.shell("seatkeeper license sign order.txt --out forged.lic --key " + strconv.Quote(forger.signerFile) + "\nseatkeeper license apply forged.lic")

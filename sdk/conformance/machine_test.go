@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// machine is a directory in which one language's package is installed, together with the cluster that its programs use.
+// machine is the test environment of one language's SDK: the directory in which the SDK is installed, and a cluster to use.
 type machine struct {
 	*cluster
 	language

@@ -140,7 +140,7 @@ func oneStringConnects(m *machine) {
 		drivers = append(drivers, d)
 	}
 	start("take draw", "SEATKEEPER_ADDR="+text)
-	if m.emulator != "wine" { // Wine takes the user's directories from its registry
+	if m.emulator != "wine" { // Wine ignores HOME and takes the user's directories from its registry
 		home := []string{"HOME=" + t.TempDir()}
 		output(t, home, "connect", text)
 		start("take draw", home...)

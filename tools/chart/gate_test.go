@@ -36,7 +36,7 @@ func TestSchedulingGateMayOnlyWatchAndPatchPodsInItsNamespaces(t *testing.T) {
 		docs := strings.Split(r.gate, "\n---\n")
 		account, gate := objectOf[corev1.ServiceAccount](t, docs[0]), objectOf[appsv1.Deployment](t, docs[len(docs)-1]).Spec.Template
 		var roles []string
-		for pair := range slices.Chunk(docs[1:len(docs)-3], 2) { // the last Role is for the leader election
+		for pair := range slices.Chunk(docs[1:len(docs)-3], 2) { // skips the last Role, which is only for leader election
 			role, binding := objectOf[rbacv1.Role](t, pair[0]), objectOf[rbacv1.RoleBinding](t, pair[1])
 			roles = append(roles, role.Kind+"/"+role.Namespace)
 			if permissions(role) != "[pods] [list watch patch], [events] [create], " {

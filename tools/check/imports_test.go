@@ -198,7 +198,7 @@ func TestImportRulesRejectForbiddenImports(t *testing.T) {
 		{"rpc/console", "cluster/storage"},
 		{"lease/usage", "fsm"},
 		{"rpc/agent", "rpc/apierror"},
-		{"rpc/proto/wire", "fsm"}, // forbidden only because the client rpc/client imports rpc/proto/wire
+		{"rpc/proto/wire", "fsm"}, // this import would make rpc/client depend on fsm indirectly, which is forbidden
 		{"jepsen/model", "lease"},
 		{"rpc", "github.com/hashicorp/raft"},
 		{"cmd/seatkeeper/internal/top", "cmd/seatkeeper/internal/admin/leases"},

@@ -59,7 +59,7 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The tables from the heading "Connections" onward list no constants.
+	// Ignore the page from the heading "Connections" onward, because the tables there do not document Go constants.
 	limits, _, _ := strings.Cut(string(page), "\n## Connections\n")
 	units := map[string]float64{"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "s": 1e9, "min": 60e9, "h": 3600e9, "days": 24 * 3600e9}
 	constants := map[string]string{}

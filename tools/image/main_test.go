@@ -228,7 +228,7 @@ func runInEmptyRoot(t *testing.T, path string) {
 		}
 	}()
 
-	// The image's own health check says when the node can be used.
+	// Wait until the node passes the health check that the image defines.
 	test := c.Healthcheck.Test
 	if test[0] != "CMD" {
 		t.Fatalf("health check %v: there is no shell in the image", test)

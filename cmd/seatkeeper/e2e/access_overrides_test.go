@@ -18,8 +18,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// An operator can cancel a waiting checkout, and an admin can end the period after a restore in which checkouts are refused.
-// Every client knows only the address of a follower.
+// An operator can cancel a queued checkout. Checkouts are blocked for a while after a restore, and an admin can unblock them
+// early. All requests are sent to a follower.
 func TestOperatorsCanCancelQueuedCheckoutsAndAdminsCanUnblockCheckoutsAfterRestore(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("cad", 1, longTTLProfile), unsharedFeature("mesh", 1, longTTLProfile)), withLogs())

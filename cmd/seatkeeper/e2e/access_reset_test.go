@@ -52,7 +52,7 @@ func TestAdminTokenResetRequiresLeaderDataDirectory(t *testing.T) {
 		}
 	}
 
-	// A reset file, which requests a new admin token, authorizes only the token that it names, and only until the file expires.
+	// A reset file authorizes the creation of only the admin token that the file names, and only until the file expires.
 	_, mine, mySum := cli.MintToken()
 	text, theirs, theirSum := cli.MintToken()
 	path, err := localnode.WriteReset(leads.Dir, theirs, theirSum)

@@ -306,13 +306,13 @@ func testAgentTTL(t *testing.T, s *testCluster, a *agentProcess) {
 	a.mustRequest(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q}`, long.Session.ID))
 
 	held := a.mustRequest(t, "/v1/checkout", `{"feature":"timed","ttl_ms":1500}`)
-	s.waitInUse(t, "timed", 0) // nobody renews the session, so its TTL expires
+	s.waitInUse(t, "timed", 0) // the seat is freed because nobody renews its session before the TTL expires
 	s.assertReleased(t, "timed", 2)
 	if status, got := a.request(t, "/v1/renew", fmt.Sprintf(`{"session_id":%q}`, held.Session.ID)); status != http.StatusNotFound || got.Reason != "session_unknown" {
 		t.Errorf("a renewal after the TTL expired returned %d %+v", status, got)
 	}
 	back := a.mustRequest(t, "/v1/checkout", `{"feature":"timed","ttl_ms":600000}`)
-	// A seat that was requested twice needs only one check-in.
+	// A session that repeats its checkout still holds only one seat, so one check-in is enough.
 	if got := a.mustRequest(t, "/v1/checkout", fmt.Sprintf(`{"feature":"timed","ttl_ms":700000,"session_id":%q}`, back.Session.ID)); got.Session.TTL != 700000 {
 		t.Errorf("after a repeated checkout with a longer TTL, the TTL is %d ms", got.Session.TTL)
 	}
@@ -517,7 +517,7 @@ func testAgentBatchesRenewals(t *testing.T, s *testCluster, a *agentProcess) {
 	}
 	alone, batches := s.rpcCount(t, "Renew"), s.rpcCount(t, "RenewBatch")
 	began := time.Now()
-	elapse(t, 2*shortTTL) // calls are counted during this time, in which any lease that is not renewed expires
+	elapse(t, 2*shortTTL) // wait long enough that any lease that the agent does not renew expires
 	alone, batches = s.rpcCount(t, "Renew")-alone, s.rpcCount(t, "RenewBatch")-batches
 	beats := int(time.Since(began)/shortHeartbeat) * sessions
 	if batches == 0 || alone+batches > beats/4 {

@@ -203,7 +203,7 @@ func testAgentReloadsConfig(t *testing.T, s *testCluster) {
 	if code := a.exitCode(); code != 0 {
 		t.Errorf("the agent exited with %d: %s", code, a.stderr.String())
 	}
-	s.waitInUse(t, "few", 0) // the agent released its seats on exit, so it had reloaded the on_exit setting
+	s.waitInUse(t, "few", 0) // the reloaded config tells the agent to release its seats when it exits
 }
 
 // While the agent restarts, callers get the correct state, an "unreachable" error or no response. They must never be

@@ -38,9 +38,10 @@ func (s *testCluster) memoryMiB(t *testing.T, n *dev.Node) int {
 	return int(taken) >> 20
 }
 
-// floodMemory is the most memory, in MiB, that all floods of abusive traffic together may cost a node. The node's limits allow
-// 128 Raft connections that have not completed the handshake, 64 gossip streams of 256 KiB, about 2,000 API connections with 50
-// KiB of buffers and one request each, and 16 bodies of 1 MiB. The total is doubled for the garbage collector.
+// floodMemory is the most memory, in MiB, that a node may use to handle the test's abusive traffic. It is twice what the node's
+// limits allow, to leave room for the garbage collector. Those limits are 128 Raft connections that have not completed the
+// handshake, 64 gossip streams of 256 KiB, about 2,000 API connections with 50 KiB of buffers and one request each, and 16
+// request bodies of 1 MiB.
 const floodMemory = 256
 
 // startNormalClient starts a well-behaved client that checks a seat out and in until stop is called. A denial fails the test.
@@ -56,14 +57,14 @@ func (s *testCluster) startNormalClient(t *testing.T) (stop func() (cycles int, 
 		for try := 0; ctx.Err() == nil; {
 			begun := time.Now()
 			var held pb.CheckoutResponse
-			// Each attempt names a new host, because a checkout whose response was lost still holds a seat.
+			// Use a new host name for each attempt, because an earlier attempt may hold a seat even if its response was lost.
 			ask := fmt.Sprintf(`{"feature":"cad","user":"quiet","host":"ws-%d"}`, cycles+try)
 			refusal, err := post(ctx, w.http, s.url(s.Nodes[try%3]), "/v1/checkout", ask, &held)
 			if ctx.Err() != nil {
 				return
 			}
 			if err != nil || refusal != nil && (refusal.Reason == "not_leader" || refusal.Reason == "unknown_outcome") {
-				try++ // on a busy machine, the leader can change
+				try++ // retry on the next node, because the leader may have changed
 				continue
 			}
 			if refusal != nil {
@@ -157,7 +158,7 @@ func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
 	if peak-before > floodMemory {
 		t.Errorf("the floods cost %d MiB, want at most %d", peak-before, floodMemory)
 	}
-	if cycles < 5 || slowest > lasted/2 { // the normal client must be served while the abusive traffic continues
+	if cycles < 5 || slowest > lasted/2 { // the well-behaved client must get seats during the flood of abusive traffic
 		t.Errorf("the normal client made %d rounds in %s, the slowest took %s", cycles, lasted, slowest)
 	}
 	s.checkout(t, "cad", "after", "ws1")
@@ -256,7 +257,7 @@ func floodGRPC(addr string, n int, sent *atomic.Int64) error {
 	for i := range n {
 		body := make([]byte, 3+r.IntN(200))
 		for k := range body {
-			body[k] = 0xff // a protobuf field tag that no message has
+			body[k] = 0xff // 0xff bytes do not form a valid protobuf field tag
 		}
 		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)

@@ -34,7 +34,7 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	follower := func() string { // the test programs transfer leadership, so look up a follower before each one
+	follower := func() string { // look up a follower on every call, because the test causes leader changes
 		s.waitForVoters(t)
 		return s.url(s.follower(t))
 	}
@@ -55,6 +55,6 @@ func TestOpenAPIDocumentDescribesARealCluster(t *testing.T) {
 	node := follower()
 	runTool(node, s.adminToken, "schemathesis", "--config-file", filepath.Join(tests, "schemathesis.toml"),
 		"run", node+"/v1/openapi.json", "--seed", fmt.Sprint(*openAPISeed))
-	// This call fails if a generated request revoked the admin token, in which case the later requests tested nothing.
+	// Check that the admin token still works. If a randomly generated request revoked it, the later requests tested nothing.
 	s.waitForVoters(t)
 }

@@ -38,7 +38,7 @@ func TestFiftyClientsOfOneTenantAreNeverThrottled(t *testing.T) {
 	s.installUmbraLicense(t, clients)
 	leader := s.leader(t)
 	var served atomic.Int64
-	// asks repeatedly checks out a seat of a tenant and checks it in.
+	// This function repeatedly checks out one of a tenant's seats and checks it in again.
 	asks := func(tenant, feature, user string, more func(n int) bool) error {
 		c, err := cli.DialCluster(s.clientSettings(s.clientToken, leader), cli.CallTimeout)
 		if err != nil {
@@ -128,7 +128,7 @@ func TestRequestsForUnknownTenantsDoNotBlockRealTenant(t *testing.T) {
 				case lease.NoFeature:
 					answered.Add(1)
 				case lease.Overloaded, client.NotLeader, client.Unreachable, client.UnknownOutcome:
-					turnedAway.Add(1) // besides overload, a busy machine can cause a leader change
+					turnedAway.Add(1)
 				default:
 					return fmt.Errorf("a checkout for an unknown tenant: %w", err)
 				}
@@ -139,7 +139,7 @@ func TestRequestsForUnknownTenantsDoNotBlockRealTenant(t *testing.T) {
 	if err := g.Wait(); err != nil {
 		t.Error(err)
 	}
-	cycles, slowest := stop() // the licensed tenant's client fails the test if any of its requests was rejected
+	cycles, slowest := stop()
 	t.Logf("unknown tenants: %d served, %d rejected; the quiet client made %d rounds, the slowest took %s", answered.Load(), turnedAway.Load(), cycles, slowest)
 	if answered.Load() == 0 || cycles == 0 {
 		t.Error("nobody was served")

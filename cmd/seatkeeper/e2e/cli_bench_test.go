@@ -80,7 +80,7 @@ func TestSurgeBenchmarkReportsResultsForEachTypeOfAggressiveClient(t *testing.T)
 	}
 }
 
-// smallFleet has the flags that make every phase of "seatkeeper bench fleet" short.
+// smallFleet has flags that make the benchmark "seatkeeper bench fleet" finish quickly.
 var smallFleet = []string{"--programs", "12", "--idle", "50ms", "--hold", "50ms", "--clients", "2", "--duration", "1s", "--warmup", "0",
 	"--storm-holders", "3", "--storm-callers", "3", "--storm-duration", "1s"}
 

@@ -36,7 +36,7 @@ type devCommand struct {
 	env, flags []string
 }
 
-// startDev runs "seatkeeper dev" and waits for its ready line. It is only for tests whose subject is that command.
+// startDev runs "seatkeeper dev" and waits until it prints that the cluster is ready. Use it only to test that command.
 func startDev(t *testing.T, c devCommand) (*process, dev.Ready) {
 	t.Helper()
 	if c.port == 0 {
@@ -181,7 +181,7 @@ func testParallelCheckouts(t *testing.T, ready dev.Ready, state string) {
 	steps.Wait()
 	runAt(ready, t, 0, "checkin", "--state", state)
 
-	runAt(ready, t, 1, "checkout", "no-such-feature", "--state", state) // the failed checkout opens no session
+	runAt(ready, t, 1, "checkout", "no-such-feature", "--state", state) // a failed checkout must not open a session
 	runAt(ready, t, 0, "checkout", "cad", "--state", state)
 	kept, err := os.ReadFile(state)
 	if err != nil {
@@ -301,7 +301,7 @@ func testKill(t *testing.T, ready dev.Ready) {
 	}
 	runAt(ready, t, 0, "kill", "--feature", "solver")
 
-	for range 4 { // the four sessions share one seat
+	for range 4 { // four checkouts by the same user on the same host share one seat
 		runAt(ready, t, 0, "checkout", "solver", "--user", "ann", "--host", "h1")
 	}
 	leases := func() []*pb.LeaseEntry {
@@ -351,7 +351,8 @@ func testRun(t *testing.T, ready dev.Ready) {
 	if st := statusAt(ready, t); inUse(st, "cad") != 0 || inUse(st, "solver") != 0 {
 		t.Errorf("after all commands exited: cad %d, solver %d in use", inUse(st, "cad"), inUse(st, "solver"))
 	}
-	// A new "seatkeeper run" takes over the session of one that crashed, and releases the seats that the new one did not request.
+	// After "seatkeeper run" crashes, a second run with the same state file resumes the session. The second run releases any
+	// seats of that session that it did not request itself.
 	state := filepath.Join(t.TempDir(), "run")
 	start(t, env, "run", "cad,solver", "--state", state, "--", "sh", "-c", "kill -9 $PPID").exitCode()
 	runAt(ready, t, 1, "checkout", "mesh", "--state", state)
@@ -529,7 +530,7 @@ func testCompletion(t *testing.T, ready dev.Ready) {
 	for typed, want := range map[string]string{
 		"run ":              "cad mesh solver :4",
 		"run cad,s":         "cad,solver :4",
-		"run cad -- ":       ":0", // no suggestions, so the shell uses its default completion
+		"run cad -- ":       ":0", // ":0" means no suggestions, so the shell uses its default completion
 		"checkout cad m":    "mesh :4",
 		"preview c":         "cad :4",
 		"leases --feature ": "cad mesh solver :4",
@@ -589,8 +590,8 @@ func testMetrics(t *testing.T, ready dev.Ready) {
 	}
 }
 
-// Benchmarks use development servers, so these must have the same Linux timer slack as the systemd service. That applies to every
-// thread, including the Go runtime's monitor thread.
+// Benchmarks run on the servers of "seatkeeper dev". Every thread of those servers, including the Go runtime's monitor thread,
+// must therefore have the same Linux timer slack (the allowed delay of timers) as the production systemd service.
 func TestDevServersUseSameTimerSlackAsSystemdService(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

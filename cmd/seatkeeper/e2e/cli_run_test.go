@@ -19,8 +19,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// runCases are the subtests of TestRunHoldsSeatForWholeProcessTree. Each one has its own feature with two seats. Leases of the
-// features that are marked as brief expire after 3 seconds. All others outlast the test, so a free seat must have been released.
+// runCases are the subtests of TestRunHoldsSeatForWholeProcessTree. Each subtest has its own feature with two seats. If brief is
+// true, the feature's leases expire after 3 seconds. Otherwise they cannot expire during the test, so a seat becomes free only if
+// "seatkeeper run" releases it.
 var runCases = []struct {
 	feature string
 	brief   bool
@@ -160,8 +161,8 @@ func (c runCase) awaitSeats(want int32) {
 	})
 }
 
-// wantRenewed checks that the held seat is being renewed. It must still be in use after a newer lease without heartbeats has
-// expired.
+// wantRenewed checks that "seatkeeper run" keeps renewing its lease. It checks out a second seat, waits until that seat's lease
+// expires for lack of heartbeats, and checks that the first seat is still in use.
 func (c runCase) wantRenewed() {
 	c.Helper()
 	c.cluster.mustSucceed(c.T, "checkout", c.feature, "--user", "clock")
@@ -240,8 +241,8 @@ func (c runCase) terminatesDescendants() {
 	c.awaitSeats(0)
 }
 
-// revoke revokes the seat. On a busy machine, the short lease may be expired and about to be replaced, so revoke
-// repeats until "run" has noticed.
+// revoke revokes the lease of a "seatkeeper run" process, and retries until the process reports the lost seat. One attempt can
+// miss on a busy machine, where the lease may have just expired and the process is about to get a new one.
 func (c runCase) revoke(p *process) {
 	eventually(c.T, "run to lose its seat", func() error {
 		if strings.Contains(p.stderr.String(), "lost the seat") {
@@ -445,7 +446,8 @@ func (c runCase) sharesTerminal() {
 	c.wantLine(p, "typed")
 	fmt.Fprint(keyboard, ctrlC)
 	c.wantLine(p, "int")
-	// "run" forwards SIGWINCH as it would forward SIGINT, so a duplicate of the Ctrl-C would be printed before "winch".
+	// Check that the command received Ctrl-C only once. "seatkeeper run" forwards signals in order, so a second SIGINT would
+	// reach the command before this SIGWINCH.
 	p.signal(syscall.SIGWINCH)
 	c.wantLine(p, "winch")
 	p.signal(syscall.SIGINT)
@@ -535,7 +537,7 @@ func TestRunCommandRejectsAnInvalidKillAfterFlag(t *testing.T) {
 func TestRunCommandReportsALostSeatAndObeysItsOnLostFlag(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
-	// The shell would report on stderr that SIGTERM has also reached its sleep command.
+	// The script discards its stderr, where the shell would otherwise report that SIGTERM killed the sleep command.
 	script := `exec 2>/dev/null; trap "exit 43" TERM; echo up; while :; do sleep 0.02; done`
 	for onLost, wantCode := range map[string]int{"term": 43, "warn": 128 + int(syscall.SIGKILL)} {
 		t.Run(onLost, func(t *testing.T) {

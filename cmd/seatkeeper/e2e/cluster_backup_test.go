@@ -53,7 +53,8 @@ func TestBackupRestoreWithActiveClientsNeverGrantsASeatTwice(t *testing.T) {
 		t.Errorf("%d seats in use after the restore, want the one in the backup", use)
 	}
 
-	// The restored state lacks the lease that was granted after the backup, but its seat must not be granted to anyone yet.
+	// A client checked out a seat after the backup was saved. The restored cluster has no record of that lease, but must not
+	// grant the seat to another user yet.
 	code, _, stderr = s.cli(t, "checkout", "cad", "--user", "third")
 	if code != cli.ExitNoSeat || !strings.Contains(stderr, "restored from a backup") {
 		t.Errorf("checkout during the restore fence: %d, %s", code, stderr)
@@ -122,7 +123,7 @@ func saveAndCheckBackup(t *testing.T, s *testCluster, file string) {
 			t.Errorf("%v: %d, %s", args, code, stderr)
 		}
 	}
-	// The request follows a redirect to the leader.
+	// The backup can be downloaded through any node, because a follower redirects the request to the leader.
 	if body := s.get(t, s.Nodes[0], "/v1/snapshot"); !strings.HasPrefix(body, string(data[:8])) {
 		t.Errorf("GET /v1/snapshot returns %d bytes that are not a backup", len(body))
 	}

@@ -31,7 +31,7 @@ func TestReplacingNodesUnderLoadLosesNoSeats(t *testing.T) {
 	most := s.trackPeakUsage(t)
 	var workers sync.WaitGroup
 	ended := make(chan struct{})
-	known := *s // the HTTP clients use this copy of the node list, so they never learn of the new nodes
+	known := *s // copy the cluster's node list, so that the HTTP clients never learn of nodes that are added later
 	known.Cluster = &dev.Cluster{Nodes: slices.Clone(s.Nodes)}
 	for i := range 3 { // each worker checks a seat out and in until the nodes have been replaced
 		web := s.newWebSession(t, fmt.Sprintf("worker%d", i), nil)

@@ -45,8 +45,9 @@ func supervise(n *dev.Node, stop <-chan struct{}) (code int, err error) {
 	}
 }
 
-// After "operator recover" on one node, the other two nodes restart with their old data. They form a quorum of the old cluster,
-// and their configs do not name the recovered node. They must exit permanently without granting a seat.
+// "operator recover" turns one of three nodes into a cluster of its own. The other two nodes then restart with their old data, so
+// they could form a quorum of the old cluster. They must exit permanently without granting a seat, even though their configs do
+// not name the recovered node.
 func TestNodesLeftOutOfAQuorumRecoveryExitWithoutGrantingSeats(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -65,14 +66,15 @@ func TestNodesLeftOutOfAQuorumRecoveryExitWithoutGrantingSeats(t *testing.T) {
 	if err := left.Start(); err != nil {
 		t.Fatal(err)
 	}
-	// If the recovered node did not lead before the old nodes start, they would continue as a cluster without it.
+	// Wait until the node on which "operator recover" ran is the leader. If the other two nodes started earlier, they would
+	// continue as a cluster without it.
 	eventually(t, "the recovered node leads", func() error {
 		if code, _, stderr := run(t, s.adminEnv(left), "status"); code != cli.ExitOK {
 			return errors.New(stderr)
 		}
 		return nil
 	})
-	grants := func(n *dev.Node, user string) bool { // sends one checkout for all seats
+	grants := func(n *dev.Node, user string) bool { // reports whether the node grants a checkout of all licensed seats
 		web := s.newWebSession(t, user, nil)
 		body, err := protojson.Marshal(web.checkoutRequest(&pb.Item{Feature: "cad", Count: total}))
 		if err != nil {
@@ -245,7 +247,8 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 	if got := s.leases(t, "cad"); len(got) != 1 || got[0].Id != earlyLease.Id || got[0].FencingToken != earlyLease.FencingToken {
 		t.Errorf("the recovered node has the leases %v, want only the early one", got)
 	}
-	// The recovered state shows the seat of the lost lease as free, but checkouts must be refused for a time after the recovery.
+	// The recovered node missed a checkout, so it considers a seat free that a client still holds. It must therefore refuse
+	// checkouts for a while after the recovery.
 	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "third"); code != cli.ExitNoSeat || !strings.Contains(stderr, "recovered without a quorum") {
 		t.Errorf("checkout within the fence: %d, %s", code, stderr)
 	}

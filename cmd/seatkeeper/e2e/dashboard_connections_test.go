@@ -120,7 +120,8 @@ func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
 	})
 	p.waitForText("#link", "Live")
 	p.run("dead connections are noticed and replaced", func(t *testing.T) {
-		// Open idle connections, so that the firewall cuts those as well as the connection for live updates.
+		// Make the browser open spare connections, so that the simulated firewall cuts those as well as the connection that
+		// carries the dashboard's live updates.
 		p.await(`Promise.all([1, 2, 3, 4, 5].map(() => fetch('/v1/queue', { cache: 'no-store', credentials: 'omit' }).then((r) => r.text()))).then(String)`)
 		p.script(`const link = document.getElementById('link'), begun = Date.now(); window.states = '';
 			new MutationObserver(() => { states += link.textContent + ' after ' + (Date.now() - begun) + ' ms; '; }).observe(link, { childList: true })`)

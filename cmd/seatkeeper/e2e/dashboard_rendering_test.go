@@ -217,7 +217,7 @@ func officeResponses() map[string]proto.Message {
 	return answers
 }
 
-// officeRecords generates usage history for the pools. An hour ago, each pool peaked at five seats above its current use.
+// officeRecords generates usage history in which each pool had five more seats in use an hour ago than it has now.
 func officeRecords(pools []*pb.PoolStatus) map[string]proto.Message {
 	day, sums, week := &pb.ConcurrencyResponse{}, &pb.UsageSumsResponse{}, &pb.HeatmapResponse{}
 	for _, p := range pools {

@@ -33,7 +33,7 @@ func (p *page) waitForCell(table, row, column, want string) {
 		.find((r) => r.textContent.startsWith(%s))?.querySelector('[data-label=%q]')?.textContent === %s`, table, quoteJS(row), column, quoteJS(want)))
 }
 
-// waitForReports waits until every card has its data, and fails if one has an error.
+// waitForReports waits until every report on the dashboard page has loaded, and fails the test if a report shows an error.
 func (p *page) waitForReports() {
 	p.t.Helper()
 	p.waitFor("all reports", `!document.querySelector('[aria-busy]') && !document.body.innerText.includes('Loading…')`)

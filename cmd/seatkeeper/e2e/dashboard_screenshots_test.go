@@ -14,8 +14,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// TestDashboardRendersPagesForScreenshotsInTheManual shows a small site with the sample history in the dashboard of a real cluster.
-// "make screenshots" saves the pages in docs/images.
+// The test opens the dashboard of a real cluster that has sample licenses and usage. "make screenshots" runs this test to save
+// pictures of the pages in docs/images.
 func TestDashboardRendersPagesForScreenshotsInTheManual(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -105,7 +105,7 @@ func TestAgentQuickStartWorksAsDocumented(t *testing.T) {
 	if n := inUse(statusAt(cluster, t), "cad"); n != 0 {
 		t.Errorf("%d seats in use after the three calls", n)
 	}
-	// The manual's page also promises that seats survive a crash of the agent, which is the shell's second job.
+	// Hold a seat, to check the manual's claim that seats survive a crash of the agent.
 	held, _ := sh.executeJSON(`sleep 600 & curl -s --unix-socket ` + socket + ` -d '{"feature":"cad","pid":'$!'}' http://agent/v1/checkout`)
 	two := held.onlySeat(t)
 	sh.execute("kill -9 %2; seatkeeper agent --state-dir ~/.seatkeeper-agent &")

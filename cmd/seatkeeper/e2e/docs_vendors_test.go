@@ -30,7 +30,8 @@ func TestCommandsInTheGuideForVendorsWorkAsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// TestExampleProgramsOfTheVendorGuideBuildAndRun in sdk/conformance runs the section on Python and C, because that section needs the native library.
+	// Skip the guide's section on Python and C, which needs the native library. TestExampleProgramsOfTheVendorGuideBuildAndRun in
+	// sdk/conformance runs that section.
 	page = regexp.MustCompile(`(?s)\n## Programs in Python and C\n.*?\n## `).ReplaceAll(page, []byte("\n## "))
 	dir, port := t.TempDir(), reservePorts(t)
 	site := dev.Ready{Addresses: []string{loopback(port)}}

@@ -24,8 +24,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/proxytest"
 )
 
-// startLoadBalancer starts a load balancer that terminates TLS and distributes requests round-robin. It uses as many
-// nodes as live specifies, starting with the first. It returns the load balancer's host:port.
+// startLoadBalancer starts a load balancer that terminates TLS, and returns its host:port. It distributes requests round-robin
+// over the first n nodes, where n is the current value of live.
 func (s *testCluster) startLoadBalancer(live *atomic.Int32) string {
 	s.runTLSCommand(s.t, "cert", "create", "balancer")
 	cert, key := s.certificateFiles("balancer")

@@ -102,7 +102,7 @@ func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 
 func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
 	skipIfShort(t)
-	// The secrets include the key files of the nodes and of a client.
+	// Give the nodes and a client TLS key files, so that the test can check that those keys do not leak.
 	s := startCluster(t, withManualTLS(), withFeatures(sampleFeature("cad", 10, longGraceProfile)), withConfig(func(c *config.Config) { c.Log.Level = "trace" }))
 	tokens := map[string]string{
 		"admin":    s.adminToken,

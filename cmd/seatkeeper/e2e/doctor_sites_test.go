@@ -62,7 +62,8 @@ var removeFourthNode = onMachines("systemctl stop seatkeeper; rm -r /var/lib/sea
 	id=$(seatkeeper operator raft list-peers | grep node-4.example | grep -oE 'node-.-[0-9a-f]{8}')
 	until seatkeeper operator raft remove-peer $id; do sleep 1; done`
 
-// siteFaults are injected in order. A fault that changes the test machines and has no fix must come last.
+// siteFaults are the faults that doctor must diagnose. They are injected in order on the same machines, so a fault that the test
+// does not undo must come last.
 var siteFaults = []siteFault{
 	{name: "rotation without chown", inject: `seatkeeper tls cert renew node-3 --dir pki
 		scp pki/node-3-key.pem node-3:/etc/seatkeeper/node-key.pem; scp pki/node-3.pem node-3:/etc/seatkeeper/node.pem;` + onMachines(reloadNode, 3),
@@ -141,7 +142,7 @@ func TestDoctorReportsEachFaultInjectedIntoASite(t *testing.T) {
 			here.checkFault(f)
 		})
 		if !passed {
-			return // the fault may still be present, and would affect the next cases
+			return // stop after a failed subtest, because its injected fault may remain and break the later subtests
 		}
 	}
 }
@@ -212,8 +213,8 @@ func TestDoctorReportsNoProblemsOnHealthySites(t *testing.T) {
 				c.past(s)
 			}
 			s.waitUntilHealthy(c.nodes)
-			// Run doctor four times concurrently. One of the runs reaches the same node at two addresses. On a busy machine, a
-			// node can lag or miss a probe, so the test retries and logs every attempt.
+			// Run doctor four times concurrently. The fourth run uses node-1's config, and reaches one node at two addresses. On
+			// a busy machine, a node can be slow to respond, so the test retries and logs every attempt.
 			doctors := strings.Repeat("seatkeeper doctor -q & ", 3) + strings.Replace(doctorOnNode, "node-3", "node-1", 1) + " & wait"
 			if c.nodes == 1 {
 				s.sh("SEATKEEPER_ADDR=${SEATKEEPER_ADDR%%,*}")

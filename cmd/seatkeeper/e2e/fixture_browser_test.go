@@ -188,7 +188,7 @@ func (p *page) screenshot(name string) {
 	if dir == "" {
 		return
 	}
-	// The picture has the height that the page had when the capture began, so wait until no chart makes the page grow.
+	// Wait until the page stops growing as its charts load, because a screenshot omits anything that is added during the capture.
 	p.await(`new Promise((done) => {
 		let timer;
 		new ResizeObserver(() => { clearTimeout(timer); timer = setTimeout(() => done(''), 2000); }).observe(document.body);

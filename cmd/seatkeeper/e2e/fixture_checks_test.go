@@ -23,7 +23,7 @@ func eventually(t testing.TB, what string, check func() error) {
 	}
 }
 
-// elapse sleeps for d. Use it only if the passing of real time is the subject of the test.
+// elapse sleeps for d. Use it only if a test needs real time to pass, and not to wait for a condition.
 func elapse(t *testing.T, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -37,7 +37,8 @@ type testCluster struct {
 	pki                     string
 	adminToken, clientToken string
 
-	// conn uses the admin token, except that conn.Seats belongs to clientConn, which uses the client's token.
+	// conn authenticates with the admin token, and clientConn with a client's access token. As an exception, calls to conn.Seats
+	// go through clientConn.
 	conn, clientConn *cli.Conn
 	adminHTTP        *http.Client
 }
@@ -81,8 +82,8 @@ func withConfig(change func(*config.Config)) clusterOption {
 	return func(o *clusterOptions) { o.changes = append(o.changes, change) }
 }
 
-// plain writes the config files without "seatkeeper init" and "seatkeeper join", and leaves TLS and access tokens off. Use it
-// only if the subject of the test needs that.
+// plain turns TLS and access tokens off, and writes the config files without "seatkeeper init" and "seatkeeper join". Use it only
+// for tests that cannot work with the secure default setup.
 func plain() clusterOption {
 	return func(o *clusterOptions) { o.kind = kindPlain }
 }
@@ -110,8 +111,8 @@ func withManualTLS() clusterOption {
 	return func(o *clusterOptions) { o.kind = kindManualTLS }
 }
 
-// withoutWaiting makes startCluster return as soon as the servers have started. With withManualTLS, this leaves the creation of
-// the first access token to the test.
+// withoutWaiting makes startCluster return as soon as the servers have started. If the test also uses withManualTLS, it must
+// create the first access token itself.
 func withoutWaiting() clusterOption {
 	return func(o *clusterOptions) { o.noWait = true }
 }
@@ -246,8 +247,8 @@ func (s *testCluster) configureByHand(t testing.TB, n *dev.Node) {
 func (s *testCluster) adaptConfig(t testing.TB, n *dev.Node, change func(*config.Config)) {
 	t.Helper()
 	editNodeConfig(t, n, func(c *config.Config) {
-		// The manual recommends a Raft timeout of 1s for a busy machine. Several clusters run at once under the race detector, so
-		// the default would cause elections at random times. A single node cannot lose its leadership.
+		// Use the longer Raft timeout that the manual recommends for a busy machine. Several clusters run at once under the race
+		// detector, so the default timeout would cause unexpected elections. A one-node cluster has no such elections.
 		if s.options.nodes > 1 {
 			c.Raft.Timeout = "1s"
 		}

@@ -20,7 +20,7 @@ import (
 var joinTokenText = regexp.MustCompile(`skj_\S+`)
 
 // A nodeHost simulates a machine on which "seatkeeper init" or "seatkeeper join" sets up a node. It consists of a directory and a
-// loopback address. It is only for tests whose subject is one of those commands.
+// loopback address. Use it only to test those two commands.
 type nodeHost struct {
 	t         *testing.T
 	name, dir string

@@ -98,7 +98,7 @@ func startShell(t *testing.T, env ...string) *shell {
 			if syscall.Kill(-cmd.Process.Pid, 0) != nil {
 				return nil
 			}
-			_, _ = io.Copy(io.Discard, out) // returns when all writers have exited
+			_, _ = io.Copy(io.Discard, out) // returns once every process that writes to the shell's output has exited
 			_, _ = syscall.Wait4(cmd.Process.Pid, nil, syscall.WNOHANG, nil)
 			return errNotYet
 		})

@@ -12,7 +12,7 @@ import (
 // That goroutine uses only the server ID, which does not change, or logs the record. See contributing/dependencies.md.
 var raftPeerRace = regexp.MustCompile(`(?m)^(?:Previous w|W)rite at .*\n\s+github.com/hashicorp/raft\.\(\*Raft\)\.startStopReplication\(\)$`)
 
-// raftPeerRead matches the reading side of raftPeerRace.
+// raftPeerRead matches the read access in the race detector's report of a known data race in the Raft library.
 var raftPeerRead = regexp.MustCompile(`(?m)^(?:Previous r|R)ead at .*\n\s+github.com/hashicorp/raft\.(updateLastAppended|\(\*Raft\)\.(pipelineSend|handleStaleTerm))\(\)$`)
 
 // dataRaces returns the race detector's reports in a node's log, except for reports of raftPeerRace.

@@ -122,7 +122,7 @@ func (s *site) waitForCount(script, text string, times int) {
 			err = fmt.Errorf("%s:\n%s", script, out)
 		}
 		if err != nil {
-			elapse(s.t, 250*time.Millisecond) // each attempt starts several processes
+			elapse(s.t, 250*time.Millisecond) // pause between retries, because each one starts several processes
 		}
 		return err
 	})

@@ -153,8 +153,8 @@ func serverID(state *pb.AutopilotStateResponse, name string) string {
 	return ""
 }
 
-// endedLeases returns the usage records of a feature. Each record says how long a lease was held, in cluster time, and
-// why it ended.
+// endedLeases returns the usage records of a feature. Each record says how long a lease was held, by the cluster's clock, and why
+// it ended.
 func (s *testCluster) endedLeases(t *testing.T, feature string) []*pb.UsageRecord {
 	t.Helper()
 	answer, err := s.conn.Cluster.Usage(t.Context(), &pb.UsageRequest{Feature: feature})
@@ -174,10 +174,10 @@ func (s *testCluster) onlyEndedLease(t *testing.T, feature string) (held time.Du
 	return time.Duration(records[0].DurationMs) * time.Millisecond, records[0].Reason
 }
 
-// reclaimedWithin returns the longest time, in cluster time, between a client's last heartbeat and the moment when its
-// seat is free again. Cluster time advances by at most MaxStep from one log entry to the next, even on a busy machine.
-// The bound therefore allows one MaxStep for the entry that finds the lease overdue, one for the entry that ends the
-// lease, and one for the first entry of each additional Raft term.
+// reclaimedWithin returns the longest time from a client's last heartbeat until its seat is free again. That is the lease's TTL
+// and grace period, plus a margin. The cluster's clock advances by at most MaxStep per Raft log entry, even on a busy machine.
+// The margin is one MaxStep each for the entry that finds the lease overdue, the entry that ends the lease, and the first entry
+// of each additional Raft term.
 func reclaimedWithin(p lease.Profile, terms uint64) time.Duration {
 	return p.Lifespan + p.Grace + time.Duration(2+terms)*cluster.MaxStep
 }

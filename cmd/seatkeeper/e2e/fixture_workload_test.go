@@ -23,8 +23,8 @@ const (
 	workloadInterval = 20 * time.Millisecond // the time between two operations of one client
 )
 
-// workloadProfile makes a lease outlast even the slowest election on a busy machine. Other tests check that waiting for a leader
-// loses no seats.
+// workloadProfile gives leases a TTL and grace period that outlast even the slowest leader election on a busy machine. Other
+// tests cover outages that last longer than a lease.
 var workloadProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 24 * time.Second}
 
 // allowedDenials are the only errors that a client may see during a leader failover. Both mean that no seat is free for that

@@ -54,8 +54,9 @@ func replaceReport(t *testing.T, name, text string) {
 	}
 }
 
-// Each case mirrors the lmstat report of a third-party license server, and checks how commands treat the mirrored seats. The
-// cases use only commands and config keys that the release with log version 4 also has.
+// In each case, "seatkeeper mirror" copies seats from the lmstat report of a third-party license server, and the test checks how
+// other commands treat those seats. The cases use only commands and config keys that also exist in the earlier release with Raft
+// log format version 4.
 func TestCommandsHandleSeatsCopiedFromAThirdPartyServersLmstatReport(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -148,7 +149,8 @@ func TestSyncFromAThirdPartyServerWritesOnlyChangedFeaturesToAuditLog(t *testing
 	report := writeTempFile(t, "report.txt", steady.String())
 	startProcess(t, environment(s.envWithRole(t, "mirror")), exec.Command(binary, "mirror", "--config", writeTempFile(t, "mirror.yaml",
 		fmt.Sprintf("mirror: {name: old, format: list, command: [cat, %q], key: %q, every: 1s, headroom_percent: 4}", report, s.Vendor.SignerFile))))
-	// change puts a new user into the third-party license server's report, and returns the audit log once it names that user.
+	// This function adds a user to the third-party license server's report, waits until the audit log names that user, and
+	// returns the audit log.
 	change := func(user string, seats int) (log string) {
 		replaceReport(t, report, fmt.Sprintf("%stotal busy 50\n%s ws busy %d\n", &steady, user, seats))
 		eventually(t, user+" in the audit log", func() error {
@@ -160,7 +162,7 @@ func TestSyncFromAThirdPartyServerWritesOnlyChangedFeaturesToAuditLog(t *testing
 		return log
 	}
 	change("bob", 1)
-	loaded := change("dan", 2) // once this second report is in the audit log, all records of the first one are there
+	loaded := change("dan", 2) // wait for a second change, so that the audit log has all records of the initial sync
 	// The size limit applies to each audit record and not to their total, because the number of records depends on how long the
 	// test takes.
 	const maxRecord = 2048

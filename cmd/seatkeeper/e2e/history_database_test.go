@@ -54,7 +54,7 @@ func TestSampleHistoryIsLoadedOnceAndMatchesItsSQLiteExport(t *testing.T) {
 	}
 	defer db.Close()
 	for _, x := range before.Sums {
-		// Check only solver, which has many denials, and units, a pool of license tokens.
+		// Check only two features: "solver", which has many denials, and "units", which is a pool of license tokens.
 		if x.Feature != "solver" && x.Feature != "units" {
 			continue
 		}

@@ -23,7 +23,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// historyProfile lets a lease outlast a test without heartbeats.
+// historyProfile has a TTL so long that a lease stays valid for a whole test without heartbeats.
 var historyProfile = lease.Profile{Lifespan: 30 * time.Minute, Grace: time.Minute}
 
 var historyFeatures = []dev.SampleFeature{unsharedFeature("cad", 4, historyProfile), unsharedFeature("solver", 1, historyProfile)}
@@ -35,7 +35,8 @@ type historyTest struct {
 	denied  int // how many users have been denied
 }
 
-// closedPeriod is a finished period in which the test knows every checkout, together with the usage reports taken at its end.
+// A closedPeriod is a past time range in which the test generated usage. It holds the usage reports that were fetched when the
+// range ended.
 type closedPeriod struct {
 	from, to time.Time
 	reports  *historyReports
@@ -215,8 +216,8 @@ func (h *historyTest) useAllSeats(t *testing.T) (used []heldSeat, denied []strin
 	return used, denied
 }
 
-// recordPeriod generates usage in a new period, and checks that the leader's reports on that period match it. The
-// argument kept is the number of seats of solver that the user "keeper" holds throughout the period.
+// recordPeriod checks seats out and in, and checks that the leader's usage reports for that time range show this activity. The
+// argument kept is the number of seats of the feature "solver" that the user "keeper" holds throughout.
 func (h *historyTest) recordPeriod(t *testing.T, kept int32) *closedPeriod {
 	t.Helper()
 	p := &closedPeriod{from: h.nextSecond(t)}
@@ -342,8 +343,9 @@ func (h *historyTest) reportsOf(t *testing.T, n *dev.Node, start, end time.Time)
 	return &r, errors.Join(errs[:]...)
 }
 
-// checkUnchanged waits until every node reports on each recorded period exactly as the leader did when that period ended, and
-// until all nodes agree on the whole time since the first period. It returns the reports on that whole time.
+// checkUnchanged waits until, for each period in which the test generated usage, every node returns the usage reports that the
+// leader returned when the period ended. All nodes must also return identical reports for the whole time since the first period,
+// and checkUnchanged returns those reports.
 func (h *historyTest) checkUnchanged(t *testing.T) (whole *historyReports) {
 	t.Helper()
 	for _, n := range h.Nodes {

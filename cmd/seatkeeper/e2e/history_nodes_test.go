@@ -21,8 +21,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The test puts one cluster through each kind of failure that leases survive, while one lease stays active. The first
-// step compacts the log, so that no node can rebuild the first periods of its history by replaying the log.
+// One cluster goes through a long node outage, damaged database files, a full disk and the replacement of every node, while one
+// lease stays active. The first step compacts the Raft log, so that no node can rebuild its oldest usage history by replaying the
+// log.
 func TestUsageHistorySurvivesTheLossOfNodesAndDatabaseFiles(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -149,7 +150,8 @@ func (h *historyTest) fillHistoryDisk(t *testing.T) {
 	}
 }
 
-// replaceEveryNode replaces the nodes one by one, and stops each old node as soon as the previous replace-peer has returned.
+// replaceEveryNode replaces the nodes one by one without a pause. It checks that each new node has the usage history as soon as
+// the command "replace-peer" returns.
 func (h *historyTest) replaceEveryNode(t *testing.T) {
 	for i, old := range slices.Clone(h.Nodes) {
 		id := serverID(h.readAutopilotState(t), old.Name)
@@ -228,14 +230,14 @@ func TestRemovingTheNodeWithTheLastCopyOfUsageHistoryRequiresAFlag(t *testing.T)
 			h.checkComplete(t)
 			last := h.followers(t)[0]
 			others := slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == last })
-			// The other nodes lose their usage history and fetch it from the one intact node, so they learn which periods that
-			// node has.
+			// Destroy the usage history on all nodes but one. By fetching it again from the intact node, the others learn which
+			// time ranges that node stores.
 			h.destroyHistory(t, others...)
 			h.checkComplete(t)
 			id := serverID(h.readAutopilotState(t), last.Name)
 			stopNode(last)
 			h.destroyHistory(t, others...)
-			if command == "remove-peer" { // even after a restart, the nodes must know that the stopped node has the last copy
+			if command == "remove-peer" { // even after a restart, the nodes must know who has the last copy of the usage history
 				for _, n := range others {
 					stopNode(n)
 					startNode(t, n)

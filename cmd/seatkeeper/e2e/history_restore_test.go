@@ -61,14 +61,14 @@ func TestUsageHistoryIsRestoredFromABackupIntoANewCluster(t *testing.T) {
 	h.recordPeriod(t, 1)
 	ended := h.release(t, kept)
 	h.recordPeriod(t, 0)
-	restore() // the lease that is active in the backup was checked in before this restore
+	restore() // restore the backup again, which still contains a lease that has since been checked in
 	whole = h.checkUnchanged(t)
 	if len(whole.usage.Records) != 3*len(h.periods)+1 {
 		t.Errorf("want 3 records for each of %d periods and one for the lease in the backup, got %v", len(h.periods), whole.usage.Records)
 	}
 	// The restored lease counts as usage until its check-in, except during the gap between the backup and the restore.
 	gap := missingIn(whole.byUser)[0]
-	second := func(text string) [2]time.Time { // the report rounds the start and end times of a gap, so allow a second either way
+	second := func(text string) [2]time.Time { // allow one second either way, because usage reports round these times
 		return [2]time.Time{parseTime(t, text).Add(-time.Second), parseTime(t, text).Add(time.Second)}
 	}
 	checkSum(t, whole.byUser, "solver", "keeper", 0, heldSeat{count: 1, began: [2]time.Time{first.from, first.from}, ended: second(gap.From)},

@@ -89,8 +89,7 @@ func TestJoinCommandRejectsInvalidJoinTokens(t *testing.T) {
 	}
 }
 
-// The test runs "seatkeeper init" and "seatkeeper join" repeatedly, and kills each run as soon as it has written one more of its
-// files.
+// The test kills "seatkeeper init" and "seatkeeper join" after each file that they write, and then runs the command again.
 func TestInterruptedInitAndJoinCanBeRunAgain(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -195,7 +194,8 @@ func TestCertificatesRenewUnderLoad(t *testing.T) {
 		holders = append(holders, start(t, nil, append(client, "run", "cad", "--user", fmt.Sprint("holder", i), "--on-lost", "term", "--", "sleep", "1d")...))
 		first.waitForStdout(fmt.Sprint("holder", i), append(client, "leases")...)
 	}
-	// Each short job makes new connections, so it sees the current certificates.
+	// workUntil runs short jobs until done returns true. Each job opens new connections, so it sees the nodes' current TLS
+	// certificates.
 	workUntil := func(done func() bool) {
 		for !done() {
 			first.mustRun(append(client, "run", "cad", "--timeout", "1m", "--", "true")...)

@@ -88,8 +88,8 @@ func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
 			t.Errorf("%s, %q: the output lacks %q:\n%s", next.page, next.section, next.want, out)
 		}
 	}
-	// The manual's Kubernetes section relies on a single forwarded port. A client with only one address must work with
-	// any node, because that node forwards the request to the leader.
+	// A client that knows only one node's address must get a seat, because any node forwards requests to the leader. The manual's
+	// Kubernetes instructions rely on this, since they forward only one port.
 	for i := range 3 {
 		page.run(fmt.Sprintf("export SEATKEEPER_ADDR=https://localhost:%d\nseatkeeper checkout cad --user ann --host ws1", port+dev.PortsPerNode*i))
 	}

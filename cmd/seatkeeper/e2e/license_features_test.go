@@ -43,8 +43,8 @@ profile: wan
 share: none
 `
 
-// A suite's seat and the tokens of a token-based feature stay in use across a leader failure. Installing a smaller
-// license revokes nothing, and the status shows the excess use until those seats are checked in.
+// Seats of a suite and license tokens stay in use when the leader is killed. Installing a smaller license revokes no lease, and
+// the status shows that more seats are in use than are licensed until they are checked in.
 func TestLeasesOfTokenPoolsAndSuitesSurviveALeaderKillAndALicenseDowngrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -129,9 +129,9 @@ func signerFile(t *testing.T) string {
 	return file
 }
 
-// Listing the leases of a license token pool or a suite can include the leases of other features that use its tokens or seats.
-// Revoking by feature never includes those leases, and neither does the list of leases that older clients request to choose what
-// they revoke.
+// The feature "cam" consumes license tokens from the pool "units". On request, the lease list of "units" includes the leases of
+// "cam", and the same goes for a suite and its components. By default the API omits those leases, because older clients revoke
+// every lease in the list. "kill --feature units" must not revoke them either.
 func TestLeaseListOfATokenPoolOrSuiteCanIncludeFeaturesThatUseIt(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

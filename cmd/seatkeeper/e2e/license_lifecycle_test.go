@@ -127,7 +127,7 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	}
 	entry := func(serial, variant string, count int, expiry, more string) string {
 		if variant != "trial" {
-			more += "\nborrow: 168h" // the borrow setting makes the pool of paid seats sort after the pool of trial seats
+			more += "\nborrow: 168h" // this setting only serves to sort the paid seats after the trial seats
 		}
 		return fmt.Sprintf("\nfeature: draw\nversion: 1.0\ncount: %d\nexpiry: %s\nserial: %s\nshare: none\nvariant: %s\nend-at-expiry: yes\n%s", count, expiry, serial, variant, more)
 	}
@@ -178,8 +178,8 @@ func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
 	c.apply(0, purchase, "replaces a newer one", "superseded entries of addition")
 	c.apply(0, renewal)
 
-	// A license with fewer seats and "final: yes" revokes the lease that it no longer covers. Earlier licenses cannot be applied
-	// again.
+	// The vendor reduces the license from three seats to two, which revokes the third lease. "final: yes" prevents the customer
+	// from applying the earlier licenses again.
 	downgrade := "final: yes\n" + entry("o", "pro", 2, "2100-06-30", "supersedes: draw")
 	c.apply(0, c.sign("order", 5, downgrade, acme))
 	waitForLicenseExpired(t, third)
@@ -237,8 +237,8 @@ func (c *licensee) applyOnTerminal(file, answer string) int {
 	return cmd.ProcessState.ExitCode()
 }
 
-// A replacement license locks out deployed programs if it lacks the vendor's old key or the binding to the cluster. Both "license
-// sign" and "license apply" warn about that, and on a terminal the user can decline.
+// Deployed programs reject a replacement license that is no longer signed with the vendor's old key, or no longer bound to the
+// cluster. Both "license sign" and "license apply" warn about such a license, and on a terminal the user can cancel.
 func TestReplacementLicenseThatLocksOutProgramsCausesWarnings(t *testing.T) {
 	t.Parallel()
 	old, rotated := newKeyPair(t, "acme"), newKeyPair(t, "acme")

@@ -53,7 +53,8 @@ func runProgramOnce(t *testing.T, cfg client.Config, session client.SessionConfi
 	return lic.CheckIn(t.Context())
 }
 
-// postWithNonce sends the agent a request for this process, with a new nonce for the cluster's signed proof of a genuine seat.
+// postWithNonce sends the agent a request on behalf of the test process. The request has a new nonce, which the cluster includes
+// in its signed proof that the seat is genuine.
 func (a *agentProcess) postWithNonce(t *testing.T, path, fields string) (body []byte, nonce string) {
 	t.Helper()
 	nonce = proof.NewNonce()
@@ -193,8 +194,8 @@ func TestSDKNeverReportsAClusterAsClonedAfterALeaderKillOrRestore(t *testing.T) 
 		}
 		meanwhile()
 	}
-	// Checkouts are blocked after a restore, so the test resumes a session to check that the SDK still accepts the cluster's
-	// signed proofs.
+	// Check out a seat before the backup. A cluster refuses new checkouts right after a restore, so the test will resume this
+	// seat's session to check that the SDK still trusts the cluster.
 	s.applyLicense(t, "more", "feature: mesh\nversion: 1.0\ncount: 1\nexpiry: never\nserial: more-1\n")
 	state := client.SessionConfig{StateFile: filepath.Join(t.TempDir(), "state")}
 	session, err := c.OpenSession(t.Context(), state)

@@ -199,7 +199,8 @@ func TestProgramThatVerifiesSignedResponsesDetectsACopiedDataDirectory(t *testin
 	})
 	wantRefusalReason(t, "a heartbeat to the copy", program.renewWithProof(t), lease.Forked)
 
-	// The error about a copied cluster recommends a backup and a restore, so check that this remedy works.
+	// Programs reject a cluster that runs on a copied data directory. The error message recommends saving and restoring a backup,
+	// so check that doing so fixes the problem.
 	backup := filepath.Join(t.TempDir(), "backup")
 	s.mustSucceed(t, "snapshot", "save", backup)
 	s.mustSucceed(t, "snapshot", "restore", "--yes", backup)

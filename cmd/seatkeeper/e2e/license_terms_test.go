@@ -61,7 +61,7 @@ func TestUpgradedLeaderRejectsNewerRequestsWhileFollowersAreAtLogVersion4(t *tes
 		return fmt.Errorf("not yet: %s", stderr)
 	})
 	s.expect(t, cli.ExitError1, "run cad --variant pro -- true", string(client.NotUpgraded))
-	// Every program that has vendor keys names the vendor in its checkouts.
+	// A checkout that names a vendor must work, because every program that has vendor keys sends such checkouts.
 	s.expect(t, 0, "run cad --vendor "+s.Vendor.VerifierKey+" -- true")
 	s.checkInKeepsABorrowedSeat(t)
 
@@ -122,8 +122,8 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 		if r := w.do(t, "/v1/checkout", req, &pb.CheckoutResponse{}); r == nil || r.Reason != "fenced" || r.Status != 409 {
 			t.Errorf("over HTTP: %+v, want fenced", r)
 		}
-		// Released Go SDKs would abandon their whole session after the error "fenced", so over gRPC, repeating the checkout of a
-		// revoked lease returns no leases and no error.
+		// Over gRPC, repeating the checkout of a revoked lease returns no leases and no error. An error would make the Go SDKs of
+		// earlier releases abandon their whole session.
 		if answer, err := s.conn.Seats.Checkout(t.Context(), req); err != nil || len(answer.Leases) > 0 {
 			t.Errorf("over gRPC: %v, %v, want no leases", answer, err)
 		}

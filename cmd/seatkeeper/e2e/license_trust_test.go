@@ -116,7 +116,8 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 // loseFirstLargeResponse starts a TCP proxy to a node. The first connection that carries a large request gets no further
 // responses, and is sent to the returned channel so that the test can close it.
 func loseFirstLargeResponse(t *testing.T, node *dev.Node) (address string, muted <-chan net.Conn) {
-	l, err := net.Listen("tcp", hostPort(ipOf(node), 0)) // the node's certificate is valid for this address
+	// The proxy listens on the node's IP address, so that the node's certificate is also valid for the proxy.
+	l, err := net.Listen("tcp", hostPort(ipOf(node), 0))
 	if err != nil {
 		t.Fatal(err)
 	}

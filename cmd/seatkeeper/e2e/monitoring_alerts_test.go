@@ -129,8 +129,8 @@ func overrideMetric(name, values string) func(string, sample) string {
 	}
 }
 
-// alertsWithoutSeries are the alerts on metrics that appear only on first use, which does not happen in this test.
-// Their labels are compared with the documented labels instead.
+// alertsWithoutSeries are the alerts whose metrics this test cannot scrape, because the metrics appear only on first use. The
+// labels in these alerts are compared with the documented labels instead.
 var alertsWithoutSeries = []string{"SeatkeeperOverloaded", "SeatkeeperGateDown", "SeatkeeperGateFailing", "SeatkeeperGateUpdatesRefused"}
 
 // The test evaluates the shipped alert rules with promtool against the metrics of a real cluster. A healthy cluster

@@ -36,7 +36,7 @@ type collector struct {
 
 	mu    sync.Mutex
 	spans map[string][]collectedSpan // by trace ID
-	text  strings.Builder            // everything that was received, to search it for secrets
+	text  strings.Builder            // all received data, which the test searches for secrets
 }
 
 type collectedSpan struct {
@@ -79,8 +79,8 @@ func (c *collector) Export(_ context.Context, r *collectorpb.ExportTraceServiceR
 	return &collectorpb.ExportTraceServiceResponse{}, nil
 }
 
-// waitForTrace waits until a trace contains the wanted paths. A path lists a span and its ancestors as "child < parent", and ends
-// with "(far)" if a node's span has a parent that was not collected. Every span of the client must have its parent in the trace.
+// waitForTrace waits until a trace contains the wanted span chains, each written as "child < parent < grandparent". A chain ends
+// with "(far)" if the next parent was not collected. A missing parent is allowed only for spans from server nodes.
 func (c *collector) waitForTrace(t *testing.T, trace string, want ...string) {
 	t.Helper()
 	eventually(t, "the whole trace", func() error {

@@ -53,7 +53,8 @@ func TestProcedureReplaceNode(t *testing.T) {
 	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 }
 
-// replaceOnSameMachine replaces a node's old Raft membership after the node has restarted with an empty data directory.
+// replaceOnSameMachine runs "replace-peer" for a node that has restarted with an empty data directory, so that the node replaces
+// its former self as a Raft member.
 func (s *site) replaceOnSameMachine(machine int) {
 	s.t.Helper()
 	p := s.procedure("Replace a node on the same machine")

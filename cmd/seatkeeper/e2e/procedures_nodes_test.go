@@ -302,7 +302,8 @@ func TestProcedureClockIsWrong(t *testing.T) {
 	const jump = 3 * 365 * 24 * time.Hour
 	status := p.command("seatkeeper status")
 	checkout := asClient("seatkeeper run mesh --timeout 1m -- true")
-	// While the clocks are ahead, the nodes' certificates may not be valid yet for the clients.
+	// curl skips certificate verification (-k), because nodes whose clocks are ahead may have certificates that are not valid
+	// yet.
 	const unverifiedStatus = `curl -skL -H "Authorization: Bearer $(cat client.token)" https://10.9.0.1:7800/v1/status`
 	p.sh(applyLicenseCommands("L-2", "mesh", "expiry: "+dayFromNow(365)))
 	p.sh("seatkeeper token create --role viewer --expires-in 90d >expiring.token")

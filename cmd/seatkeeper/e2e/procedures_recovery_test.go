@@ -73,7 +73,7 @@ func TestProcedureRecoveryFromLostQuorumFails(t *testing.T) {
 	p.replaceOnSameMachine(3)
 	p.checkServing(3)
 
-	// The first recovery was abandoned, but its copy of the old data (before-recovery-*) can be used for another recovery.
+	// The abandoned recovery saved the old data in before-recovery-*. Lose all other data, and recover from that copy.
 	p.sh(onMachines(powerCut+"; rm -r /var/lib/seatkeeper", 1, 2, 3))
 	p.sh(onMachines("install -d -m 700 -o seatkeeper /var/lib/seatkeeper; mv /var/lib/seatkeeper.old/before-recovery-*/* /var/lib/seatkeeper", 3))
 	p.recoverFrom(3)
@@ -114,7 +114,8 @@ func TestProcedureRestoreBackup(t *testing.T) {
 	p.sh(p.command("seatkeeper snapshot inspect"))
 	p.sh(withConfirmation(p.command("seatkeeper snapshot restore FILE")))
 	p.waitForOutput(p.command("seatkeeper status"), fenceAlarm)
-	p.wantFenced("cad") // this checkout uses an access token that was created after the backup
+	// The checkout is refused because of the restore, not because its access token is newer than the backup.
+	p.wantFenced("cad")
 	p.sh(onMachines(boot, 3))
 	p.waitUntilHealthy(3)
 	p.makeLeader(3)

@@ -45,7 +45,7 @@ func TestProcedureRevertedVMsElectNoLeaderWhileTheyLackCommittedEntries(t *testi
 			p.snapshotVMs(1, 3)
 			p.makeLeader(2)
 			p.sh(applyLicenseCommands("L-2", "mesh", "expiry: never"))
-			// Node 2 responds to the other nodes, but cannot ask for their votes.
+			// Revert nodes 1 and 3. Block node 2's outgoing Raft connections, so that it can respond but cannot request votes.
 			p.sh(onMachines(revertToSnapshot, 1, 3) + "\n" + onMachines("ip rule add dport 7801 prohibit", 2) + "\n" + onMachines(boot, 1, 3))
 			p.waitForOutput(doctor, "FAIL  cluster/held_back", "node-2")
 			if outcome == "the member is reconnected" {
@@ -117,8 +117,8 @@ func TestProcedureRehearseRecovery(t *testing.T) {
 	p.sh(onMachines(onTestCluster+withConfirmation(p.command("seatkeeper snapshot restore")), 5))
 	p.waitForOutput(onMachines(onTestCluster+clusterID+"; seatkeeper license list;"+p.command("seatkeeper usage"), 5), "rehearsal-"+production, "L-1", " early ")
 
-	// Both rehearsal clusters can reach the production cluster, and the one on machine 4 still has production's gossip key and
-	// join addresses. Production must not be affected.
+	// The clusters that were created to rehearse a recovery must not affect the production cluster. They can reach it, and the
+	// one on machine 4 still has production's gossip key and join addresses.
 	p.sh(onMachines("systemctl restart seatkeeper", 3, 4))
 	p.checkServing(3)
 	p.succeeds(clusterID, production)

@@ -64,7 +64,7 @@ func TestRunbookDrill(t *testing.T) {
 	passing := &workload{t: t, stop: make(chan struct{}), seatHolders: held.seatHolders, held: map[string]*client.Lease{}}
 	stopPassers := sync.OnceFunc(func() { close(passing.stop); passers.Wait() })
 	defer stopPassers()
-	for i := range 4 { // these short-lived clients and the long-running ones record their seats in one map
+	for i := range 4 { // start four clients that repeatedly check a seat out and in
 		d.startClient(&passers, passing, fmt.Sprintf("passer%d", i), func(user string, s *client.Session) { passing.cycleAsGuest(held, user, s) })
 	}
 	passing.waitForOperations(t, 50)
@@ -75,7 +75,7 @@ func TestRunbookDrill(t *testing.T) {
 	d.rotateGossipKey()
 	passing.waitForOperations(t, 50)
 
-	// Stop the short-lived clients, because the restored cluster would not know about their checkouts after the backup.
+	// Stop the clients that keep checking seats out and in, because the backup would miss their later checkouts.
 	stopPassers()
 	backup := filepath.Join(t.TempDir(), "cluster.snap")
 	d.mustSucceed(t, "snapshot", "save", backup)
@@ -190,8 +190,8 @@ func (d *drill) startClient(wg *sync.WaitGroup, c *workload, user string, act fu
 	wg.Go(func() { act(user, session) })
 }
 
-// cycleAsGuest repeatedly checks a seat out and in, and holds no seat when it returns. It records its seats in host,
-// under host's lock, so that a seat that is also granted to one of host's clients is detected.
+// cycleAsGuest repeatedly checks a seat out and in, and holds no seat when it returns. It records each seat in the other
+// workload, host, so that the test detects a seat that is granted to clients of both workloads at once.
 func (c *workload) cycleAsGuest(host *workload, user string, s *client.Session) {
 	c.repeatUntilStopped(func() {
 		l := host.tryCheckout(user, s, 1)
@@ -351,8 +351,8 @@ func (d *drill) upgrade(n *dev.Node, next string) {
 	d.waitForVoters(d.t)
 }
 
-// drillMachinesDir contains a Debian root directory for each node of the runbook drill, in which dpkg has installed the package.
-// If it is empty, the nodes run directly on the host.
+// drillMachinesDir contains a Debian root directory with the installed package for each node of TestRunbookDrill. If the variable
+// is empty, the nodes run directly on the host.
 var drillMachinesDir = os.Getenv("SEATKEEPER_DRILL_MACHINES")
 
 // buildNextPackage repacks the installed Debian package with another binary and a higher version, and returns its path.
@@ -387,7 +387,7 @@ func (d *drill) installNextBuild(n *dev.Node, next string) {
 	mustExec(d.t, "chroot", root, "dpkg", "--install", "/tmp/next.deb")
 }
 
-// chownCertificates makes the user that the node runs as the owner of the certificate files.
+// chownCertificates gives ownership of the certificate files to the node's system user.
 func (d *drill) chownCertificates(n *dev.Node) {
 	d.t.Helper()
 	if drillMachinesDir != "" {

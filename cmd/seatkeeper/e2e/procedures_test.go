@@ -85,8 +85,8 @@ func findCommand(commands []string, prefix string) (string, bool) {
 	return commands[at], true
 }
 
-// The test checks that the procedure tests run every command in the testedPages. It reads their source, so that it needs neither
-// root nor a cluster. It attributes each call of procedure.command to the section that was last named before the call.
+// The test checks that the procedure tests run every command on the manual pages in testedPages. It only scans the tests' source
+// code, so it needs neither root nor a cluster. A call of procedure.command counts for the last section title above it.
 func TestEveryCommandInManualProceduresIsTested(t *testing.T) {
 	sections := manualCommands(t)
 	tested := map[string][]string{}
@@ -160,7 +160,7 @@ func (p procedure) command(prefix string, replacements ...string) string {
 const curlCheckout = `curl -s --cacert ca.pem -H "Authorization: Bearer $(cat client.token)" 'https://10.9.0.1:7800/v1/checkout' \
 	-d '{"session_id":"0123456789abcdef0123456789abcdef","session_secret":"a-secret-of-the-test","seq":1,"feature":"cad","user":"bob","host":"ws2"}'`
 
-// withConfirmation runs a command on a terminal, and answers its question.
+// withConfirmation returns a script that runs a command on a terminal and answers "yes" to its confirmation prompt.
 func withConfirmation(command string) string {
 	return `echo yes | SHELL=/bin/sh script -qec "` + command + `" /dev/null`
 }

@@ -103,14 +103,15 @@ func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
 		for _, project := range []string{"p1", "p2", "p3"} {
 			releases = append(releases, hold(&pb.CheckoutRequest{Feature: "cad", User: "ann", Host: "ws1", Project: project}))
 		}
-		time.Sleep(300 * time.Millisecond) // accumulates seat time to divide among the projects
+		time.Sleep(300 * time.Millisecond) // hold the shared seat long enough for each project to have measurable usage
 		for _, release := range slices.Backward(releases) {
 			release()
 		}
 		s.waitForSameState(t)
 		s.waitForReportRows(t, "usage --feature cad", "PROJECT", "p1", "p2", "p3")
 		records := s.reportRows(t, "usage --feature cad")
-		// The lease of project p1 was held for as long as the shared seat was in use.
+		// Project p1 checked out the shared seat first and released it last, so its lease lasted for the seat's whole time in
+		// use.
 		held := columnSum(t, s.reportRows(t, "usage --feature cad --project p1"), "SECONDS")
 		for _, by := range []string{"feature", "project"} {
 			if got := columnSum(t, s.reportRows(t, "usage --feature cad --by "+by), "SEAT_SECONDS"); math.Abs(got-held) > 0.1*held {

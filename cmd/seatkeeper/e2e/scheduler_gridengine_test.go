@@ -58,7 +58,8 @@ func TestGridEngineJobsGetTheSamePolicyDecisionsAsTheRunCommand(t *testing.T) {
 	f.sh(t, 0, gridEngineQueue)
 	f.startDaemon(t, "sge_execd >sge_execd.log 2>&1", "qhost -F solver | grep gl:solver=5")
 
-	// With "qsub -V", the prolog inherits the user's access token, which is not allowed to set seats aside for a job.
+	// "qsub -V" passes the user's environment to the prolog. The prolog must not use the access token in that environment, which
+	// is not allowed to set seats aside for a job.
 	f.comparePolicies(t, realScheduler{
 		submit:    `qsub -terse -V -cwd -j y -P wing -l solver=$SEATS job`,
 		cycle:     `true`,

@@ -27,12 +27,12 @@ type farm struct {
 	*testCluster
 	dir      string
 	mirrored bool
-	// scriptEnv and userEnv hold the variables with which the scripts and the users reach the cluster.
+	// scriptEnv and userEnv are the environment variables that connect the scheduler scripts and the users to the cluster.
 	scriptEnv, userEnv []string
 }
 
-// thirdPartySolve is the version of "solve" that simulates a third-party license server. Each seat is a file, and
-// the script ignores that Seatkeeper has set seats aside for jobs.
+// thirdPartySolve is a mock program that takes its seat from a simulated third-party license server, in which each seat is a
+// file. The program may take any seat, even one that Seatkeeper has set aside for a job.
 const thirdPartySolve = `for seat in 1 2 3 4 5; do
 	if (set -C; echo "$(id -un) $(uname -n) solver 1" >"$FARM/seats/$seat") 2>/dev/null; then
 		"$@"; status=$?
@@ -49,8 +49,8 @@ func onBothFarms(t *testing.T, test func(*testing.T, *farm)) {
 	}
 }
 
-// startFarm starts a cluster and installs the job scheduler scripts, which get the scheduler role. The users are operators,
-// because the tests also run administrative commands in their shell.
+// startFarm starts a cluster and installs the job scheduler scripts. The scripts get an access token with the scheduler role.
+// Users get the operator role, because the tests also run administrative commands as those users.
 func startFarm(t *testing.T, mirrored bool, options ...clusterOption) *farm {
 	features := []dev.SampleFeature{unsharedFeature("mesh", 1, lease.DefaultProfile)}
 	if !mirrored {

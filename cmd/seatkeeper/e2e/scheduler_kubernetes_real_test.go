@@ -17,8 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
 )
 
-// gateRules has one policy rule of each kind that decides who gets seats. The numbers say how many of five seats
-// are available to ann in project wing, and to bob in project tail.
+// gateRules lists policy rules for a pool of five seats. The fields ann and bob are the numbers of seats that each user can get
+// under the rule. The user ann works in project wing, and bob in project tail.
 var gateRules = []struct {
 	section, fields string
 	ann, bob        int
@@ -323,7 +323,7 @@ func testGateReplicas(c *kubeCase) {
 	}
 	c.DeleteJob("stuck")
 
-	// handOver passes the seats to a new pod. The test calls it after each failure of the leading "seatkeeper gate" replica.
+	// handOver finishes the running pods, and checks that a new pod gets their seats.
 	handOver := func(next string) {
 		c.Create(next, "mesh=2")
 		c.finishAll()
@@ -394,7 +394,8 @@ func testGatePolicy(c *kubeCase) {
 				if !strings.HasPrefix(p.Metadata.Name, feature+"-") {
 					continue
 				}
-				if p.MayRun() { // the pod's program checks out as root instead of the pod's owner, and never checks in
+				// Simulate the pod's program, which checks out as root instead of the pod's owner, and never checks in.
+				if p.MayRun() {
 					gated++
 					if code, _, stderr := run(c.T, c.site.adminEnv(), "checkout", feature, "--user", "root", "--booking", p.Metadata.Annotations["seatkeeper.dev/booking"]); code != 0 {
 						c.T.Errorf("the checkout in pod %s failed: %s", p.Metadata.Name, stderr)

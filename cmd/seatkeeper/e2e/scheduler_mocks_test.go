@@ -122,7 +122,7 @@ func (s mockScheduler) runJob(t *testing.T, f *farm) {
 	leave()
 	step("5", 0, "SEATKEEPER_ADDR=127.0.0.1:1 SEATKEEPER_TENANT=of-the-job PROGRAM=false SETTINGS=/dev/null FEATURES=none "+s.prolog)
 	f.waitFree(t, 0)
-	// The seat of mesh is never checked in, as if its program had been killed.
+	// The job leaves a seat of the feature mesh checked out, as a killed program would.
 	step("5", 0, s.starter+" cd . && solve true && solve true && seatkeeper checkout mesh")
 	f.wantExtended(t, s.name+"/extend")
 	step("5", 0, s.epilog)
@@ -130,7 +130,7 @@ func (s mockScheduler) runJob(t *testing.T, f *farm) {
 	f.waitInUse(t, "mesh", 0)
 }
 
-// wantExtended runs a script and checks that it extends the time for which the only job's seats are set aside.
+// wantExtended runs a script, and checks that the seats that are set aside for a job now expire later.
 func (f *farm) wantExtended(t *testing.T, script string) {
 	t.Helper()
 	f.writeSettings("BOOK_FOR=2h")
@@ -244,7 +244,8 @@ func TestSchedulerScriptExtendsSeatBookingsOfAllActiveJobsWithOneCommand(t *test
 	if err := requests.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	f.mockProgram("qselect", fmt.Sprint("seq ", n+1)) // lists jobs 1 to n+1 as active, but seats are set aside for jobs 0 to n
+	// The scheduler reports jobs 1 to n+1 as active. Job 0 is not active, so its seats must keep their expiry time.
+	f.mockProgram("qselect", fmt.Sprint("seq ", n+1))
 	f.mockProgram("counted", `echo >>"$FARM/processes"; exec seatkeeper "$@"`)
 	f.writeSettings("BOOK_FOR=3h PROGRAM=counted")
 	began := time.Now()
@@ -262,8 +263,8 @@ func TestSchedulerScriptExtendsSeatBookingsOfAllActiveJobsWithOneCommand(t *test
 	}
 }
 
-// bookEditions checks that scheduler resources can select a feature's version and variant. The feature's first pool is not the
-// one that the job needs.
+// bookEditions checks that a job can request a specific version and variant of a feature. The feature has three pools, and the
+// job must not simply get the first one.
 func bookEditions(t *testing.T, f *farm) {
 	const entry = "feature: cam\nversion: %s\nvariant: %s\ncount: %d\nserial: cam-%[3]d\nexpiry: never\n\n"
 	f.applyLicense(t, "editions", fmt.Sprintf(entry, "2024.0", "basic", 9)+fmt.Sprintf(entry, "2027.0", "basic", 3)+fmt.Sprintf(entry, "2027.0", "pro", 2))
@@ -278,7 +279,7 @@ func bookEditions(t *testing.T, f *farm) {
 	f.sh(t, 0, ". ./jobs.sh; unbook j1")
 }
 
-// syncRemoteLicenses tests slurm/sync with mocks of Slurm and slurmdbd, whose license count is two seats too low.
+// syncRemoteLicenses checks that the script slurm/sync raises the license count in a mock Slurm database from 3 to 5 seats.
 func syncRemoteLicenses(t *testing.T, f *farm) {
 	f.mockProgram("sacctmgr", `case $* in
 		*"show resource"*) cat "$FARM/count" ;;
@@ -294,12 +295,13 @@ func syncRemoteLicenses(t *testing.T, f *farm) {
 		*) echo "$@" >>"$FARM/changes" ;;
 	esac`)
 	const want = "--immediate modify resource where name=solver server=db set count=5\ndelete ReservationName=seatkeeper-solver\n"
-	// This is retried, because the copy of a third-party server's seats may still show the previous job's checkout.
+	// Retry, because the cluster may not have seen the previous job's check-in at the third-party license server yet.
 	f.until(t, "rm -f changes; slurm/sync; grep count=5 changes")
 	if got := f.sh(t, 0, "cat changes"); got != want {
 		t.Errorf("sync runs\n%swant\n%s", got, want)
 	}
-	f.writeScript("count", "6\n") // this Slurm cluster has half of the site's licenses
+	// Slurm's database now has 6 licenses, of which 3 belong to this Slurm cluster. The script must not lower the total.
+	f.writeScript("count", "6\n")
 	if got := f.sh(t, 0, "rm changes; slurm/sync; cat changes"); strings.Contains(got, "count=") {
 		t.Errorf("sync lowers the site's count of 6:\n%s", got)
 	}

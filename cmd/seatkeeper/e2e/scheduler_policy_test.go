@@ -34,18 +34,17 @@ func (f *policyFarm) applyPolicy(t *testing.T, policy string) {
 type realScheduler struct {
 	// submit submits the script "job" for the project wing, and prints the job's ID.
 	submit string
-	// The command cycle reports the free seats to the scheduler. The command hurry lets a postponed job start now.
+	// cycle is a shell command that reports the free seats to the scheduler. hurry is one that lets a postponed job start now.
 	cycle, hurry string
-	// The command held succeeds if the job is pending because the scheduler sees only one free seat.
+	// held is a shell command that succeeds if the job is pending because the scheduler sees only one free seat.
 	held string
-	// The command postponed succeeds if the job's start time has been moved. The command ended succeeds if the job will never
-	// run.
+	// postponed is a shell command that succeeds if the job's start was postponed. ended succeeds if the job will never run.
 	postponed, ended string
-	// The command reason prints the text that tells the job's owner why the job was refused its seats.
+	// reason is a shell command that prints the scheduler's explanation of why the job got no seats.
 	reason string
 }
 
-// policyCases apply to the user root on the host localhost, in the project wing.
+// policyCases lists policies and the expected result of a checkout by the user root on localhost, in the project "wing".
 var policyCases = []struct {
 	policy string
 	// inUse is how many seats the user already holds.

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// slurmConf has one node, and more Slurm licenses than there are seats, so only the prolog holds jobs back. cred_expire also sets
-// how long a requeued job waits before it can start again.
+// slurmConf configures one Slurm node. Slurm gets more licenses than the cluster has seats, so that jobs are delayed only by
+// Seatkeeper's prolog script. The option cred_expire is short because a requeued job must wait that long to start again.
 const slurmConf = `ClusterName=lab
 SlurmctldHost=localhost(127.0.0.1)
 AuthInfo=socket=FARM/munge,cred_expire=8
@@ -166,7 +166,7 @@ func testSlurmRequeue(t *testing.T, f *farm) {
 	f.waitInUse(t, "solver", 1)
 	f.wantExtended(t, "slurm/extend")
 
-	// The reservation blocks 11 of Slurm's 16 licenses.
+	// The script slurm/sync creates a Slurm reservation that blocks 11 of the 16 Slurm licenses, leaving one for each seat.
 	f.sh(t, 0, "slurm/sync && scontrol show reservation | grep solver:11")
 	f.sh(t, 0, "seatkeeper booking create elsewhere solver=2 --for 1h && slurm/sync && scontrol show reservation | grep solver:13")
 	next := submit("solver:2", "solve true")

@@ -115,7 +115,7 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 		t.Errorf("renewed until %s, was %s", renewed.Until, got.Until)
 	}
 	v.mustRun(t, nil, "borrow", "rotate")
-	v.mustRun(t, nil, "borrow", "verify", "van", "--offline") // the token was signed with the previous key
+	v.mustRun(t, nil, "borrow", "verify", "van", "--offline") // a borrow token stays valid after its signing key is rotated
 	v.mustRun(t, nil, "return", "van")
 	v.waitInUse(t, "van", 1)
 	v.mustFail(t, cli.ExitError1, "no seat of van is borrowed", "return", "van")
@@ -202,8 +202,8 @@ func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
 	v.mustFail(t, cli.ExitNotAllowed, "the borrowed seat of van expired at", "borrow", "verify", "van", "--offline")
 	v.mustFail(t, cli.ExitUnreachable, "the borrowed seat of van expired at", "run", "van", "--", "true")
 
-	// The cluster's clock does not advance during an outage. The rest of the borrow period runs after the restart, and
-	// then the seat is freed automatically.
+	// The cluster's clock stopped during the outage, so the cluster frees the borrowed seat only after it has restarted and the
+	// rest of the borrow period has passed.
 	if err := v.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -86,7 +86,8 @@ func TestLeasesHandleMissedHeartbeatsClientCrashesSeatSharingAndRevocation(t *te
 		"four sessions share a seat":   func(t *testing.T) { testSeatSharing(t, s) },
 		"kill":                         func(t *testing.T) { testKillFreesSeat(t, s) },
 	})
-	second := map[string]int32{"shared": 1, "loop": 1} // the fifth session of one user takes a second seat
+	// In the subtests of these features, a user opens five sessions. Only four can share a seat, so a second seat is needed.
+	second := map[string]int32{"shared": 1, "loop": 1}
 	for feature, most := range stop() {
 		if most < 1 || most > 1+second[feature] {
 			t.Errorf("%s: up to %d seats were in use, want %d", feature, most, 1+second[feature])
@@ -181,7 +182,7 @@ func testCrashAndRestart(t *testing.T, s *testCluster) {
 }
 
 // testRepeatedCrashes crashes an application four times, with a new session each time. The four abandoned leases share one seat,
-// and the fifth start immediately gets a second seat.
+// which is the limit for sharing, so the fifth start must immediately get a second seat.
 func testRepeatedCrashes(t *testing.T, s *testCluster) {
 	for range 4 {
 		s.startApplication(t, "loop", filepath.Join(t.TempDir(), "state.json")).crash()
@@ -250,7 +251,7 @@ func testKillFreesSeat(t *testing.T, s *testCluster) {
 	case <-time.After(waitTimeout):
 		t.Fatal("the holder is never notified")
 	}
-	// The reason shows that the SDK learned of the loss from a heartbeat response. A timeout would give another reason.
+	// The reason ReleasedByAdmin proves that the SDK learned of the revocation from a heartbeat response, not from a timeout.
 	if held.Valid() || held.Reason() != lease.Reason(lease.ReleasedByAdmin.String()) {
 		t.Errorf("valid %v, reason %q", held.Valid(), held.Reason())
 	}
@@ -276,8 +277,8 @@ func leaseRefOf(l *pb.Lease) *pb.LeaseRef {
 	return &pb.LeaseRef{Id: l.Id, FencingToken: l.FencingToken}
 }
 
-// A zombie is a client that was paused while its seat was granted to another client, and that does not know it. Its requests must
-// be rejected, and must not affect the new holder.
+// A client is paused until its seat has been granted to another client. When it resumes, its requests must be rejected, and must
+// not affect the new holder.
 func TestClientThatLostItsLeaseCannotAffectNewHolder(t *testing.T) {
 	s := startCluster(t, withFeatures(unsharedFeature("process", 1, shortProfile), unsharedFeature("short", 1, shortProfile), unsharedFeature("long", 1, lease.DefaultProfile), unsharedFeature("older", 2, longGraceProfile)))
 	stop := s.trackPeakUsage(t)

@@ -115,9 +115,9 @@ func (s *testCluster) checkQueue(n int) error {
 	return nil
 }
 
-// "booking create --wait" queues until seats are free, even across a leader kill. Commands and clients of the agent use the
-// booking that SEATKEEPER_BOOKING names. If that booking does not exist, they check out without it, whereas an unknown --booking
-// is an error.
+// "booking create --wait" queues until it can set seats aside for a job, even across a leader kill. Checkouts, including those
+// through the agent, use the booking named in SEATKEEPER_BOOKING. An unknown name is ignored in that variable, but is an error in
+// the flag --booking.
 func TestJobBookingsWaitForFreeSeatsAndAreSelectedByAnEnvironmentVariable(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -22,8 +22,8 @@ func asClient(script string) string {
 // siteProfile has frequent heartbeats, and a grace period that is longer than any test of the manual's procedures.
 var siteProfile = lease.Profile{Lifespan: 3 * time.Second, Grace: 10 * time.Minute}
 
-// initAndJoin follows "Create a cluster" in docs/deploy/install.md. The administrator's shell then uses a copy of admin.yaml
-// and knows all nodes, and ann runs a program that holds one of the five seats of cad.
+// initAndJoin follows "Create a cluster" in docs/deploy/install.md. It then configures the test's shell as an administrator of
+// all nodes, and starts a program with which the user ann holds one of the five seats of the feature cad.
 func (s *site) initAndJoin() {
 	s.t.Helper()
 	blocks := shellBlocks(sectionOf(s.t, "docs/deploy/install.md", "Create a cluster"))

@@ -178,7 +178,7 @@ func (s *balancedSite) checkRequests(balancer string) {
 
 func (s *balancedSite) checkFaults() {
 	s.makeLeader(1)
-	// Wait until the health checks have detected the new leader, so that this balancer's clients connect to node 1.
+	// Wait until HAProxy routes requests to the new leader, node 1, so that the clients started below connect to that node.
 	s.waitForCount(s.viaBalancer("haproxy-leader", `for i in 1 2 3; do curl -sS -o /dev/null -w '%{http_code}' $SEATKEEPER_ADDR/v1/sys/health; done`), "200", 3)
 	for _, name := range s.examples {
 		for i := range holdersPerBalancer {
@@ -191,7 +191,7 @@ func (s *balancedSite) checkFaults() {
 	s.makeLeader(2)
 	s.checkHolders("a leader transfer")
 
-	// Node 1 is now a follower, and still has the connections that it accepted as the leader.
+	// Node 1 is no longer the leader, but these load balancers must still have their earlier connections to it.
 	for _, name := range []string{"haproxy-tcp", "haproxy-leader"} {
 		if s.sh("ssh "+name+" ss -Htn state established dst 10.9.0.1") == "" {
 			s.t.Errorf("%s has no connection to node-1, so the partition would not test it", name)
@@ -208,8 +208,8 @@ func (s *balancedSite) checkFaults() {
 	s.checkHolders("a leader kill")
 }
 
-// checkHolders waits until a lease that was last renewed before the fault has expired. It then checks that all seat-holding
-// clients are still running and that the cluster has their leases.
+// checkHolders waits long enough for any lease to expire if the fault had stopped its heartbeats. It then checks that all clients
+// are still running and still have their leases.
 func (s *balancedSite) checkHolders(fault string) {
 	s.t.Helper()
 	elapse(s.t, balancedProfile.Lifespan+balancedProfile.Grace+2*time.Second)

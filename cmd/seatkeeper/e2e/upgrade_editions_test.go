@@ -133,7 +133,8 @@ func (e *busyEditions) checkNothingWasLost(t *testing.T) {
 // checkJobs checks out the seats that were set aside for jobs before the upgrade.
 func (e *busyEditions) checkJobs(t *testing.T) {
 	e.s.mustSucceed(t, "booking", "extend", "both", "--for", "2h")
-	e.checkIn(t, "app") // the seat is set aside for its job again, although other users are waiting for a seat
+	// A job's program checks in. Its seat must stay set aside for that job instead of going to a waiting user.
+	e.checkIn(t, "app")
 	e.take(t, "step1", "pro", "job")
 	e.take(t, "step2", "pro", "job")
 	e.take(t, "ida", "basic", "plain")
@@ -150,7 +151,8 @@ func (e *busyEditions) checkJobs(t *testing.T) {
 	}
 }
 
-// checkWaitersAreServed frees one seat at a time. Each must go to the first waiter for its edition.
+// checkWaitersAreServed frees one seat at a time. Each seat must go to the first client that waits for that variant of the
+// feature.
 func (e *busyEditions) checkWaitersAreServed(t *testing.T) {
 	e.checkIn(t, "bob")
 	e.collect(t, "fay", "basic")

@@ -33,7 +33,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// testdata/released has a set of files for each release, which that release wrote. Its README explains how to add a set.
+// testdata/released has one subdirectory per release, with files that the release wrote. Its README explains how to add one.
 const (
 	releasedDir = "testdata/released"
 	// releasedSet is the subdirectory of testdata/released to which the flag -released writes this release's files.
@@ -70,8 +70,8 @@ func withReleasedFiles(dir, logStore string) []clusterOption {
 	})}
 }
 
-// The current build must read the files of every release. A server starts from each data directory, regardless of the log_store
-// that wrote it, and clients resume from their state files.
+// The current build must read the files of every release. A server must start from each archived data directory, whichever Raft
+// log store wrote it, and clients must resume their sessions from the archived state files.
 func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 	skipIfShort(t)
 	sets, err := filepath.Glob(filepath.Join(releasedDir, "v*"))
@@ -94,8 +94,8 @@ func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 	}
 }
 
-// checkReleasedDataDir starts a server on a data directory that an earlier release wrote, and checks that it continues as if it
-// had just been stopped.
+// checkReleasedDataDir starts a server on a data directory that an earlier release wrote, and checks that the server resumes with
+// the stored state.
 func checkReleasedDataDir(t *testing.T, set, store string) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(set, store+".tar.gz"), dir)
@@ -141,7 +141,7 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 		}
 	}
 
-	// Clients resume their sessions from the release's state files.
+	// Clients must be able to resume their sessions from the state files that the earlier release wrote.
 	state := filepath.Join(dir, "sdk.json")
 	c, err := client.New(client.Config{Addresses: []string{s.Address()}})
 	if err != nil {
@@ -237,7 +237,7 @@ func readReleasedFiles(t *testing.T, set string) {
 	}
 }
 
-// TestWriteReleasedFilesForCompatibilityTests writes the current release's set of files to testdata/released. It runs only with -released.
+// The test writes sample files of the current release to testdata/released. It runs only with the flag -released.
 func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 	if !*writeReleased {
 		t.Skip("run with -released to write the files of this release")
@@ -470,7 +470,7 @@ func (s *testCluster) readVersion5(t *testing.T) {
 	s.mustSucceed(t, "checkout", "render", "--booking", "job-3", "--user", "ann", "--host", "cn01")
 }
 
-// initializedHost is the archive of a host after "seatkeeper init".
+// initializedHost is the name of the archive with the files that "seatkeeper init" wrote on a host.
 const initializedHost = "init.tgz"
 
 // relocate replaces the directory and the addresses in the host's settings.

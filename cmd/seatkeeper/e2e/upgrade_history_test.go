@@ -58,7 +58,7 @@ func TestUsageHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 			h.applyLicense(t, "site", "feature: cad\ncount: 4\nserial: 1\n"+terms+"\nfeature: solver\ncount: 1\nserial: 2\n"+terms)
 			kept := h.hold(t, "keeper", "solver", 1)
 			_, denied := h.useAllSeats(t)
-			// A denied user gets a seat after all, so that denial is not unmet demand.
+			// A user who was denied now gets a seat, so reports must not count the denial as unmet demand.
 			h.release(t, h.hold(t, denied[0], "cad", 1))
 			recorded := h.status(t).RaftIndex
 			for range config.MinSnapshotEntries {

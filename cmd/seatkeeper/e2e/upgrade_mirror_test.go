@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// A mirror process copies a third-party license server's seats. One from the release with log version 4 keeps working while its
-// cluster is upgraded. A process of the current build then takes over with the same config file, and a job keeps its seat
+// A mirror process copies a third-party license server's seats. The mirror process of an earlier release must keep working while
+// the cluster is upgraded. The current build then replaces that process, with the same config file. A job keeps its seat
 // throughout.
 func TestOldThirdPartyServerMirrorSurvivesClusterUpgradeAndHandsOverToNewBuild(t *testing.T) {
 	skipIfShort(t)

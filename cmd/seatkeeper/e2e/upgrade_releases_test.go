@@ -111,9 +111,8 @@ func TestUpgradeFromFirstReleaseChangesReservationLogicOnAllNodesAtOnce(t *testi
 	s.upgradeUnderLoad(t, 1, program)
 }
 
-// upgradeUnderLoad replaces the nodes of a cluster with this build, starting at the log version in the parameter from. It
-// replaces them one at a time, while clients check the feature "crowd" out and in. No seat may be lost or granted twice, and
-// program must still be able to verify its seat afterwards.
+// upgradeUnderLoad upgrades the nodes one at a time from the given log version to this build, while clients check seats out and
+// in. No seat may be lost or granted twice, and the given program must still be able to verify its seat afterwards.
 func (s *testCluster) upgradeUnderLoad(t *testing.T, from uint32, program *verifyingProgram) {
 	c, end := s.startWorkload(t, upgradeClients)
 	defer end()

@@ -26,8 +26,8 @@ var surfaceOf = flag.String("surface-of", "", "record the surface of this commit
 // manual never listed them as public, and no package for vendors exposes them.
 var nonPublicReportNames = regexp.MustCompile(`^go (usage\.|lease\.(SumUsage|Usage(Sum|By|Point|Groups)|By|Concurrency|Unserved|ServedWithin|Denial(Record|ID)|(Book|Frozen)\.UsageGroups))`)
 
-// neverServedPath is listed in the first release's public interface only because the dashboard probed for that route. No node
-// ever served it.
+// neverServedPath is a route that the recorded public interface of the first release lists by mistake. The dashboard requested
+// the route, but no node ever served it.
 const neverServedPath = "path /v1/borrows"
 
 // A release's surface is its public interface: commands, flags, config keys, routes, metrics, and Go and C declarations. The
@@ -92,7 +92,7 @@ func publicSurface(t *testing.T, root, program string) (list []string) {
 		collect(own, `\\fB(-[\w-]+)\\fP`, "flag "+command+" $1")
 	}
 	collect(output("config", "show"), `(?m)^([a-z]\S*) `, "key $1")
-	// Another test checks that metrics.md matches the metrics of running nodes.
+	// Read the metric names from metrics.md, which another test compares with the metrics of running nodes.
 	for _, text := range readSourceFiles(t, root+"/docs/reference/metrics.md") {
 		collect(text, "(?m)^\\| `(seatkeeper_\\w+)` \\| (\\w+)", "metric $1 $2")
 	}
@@ -168,7 +168,7 @@ func readSourceFiles(t *testing.T, patterns ...string) map[string]string {
 
 const modulePrefix = "github.com/seatkeeper/seatkeeper/"
 
-// sourceImporter type-checks the declarations of this module's packages. Listing their names needs no other packages.
+// sourceImporter type-checks this module's packages from source, to list their declarations. It does not load dependencies.
 type sourceImporter struct {
 	t     *testing.T
 	root  string

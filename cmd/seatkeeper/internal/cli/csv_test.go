@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The dashboard's test, tools/web/csv.test.mjs, reads the same cases.
+// The cases in testdata/csv-cases.json are shared with the dashboard's test, tools/web/csv.test.mjs.
 func TestCSVOutputPreventsSpreadsheetFormulaInjection(t *testing.T) {
 	data, err := os.ReadFile("testdata/csv-cases.json")
 	if err != nil {
@@ -23,7 +23,8 @@ func TestCSVOutputPreventsSpreadsheetFormulaInjection(t *testing.T) {
 		if row, err := csv.NewReader(strings.NewReader(line)).Read(); err != nil || len(row) != 3 || row[1] != c.Text {
 			t.Errorf("%q is read back as %q (%v), want %q", c.Name, row, err, c.Text)
 		}
-		// A spreadsheet that splits at semicolons ignores the CSV quotes, because for it they are not at the start of a cell.
+		// Split the line as a spreadsheet does if its separator is the semicolon. Such a spreadsheet ignores quotes that follow a
+		// comma.
 		for _, cell := range strings.FieldsFunc(line, func(r rune) bool { return r == ';' || r == '\r' || r == '\n' }) {
 			if strings.IndexAny(strings.TrimLeft(cell, " \t\""), "=+-@＝＋－＠") == 0 {
 				t.Errorf("%q yields the formula %q", c.Name, cell)

@@ -60,7 +60,8 @@ func TestConfigInitTemplateIsValidAndMatchesTheDefaults(t *testing.T) {
 		key := f.Key[strings.LastIndexByte(f.Key, '.')+1:]
 		switch f.Key {
 		case "client.token", "client.cacert", "client.client_cert", "client.client_key", "client.proxy", "client.format":
-			continue // these are normally set with flags or environment variables, not in the file
+			// The template omits these settings, because they are normally set with flags or environment variables.
+			continue
 		case "log_store":
 			continue // log_store is still accepted, but has no effect
 		}

@@ -114,7 +114,7 @@ func TestLogTailingSurvivesLogRotationRestartsAndLeaderChanges(t *testing.T) {
 		log(`IN: "cad" kim@ws`, `DENIED: "cad" eve@ws  (No seats. (-4,342))`, "TIMESTAMP 1/1/2000")
 		pass(time.Minute)
 
-		// The log is rotated while Follow is not running. The process that takes over finds only the last two files.
+		// The log is rotated while no process is tailing it. The next process finds only the last two log files.
 		stop()
 		log(`OUT: "cad" lee@ws`)
 		s.check(os.Rename(path, path+".1"))
@@ -198,7 +198,7 @@ func TestTimeZoneProblemsNameTheZoneAndTheRemedy(t *testing.T) {
 		stop()
 		s.wantLogged(1, "in the time zone America/Chicago"+mirror)
 
-		// time.FixedZone uses the given name as the zone's abbreviation.
+		// Simulate a local time zone whose name is unknown. Its abbreviation is also "Local".
 		s.zone = time.FixedZone("Local", 3600)
 		defer s.start()()
 		s.pass(time.Minute)

@@ -17,7 +17,7 @@ import (
 type requestChecker struct {
 	grpc.ClientConnInterface
 	t    *testing.T
-	ends []int64          // the end of the period that each import has sent so far
+	ends []int64          // for each import, the time up to which it has sent records
 	open []map[int64]bool // for each import, the start times of the checkouts that have not ended
 }
 
@@ -57,7 +57,7 @@ func (c *requestChecker) Invoke(_ context.Context, _ string, req, reply any, _ .
 	return nil
 }
 
-// FuzzImport checks that any two files give either an error or valid requests.
+// FuzzImport imports two arbitrary files as debug logs. The import must either fail or send only valid requests to the cluster.
 func FuzzImport(f *testing.F) {
 	first, second, _ := strings.Cut(restartsLog, "\n11:")
 	f.Add(first, "11:"+second)

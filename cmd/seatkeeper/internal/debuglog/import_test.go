@@ -122,8 +122,8 @@ func TestImportCountsQueuedRequestsAndPartialCheckins(t *testing.T) {
 	s := newSite(t, march)
 	s.want("2", s.importLogs(Options{}, queueLog).Vendors[0].Waits)
 	s.wantSums("", "cad 4 180m 4 0/0")
-	// Two requests had to wait while four seats were in use. The seat count is unknown, because the cluster has no pool for the
-	// feature.
+	// The renewal report must show a peak of four seats in use and two queued requests. The total number of seats is unknown,
+	// because the cluster has no pool for the feature.
 	pools := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{})).Pools
 	s.want("1 cad true true 4 2", len(pools), pools[0].Feature, pools[0].SeatsUnknown, pools[0].ExpiryUnknown, pools[0].Peak, pools[0].Waits)
 	var plan *pb.PlanResponse
@@ -223,7 +223,7 @@ func TestRetentionAppliesToImportedRecords(t *testing.T) {
 	s.Pass(48 * time.Hour)
 	s.wantSums("user", kept)
 	s.want("", s.leases())
-	// A new node receives the daily summaries, and learns that an imported log covers those days.
+	// A new node that copies the usage history must report the same usage, although some days have only summaries left.
 	replacement := s.newStore(history.Retention{RecordDays: 3})
 	s.fetch(replacement)
 	s.store.Store(replacement)

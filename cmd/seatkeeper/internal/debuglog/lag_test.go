@@ -17,8 +17,8 @@ import (
 
 const logStart = " 7:00:00 (lmgrd) FlexNet Licensing (v11) started on lic1 (linux) (2/10/2025)\n"
 
-// annCheckouts returns the result of polling a third-party license server, in which the given checkouts of the user ann end and
-// begin.
+// annCheckouts builds the result of one poll of a third-party license server. Its arguments are the IDs of the checkouts by the
+// user ann that have ended and begun since the last poll.
 func annCheckouts(ended []uint64, begun ...uint64) lease.ExternalChange {
 	c := pool("27000@lic1", ended)
 	for _, id := range begun {

@@ -121,7 +121,7 @@ func TestRenewalReportMergesPolledAndLoggedUsageIntoOneRow(t *testing.T) {
 		s.Apply(lease.SetPrices{Tenant: lease.DefaultTenant, Changes: []lease.PriceChange{{PriceKey: lease.PriceKey{Vendor: "acme", Feature: "cad"}, Cents: 28 * 1200}}})
 		s.importLogs(Options{}, lic1Log)
 		s.want("02-10T07:00 acme cad seats=3 peak=3 full=0.53 denials=1 lower=true", s.renewal(""))
-		// The price of a seat works out to 1.00 per day in February, and the report covers 29 hours.
+		// Expect one cost row of 3.63, for three seats at 1.00 per day over 29 hours.
 		costs := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{CostBy: "project"})).Costs
 		s.want("1 3.63", len(costs), costs[0].Cost)
 	}

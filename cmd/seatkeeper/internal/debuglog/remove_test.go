@@ -178,7 +178,7 @@ func TestNodeReportsAGapAndAnAlarmForLostImportedRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, march)
-			// This store will have only the history that replaying the Raft log produces.
+			// This store simulates a node that has lost the imported records, and has only what it can rebuild from the Raft log.
 			empty := s.newStore(history.Retention{})
 			must(s.store.Load().Inventory(t.Context())) // waits until the history database is ready
 			s.fetch(empty)

@@ -131,7 +131,7 @@ func TestLogTailingReimportsARemovedImportWithNewSeatSharingRules(t *testing.T) 
 		stop()
 		s.wantLogged(1, "set mirror.debug_log_sharing")
 		s.want("4", peak())
-		// Importing more log lines does not change the import's end time in the replicated state.
+		// The end time that the replicated state records for the import must not have changed while the log was tailed.
 		s.want(fmt.Sprint(recorded), s.View().Ledger.LogImports()[0].To)
 
 		s.sharing = sharing("user")

@@ -39,7 +39,7 @@ type site struct {
 	reports pb.HistoryClient
 	// records counts the checkouts and denials that imports have sent to the node.
 	records atomic.Int64
-	// pending is the number of history parts that the node reports as not yet fetched from other nodes.
+	// pending is the number of pieces of usage history that the node claims it still has to copy from other nodes.
 	pending atomic.Int64
 }
 

@@ -45,7 +45,8 @@ func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 	// Only 9% of the disk is free, but 93 GiB is plenty of space.
 	w.nodes[2].response.Disk = &pb.DiskProbe{Dir: "/d", FreeBytes: 93 << 30, TotalBytes: 1000 << 30, NearlyFull: proto.Bool(false)}
 	for _, n := range w.nodes {
-		n.response.HistoryTrouble = "it has a gap" // a gap on all nodes is normal after a restore into a new cluster
+		// Doctor must accept a gap in the usage history that all nodes have, which is normal after a restore into a new cluster.
+		n.response.HistoryTrouble = "it has a gap"
 	}
 	renewed := &pb.PoolStatus{Feature: "mesh", Version: "1", Total: 1, Free: proto.Int32(1), Expiry: time.Now().Add(time.Hour).Format(time.RFC3339)}
 	w.pools = append(w.pools, renewed)
@@ -598,8 +599,8 @@ func TestTroubleshootingGuideQuotesRealDoctorFindings(t *testing.T) {
 			t.Parallel()
 			var reported []string
 			for _, f := range plantedFaults {
-				// The expectations in plantedFaults only select which faults to run. The finding that the manual quotes is
-				// compared with doctor's real output.
+				// Skip the faults that cannot produce the finding that the manual quotes. For the others, run doctor and compare
+				// its real output with the quote.
 				if !strings.EqualFold(f.level, level) || f.check != check || !strings.Contains(quoted, withoutExampleValues(f.what)) {
 					continue
 				}

@@ -123,9 +123,8 @@ func (l *randomLedger) state() *lmState {
 	return s
 }
 
-// The test applies random checkouts, sharing, reservations, seats set aside for jobs, borrowing, checkouts that consume another
-// feature's seats, and license changes. After each step, every lmstat feature header must match the ledger's counts, and the
-// lines below it must add up to the header.
+// The test applies random commands to a ledger, such as checkouts, reservations, borrowing and license changes. After each
+// command, the seat totals that lmstat prints for a feature must equal the ledger's counts and the sum of lmstat's detail lines.
 func TestLmstatCountsMatchTheLedgerAfterRandomCommands(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-e2e runs it")

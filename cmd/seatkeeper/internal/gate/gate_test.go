@@ -150,8 +150,8 @@ func (w *world) run(ctx context.Context, kube http.RoundTripper, cluster grpc.Cl
 	w.t.Cleanup(running.Wait)
 }
 
-// ungated waits one second and returns the live pods that have no scheduling gate. It checks that seats are booked for each of
-// these pods.
+// ungated waits one second and returns the live pods that have no scheduling gate. It checks that Seatkeeper has set seats aside
+// for each of these pods.
 func (w *world) ungated() (names []string) {
 	w.t.Helper()
 	time.Sleep(time.Second)
@@ -198,7 +198,8 @@ func TestControllerCrashAfterAnyAPICallNeverDuplicatesOrLeaksSeatsOfPods(t *test
 			w.Create("b", "cad") // a new pod reuses the name of the deleted pod
 			w.ungated()
 			killed = life.Err() != nil
-			// If the first gate controller is still alive, it is not killed any more, and runs alongside a second one.
+			// Cancel the scheduled crash of the first gate controller. If it has not crashed yet, two controllers now run side by
+			// side.
 			left.Store(neverKilled)
 			w.start(neverKilled)
 			w.want("c e", 2, 2)

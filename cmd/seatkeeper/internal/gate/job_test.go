@@ -152,7 +152,7 @@ func TestAnEvictedJobGoesToTheEndOfTheQueue(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout = 10 * time.Second
 		w.CreateJob("a", 2, "cad")
-		// Pod 2 stands for the replacement that Kubernetes creates immediately after an eviction.
+		// Kubernetes immediately replaces an evicted pod. Pod "2" simulates that replacement.
 		w.CreatePodsOf("a", "0", "1", "2")
 		w.Create("b", "cad=2")
 		w.start(neverKilled)
@@ -227,8 +227,8 @@ func TestPodsKeepTheirSeatsWhenControllerLosesAndRegainsAccessToJobs(t *testing.
 		w.CreateJob("b", 2, "mesh")
 		w.CreatePodsOf("b", "0", "1")
 		time.Sleep(permissionGrace / 2)
-		// If the permission to read Jobs is lost only briefly, the gate controller does not fall back to booking seats pod by
-		// pod.
+		// The gate controller has only just lost its permission to read Jobs, so it does not yet admit the pods of Job b one by
+		// one.
 		w.want("a-0 a-1", 1, 0)
 		time.Sleep(permissionGrace)
 		w.want("a-0 a-1 b-0", 2, 1)

@@ -45,7 +45,7 @@ func (r *replica) faultOf(call string) *fault {
 
 var errNoConnection = errors.New("no connection")
 
-// Invoke delays each call that cancels a pod's booked seats, so that another replica has time to wrongly admit the pod.
+// Invoke delays each call that releases a pod's seats. The delay exposes a race in which another replica admits that pod.
 func (r *replica) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
 	if r.faultOf(method) != nil {
 		return errNoConnection
@@ -136,7 +136,7 @@ func TestNoReplicaAdmitsAPodWhileAnotherReplicaReleasesThePodsSeats(t *testing.T
 			w.Finish("a-0", "Failed")
 			time.Sleep(idleLimit / 2)
 			w.startReplica()
-			// After this, the first replica is in the middle of releasing the idle Job's seats.
+			// Sleep until the first gate replica is in the middle of releasing the seats of a Job that has no running pods.
 			time.Sleep(idleLimit/2 + pollInterval/2)
 			w.CreatePodsOf("a", "1")
 			w.neverAdmits("a-1", 10)
@@ -269,7 +269,8 @@ func TestReplicasThatStartTogetherElectOneLeader(t *testing.T) {
 func TestDeletingTheElectionLeaseDoesNotCreateASecondLeader(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		first, second := w.startReplica(), w.startReplica()
-		time.Sleep(electionInterval - 3*pollInterval/4) // after this, the standby reads the election Lease before the leader does
+		// Sleep until just before the standby replica next reads the election Lease, so that it reads before the leader does.
+		time.Sleep(electionInterval - 3*pollInterval/4)
 		w.Call(http.MethodDelete, leaseKind.path("licensing")+"/gate", "")
 		w.keepsLeader(2*takeoverDelay, first, first, second)
 	})

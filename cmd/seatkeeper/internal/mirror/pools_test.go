@@ -63,7 +63,7 @@ func TestReservationOnAThirdPartyServerIsCountedOnceThroughoutAJob(t *testing.T)
 			pass(every)
 			s.want("batch u1", 6)
 			s.Apply(lease.CheckIn{Session: s.session()})
-			// After the check-in, the seats are reserved again immediately, without waiting for the next lmstat report.
+			// The seats that were checked in return to their reservation immediately, before the next lmstat report arrives.
 			s.want("u1", 6)
 			text.Store(new(idle))
 			pass(every)
@@ -285,8 +285,8 @@ func TestLargeThirdPartyServerIsCopiedCompletelyAndGrantsStopWhenItIsDown(t *tes
 			pass(every)
 			return s.LogBytes() - before
 		}
-		// These are the most bytes that mirroring a server may write to the Raft log. perUpdate covers a command's tenant, mirror
-		// name and fencing token. perChange covers one changed pool with one new checkout and one ended checkout.
+		// These limits are in bytes of Raft log. perUpdate is for the fixed fields of each command that copies a third-party
+		// server's status. perChange is for each pool in which one checkout began and one ended.
 		const perUpdate, perChange = 50, 150
 		for _, changes := range []int{0, 30, 300} {
 			if n, most := written(changes), int64(perUpdate*(1+every/syncInterval))+int64(perChange*changes); n > most {

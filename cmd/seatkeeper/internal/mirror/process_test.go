@@ -19,7 +19,8 @@ func TestJobSeatKnownToBothSeatkeeperAndAThirdPartyServerIsCountedOnce(t *testin
 		s.book("job", "bob")
 		s.book("pod", "")
 		pass(every)
-		// The seat that is set aside for the pod names no user. Eve's checkout must not be mistaken for the use of that seat.
+		// Of the 10 seats, Ann and Eve use one each, and two are set aside for the job and the pod. The pod has no user name, but
+		// Eve must not be mistaken for its user.
 		s.want(`CORP\ann eve`, 6)
 		s.checkOutDirectly("Ann WS1")
 		s.checkOutDirectly("root pod-7")

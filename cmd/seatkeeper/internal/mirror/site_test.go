@@ -99,8 +99,8 @@ func withMutableReport(text *atomic.Pointer[string]) func(*settings) {
 	}
 }
 
-// describedByLicense returns an option that mirrors the given feature of the third-party server, and uses a license that is
-// installed in Seatkeeper to describe that feature.
+// describedByLicense returns an option that takes the details of a third-party server's feature, such as its versions, from a
+// license that is installed in Seatkeeper. Only that feature is mirrored.
 func describedByLicense(feature string) func(*settings) {
 	return func(c *settings) { c.features, c.useLicense = map[string]bool{feature: true}, true }
 }

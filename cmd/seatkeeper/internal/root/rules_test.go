@@ -137,8 +137,8 @@ var tenantArgs = map[string]string{
 
 const someSession = "00112233445566778899aabbccddeeff"
 
-// tenantUsedOtherwise lists the commands that need not send --tenant to the mock server. They use the flag only as a filter or a
-// check, or need a real cluster or terminal before they send a request.
+// tenantUsedOtherwise lists the commands that are exempt from the check that --tenant reaches the mock server. They use the flag
+// only locally, as a filter or a check, or they cannot run without a real cluster or terminal.
 var tenantUsedOtherwise = []string{
 	"agent", "bench aggressors", "bench cycle", "bench fleet", "bench heartbeat", "borrow list", "borrow renew", "borrow verify",
 	"config show", "connection-string", "debug bundle", "doctor", "gate kubernetes", "license apply", "license import", "mirror", "return", "token list", "top",

@@ -149,7 +149,7 @@ func TestTheMetricsReferenceIsCurrent(t *testing.T) {
 func changeValue(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.String:
-		v.SetString("return") // any string would do for most settings, but agent.on_exit needs a valid value such as this one
+		v.SetString("return") // "return" is a valid value of agent.on_exit, and most other settings accept any string
 	case reflect.Int:
 		v.SetInt(v.Int() + 1)
 	case reflect.Float64:

@@ -41,7 +41,7 @@ func TestRaftLibraryMetricsAreExportedToPrometheusAndIdleSeriesExpire(t *testing
 	sink.IncrCounter([]string{"seatkeeper", "raft", "starts"}, 1)
 	sink.SetGauge([]string{"seatkeeper", "raft", "peers"}, 2)
 	sink.SetGauge([]string{"seatkeeper", "raft", "peers"}, 1)
-	sink.AddSample([]string{"seatkeeper", "raft", "peers"}, 5) // ignored, because this name is already a gauge
+	sink.AddSample([]string{"seatkeeper", "raft", "peers"}, 5) // the sink drops this sample, because the metric is a gauge
 
 	f := gatherMetric(t, registry, "seatkeeper_raft_append_entries")
 	if f.GetType() != dto.MetricType_HISTOGRAM || len(f.GetMetric()) != 2 {

@@ -145,7 +145,7 @@ func TestTopRevokesALeaseOnlyAfterConfirmation(t *testing.T) {
 func TestTopSaysWhoElseLosesASharedSeat(t *testing.T) {
 	source := busyTop()
 	for _, l := range source.frame.Leases[:2] {
-		l.Charge, l.Sharers = 7, 2 // the listed leases share seat 7 with two other sessions each, so one sharer is not listed
+		l.Charge, l.Sharers = 7, 2 // three sessions share seat 7, but only two of them are in the lease list
 	}
 	s := clitest.OpenTop(t, source)
 	s.See("ann")

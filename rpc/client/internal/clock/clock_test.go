@@ -22,7 +22,7 @@ func (m *machine) boot() time.Duration { m.asked++; return time.Hour + m.awake +
 func TestClockIncludesTimeSpentSuspendedOrPaused(t *testing.T) {
 	type moves struct {
 		name               string
-		awake, asleep, set time.Duration // how much to add to each field of the machine
+		awake, asleep, set time.Duration // the time spent running, the time spent suspended, and the wall clock adjustment
 		want               time.Duration
 	}
 	for system, c := range map[string]struct {

@@ -196,7 +196,7 @@ func TestUsageReportsWarnAboutGapsInTheHistory(t *testing.T) {
 			}
 		}
 	}
-	// If old records have expired, a report exits with 0 only if it asks for whatever history is still available.
+	// Some records have expired. Plain "usage" lists the remaining ones and exits with 0, but --concurrency exits with 1.
 	for command, want := range map[string]int{"usage": 0, "usage --concurrency 1h": 1} {
 		h := &historyServer{records: someRecords(3), coverage: gap("expired"), truncated: true}
 		if code, _, stderr := h.run(t, command+" -o csv"); code != want || !strings.Contains(stderr, "no data "+span) {

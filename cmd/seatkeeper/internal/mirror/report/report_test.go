@@ -319,7 +319,7 @@ func TestParseRejectsEmptyMalformedOrOversizedStatusReports(t *testing.T) {
 	}
 }
 
-// checkInvariants checks that a parsed report has the properties that the doc comments of Report and its field types promise.
+// checkInvariants checks that a parsed status report satisfies the constraints that are documented on the Report type.
 func checkInvariants(t *testing.T, r *Report) {
 	t.Helper()
 	keys := map[[4]string]bool{}
