@@ -203,7 +203,7 @@ func TestEveryBenchmarkMeasuresSomething(t *testing.T) {
 	}
 }
 
-func TestSurgeBenchmarkMeasuresTheQuietAndTheAggressiveTenant(t *testing.T) {
+func TestOverloadBenchmarkMeasuresBothNormalAndFloodingTenants(t *testing.T) {
 	target := server(t)
 	s := Surge{Quiet: 2, QuietRate: 50, Aggressive: 8, Warmup: short / 4,
 		Aggressors: func(ctx context.Context, a Aggression, working func()) (*load.Report, error) {
@@ -280,7 +280,7 @@ func TestMassExpiryBenchmarkWaitsUntilAllLeasesAreReclaimed(t *testing.T) {
 	wantNothingHeld(t, target)
 }
 
-func TestEachSessionIsRenewedByOnlyOneClient(t *testing.T) {
+func TestBenchmarkClientsDoNotShareSessions(t *testing.T) {
 	for _, tenants := range []int{1, 2, 3} {
 		for _, clients := range []int{1, 2, 5, 64} {
 			p := &pool{}
@@ -339,7 +339,7 @@ func TestParseMetricsReadsPrometheusText(t *testing.T) {
 
 // Another module (bench/peers) generates the page that compares Seatkeeper with other systems. That module looks up the rows and
 // values of benchmark reports by name, so its names must match the names in this package.
-func TestComparisonPageUsesTheRowAndValueNamesOfBenchmarkReports(t *testing.T) {
+func TestComparisonPageUsesTheSameResultNamesAsTheBenchmarks(t *testing.T) {
 	var text string
 	for _, file := range []string{"figures.go", "page.go", "fleetpage.go", "sitepage.go"} {
 		part, err := os.ReadFile("peers/" + file)

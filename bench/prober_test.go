@@ -76,7 +76,7 @@ func TestProberRetriesWithTheSameSequenceNumber(t *testing.T) {
 	}
 }
 
-func TestFailoverTimeoutListsTheErrorsThatClientsReceived(t *testing.T) {
+func TestFailoverBenchmarkListsClientErrorsWhenItTimesOut(t *testing.T) {
 	a := newFirstAck()
 	a.failed(&load.Reasoned{Reason: "before_the_kill"})
 	a.expect(time.Now())

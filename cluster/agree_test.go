@@ -92,7 +92,7 @@ func TestNoNodeServesUntilAQuorumAgreesOnTheState(t *testing.T) {
 	})
 }
 
-func TestStateDivergenceIsDecidedByAQuorumOfVoters(t *testing.T) {
+func TestNodeComparesItsStateHashWithAQuorumOfVoters(t *testing.T) {
 	own := func(upTo uint64) fsm.Digest { return fsm.Digest{Index: min(max(upTo, 10), 90), Hash: [32]byte{1}} }
 	says := func(index uint64, hash byte) report {
 		return report{Answer: transport.Answer{Index: index, Hash: slices.Concat([]byte{hash}, make([]byte, 31))}}

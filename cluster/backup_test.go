@@ -123,7 +123,7 @@ func (o *cadCluster) waitForSameState() {
 	}
 }
 
-func TestRestoreRevertsStateButNotTimeOrFencingTokens(t *testing.T) {
+func TestRestoreRevertsLeasesButNotTheClockOrFencingTokens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newCADCluster(t, 3)
@@ -262,7 +262,7 @@ func TestOversizedBackupIsRefusedAndErrorNamesTheLimit(t *testing.T) {
 
 // A new cluster restores an older cluster's backup. The new cluster's clock must continue from the later of the two clusters'
 // times, and then advance at the rate of real time.
-func TestNewClusterContinuesClusterTimeAndFencingTokensFromABackup(t *testing.T) {
+func TestTimeAndFencingTokensKeepRisingWhenANewClusterLoadsABackup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		old := newCADCluster(t, 1)

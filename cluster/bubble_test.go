@@ -298,7 +298,7 @@ func TestLeaderThatReachesOnlyANonVoterServesNoReads(t *testing.T) {
 	})
 }
 
-func TestClusterTimeAdvancesOnlySlightlyWhileTheLeadersDiskHangs(t *testing.T) {
+func TestClusterTimeAlmostStopsWhileTheLeaderHasAHungDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.Watchdog = time.Minute })
@@ -417,7 +417,7 @@ func TestWatchdogStopsALeaderStuckInALeadershipTransfer(t *testing.T) {
 
 // The leader's disk hangs while the followers store the entry. No node applies the entry, and the caller gets no response,
 // until the entry is on the leader's disk too.
-func TestEntryIsNotAppliedUntilItIsOnTheLeadersDisk(t *testing.T) {
+func TestEntryIsNotAppliedUntilTheLeaderHasWrittenItToDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestCluster(t, 3, 0)

@@ -46,7 +46,7 @@ const noResponse = time.Duration(1<<63 - 1)
 
 // A single clock that is ten years ahead does not make licenses expire. A small jump on which all clocks agree is accepted
 // immediately.
-func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
+func TestLicenseExpiryUsesTheDateOnWhichMostNodesAgree(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		dir := t.TempDir()
 		var off [3]atomic.Int64
@@ -94,7 +94,7 @@ func TestLicenseDatesFollowAMajorityOfClocks(t *testing.T) {
 	})
 }
 
-func TestNewDateIsDistrustedIfRunningNodesSawTheirClocksJump(t *testing.T) {
+func TestClusterDistrustsClocksThatJumpedWhileNodesWereRunning(t *testing.T) {
 	const years = 3 * 365 * 24 * time.Hour
 	restarted := ahead{known: true}
 	jumped := ahead{known: true, witness: true, stepped: years}

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestClusterClockComputesTimestampsAndTimeDroppedDuringOutages(t *testing.T) {
+func TestClusterClockFollowsRealTimeExceptDuringOutages(t *testing.T) {
 	const base = lease.Time(1000 * time.Second)
 	const anchor = 77 * time.Hour
 	type step struct {

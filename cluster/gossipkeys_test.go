@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-func TestGossipKeySetAtRuntimeIsKeptUntilTheConfiguredKeysChange(t *testing.T) {
+func TestRotatedGossipKeyIsKeptUntilTheConfigurationChangesTheKeys(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		key := func(b byte) []byte { return bytes.Repeat([]byte{b}, gossipKeyLen) }
 		configured, rotated, edited := key(1), key(2), key(3)

@@ -187,7 +187,7 @@ func TestAutopilotShowsADeadVoterAndNeverRemovesIt(t *testing.T) {
 	})
 }
 
-func TestGracefullyStoppedNodeIsReportedAsLeft(t *testing.T) {
+func TestGracefullyStoppedNodeIsReportedAsHavingLeft(t *testing.T) {
 	t.Parallel()
 	nodes := startThree(t)
 	leader := leaderOf(t, nodes...)

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-func TestChooseFoundersSelectsBootstrapNodesDeterministically(t *testing.T) {
+func TestNodesThatBootstrapAClusterAreChosenDeterministically(t *testing.T) {
 	m := func(id string, expect int) Member {
 		return Member{ID: id, Name: id, RaftAddress: id + ":1", Expect: expect}
 	}
@@ -69,7 +69,7 @@ func TestDuplicateNodeNamesBlockBootstrapAndAreReported(t *testing.T) {
 	})
 }
 
-func TestGossipCarriesTheLongestNamesAndAddresses(t *testing.T) {
+func TestGossipSupportsNamesAndAddressesOfMaximumLength(t *testing.T) {
 	const seed = 1
 	random := rand.New(rand.NewPCG(seed, seed))
 	name := func(length int) string {

@@ -337,7 +337,7 @@ func TestTransferLeadershipToANamedVoter(t *testing.T) {
 	})
 }
 
-func TestRestartKeepsTheIDAndAnEmptiedDirectoryGetsANewOne(t *testing.T) {
+func TestNodeKeepsItsIDAcrossRestartsUnlessItsDataIsWiped(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "data")
 		cfg := testConfig(t, "solo", dir, 1)

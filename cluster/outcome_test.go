@@ -70,7 +70,7 @@ type completedFuture struct{ error }
 
 func (a completedFuture) Error() error { return a.error }
 
-func TestRaftErrorsOfAMembershipChangeMapToNotAppliedOrUnknown(t *testing.T) {
+func TestFailedMembershipChangeReportsWhetherItMayHaveBeenApplied(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestCluster(t, 1, 0)

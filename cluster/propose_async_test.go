@@ -45,7 +45,7 @@ func (p *proposer) submitMany(ctx context.Context, cmds []lease.Command) ([]Prop
 	return answers, nil
 }
 
-func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
+func TestCommandsAreBatchedIntoLogEntriesInOrder(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		done := make(chan []Proposed, 1)
 		go func() {
@@ -92,7 +92,7 @@ func TestCommandsSubmittedTogetherAreAllQueuedOrAllRefused(t *testing.T) {
 	})
 }
 
-func TestTimedOutBatchOfCommandsReportsEachCommandsOutcome(t *testing.T) {
+func TestEachCommandGetsItsOwnResultWhenABatchTimesOut(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

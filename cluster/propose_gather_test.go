@@ -77,7 +77,7 @@ func TestInfrequentHeartbeatsAreProposedWithoutABatchingDelay(t *testing.T) {
 	})
 }
 
-func TestUrgentCommandsNeverWaitForHeartbeats(t *testing.T) {
+func TestUrgentCommandsAreNotDelayedByHeartbeatBatching(t *testing.T) {
 	expiring := lease.Renew{Session: lease.SessionRef{Incarnation: 7}}
 	for name, cmd := range map[string]lease.Command{"checkout": lease.Checkout{}, "check-in": lease.CheckIn{}, "heartbeat near expiry": expiring} {
 		withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
@@ -97,7 +97,7 @@ func TestUrgentCommandsNeverWaitForHeartbeats(t *testing.T) {
 	}
 }
 
-func TestWaitingHeartbeatsJoinTheEntryOfACheckout(t *testing.T) {
+func TestQueuedHeartbeatsShareALogEntryWithTheNextCheckout(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = 2 * time.Millisecond
 		assumeConcurrency(p, 1)
@@ -164,7 +164,7 @@ func TestBatchingDoesNotSlowDownSynchronousClients(t *testing.T) {
 
 // Under high concurrency, the proposer delays a batch so that clients that just got a response can add their next commands. The
 // delay is limited to maxRegroupDelay, because those clients may send nothing more.
-func TestBatchWaitsALimitedTimeForRecentCallersToSendTheirNextCommands(t *testing.T) {
+func TestProposerWaitsOnlyBrieflyForMoreCommandsToBatch(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = time.Millisecond
 		var all sync.WaitGroup
@@ -210,7 +210,7 @@ func TestBatchWaitsALimitedTimeForRecentCallersToSendTheirNextCommands(t *testin
 
 // One group of clients has a log entry in flight when a second group sends commands. The proposer delays those commands until the
 // first group sends again, so that both groups share the next log entry.
-func TestQueuedCommandsAreBatchedWithFollowUpsFromThePreviousEntrysCallers(t *testing.T) {
+func TestCommandsFromTwoStaggeredGroupsOfClientsShareOneLogEntry(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = 5 * time.Millisecond
 		var all sync.WaitGroup
@@ -237,7 +237,7 @@ func TestQueuedCommandsAreBatchedWithFollowUpsFromThePreviousEntrysCallers(t *te
 
 // A checkout that joins a batch of waiting heartbeats is proposed after the short batching delay of a checkout, not after the
 // longer delay of heartbeats.
-func TestCheckoutBatchedWithHeartbeatsKeepsItsShorterDelay(t *testing.T) {
+func TestQueuedHeartbeatsDoNotDelayACheckout(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = time.Millisecond
 		assumeConcurrency(p, 1000)
@@ -295,7 +295,7 @@ func TestLargeCommandIsProposedImmediately(t *testing.T) {
 }
 
 // Client heartbeats are passed to Raft within heartbeatTick, even if the previous log entry has not committed.
-func TestSlowEntryDoesNotExtendTheHeartbeatDelay(t *testing.T) {
+func TestClientHeartbeatsAreProposedOnTimeWhileAnEarlierCommitHangs(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = 2 * time.Millisecond
 		r.setLatency(0) // entries never complete
@@ -342,7 +342,7 @@ func TestHeartbeatCanceledWhileQueuedIsNotApplied(t *testing.T) {
 
 // For at least 100 ms after a burst of concurrent calls, the proposer expects more calls to batch together. If calls now arrive
 // one at a time, only the first may be delayed for batching.
-func TestOnlyTheFirstCallAfterABurstIsDelayed(t *testing.T) {
+func TestBatchingDelaysOnlyTheFirstCommandAfterABurstOfLoad(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.latency = time.Millisecond
 		assumeConcurrency(p, 4*regroupThreshold)
@@ -358,7 +358,7 @@ func TestOnlyTheFirstCallAfterABurstIsDelayed(t *testing.T) {
 	})
 }
 
-func TestMinLatencyTracksTheFastestRecentEntry(t *testing.T) {
+func TestMinLatencyReturnsTheLowestRecentCommitLatency(t *testing.T) {
 	var q minLatency
 	if q.get() != 0 {
 		t.Errorf("%v before there was an entry", q.get())

@@ -242,7 +242,7 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 	})
 }
 
-func TestProposerMapsRaftResultsToOutcomes(t *testing.T) {
+func TestFailedProposalReportsWhetherItMayHaveBeenApplied(t *testing.T) {
 	boom := errors.New("input/output error")
 	for _, tc := range []struct {
 		name   string
@@ -276,7 +276,7 @@ func TestProposerMapsRaftResultsToOutcomes(t *testing.T) {
 	}
 }
 
-func TestCommandCanceledBeforeEncodingIsRemovedFromTheQueue(t *testing.T) {
+func TestCommandCanceledWhileQueuedIsNeverProposed(t *testing.T) {
 	withProposer(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		proposeTicks(t.Context(), p, 1)
 		proposeTicks(t.Context(), p, 1) // the maximum number of entries is now in flight

@@ -70,7 +70,7 @@ func verifyAll(ctx context.Context, v *verifier, n int) chan error {
 
 func alwaysConfirmed(uint64) bool { return true }
 
-func TestConcurrentReadsShareALeadershipCheckThatStartsAfterTheyArrive(t *testing.T) {
+func TestConcurrentReadsShareTheNextLeadershipCheck(t *testing.T) {
 	withVerifier(t, alwaysConfirmed, func(t *testing.T, v *verifier, c *fakeChecker) {
 		first := verifyAll(t.Context(), v, 1)
 		late := verifyAll(t.Context(), v, 100)
@@ -100,7 +100,7 @@ func TestConcurrentReadsShareALeadershipCheckThatStartsAfterTheyArrive(t *testin
 	})
 }
 
-func TestLeaderCheckResultDeterminesTheReadError(t *testing.T) {
+func TestReadFailsUnlessLeadershipIsConfirmedInTheSameTerm(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		answer error

@@ -28,7 +28,7 @@ func recoverNode(t *testing.T, o RecoverOptions) RecoveryPlan {
 // After a cluster was recovered from one node, its two other nodes come back and at first reach only each other. They are a
 // quorum of the old configuration, so they elect a leader. No matter how they later come into contact with the recovered cluster,
 // they must exit and refuse to restart.
-func TestOldNodesExitOnAnyContactWithTheRecoveredCluster(t *testing.T) {
+func TestNodesLeftOutOfARecoveryExitWhenTheyReachTheRecoveredCluster(t *testing.T) {
 	t.Parallel()
 	for name, meet := range map[string]struct {
 		moved  bool // the recovered node has a new Raft address
@@ -90,7 +90,7 @@ func TestOldNodesExitOnAnyContactWithTheRecoveredCluster(t *testing.T) {
 
 // The cluster was recovered from one node, which is not among the join addresses of the other, old nodes. The old nodes find the
 // recovered node through the member addresses that they have stored.
-func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
+func TestRestartedNodesCheckForAMissedRecoveryBeforeTheyVote(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)
 	recoverNode(t, recoverOptionsOf(nodes[0]))
@@ -117,7 +117,7 @@ func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 // While one member is down, its cluster restores another cluster's backup by mistake, and then its own. Each restore changes the
 // cluster ID and counts as a disaster recovery. The member has missed two recoveries, but it still belongs to the cluster, so it
 // must catch up instead of exiting.
-func TestMemberThatMissedTwoClusterIDChangesCatchesUp(t *testing.T) {
+func TestMemberCatchesUpIfTheClusterIDChangedTwiceWhileItWasDown(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		cfg := testConfig(t, "other", filepath.Join(t.TempDir(), "other"), 1)
 		cfg.Understands = 1 // use log version 1, whose backups can be restored even while a member is down

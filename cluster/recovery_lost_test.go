@@ -33,7 +33,7 @@ func wantInvalidatedAtStart(t *testing.T, recovered Config, why string) {
 
 // An operator tries a recovery on a copy of a running node's data directory. The recovery is refused whether or not the cluster
 // has a quorum, and the cluster is unaffected.
-func TestRecoveryRefusesACopyOfARunningNode(t *testing.T) {
+func TestRecoveryRefusesDataCopiedFromARunningNode(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)
 	o := recoverOptionsOf(nodes[0])
@@ -51,7 +51,7 @@ func TestRecoveryRefusesACopyOfARunningNode(t *testing.T) {
 
 // A cluster was recovered from one node while its other two nodes were down. Those two have since formed a healthy cluster again.
 // If the recovered node started to serve, it would shut that healthy cluster down.
-func TestRecoveredNodeRefusesFirstStartIfOldQuorumIsBack(t *testing.T) {
+func TestRecoveredNodeRefusesToStartIfTheOriginalClusterHasAQuorumAgain(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)
 	recoverNode(t, recoverOptionsOf(nodes[0]))
@@ -112,7 +112,7 @@ func TestWipedNodesDoNotBlockRecovery(t *testing.T) {
 
 // A recovery is refused if a quorum of the old voters still responds. Voters of the first release must count, although they
 // respond only to queries for their own server ID and do not report a cluster ID.
-func TestFirstReleaseVotersCountTowardTheOldQuorum(t *testing.T) {
+func TestRecoveryIsRefusedIfAQuorumStillRunsOnTheOldestRelease(t *testing.T) {
 	t.Parallel()
 	nodes := crashedCluster(t)
 	recoverNode(t, recoverOptionsOf(nodes[0]))

@@ -58,7 +58,7 @@ func clusterKeyOf(n *Node) (seed lease.ClusterSeed) {
 	return seed
 }
 
-func TestRestoreRefusesToMixRecoveryDrillAndProductionClusters(t *testing.T) {
+func TestRestoreKeepsTestClustersSeparateFromProduction(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		single := func(name string) *Node {
 			return leaderOf(t, start(t, testConfig(t, name, filepath.Join(t.TempDir(), name), 1)))

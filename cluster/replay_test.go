@@ -101,7 +101,7 @@ func TestReplayOfAStoppedNodeMatchesItsAuditLog(t *testing.T) {
 	}
 }
 
-func TestReplayOfACompactedLogBeginsWithTheSnapshotsState(t *testing.T) {
+func TestReplayOfACompactedLogStartsFromTheSnapshot(t *testing.T) {
 	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 	n := start(t, cfg)
 	leaderOf(t, n)
@@ -158,7 +158,7 @@ func TestReplayPrintsUnappliedEntriesOnlyWithTheTailOption(t *testing.T) {
 	}
 }
 
-func TestAuditLogWriteErrorIsToleratedButOpenErrorIsNot(t *testing.T) {
+func TestNodeMustOpenItsAuditLogButToleratesWriteErrors(t *testing.T) {
 	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 	cfg.AuditLog = "/dev/full"
 	if _, err := os.Stat(cfg.AuditLog); err != nil {

@@ -107,7 +107,7 @@ func TestConnectionIsNotReusedAfterItsCertificateExpires(t *testing.T) {
 }
 
 // Older builds do not negotiate an encoding for status queries, and open a new connection for each query.
-func TestQueriesWorkWithOlderBuildsOverTLS(t *testing.T) {
+func TestStatusQueriesWorkWithOlderBuildsOverTLS(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		roots, sign := raftCA(t)
 		settings := raftTLS(roots, sign("node.test"))

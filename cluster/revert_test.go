@@ -80,7 +80,7 @@ func hasLicense(n *Node) (has bool) {
 	return has
 }
 
-func TestNodesRevertedToOldDataWaitForTheNodeWithAllCommittedEntries(t *testing.T) {
+func TestNodesRevertedToOldDataDoNotElectALeaderAmongThemselves(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(map[bool]string{false: "the node comes back", true: "the node is lost"}[lost], func(t *testing.T) {
 			onFakeNetwork(t, func(t *testing.T) {
@@ -156,7 +156,7 @@ func TestNodeRevertedToOldDataDoesNotVoteTwiceInOneTerm(t *testing.T) {
 	})
 }
 
-func TestNodeWithDivergentCommittedEntriesIsExcludedAndKeepsThoseEntries(t *testing.T) {
+func TestDivergedNodeIsExcludedFromTheClusterButKeepsItsData(t *testing.T) {
 	for name, c := range map[string]struct{ sameTerm, running, snapshot, noLandmarks bool }{
 		"stopped":                     {},
 		"term reused":                 {sameTerm: true},
@@ -224,7 +224,7 @@ func hideLandmarks(t *testing.T, nodes []*Node) {
 	}
 }
 
-func TestDataDirectoryInvalidatedForDivergentEntriesCanBeUsedForRecovery(t *testing.T) {
+func TestClusterCanBeRecoveredFromTheDataOfADivergedNode(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		r := revertFollowers(t, false)
 		crash(t, r.witness)

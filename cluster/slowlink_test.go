@@ -122,7 +122,7 @@ func TestLargeEntriesOverSlowLinksCauseNoElection(t *testing.T) {
 
 // In this test, Raft pipelines its messages, and starts each one at the entry where the previous message ended. The transport
 // truncates many of the messages to its size limit, which must not make the follower miss entries.
-func TestFollowerMissesNoEntriesOfTruncatedPipelinedMessages(t *testing.T) {
+func TestFollowerGetsAllEntriesWhenPipelinedMessagesAreTruncated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, ports := newFakeNetworkCluster(t, 3, func(c *Config) { c.EntriesInFlight = 32 })

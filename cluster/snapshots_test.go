@@ -79,7 +79,7 @@ func TestLogSizeInBytesTriggersASnapshot(t *testing.T) {
 	})
 }
 
-func TestFewerEntriesAreKeptAfterASnapshotIfTheyAreLarge(t *testing.T) {
+func TestSnapshotCompactionKeepsFewerEntriesWhenEntriesAreLarge(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })

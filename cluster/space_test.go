@@ -194,7 +194,7 @@ func TestCheckoutsStopOnlyIfTooManyVotersLackDiskSpace(t *testing.T) {
 }
 
 // One nearly full disk does not stop checkouts, as long as a node with space can become the leader.
-func TestLeaderWithoutDiskSpaceTransfersToANodeWithSpace(t *testing.T) {
+func TestLeaderWithAFullDiskHandsLeadershipToANodeWithSpace(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
 		nodes := startThreeWith(t, fakeDisks(&disks))
@@ -242,7 +242,7 @@ func TestLeaderWithoutDiskSpaceTransfersToANodeWithSpace(t *testing.T) {
 	})
 }
 
-func TestLeadershipMovesOnlyOnceWhenTheLeadersDiskFills(t *testing.T) {
+func TestLeadershipMovesOnlyOnceWhenTheLeaderRunsOutOfDiskSpace(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk

@@ -116,7 +116,7 @@ func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
 }
 
 // A command that needs a higher log version than the cluster has is not queued, and its caller gets a VersionError.
-func TestCommandBeyondTheLogVersionIsRefused(t *testing.T) {
+func TestCommandThatNeedsANewerLogVersionIsRefused(t *testing.T) {
 	withProposer(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		p.version = func() uint32 { return fsm.FirstVersion - 1 } // even the most basic command, Tick, needs a higher log version
 		var v *VersionError

@@ -233,7 +233,7 @@ func TestSystemdAndComposeRestartANodeIndefinitely(t *testing.T) {
 }
 
 // The systemd units, examples and manual page of "seatkeeper agent" must exist and be listed in the package definition.
-func TestPackageHasTheAgentsFiles(t *testing.T) {
+func TestPackageIncludesTheFilesForTheAgent(t *testing.T) {
 	text, err := os.ReadFile("nfpm.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -83,7 +83,7 @@ func TestPackagesHoldAManualWithoutBrokenLinks(t *testing.T) {
 	checkLinks(t, filepath.Join(unpackDeb(t), manualDir))
 }
 
-func TestPackagingTheManualTurnsOnlyLinksToTheSourceTreeIntoPlainText(t *testing.T) {
+func TestPackagingTheManualReplacesSourceCodeLinksWithPlainText(t *testing.T) {
 	for page, want := range map[string]string{
 		"[a](a.md#x), [b](../lease/DESIGN.md#y) and ![c](images/c.svg)\n": "[a](a.md#x), b (`lease/DESIGN.md` in the source tree) and ![c](images/c.svg)\n",
 		"[x] and [two\nlines](../sdk)\n":                                  "[x] and two\nlines (`sdk` in the source tree)\n",

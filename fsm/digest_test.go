@@ -71,7 +71,7 @@ func TestStateHashesOfRecentEntriesAreKept(t *testing.T) {
 
 // The state hash must differ between replicas that grant a seat to different queued requests, or that set a job's seats aside in
 // different pools. Hashing only the responses would miss both differences.
-func TestStateHashCoversGrantsFromTheQueueAndSeatsSetAsideForJobs(t *testing.T) {
+func TestStateHashDetectsReplicasThatAllocateSeatsDifferently(t *testing.T) {
 	cad := []lease.Item{{Feature: "cad", Count: 1}}
 	for name, diverge := range map[string]func(r *logv1.SnapshotRecord){
 		"queue order": func(r *logv1.SnapshotRecord) {

@@ -78,7 +78,7 @@ func TestRenewAtEncodingIsStable(t *testing.T) {
 
 // RenewMany is a batch of heartbeats. If the leader knows all of its sessions, it proposes a RenewAt instead, which identifies
 // each session by its slot in the session table. Observers of the log must still see the session IDs.
-func TestHeartbeatBatchIsEncodedWithTableIndexesButObserversSeeSessionIDs(t *testing.T) {
+func TestAuditShowsSessionIDsEvenIfHeartbeatsAreEncodedWithoutThem(t *testing.T) {
 	var told fsm.AuditEntry
 	stepped := false
 	n := &node{t: t, f: fsm.New(fsm.Options{Named: true,

@@ -84,7 +84,7 @@ func (n *node) joinAndLeaveQueue(from, count int) {
 	}
 }
 
-func TestDequeuedSinceReturnsNewQueueDeparturesAndReportsMissedOnes(t *testing.T) {
+func TestDequeuedSinceReturnsTheRequestsThatLeftTheQueueAndReportsGaps(t *testing.T) {
 	e := license().Entitlements[0]
 	e.Feature, e.Count = "cad", 1
 	n := newNode(t, e)

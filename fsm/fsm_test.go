@@ -171,7 +171,7 @@ func counts(f *fsm.FSM) (sessions, leases int) {
 
 // The leader stamps each log entry with its epoch, which identifies its period of leadership. An entry whose epoch or Raft term
 // is not the current leader's must leave the state unchanged.
-func TestEntryFromAnotherLeadershipPeriodOrRaftTermChangesNothing(t *testing.T) {
+func TestRaftEntryFromAStaleLeaderChangesNothing(t *testing.T) {
 	logs := randomLog(t, 7, 50)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs {
@@ -202,7 +202,7 @@ func TestEntryFromAnotherLeadershipPeriodOrRaftTermChangesNothing(t *testing.T) 
 	}
 }
 
-func TestNewLeadersFirstEntryRecordsTheLeaderWithoutAdvancingClusterTime(t *testing.T) {
+func TestLeaderChangeIsRecordedWithoutAdvancingTheClusterClock(t *testing.T) {
 	logs := randomLog(t, 3, 30)
 	f := fsm.New(fsm.Options{})
 	for _, l := range logs {

@@ -79,7 +79,7 @@ func policyCommand(list ...lease.Rule) lease.Command {
 
 // Two pools with the same name can be stored in a different order than they were installed in. A replica that was restored from a
 // snapshot must still give a checkout the same result as a replica that applied the whole log.
-func TestARestoredReplicaOrdersPoolsAsTheOthersDo(t *testing.T) {
+func TestRestoredReplicaKeepsTheOrderOfPoolsWithTheSameName(t *testing.T) {
 	reserved := policyCommand(lease.Rule{Kind: lease.RuleReserve, Feature: "a", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1})
 	above := func(e lease.Entitlement) lease.Entitlement { e.Overdraft = 1; return e }
 	ask := func(feature string, n int) lease.Command {

@@ -20,7 +20,7 @@ func wantTrusted(t *testing.T, r *replica, want ...string) {
 	}
 }
 
-func TestRestoreAdoptsTrustedKeysOnlyFromAnotherCluster(t *testing.T) {
+func TestRestoreAddsTrustedVendorKeysOnlyIfTheBackupIsFromAnotherCluster(t *testing.T) {
 	source := newReplica(t, "source")
 	source.must(lease.TrustKey{Key: "stolen"}, lease.TrustKey{Key: "kept"}, lease.TrustKey{Key: "kept"})
 	wantTrusted(t, source, "kept", "stolen")

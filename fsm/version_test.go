@@ -207,7 +207,7 @@ func TestAPlusSignInAFeatureNameNeedsLogVersion5(t *testing.T) {
 
 // A checkout can require a license with a certain signing key or variant, which needs the log version AcceptVersion. A cluster at
 // an older log version may drop such a requirement only if the SDK checks that requirement on the client.
-func TestUpgradingClusterIgnoresOnlyLicenseFiltersThatTheSDKVerifiesItself(t *testing.T) {
+func TestOldLogVersionDropsALicenseRequirementOnlyIfTheSDKChecksIt(t *testing.T) {
 	for accept, want := range map[lease.Accept]uint32{
 		{Keys: "acme+01020304", Bound: true}:    fsm.FirstVersion,
 		{Keys: "acme+01020304", Variant: "pro"}: fsm.AcceptVersion,

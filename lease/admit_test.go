@@ -11,7 +11,7 @@ func ruleForAnn(kind lease.RuleKind, feature string, seats int) lease.Rule {
 	return lease.Rule{Kind: kind, Feature: feature, Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: seats}
 }
 
-func TestReservedSeatsDoNotLetAUserExceedTheirSeatLimitInOneRequest(t *testing.T) {
+func TestReservedSeatsDoNotLetAUserExceedTheSeatLimit(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(ruleForAnn(lease.RuleReserve, "cad", 2), ruleForAnn(lease.RuleMax, "cad", 3))
 	w.mustRefuse(lease.MaxReached, asUser(checkout(1, "cad", 5), "ann", "ws"))
@@ -27,7 +27,7 @@ func tokenFeature(name string, cost int) lease.Entitlement {
 	return e
 }
 
-func TestRefusalNamesTheUsersLicenseTokenLimitEvenIfThePoolIsAlsoEmpty(t *testing.T) {
+func TestRefusalReportsThePerUserTokenLimitRatherThanTheEmptyPool(t *testing.T) {
 	w := newWorld(t, feature("units", 2), tokenFeature("sim", 1))
 	w.policy(ruleForAnn(lease.RuleMax, "units", 1))
 	w.must(asUser(checkout(1, "sim", 1), "ann", "ws"))
@@ -80,7 +80,7 @@ func TestWaitersForAReservedSeatAreServedInOrderEvenIfTheirVersionsDiffer(t *tes
 	w.mustRefuse(lease.InQueue, second)
 }
 
-func TestSeatFreedByReusingALingeringLeaseGoesToTheFirstWaiter(t *testing.T) {
+func TestFirstWaiterGetsTheSpareSeatWhenALingeringLeaseIsPartlyReused(t *testing.T) {
 	cad := feature("cad", 2)
 	cad.LingerMin = time.Hour
 	w := newWorld(t, cad)
@@ -97,7 +97,7 @@ func TestSeatFreedByReusingALingeringLeaseGoesToTheFirstWaiter(t *testing.T) {
 
 // One request asks for license tokens directly, and also for a feature that costs license tokens. Both amounts count toward the
 // policy's limit on license tokens, in whichever order they are requested.
-func TestLicenseTokenLimitCountsTokensSpentOnFeaturesAndRequestedDirectly(t *testing.T) {
+func TestLicenseTokenLimitCountsBothDirectAndIndirectUse(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 3)}}, feature("units", 9), tokens("cad", 2, "units"))
 	w.mustRefuse(lease.MaxReached, asUser(withItem(checkout(1, "cad", 1), "units", 2), "ann", "ws"))
 	w.mustRefuse(lease.MaxReached, asUser(withItem(checkout(1, "units", 2), "cad", 1), "ann", "ws"))

@@ -9,7 +9,7 @@ import (
 )
 
 // A Belief is the client's own estimate of how long its lease remains valid.
-func TestClientsViewOfItsLeaseGoesFromActiveToExpiringToGone(t *testing.T) {
+func TestClientSeesItsLeaseAsActiveThenExpiringThenGone(t *testing.T) {
 	at := func(s float64) lease.Instant { return lease.Instant(s * float64(time.Second)) }
 	var b lease.Belief
 	if b.State(0) != lease.Gone || b.Remaining(0) != 0 {

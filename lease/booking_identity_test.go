@@ -26,7 +26,7 @@ func (w *world) leaseList() string {
 	return fmt.Sprint(list)
 }
 
-func TestBookingForOneUserOrProjectChecksTheClientsIdentityNotTheJobs(t *testing.T) {
+func TestBookingRestrictedToAUserOrProjectRefusesOtherClients(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1))
 	job := jobBooking("job", annsJob, 2)
 	job.Only = lease.Principal{User: "ann"}
@@ -45,7 +45,7 @@ func TestBookingForOneUserOrProjectChecksTheClientsIdentityNotTheJobs(t *testing
 	w.must(program)
 }
 
-func TestClientOfAnUnrestrictedBookingGetsTheJobsPolicyRightsOnlyForBookedSeats(t *testing.T) {
+func TestClientInheritsJobPermissionsOnlyForBookedSeats(t *testing.T) {
 	w := newWorld(t, feature("cad", 5), feature("secret", 1), feature("mesh", 1))
 	w.policy(rule(lease.RuleExclude, "cad", user("bob"), 0), rule(lease.RuleInclude, "secret", user("ann"), 0))
 	w.must(jobBooking("job", annsJob, 1))
@@ -63,7 +63,7 @@ func TestClientOfAnUnrestrictedBookingGetsTheJobsPolicyRightsOnlyForBookedSeats(
 	w.equal("users of the usage records", ended[0].Principal.User+" "+ended[1].Principal.User, "ann bob")
 }
 
-func TestCheckoutPaidWithBookedLicenseTokensGetsThePolicyRightsOfTheJobsUser(t *testing.T) {
+func TestCheckoutInheritsJobPermissionsWhenItSpendsBookedLicenseTokens(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokenPriced("render", 2))
 	w.policy(rule(lease.RuleInclude, "render", user("ann"), 0), rule(lease.RuleMax, "units", user("ann"), 4))
 	job := jobBooking("job", annsJob, 4)
@@ -75,7 +75,7 @@ func TestCheckoutPaidWithBookedLicenseTokensGetsThePolicyRightsOfTheJobsUser(t *
 	w.mustRefuse(lease.MaxReached, checkoutBy(2, "ann", "render", 1))
 }
 
-func TestSeatLimitAndLingerTimeOfAJobsUserApplyToTheJobsLeases(t *testing.T) {
+func TestJobInheritsTheSeatLimitAndLingerTimeOfItsOwner(t *testing.T) {
 	w := newWorld(t, shared("cad", 5, 4), feature("mesh", 1))
 	perUser := lease.Rule{Kind: lease.RuleMax, Feature: "cad", Per: lease.SubjectUser, Seats: 1}
 	w.policy(perUser, lease.Rule{Kind: lease.RuleLinger, Who: user("ann"), Time: time.Hour})
@@ -94,7 +94,7 @@ func TestSeatLimitAndLingerTimeOfAJobsUserApplyToTheJobsLeases(t *testing.T) {
 	w.mustRefuse(lease.MaxReached, asUser(checkout(5, "cad", 1), "app", "pod"))
 }
 
-func TestQueuedJobCheckoutKeepsItsAuthenticatedUserInsteadOfTheJobsUser(t *testing.T) {
+func TestJobOwnerDoesNotReplaceTheAuthenticatedUserOfAQueuedCheckout(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(jobBooking("job", annsJob, 1))
 	w.must(jobStep(1, "app", "pod", "cad", 1))
@@ -107,7 +107,7 @@ func TestQueuedJobCheckoutKeepsItsAuthenticatedUserInsteadOfTheJobsUser(t *testi
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 bob@desk/wing]")
 }
 
-func TestJobStepMayQueueForABookedSeatThatThePolicyAllowsOnlyToTheJobsUser(t *testing.T) {
+func TestQueuedJobStepInheritsThePermissionsOfTheJobOwner(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.policy(rule(lease.RuleInclude, "cad", user("ann"), 0))
 	w.must(jobBooking("job", annsJob, 1))
@@ -119,7 +119,7 @@ func TestJobStepMayQueueForABookedSeatThatThePolicyAllowsOnlyToTheJobsUser(t *te
 	w.equal("holders", w.leaseList(), "[cad:2026.0=1 ann@pod-2/wing]")
 }
 
-func TestSeatBorrowedByAJobKeepsTheJobsIdentityAfterARestore(t *testing.T) {
+func TestSeatBorrowedByAJobKeepsItsUserAndProjectAfterARestore(t *testing.T) {
 	w := newWorld(t, borrowable("cad", 2, 168))
 	w.must(newBorrowKey("a"))
 	w.policy(rule(lease.RuleInclude, "cad", user("ann"), 0))
@@ -157,7 +157,7 @@ func (s *mirrorSite) listed(pool lease.ExternalChange, name, host, version strin
 	return pool
 }
 
-func TestJobsSeatIsCountedOnceWhenAThirdPartyServerAlsoReportsIt(t *testing.T) {
+func TestSeatHeldByAJobCountsOnceIfAThirdPartyServerAlsoReportsIt(t *testing.T) {
 	s := newMirrorSite(t, cadPool(2))
 	s.must(jobBooking("job", annsJob, 1))
 	s.must(jobStep(1, "app", "pod", "cad", 1))
@@ -166,7 +166,7 @@ func TestJobsSeatIsCountedOnceWhenAThirdPartyServerAlsoReportsIt(t *testing.T) {
 	s.must(booking("next", seatOf("cad")))
 }
 
-func TestCheckoutOnAThirdPartyServerIsAttributedOnlyToAJobWithMatchingUserOrHost(t *testing.T) {
+func TestThirdPartyCheckoutUsesABookingOnlyIfTheUserOrHostMatches(t *testing.T) {
 	ann := lease.Principal{User: "ann"}
 	annOnNode := lease.Principal{User: "ann", Host: "node-1"}
 	for _, c := range []struct {
@@ -194,7 +194,7 @@ func TestCheckoutOnAThirdPartyServerIsAttributedOnlyToAJobWithMatchingUserOrHost
 	}
 }
 
-func TestCheckoutOnAThirdPartyServerIsAttributedToItsUsersJobFirst(t *testing.T) {
+func TestThirdPartyCheckoutPrefersABookingOfTheSameUser(t *testing.T) {
 	s := newMirrorSite(t, cadPool(2))
 	s.must(jobBooking("first", lease.Principal{User: "ann"}, 1))
 	s.must(jobBooking("second", lease.Principal{User: "bob"}, 1))
@@ -202,7 +202,7 @@ func TestCheckoutOnAThirdPartyServerIsAttributedToItsUsersJobFirst(t *testing.T)
 	s.equal("used seats of the second booking", s.ListBookings("", 2)[1].Lines[0].Used, 1)
 }
 
-func TestThirdPartyCheckoutOfAnotherVersionIsCountedSeparatelyFromItsUsersJob(t *testing.T) {
+func TestThirdPartyCheckoutIsNotMatchedToAJobThatUsesAnotherVersion(t *testing.T) {
 	version := func(v string) lease.ExternalChange {
 		pool := cadPool(1)
 		pool.Version = v
@@ -239,7 +239,7 @@ func TestJobProcessesShareTheBookedSeatEvenIfAnotherPoolIsFree(t *testing.T) {
 	w.equal("seats in use", w.used("cad"), 1)
 }
 
-func TestCheckoutOnAThirdPartyServerIsCountedAgainstItsVendorsLicense(t *testing.T) {
+func TestThirdPartyCheckoutCountsAgainstALicenseFromTheSameVendor(t *testing.T) {
 	pool := cadPool(2)
 	pool.Version = "2026.0"
 	pool.UseLicense = true

@@ -43,7 +43,7 @@ func TestABookingOfTwoEditionsCanWaitAndBeExtended(t *testing.T) {
 	w.equal("time left", extended.Booking.Remaining, 2*day)
 }
 
-func TestShrinkingAJobsBookingReducesOnlyTheNamedEdition(t *testing.T) {
+func TestShrinkingABookingReducesOnlyTheNamedEdition(t *testing.T) {
 	w := twoEditions(t, 4)
 	w.must(booking("job", editionSeats("basic", 4), editionSeats("pro", 4)))
 	shrink := func(items ...lease.Item) lease.HoldBooking {

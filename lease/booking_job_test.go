@@ -17,7 +17,7 @@ func jobBooking(id string, who lease.Principal, count int) lease.MakeBooking {
 }
 
 // A job's booking must be granted or refused exactly like a checkout by the same user, host, address and project.
-func TestThePolicyTreatsAJobLikeACheckoutWithItsIdentity(t *testing.T) {
+func TestPolicyRulesApplyEquallyToJobBookingsAndCheckouts(t *testing.T) {
 	stranger := lease.Principal{User: "bob", Host: "desk", IP: "10.2.0.9", Project: "tail"}
 	for _, who := range []lease.Subject{user("ann"), {Type: lease.SubjectHost, Name: "node-1"}, {Type: lease.SubjectHost, Name: "10.1.0.7"},
 		{Type: lease.SubjectInternet, Name: "10.1.0.0/16"}, {Type: lease.SubjectProject, Name: "wing"}} {
@@ -46,7 +46,7 @@ func TestThePolicyTreatsAJobLikeACheckoutWithItsIdentity(t *testing.T) {
 	}
 }
 
-func TestFreeSeatCountForSeveralJobsIsTheMostThatAnyOfThemCouldBook(t *testing.T) {
+func TestFreeSeatQueryForSeveralUsersReturnsTheHighestCount(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 4), rule(lease.RuleExclude, "cad", user("eve"), 0)}}, feature("cad", 5))
 	free, _ := w.FreeFor("", seatOf("cad"), []lease.Principal{{User: "eve"}, {User: "bob"}, annsJob, {User: "joe"}})
 	w.equal("free", free, 5)
@@ -55,7 +55,7 @@ func TestFreeSeatCountForSeveralJobsIsTheMostThatAnyOfThemCouldBook(t *testing.T
 	}
 }
 
-func TestRepeatedBookingRequestDoesNotChangeTheJobsUserOrLabel(t *testing.T) {
+func TestRepeatedBookingRequestKeepsTheOriginalUserAndLabel(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 2)}}, feature("cad", 5))
 	w.must(jobBooking("first", annsJob, 2))
 	second := lease.HoldBooking{MakeBooking: jobBooking("second", annsJob, 2), Wait: time.Minute}

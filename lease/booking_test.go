@@ -68,7 +68,7 @@ func TestBookingIsRefusedIfThePolicyWouldRefuseItsJob(t *testing.T) {
 	w.must(book("ann", "", seats("cad", 1)))
 }
 
-func TestSeatsBookedForAUsersJobsCountOnceAgainstThatUsersReservation(t *testing.T) {
+func TestBookingUsesUpTheSeatsThatThePolicyReservesForItsUser(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(rule(lease.RuleReserve, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("bob"), 5))
 	for i := range 5 {
@@ -84,7 +84,7 @@ func TestSeatsBookedForAUsersJobsCountOnceAgainstThatUsersReservation(t *testing
 	w.must(withBooking(checkoutBy(2, "ann", "cad", 2), "job"))
 }
 
-func TestSeatsBookedForAJobCountTowardThePolicysSeatLimit(t *testing.T) {
+func TestBookedSeatsCountTowardTheSeatLimitInThePolicy(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 2))
 	w.must(bookingFor("ann", "job", "cad", 2))
@@ -120,7 +120,7 @@ func TestTheProcessesOfAJobShareItsBookedSeat(t *testing.T) {
 	w.must(withBooking(checkoutBy(5, "ann", "cad", 1), "job"))
 }
 
-func TestBookingsDoNotBypassTheLicensesSessionLimit(t *testing.T) {
+func TestSessionLimitOfALicenseAlsoAppliesToBookedSeats(t *testing.T) {
 	cad := shared("cad", 5, 1)
 	cad.Share.Total = 2
 	w := newWorld(t, cad)
@@ -199,7 +199,7 @@ func TestInvalidBookingsAreRefused(t *testing.T) {
 
 // A job reuses the seats that linger after a check-in by the same user and host. The job's booking must still report its booked
 // seat as used.
-func TestJobReusesSeatsThatLingerAfterItsUsersCheckIn(t *testing.T) {
+func TestJobReusesLingeringSeatsOfTheSameUser(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, feature("cad", 3))
 	w.must(asUser(checkout(1, "cad", 2), "ann", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})

@@ -46,7 +46,7 @@ func TestBookingSeatsForAJobSetsAsideTheLicenseTokensThatTheyCost(t *testing.T) 
 	w.must(checkout(5, "post", 1))
 }
 
-func TestLicenseTokensBookedForAJobPayOnlyForThatJobsCheckouts(t *testing.T) {
+func TestOnlyTheJobThatBookedLicenseTokensCanSpendThem(t *testing.T) {
 	w := newWorld(t, feature("units", 10), priced("sim", 5, 4))
 	w.must(booking("job", lease.Item{Feature: "units", Count: 8}))
 	w.mustRefuse(lease.NoSeats, checkout(1, "sim", 1))

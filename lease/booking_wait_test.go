@@ -58,7 +58,7 @@ func TestJobsThatWantTheSameFeaturesInOppositeOrderDoNotDeadlock(t *testing.T) {
 	w.wantBookings("b")
 }
 
-func TestQueuedJobBookingWhoseClientStopsPollingExpiresAtItsQueueDeadline(t *testing.T) {
+func TestQueuedBookingExpiresIfItsClientStopsPolling(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(waitingJob("a", "cad"))
 	w.mustRefuse(lease.InQueue, waitingJob("killed", "cad"))
@@ -90,7 +90,7 @@ func TestHoldBookingCommandExtendsALiveBookingButNotACanceledOne(t *testing.T) {
 	w.equal("free", w.Pools("")[0].Free, 1)
 }
 
-func TestJobBookingQueuesAtASeatLimitButNotAfterANonRetryableRefusal(t *testing.T) {
+func TestBookingIsQueuedOnlyIfItsRefusalIsTemporary(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{
 		rule(lease.RuleExclude, "mesh", user("eve"), 0), rule(lease.RuleMax, "cad", user("ann"), 1),
 	}}, feature("cad", 2), feature("mesh", 1))
@@ -167,7 +167,7 @@ func TestRestartedJobStepWaitsForItsOwnBookedSeats(t *testing.T) {
 	w.wantHolders("cad", 2, 3)
 }
 
-func TestExtendingAJobBookingWithoutListingItsItemsKeepsItInTheQueue(t *testing.T) {
+func TestQueuedBookingStaysQueuedWhenExtendedByIDAlone(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	w.mustRefuse(lease.InQueue, waitingBooking("ann", "job", 1))

@@ -19,7 +19,7 @@ func TestCheckInByLeaseIDAloneDoesNotReleaseABorrowedSeat(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 }
 
-func TestBorrowedSeatsFitTheLicenseAtEveryDate(t *testing.T) {
+func TestBorrowedSeatsCannotExceedTheLicensedCountOnAnyFutureDate(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 1, 720), expiringIn(borrowable("cad", 9, 720), 12*time.Hour))
 	w.must(borrow(1, "cad", 25*day))
 	w.mustRefuse(lease.BorrowTooLong, borrow(2, "cad", 25*day))
@@ -56,7 +56,7 @@ func TestBorrowCannotOutlastTheLicenseTokensThatPayForIt(t *testing.T) {
 	w.mustRefuse(lease.BorrowOff, lease.RenewBorrow{Ref: lent.Ref, For: 2 * time.Hour})
 }
 
-func TestMinimumOfUnborrowedSeatsAlsoAppliesToSuitesAndLicenseTokens(t *testing.T) {
+func TestBorrowLimitAlsoAppliesToSuitesAndLicenseTokens(t *testing.T) {
 	w := newBorrowWorld(t, studioSuite(3), feature("units", 10), tokenPriced("render", 5))
 	w.policy(rule(lease.RuleBorrowLow, "studio", lease.Subject{}, 2), rule(lease.RuleBorrowLow, "units", lease.Subject{}, 5))
 	w.must(borrow(1, "paint", day))
@@ -65,7 +65,7 @@ func TestMinimumOfUnborrowedSeatsAlsoAppliesToSuitesAndLicenseTokens(t *testing.
 	w.mustRefuse(lease.BorrowNoneLeft, borrow(4, "render", day))
 }
 
-func TestKillingALeaseHonorsTheLicensesLingerAndMinimumCheckoutTimes(t *testing.T) {
+func TestKilledLeaseKeepsItsSeatForTheLingerAndMinimumCheckoutTimes(t *testing.T) {
 	for _, terms := range []lease.Terms{{LingerMin: time.Hour}, {MinCheckout: time.Hour}} {
 		cad := feature("cad", 1)
 		cad.Terms = terms
@@ -81,7 +81,7 @@ func TestKillingALeaseHonorsTheLicensesLingerAndMinimumCheckoutTimes(t *testing.
 	}
 }
 
-func TestEarlyReturnOfABorrowedSeatHonorsTheLicensesLingerTime(t *testing.T) {
+func TestBorrowedSeatStillLingersAfterAnEarlyReturn(t *testing.T) {
 	cad := borrowable("cad", 1, 720)
 	cad.LingerMin = time.Hour
 	w := newBorrowWorld(t, cad)
@@ -89,7 +89,7 @@ func TestEarlyReturnOfABorrowedSeatHonorsTheLicensesLingerTime(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 }
 
-func TestAlarmIsRaisedIfAKilledLeasesSeatIsGrantedWhileItsHolderMayStillRun(t *testing.T) {
+func TestReusingTheSeatOfAJustKilledLeaseRaisesAnAlarm(t *testing.T) {
 	for name, holderStops := range map[string]func(w *world){
 		"the holder's heartbeat":     func(w *world) { w.must(lease.Renew{Session: session(1)}) },
 		"the holder's lease expires": func(w *world) { w.wait(4 * time.Minute) },
@@ -116,7 +116,7 @@ func TestBorrowedSeatsOfASuiteComponentCannotExceedItsLicensedCount(t *testing.T
 	w.mustRefuse(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: lent.Ref, For: 3 * day})
 }
 
-func TestSessionCannotBorrowSharedSeatsThatExceedAReducedLicense(t *testing.T) {
+func TestSharedSeatsCannotBeBorrowedIfTheLicenseShrinksBelowTheSeatsInUse(t *testing.T) {
 	cad := borrowable("cad", 3, 168)
 	cad.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 4}
 	w := newBorrowWorld(t, cad)
@@ -175,7 +175,7 @@ func TestThePolicyLimitsWhoBorrowsForHowLongAndHowMany(t *testing.T) {
 }
 
 // The low-water mark is the number of seats that may not be borrowed. Ordinary checkouts can still use those seats.
-func TestBorrowingMustLeaveThePolicysMinimumOfUnborrowedSeats(t *testing.T) {
+func TestPolicyCanKeepSomeSeatsFromBeingBorrowed(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 2)}}, borrowable("cad", 3, 48))
 	w.must(newBorrowKey("first"))
 	first := w.must(borrow(1, "cad", time.Hour)).Leases[0]
@@ -189,7 +189,7 @@ func TestBorrowingMustLeaveThePolicysMinimumOfUnborrowedSeats(t *testing.T) {
 }
 
 // The low-water mark counts the seats of all versions that its rule applies to, including versions that cannot be borrowed.
-func TestMinimumOfUnborrowedSeatsCountsSeatsOfAllVersions(t *testing.T) {
+func TestBorrowLimitCountsTheSeatsOfAllVersions(t *testing.T) {
 	old, fresh := feature("cad", 2), borrowable("cad", 3, 48)
 	old.Version, fresh.Version = "1.0", "2.0"
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 3)}}, old, fresh)

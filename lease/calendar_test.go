@@ -25,7 +25,7 @@ func (w *world) restartOn(date lease.Date) {
 	w.must(lease.Tick{Agreed: date})
 }
 
-func TestWallClockJumpThatMonotonicClocksContradictIsIgnoredUntilCorrected(t *testing.T) {
+func TestDateIgnoresAWallClockJumpThatMonotonicClocksContradict(t *testing.T) {
 	w := expiringWorld(t)
 	wrong := startDate + ms(threeYears)
 	w.Advance(w.Now(), wrong)
@@ -72,7 +72,7 @@ func TestConfirmDateCannotSetTheDateBackUnlessTheClockJumped(t *testing.T) {
 	w.mustRefuse(lease.Invalid, lease.ConfirmDate{Date: startDate})
 }
 
-func TestANewClustersDateCanBeSetBackUntilASeatIsGranted(t *testing.T) {
+func TestNewClusterCanSetItsDateBackUntilItGrantsASeat(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(lease.ConfirmDate{Date: startDate - ms(30*day)})
 	w.equal("date", w.Calendar(), startDate-ms(30*day))

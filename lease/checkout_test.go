@@ -128,7 +128,7 @@ func TestRepeatedCheckoutOfAHeldFeatureReturnsTheSameLease(t *testing.T) {
 	w.equal("user", b.Principal.User, a.Principal.User)
 }
 
-func TestLowestVersionThatFitsIsUsedFirst(t *testing.T) {
+func TestCheckoutUsesTheLowestLicensedVersionThatSatisfiesIt(t *testing.T) {
 	older := feature("cad", 1)
 	older.Version = "2025"
 	w := newWorld(t, feature("cad", 1), older)
@@ -138,7 +138,7 @@ func TestLowestVersionThatFitsIsUsedFirst(t *testing.T) {
 }
 
 // Versions are compared as decimal numbers, so 10.40 equals 10.4 and is lower than 10.5.
-func TestARequestIsServedUpToTheLicensedVersion(t *testing.T) {
+func TestCheckoutIsGrantedForAnyVersionUpToTheLicensedVersion(t *testing.T) {
 	e := feature("cad", 9)
 	e.Version = "10.5"
 	for version, ok := range map[string]bool{
@@ -191,7 +191,7 @@ func TestASessionHoldsABoundedNumberOfLeases(t *testing.T) {
 	w.must(checkout(2, ents[0].Feature, 1))
 }
 
-func TestNoSessionMayShareSeatsThatExceedAReducedLicense(t *testing.T) {
+func TestSeatSharingIsRefusedIfTheLicenseShrinksBelowTheSeatsInUse(t *testing.T) {
 	w := newWorld(t, shared("cad", 2, 4))
 	w.must(asUser(checkout(1, "cad", 2), "ann", "ws1"))
 	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4)), Replace: true})

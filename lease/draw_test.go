@@ -65,7 +65,7 @@ func TestIndividualSeatIsUsedBeforeTokensOrASuiteSeat(t *testing.T) {
 	}
 }
 
-func TestHeldSuiteSeatIsUsedBeforeAnIndividualSeat(t *testing.T) {
+func TestSessionReusesItsSuiteSeatInsteadOfTakingAStandaloneSeat(t *testing.T) {
 	w := newWorld(t, bundle("studio", 1, true, component("cad", 1), component("paint", 1)), feature("cad", 1))
 	w.must(checkout(1, "paint", 1))
 	w.must(checkout(1, "cad", 1))
@@ -196,7 +196,7 @@ func TestSmallerLicenseDoesNotRevokeTokensInUse(t *testing.T) {
 	w.equal("units", w.used("units"), 8)
 }
 
-func TestSnapshotLoaderRejectsCorruptRecordsOfLicenseTokenPayments(t *testing.T) {
+func TestSnapshotWithCorruptLicenseTokenRecordsIsRejected(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokens("cad", 5, "units"))
 	w.must(checkout(1, "cad", 2))
 	for name, damage := range map[string]func(d *lease.DrawRecord){
@@ -250,7 +250,7 @@ func TestLingeringTokensAndSuiteSeatsAreReused(t *testing.T) {
 	}
 }
 
-func TestTermsOfLicenseTokensApplyToTheFeaturesTheyPayFor(t *testing.T) {
+func TestFeatureInheritsTheLicenseTermsOfItsTokenPool(t *testing.T) {
 	units := withLeaseTime(feature("units", 5), 30*time.Second)
 	units.LingerMin, units.MaxLeaseTime, units.NoBorrowReclaim = 5*time.Minute, time.Minute, true
 	w := newBorrowWorld(t, units, tokenPriced("render", 5))

@@ -28,7 +28,7 @@ func testSession(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), by
 
 // The expiry index caches lease deadlines, and a heartbeat makes a cached deadline outdated. Each log entry refreshes a
 // bounded number of outdated deadlines, even on a node that never searches for expired leases.
-func TestEachLogEntryUpdatesABoundedNumberOfOutdatedDeadlinesInTheExpiryIndex(t *testing.T) {
+func TestEachLogEntryRefreshesABoundedNumberOfCachedLeaseDeadlines(t *testing.T) {
 	const n = 3 * correctStep
 	ld := ledgerWithSessions(t, n)
 	ld.Advance(Time(100*time.Second), 0)
@@ -153,7 +153,7 @@ func TestOneCommandReclaimsABoundedNumberOfLeases(t *testing.T) {
 
 // A checkout can reclaim an expired lease of its own session. The response must be the same whether or not a snapshot was
 // just taken.
-func TestTakingASnapshotDoesNotAffectACheckoutThatReclaimsItsSessionsExpiredLease(t *testing.T) {
+func TestSnapshotDoesNotChangeHowACheckoutReclaimsAnExpiredLease(t *testing.T) {
 	run := func(freeze bool) Reply {
 		ld := NewLedger()
 		ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{

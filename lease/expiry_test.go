@@ -69,7 +69,7 @@ func TestExpireCommandIsRefusedIfTheLeaseChangedAfterItWasProposed(t *testing.T)
 	w.mustRefuse(lease.Fenced, e) // e would expire the seat's previous lease, which has already ended
 }
 
-func TestCheckoutAtASharedSeatsSessionLimitReclaimsAnExpiredLease(t *testing.T) {
+func TestCheckoutReclaimsAnExpiredLeaseToJoinAFullySharedSeat(t *testing.T) {
 	w := newWorld(t)
 	// Only at log version 1 is a session refused if its user's seat is already shared by the maximum number of sessions.
 	if err := w.SetLogVersion(1); err != nil {
@@ -101,7 +101,7 @@ func TestCheckoutReclaimsOnlyTheOldestExpiredLease(t *testing.T) {
 
 // A checkout also counts as a heartbeat. It renews the session's expired leases in other pools if they have not been
 // reclaimed yet, as a heartbeat would if it came before the Expire command in the log.
-func TestCheckoutRenewsItsSessionsUnreclaimedLeasesInOtherPools(t *testing.T) {
+func TestCheckoutRenewsExpiredLeasesThatTheSessionStillHoldsInOtherPools(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "mesh", 1))

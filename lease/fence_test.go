@@ -36,7 +36,7 @@ func withLeaseTime(e lease.Entitlement, total time.Duration) lease.Entitlement {
 	return e
 }
 
-func TestAnotherTenantsLongTTLDoesNotProlongTheCheckoutPauseAfterARestore(t *testing.T) {
+func TestRestoreDoesNotBlockCheckoutsLongerBecauseAnotherTenantHasALongTTL(t *testing.T) {
 	for _, sameCluster := range []bool{true, false} {
 		w := newWorld(t, feature("cad", 1))
 		backup := w.backup()
@@ -48,7 +48,7 @@ func TestAnotherTenantsLongTTLDoesNotProlongTheCheckoutPauseAfterARestore(t *tes
 	}
 }
 
-func TestRestorePausesCheckoutsOfEachFeatureForItsOwnTTLAndGracePeriod(t *testing.T) {
+func TestRestoreBlocksCheckoutsForTheTTLAndGracePeriodOfEachFeature(t *testing.T) {
 	w := newWorld(t, withLeaseTime(feature("cad", 1), 30*time.Second), withLeaseTime(feature("slow", 1), time.Hour), feature("ruled", 1),
 		feature("units", 10), withLeaseTime(tokenPriced("render", 5), 20*time.Minute), tokenPriced("mesh", 5))
 	backup := w.backup()
@@ -64,7 +64,7 @@ func TestRestorePausesCheckoutsOfEachFeatureForItsOwnTTLAndGracePeriod(t *testin
 	w.wantFence(15*time.Minute, "mesh")
 }
 
-func TestCheckoutPauseAfterARestoreOfUnknownAgeAlsoCoversNewlyInstalledLicenses(t *testing.T) {
+func TestRestoreOfAForeignBackupAlsoBlocksCheckoutsOfNewlyInstalledLicenses(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.wait(time.Hour)
 	w.restore(w.backup(), false)
@@ -95,7 +95,7 @@ func TestRestoreKeepsSeatsThatWereBookedForJobsOrBorrowedSinceTheBackup(t *testi
 	w.must(withBooking(checkoutBy(3, "ann", "cad", 2), "running"))
 }
 
-func TestEndingTheCheckoutPauseAfterARestoreEarlyRaisesAnAlarm(t *testing.T) {
+func TestAllowingCheckoutsEarlyAfterARestoreRaisesAnAlarm(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("units", 5), withLeaseTime(tokenPriced("render", 5), time.Hour))
 	w.mustRefuse(lease.Invalid, lease.LiftFence{})
 	w.restore(w.backup(), false)
@@ -115,7 +115,7 @@ func TestEndingTheCheckoutPauseAfterARestoreEarlyRaisesAnAlarm(t *testing.T) {
 	w.equal("alarm after the fence would have ended", w.hasAlarm(lease.AlarmFenceLifted), false)
 }
 
-func TestAfterARestoreAFeatureHasNoFreeSeatsWhileItsLicenseTokensAreBlocked(t *testing.T) {
+func TestFeatureShowsNoFreeSeatsWhileARestoreBlocksTheTokensThatPayForIt(t *testing.T) {
 	w := newWorld(t, withLeaseTime(feature("units", 10), time.Hour), withLeaseTime(tokenPriced("render", 5), 30*time.Second))
 	w.restore(w.backup(), true)
 	w.wantFence(time.Hour, "render")
@@ -150,7 +150,7 @@ func TestRestoreBlocksCheckoutsUntilLeasesMissingFromTheBackupHaveExpired(t *tes
 	w.equal("alarms", len(w.Alarms("")), 0)
 }
 
-func TestRestartedProgramCannotResumeALeaseIfARestoreMayHaveLostItsCheckIn(t *testing.T) {
+func TestRestartedProgramCannotResumeALeaseRightAfterARestoreThatLostState(t *testing.T) {
 	restarted := session(1)
 	restarted.Incarnation++
 	for name, known := range map[string]bool{"the later state is lost": false, "the later state is known": true} {

@@ -66,7 +66,7 @@ func (n *handleLedger) handles() map[Handle]bool {
 	return seen
 }
 
-func TestLeasesAndQueueEntriesNeverHaveTheSameNumericHandle(t *testing.T) {
+func TestLeaseAndQueueEntryNeverHaveTheSameShortID(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 5)
 	for i := range 12 {
 		n.requestSeat(i)
@@ -77,7 +77,7 @@ func TestLeasesAndQueueEntriesNeverHaveTheSameNumericHandle(t *testing.T) {
 }
 
 // A handle is a lease's short numeric ID. An operator may still be looking at output that shows the handle of an ended lease.
-func TestNumericHandleOfAnEndedLeaseIsNotReusedSoon(t *testing.T) {
+func TestShortIDOfAnEndedLeaseIsNotReusedSoon(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 1)
 	given := map[Handle]bool{}
 	for range 3000 {
@@ -91,7 +91,7 @@ func TestNumericHandleOfAnEndedLeaseIsNotReusedSoon(t *testing.T) {
 }
 
 // A handle (short numeric ID) that an operator saw before the upgrade must not refer to another lease afterward.
-func TestRaisingTheLogVersionGivesLeasesAndQueueEntriesNewNumericHandles(t *testing.T) {
+func TestUpgradeRenumbersLeasesAndQueueEntries(t *testing.T) {
 	n := newHandleLedger(t, 1, 5)
 	shown := map[Handle]bool{}
 	for i := range 150 {
@@ -122,7 +122,7 @@ func TestRaisingTheLogVersionGivesLeasesAndQueueEntriesNewNumericHandles(t *test
 
 // When the counter for handles (short numeric IDs) wraps around, existing leases keep their handles and the counter skips
 // those numbers.
-func TestLeaseHandleCounterSkipsNumbersInUseAfterWrappingAround(t *testing.T) {
+func TestShortLeaseIDsSkipNumbersInUseAfterWrappingAround(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 1000)
 	for i := range 500 {
 		n.requestSeat(i)
@@ -139,7 +139,7 @@ func TestLeaseHandleCounterSkipsNumbersInUseAfterWrappingAround(t *testing.T) {
 	}
 }
 
-func TestLeaseHandleCounterWrapsAtAHigherNumberWhenThereAreManyLeases(t *testing.T) {
+func TestShortLeaseIDsGrowLongerWhenThereAreManyLeases(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 1)
 	n.Handles, n.leaseIndex.live = lastHandle, MaxLeases
 	if h := n.nextHandle(); h <= lastHandle {

@@ -124,7 +124,7 @@ func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 
 // For each seat in use beyond a pool's licensed count, one free seat in another pool of the same feature and vendor is
 // withheld. Seats of the overused version are withheld first, then those of higher versions, then those of lower versions.
-func TestOveruseOfAVersionBlocksFreeSeatsOfThatThenHigherThenLowerVersions(t *testing.T) {
+func TestOveruseOfOneVersionWithholdsFreeSeatsOfOtherVersions(t *testing.T) {
 	w := newWorld(t, inVersion(feature("cad", 6), "3.0"))
 	w.must(checkout(1, "cad", 5))
 	w.must(checkout(7, "cad", 1))
@@ -211,7 +211,7 @@ func TestSeatsBookedForAJobMoveToTheReplacementLicense(t *testing.T) {
 	w.must(checkout(5, "cad", 3))
 }
 
-func TestSeatsInUseUnderAReplacedLicenseReduceTheSeatsLeftForReservations(t *testing.T) {
+func TestLeasesOfAReplacedLicenseLeaveFewerSeatsToReserve(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("zoe"), 2)}}, feature("cad", 4))
 	w.must(asUser(checkout(1, "cad", 1), "ann", "ws"))
 	w.must(asUser(checkout(2, "cad", 1), "bob", "ws"))
@@ -244,7 +244,7 @@ func (w *world) survivors(sessions ...byte) (n int) {
 	return n
 }
 
-func TestLeasesOfAReplacedEditionDoNotEndTheLeasesOfTheLicensedEdition(t *testing.T) {
+func TestLicenseChangeEndsOnlyTheLeasesOfTheEditionThatItDrops(t *testing.T) {
 	edition := func(name, version string, count int) lease.Entitlement {
 		e := variant(name, endingSoon("cad", count))
 		e.Version = version
@@ -266,7 +266,7 @@ func TestLeasesOfAReplacedEditionDoNotEndTheLeasesOfTheLicensedEdition(t *testin
 	}
 }
 
-func TestBorrowedSeatOfAReplacedEditionEndsNoLeaseOfTheLicensedEdition(t *testing.T) {
+func TestBorrowedSeatOfADroppedEditionDoesNotEvictUsersOfAnotherEdition(t *testing.T) {
 	pro := variant("pro", endingSoon("cad", 1))
 	w := newBorrowWorld(t, pro)
 	w.must(checkout(1, "cad", 1))
@@ -277,7 +277,7 @@ func TestBorrowedSeatOfAReplacedEditionEndsNoLeaseOfTheLicensedEdition(t *testin
 	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 }
 
-func TestLeasesEndWithAnEndAtExpiryLicenseUnlessARenewedLicenseCoversThem(t *testing.T) {
+func TestLeasesSetToEndAtLicenseExpirySurviveIfARenewalCoversThem(t *testing.T) {
 	renewal := func(count int, version, edition string) lease.Entitlement {
 		e := variant(edition, endingSoon("cad", count))
 		e.Version, e.Expiry = version, startDate+1000_000
@@ -312,7 +312,7 @@ func TestLeasesEndWithAnEndAtExpiryLicenseUnlessARenewedLicenseCoversThem(t *tes
 	}
 }
 
-func TestSingleAndBatchedHeartbeatsAndCheckoutsDetectThatALeaseLostItsLicense(t *testing.T) {
+func TestHeartbeatsAndCheckoutsDetectThatTheLicenseOfALeaseWasRemoved(t *testing.T) {
 	solve := feature("solve", 9)
 	solve.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1}
 	w := newWorld(t, endingSoon("units", 9), solve, feature("plain", 1))

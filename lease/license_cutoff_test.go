@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestLikelyMistakesInSupersedingAndRevokingLicenseFilesAreReported(t *testing.T) {
+func TestInstallReportsMistakesInFilesThatSupersedeOrRevokeLicenses(t *testing.T) {
 	w := newWorld(t)
 	office := feature("office", 1)
 	office.Package.Components = []lease.Component{{Feature: "write", Count: 1}}
@@ -25,7 +25,7 @@ func TestLikelyMistakesInSupersedingAndRevokingLicenseFilesAreReported(t *testin
 	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: issuedOn(500, revocation)})
 }
 
-func TestIrreversibleLicenseFileCannotBeReplacedByAnOlderOne(t *testing.T) {
+func TestLicenseMarkedIrreversibleCannotBeReplacedByAnOlderIssue(t *testing.T) {
 	order := func(day, seats int, final bool) lease.License {
 		x := issuedOn(day, license("order", feature("cad", seats)))
 		x.Final = final
@@ -48,7 +48,7 @@ func TestIrreversibleLicenseFileCannotBeReplacedByAnOlderOne(t *testing.T) {
 	w.equal("seats", w.pool("cad").Total, 20)
 }
 
-func TestIrreversiblySupersededLicenseStaysSupersededAfterItsSuccessorIsRemoved(t *testing.T) {
+func TestRemovingAnIrreversibleLicenseDoesNotReviveTheSeatsThatItSuperseded(t *testing.T) {
 	for _, final := range []bool{false, true} {
 		w := newWorld(t)
 		w.replace(issuedOn(1, license("old", feature("cad", 10), feature("mesh", 1))))
@@ -97,7 +97,7 @@ func TestInstallingARevocationFileRemovesTheRevokedLicense(t *testing.T) {
 	}
 }
 
-func TestBorrowCannotOutlastALicenseThatARemovedFileIrreversiblySupersedes(t *testing.T) {
+func TestSeatCannotBeBorrowedPastTheDateOnWhichItsLicenseIsSuperseded(t *testing.T) {
 	w := newWorld(t)
 	w.must(newBorrowKey("k1"))
 	w.replace(issuedOn(1, license("old", borrowable("cad", 10, 24))))

@@ -43,7 +43,7 @@ func TestLicenseReductionRevokesTheSeatThatTheFewestProgramsShare(t *testing.T) 
 	w.equal("Ann's programs", w.survivors(1), 0)
 }
 
-func TestLicenseReductionEndsOneTwoSeatLeaseRatherThanTwoOneSeatLeases(t *testing.T) {
+func TestLicenseReductionEndsOneLargeLeaseRatherThanTwoSmallOnes(t *testing.T) {
 	w := newWorld(t, endAtExpiry(feature("cad", 4)))
 	w.must(checkout(1, "cad", 2))
 	w.must(checkout(2, "cad", 1))
@@ -83,7 +83,7 @@ func TestLicenseReductionKeepsBorrowedSeatsWhateverTheirSeatNumbers(t *testing.T
 	}
 }
 
-func TestLeaseBeyondAReducedLicenseSurvivesIfAnotherProgramExitsFirst(t *testing.T) {
+func TestLicenseReductionEndsNoLeaseIfAnotherProgramExitsInTime(t *testing.T) {
 	for _, first := range []byte{1, 2} {
 		w := newWorld(t, endAtExpiry(feature("cad", 2)))
 		w.must(checkout(1, "cad", 1))
@@ -173,7 +173,7 @@ func TestNewSessionsCannotShareSeatsThatAReducedLicenseNoLongerCovers(t *testing
 	w.equal("seats in use", w.used("cad"), 2)
 }
 
-func TestLingeringSeatIsNotReusedIfTheThirdPartyServerMayHaveGrantedIt(t *testing.T) {
+func TestLingeringSeatIsNotReusedIfAThirdPartyServerMayHaveGivenItAway(t *testing.T) {
 	for name, meanwhile := range map[string]func(w *world, claim uint64){
 		"the server has granted it": func(w *world, claim uint64) {
 			taken := cadPool(1)
@@ -195,7 +195,7 @@ func TestLingeringSeatIsNotReusedIfTheThirdPartyServerMayHaveGrantedIt(t *testin
 	}
 }
 
-func TestSeatsOnAThirdPartyServerDoNotKeepTheLeasesOfARemovedLicenseAlive(t *testing.T) {
+func TestRemovingALicenseEndsItsLeasesEvenIfAThirdPartyServerHasFreeSeats(t *testing.T) {
 	w := newWorld(t, endAtExpiry(feature("cad", 2)))
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cadPool(2)))
 	held := w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: "acme"})).Leases[0]
@@ -204,7 +204,7 @@ func TestSeatsOnAThirdPartyServerDoNotKeepTheLeasesOfARemovedLicenseAlive(t *tes
 	w.equal("programs that keep running", w.survivors(1), 0)
 }
 
-func TestLeasesGrantedBeyondTheLicenseAtLogVersion5EndAfterTheUpgrade(t *testing.T) {
+func TestUpgradeFromLogVersion5EndsLeasesThatExceedTheLicense(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(5); err != nil {
 		t.Fatal(err)

@@ -78,7 +78,7 @@ func TestEveryKindOfRequestGetsSeatsOnlyFromTheVendorThatTheClientAccepts(t *tes
 	w.equal("vendor of the seat from the queue", w.must(lease.Renew{Session: session(2)}).Leases[0].Vendor, "zeta")
 }
 
-func TestRefusalReasonSaysWhichOfTheClientsLicenseRequirementsIsNotMet(t *testing.T) {
+func TestRefusalSaysWhyNoLicenseIsAcceptableToTheClient(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("a", variant("basic", feature("cad", 2))), 1))
 	ended := feature("cad", 2)
@@ -119,7 +119,7 @@ func TestPurchasedSeatsAreGrantedBeforeSeatsOfATrialLicense(t *testing.T) {
 	w.equal("the remaining license", w.must(checkout(3, "draw", 1)).Leases[0].Origin.Licence, "trial")
 }
 
-func TestClientsLicenseRequirementsAlsoApplyToTheLicenseTokensThatItSpends(t *testing.T) {
+func TestClientSpendsTokensOnlyFromLicensesThatItAccepts(t *testing.T) {
 	w := newWorld(t)
 	solve := feature("solve", 9)
 	solve.Draw = lease.Draw{Of: "units", Cost: 2, Per: 1}
@@ -133,7 +133,7 @@ func TestClientsLicenseRequirementsAlsoApplyToTheLicenseTokensThatItSpends(t *te
 	w.must(checkout(3, "units", 10))
 }
 
-func TestClientThatTrustsBothSigningKeysLeavesOldKeySeatsToOlderClients(t *testing.T) {
+func TestClientThatTrustsTwoSigningKeysGetsSeatsSignedWithTheNewKeyFirst(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("first", feature("cad", 1)), 1))
 	w.replace(signedBy(license("second", feature("cad", 1)), 2))

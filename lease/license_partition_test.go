@@ -21,7 +21,7 @@ func TestAnUnrelatedLicenseDoesNotSplitAPool(t *testing.T) {
 	w.equal("pools after a restart", len(restored.Pools("")), len(w.Pools("")))
 }
 
-func TestComponentsOfAPurchasedSuiteUseItsSeatsEvenIfATrialSuiteIsInstalled(t *testing.T) {
+func TestTrialSuiteDoesNotPreventCheckoutsFromAPurchasedSuite(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("trial", studioSuite(1)), 1))
 	w.replace(boundAndSigned(license("order", studioSuite(2))))

@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestClusterKeyChangesOnlyWhenARestoredBackupContainsAClusterKey(t *testing.T) {
+func TestClusterKeyIsReplacedOnlyByRestoringABackupThatHasAKey(t *testing.T) {
 	keyed := func(seeds ...byte) *lease.Ledger {
 		b := lease.NewLedger()
 		for _, seed := range seeds {

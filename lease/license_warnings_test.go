@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestInstallingALicenseWarnsOfAVendorsMistakes(t *testing.T) {
+func TestInstallWarnsOfLikelyMistakesInALicense(t *testing.T) {
 	cad := feature("cad", 5)
 	superseding := func(e lease.Entitlement) lease.Entitlement {
 		e.Supersedes = []string{"cad"}

@@ -22,7 +22,7 @@ func threadCPU() time.Duration {
 
 // The test compares the CPU time of a license change in two ledgers that differ only in whether their license entries
 // supersede others, so the result does not depend on the machine.
-func TestLicenseChangeDoesNotTakeQuadraticTimeWithManySupersedingEntries(t *testing.T) {
+func TestSupersedingManyLicenseEntriesDoesNotTakeQuadraticTime(t *testing.T) {
 	cost := func(supersedes ...string) time.Duration {
 		ledger := ledgerAtStartDate()
 		for i := range 8 {

@@ -25,7 +25,7 @@ func wantImports(t *testing.T, got []*lease.LogImport, want ...lease.LogImport) 
 	}
 }
 
-func TestPeriodOfADebugLogImportNeverShrinksAndARemovedImportStaysRemoved(t *testing.T) {
+func TestImportOfADebugLogKeepsItsLatestEndDateAndStaysRemovedOnceRemoved(t *testing.T) {
 	ld := lease.NewLedger()
 	recordImports(t, ld, logImport(1, 10, false), logImport(2, 10, false))
 	before := ld.Freeze()
@@ -35,7 +35,7 @@ func TestPeriodOfADebugLogImportNeverShrinksAndARemovedImportStaysRemoved(t *tes
 	wantImports(t, before.LogImports(), logImport(1, 10, false), logImport(2, 10, false))
 }
 
-func TestRestoreInTheSameClusterKeepsDebugLogImportsAndRemovalsMadeSinceTheBackup(t *testing.T) {
+func TestRestoreKeepsTheCurrentListOfImportedDebugLogs(t *testing.T) {
 	current := lease.NewLedger()
 	recordImports(t, current, logImport(1, 10, true), logImport(2, 10, false))
 	for known, want := range map[bool][]lease.LogImport{
@@ -49,7 +49,7 @@ func TestRestoreInTheSameClusterKeepsDebugLogImportsAndRemovalsMadeSinceTheBacku
 	}
 }
 
-func TestLeastRecentlyChangedDebugLogImportIsForgottenAtTheLimit(t *testing.T) {
+func TestFullListOfImportedDebugLogsDropsTheLeastRecentlyChangedEntry(t *testing.T) {
 	ld := lease.NewLedger()
 	var all []lease.LogImport
 	for id := range int64(lease.MaxLogImports) {

@@ -20,7 +20,7 @@ func reportOf(claim, revision uint64, pools ...lease.ExternalChange) lease.Updat
 	return lease.UpdateMirror{Tenant: "default", Name: "old", Claim: claim, Revision: revision, Pools: pools, Complete: true}
 }
 
-func TestOnlyTheActiveMirrorProcessCanReportTheSeatsOfAThirdPartyServer(t *testing.T) {
+func TestOnlyOneProcessAtATimeCanReportTheSeatsOfAThirdPartyServer(t *testing.T) {
 	w := newWorld(t, feature("other", 1))
 	first := w.must(claimBy("a")).Claim
 	w.mustRefuse(lease.Fenced, claimBy("b"))
@@ -50,14 +50,14 @@ func TestFencingTokensIncreaseWhenANewPoolTakesTheNameOfARenamedOne(t *testing.T
 	}
 }
 
-func TestThirdPartyServerReportIsStaleAfterAnOutageThatPausedTheClusterClock(t *testing.T) {
+func TestSeatCountsFromAThirdPartyServerAreStaleAfterAClusterOutage(t *testing.T) {
 	w := newWorld(t, feature("other", 1))
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cadPool(5)))
 	w.Advance(w.Now(), w.Calendar()+lease.Date((4*time.Minute).Milliseconds()))
 	w.mustRefuse(lease.NoSeats, request("default", 1, "ann", seatOf("cad")))
 }
 
-func TestCapacityHistoryIsUpdatedWhenAThirdPartyServerReportGoesStale(t *testing.T) {
+func TestCapacityHistoryRecordsWhenAThirdPartyServerStopsReporting(t *testing.T) {
 	w := newWorld(t, feature("other", 1))
 	claim := w.must(claimBy("a")).Claim
 	stale := func(want bool) {
@@ -102,7 +102,7 @@ func legacyCheckout(session, seats int) lease.Checkout {
 	return c
 }
 
-func TestUpgradeConvertsInternalPolicyRulesForAThirdPartyServerIntoPools(t *testing.T) {
+func TestUpgradeKeepsTheSeatCountsCopiedFromAThirdPartyServer(t *testing.T) {
 	site := lease.Policy{Version: 7, Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("bob"), 1)}}
 	w := legacySite(t, site)
 	w.equal("free seats before the upgrade", w.pool("cad").Free, 6)
@@ -125,7 +125,7 @@ func TestUpgradeConvertsInternalPolicyRulesForAThirdPartyServerIntoPools(t *test
 	w.must(request("default", 7, "bob", seatOf("fem")))
 }
 
-func TestNewProcessTakesOverMirroringAThirdPartyServerFromAnEarlierRelease(t *testing.T) {
+func TestNewProcessTakesOverMirroringOfAThirdPartyServerAfterAnUpgrade(t *testing.T) {
 	w := legacySite(t, lease.Policy{})
 	w.equal("error from setting the latest log version", w.SetLogVersion(lease.LatestLogVersion), error(nil))
 	w.equal("policy version", w.Policy("").Version, uint64(0))
@@ -146,7 +146,7 @@ func TestNewProcessTakesOverMirroringAThirdPartyServerFromAnEarlierRelease(t *te
 	w.equal("in use, booked and free", [3]int{p.InUse, p.Reserved, p.Free}, [3]int{3, 1, 6})
 }
 
-func TestDenialCausedByOutdatedThirdPartyServerDataIsRecordedAsStaleReport(t *testing.T) {
+func TestDenialRecordSaysThatSeatCountsFromAThirdPartyServerWereStale(t *testing.T) {
 	w := newWorld(t, feature("other", 1))
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cadPool(2)))
 	w.must(request("default", 1, "ann", seatOf("cad")))
@@ -160,7 +160,7 @@ func TestDenialCausedByOutdatedThirdPartyServerDataIsRecordedAsStaleReport(t *te
 	}
 }
 
-func TestRequestThatNeedsTheSeatsKeptFreeOnAThirdPartyServerIsRefusedPermanently(t *testing.T) {
+func TestRequestLargerThanAThirdPartyPoolMinusItsSafetyMarginIsRefused(t *testing.T) {
 	w := newWorld(t, feature("other", 1))
 	cad := cadPool(4)
 	cad.Headroom = 1

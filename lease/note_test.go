@@ -13,7 +13,7 @@ func setNote(tenant, key, text string, keep time.Duration) lease.SetNote {
 	return lease.SetNote{Note: lease.Note{Tenant: tenant, Key: key, Text: text}, Keep: keep}
 }
 
-func TestReplicatedTextNoteIsKeptUntilItIsReplacedRemovedOrExpired(t *testing.T) {
+func TestStoredNoteIsKeptUntilItIsReplacedRemovedOrExpired(t *testing.T) {
 	w := newWorld(t)
 	want := func(texts string) {
 		t.Helper()
@@ -47,7 +47,7 @@ func TestReplicatedTextNoteIsKeptUntilItIsReplacedRemovedOrExpired(t *testing.T)
 	}
 }
 
-func TestReplicatedTextNotesAreLimitedInSizeLifetimeAndNumber(t *testing.T) {
+func TestStoredNotesAreLimitedInSizeLifetimeAndNumber(t *testing.T) {
 	w := newWorld(t)
 	w.mustRefuse(lease.Invalid, setNote("lab", "", "", day))
 	w.mustRefuse(lease.Invalid, setNote("lab", "a", strings.Repeat("x", lease.MaxNoteText+1), day))

@@ -113,7 +113,7 @@ func TestLeaseWithAFixedEndTimeOutlivesItsSession(t *testing.T) {
 }
 
 // A session cannot verify, renew or check in a lease that lingers after check-in, or a borrowed lease that was revoked.
-func TestLingeringOrRevokedBorrowedLeaseNoLongerBelongsToItsSession(t *testing.T) {
+func TestSessionCannotUseALeaseThatIsLingeringOrWasRevoked(t *testing.T) {
 	for _, p := range []Pin{{Kind: PinLingering, End: Time(time.Hour)}, {Kind: PinBorrowed, Revoked: true, End: Time(time.Hour)}} {
 		ld := ledgerWithPin(t, p)
 		l := ld.showLease(1)

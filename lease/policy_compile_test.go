@@ -22,7 +22,7 @@ func TestColonInAFeatureNameIsNotMistakenForAVersionOrAttributeSeparator(t *test
 	}
 }
 
-func TestRulesForPackagesColonsInNamesAndSharingWithoutADisplayNeedLogVersion4(t *testing.T) {
+func TestNewerPolicyAndSeatSharingRulesTakeEffectOnlyFromLogVersion4(t *testing.T) {
 	tug := feature("tug", 9)
 	tug.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskDisplay, MaxSessions: 8}
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "kit", user("eve"), 0)}}, bundle("kit", 5, false, component("hook", 1)), tug)
@@ -44,7 +44,7 @@ func TestRulesForPackagesColonsInNamesAndSharingWithoutADisplayNeedLogVersion4(t
 	w.equal("seats once sessions share by host", w.used("tug"), 4)
 }
 
-func TestPolicyRuleForAPackageAppliesToAPoolOnlyWhileThePackageAddsSeatsToIt(t *testing.T) {
+func TestRuleForAPackageAppliesToItsComponentsOnlyWhileThePackageIsLicensed(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "kit", user("ann"), 1)}}, feature("hook", 5))
 	w.must(asUser(checkout(1, "hook", 1), "ann", "a"))
 	kit := bundle("kit", 5, false, component("hook", 1), component("rope", 1))

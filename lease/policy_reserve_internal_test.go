@@ -10,7 +10,7 @@ import (
 
 // By Hall's theorem, the number of unfilled reserved seats equals the largest shortfall of any subset of the reservations:
 // the seats that the subset reserves minus the seats that its users hold. The test computes that shortfall by brute force.
-func TestSeatsInUseAreAssignedToReservationsSoThatFewestStayUnfilled(t *testing.T) {
+func TestSeatsInUseFillAsManyReservedSeatsAsPossible(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		want, held := make([]int, 1+rnd.IntN(6)), map[class]int{}

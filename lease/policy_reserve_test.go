@@ -9,7 +9,7 @@ import (
 
 // One seat is set aside for a job of an unnamed user, and the policy reserves another for Ann. When Ann starts the job, the
 // job's seat counts as her reserved seat, so the other seat goes to a waiter.
-func TestWaiterIsServedWhenABookedJobStartsAndUsesItsUsersReservedSeat(t *testing.T) {
+func TestWaiterGetsASpareSeatWhenAJobStartsOnAReservedSeat(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 1)}}, feature("cad", 3))
 	w.must(asUser(checkout(1, "cad", 1), "zoe", "ws"))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
@@ -23,7 +23,7 @@ func TestWaiterIsServedWhenABookedJobStartsAndUsesItsUsersReservedSeat(t *testin
 
 // Some license tokens are set aside for a job of an unnamed user, and the policy reserves others for Ann. When Ann starts the
 // job, the job's tokens count as her reserved tokens, so the other tokens go to a waiter.
-func TestWaiterIsServedWhenABookedJobStartsAndUsesItsUsersReservedLicenseTokens(t *testing.T) {
+func TestWaiterGetsSpareLicenseTokensWhenAJobStartsOnReservedTokens(t *testing.T) {
 	draft := feature("draft", 0)
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "units", user("ann"), 2)}}, feature("units", 6), draft)
@@ -194,7 +194,7 @@ func TestRefusalSaysHowManySeatsAreAvailable(t *testing.T) {
 
 // A feature has one seat in each of two versions, and one seat of either version is reserved. A waiter that needs both
 // seats can never be served, so neither seat is kept for it.
-func TestWaiterThatNeedsAReservedAndAnUnreservedSeatDoesNotBlockTheUnreservedOne(t *testing.T) {
+func TestWaiterThatNeedsASeatReservedForAnotherUserBlocksNoSeats(t *testing.T) {
 	old, next := feature("cad", 1), feature("cad", 1)
 	old.Version, next.Version = "1.0", "2.0"
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 1)}}, old, next)

@@ -42,7 +42,7 @@ func TestExplanationOfAPolicyRuleListsBothItsVariantAndVersionConditions(t *test
 	}
 }
 
-func TestReservationTakesSeatsOfAClusterBoundLicenseBeforeTrialSeats(t *testing.T) {
+func TestReservationPrefersPurchasedSeatsToTrialSeats(t *testing.T) {
 	w := newWorld(t)
 	w.replace(signedBy(license("trial", feature("cad", 1)), 1))
 	w.replace(boundAndSigned(license("order", feature("cad", 1))))

@@ -92,7 +92,7 @@ func TestSeatStaysInUseForTheMinimumCheckoutTime(t *testing.T) {
 	w.equal("seats in use after a checkout longer than the minimum", w.used("cad"), 0)
 }
 
-func TestIdleSeatIsReclaimedButNotBeforeTheVendorsMinimum(t *testing.T) {
+func TestIdleSeatIsNotReclaimedBeforeTheMinimumTimeoutThatTheVendorSet(t *testing.T) {
 	strict := feature("mesh", 2)
 	strict.IdleFloor = time.Hour
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleIdleTimeout, "", lease.Subject{}, time.Minute)}}, feature("cad", 2), strict)
@@ -107,7 +107,7 @@ func TestIdleSeatIsReclaimedButNotBeforeTheVendorsMinimum(t *testing.T) {
 	w.equal("held", len(idle(time.Hour).Leases), 0)
 }
 
-func TestOperatorCannotRevokeALeaseYoungerThanThePolicysMinimumAge(t *testing.T) {
+func TestPolicyCanForbidOperatorsToRevokeRecentlyGrantedLeases(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleMinKill, "cad", lease.Subject{}, 2*time.Minute)}}, feature("cad", 2), feature("mesh", 1))
 	a := w.must(checkout(1, "mesh", 1)).Leases[0].Ref
 	b := w.must(checkout(2, "cad", 1)).Leases[0].Ref
@@ -139,7 +139,7 @@ func TestOverdraftMustBeAllowedByBothLicenseAndPolicy(t *testing.T) {
 
 // The policy's overdraft limit applies to the whole feature, not to each version. The overdraft is allotted to the highest
 // version first, because that version's seats can serve every request.
-func TestPolicysOverdraftLimitIsSharedByAllVersionsOfAFeature(t *testing.T) {
+func TestOverdraftLimitInAPolicyIsSharedByAllVersionsOfAFeature(t *testing.T) {
 	old, fresh := feature("cad", 1), inVersion(feature("cad", 1), "2027.0")
 	old.Overdraft, fresh.Overdraft = 2, 2
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 3)}}, old, fresh)
@@ -160,7 +160,7 @@ func TestSoftLimitRaisesAnAlarmButRefusesNothing(t *testing.T) {
 	w.equal("alarms", strings.Join(w.Alarms(""), "\n"), "feature cad of tenant default: 2 seats in use, above the soft limit of 1")
 }
 
-func TestExplainPolicyDescribesEachRulesCurrentEffect(t *testing.T) {
+func TestExplainPolicyDescribesTheCurrentEffectOfEachRule(t *testing.T) {
 	groups := []lease.PolicyGroup{designers, {Name: "idle", Members: []string{"x"}}}
 	ent := feature("cad", 4)
 	ent.Overdraft, ent.LingerMin, ent.MinCheckout, ent.MaxLeaseTime = 1, time.Hour, 2*time.Hour, 3*time.Hour

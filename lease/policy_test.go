@@ -81,7 +81,7 @@ func TestInvalidPolicyIsRefusedWithAOneLineMessage(t *testing.T) {
 	}
 }
 
-func TestRulePrecedenceIsExcludeReserveMaxInclude(t *testing.T) {
+func TestExcludeOverridesReserveWhichOverridesMaxWhichOverridesInclude(t *testing.T) {
 	groups := []lease.PolicyGroup{designers}
 	include := rule(lease.RuleInclude, "cad", user("zoe"), 0)
 	for _, c := range []struct {

@@ -113,7 +113,7 @@ func TestSeatsBorrowedBeforeALicenseRenewalCountAgainstTheirOwnEdition(t *testin
 	w.must(borrowEdition(3, "basic"))
 }
 
-func TestPoolReportsItsExpiryEvenIfALicenseForAnotherEditionStartsThen(t *testing.T) {
+func TestPoolReportsItsExpiryEvenIfAnotherEditionIsLicensedFromThatDate(t *testing.T) {
 	pro := variant("pro", feature("cad", 5))
 	pro.Expiry = startDate + lease.Date((8 * day).Milliseconds())
 	w := newWorld(t, pro)
@@ -160,7 +160,7 @@ func TestSeatsInUseCountAgainstLicenseTokensAfterASwitchToTokenLicensing(t *test
 	w.mustRefuse(lease.NoSeats, checkout(6, "mesh", 1))
 }
 
-func TestSecondSessionSharesItsUsersSeatInAnyPool(t *testing.T) {
+func TestSessionsOfOneUserShareASeatEvenIfAnotherPoolHasAFreeSeat(t *testing.T) {
 	w := newWorld(t, inVersion(shared("cad", 1, 4), "2025.0"), shared("cad", 1, 4))
 	w.must(checkoutBy(1, "bob", "cad", 1))
 	w.must(checkoutBy(2, "ann", "cad", 1))
@@ -196,7 +196,7 @@ func TestSeatsBookedForAJobMoveToARenewedLicenseEvenIfItHasFewerSeats(t *testing
 	w.must(step)
 }
 
-func TestUsersLimitOnSeatSharingSessionsAppliesAcrossAllPoolsOfAFeature(t *testing.T) {
+func TestSessionLimitPerUserAppliesAcrossAllPoolsOfAFeature(t *testing.T) {
 	e := shared("cad", 2, 2)
 	e.Share.Total = 3
 	w := newWorld(t, e, inVersion(e, "2027.0"))

@@ -52,7 +52,7 @@ func TestTheMostSpecificPriceWins(t *testing.T) {
 	w.equalText("price of another variant", cents, int64(2))
 }
 
-func TestPriceBackdatedBeforeTheFirstPriceDoesNotChangeMonthsBeforeItsStart(t *testing.T) {
+func TestBackdatedPriceDoesNotChangeMonthsBeforeItsStartDate(t *testing.T) {
 	w := newWorld(t)
 	w.wait(100 * day)
 	w.must(priceFrom(0, 100))
@@ -86,7 +86,7 @@ func TestPriceHistoryKeepsOnlyTheInitialPriceAndTheLastChangeOfEachDay(t *testin
 	w.equalText("history", w.Prices("lab")[0].History, lease.Timeline{{From: startDate + ms(day), Value: 50}, {From: startDate + ms(day+time.Hour), Value: 200}})
 }
 
-func TestTwoPricesSetOnOneUTCDayAreBothKeptIfALocalMonthEndsBetweenThem(t *testing.T) {
+func TestPriceOfAMonthIgnoresAChangeMadeJustAfterTheMonthEndsInLocalTime(t *testing.T) {
 	w := newWorld(t)
 	w.must(priceFrom(0, 50))
 	w.wait(30*day + 9*time.Hour) // March 31, 22:00 in UTC+1
@@ -109,7 +109,7 @@ func TestLastPriceSetAtLogVersion5AppliesToAllMonthsBeforeTheUpgrade(t *testing.
 	w.equalText("prices", w.monthlyPrices(), []int64{100, 100, 200, 200, 200})
 }
 
-func TestCorrectingAFutureClusterDateRedatesOnlyPricesStampedWithTheWrongDate(t *testing.T) {
+func TestCorrectingTheClusterDateAlsoCorrectsTheDatesOfPriceChanges(t *testing.T) {
 	for _, granted := range []bool{false, true} {
 		w := newWorld(t, feature("cad", 1))
 		if granted {

@@ -46,7 +46,7 @@ func TestWaiterDoesNotBlockSeatsOfAVendorThatThePolicyForbidsItToUse(t *testing.
 	w.equal("vendor", w.must(checkoutBy(3, "bob", "cad", 1)).Leases[0].Vendor, "zeta")
 }
 
-func TestWaiterBlocksAPoolsFreeSeatsOnlyWhileItIsBelowItsCapForThatPool(t *testing.T) {
+func TestWaiterAtItsSeatCapDoesNotBlockTheFreeSeatsOfTheCappedPool(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), inVersion(feature("cad", 3), "2027.0"), feature("mesh", 1))
 	w.policy(rule(lease.RuleMax, "cad:VERSION=2027.0", user("ann"), 1))
 	w.must(withItem(checkoutBy(1, "carl", "cad", 1), "mesh", 1))
@@ -57,7 +57,7 @@ func TestWaiterBlocksAPoolsFreeSeatsOnlyWhileItIsBelowItsCapForThatPool(t *testi
 	w.mustRefuse(lease.NoSeats, checkoutBy(5, "bob", "cad", 1))
 }
 
-func TestWaiterAtAPoolsSessionLimitDoesNotBlockThatPoolsFreeSeats(t *testing.T) {
+func TestWaiterAtItsSessionLimitDoesNotBlockFreeSeats(t *testing.T) {
 	limited := inVersion(shared("cad", 2, 1), "2027.0")
 	limited.Share.Total = 1
 	w := newWorld(t, feature("cad", 1), limited)
@@ -87,7 +87,7 @@ func TestWaiterDoesNotBlockLicenseTokensThatPayForAPoolItMayNotUse(t *testing.T)
 	w.must(checkoutBy(3, "bob", "units", 2))
 }
 
-func TestWaiterThatCanUseSeveralPoolsBlocksLicenseTokensForOnlyOne(t *testing.T) {
+func TestWaiterThatCouldUseSeveralPoolsBlocksLicenseTokensOnlyOnce(t *testing.T) {
 	w := newWorld(t, feature("units", 4), tokenPriced("cad", 2), inVersion(tokenPriced("cad", 2), "2027.0"), feature("mesh", 1))
 	w.must(checkout(1, "mesh", 1))
 	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 1), "mesh", 1)))
@@ -97,7 +97,7 @@ func TestWaiterThatCanUseSeveralPoolsBlocksLicenseTokensForOnlyOne(t *testing.T)
 
 // Ann waits for cad and mesh. The only seat of cad that she may use lingers beyond her deadline, so the free seat of mesh
 // must not be kept for her.
-func TestWaiterThatOnlyAForbiddenPoolCouldServeInTimeBlocksNoSeats(t *testing.T) {
+func TestWaiterBlocksNoSeatsIfNoPermittedPoolCanServeItBeforeItsDeadline(t *testing.T) {
 	for _, kind := range []lease.RuleKind{lease.RuleExclude, lease.RuleMax} {
 		lingering := feature("cad", 1)
 		lingering.LingerMin = day

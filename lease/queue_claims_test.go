@@ -12,7 +12,7 @@ func waitingBooking(name, id string, count int) lease.HoldBooking {
 	return lease.HoldBooking{MakeBooking: bookingFor(name, id, "cad", count), Wait: lease.MaxBookingWait}
 }
 
-func TestSessionOvertakesAWaiterThatIsWaitingForSeatsThatTheSessionHolds(t *testing.T) {
+func TestSessionMayOvertakeAWaiterThatNeedsASeatHeldByThatSession(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("solver", 1))
 	w.must(checkout(1, "cad", 1))
 	w.wantQueuedAt(1, waiting(withItem(checkout(2, "cad", 1), "solver", 1)))
@@ -54,7 +54,7 @@ func TestAWaiterThatCannotBeServedInTimeBlocksNobody(t *testing.T) {
 	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 }
 
-func TestWaiterIsServedBehindManyWaitersThatAreBlockedByASeatCap(t *testing.T) {
+func TestWaitersAtTheirSeatCapDoNotDelayALaterWaiter(t *testing.T) {
 	w := newWorld(t, feature("cad", 3))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 1))
 	w.must(checkout(1, "cad", 2))
@@ -80,7 +80,7 @@ func TestRequestsLimitedByTheSameSeatCapAreServedInArrivalOrder(t *testing.T) {
 	w.equal("booking", w.ListBookings("", 10)[0].ID, "small")
 }
 
-func TestWaiterThatWouldExceedItsSeatCapUntilItsDeadlineBlocksNobody(t *testing.T) {
+func TestWaiterBlocksNobodyIfItsSeatCapPreventsAGrantBeforeItsDeadline(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 10, 168))
 	w.policy(rule(lease.RuleMax, "cad", user("ann"), 4))
 	away := borrow(1, "cad", 168*time.Hour)
@@ -124,7 +124,7 @@ func TestServingTheQueueResumesWhereItStopped(t *testing.T) {
 	w.wantHolders(first, 2)
 }
 
-func TestWaiterStopsBlockingFreeSeatsWhenAnotherRequestUsesUpItsUsersCap(t *testing.T) {
+func TestWaiterStopsBlockingFreeSeatsWhenItsUserReachesTheSeatCap(t *testing.T) {
 	for _, fill := range []lease.Command{checkoutBy(3, "ann", "mesh", 1), bookingFor("ann", "job", "mesh", 1)} {
 		w := newWorld(t, feature("cad", 2), feature("mesh", 2))
 		w.policy(rule(lease.RuleMax, "mesh", user("ann"), 1))
@@ -138,7 +138,7 @@ func TestWaiterStopsBlockingFreeSeatsWhenAnotherRequestUsesUpItsUsersCap(t *test
 	}
 }
 
-func TestWaiterKeepsItsTurnUnderItsUserCapWhenOthersUseUpItsHostCap(t *testing.T) {
+func TestWaiterBlockedByAHostCapIsNotOvertakenByLaterRequestsOfItsUser(t *testing.T) {
 	w := newWorld(t, feature("cad", 10))
 	w.policy(rule(lease.RuleMax, "cad", lease.Subject{Type: lease.SubjectHost, Name: "h1"}, 2), rule(lease.RuleMax, "cad", user("ann"), 2))
 	w.must(asUser(checkout(1, "cad", 1), "ann", "h2"))
@@ -149,7 +149,7 @@ func TestWaiterKeepsItsTurnUnderItsUserCapWhenOthersUseUpItsHostCap(t *testing.T
 	w.mustRefuse(lease.MaxReached, asUser(checkout(4, "cad", 1), "ann", "h2"))
 }
 
-func TestWaiterGetsAReservedSeatOfAnotherVersionAfterItsUserChecksIn(t *testing.T) {
+func TestWaiterGetsItsReservedSeatAfterItsUserChecksInAnotherVersion(t *testing.T) {
 	for _, version := range queueVersions {
 		older, newer := feature("cad", 2), feature("cad", 1)
 		older.Version, newer.Version, newer.Serial = "1", "2", "newer"
@@ -167,7 +167,7 @@ func TestWaiterGetsAReservedSeatOfAnotherVersionAfterItsUserChecksIn(t *testing.
 	}
 }
 
-func TestWaiterStopsBlockingFreeSeatsWhenASeatItNeedsIsBorrowedPastItsDeadline(t *testing.T) {
+func TestWaiterStopsBlockingFreeSeatsOnceABorrowMakesItImpossibleToServeInTime(t *testing.T) {
 	w := newBorrowWorld(t, borrowable("cad", 3, 168), feature("mesh", 1))
 	w.policy(rule(lease.RuleReserve, "cad", user("cy"), 1))
 	lent := borrow(1, "cad", day)
@@ -196,7 +196,7 @@ func TestWaiterStopsBlockingFreeSeatsWhenItsOwnSessionUsesUpItsCap(t *testing.T)
 	}
 }
 
-func TestWaiterWhoseSessionGotOneRequestedFeatureIsServedWhenTheOtherIsFree(t *testing.T) {
+func TestWaiterThatAlreadyHoldsOneOfTwoFeaturesWaitsOnlyForTheSecond(t *testing.T) {
 	for _, version := range queueVersions {
 		w := newWorldAt(t, version, feature("cad", 1), feature("mesh", 1))
 		w.must(checkoutBy(1, "bob", "cad", 1))
@@ -211,7 +211,7 @@ func TestWaiterWhoseSessionGotOneRequestedFeatureIsServedWhenTheOtherIsFree(t *t
 	}
 }
 
-func TestWaiterReusesItsLingeringSeatOnceItsLicenseTokensAreNoLongerBookedForAJob(t *testing.T) {
+func TestWaiterIsServedWhenAJobGivesUpTheLicenseTokensSetAsideForIt(t *testing.T) {
 	cad := tokenFeature("cad", 1)
 	cad.LingerMin = time.Hour
 	w := newWorld(t, feature("units", 1), cad)

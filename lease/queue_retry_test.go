@@ -23,7 +23,7 @@ func TestWaiterShortOfLicenseTokensIsServedWhenASeatThatCostsNoTokensIsFreed(t *
 
 // Session 3 waits for mesh and for one of the two seats of cad. Once both holders of cad are also waiting, the three sessions
 // could deadlock, so the holders may overtake session 3.
-func TestWaitingSeatHolderOvertakesAWaiterOnceAllHoldersOfItsSeatsAreWaiting(t *testing.T) {
+func TestSeatHolderOvertakesAWaiterIfTheQueueWouldOtherwiseDeadlock(t *testing.T) {
 	w := newWorld(t, feature("cad", 2), feature("mesh", 1), feature("paint", 1))
 	w.must(checkout(1, "cad", 1))
 	w.must(checkout(2, "cad", 1))
@@ -78,7 +78,7 @@ func TestExpiredQueueEntryDoesNotBlockTheNextRequestOfItsOwnSession(t *testing.T
 	w.must(checkout(2, "cad", 1))
 }
 
-func TestSessionThatHoldsASeatCanQueueBehindAWaiterWithTheSameSeatCap(t *testing.T) {
+func TestSeatHolderCanQueueBehindAWaiterThatIsUnderTheSameCap(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 2))
 	w.policy(rule(lease.RuleMax, "mesh", user("ann"), 2))
 	w.must(checkoutBy(1, "ann", "mesh", 1))
@@ -89,7 +89,7 @@ func TestSessionThatHoldsASeatCanQueueBehindAWaiterWithTheSameSeatCap(t *testing
 
 // Seats are set aside for a job (a booking), but the job waits for more seats or for another feature. Canceling the booking
 // must end the wait, whether or not another tenant has lingering seats.
-func TestJobsQueuedRequestIsDroppedWhenItsSeatBookingIsCanceled(t *testing.T) {
+func TestCancelingTheSeatsSetAsideForAJobDropsItsQueuedRequest(t *testing.T) {
 	for _, booked := range []string{"cad", "mesh"} {
 		for _, linger := range []time.Duration{0, time.Hour} {
 			t.Run(fmt.Sprint(booked, "/", linger), func(t *testing.T) {
@@ -166,7 +166,7 @@ func TestLongQueueIsServedInOrderOverSeveralCommandsAfterSeatsAreAdded(t *testin
 	w.equal("served requests", next, 300)
 }
 
-func TestOneTenantsLongQueueDoesNotDelayAnotherTenantsWaiters(t *testing.T) {
+func TestLongQueueInOneTenantDoesNotDelayWaitersInAnotherTenant(t *testing.T) {
 	w, change := backlogWorld(t)
 	w.must(install("lab", "L", feature("cad", 1)))
 	w.must(request("lab", 1000, "ann", seatOf("cad")))

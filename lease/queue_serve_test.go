@@ -86,7 +86,7 @@ func TestExpiredQueueEntryDoesNotBlockOtherRequests(t *testing.T) {
 
 // A seat that is granted from the queue expires after one TTL unless the client accepts it. Neither a batched heartbeat nor a
 // check-in of another lease counts as accepting, because the client does not know about the seat yet.
-func TestCheckInAndBatchedHeartbeatDoNotAcceptALeaseGrantedFromTheQueue(t *testing.T) {
+func TestOfferedLeaseStillExpiresAfterACheckInOrABatchedHeartbeat(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		cmd  func(held lease.Ref) lease.CheckIn
@@ -118,7 +118,7 @@ func TestCheckInAndBatchedHeartbeatDoNotAcceptALeaseGrantedFromTheQueue(t *testi
 	}
 }
 
-func TestCheckInOfAllLeasesAlsoReleasesUnacceptedLeasesGrantedFromTheQueue(t *testing.T) {
+func TestCheckingInAllLeasesAlsoReleasesALeaseJustGrantedFromTheQueue(t *testing.T) {
 	for _, end := range []bool{false, true} {
 		w := newWorld(t, feature("cad", 1))
 		w.must(checkout(1, "cad", 1))

@@ -213,7 +213,7 @@ func TestLeaseGrantedFromTheQueueExpiresAfterOneTTLUnlessTheClientAcceptsIt(t *t
 	w.wantHolders("cad", 3)
 }
 
-func TestLeavingTheQueueClosingTheSessionOrRetryingWithoutAWaitRemovesTheEntry(t *testing.T) {
+func TestClientCanWithdrawItsQueuedRequest(t *testing.T) {
 	w := newWorld(t, feature("cad", 2))
 	w.must(checkout(1, "cad", 2))
 	w.wantQueuedAt(1, waiting(checkout(2, "cad", 2)))
@@ -286,7 +286,7 @@ func TestDenialOfAQueuedRequestNamesTheRefusedFeature(t *testing.T) {
 
 // A ledger that was loaded from a snapshot must emit the same events in the same order as the original, even if a
 // session's queue entries have different priorities.
-func TestLoadingASnapshotKeepsTheOrderInWhichASessionsRequestsLeaveTheQueue(t *testing.T) {
+func TestRequestsLeaveTheQueueInTheSameOrderAfterASnapshotIsLoaded(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(withItem(checkout(1, "cad", 1), "mesh", 1))
 	w.wantQueuedAt(1, waiting(asUser(checkout(2, "cad", 1), "ann", "ws")))
@@ -448,7 +448,7 @@ func TestWaiterThatNeedsTheOverdraftSurvivesASnapshot(t *testing.T) {
 	w.wantHolders("cad", 2)
 }
 
-func TestEphemeralSessionIsRemovedWithItsQueueEntry(t *testing.T) {
+func TestSessionCreatedForOneRequestIsRemovedWhenTheRequestLeavesTheQueue(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	c := waiting(checkout(2, "cad", 1))
@@ -462,7 +462,7 @@ func TestEphemeralSessionIsRemovedWithItsQueueEntry(t *testing.T) {
 
 // A waiter that can share a seat, or reuse its own lingering seat, needs no free seat. It is served even if earlier
 // waiters are still waiting for one.
-func TestWaiterThatNeedsNoFreeSeatIsServedOutOfOrder(t *testing.T) {
+func TestWaiterThatCanShareOrReuseASeatOvertakesEarlierWaiters(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 2))
 	w.must(asUser(checkout(1, "cad", 1), "bob", "ws"))
 	for n, user := range []string{"ann", "eve", "ann", "ann"} {

@@ -17,7 +17,7 @@ func TestRefusalMessageCountsSeatsHeldForQueuedRequests(t *testing.T) {
 		"feature cad: no free seat (1 of 3 in use, 2 held for earlier requests, 1 request in the queue); try again later")
 }
 
-func TestRefusedCheckoutOfASuiteOrPackageSaysWhichOfTheTwoItIs(t *testing.T) {
+func TestDirectCheckoutOfASuiteOrPackageIsRefusedWithAListOfItsComponents(t *testing.T) {
 	for kind, suite := range map[string]bool{"package": false, "suite": true} {
 		office := feature("office", 2)
 		office.Package = lease.Package{Suite: suite, Components: []lease.Component{{Feature: "cad", Count: 1}, {Feature: "mesh", Count: 1}}}
@@ -27,7 +27,7 @@ func TestRefusedCheckoutOfASuiteOrPackageSaysWhichOfTheTwoItIs(t *testing.T) {
 	}
 }
 
-func TestAlarmNamesWhoUnblockedWhichFeaturesEarlyAfterARestore(t *testing.T) {
+func TestAlarmNamesTheAdminsWhoResumedCheckoutsEarlyAfterARestore(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(lease.Fence{})
 	w.must(lease.LiftFence{Feature: "mesh", By: "bob"})
@@ -37,7 +37,7 @@ func TestAlarmNamesWhoUnblockedWhichFeaturesEarlyAfterARestore(t *testing.T) {
 		"ann, bob lifted the fence for cad, mesh of tenant default after a restore or recovery, so seats may be in use twice for another 4m0s")
 }
 
-func TestUnblockingCheckoutsThatAreNotBlockedFailsAndNamesTheTenant(t *testing.T) {
+func TestResumingCheckoutsFailsIfTheyAreNotPaused(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	for scope, c := range map[string]lease.LiftFence{
 		"this cluster":                  {},
@@ -49,7 +49,7 @@ func TestUnblockingCheckoutsThatAreNotBlockedFailsAndNamesTheTenant(t *testing.T
 	}
 }
 
-func TestPolicyCheckExplainsWhyARuleCurrentlyAppliesToNoSeats(t *testing.T) {
+func TestPolicyCheckExplainsWhyARuleHasNoEffect(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	for want, r := range map[string]lease.Rule{

@@ -49,7 +49,7 @@ func TestCheckInReleasesOnlyTheLeasesThatItLists(t *testing.T) {
 }
 
 // A client whose lease was killed cannot check in the lease of the seat's next holder.
-func TestFormerHolderCannotCheckInTheNextHoldersLease(t *testing.T) {
+func TestFormerSeatHolderCannotCheckInALeaseOfAnotherClient(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	old := w.must(checkout(1, "cad", 1)).Leases[0].Ref
 	w.must(lease.Kill{Refs: []lease.Ref{old}})

@@ -31,7 +31,7 @@ func TestRestoreDoesNotUndoAReductionOfTheSeatsBookedForAJob(t *testing.T) {
 	w.must(withBooking(checkout(3, "cad", 6), "next"))
 }
 
-func TestRestoreDoesNotMoveAJobsBookedSeatsBackToTheirFormerPool(t *testing.T) {
+func TestRestoreDoesNotUndoTheMoveOfBookedSeatsToAnotherPool(t *testing.T) {
 	newer := feature("cad", 2)
 	newer.Version = "2027.0"
 	w := newWorld(t, feature("cad", 2), newer)

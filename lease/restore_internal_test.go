@@ -54,7 +54,7 @@ func TestRestoreDoesNotRenumberBorrowedSeats(t *testing.T) {
 
 // A seat that is borrowed at the time of a restore is not granted to anyone else, even if the backup has no license for the
 // seat or shows another holder.
-func TestRestoreKeepsBorrowedSeatsWhateverTheBackupContains(t *testing.T) {
+func TestRestoreKeepsBorrowedSeatsEvenIfTheBackupConflictsWithThem(t *testing.T) {
 	ann, bob := Principal{User: "ann", Host: "ws"}, Principal{User: "bob", Host: "ws"}
 	file := InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: "1", Profile: DefaultProfile, Share: ShareRule{By: MaskUser, MaxSessions: 1}, Terms: Terms{BorrowHours: 5}},

@@ -43,7 +43,7 @@ func TestFencingTokensGrowPerSeat(t *testing.T) {
 
 // The cluster is lost, and its week-old backup is restored into a new one. The restored ledger uses the new cluster's
 // date, so the backup's license has expired.
-func TestRestoreIntoANewClusterUsesTheNewClustersDate(t *testing.T) {
+func TestRestoreIntoANewClusterUsesTheCurrentDateInsteadOfTheBackupDate(t *testing.T) {
 	w := expiring(t)
 	today := startDate + ms(7*day)
 	fresh := lease.NewLedger()
@@ -61,7 +61,7 @@ func TestRestoreIntoANewClusterUsesTheNewClustersDate(t *testing.T) {
 
 // A cluster with a borrowed seat restores another cluster's backup, which has no key for signing borrow tokens. The cluster
 // keeps its old key to verify the existing borrow token, but cannot sign new tokens with that key.
-func TestBorrowKeyKeptForVerificationCannotSignAfterARestore(t *testing.T) {
+func TestOldSigningKeyOnlyVerifiesBorrowTokensAfterARestoreFromAnotherCluster(t *testing.T) {
 	here, backup := newBorrowWorld(t), newWorld(t, borrowable("cad", 2, 168))
 	here.must(borrow(1, "cad", 24*time.Hour))
 	backup.Resume(here.Ledger, false)

@@ -78,7 +78,7 @@ func TestDuplicateOfARefusedCheckoutIsNeverGranted(t *testing.T) {
 	w.must(numbered(checkout(2, "cad", 1), 3))
 }
 
-func TestRefusedCheckoutMarkedForRetryCanReuseItsSequenceNumber(t *testing.T) {
+func TestTentativeCheckoutCanBeRetriedWithTheSameSequenceNumber(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	ask := numbered(checkout(2, "cad", 1), 1)

@@ -36,7 +36,7 @@ func (w *world) wantAnnOnSeat(seat int, n byte) lease.Lease {
 	return l
 }
 
-func TestSessionTakesAnotherSeatWhenTheSharedSeatIsFull(t *testing.T) {
+func TestUserGetsAnotherSeatWhenTheSessionLimitPerSeatIsReached(t *testing.T) {
 	w := newWorld(t, shared("cad", 3, 2))
 	for n := byte(1); n <= 5; n++ {
 		w.wantAnnOnSeat(int(n+1)/2, n)
@@ -56,7 +56,7 @@ func TestSessionTakesAnotherSeatWhenTheSharedSeatIsFull(t *testing.T) {
 
 // Ann has one group of sessions that shares one seat and another that shares three. Both have room for her new session, which
 // must join the group with three seats, because it then needs no additional seats.
-func TestNewSessionSharesWithTheSessionsThatHoldTheMostSeats(t *testing.T) {
+func TestNewSessionOfAUserSharesTheLargestSetOfSeatsThatTheUserHolds(t *testing.T) {
 	w := newWorld(t, shared("cad", 4, 2))
 	ann := func(n byte, count int) []int {
 		t.Helper()
@@ -89,7 +89,7 @@ func TestRepeatedCrashesOnASharedSeatDoNotLockTheUserOut(t *testing.T) {
 
 // On a shared seat that is full, a new session replaces a session whose TTL has passed, even if other seats are free. A session
 // that is within its TTL is never replaced.
-func TestNewSessionEvictsASessionPastItsTTLFromASharedSeatDespiteFreeSeats(t *testing.T) {
+func TestNewSessionEvictsAnExpiredSessionFromAFullSharedSeat(t *testing.T) {
 	w := newWorld(t, shared("cad", 9, 2))
 	silent := w.wantAnnOnSeat(1, 1)
 	w.wait(time.Second)
@@ -113,7 +113,7 @@ func TestNewSessionEvictsASessionPastItsTTLFromASharedSeatDespiteFreeSeats(t *te
 
 // A session that missed its heartbeats and was replaced on a shared seat may keep using the seat until its grace period ends.
 // No other user gets the seat before then, even if all other sessions on the seat have checked in.
-func TestSharedSeatStaysInUseUntilAnEvictedSessionsGracePeriodEnds(t *testing.T) {
+func TestSharedSeatStaysInUseDuringTheGracePeriodOfAnEvictedSession(t *testing.T) {
 	w := newWorld(t, shared("cad", 1, 1))
 	for n := byte(1); n <= 2; n++ {
 		w.wantAnnOnSeat(1, n)
@@ -151,7 +151,7 @@ func TestLicenseCanLimitTheTotalSessionsOfAUser(t *testing.T) {
 	w.mustRefuse(lease.SessionsExceeded, asUser(checkout(7, "cad", 1), "ann", "ws1"))
 }
 
-func TestSessionTakesAnotherSuiteSeatWhenTheSharedOneIsFull(t *testing.T) {
+func TestUserGetsAnotherSuiteSeatWhenTheSessionLimitPerSeatIsReached(t *testing.T) {
 	studio := bundle("studio", 3, true, component("cad", 1), component("post", 1))
 	studio.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	w := newWorld(t, studio)
@@ -197,7 +197,7 @@ func TestEachAdditionalSharedSeatCostsLicenseTokens(t *testing.T) {
 
 // Until all nodes support log version 2, the cluster acts like its oldest node. It refuses a session that does not fit on the
 // user's shared seat, instead of granting another seat.
-func TestSessionBeyondASharedSeatsLimitGetsAnotherSeatSinceLogVersion2(t *testing.T) {
+func TestSessionThatExceedsTheLimitPerSeatIsRefusedBeforeLogVersion2(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(1); err != nil {
 		t.Fatal(err)
@@ -226,7 +226,7 @@ func TestSessionBeyondASharedSeatsLimitGetsAnotherSeatSinceLogVersion2(t *testin
 	w.equal("studio", w.used("studio"), 2)
 }
 
-func TestSessionsThatShareSeatsUseAsManyAsTheirLargestLease(t *testing.T) {
+func TestLargestLeaseDeterminesTheSeatCountWhenSessionsShareSeats(t *testing.T) {
 	w := newWorld(t, shared("cad", 5, 4))
 	ann := func(n byte, count int) lease.Lease {
 		return w.must(asUser(checkout(n, "cad", count), "ann", "ws1")).Leases[0]
@@ -256,7 +256,7 @@ func TestSessionsThatShareSeatsUseAsManyAsTheirLargestLease(t *testing.T) {
 	w.equal("after the last", w.used("cad"), 2)
 }
 
-func TestSessionsShareASeatOnlyIfTheFieldsInTheLicensesShareRuleMatch(t *testing.T) {
+func TestLicenseDecidesWhichSessionsMayShareASeat(t *testing.T) {
 	full := lease.Principal{User: "ann", Host: "ws1", Display: ":0", VendorDefined: "x"}
 	for _, c := range []struct {
 		name   string
@@ -310,7 +310,7 @@ func TestKillingOneLeaseOnASharedSeatKeepsTheSeatForTheOtherLeases(t *testing.T)
 // A lingering lease stays on its seat for a while after check-in. If a shared seat has reached its session limit, a new session
 // of the same user replaces such a lease, even from another display. The test covers plain seats, seats that cost license
 // tokens, and suite seats.
-func TestNewSessionReplacesALeaseLingeringAfterCheckInOnAFullSharedSeat(t *testing.T) {
+func TestNewSessionReusesASharedSeatThatIsStillHeldAfterCheckIn(t *testing.T) {
 	two := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	cad, studio := tokens("cad", 2, "units"), bundle("studio", 4, true, component("cad", 1), component("post", 1))
 	cad.Share, studio.Share = two, two
@@ -341,7 +341,7 @@ func TestNewSessionReplacesALeaseLingeringAfterCheckInOnAFullSharedSeat(t *testi
 // Ann's job has checked in its seat, which stays held for her for a minute. Her other seat is shared by the maximum of two
 // sessions. When a new session reuses the job's seat, the two seats must stay separate. Otherwise three sessions would share
 // one seat, and a snapshot of that state could not be loaded.
-func TestReusingASeatHeldAfterAJobEndsRespectsTheSessionsPerSeatLimit(t *testing.T) {
+func TestReusingTheSeatOfAFinishedJobRespectsTheSessionLimitPerSeat(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleLinger, "cad", lease.Subject{}, time.Minute)}}, shared("cad", 4, 2))
 	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
 	job := asUser(checkout(1, "cad", 1), "ann", "ws")

@@ -106,7 +106,7 @@ func ledgerAtStartDate() *lease.Ledger {
 	return b
 }
 
-func TestMemoryAllocatedByATenantsCommandsDoesNotDependOnOtherTenants(t *testing.T) {
+func TestCommandsOfOneTenantAllocateNoMoreMemoryWhenAnotherTenantIsLarge(t *testing.T) {
 	// The test tolerates this many extra allocated bytes, because a license change copies the list of all tenants' licenses,
 	// and tables grow a page at a time.
 	const slack = 64 << 10
@@ -212,7 +212,7 @@ func TestMoreThan256ReservationRulesForOneFeatureAreRefused(t *testing.T) {
 	w.wantTooLarge("257 reservations", install("default", "P", packageLines(1, 1)...))
 }
 
-func TestPolicyCheckWarnsIfAFeatureIsReservedWithoutItsLicenseTokensOrSuite(t *testing.T) {
+func TestPolicyCheckWarnsIfAReservationOmitsTheTokensOrSuiteThatItNeeds(t *testing.T) {
 	render, suite := feature("render", 10), packageLines(1, 2)[0]
 	render.Draw, suite.Package.Suite = lease.Draw{Of: "units", Cost: 5, Per: 1}, true
 	w := newWorld(t, feature("units", 10), render, suite)

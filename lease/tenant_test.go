@@ -44,7 +44,7 @@ func heap() int {
 
 // The ledger stores a limited number of sessions that never got a seat. Beyond that limit, a refused request changes
 // nothing, but a request that can be granted still succeeds.
-func TestLedgerLimitsATenantsSessionsThatNeverGotASeat(t *testing.T) {
+func TestLedgerStoresALimitedNumberOfSessionsThatNeverGotASeat(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	before := heap()
@@ -130,7 +130,7 @@ func TestUnlicensedTenantsShareOneSessionLimit(t *testing.T) {
 
 // The ledger limits the number of sessions that never had a lease. Such a session counts toward the limit even if it renews,
 // closes or waits in the queue. It stops counting when it gets a seat.
-func TestSessionCountsTowardTheLimitOnSeatlessSessionsUntilItsFirstLease(t *testing.T) {
+func TestLedgerCountsTheSessionsThatNeverHadALease(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	unleased := func(want int) {
 		t.Helper()

@@ -9,7 +9,7 @@ import (
 
 // Under log version 4, a job could book seats beyond its user's limit, book seats that were reserved for other users, and keep
 // booked seats in a pool whose license was gone. Such bookings must still work after an upgrade.
-func TestExcessJobBookingsFromBeforeAnUpgradeStayUsableUntilCanceled(t *testing.T) {
+func TestSeatsOverbookedBeforeAnUpgradeStayUsableByTheirJobs(t *testing.T) {
 	w := newWorld(t)
 	if err := w.SetLogVersion(4); err != nil {
 		t.Fatal(err)

@@ -112,7 +112,7 @@ func mentionsOtherUsers(text string) bool {
 	return strings.Contains(text, "zoltan") || strings.Contains(text, "zelda")
 }
 
-func TestUserScopedTokenReadsOnlyThatUsersRecords(t *testing.T) {
+func TestUserScopedTokenCannotReadRecordsOfOtherUsers(t *testing.T) {
 	o := startOffice(t, nil)
 	for _, a := range []*api{o.leader, o.follower} {
 		for _, path := range []string{"/v1/leases", "/v1/queue", "/v1/denials", "/v1/usage"} {
@@ -292,7 +292,7 @@ func TestClientInATrustedNetworkCanWaitForASeatWithoutAnAccessToken(t *testing.T
 
 // A session that was opened before authentication was enabled needs no access token. It must still be able to renew if its
 // address is in a client network that is assigned to another tenant.
-func TestSessionOpenedBeforeAuthWasEnabledRenewsFromAnotherTenantsNetwork(t *testing.T) {
+func TestSessionThatPredatesAuthenticationCanRenewFromTheNetworkOfAnotherTenant(t *testing.T) {
 	node := newFakeNode(t)
 	networks, _ := auth.ParseNetworks([]string{"127.0.0.1=lab"})
 	a := startAPI(t, node, func(c *Config) { c.Clients.Networks = networks })

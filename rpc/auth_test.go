@@ -116,7 +116,7 @@ func withToken(ctx context.Context, text string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+text)
 }
 
-func TestEachRoleCanCallExactlyTheMethodsInItsRules(t *testing.T) {
+func TestEachRoleCanCallExactlyTheAPIMethodsThatItIsGranted(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	tokens := map[access.Role]string{access.Admin: node.createToken(t, access.Token{Role: access.Admin})}
@@ -350,7 +350,7 @@ func TestFollowerRedirectsAnUnknownTokenToTheLeader(t *testing.T) {
 
 // A client may use the cluster's first token immediately after it was created, on a follower that has not replicated any
 // token yet.
-func TestFollowerThatHasNoAccessTokensYetRedirectsACallWithAToken(t *testing.T) {
+func TestFollowerRedirectsAuthenticatedCallsUntilItHasReplicatedAnAccessToken(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.TokensRequired = true })
 	node.set(func() { node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "192.0.2.1:7800" })
@@ -375,7 +375,7 @@ func TestLeaderlessNodeDoesNotAdviseCreatingTheFirstAccessToken(t *testing.T) {
 	}
 }
 
-func TestClientCertificateRestrictsAClientToItsUser(t *testing.T) {
+func TestClientCanCheckOutOnlyForTheUserNamedInItsCertificate(t *testing.T) {
 	p := newPKI(t)
 	serve := p.serve(tls.RequireAndVerifyClientCert)
 	node := newFakeNode(t)

@@ -149,7 +149,7 @@ var boundMayCall = map[string]bool{
 	"StatusLeader": false, "StatusPeers": false, "BorrowKeys": false, "WhoAmI": false, "SignOut": false,
 }
 
-func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
+func TestVendorScopedTokenCannotReadOrChangeDataOfAnotherVendor(t *testing.T) {
 	v := startTwoVendors(t)
 	bound, unbound := v.token(`{"role":"vendor","vendor":"acme"}`), v.token(`{"role":"vendor"}`)
 	from := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
@@ -279,7 +279,7 @@ func TestVendorBoundTokenSeesAndChangesOnlyItsVendor(t *testing.T) {
 }
 
 // A leader that runs an earlier release would ignore the request's vendor field, and create an access token for all vendors.
-func TestCreatingAVendorScopedTokenIsRefusedIfTheLeaderIsTooOldToScopeIt(t *testing.T) {
+func TestVendorScopedTokenCannotBeCreatedWhileTheLeaderRunsAnOlderRelease(t *testing.T) {
 	leader, follower := startPair(t)
 	admin := leader.node.createToken(t, access.Token{Role: access.Admin})
 	before := leader.node.commands()

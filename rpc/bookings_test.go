@@ -17,7 +17,7 @@ func holdMesh(job, more string) string {
 	return fmt.Sprintf(`{"id":%q,"items":[{"feature":"mesh"}],"for_ms":"3600000"%s}`, job, more)
 }
 
-func TestBookingSeatsForAJobWaitsUntilAKilledJobsSeatsAreFreed(t *testing.T) {
+func TestRequestToBookSeatsWaitsUntilAnotherJobFreesThem(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/bookings/hold", holdMesh("killed", ""))
 	if got := a.post(t, "/v1/checkout", `{"feature":"mesh","booking":"killed"}`); got.status != 200 {
@@ -42,7 +42,7 @@ func TestBookingSeatsForAJobWaitsUntilAKilledJobsSeatsAreFreed(t *testing.T) {
 	}
 }
 
-func TestCheckoutOfSeatsBookedForAJobIsAttributedToTheJobsUserAndProject(t *testing.T) {
+func TestCheckoutWithinAJobIsAttributedToTheUserAndProjectOfTheJob(t *testing.T) {
 	for _, version := range []uint32{lease.JobsVersion, lease.LatestLogVersion} {
 		t.Run(fmt.Sprint("log version ", version), func(t *testing.T) { testProgramsOfAJob(t, version) })
 	}
@@ -85,7 +85,7 @@ func TestSeatsBookedForOneUserCannotBeCheckedOutByAnotherUser(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","booking":"job","user":"bob"}`), http.StatusForbidden, lease.Forbidden)
 }
 
-func TestSignedProofOfAJobsSeatNamesTheRequestingUserNotTheJobOwner(t *testing.T) {
+func TestSignedCheckoutResponseNamesTheRequestingUserInsteadOfTheJobOwner(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/bookings", `{"id":"job","feature":"cad","for_ms":"60000","job":{"user":"ann"}}`)
 	nonce := proof.NewNonce()
@@ -107,7 +107,7 @@ func TestSignedProofOfAJobsSeatNamesTheRequestingUserNotTheJobOwner(t *testing.T
 	}
 }
 
-func TestJobOwnersPolicyPermissionsApplyOnlyToFeaturesBookedForTheJob(t *testing.T) {
+func TestJobUsesThePermissionsOfItsOwnerOnlyForFeaturesThatItBooked(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	onlyAnn := lease.Rule{Kind: lease.RuleInclude, Feature: "mesh", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}}
 	applyTo(t, a.node, lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{onlyAnn}}})
@@ -116,7 +116,7 @@ func TestJobOwnersPolicyPermissionsApplyOnlyToFeaturesBookedForTheJob(t *testing
 	wantRefusal(t, got, http.StatusForbidden, lease.NotIncluded)
 }
 
-func TestJobsSeatOnAThirdPartyServerCountsOnceEvenUnderAnotherUserName(t *testing.T) {
+func TestSeatThatAJobUsesOnAThirdPartyLicenseServerIsNotCountedTwice(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	claim := applyTo(t, a.node, lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "old", Process: "a", StaleAfter: time.Minute}).Claim
 	report := func(revision uint64, begun ...lease.ExternalCheckout) {

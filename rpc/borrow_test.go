@@ -128,7 +128,7 @@ func TestBorrowRefusalsHaveTheExpectedReasons(t *testing.T) {
 	}
 }
 
-func TestRevokedBorrowedSeatStaysBlockedUnlessFreedEarlyWhichRaisesAnAlarm(t *testing.T) {
+func TestRevokingABorrowedSeatFreesItEarlyOnlyIfForced(t *testing.T) {
 	a := startBorrowAPI(t)
 	first, second := a.post(t, "/v1/borrow", borrowForAnHour), a.post(t, "/v1/borrow", borrowForAnHour)
 	got := a.post(t, "/v1/borrow/revoke", fmt.Sprintf(`{"lease_id":%q}`, first.str(t, "lease", "id")))
@@ -148,7 +148,7 @@ func TestRevokedBorrowedSeatStaysBlockedUnlessFreedEarlyWhichRaisesAnAlarm(t *te
 	}
 }
 
-func TestAfterRotationTheNewKeySignsBorrowTokensAndTheOldKeyStaysPublished(t *testing.T) {
+func TestKeyRotationSignsBorrowTokensWithTheNewKeyAndStillPublishesTheOld(t *testing.T) {
 	a := startBorrowAPI(t)
 	old := a.post(t, "/v1/borrow", borrowForAnHour).str(t, "token")
 	got := a.post(t, "/v1/borrow/keys/rotate", `{}`)

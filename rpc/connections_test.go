@@ -54,7 +54,7 @@ func preview(ctx context.Context, c grpc.ClientConnInterface) error {
 	return err
 }
 
-func TestAtTheConnectionLimitOnlyTheExcessClientsMustReconnect(t *testing.T) {
+func TestOnlyClientsBeyondTheConnectionLimitAreDisconnected(t *testing.T) {
 	const limit, resident, clients, rounds = 16, 14, 24, 3
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Connections = limit })
 	dialers := make([]countingDialer, clients)
@@ -84,7 +84,7 @@ func TestAtTheConnectionLimitOnlyTheExcessClientsMustReconnect(t *testing.T) {
 	}
 }
 
-func TestNoCallFailsWhileManyClientsShareFewConnections(t *testing.T) {
+func TestNoCallFailsWhenClientsOutnumberTheAllowedConnections(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Connections = 4 })
 	const clients = 20
 	failures := make(chan error, 2*clients)
@@ -155,7 +155,7 @@ func TestANodeWithoutALeaderDrainsItsConnections(t *testing.T) {
 	eventually(t, "the idle client disconnects", func() bool { return c.GetState() == connectivity.Idle && openConns(a) == 0 })
 }
 
-func TestAnOrdinaryElectionDrainsNoConnection(t *testing.T) {
+func TestShortLeaderElectionDoesNotCloseClientConnections(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.LeaderlessAfter = time.Hour })
 	var dialer countingDialer

@@ -7,7 +7,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestManyHeartbeatsAndCheckInsCanWaitForASlowCommitWithoutBeingRefused(t *testing.T) {
+func TestHeartbeatsAndCheckInsAreNotRefusedWhileRaftCommitsAreSlow(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -38,7 +38,7 @@ func TestManyHeartbeatsAndCheckInsCanWaitForASlowCommitWithoutBeingRefused(t *te
 	})
 }
 
-func TestFollowerListsClusterMembersForAnSDKClientWithoutAskingTheLeader(t *testing.T) {
+func TestFollowerGivesTheSDKTheMemberListWithoutAskingTheLeader(t *testing.T) {
 	leader, follower := startPair(t)
 	follower.node.set(func() {
 		p := &follower.node.peers[0]

@@ -41,7 +41,7 @@ func TestFollowerForwardsCurlRequestsToTheLeaderIfARedirectWouldFail(t *testing.
 	}
 }
 
-func TestForwardedCallAbandonsAFrozenLeaderAfterAnElection(t *testing.T) {
+func TestFollowerStopsWaitingForAHungLeaderWhenANewLeaderIsElected(t *testing.T) {
 	const session = `"session_id":"0123456789abcdef0123456789abcdef","session_secret":"0123456789abcdef0123456789abcdef","seq":1,`
 	for _, c := range []struct {
 		name, session string

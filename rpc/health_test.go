@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 )
 
-func TestHealthEndpointsReflectTheNodesState(t *testing.T) {
+func TestHealthEndpointsReportWhetherTheNodeIsHealthy(t *testing.T) {
 	tests := []struct {
 		name               string
 		change             func(*fakeNode)
@@ -50,7 +50,7 @@ func TestHealthEndpointsReflectTheNodesState(t *testing.T) {
 	}
 }
 
-func TestReflectionListsTheServices(t *testing.T) {
+func TestGRPCReflectionListsTheServices(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	stream, err := reflectionpb.NewServerReflectionClient(a.dial(t)).ServerReflectionInfo(context.Background())
 	if err != nil {

@@ -368,7 +368,7 @@ func TestRevokingASharedSeatByItsHandleRevokesAllOfItsLeases(t *testing.T) {
 
 // A queue entry holds no seat that could be revoked. The entry's handle (its identifying number) must not select another
 // client's seat.
-func TestRequestsToRevokeASeatRefuseTheHandleOfAQueueEntry(t *testing.T) {
+func TestQueueEntryCannotBeRevokedAsIfItWereASeat(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann")
 	a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob","queue_ms":60000}`)

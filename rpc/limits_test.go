@@ -195,7 +195,7 @@ func TestOverloadRefusesCheckoutsButServesHeartbeats(t *testing.T) {
 	})
 }
 
-func TestNodeOverloadIsRetryable(t *testing.T) {
+func TestOverloadedNodeResponds429WithRetryAfter(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	node.set(func() { node.fail = cluster.ErrOverloaded })

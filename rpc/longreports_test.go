@@ -24,7 +24,7 @@ func (a *api) callReport(ctx context.Context, handler func(context.Context) erro
 	return err
 }
 
-func TestUsageReportGetsALongDeadlineAndHoldsNoConcurrencySlot(t *testing.T) {
+func TestUsageReportMayRunForMinutesWithoutCountingAsARequestInFlight(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	err := a.callReport(t.Context(), func(ctx context.Context) error {
 		if deadline, _ := ctx.Deadline(); time.Until(deadline) < 10*time.Minute {
@@ -73,7 +73,7 @@ func TestRunningUsageReportDoesNotDelayShutdown(t *testing.T) {
 	}
 }
 
-func TestFailedUsageReportReturnsNotLeaderInsteadOfUnknownOutcome(t *testing.T) {
+func TestIOErrorInAUsageReportIsReturnedAsANotLeaderError(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	err := a.callReport(t.Context(), func(context.Context) error { return errors.New("input/output error") })
 	if p := apierror.ProblemOf(status.Convert(err)); p.GetReason() != string(apierror.NotLeader) || !strings.Contains(p.GetMessage(), "input/output error") {

@@ -16,7 +16,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestAutopilotStateReportsHealthInConsulsFormat(t *testing.T) {
+func TestAutopilotEndpointReportsClusterHealthInTheSameFormatAsConsul(t *testing.T) {
 	n := newFakeNode(t)
 	since := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	n.health = cluster.Autopilot{Healthy: false, FailureTolerance: 1, Leader: n.id, Voters: []string{n.id}, Servers: []cluster.ServerHealth{
@@ -74,7 +74,7 @@ func TestMembershipCallsValidateInputAndReportFailures(t *testing.T) {
 
 // A failed membership change is reported as an invalid request only if the node definitely refused it. An unknown outcome and a
 // change that was not applied each have their own error reason.
-func TestMembershipChangeErrorsDistinguishRefusedNotAppliedAndUnknownOutcome(t *testing.T) {
+func TestErrorOfAFailedMembershipChangeSaysWhetherItMayHaveBeenApplied(t *testing.T) {
 	n := newFakeNode(t)
 	s := startAPI(t, n, nil)
 	n.set(func() {

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestTextNotePostedToTheAPIIsStoredPerTenantWithItsAuthor(t *testing.T) {
+func TestAPIStoresANoteWithItsTenantAndAuthor(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.post(t, "/v1/notes", `{"key":"ends/cad","text":"ordered","keep_ms":60000}`)
 	got := a.get(t, "/v1/notes?tenant=default")

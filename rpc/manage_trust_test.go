@@ -75,7 +75,7 @@ func TestAddingATrustedKeyIsRefusedIfTheRaftLogVersionIsTooOld(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/licenses", fileRequest(t, signer, "")), http.StatusForbidden, lease.Forbidden, "trusted_keys on every node")
 }
 
-func TestOnlyClusterAdminCanCheckALicenseWithAnUntrustedKey(t *testing.T) {
+func TestValidatingALicenseAgainstAnUntrustedKeyRequiresAClusterAdmin(t *testing.T) {
 	a, signer, key := startAPIWithVendorKey(t, lease.TrustVersion, false)
 	request := fileRequest(t, signer, `,"trust_key":"`+key+`"`)
 	check := func(token access.Token) httpResponse {

@@ -32,7 +32,7 @@ func TestUnknownFieldErrorListsTheValidFields(t *testing.T) {
 	}
 }
 
-func TestTicketInAQueuedResponseCanBeUsedToLeaveTheQueue(t *testing.T) {
+func TestClientCanLeaveTheQueueWithTheTicketThatItsCheckoutReturned(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.checkout(t, "mesh", "ann") // takes the only seat of "mesh"
 	queued := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob","queue_ms":60000}`)

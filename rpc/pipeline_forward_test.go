@@ -15,7 +15,7 @@ import (
 
 // A proxy may ask a follower to forward its clients' calls to the leader. The follower then refuses a Pipeline stream with
 // Unimplemented, which makes every SDK switch to unary calls.
-func TestFollowerReturnsUnimplementedForAPipelineStreamThatAsksToBeForwarded(t *testing.T) {
+func TestFollowerRefusesToForwardAPipelineStreamToTheLeader(t *testing.T) {
 	_, follower := startPair(t)
 	cc, err := grpc.NewClient(follower.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 // Checkouts on a Pipeline stream have the same concurrency limit as unary calls. Heartbeats and check-ins on the stream bypass
 // that limit.
-func TestPipelinedCheckoutsObeyTheTenantsConcurrencyLimit(t *testing.T) {
+func TestPipelinedCheckoutsObeyThePerTenantConcurrencyLimit(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 3, 20*time.Millisecond })
 	id, secret, _ := a.checkout(t, "cad", "ann")
@@ -92,7 +92,7 @@ func (a *api) queuedRequests() int {
 
 // If a refused client retries immediately, its checkout is delayed until its Retry-After time. The other calls on the stream
 // are not delayed.
-func TestPipelinedCheckoutRetriedTooEarlyIsDelayedWithoutDelayingOtherCalls(t *testing.T) {
+func TestPipelineStreamDelaysOnlyTheCheckoutThatIgnoresRetryAfter(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.InFlight, c.AdmitWait = 1, time.Millisecond })
 	hold := make(chan struct{})
@@ -167,7 +167,7 @@ func TestPipelineStreamProposesHeartbeatsToRaftBeforeCheckouts(t *testing.T) {
 
 // All streams share one limit on renewals in flight, and a stream waits when that limit is reached. If the stream is canceled
 // while it waits, the concurrency slots of its checkouts are freed.
-func TestPipelineStreamWaitsAtTheNodeWideLimitOnRenewalsInFlight(t *testing.T) {
+func TestPipelineStreamBlocksWhileTheNodeHasTooManyRenewalsInFlight(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	if !a.streamedRenewals.TryAcquire(maxStreamedRenewals) {

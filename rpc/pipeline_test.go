@@ -240,7 +240,7 @@ func TestPipelineStreamRefusesEmptyAndOversizedMessages(t *testing.T) {
 	}
 }
 
-func TestPipelineStreamOnANonLeaderClosesWithTheLeadersAddress(t *testing.T) {
+func TestFollowerClosesAPipelineStreamWithAnErrorThatNamesTheLeader(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	a.pipelineTimes.tick = 50 * time.Millisecond
@@ -289,7 +289,7 @@ func TestPipelineStreamOnANonLeaderClosesWithTheLeadersAddress(t *testing.T) {
 	leads(err)
 }
 
-func TestPipelineStreamReportsACallsUnknownOutcomeAndStaysOpen(t *testing.T) {
+func TestPipelineStreamStaysOpenAfterACallEndsWithAnUnknownOutcome(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.RequestTimeout = 30 * time.Millisecond })
 	a.pipelineTimes.tick = 10 * time.Millisecond

@@ -15,7 +15,7 @@ import (
 
 // A proof lets a client verify that its leases come from a license that the vendor signed. In this test the cluster has no
 // signing key of its own yet, as is the case during an upgrade.
-func TestUnaryAndPipelinedCallsReturnALicenseProofForTheClientsNonce(t *testing.T) {
+func TestCheckoutAndRenewalResponsesIncludeAProofOfTheLicense(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	seats, stream := pb.NewSeatsClient(a.dial(t)), a.openPipeline(t)
 	_, key, _ := license.GenerateKey("acme")

@@ -42,7 +42,7 @@ func startPair(t *testing.T) (leader, follower *api) {
 	return leader, follower
 }
 
-func TestFollowerRedirectsJSONWith307(t *testing.T) {
+func TestFollowerRedirectsJSONRequestsToTheLeaderWithHTTP307(t *testing.T) {
 	leader, follower := startPair(t)
 	for _, c := range []struct{ method, path, body string }{
 		{http.MethodPost, "/v1/checkout", `{"feature":"cad","user":"ann"}`},
@@ -67,7 +67,7 @@ func TestFollowerRedirectsJSONWith307(t *testing.T) {
 	}
 }
 
-func TestFollowerForwardsForClientsThatMayNotFollowRedirects(t *testing.T) {
+func TestFollowerForwardsRequestsIfTheClientMightIgnoreARedirect(t *testing.T) {
 	_, follower := startPair(t)
 	for agent, want := range map[string]int{
 		"Python-urllib/3.11": 200, "python-requests/2.32": 200, "Java-http-client/17": 200, "node": 200, "": 200,
@@ -97,7 +97,7 @@ func TestFollowerNamesTheLeaderInGRPCErrorDetails(t *testing.T) {
 	}
 }
 
-func TestNoLeaderIs503WithRetryAfter(t *testing.T) {
+func TestNodeWithoutALeaderResponds503WithRetryAfter(t *testing.T) {
 	_, follower := startPair(t)
 	follower.node.set(func() { follower.node.known = false })
 	got := follower.post(t, "/v1/checkout", `{"feature":"cad"}`)

@@ -25,7 +25,7 @@ func TestRefusalNamesThePolicyRuleThatCausedIt(t *testing.T) {
 	}
 }
 
-func TestNoSeatsRefusalHasADetailThatIdentifiesItsCause(t *testing.T) {
+func TestRefusalForLackOfSeatsNamesItsCauseInTheDetailField(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	want := func(got httpResponse, reason lease.Reason, detail any) {
 		t.Helper()
@@ -47,7 +47,7 @@ func TestNoSeatsRefusalHasADetailThatIdentifiesItsCause(t *testing.T) {
 	want(a.post(t, "/v1/checkout", `{"feature":"fem","user":"bob"}`), lease.NoSeats, "stale_mirror")
 }
 
-func TestRefusalDetailNamesABorrowedSeatOrTheCheckoutPauseAfterARestore(t *testing.T) {
+func TestRefusalsCausedByBorrowingOrByARestoreStateTheirCause(t *testing.T) {
 	a := startBorrowAPI(t)
 	want := func(got httpResponse, reason lease.Reason, detail string) {
 		t.Helper()

@@ -90,7 +90,7 @@ func TestWaitingCheckoutIsRefusedWithNoSeatsWhenItTimesOut(t *testing.T) {
 
 // The server retries a waiting checkout with the same sequence number, so a refused attempt must not prevent a later attempt
 // from getting a seat. Only after the wait has timed out is every request with that sequence number refused.
-func TestWaitingCheckoutKeepsItsSequenceNumberUntilGrantedOrTimedOut(t *testing.T) {
+func TestRefusalOfAWaitingCheckoutBecomesPermanentOnlyWhenItTimesOut(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	id, secret, _ := a.checkout(t, "mesh", "ann")
@@ -171,7 +171,7 @@ func TestWaitingCheckoutFailsIfItsAccessTokenIsRevoked(t *testing.T) {
 
 // If a node shuts down while a session waits for a seat, the session stays in the queue, and the error must tell the client so.
 // Otherwise the client would abandon its queue entry, and the next free seat would be held for a client that never collects it.
-func TestShutdownEndsWaitingCheckoutsAndReportsRemainingQueueEntries(t *testing.T) {
+func TestShutdownTellsWaitingClientsWhetherTheyAreStillQueued(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		session string
@@ -289,7 +289,7 @@ func TestSeatBookingsForJobsCanBeCreatedUsedAndCanceledOverHTTP(t *testing.T) {
 }
 
 // Schedulers have thousands of jobs, and job IDs can contain any characters.
-func TestListsOfJobBookingsAndQueueEntriesArePaginated(t *testing.T) {
+func TestBookingListAndQueueListArePaginated(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	for _, job := range []string{"a/b", "c d", "é"} {
 		if got := a.post(t, "/v1/bookings", fmt.Sprintf(`{"id":%q,"feature":"cad","for_ms":"60000"}`, job)); got.status != 200 {
@@ -347,7 +347,7 @@ func (w *tenantLimit) count() int {
 
 // At most half of a queue may be filled by checkouts of users who have reached their seat limit in the policy. Any further such
 // checkout gets no queue entry, but must still wait for a seat instead of being refused immediately.
-func TestRequestBlockedByASeatLimitCanWaitWithoutAQueueEntry(t *testing.T) {
+func TestCheckoutOverAPerUserSeatLimitStillWaitsIfItCannotJoinTheQueue(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	propose := func(cmd lease.Command) {
 		t.Helper()

@@ -16,7 +16,7 @@ import (
 
 // If a newer client calls a method that the node does not know, the error names the node's version. Unauthenticated callers
 // and calls to other services do not learn the version.
-func TestUnknownMethodErrorNamesTheNodesVersion(t *testing.T) {
+func TestErrorForAnUnknownMethodIncludesTheServerVersion(t *testing.T) {
 	n := newFakeNode(t)
 	a := startAPI(t, n, func(c *Config) { c.Version = "v0.1.0" })
 	c := a.dial(t)

@@ -51,7 +51,7 @@ func withInvalidUTF8(m proto.Message) map[string]proto.Message {
 
 // The most frequent requests use a generated decoder that does not validate UTF-8, so their handlers must do so. An invalid
 // string in the ledger would end up in every snapshot and every response.
-func TestRequestsWhoseDecoderSkipsUTF8ValidationStillRefuseInvalidUTF8(t *testing.T) {
+func TestHandlersRefuseInvalidUTF8ThatTheFastDecoderLetsThrough(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	// This client sends strings without validating them, and decodes responses as any other client does.
 	cc, err := grpc.NewClient("passthrough:///"+a.addr, grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()),

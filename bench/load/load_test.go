@@ -78,7 +78,7 @@ func TestOpenLoopMeasuresLatencyFromTheScheduledStart(t *testing.T) {
 	}
 }
 
-func TestOpenLoopCountsUnsentOperations(t *testing.T) {
+func TestOpenLoopLoadCountsRequestsThatItHadNoTimeToSend(t *testing.T) {
 	rows, _, err := runStep(t, Step{Name: "x", Clients: 2, Duration: 10 * time.Second, Rate: 20}, func(context.Context, *Meter) error {
 		// At one second per operation, the clients achieve a tenth of the requested rate.
 		time.Sleep(time.Second)
@@ -94,7 +94,7 @@ func TestOpenLoopCountsUnsentOperations(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreCountedSeparatelyAndPauseTheClient(t *testing.T) {
+func TestLoadGeneratorCountsRefusedRequestsAndBacksOff(t *testing.T) {
 	var calls atomic.Int64
 	rows, _, err := runStep(t, Step{Name: "x", Clients: 1, Duration: 10 * time.Second}, func(context.Context, *Meter) error {
 		calls.Add(1)
@@ -132,7 +132,7 @@ func TestCancellationStopsTheLoadRunWithAnError(t *testing.T) {
 	})
 }
 
-func TestRunFailsIfAWorkerCannotBeCreated(t *testing.T) {
+func TestLoadRunFailsIfAWorkerCannotBeCreated(t *testing.T) {
 	var closed atomic.Int64
 	_, err := Run(t.Context(), Step{Name: "x", Clients: 5, Duration: time.Second}, func(_ context.Context, i int) (Worker, error) {
 		if i == 4 {
@@ -159,7 +159,7 @@ func TestInvalidLoadSettingsAreRejected(t *testing.T) {
 	}
 }
 
-func TestMeterTimesEachPhaseOfAnOperationAndCountsItsUnitsOfWork(t *testing.T) {
+func TestLoadGeneratorTimesEachPhaseOfAnOperationSeparately(t *testing.T) {
 	rows, _, err := runStep(t, Step{Name: "cycle", Clients: 1, Duration: 10 * time.Second}, func(_ context.Context, m *Meter) error {
 		began := m.Start()
 		time.Sleep(400 * time.Millisecond)
@@ -218,7 +218,7 @@ func TestReportOmitsInfiniteAndUndefinedRatios(t *testing.T) {
 	}
 }
 
-func TestDiskProbeAndMachineDescriptionReturnResults(t *testing.T) {
+func TestBenchmarkMeasuresFsyncLatencyAndDescribesTheMachine(t *testing.T) {
 	dir := t.TempDir()
 	disk, err := OpenDisk(dir)
 	if err != nil {

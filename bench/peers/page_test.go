@@ -37,7 +37,7 @@ func round(ours, etcdEach, etcdOnce float64) map[string]*load.Report {
 	return got
 }
 
-func TestSpeedRatiosToEtcdAreComputedWithinEachBenchmarkRound(t *testing.T) {
+func TestSpeedIsComparedWithEtcdResultsFromTheSameBenchmarkRound(t *testing.T) {
 	// The machine is twice as fast in the second round, and the faster variant of etcd differs between the rounds. Seatkeeper is
 	// 5 times as fast as the faster variant in the first round, and 4 times as fast in the second.
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200), round(2000, 500, 400)}}

@@ -99,7 +99,7 @@ func (n *node) wantRequests(want string) {
 	}
 }
 
-func TestJobBookingStaysOneRecordAcrossMidnightAndSeatReductions(t *testing.T) {
+func TestBookingKeepsOneUsageRecordWhenItShrinksOrSpansMidnight(t *testing.T) {
 	f := newBookingNode(t, monday.Add(22*time.Hour))
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
@@ -122,7 +122,7 @@ func TestJobBookingStaysOneRecordAcrossMidnightAndSeatReductions(t *testing.T) {
 	}
 }
 
-func TestJobBookingIsRecordedAsStartingWhenItLeavesTheQueue(t *testing.T) {
+func TestUsageOfAQueuedBookingStartsWhenItsSeatsAreGranted(t *testing.T) {
 	f := newBookingNode(t, monday)
 	f.apply(booking("first", "cad", 10))
 	second := booking("second", "cad", 3)
@@ -141,7 +141,7 @@ func TestJobBookingIsRecordedAsStartingWhenItLeavesTheQueue(t *testing.T) {
 	}
 }
 
-func TestCheckoutsThatExceedOrOutliveAJobBookingAreCountedOnce(t *testing.T) {
+func TestUsageTotalsDoNotDoubleCountSeatsThatAreBookedAndCheckedOut(t *testing.T) {
 	f := newBookingNode(t, monday.Add(21*time.Hour))
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
@@ -159,7 +159,7 @@ func TestCheckoutsThatExceedOrOutliveAJobBookingAreCountedOnce(t *testing.T) {
 	}
 }
 
-func TestLicenseTokensBookedForAJobAreCountedOnceInUsageTotals(t *testing.T) {
+func TestUsageTotalsDoNotDoubleCountBookedLicenseTokens(t *testing.T) {
 	f := newBookingNode(t, monday)
 	f.apply(booking("seats", "cfd", 2))
 	f.apply(booking("tokens", "units", 50))
@@ -174,7 +174,7 @@ func TestLicenseTokensBookedForAJobAreCountedOnceInUsageTotals(t *testing.T) {
 	f.wantTotals(hv1.Part_PART_FEATURE, "cfd 2 4 9, units 2 90 240")
 }
 
-func TestJobBookingWithoutAnOwnerIsAttributedToTheProjectThatChecksOut(t *testing.T) {
+func TestAnonymousBookingIsAttributedToTheProjectThatUsesItsSeats(t *testing.T) {
 	f := newBookingNode(t, monday)
 	anonymous := booking("job", "cad", 2)
 	anonymous.Job = lease.Job{}
@@ -185,7 +185,7 @@ func TestJobBookingWithoutAnOwnerIsAttributedToTheProjectThatChecksOut(t *testin
 	f.wantTotals(hv1.Part_PART_PROJECT, "cad 1 2 2, cad bridge 0 2 6")
 }
 
-func TestJobBookingShrunkAndCanceledInOneLogEntryIsRecordedAsEnded(t *testing.T) {
+func TestUsageRecordEndsIfOneLogEntryShrinksAndCancelsABooking(t *testing.T) {
 	ledger := lease.NewLedger()
 	view := func() history.View { return history.View{Cluster: "c", Index: 3, Ledger: ledger.Freeze()} }
 	n := &node{Store: history.Open(history.Config{Dir: t.TempDir(), View: view, Wall: func() time.Time { return monday }}), t: t}
@@ -210,7 +210,7 @@ func TestJobBookingShrunkAndCanceledInOneLogEntryIsRecordedAsEnded(t *testing.T)
 	n.wantRequests("4 cad for 2")
 }
 
-func TestJobBookingActiveDuringABackupIsCountedOnceAfterRestore(t *testing.T) {
+func TestRestoreFromBackupDoesNotDoubleCountAnActiveBooking(t *testing.T) {
 	f := newBookingNode(t, monday)
 	f.apply(booking("job", "cad", 4))
 	f.site.Pass(time.Hour)
@@ -244,7 +244,7 @@ func TestUsageTotalsOfJobBookingsAreCorrectAfterClocksAreSetBack(t *testing.T) {
 	f.wantRequests("1 cad for 1, 1 cad for 2, 4 cad for 7")
 }
 
-func TestThirdPartyServersDebugLogOverridesJobBookingsInUsageTotals(t *testing.T) {
+func TestUsageTotalsPreferAnImportedDebugLogToBookedSeats(t *testing.T) {
 	f := newBookingNode(t, monday)
 	claim := f.apply(lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "old", Process: "p", StaleAfter: 12 * time.Hour}).Claim
 	f.apply(lease.UpdateMirror{Tenant: lease.DefaultTenant, Name: "old", Claim: claim, Complete: true, Pools: []lease.ExternalChange{{

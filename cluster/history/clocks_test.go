@@ -8,7 +8,7 @@ import (
 )
 
 // After all clocks jump three years ahead, recent usage records look older than the retention period. The node must keep them.
-func TestAJumpOfAllClocksDeletesNoRecords(t *testing.T) {
+func TestUsageRecordsAreKeptWhenAllClocksJumpAhead(t *testing.T) {
 	site := simulated.NewSite("c", monday)
 	n := open(t, site, history.Config{})
 	installLicense(site)

@@ -86,7 +86,7 @@ func (o *oldHistory) filesLeft() int {
 	return len(must(filepath.Glob(o.dir+"/*.rec"))) + len(must(filepath.Glob(o.dir+"/denials/*.rec")))
 }
 
-func TestMigratedRecordsGiveCorrectTotals(t *testing.T) {
+func TestUsageTotalsAreCorrectAfterMigratingOldHistoryFiles(t *testing.T) {
 	const h, down = time.Hour, 60 * time.Hour
 	o := newOldHistory(t)
 	o.lease("00000001.rec", "cad", "bob", 9*h, 10*h, 0, 0)
@@ -111,7 +111,7 @@ func TestMigratedRecordsGiveCorrectTotals(t *testing.T) {
 	}
 }
 
-func TestMigrationReportsGapsInTheOldFiles(t *testing.T) {
+func TestMigrationReportsMissingPeriodsOfUsageHistory(t *testing.T) {
 	const h = time.Hour
 	o := newOldHistory(t)
 	o.lease("00000005.rec", "cad", "ann", 1*h, 2*h, 0, 0) // files 00000001.rec to 00000004.rec are missing, as if deleted
@@ -166,7 +166,7 @@ func TestInterruptedMigrationResumesAndLosesNoRecords(t *testing.T) {
 
 // One node's history has a gap, and lacks a lease of several days that ended in the gap. Fetching the missing records from a peer
 // must correct the usage totals of every day of that lease.
-func TestFillingAGapInMigratedHistoryRepairsTheTotalsOfEarlierDays(t *testing.T) {
+func TestFetchingAMissingLeaseRecordCorrectsTheDailyUsageTotals(t *testing.T) {
 	const h = time.Hour
 	whole, gapped := newOldHistory(t), newOldHistory(t)
 	for _, o := range []*oldHistory{whole, gapped} {

@@ -286,7 +286,7 @@ func TestADamagedDatabaseIsReplacedAndSalvaged(t *testing.T) {
 	}
 }
 
-func TestFailedWriteIsReportedAsAGapInTheHistory(t *testing.T) {
+func TestFailedWriteIsReportedAsAGapInUsageHistory(t *testing.T) {
 	site, dir := simulated.NewSite("c1", monday), t.TempDir()+"/history"
 	if err := os.WriteFile(dir, nil, 0o600); err != nil { // a file at this path prevents the directory's creation
 		t.Fatal(err)
@@ -309,7 +309,7 @@ func TestFailedWriteIsReportedAsAGapInTheHistory(t *testing.T) {
 	}
 }
 
-func TestImportRefusesForeignClustersAndMalformedRecords(t *testing.T) {
+func TestHistoryImportRefusesMalformedRecordsAndDataOfOtherClusters(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	n := open(t, site, history.Config{})
 	installLicense(site)

@@ -115,7 +115,7 @@ func TestAuditLogStaysVerifiableAfterAFullDisk(t *testing.T) {
 	}
 }
 
-func TestOnlyAWellFormedHashIsSplitOffAnAuditLine(t *testing.T) {
+func TestAuditLogParserRejectsLinesWithoutAWellFormedHash(t *testing.T) {
 	var c chain
 	line := []byte(`{"a":"x\"}","chain":"not this one"}`)
 	object, got, ok := cutChain(c.appendChained(nil, line))
@@ -156,7 +156,7 @@ func TestAuditLogCountsDroppedLines(t *testing.T) {
 	}
 }
 
-func TestARotatedAuditLogLosesNoLineAndNamesItsPredecessor(t *testing.T) {
+func TestAuditLogRotationLosesNoLinesAndContinuesTheHashChain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "applied.jsonl")
 	a, err := openAuditLog(path, "node-1", "v1", hclog.NewNullLogger())
 	if err != nil {

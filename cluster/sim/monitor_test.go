@@ -112,7 +112,7 @@ func policyOfRules(rules ...lease.Rule) lease.ApplyPolicy {
 
 // A log entry can hold several commands, and the invariant monitor must check the state after each one. Each case here is valid,
 // but would look like a violation if the monitor saw only the state after the last command.
-func TestMonitorChecksEachCommandOfAnEntrySeparately(t *testing.T) {
+func TestInvariantsAreCheckedAfterEachCommandOfALogEntry(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		do   func(j *monitoredLog)
@@ -148,7 +148,7 @@ func TestMonitorChecksEachCommandOfAnEntrySeparately(t *testing.T) {
 
 // No correct state machine lets a checkout jump the queue, so the test itself builds the states before and after such a grant and
 // passes them to the invariant monitor.
-func TestMonitorReportsQueueJumpingUnlessTheWaiterNeedsBorrowedSeats(t *testing.T) {
+func TestQueueJumpingIsAViolationUnlessTheSkippedClientWaitsForBorrowedSeats(t *testing.T) {
 	for state, overtakes := range map[lease.State]bool{lease.Active: true, lease.Borrowed: false} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(Config{Seed: 1, Ruled: true})
@@ -170,7 +170,7 @@ func TestMonitorReportsQueueJumpingUnlessTheWaiterNeedsBorrowedSeats(t *testing.
 }
 
 // A lease or queue entry that is never expired is a violation, no matter which leader should have expired it.
-func TestMonitorReportsOverdueLeasesAndQueueEntries(t *testing.T) {
+func TestInvariantMonitorReportsLeasesAndQueueEntriesThatFailToExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newMonitoredLog(t)
 		j.entry(checkoutFor(1, 0, "mesh"))

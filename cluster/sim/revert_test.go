@@ -63,7 +63,7 @@ func TestQuorumKeepsServingWhenNodesWithDivergentEntriesReturn(t *testing.T) {
 
 // A node's log has forked from the leader's, and extends beyond the leader's snapshot. Without fork detection, Raft would send
 // that snapshot to the node again and again.
-func TestForkedNodeWithLogBeyondLeadersSnapshotIsExcluded(t *testing.T) {
+func TestDivergedNodeIsExcludedEvenIfItsLogExtendsPastTheLatestSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if r := RunFork(*first, Fork{Compacted: true, Longer: true}); len(r.Violations) > 0 {
 			t.Error(r)

@@ -378,7 +378,7 @@ func TestNothingIsWrittenAfterAFailedWrite(t *testing.T) {
 	}
 }
 
-func TestFailedTermWriteStopsRaftWithoutAPanic(t *testing.T) {
+func TestFailureToStoreTheRaftTermStopsRaftWithoutAPanic(t *testing.T) {
 	s, err := Open(filepath.Join(t.TempDir(), "n"), "n", hclog.NewNullLogger())
 	must(t, err)
 	defer s.Close()

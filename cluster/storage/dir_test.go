@@ -80,7 +80,7 @@ func TestOpenRefusesAnUnreadableDataDirectory(t *testing.T) {
 	wantOneLineError(t, err, "cannot be used: permission denied")
 }
 
-func TestDataDirectoryIsPrivateLockedAndKeepsItsID(t *testing.T) {
+func TestDataDirectoryIsPrivateAndLockedAndKeepsTheServerID(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	s, err := Open(dir, "a-b", hclog.NewNullLogger())
 	if err != nil {
@@ -107,7 +107,7 @@ func TestDataDirectoryIsPrivateLockedAndKeepsItsID(t *testing.T) {
 	s.Close()
 }
 
-func TestInvalidationMarkerFileInvalidatesTheDataDirectoryEvenIfEmpty(t *testing.T) {
+func TestEvenAnEmptyMarkerFileMarksADataDirectoryAsUnusable(t *testing.T) {
 	dir := t.TempDir()
 	checkSpent := func(want bool) {
 		t.Helper()

@@ -273,7 +273,7 @@ func TestJournalKeepsAcknowledgedEntriesAcrossAnyCrash(t *testing.T) {
 	}
 }
 
-func TestAppendBypassesTheJournalOnlyIfLargerThanHalfTheJournalFile(t *testing.T) {
+func TestOnlyEntriesTooLargeForTheJournalGoDirectlyToBoltDB(t *testing.T) {
 	const half = 128 << 10
 	w := &journalHarness{t: t, rnd: rand.New(rand.NewPCG(1, 0)), want: map[uint64]string{}}
 	w.open(&crashState{file: newFakeFile(make([]byte, 2*half)), bolt: map[uint64]*raft.Log{}})
@@ -299,7 +299,7 @@ func TestAppendBypassesTheJournalOnlyIfLargerThanHalfTheJournalFile(t *testing.T
 
 // All nodes write the same log entries. If they all moved the entries from their journals (write-ahead logs) to the bolt database
 // at the same time, no node would be free to commit in the meantime.
-func TestNodesMoveTheirJournalsToBoltAtDifferentTimes(t *testing.T) {
+func TestNodesFlushTheirJournalsToBoltDBAtDifferentTimes(t *testing.T) {
 	s, _ := storageInUse(t)
 	other, _ := storageInUse(t)
 	j := s.Log.journal
@@ -331,7 +331,7 @@ func (b slowBolt) StoreLogs(logs []*raft.Log) error {
 
 // A background task moves entries from the journal (a write-ahead log) to the bolt database. The task pauses between transactions
 // to leave the disk to appends, unless an append is waiting for space in the journal.
-func TestMovingJournalEntriesToBoltIsThrottledUnlessAnAppendIsWaiting(t *testing.T) {
+func TestJournalFlushIsThrottledUnlessItBlocksAnAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &journalHarness{t: t, rnd: rand.New(rand.NewPCG(1, 0))}
 		w.open(&crashState{file: newFakeFile(make([]byte, 2<<20)), bolt: map[uint64]*raft.Log{}})
@@ -547,7 +547,7 @@ func TestOldEntriesAreDeletedInSmallTransactions(t *testing.T) {
 
 // A stopping node interrupts log compaction, which can be finished later. It must still complete a deletion of the newest
 // entries.
-func TestShutdownInterruptsOnlyTheDeletionOfOldEntries(t *testing.T) {
+func TestShutdownInterruptsLogCompactionButNotOtherDeletions(t *testing.T) {
 	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)
 	log.OnFailure(func(reason string) { t.Error(reason) }, func() bool { return true })

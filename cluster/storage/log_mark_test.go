@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestHighWaterMarkIsVisibleImmediatelyWithOrWithoutMmap(t *testing.T) {
+func TestLastLogIndexIsSavedToAFileWithOrWithoutMmap(t *testing.T) {
 	path := filepath.Join(t.TempDir(), markFile)
 	file, err := os.Create(path)
 	must(t, err)

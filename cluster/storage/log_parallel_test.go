@@ -55,7 +55,7 @@ func storeAll(t *testing.T, p *ParallelLog, logs ...*raft.Log) {
 	}
 }
 
-func TestLeadersEntriesAreReadableBeforeTheyAreOnDisk(t *testing.T) {
+func TestLeaderCanReadItsLogEntriesBeforeTheyAreOnDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, held := newLeadersLog(t)
 		storeAll(t, p, command(1), command(2))
@@ -94,7 +94,7 @@ func TestLeadersEntriesAreReadableBeforeTheyAreOnDisk(t *testing.T) {
 	})
 }
 
-func TestFollowerAndNonCommandEntriesAreWrittenSynchronously(t *testing.T) {
+func TestOnlyCommandEntriesOnTheLeaderAreWrittenAsynchronously(t *testing.T) {
 	for name, l := range map[string]*raft.Log{
 		"first entry of a term": {Index: 2, Term: 1, Type: raft.LogNoop},
 		"change of members":     {Index: 2, Term: 1, Type: raft.LogConfiguration},
@@ -240,7 +240,7 @@ func TestADeletedEntryIsNotReadFromTheCache(t *testing.T) {
 	}
 }
 
-func TestWriteDoesNotCountAsDurableIfItCompletesAfterWritesAreDisabled(t *testing.T) {
+func TestPendingWriteIsNotReportedDurableAfterTheLogIsDisabled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, held := newLeadersLog(t)
 		storeAll(t, p, command(1))

@@ -67,7 +67,7 @@ func TestGossipKeyIDIsShortStableAndDistinguishesKeys(t *testing.T) {
 	}
 }
 
-func TestProbesReportWrongIDUnresolvedHostAndBlockedUDP(t *testing.T) {
+func TestPortProbesDetectAWrongServerIDOrDNSFailureOrBlockedUDP(t *testing.T) {
 	t.Parallel()
 	// This address accepts TCP connections but does not respond on UDP.
 	l, err := net.Listen("tcp", "127.0.0.1:0")

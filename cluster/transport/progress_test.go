@@ -14,7 +14,7 @@ import (
 
 // The kernel accepts a whole message into its send buffer at once, so only TCP's acknowledgments show that the message is still
 // being delivered.
-func TestDeadlineIsExtendedWhileTheKernelDeliversData(t *testing.T) {
+func TestConnectionDeadlineIsExtendedWhileThePeerKeepsReceivingData(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("depends on how Linux sizes socket buffers")
 	}
@@ -84,7 +84,7 @@ func (b breakingTransport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddres
 	return io.ErrUnexpectedEOF
 }
 
-func TestRepeatedlyFailingSnapshotTransferIsNotProgress(t *testing.T) {
+func TestFollowerCountsAsStalledIfSnapshotTransfersKeepFailing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		acks := &Acks{}
 		trans := Wrap(breakingTransport{acks: acks}, acks, nil)

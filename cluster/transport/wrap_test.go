@@ -170,7 +170,7 @@ func TestAppendEntriesIsTruncatedToTheMessageSizeLimit(t *testing.T) {
 	}
 }
 
-func TestAcksCountOnlyForTheirPeerTermAndRequest(t *testing.T) {
+func TestRaftAcknowledgmentsAreTrackedPerPeerAndPerTerm(t *testing.T) {
 	var a Acks
 	req := func(term, prev uint64, entries ...uint64) *raft.AppendEntriesRequest {
 		r := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: prev}

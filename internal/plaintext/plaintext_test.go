@@ -36,7 +36,7 @@ func TestTrimLinesNormalizesWhitespaceAndLineEndings(t *testing.T) {
 	}
 }
 
-func TestValueTrimsWhitespaceAroundASecretWithoutChangingItsBytes(t *testing.T) {
+func TestValueTrimsOnlyTheWhitespaceAroundASecret(t *testing.T) {
 	const secret = "p\xe4ss\u00a0word"
 	if got := Value([]byte("\ufeff " + secret + "\u00a0\u200b\r\n")); got != secret {
 		t.Errorf("got %q", got)

@@ -81,7 +81,7 @@ func TestShrinkingRemovesElementsOfAList(t *testing.T) {
 	}
 }
 
-func TestShrinkingRemovesStepsBetweenAStepAndTheEarlierStepThatItRefersTo(t *testing.T) {
+func TestShrinkingRemovesIrrelevantStepsBetweenTwoDependentSteps(t *testing.T) {
 	p := Property{Run: func(r *Run) {
 		var sent []int
 		for range r.Steps(100) {
@@ -143,7 +143,7 @@ func TestAFailureThatDoesNotRecurIsReportedUnshrunk(t *testing.T) {
 	}
 }
 
-func TestBothShellCommandsInAFailureReportReproduceTheFailure(t *testing.T) {
+func TestCommandsPrintedInAFailureReportReproduceTheFailure(t *testing.T) {
 	_, report := faultyStack.search(settings{firstSeed: 7}, "go test")
 	if report == nil {
 		t.Fatal("the bug was not found")
@@ -191,7 +191,7 @@ func TestInvalidSettingsAreRefused(t *testing.T) {
 	}
 }
 
-func TestRunOfAllSeedsFailsIfARequiredScenarioIsGeneratedTooRarely(t *testing.T) {
+func TestPropertyFailsIfARequiredScenarioIsGeneratedTooRarely(t *testing.T) {
 	p := Property{Seeds: 3, Cases: []string{"often", "seldom"}, MinCount: 4, Run: func(r *Run) {
 		r.Note("often", true)
 		r.Note("often", true)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func TestOnlyNewConnectionsAvoidAnUnhealthyNode(t *testing.T) {
+func TestBalancerAvoidsAnUnhealthyNodeButKeepsExistingConnections(t *testing.T) {
 	var failing atomic.Value // the name of the node that fails its health check
 	var addresses []string
 	for _, name := range []string{"a", "b"} {

@@ -164,7 +164,7 @@ func TestRunWithTooLittleEvidenceIsInconclusive(t *testing.T) {
 	}
 }
 
-func TestRunListsTheOperationsThatItStillNeedsForAVerdict(t *testing.T) {
+func TestRunWithTooLittleLoadListsTheMissingOperations(t *testing.T) {
 	for _, c := range []struct {
 		bug  string
 		want int // the minimum number of missing operations that Run.Lacks must list; 0 means that it must list none

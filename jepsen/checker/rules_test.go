@@ -254,7 +254,7 @@ func TestUnfairQueueIsDetectedFromClientResponses(t *testing.T) {
 
 // A client relies on a confirmation that seats are booked for its job, so CheckBooked must detect a broken booking from the
 // responses alone, without the log.
-func TestDenialOfSeatsBookedForAJobIsDetectedFromClientResponses(t *testing.T) {
+func TestClientHistoryRevealsThatAJobWasDeniedItsBookedSeats(t *testing.T) {
 	op := func(at int64, f history.F, v, answer any) []history.Op {
 		x := history.Op{Time: at * sec, Type: history.Invoke, F: f, Client: "job", Value: v}
 		y := x

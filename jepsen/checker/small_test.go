@@ -201,7 +201,7 @@ func searchWindow(t *testing.T, ops []history.Op, at, size int) Result {
 
 // The linearizability check examines a history in windows. A check-in whose response arrives late may have freed its seat before
 // the start of the window that contains the response.
-func TestLinearizabilityCheckLetsASlowCheckinTakeEffectLongBeforeItsResponse(t *testing.T) {
+func TestCheckinMayFreeItsSeatLongBeforeItsResponseArrives(t *testing.T) {
 	back := completedOp(10, 100, 0, history.FCheckin, "a", &history.Checkin{Result: history.Done, Released: []history.Ended{{ID: 1, Feature: "cad"}}})
 	for used, want := range map[int]Result{1: Valid, 2: Invalid} {
 		look := &history.Status{Result: history.Done, Pools: []history.PoolUse{{Feature: "cad", Total: 3, InUse: used}}}
@@ -215,7 +215,7 @@ func TestLinearizabilityCheckLetsASlowCheckinTakeEffectLongBeforeItsResponse(t *
 
 // If the first response to a check-in is lost, the check-in has taken effect once its retry gets a response. From then on,
 // other clients may get the seat.
-func TestCheckinWhoseRetryGetsAResponseFreesItsSeat(t *testing.T) {
+func TestRetriedCheckinFreesItsSeat(t *testing.T) {
 	lost := completedOp(10, 20, 0, history.FCheckin, "a", &history.Checkin{})
 	lost[1].Type, lost[1].RaftIndex = history.Info, 0
 	for _, replayed := range []bool{true, false} {
@@ -237,7 +237,7 @@ func TestCheckinWhoseRetryGetsAResponseFreesItsSeat(t *testing.T) {
 
 // When an operator kills a lease, the linearizability check must treat the seat as free once the kill gets a response. That holds
 // even if a retried kill no longer lists the lease, or if the grant's response arrives after the kill.
-func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
+func TestCheckerTreatsASeatAsFreeOnlyIfAKillCouldHaveRevokedItsLease(t *testing.T) {
 	next := completedOp(40, 50, 1, history.FCheckout, "b", grantOfSeatOne(2))
 	for _, c := range []struct {
 		name string
@@ -286,7 +286,7 @@ func TestKillFreesOnlyTheLeasesThatItMayHaveRevoked(t *testing.T) {
 
 // A checkout whose response was lost may have been granted a seat. The SDK discovers such a seat with its next heartbeat and
 // releases it, and the history does not record that release. Clients that do not use the SDK keep the seat.
-func TestOnlyTheSDKMaySilentlyReleaseALeaseWhoseGrantResponseWasLost(t *testing.T) {
+func TestOnlySDKClientsMayReleaseASeatAfterALostCheckoutResponse(t *testing.T) {
 	for transport, want := range map[string]Result{"sdk": Valid, "grpc": Invalid} {
 		op := func(at, done int64, p history.Process, f history.F, typ history.Type, v any) []history.Op {
 			x := history.Op{Time: at, Process: p, Type: history.Invoke, F: f, Session: "a", Transport: transport, Value: v}

@@ -7,7 +7,7 @@ import (
 )
 
 // Ann and Bob hold the two seats, and Carl checks out when both leases have expired.
-func TestCheckoutMustReclaimTheEarliestExpiredLeaseOrOneTiedWithIt(t *testing.T) {
+func TestCheckoutMustReclaimTheLeaseThatExpiredFirst(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		annRenews      bool // if true, both leases expire at the same time; otherwise Ann's expires first

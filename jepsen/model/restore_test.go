@@ -116,7 +116,7 @@ func TestModelDetectsIncorrectRecoveries(t *testing.T) {
 
 // After a restore or recovery, checkouts are refused for a time that depends on the licenses' TTLs. A removed license must not
 // lengthen that time, unless one of its seats was still in use.
-func TestDeletedPoolsDoNotLengthenTheCheckoutPauseAfterARestore(t *testing.T) {
+func TestRemovedLicenseDoesNotDelayCheckoutsAfterARestore(t *testing.T) {
 	const short, long = 7 * second, 600 * second
 	install := func(id string, term int64) history.Command {
 		return history.Command{Kind: history.KindInstall, License: &history.LicenseFile{ID: id, Vendor: "v", Tenant: "default",

@@ -163,7 +163,7 @@ func TestFaultTypesThatNeverTookEffectAreListedAsHarmless(t *testing.T) {
 	}
 }
 
-func TestFaultsAreRetriedIfThePhaseOfRandomFaultsInjectedNone(t *testing.T) {
+func TestFaultTypeThatCouldNotBeInjectedIsListedForRetry(t *testing.T) {
 	n := New(&World{Progress: t.Logf, Rec: workload.NewRecorder(history.NewWriter(io.Discard, func() time.Duration { return 0 }), 1)}, 1)
 	families := []Family{{Name: "a", Needs: func(*World) string { return "not yet" }}}
 	if err := n.Mixed(t.Context(), families, 2); err != nil {
@@ -174,7 +174,7 @@ func TestFaultsAreRetriedIfThePhaseOfRandomFaultsInjectedNone(t *testing.T) {
 	}
 }
 
-func TestAFaultIsExtendedWhileClientsStartNoOperations(t *testing.T) {
+func TestFaultLastsLongerIfClientsHaveStartedTooFewOperations(t *testing.T) {
 	for required, want := range map[int]time.Duration{0: 0, 5: operationsWait} {
 		synctest.Test(t, func(t *testing.T) {
 			rec := workload.NewRecorder(history.NewWriter(io.Discard, func() time.Duration { return 0 }), 1)

@@ -62,7 +62,7 @@ func seats(t *testing.T, m *runBuilder) *usage {
 	return seatsOverTime(r, log, p, p.order)[0]
 }
 
-func TestSeatChartShowsSeatsGrantedInTheLogHeldByClientsAndLicensed(t *testing.T) {
+func TestSeatChartPlotsGrantedHeldAndLicensedSeats(t *testing.T) {
 	u := seats(t, smallRun(""))
 	at := func(s *series, sec float64) float64 { return s.mean[s.bucket(int64(sec*1e9))] }
 	for _, x := range []struct {
@@ -148,7 +148,7 @@ func TestHistogramQuantilesAreAccurate(t *testing.T) {
 	}
 }
 
-func TestLagIsMeasuredFromTheMostAdvancedNode(t *testing.T) {
+func TestReplicationLagIsMeasuredAgainstTheMostUpToDateNode(t *testing.T) {
 	f := raftOf(smallRun("").run(t), nil, nil)
 	b := newSpan(10*second, lagBuckets).bucket(6*second + 2e6)
 	if f.lags["n1"][b] != 3 || f.lags["n2"][b] != 0 {
@@ -165,7 +165,7 @@ func TestFaultTypesMapToTheirColorCategoriesInTheReport(t *testing.T) {
 	}
 }
 
-func TestReportMarksAnOutageThatIsLongerThanItsFaultTypeAllows(t *testing.T) {
+func TestReportMarksAnOutageThatExceedsTheTimeLimitForItsFault(t *testing.T) {
 	m := smallRun("")
 	m.test.Limits.GapsNS = map[string]int64{"partition-one": second}
 	r := m.run(t)

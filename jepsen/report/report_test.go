@@ -144,7 +144,7 @@ func TestUntrustedTextIsEscaped(t *testing.T) {
 	}
 }
 
-func TestPageScriptMatchesItsCSPHashAndNothingIsRemote(t *testing.T) {
+func TestReportScriptMatchesItsCSPHashAndThePageLoadsNoRemoteResources(t *testing.T) {
 	got := page(t, nil, nil, Extra{})
 	if !strings.Contains(got, "<script>"+pageScript+"</script>") {
 		t.Error("the script was changed on its way into the page: its hash is wrong")

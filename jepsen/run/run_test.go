@@ -47,7 +47,7 @@ func TestOutputOfTheDebugLogCommandIsParsedIntoAuditLogEntries(t *testing.T) {
 	}
 }
 
-func TestCompactedLogEntriesAreFilledInFromWhatTheNodeReportedWhileRunning(t *testing.T) {
+func TestAuditLogIncludesEntriesThatRaftHasCompacted(t *testing.T) {
 	e := func(index uint64, hash string) history.Entry { return history.Entry{Index: index, Hash: hash} }
 	final := &history.Audit{Node: "n1", Entries: []history.Entry{{Index: 3, Hash: "c", Snapshot: true}, e(4, "d")}}
 	reported := &history.Audit{Entries: []history.Entry{e(1, "a"), e(2, "b"), e(3, "c"), e(1, "a"), e(2, "x"), e(4, "d"), e(5, "lost")}}
@@ -62,7 +62,7 @@ func TestCompactedLogEntriesAreFilledInFromWhatTheNodeReportedWhileRunning(t *te
 
 // A node may apply an entry incorrectly while it runs, but correctly when its log is replayed. The check that replicas are equal
 // (C7) therefore needs the state hash that the node reported while it ran.
-func TestStateHashOfARunningNodeIsKeptIfALogReplayGivesADifferentHash(t *testing.T) {
+func TestAuditLogKeepsTheLiveStateHashIfReplayGivesADifferentHash(t *testing.T) {
 	final := &history.Audit{Entries: []history.Entry{{Index: 1, Term: 1, Hash: "a"}, {Index: 2, Term: 1, Hash: "b"}, {Index: 3, Term: 2, Hash: "c"}}}
 	reported := &history.Audit{Entries: []history.Entry{{Index: 1, Term: 1, Hash: "a"}, {Index: 2, Term: 1, Hash: "x"}, {Index: 3, Term: 1, Hash: "lost with its disk"}}}
 	var got []string
@@ -74,7 +74,7 @@ func TestStateHashOfARunningNodeIsKeptIfALogReplayGivesADifferentHash(t *testing
 	}
 }
 
-func TestAuditLogIncludesEntriesThatWereStillUnappliedAtAQuorumRecovery(t *testing.T) {
+func TestAuditLogKeepsUnappliedEntriesAfterRecoveryFromQuorumLoss(t *testing.T) {
 	const at = 1<<32 + 3
 	reported := &history.Audit{Entries: []history.Entry{{Index: 1, Hash: "a"}, {Index: 1, Hash: "a", Snapshot: true}, {Index: 2, Hash: "b"},
 		{Index: at, Hash: "r", Snapshot: true}, {Index: at + 1, Hash: "s"}}}

@@ -14,7 +14,7 @@ import (
 
 // The checks for seat leaks (C5) and cluster time (C11) need a period without faults. A Jepsen run must schedule such a period
 // explicitly, because random faults may leave no gap, and clients may write nothing after the load stops.
-func TestEveryFaultScheduleLeavesFaultFreeTimeForTheLeakAndClockChecks(t *testing.T) {
+func TestEveryFaultScheduleIncludesAPeriodWithoutFaults(t *testing.T) {
 	seeds := []uint64{1798437536829721424}
 	for seed := range uint64(100) {
 		seeds = append(seeds, seed)

@@ -183,7 +183,7 @@ func FuzzImportFlexNet(f *testing.F) {
 
 // In each test case, the meaning of a FlexNet line depends on other lines of the file. A naive import would grant the seats to
 // nobody or to everybody.
-func TestImportResolvesOverlappingFlexNetLines(t *testing.T) {
+func TestFlexNetImportDecidesWhichOfSeveralLinesForAFeatureApply(t *testing.T) {
 	today := day(2026, 12, 21)
 	for _, c := range []struct {
 		name, file string

@@ -141,7 +141,7 @@ func TestImportedFilesGrantAndRefuseAsFlexNetDoes(t *testing.T) {
 	}
 }
 
-func TestOptionsFileRuleCanSelectFlexNetLicenseLinesByAnyAttribute(t *testing.T) {
+func TestOptionsFileRuleCanSelectSeatsByAnyFlexNetAttribute(t *testing.T) {
 	long := strings.Repeat("0A1B ", 40)
 	for selector, attribute := range map[string]string{
 		`"tower VENDOR_STRING=site:A"`: "VENDOR_STRING=site:A", `tower:VENDOR_STRING="` + long + `"`: `VENDOR_STRING="` + long + `"`,
@@ -171,13 +171,13 @@ func TestImportOfALargeFlexNetFileKeepsTheAttributesThatPolicyRulesReferTo(t *te
 	s.try("eve f7 excluded, eve f8")
 }
 
-func TestLastOfRepeatedOptionsWins(t *testing.T) {
+func TestLastValueWinsIfAFlexNetOptionIsRepeated(t *testing.T) {
 	if rules := policyOf(t, "MAX_BORROW_HOURS a 9\nMAX_BORROW_HOURS b 5\nMAX_BORROW_HOURS a 2").Rules; len(rules) != 2 || rules[1].Seats != 2 {
 		t.Error(rules)
 	}
 }
 
-func TestInvalidOptionThatMayRestrictAccessIsAnError(t *testing.T) {
+func TestMisspelledAccessRuleInAFlexNetOptionsFileIsAnError(t *testing.T) {
 	for _, text := range []string{
 		"EXLUDE a USER eve", "GRUOP g eve", "TIMOUT a 900", "DENY a HOST h", "GROUP g eve\n joe", "GROUP g eve, joe", "EXCLUDE a USER “eve”",
 		"EXCLUDE a USER ALL_USERS", "EXCLUDE a:VERSION=R1 USER eve", "EXCLUDE a:EXPDATE=soon USER eve", "EXCLUDE a,b USER eve", "FQDN_MATCHING lax",

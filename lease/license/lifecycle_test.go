@@ -34,7 +34,7 @@ func TestAFileWithTwoSignaturesVerifiesWithEitherKey(t *testing.T) {
 	}
 }
 
-func TestFileThatRevokesALicenseHasAHeaderButNoFeatureEntries(t *testing.T) {
+func TestRevocationFileMustNotListFeatures(t *testing.T) {
 	signer, key := keyPair(t, "acme")
 	header, entries, _ := strings.Cut(sample, "\n\n")
 	file := signed(t, header+"\nrevoked: Yes\nfinal: yes\n", signer)

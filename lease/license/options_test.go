@@ -93,7 +93,7 @@ func TestFlexNetOptionLinesAreConvertedToPolicyRules(t *testing.T) {
 
 // A line of an options file is refused if importing it would change its meaning. A rule that applied to the wrong seats or the
 // wrong users would silently lift a restriction.
-func TestOptionLineThatCannotBeImportedWithItsIntendedMeaningIsAnError(t *testing.T) {
+func TestFlexNetOptionIsRejectedIfImportingWouldChangeItsMeaning(t *testing.T) {
 	for text, want := range map[string]string{
 		"GROUP banned \"joe sue\nEXCLUDE cad GROUP banned": "1:14 this quote is not closed: close it",
 		"EXCLUDE cad USER joe \"":                          "1:22 this quote is not closed: close it",

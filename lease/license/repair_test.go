@@ -79,7 +79,7 @@ func TestLicenseReencodedByAnEditorVerifiesAndIsStoredInItsOriginalForm(t *testi
 	}
 }
 
-func TestVerifyErrorBlamesTheEncodingIfReencodingALicenseLostCharacters(t *testing.T) {
+func TestVerifyErrorMentionsTheEncodingIfAnEditorCorruptedNonASCIIText(t *testing.T) {
 	signer, trusted := keyPair(t, "acme")
 	file := string(signed(t, strings.Replace(sample, "order 4711", "Müller, Москва", 1), signer))
 	for _, page := range []*charmap.Charmap{charmap.Windows1252, charmap.Windows1251, charmap.MacintoshCyrillic} {

@@ -36,7 +36,7 @@ func TestLicenseRequestIsParsedAfterBeingReencodedOrQuotedInAnEmail(t *testing.T
 	}
 }
 
-func TestSigningForALicenseRequestChangesOnlyTheClusterLineOfTheLicense(t *testing.T) {
+func TestSigningBindsALicenseToTheClusterThatRequestedIt(t *testing.T) {
 	signerKey, _, err := GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)

@@ -259,7 +259,7 @@ func TestSignRefusesInvalidDocumentsAndKeys(t *testing.T) {
 	}
 }
 
-func TestKeysCarryAValidVendorName(t *testing.T) {
+func TestSigningKeysMustContainAValidVendorName(t *testing.T) {
 	for _, vendor := range []string{"", "a b", "a-b", "a+b", "ä", "a\n", strings.Repeat("v", lease.MaxNameLen+1)} {
 		_, _, err := GenerateKey(vendor)
 		wantCode(t, err, BadKey)

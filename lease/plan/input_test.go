@@ -60,7 +60,7 @@ func TestPlannerInputLimitsTheMemoryUsedByDistinctUserAndHostNames(t *testing.T)
 	}
 }
 
-func TestPlanAtTheRecordLimitUsesAtMost100MBOfHeap(t *testing.T) {
+func TestCapacityPlanningUsesAtMost100MBOfHeapForTheLargestInput(t *testing.T) {
 	if !*measureHeap {
 		t.Skip("a measurement; run it with -heap")
 	}

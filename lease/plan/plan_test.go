@@ -136,7 +136,7 @@ func TestPlannerRefusesInvalidInputAndACanceledContext(t *testing.T) {
 	}
 }
 
-func TestAPlanStopsWhenItIsCanceled(t *testing.T) {
+func TestCapacityPlanningStopsWhenItsContextIsCanceled(t *testing.T) {
 	in := record(2, jobs(1, 100, 5, 1, false))
 	in.Counts = []int{1}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -187,7 +187,7 @@ func TestGapInTheUsageHistoryDoesNotCountAsUnusedSeatTime(t *testing.T) {
 	wantNote(t, r, "no data for 3 days")
 }
 
-func TestReplayedRequestWaitsOnlyForItsRecordedWaitLimit(t *testing.T) {
+func TestPlannerAssumesThatARequestGivesUpAfterItsRecordedWaitLimit(t *testing.T) {
 	for wait, want := range map[time.Duration]string{0: "1 0", time.Hour: "1 1", 5 * time.Hour: "0 3"} {
 		in := inputOf(2, use("ann", 0, 4), use("bob", 1, 2))
 		in.Usage[0].Wait, in.Usage[1].Wait, in.Counts = time.Minute, wait, []int{1}

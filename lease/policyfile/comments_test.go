@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 )
 
-func TestKeepingAPolicyFilesCommentsAddsTheTenantLineAndIsIdempotent(t *testing.T) {
+func TestStoredPolicyTextKeepsItsCommentsAndNamesItsTenant(t *testing.T) {
 	const rule = "exclude: [{user: ann}]"
 	for text, want := range map[string]string{
 		rule:                                 "",
@@ -33,7 +33,7 @@ func TestKeepingAPolicyFilesCommentsAddsTheTenantLineAndIsIdempotent(t *testing.
 	}
 }
 
-func TestPolicyTextWithCommentsIsRefusedIfItDiffersFromThePolicyOrIsTooLarge(t *testing.T) {
+func TestCommentedPolicyTextMustMatchTheAppliedPolicyAndFitTheSizeLimit(t *testing.T) {
 	empty := lease.Policy{Tenant: "lab"}
 	for _, text := range []string{"# why\nexclude: [{user: ann}]", "# why\ntenant: other"} {
 		if _, err := policyfile.CommentedText(text, empty); !errors.Is(err, policyfile.ErrOtherPolicy) {

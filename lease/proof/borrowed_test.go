@@ -79,7 +79,7 @@ func TestBorrowedSeatMustNotOutlastItsLicenseEntries(t *testing.T) {
 	}
 }
 
-func TestBorrowedSeatVerifiesEvenIfItsNumberExceedsTheSeatsLicensedUntilItsReturn(t *testing.T) {
+func TestBorrowedSeatPassesVerificationEvenIfOtherSeatsExpireBeforeItsReturn(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", lastingSeat, expiringSeats)
 	s.take("ann")
@@ -109,7 +109,7 @@ func TestSeatThatUsesTheOverdraftOfItsTokenPoolOrSuitePassesVerification(t *test
 }
 
 // A server of log version 4 ignores the newer license terms, so it puts entries that differ only in those terms into one pool.
-func TestVerifierAddsUpLicenseEntriesThatDifferOnlyInTermsThatOldServersIgnore(t *testing.T) {
+func TestVerifierAddsUpLicenseEntriesThatOldServersPutIntoOnePool(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1", "feature: cad; count: 1; max-lease-time: 5m; borrow-reclaim: off")
 	l := s.ledger.Licenses("")[0]

@@ -78,7 +78,7 @@ func TestOverdraftSeatsPassVerificationOnlyUpToTheLicensedOverdraft(t *testing.T
 	s.want("seat 3", s.take("eve"), lease.NotGenuine)
 }
 
-func TestSeatProofNamesTheSeatsLicenseAndOmitsLicensesThatTheClientHas(t *testing.T) {
+func TestProofOfASeatNamesItsLicenseAndSendsEachLicenseFileOnlyOnce(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "a", "feature: cad; count: 1; variant: pro; expiry: 2026-06-30")
 	s.install(vendor, "b", "feature: cad; count: 1; variant: pro; expiry: 2026-12-31")

@@ -47,7 +47,7 @@ func TestSeatOfARemovedForgedLicenseFailsVerification(t *testing.T) {
 	}
 }
 
-func TestMovingLeasesToAForgedLicenseDoesNotFreeGenuineSeatsForMorePrograms(t *testing.T) {
+func TestSwappingInAForgedLicenseDoesNotLetMoreProgramsRun(t *testing.T) {
 	s := newSite(t)
 	s.install(vendor, "bought", "feature: cad; count: 2")
 	running := s.countVerified(s.takeAll())

@@ -132,7 +132,7 @@ func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
 	})
 }
 
-func TestQueuedCheckoutsGoFirstButDoNotStarveReads(t *testing.T) {
+func TestQueuedCheckoutsHavePriorityOverReadsButDoNotStarveThem(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		in := d.admit("a", wire.Asking, 60)
 		var order []string
@@ -262,7 +262,7 @@ func TestTenantGetsFewerConcurrencySlotsWhileAnotherTenantIsActive(t *testing.T)
 
 // A quiet tenant has only a few checkouts and reads in flight. A busy tenant would delay it, so the busy tenant is limited
 // to InFlightBesideQuiet slots while the quiet tenant is active.
-func TestBusyTenantsConcurrencyIsReducedWhileALightlyLoadedTenantIsActive(t *testing.T) {
+func TestBusyTenantIsThrottledToProtectALightlyLoadedTenant(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		has := func(want int, c wire.Class, why string) {
 			t.Helper()
@@ -311,7 +311,7 @@ func TestBusyTenantsConcurrencyIsReducedWhileALightlyLoadedTenantIsActive(t *tes
 }
 
 // A client that sends many requests at once must not slow down the lightly loaded ("quiet") clients of the same tenant.
-func TestBusyClientsConcurrencyIsReducedWhileALightlyLoadedClientIsActive(t *testing.T) {
+func TestBusyClientIsThrottledToProtectALightlyLoadedClient(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		const work = 2 * time.Millisecond // the gate throttles only requests that take longer than this
 		greedy := func(n int) (asked []chan error, in *atomic.Int32) {
@@ -390,7 +390,7 @@ func TestBusyClientsConcurrencyIsReducedWhileALightlyLoadedClientIsActive(t *tes
 // A few concurrency slots are enough for a busy caller to use all of the CPU time, which makes requests slow. To leave CPU time
 // for a lightly loaded tenant or client, the gate pauses after the busy caller's slow requests before it admits the next group
 // of that caller's requests.
-func TestBusyCallersSlowRequestsAreSpacedOutWhileALightlyLoadedCallerIsActive(t *testing.T) {
+func TestSlowRequestsFromABusyCallerAreSpacedOutToProtectOtherCallers(t *testing.T) {
 	const entry = time.Millisecond // the Raft commit time that fastCommitTime reports to the gate
 	for name, c := range map[string]struct {
 		other      string // the tenant of the competing requests; "loud" is the busy tenant itself
@@ -451,7 +451,7 @@ func TestBusyCallersSlowRequestsAreSpacedOutWhileALightlyLoadedCallerIsActive(t 
 	}
 }
 
-func TestNodesConcurrencyLimitReservesCapacityForHeartbeats(t *testing.T) {
+func TestNodeKeepsSomeConcurrencySlotsFreeForHeartbeats(t *testing.T) {
 	limits := testLimits
 	limits.MaxInFlight = 4
 	withGate(t, limits, func(d testGate) {

@@ -20,7 +20,7 @@ func (d testGate) admitHeartbeats(tenant string) (running []*Ticket) {
 }
 
 // A tenant with N concurrency slots can have 64*N heartbeats in flight that use no slot. Each further heartbeat needs a slot.
-func TestHeartbeatsBypassTheTenantsConcurrencyLimitUpTo64TimesThatLimit(t *testing.T) {
+func TestHeartbeatsHaveAHigherConcurrencyLimitThanOtherRequests(t *testing.T) {
 	limits := testLimits
 	limits.InFlightOf = map[string]int{"small": 2}
 	for tenant, want := range map[string]int{"usual": 64*60 + 60, "small": 64*2 + 2, UnknownTenants: limits.InFlightStrangers} {
@@ -39,7 +39,7 @@ func TestHeartbeatsBypassTheTenantsConcurrencyLimitUpTo64TimesThatLimit(t *testi
 
 // On one node, up to 2*MaxInFlight heartbeats can run without taking a concurrency slot. If one tenant uses all of that
 // allowance, the other tenants can still use their own slots.
-func TestTenantKeepsItsConcurrencySlotsDuringAnotherTenantsHeartbeatFlood(t *testing.T) {
+func TestHeartbeatFloodFromOneTenantDoesNotBlockAnotherTenant(t *testing.T) {
 	limits := testLimits
 	limits.MaxInFlight = 200
 	withGate(t, limits, func(d testGate) {

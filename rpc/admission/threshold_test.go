@@ -67,7 +67,7 @@ func TestRequestsWithinTheTenantLimitAreNeverRefused(t *testing.T) {
 
 // A burst exceeds the tenant's limit of 60 requests in flight. At least 60 requests must be served, and the requests that can
 // neither run nor wait in the queue must be refused.
-func TestBurstIsServedUpToTheTenantLimitAndRefusedBeyondItsQueue(t *testing.T) {
+func TestBurstOfRequestsIsServedUpToTheTenantLimitAndQueueOverflowIsRefused(t *testing.T) {
 	for _, burst := range []int{100, 300} {
 		withGate(t, testLimits, func(d testGate) {
 			leaveAll(d.admit("quiet", wire.Asking, 1))
@@ -154,7 +154,7 @@ func TestNoneOfAThousandClientsIsStarved(t *testing.T) {
 	})
 }
 
-func TestRaisingATenantsLimitAdmitsItsQueuedRequests(t *testing.T) {
+func TestRaisingTheConcurrencyLimitOfATenantAdmitsItsQueuedRequests(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		in := d.admit("acme", wire.Asking, testLimits.InFlight)
 		next := d.ticket("acme", wire.Asking, "next")

@@ -219,7 +219,7 @@ func TestSlowCallersAreDisconnected(t *testing.T) {
 	eventually(t, "all connections and calls are gone", func() bool { return a.conns.count() == 0 && a.calls.count() == 0 })
 }
 
-func TestSessionTTLIsPausedWhileACallWaits(t *testing.T) {
+func TestSessionDoesNotExpireWhileOneOfItsCallsIsWaiting(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byTTL, TTLMillis: time.Hour.Milliseconds()})
 	armed := func() bool {
@@ -247,7 +247,7 @@ func TestSessionTTLIsPausedWhileACallWaits(t *testing.T) {
 
 // A restarted agent starts a timer that releases a caller's seats unless the caller reconnects. The caller may reconnect even
 // before that timer starts.
-func TestNoSeatReleaseTimerStartsIfTheCallerHasAlreadyReconnected(t *testing.T) {
+func TestRestartedAgentKeepsTheSeatsOfACallerThatReconnectsEarly(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byConnection})
 	h.attach()
@@ -259,7 +259,7 @@ func TestNoSeatReleaseTimerStartsIfTheCallerHasAlreadyReconnected(t *testing.T) 
 // An agent that is stopping suspends its sessions, so that it can resume them after a restart. The seats are not lost, so
 // callers must get a retryable error instead of a report of lost seats. A call on a session that is still being released must
 // also get a retryable error.
-func TestClosingOrSuspendedSessionGivesARetryableError(t *testing.T) {
+func TestCallGetsARetryableErrorWhileItsSessionIsSuspendedOrBeingClosed(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	me := caller{uid: os.Getuid(), user: "me"}
 	h, made, err := a.claim(me, byTTL, &checkoutRequest{SessionID: strings.Repeat("a", 32)})
@@ -302,7 +302,7 @@ func TestClosingOrSuspendedSessionGivesARetryableError(t *testing.T) {
 
 // A restarted agent saves each session that it resumes. If saving fails, for example on a full disk, the agent must retry so
 // that running programs keep their seats.
-func TestResumeIsRetriedIfTheSessionCannotBeSaved(t *testing.T) {
+func TestAgentRetriesResumingASessionAfterAFailedDiskWrite(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	rec := sampleRecord()
 	rec.Kind, rec.Process = byTTL, process{}
@@ -338,7 +338,7 @@ func TestResumeIsRetriedIfTheSessionCannotBeSaved(t *testing.T) {
 	}
 }
 
-func TestSessionBoundToAProcessHasOneUserAndSurvivesAChangeOfUID(t *testing.T) {
+func TestProcessKeepsItsSessionAndUserNameAfterChangingItsUID(t *testing.T) {
 	a, _ := startAgent(t, longTimeouts, Settings{})
 	me, _, err := identify(os.Getpid())
 	if err != nil {

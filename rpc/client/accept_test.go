@@ -14,7 +14,7 @@ func licenseEdition(c *clienttest.Cluster, variant string) {
 	c.License("cad", 1, "license: "+variant, "serial: "+variant, "variant: "+variant)
 }
 
-func TestCheckoutAndLostLeaseRecoveryUseOnlyTheRequestedLicenseVariant(t *testing.T) {
+func TestLostLeaseIsCheckedOutAgainWithTheRequestedLicenseVariant(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		licenseEdition(c, "basic")
 		licenseEdition(c, "pro")
@@ -60,7 +60,7 @@ func TestExplicitHeartbeatPicksUpTheTermsOfARenewedLicense(t *testing.T) {
 	})
 }
 
-func TestLeaseIsLostAtLicenseExpiryIfTheLicenseSaysToEndLeasesThen(t *testing.T) {
+func TestLicenseCanRequireLeasesToEndWhenItExpires(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "expiry: "+time.Now().UTC().Format(time.DateOnly), "end-at-expiry: yes")
 		lic := mustCheckoutCAD(t, c.Option())
@@ -75,7 +75,7 @@ func TestLeaseIsLostAtLicenseExpiryIfTheLicenseSaysToEndLeasesThen(t *testing.T)
 	})
 }
 
-func TestCheckoutRequiringAClusterBoundLicenseSkipsAnUnboundBorrowedSeat(t *testing.T) {
+func TestBorrowedSeatIsSkippedIfItsLicenseLacksTheRequiredClusterBinding(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "license: trial", "serial: trial", "cluster: any")
 		c.Borrow("cad", time.Hour)

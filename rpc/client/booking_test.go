@@ -28,7 +28,7 @@ func (q *lossyQueueServer) BookingCancel(context.Context, *pb.BookingCancelReque
 	return nil, problem(codes.NotFound, lease.BookingUnknown, true, 0)
 }
 
-func TestCancelingAJobsSeatBookingSucceedsEvenIfTheResponseIsLost(t *testing.T) {
+func TestCancelingABookingOfSeatsSucceedsEvenIfTheResponseIsLost(t *testing.T) {
 	listener, server := bufconn.Listen(1<<16), grpc.NewServer()
 	pb.RegisterQueueServer(server, &lossyQueueServer{})
 	go func() { _ = server.Serve(listener) }()

@@ -359,7 +359,7 @@ func TestBorrowRetriedAfterALostResponseTakesOnlyOneSeat(t *testing.T) {
 	}
 }
 
-func TestBorrowWhoseResponseWasLostCanBeFinishedAndReturned(t *testing.T) {
+func TestBorrowRequestCanBeCompletedAfterItsResponseWasLost(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	unanswered := func() []*BorrowedSeat {
@@ -504,7 +504,7 @@ func TestRevokedBorrowedSeatIsRejectedByAllLocalPrograms(t *testing.T) {
 	}
 }
 
-func TestBorrowedSeatStaysUsableAfterAFailedReturnOnlyIfNoRequestWasSent(t *testing.T) {
+func TestBorrowedSeatStaysUsableOnlyIfTheRequestToReturnItWasNeverSent(t *testing.T) {
 	l, c := newLender(t)
 	dir := t.TempDir()
 	s := mustBorrow(t, c, dir)

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/clienttest"
 )
 
-func TestBorrowedSeatWorksUnderANewDNSDomainButNotForAnotherHostOrUser(t *testing.T) {
+func TestBorrowedSeatIsBoundToItsUserAndHostButNotToTheDNSDomain(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		on := func(user, host string) client.Option {

@@ -106,7 +106,7 @@ func TestDeniedCheckoutSucceedsOnceASeatIsFree(t *testing.T) {
 	})
 }
 
-func TestSessionThatTheClusterForgotKeepsItsIDIfItNeverHeldALease(t *testing.T) {
+func TestSessionThatNeverHeldALeaseIsReopenedWithTheSameID(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.total = 0
@@ -213,7 +213,7 @@ func (f *fakeCluster) loseGrantThenOverload(refusals int) (tries *int) {
 
 // A checkout is granted, but its response is lost. Before the retry, a heartbeat response lists the new lease. The client must
 // not check that lease in as unwanted, because another client could then take the seat.
-func TestLeaseFromALostResponseIsKeptWhileTheCheckoutRetries(t *testing.T) {
+func TestClientKeepsAGrantedLeaseWhileItRetriesTheCheckout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		f.loseGrantThenOverload(2)
@@ -246,7 +246,7 @@ func TestOverloadAfterALostResponseIsReportedAsUnknownOutcome(t *testing.T) {
 	})
 }
 
-func TestBackOffIsFullJitterWithinGrowingBounds(t *testing.T) {
+func TestRetryDelayIsRandomUpToALimitThatGrowsExponentially(t *testing.T) {
 	for n, bound := range map[int]time.Duration{0: 100 * time.Millisecond, 1: 200 * time.Millisecond, 5: 3200 * time.Millisecond, 6: 5 * time.Second, 1000: 5 * time.Second} {
 		if got := fullJitter(n, 5*time.Second, 0); got != 0 {
 			t.Errorf("try %d, random 0: %v", n, got)

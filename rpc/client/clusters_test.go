@@ -57,7 +57,7 @@ func TestLeaseSurvivesASessionUnknownErrorFromAnotherCluster(t *testing.T) {
 	})
 }
 
-func TestJobBookingIDFromTheEnvironmentIsUsedOnlyOnTheClusterThatKnowsIt(t *testing.T) {
+func TestCheckoutUsesSeatsBookedForItsJobOnlyOnTheClusterThatHasThem(t *testing.T) {
 	t.Setenv(EnvBooking, "job")
 	bubble(t, func(t *testing.T) {
 		a, b, cfg := twoClusters(t, "a:1", "b:1")

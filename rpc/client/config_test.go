@@ -74,7 +74,7 @@ func TestEnvironmentSetsOnlyEmptyConfigFields(t *testing.T) {
 	}
 }
 
-func TestRetryAndIntervalEnvVarsAreRaisedToTheirMinimumOrIgnoredIfInvalid(t *testing.T) {
+func TestNumericEnvVarsAreRaisedToTheirMinimumAndIgnoredIfMalformed(t *testing.T) {
 	c, err := Config{}.withEnv(lookupIn(map[string]string{EnvCheckInterval: "-1", EnvRetryCount: "0", EnvRetryInterval: "0"}))
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestRetryAndIntervalEnvVarsAreRaisedToTheirMinimumOrIgnoredIfInvalid(t *tes
 	}
 }
 
-func TestVendorPrefixedVariablesTakePrecedence(t *testing.T) {
+func TestEnvVarsWithAVendorPrefixOverrideTheGenericOnes(t *testing.T) {
 	for _, c := range []struct{ servers, token, want string }{
 		{"", "", "shared shared-token"},
 		{"", "own-token", "shared own-token"},

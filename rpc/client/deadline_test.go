@@ -58,7 +58,7 @@ func TestWatchDeadlineReportsWhenALeaseIsRenewedLostAndCheckedOutAgain(t *testin
 	})
 }
 
-func TestWatchDeadlineIgnoresTheCloseOfAnotherHandleToTheLease(t *testing.T) {
+func TestWatchDeadlineIsUnaffectedWhenASecondHandleToTheLeaseIsClosed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})

@@ -105,7 +105,7 @@ func statusError(t *testing.T, cfg Config, env map[string]string) *Error {
 	return err.(*Error)
 }
 
-func TestConnectionErrorsNameTheProgramsVendorPrefixedEnvVars(t *testing.T) {
+func TestConnectionErrorsNameEnvVarsWithTheVendorPrefix(t *testing.T) {
 	var requests atomic.Int32
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 	server.EnableHTTP2 = true

@@ -134,7 +134,7 @@ func TestTheOnlyReachableAddressIsRetriedSoonAfterATimeout(t *testing.T) {
 
 // After a failover, all clients reconnect at once, which makes handshakes slow. A client must wait for its one handshake
 // instead of adding load by dialing other nodes.
-func TestAHeartbeatReconnectsToOneSlowNodeAtATime(t *testing.T) {
+func TestClientDialsOnlyOneNodeAtATimeWhenReconnectingAfterAFailover(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "node-1:7800", "node-2:7800", "node-3:7800")
 		cfg := f.config("node-1:7800", "node-2:7800", "node-3:7800")

@@ -118,7 +118,7 @@ func TestBatchedHeartbeatDetectsARevokedLease(t *testing.T) {
 
 // After a restore from a backup, the cluster and the client may disagree about which leases a session has. The lease checksum
 // in a batched heartbeat's response then does not match, and the client must not treat its lease as renewed.
-func TestBatchResponseWithAWrongChecksumDoesNotRenewTheLease(t *testing.T) {
+func TestBatchedHeartbeatDoesNotRenewALeaseIfTheResponseHasAWrongChecksum(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 3)
@@ -167,7 +167,7 @@ func TestHeartbeatsAreSentSinglyIfNodesLackBatchSupport(t *testing.T) {
 	}
 }
 
-func TestBatchedSessionsSurviveAnOutageWithinTheGracePeriod(t *testing.T) {
+func TestSessionsWithBatchedHeartbeatsSurviveAnOutageWithinTheGracePeriod(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 20)
@@ -220,7 +220,7 @@ func TestSuspendedSessionIsResumedFromItsSavedState(t *testing.T) {
 }
 
 // A batched heartbeat has no field for the user's idle time, so a session that reports idle time sends its own heartbeats.
-func TestSessionThatReportsIdleTimeIsNotBatched(t *testing.T) {
+func TestHeartbeatsThatReportUserIdleTimeAreNotBatched(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 3)

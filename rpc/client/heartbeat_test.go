@@ -56,7 +56,7 @@ func TestJitterOnlyShortensTheHeartbeatInterval(t *testing.T) {
 	}
 }
 
-func TestCheckIntervalShortensTheHeartbeatIntervalDownToAMinimum(t *testing.T) {
+func TestConfiguredHeartbeatIntervalIsRaisedToTheMinimum(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		cfg := f.config("a:1")
@@ -116,7 +116,7 @@ func TestLeaseDeadlineIsMeasuredFromWhenTheRequestWasSent(t *testing.T) {
 	})
 }
 
-func TestLostChannelClosesOnExpiryWithoutPolling(t *testing.T) {
+func TestExpiredLeaseSignalsItsLossOnAChannelWithoutBeingPolled(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		var changes atomic.Int32
@@ -191,7 +191,7 @@ func TestLeaseRecoversWithOneHeartbeatAfterASuspendOrClockJump(t *testing.T) {
 	}
 }
 
-func TestSystemSuspendTriggersAHeartbeatWithoutAValidityCheck(t *testing.T) {
+func TestClientSendsAHeartbeatSoonAfterTheMachineWakesFromSuspend(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		clock := &bubbleClock{start: time.Now()}
@@ -344,7 +344,7 @@ func TestLeaseOfAnAbandonedCheckoutIsCheckedIn(t *testing.T) {
 	})
 }
 
-func TestLeaseThatIsPastItsTTLWhenTheGrantArrivesIsRenewedImmediately(t *testing.T) {
+func TestLeaseIsRenewedImmediatelyIfItArrivesWithItsTTLAlreadyElapsed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})

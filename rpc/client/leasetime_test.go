@@ -9,7 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestMaxLeaseTimeInTheSignedLicenseOverridesALongerTTLFromTheServer(t *testing.T) {
+func TestClientCapsTheTTLAtTheMaximumInTheSignedLicense(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1, "profile: lifespan 2m grace 2m", "max-lease-time: 4m")
 		r, relayed := startRelay(t, c)

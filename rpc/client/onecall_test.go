@@ -193,7 +193,7 @@ func TestABorrowedSeatIsFoundOfflineAfterACrash(t *testing.T) {
 	})
 }
 
-func TestCheckoutOfBorrowedAndOnlineSeatsIsAtomic(t *testing.T) {
+func TestCheckoutThatMixesBorrowedAndOnlineSeatsGetsAllOrNone(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		c.License("mesh", 1)

@@ -88,7 +88,7 @@ func wantStaysLost(t *testing.T, lic *client.Lease, words ...string) {
 	}
 }
 
-func TestReacquireGetsOneSeatAfterEachOutage(t *testing.T) {
+func TestLostLeaseIsReacquiredAfterEachOutageWithoutLeakingSeats(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 5)
 		var log changeLog
@@ -112,7 +112,7 @@ func TestReacquireGetsOneSeatAfterEachOutage(t *testing.T) {
 	})
 }
 
-func TestWithoutReacquireASeatStaysLost(t *testing.T) {
+func TestLostSeatIsNotReacquiredByDefault(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
 		lic := mustCheckoutCAD(t, c.Option())
@@ -199,7 +199,7 @@ func TestClosingALostLeaseStopsReacquiringAndLeavesTheQueue(t *testing.T) {
 	})
 }
 
-func TestReacquireLeavesARevokedSeatLost(t *testing.T) {
+func TestRevokedSeatIsNotReacquired(t *testing.T) {
 	for _, borrowed := range []bool{false, true} {
 		clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 			c.License("cad", 2)
@@ -246,7 +246,7 @@ func TestReacquiringALostSeatStopsAtANonRetryableDenial(t *testing.T) {
 	})
 }
 
-func TestLostLeaseErrorDistinguishesExpiredFromReducedLicenses(t *testing.T) {
+func TestLostLeaseErrorSaysWhetherTheLicenseExpiredOrItsSeatCountWasReduced(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		evening := time.Now().UTC().Truncate(24 * time.Hour).Add(46 * time.Hour)
 		c.Advance(time.Until(evening)) // advancing the virtual clock is fast, because no client is running yet

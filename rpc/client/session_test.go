@@ -139,7 +139,7 @@ func TestProcessesWithCopiesOfOneStateFileGetSeparateSessions(t *testing.T) {
 	})
 }
 
-func TestRestartAfterExpiryCreatesANewSession(t *testing.T) {
+func TestRestartedClientOpensANewSessionIfItsSavedSessionHasExpired(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "app.json")
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
@@ -481,7 +481,7 @@ func TestCheckoutUsesTheServerAddressFromTheEnvironment(t *testing.T) {
 
 // A waiting checkout gets a queue entry, and then fails because the node is stopping. Close must still tell the cluster to
 // close the session. Otherwise the next free seat would be held for a client that no longer waits.
-func TestSessionCloseRemovesItsQueueEntryEvenIfTheLastCheckoutAttemptFailed(t *testing.T) {
+func TestClosingASessionRemovesTheQueueEntryOfAFailedCheckout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -511,7 +511,7 @@ func TestSessionCloseRemovesItsQueueEntryEvenIfTheLastCheckoutAttemptFailed(t *t
 
 // If a later request overtakes the one that opens the session, the cluster responds that the session is unknown. If the
 // client then switched to a new session ID, the first request would take a seat that no client knows about.
-func TestNoSeatLeaksIfTheRequestThatOpensASessionIsOvertaken(t *testing.T) {
+func TestNoSeatIsLeakedIfTheFirstRequestsOfASessionArriveOutOfOrder(t *testing.T) {
 	for name, next := range map[string]func(*testing.T, *Session){
 		"by another checkout": func(t *testing.T, s *Session) { mustCheckout(t, s, "solver") },
 		"by Close":            func(*testing.T, *Session) {},
@@ -546,7 +546,7 @@ func TestNoSeatLeaksIfTheRequestThatOpensASessionIsOvertaken(t *testing.T) {
 
 // A heartbeat reaches the cluster before the request that opens its session, and is refused with SessionUnknown. The client
 // must ignore that refusal if it arrives after the session has received a lease.
-func TestStaleSessionUnknownResponseToAHeartbeatIsIgnored(t *testing.T) {
+func TestClientIgnoresAnOutdatedUnknownSessionErrorForAHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
@@ -581,7 +581,7 @@ func TestStaleSessionUnknownResponseToAHeartbeatIsIgnored(t *testing.T) {
 
 // A checkout reaches the cluster before the request that opens its session, and is refused with SessionUnknown. If a heartbeat
 // has confirmed the session by the time the refusal arrives, the client must keep the session.
-func TestStaleSessionUnknownResponseToACheckoutKeepsTheSession(t *testing.T) {
+func TestClientKeepsItsSessionIfACheckoutGetsAnOutdatedUnknownSessionError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})

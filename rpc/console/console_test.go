@@ -55,7 +55,7 @@ func TestAssetsAreServedWithContentTypeAndSecurityHeaders(t *testing.T) {
 	}
 }
 
-func TestManualIsServedWithTheDashboardsContentSecurityPolicy(t *testing.T) {
+func TestManualHasTheSameContentSecurityPolicyAsTheDashboard(t *testing.T) {
 	c := New(http.NotFoundHandler(), nil)
 	want := get(t, c, "/ui/").Header().Get("Content-Security-Policy")
 	for path, kind := range map[string]string{"/ui/docs/": "text/html", "/ui/docs/search?q=seat": "text/html", "/ui/docs/images/overview.png": "image/png"} {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestOnlyDashboardRequestsGetErrorsAsHTTP200WithTheRealStatusInAHeader(t *testing.T) {
+func TestErrorsAreSentAsHTTP200OnlyToTheDashboard(t *testing.T) {
 	for _, c := range []struct {
 		name, method, mark string
 		code               int

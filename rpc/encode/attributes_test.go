@@ -76,7 +76,7 @@ func fieldNames(kind reflect.Type, prefix string) (names []string) {
 
 // When lease.Entitlement gets a new field, each failure of this test names a piece of code that must handle the field. The test
 // is in this package because encoding the API message is the last step that the field passes through.
-func TestEveryEntitlementFieldIsHandledInEveryLayer(t *testing.T) {
+func TestLicenseFilesRaftEntriesAndTheAPIKeepEveryEntitlementField(t *testing.T) {
 	plain := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Expiry: someDay + 9*oneDay, Serial: "1", Profile: lease.DefaultProfile, Share: lease.DefaultShareRule}
 	shown := []*pb.License{License(licenseWith(plain), nil, someDay)}
 	for _, name := range fieldNames(reflect.TypeFor[lease.Entitlement](), "") {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/http2"
 )
 
-func TestGoAwayIsInsertedOnlyBetweenHTTP2Frames(t *testing.T) {
+func TestGoAwayFrameIsNeverSentInTheMiddleOfAnotherHTTP2Frame(t *testing.T) {
 	var out bytes.Buffer
 	frames := http2.NewFramer(&out, nil)
 	allowed := map[int]bool{}

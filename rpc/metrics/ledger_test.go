@@ -31,7 +31,7 @@ func TestPoolExpiryMetricsDescribeTheSeatsThatExpireFirst(t *testing.T) {
 	}
 }
 
-func TestThirdPartyServerPoolsHaveMetricsWithExpiryOnlyIfTheServerReportsIt(t *testing.T) {
+func TestMetricsIncludeThePoolsOfThirdPartyLicenseServers(t *testing.T) {
 	const features, soon = 1200, 2_000_000_000_000
 	pool := func(server, feature string, ends ...lease.ExternalEnd) lease.ExternalChange {
 		return lease.ExternalChange{ExternalKey: lease.ExternalKey{Server: server, Vendor: "acme", Feature: feature}, ExternalFacts: lease.ExternalFacts{Total: 2, Ends: ends}}

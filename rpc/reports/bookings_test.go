@@ -41,7 +41,7 @@ func TestSeatsSetAsideForAJobCountAsUsageOfItsUserAndProject(t *testing.T) {
 	s.want("1 3 node1 3600000", len(records), records[0].Count, records[0].Host, records[0].DurationMs)
 }
 
-func TestRefusalToSetSeatsAsideForAJobIsRecordedAsADenialOfThatJob(t *testing.T) {
+func TestDenialsReportListsJobsWhoseSeatBookingWasRefused(t *testing.T) {
 	s := newSite(t, 1)
 	s.requestSeat("bob", "", 0)
 	farm := lease.Principal{User: "farm", Host: "head"}

@@ -347,7 +347,7 @@ func TestReportsUseDailySummariesAfterIndividualUsageRecordsExpire(t *testing.T)
 
 // A node that replays its Raft log applies many days of usage before it has written them to its history database. If those days
 // are already older than the retention period, they must still be summarized before their records are deleted.
-func TestExpiredUsageNotYetWrittenToDiskIsSummarizedBeforeDeletion(t *testing.T) {
+func TestOldUsageRecordsAreSummarizedBeforeDeletionEvenIfNotYetOnDisk(t *testing.T) {
 	full := newMixedSite(t)
 	replay := sync.OnceFunc(func() {
 		for range 6 {
@@ -381,7 +381,7 @@ func TestExpiredUsageNotYetWrittenToDiskIsSummarizedBeforeDeletion(t *testing.T)
 // A node that is down when a lease is released has no usage record of that lease, so its reports for the hours before the
 // downtime are incomplete too. After the node has fetched the missing records, its reports must equal those of a node that
 // stayed up, including whether a request that was denied before the downtime was later granted.
-func TestGapInUsageHistoryMarksTheHoursBeforeTheGapAsIncomplete(t *testing.T) {
+func TestUsageReportIsMarkedIncompleteIfTheNodeMissedTheEndOfALease(t *testing.T) {
 	full, dir := newEmptySite(t), t.TempDir()
 	start := func() *site {
 		n := &site{Site: full.Site, t: t, store: full.Open(history.Config{Dir: dir})}

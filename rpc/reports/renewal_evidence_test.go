@@ -122,7 +122,7 @@ func TestRepeatedDenialsOfARetryingProgramCountAsOneRequest(t *testing.T) {
 	})
 }
 
-func TestImportedDenialIsNotCountedIfTheUserGetsASeatRightAfterIt(t *testing.T) {
+func TestDenialInAnImportedLogIsIgnoredIfTheUserImmediatelyGetsASeat(t *testing.T) {
 	for _, held := range []int{1, 3} {
 		s := newEmptySite(t)
 		l := s.mirror("acme", "27000@lic", map[string]int{"view": 6})
@@ -161,7 +161,7 @@ func TestRenewalReportCountsTheDaysOfUsageDataSeparatelyForEachPool(t *testing.T
 	})
 }
 
-func TestTimeWithoutRecordsDoesNotCountAsDaysOfUsageData(t *testing.T) {
+func TestRenewalReportCountsOnlyTheDaysOnWhichUsageWasBeingRecorded(t *testing.T) {
 	s := newSite(t, 5)
 	s.Pass(10 * 24 * time.Hour)
 	s.Outage(15 * 24 * time.Hour)
@@ -262,7 +262,7 @@ func TestRenewalReportHasARowForEachVariantOfAFeature(t *testing.T) {
 	})
 }
 
-func TestNoSeatCountIsRecommendedIfPeakUsageExceedsAThirdPartyServersSeats(t *testing.T) {
+func TestRenewalReportRecommendsNothingIfImportedUsageExceedsTheLicensedSeats(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"calc": 2})
 	l.everyDay("calc", 6, 9*hour)
@@ -437,7 +437,7 @@ func TestNewPriceDoesNotChangeTheCostsOfAPastMonth(t *testing.T) {
 	s.want("2400", s.row(&pb.RenewalRequest{}).GetAnnualCost())
 }
 
-func TestFirstPriceOfAPurchasedProductDoesNotChangeTheCostsOfAPastMonth(t *testing.T) {
+func TestAddingAProductWithAPriceDoesNotChangeTheCostsOfPastMonths(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 1)
 	s.price("cad", 1200_00)
@@ -447,7 +447,7 @@ func TestFirstPriceOfAPurchasedProductDoesNotChangeTheCostsOfAPastMonth(t *testi
 	s.want(`[2026-04 "" 100; 2026-05 "" 200;]`, s.costs(&pb.RenewalRequest{From: "2026-04-01T00:00:00Z", To: "2026-06-01T00:00:00Z"}))
 }
 
-func TestLicensePackagesRecommendedSeatsAndCostFollowFromItsComponentsUsage(t *testing.T) {
+func TestRenewalReportSizesALicensePackageByTheUsageOfItsComponents(t *testing.T) {
 	s := newEmptySite(t)
 	s.Install(lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "office", Version: "1.0", Serial: "1", Count: 3,
@@ -530,7 +530,7 @@ func TestCostReportWarnsOfMissingData(t *testing.T) {
 	wantWarning(t, answer.Notes, "also includes the time for which a row has no usage data")
 }
 
-func TestRenewalReportNamesTheUserWhoseRetriesAffectTheRecommendedSeatCount(t *testing.T) {
+func TestRenewalReportWarnsOfAUserWhoKeepsRetryingDeniedCheckouts(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 3})
 	l.everyDay("sim", 3, 9*hour)
@@ -541,7 +541,7 @@ func TestRenewalReportNamesTheUserWhoseRetriesAffectTheRecommendedSeatCount(t *t
 	wantWarning(t, s.row(inFebruary(&pb.RenewalRequest{})).Warnings, `"robot"`)
 }
 
-func TestCapacityPlanCountsLeasesThatContinueAfterAPeriodExcludedFromIt(t *testing.T) {
+func TestCapacityPlanCountsLeasesThatOutlastAnExcludedDateRange(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 20})
 	l.everyDay("sim", 3, 9*hour)

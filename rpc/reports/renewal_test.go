@@ -77,7 +77,7 @@ func TestRenewalReportComparesEachPoolWithItsUsage(t *testing.T) {
 	s.want("8 true", len(answer.Pools), sim.Price == nil)
 }
 
-func TestRenewalReportSeparatesVendorsAndKeepsUsageAcrossAFeatureVersionUpgrade(t *testing.T) {
+func TestRenewalReportKeepsUsagePerVendorAfterAFeatureVersionUpgrade(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "hpc", "1.0", 2)
 	s.license("b", "zenith", "hpc", "1.0", 3)
@@ -167,7 +167,7 @@ func TestDayBoundariesFollowDaylightSavingChanges(t *testing.T) {
 	}
 }
 
-func TestOneNameInTwoSpellingsIsOneUserIfThePolicyIgnoresCase(t *testing.T) {
+func TestReportsMergeUserNamesThatDifferInCaseIfThePolicyIgnoresCase(t *testing.T) {
 	s := newMixedSite(t)
 	s.Apply(lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant, FoldCase: true}, Expected: lease.AnyVersion})
 	release := s.hold("sim", "Émile", "")
@@ -179,7 +179,7 @@ func TestOneNameInTwoSpellingsIsOneUserIfThePolicyIgnoresCase(t *testing.T) {
 	s.want("Émile", must(s.api.Usage(t.Context(), &pb.UsageRequest{User: "émile"})).Records[0].User)
 }
 
-func TestPaginationListsEveryUsageRecordOnceOldestFirstAndNewestFirst(t *testing.T) {
+func TestPaginationListsEveryUsageRecordOnceInEitherSortOrder(t *testing.T) {
 	s := newSite(t, 100)
 	for day := range 3 {
 		var refs []lease.Ref

@@ -20,7 +20,7 @@ import (
 // tasks with each possible number of seats, in a simulation that shares no code with Seatkeeper.
 
 var (
-	siteCount = flag.Int("sites", 12, "how many sites TestRecommendedSeatRangeContainsTheSeatCountThatASimulationNeeds generates")
+	siteCount = flag.Int("sites", 12, "how many sites TestRecommendedRangeOfSeatsContainsTheTrueNeedOfSimulatedUsers generates")
 	firstSite = flag.Uint64("site-seed", 1, "the seed of the first generated site")
 )
 
@@ -276,7 +276,7 @@ func (s *site) replayOnLedger(feature string, events []simEvent) {
 	}
 }
 
-func TestRecommendedSeatRangeContainsTheSeatCountThatASimulationNeeds(t *testing.T) {
+func TestRecommendedRangeOfSeatsContainsTheTrueNeedOfSimulatedUsers(t *testing.T) {
 	for seed := *firstSite; seed < *firstSite+uint64(*siteCount); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()

@@ -146,7 +146,7 @@ func TestInvalidOrUnauthorizedIDTokenGetsNoAccessToken(t *testing.T) {
 	}
 }
 
-func TestSignInRevokesExpiredAccessTokensAndThoseOverThePerUserLimit(t *testing.T) {
+func TestSignInRevokesExpiredAndExcessAccessTokens(t *testing.T) {
 	r := newTestSSO(t)
 	must(r.SignOut(t.Context(), nil)) // has no effect, because the admin's token does not come from a sign-in
 	oldest := must(r.signIn(nil))
@@ -163,7 +163,7 @@ func TestSignInRevokesExpiredAccessTokensAndThoseOverThePerUserLimit(t *testing.
 	}
 }
 
-func TestIDTokensVendorClaimScopesOnlyUsersWithTheVendorRoleToAVendor(t *testing.T) {
+func TestSignInLimitsAVendorUserToTheVendorNamedInTheIDToken(t *testing.T) {
 	r := newTestSSO(t)
 	r.provider.Vendors = []string{"suppliers"}
 	r.provider.VendorClaim = "company"

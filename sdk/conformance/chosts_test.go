@@ -57,7 +57,7 @@ var cHostScenarios = []struct {
 	{"programs from earlier releases run unchanged", false, releasedProgramsRun},
 }
 
-func TestCLibraryWorksInHostProgramsThatCreateDifficultConditions(t *testing.T) {
+func TestCLibraryCopesWithForksSignalsPluginsAndResourceLimits(t *testing.T) {
 	t.Parallel()
 	// Child processes inherit ignored signals but not signal handlers, so installing a handler here restores the default signal
 	// action in the test programs.

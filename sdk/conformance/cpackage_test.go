@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-func TestLinuxLibrariesNeedOnlyGlibc228(t *testing.T) {
+func TestLinuxLibrariesNeedNoGlibcNewerThan2_28(t *testing.T) {
 	if sysroot, set := os.LookupEnv("SYSROOT"); set && sysroot == "" {
 		t.Skip("the libraries were built for this machine's glibc")
 	}

@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-func TestSchedulingGateIsDisabledByDefaultAndReportsMissingHelmValues(t *testing.T) {
+func TestChartRendersTheSchedulingGateOnlyIfEnabledAndFullyConfigured(t *testing.T) {
 	if text := mustRender(t, "").gate; strings.TrimSpace(text) != "" {
 		t.Error(text)
 	}
@@ -68,7 +68,7 @@ func permissions(role rbacv1.Role) (text string) {
 	return text
 }
 
-func TestSchedulingGatePermissionsArgumentsAndProbesMatchTheHelmValues(t *testing.T) {
+func TestChartConfiguresTheSchedulingGateFromTheHelmValues(t *testing.T) {
 	docs := strings.Split(mustRender(t, `serviceMonitor: {enabled: true}
 gate: {enabled: true, name: prod, tokenSecret: t, namespaces: [cad], replicas: 2, userFrom: namespace, priorityClasses: true,
   startTimeout: 15m, beforeGates: [example.com/gpu]}`).gate, "\n---\n")

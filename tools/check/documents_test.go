@@ -31,7 +31,7 @@ func documents(t *testing.T) map[string]string {
 }
 
 // A document that cites a test as evidence must cite one that exists.
-func TestDocumentsNameTestsThatExist(t *testing.T) {
+func TestEveryTestCitedInTheDocumentationExists(t *testing.T) {
 	var there []string
 	for _, s := range sources(t) {
 		for _, d := range s.file.Decls {

@@ -175,7 +175,7 @@ func TestPackagesObeyTheImportRules(t *testing.T) {
 }
 
 // A rule that names a moved or deleted package would silently stop checking anything.
-func TestImportRulesNameExistingPackages(t *testing.T) {
+func TestEveryPackageNamedInAnImportRuleExists(t *testing.T) {
 	var known []string
 	for pkg, imports := range loadImportGraph(t) {
 		known = append(append(known, pkg), imports...)

@@ -71,7 +71,7 @@ func TestLinksBetweenDocumentsAreNotBroken(t *testing.T) {
 // Messages, help texts, alert rules, systemd units and scripts refer to pages of the manual, and those pages must exist. Test
 // data from released versions is exempt, because it keeps its old references. So are the tests that bring sample pages of their
 // own.
-func TestReferencesToTheManualNameExistingPagesAndHeadings(t *testing.T) {
+func TestEveryReferenceToTheManualPointsToAnExistingPageAndHeading(t *testing.T) {
 	found, err := exec.Command("git", "grep", "--untracked", "-I", "-o", "-E", `(docs|/usr/share/doc/seatkeeper)/[A-Za-z/-]+\.md(#[a-z0-9_-]+)?`,
 		"--", ":!*/testdata/released/*", ":!deploy/*_test.go", ":!rpc/console/manual/*_test.go").Output()
 	if err != nil {
@@ -90,7 +90,7 @@ func TestReferencesToTheManualNameExistingPagesAndHeadings(t *testing.T) {
 
 // Inline code counts as a path in this repository if it ends in .go, or if it begins with a directory that exists
 // relative to the root or to the page.
-func TestDocumentsNameFilesThatExist(t *testing.T) {
+func TestEveryFileCitedInTheDocumentationExists(t *testing.T) {
 	goFiles := "\n"
 	for _, s := range sources(t) {
 		goFiles += "/" + s.path + "\n"
@@ -140,7 +140,7 @@ func makeRules(t *testing.T) []byte {
 	return regexp.MustCompile(`(?m)^include .+$`).ReplaceAllFunc(read([]byte("Makefile")), read)
 }
 
-func TestDocumentsNameMakeTargetsThatExist(t *testing.T) {
+func TestEveryMakeTargetCitedInTheDocumentationExists(t *testing.T) {
 	makefile := makeRules(t)
 	named := 0
 	for page, text := range documents(t) {
@@ -159,7 +159,7 @@ func TestDocumentsNameMakeTargetsThatExist(t *testing.T) {
 }
 
 // This test uses docs/reference/metrics.md as the list of metrics. Another test compares that page with what the nodes expose.
-func TestDocumentsNameMetricsThatExist(t *testing.T) {
+func TestEveryMetricCitedInTheDocumentationExists(t *testing.T) {
 	pages := documents(t)
 	delete(pages, "docs/integrate/sdks.md") // the C API's names have the same prefix as the metrics
 	for page, text := range pages {

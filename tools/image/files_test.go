@@ -88,7 +88,7 @@ func TestImageConfigMatchesTheDocumentation(t *testing.T) {
 	}
 }
 
-func TestCABundleHasTheRootsOfCommonServices(t *testing.T) {
+func TestCABundleHasTheRootCertificatesThatCommonWebServicesUse(t *testing.T) {
 	var names []string
 	for block, rest := pem.Decode(caBundle()); block != nil; block, rest = pem.Decode(rest) {
 		cert, err := x509.ParseCertificate(block.Bytes)

@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/run"
 )
 
-func TestEveryMutantsPatchAppliesToTheCurrentSource(t *testing.T) {
+func TestEveryMutationCanBeAppliedToTheCurrentSource(t *testing.T) {
 	files, err := mutate("../..", mutants)
 	if err != nil {
 		t.Fatal(err)

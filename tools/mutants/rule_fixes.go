@@ -59,7 +59,7 @@ var ruleFixes = []mutant{
 	{
 		name: "job-wrong-pool", what: "a job keeps a checkout of another pool after its own is listed",
 		edits: []edit{{"lease/mirror_jobs.go", "ld.findMisplaced(m, g, elsewhere)", ""}},
-		tests: []test{regression("TestThirdPartyCheckoutOfAnotherVersionIsCountedSeparatelyFromItsUsersJob")},
+		tests: []test{regression("TestThirdPartyCheckoutIsNotMatchedToAJobThatUsesAnotherVersion")},
 	},
 
 	// Bookings of a feature with several pools.
@@ -78,7 +78,7 @@ var ruleFixes = []mutant{
 	{
 		name: "replaced-displaces", what: "the seats of a replaced variant take the room of its successor's programs",
 		edits: []edit{{"lease/license_excess.go", "ld.pools.At(pool).ReplacedBy == nil {", "true {"}},
-		tests: []test{regression("TestBorrowedSeatOfAReplacedEditionEndsNoLeaseOfTheLicensedEdition")},
+		tests: []test{regression("TestBorrowedSeatOfADroppedEditionDoesNotEvictUsersOfAnotherEdition")},
 	},
 
 	// Borrowing.
@@ -239,12 +239,12 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-freed", what: "seats that a served waiter frees skip earlier waiters",
 		edits: []edit{{"lease/queue_retry.go", "return e.Kind == Ended", "return false"}},
-		tests: []test{regression("TestSeatFreedByReusingALingeringLeaseGoesToTheFirstWaiter")},
+		tests: []test{regression("TestFirstWaiterGetsTheSpareSeatWhenALingeringLeaseIsPartlyReused")},
 	},
 	{
 		name: "queue-cap-filled", what: "a waiter keeps its claims after its cap has filled",
 		edits: []edit{{"lease/queue_claims.go", "ld.markWaiter(x.waiter, true)", ""}},
-		tests: []test{regression("TestWaiterStopsBlockingFreeSeatsWhenAnotherRequestUsesUpItsUsersCap")},
+		tests: []test{regression("TestWaiterStopsBlockingFreeSeatsWhenItsUserReachesTheSeatCap")},
 	},
 	{
 		name: "queue-own-cap", what: "a waiter keeps its claims after its own session has filled its cap",
@@ -254,17 +254,17 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-cap-turn", what: "a waiter loses its turn at one cap when another fills",
 		edits: []edit{{"lease/policy_admit.go", " || d.cap != 0 && d.cap == ld.claimedCap(req)", ""}},
-		tests: []test{regression("TestWaiterKeepsItsTurnUnderItsUserCapWhenOthersUseUpItsHostCap")},
+		tests: []test{regression("TestWaiterBlockedByAHostCapIsNotOvertakenByLaterRequestsOfItsUser")},
 	},
 	{
 		name: "queue-reopened", what: "a reservation that reopens does not serve its owner",
 		edits: []edit{{"lease/policy_admit.go", "!x.counting && n < 0 && ld.applies(reservationsWakeWaiters)", "false"}},
-		tests: []test{regression("TestWaiterGetsAReservedSeatOfAnotherVersionAfterItsUserChecksIn")},
+		tests: []test{regression("TestWaiterGetsItsReservedSeatAfterItsUserChecksInAnotherVersion")},
 	},
 	{
 		name: "queue-pinned", what: "a waiter keeps its claims after a borrow has put its seats out of reach",
 		edits: []edit{{"lease/queue_marks.go", "return x.by.at < pin.End", "return false"}},
-		tests: []test{regression("TestWaiterStopsBlockingFreeSeatsWhenASeatItNeedsIsBorrowedPastItsDeadline")},
+		tests: []test{regression("TestWaiterStopsBlockingFreeSeatsOnceABorrowMakesItImpossibleToServeInTime")},
 	},
 	{
 		name: "queue-closed-pool", what: "a waiter claims pools that it may not use",
@@ -274,7 +274,7 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-new-holder", what: "a holder is not served when another holder starts to wait",
 		edits: []edit{{"lease/queue_claims.go", "ld.setHolder(session, held)", ""}},
-		tests: []test{regression("TestWaitingSeatHolderOvertakesAWaiterOnceAllHoldersOfItsSeatsAreWaiting")},
+		tests: []test{regression("TestSeatHolderOvertakesAWaiterIfTheQueueWouldOtherwiseDeadlock")},
 	},
 	{
 		name: "queue-unbounded", what: "one command does all the queue work of a license change",
@@ -284,7 +284,7 @@ var ruleFixes = []mutant{
 	{
 		name: "queue-unbooked", what: "a job keeps its claims after its booking has ended",
 		edits: []edit{{"lease/booking.go", "ld.reviewJob(bookingKey{x.Tenant, x.ID})", ""}},
-		tests: []test{regression("TestJobsQueuedRequestIsDroppedWhenItsSeatBookingIsCanceled")},
+		tests: []test{regression("TestCancelingTheSeatsSetAsideForAJobDropsItsQueuedRequest")},
 	},
 	{
 		name: "borrow-component", what: "borrowed components exceed the count of their suite",
@@ -294,7 +294,7 @@ var ruleFixes = []mutant{
 	{
 		name: "borrow-sharer", what: "a sharer borrows seats that no longer fit the license",
 		edits: []edit{{"lease/borrow.go", " || date < u.borrowedUntil {", " || more == 0 {"}},
-		tests: []test{regression("TestSessionCannotBorrowSharedSeatsThatExceedAReducedLicense")},
+		tests: []test{regression("TestSharedSeatsCannotBeBorrowedIfTheLicenseShrinksBelowTheSeatsInUse")},
 	},
 	{
 		name: "quota-places", what: "all tenants share one quota of queue entries",

@@ -189,7 +189,7 @@ var single = []mutant{
 	{
 		name: "lack", what: "a queue entry that got one item does not wait for the next",
 		edits: []edit{{"lease/queue_index.go", "if lacks(p.Items[p.Short]) {", "if true {"}},
-		tests: []test{regression("TestWaiterWhoseSessionGotOneRequestedFeatureIsServedWhenTheOtherIsFree")},
+		tests: []test{regression("TestWaiterThatAlreadyHoldsOneOfTwoFeaturesWaitsOnlyForTheSecond")},
 	},
 	{
 		name: "booked", what: "booked seats are granted to other users",
@@ -266,7 +266,7 @@ var single = []mutant{
 		name: "own-commit", what: "the leader announces a commit before its own disk has the entry",
 		edits: []edit{{"cluster/storage/log_parallel.go", "commit = min(commit, p.queue[0].Index-1)", ""}},
 		// The simulator also catches this mutant as a violation of F1, but only after more than a thousand seeds.
-		tests: []test{{pkg: "cluster/storage", run: "^TestLeadersEntriesAreReadableBeforeTheyAreOnDisk$", want: "want none: nothing is written"}},
+		tests: []test{{pkg: "cluster/storage", run: "^TestLeaderCanReadItsLogEntriesBeforeTheyAreOnDisk$", want: "want none: nothing is written"}},
 	},
 	{
 		name: "reverted", what: "a reverted node votes for a candidate that lacks committed entries",

@@ -20,7 +20,7 @@ import (
 
 // An operator can cancel a queued checkout. Checkouts are blocked for a while after a restore, and an admin can unblock them
 // early. All requests are sent to a follower.
-func TestOperatorsCanCancelQueuedCheckoutsAndAdminsCanUnblockCheckoutsAfterRestore(t *testing.T) {
+func TestOperatorCanCancelAQueuedCheckoutAndAdminCanUnblockCheckouts(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("cad", 1, longTTLProfile), unsharedFeature("mesh", 1, longTTLProfile)), withLogs())
 	leader, follower := s.leader(t), s.follower(t)

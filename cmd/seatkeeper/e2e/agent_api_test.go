@@ -249,7 +249,7 @@ func (s *testCluster) assertReleased(t *testing.T, feature string, want int) {
 	}
 }
 
-func TestAgentAPIHoldsSeatsByConnectionProcessOrTTLAndIsolatesUsers(t *testing.T) {
+func TestAgentHoldsAndReleasesSeatsForItsHTTPClients(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("held", 2, longGraceProfile), unsharedFeature("timed", 2, longGraceProfile), unsharedFeature("told", 2, longGraceProfile),

@@ -24,7 +24,7 @@ import (
 
 // The subtests cover common ways to run agents on a host: two agents side by side, an agent on a TCP port, an agent
 // that reloads its config, and an agent that restarts while callers query it.
-func TestAgentKeepsSeatsBesideASecondAgentOverTCPAndAcrossReloadAndRestart(t *testing.T) {
+func TestAgentKeepsSeatsInCommonHostSetups(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("two", 4, longGraceProfile), unsharedFeature("tcp", 2, longGraceProfile), unsharedFeature("few", 9, longGraceProfile),

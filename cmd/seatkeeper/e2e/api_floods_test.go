@@ -88,7 +88,7 @@ func (s *testCluster) startNormalClient(t *testing.T) (stop func() (cycles int, 
 
 // The test sends the leader 100,000 malformed requests, floods of connections, frames and packets, slow requests and
 // gigabyte bodies, all at once. The leader's memory must stay bounded, and a normal client must still be served.
-func TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients(t *testing.T) {
+func TestLeaderServesClientsWithBoundedMemoryDuringATrafficFlood(t *testing.T) {
 	skipIfShort(t)
 	// TLS is off, because the test floods the ports through raw sockets.
 	s := startCluster(t, plain(), withFeatures(sampleFeature("cad", 100, longTTLProfile)))

@@ -70,7 +70,7 @@ func TestBenchFailoverMeasuresRecoveryFromALeaderKill(t *testing.T) {
 	}
 }
 
-func TestSurgeBenchmarkReportsResultsForEachTypeOfAggressiveClient(t *testing.T) {
+func TestOverloadBenchmarkReportsResultsForEachKindOfAbusiveClient(t *testing.T) {
 	skipIfShort(t)
 	r := benchReport(t, "surge", "--nodes", "1", "--aggressive", "10", "--duration", "1s", "--warmup", "50ms")
 	for _, style := range bench.Styles {
@@ -84,7 +84,7 @@ func TestSurgeBenchmarkReportsResultsForEachTypeOfAggressiveClient(t *testing.T)
 var smallFleet = []string{"--programs", "12", "--idle", "50ms", "--hold", "50ms", "--clients", "2", "--duration", "1s", "--warmup", "0",
 	"--storm-holders", "3", "--storm-callers", "3", "--storm-duration", "1s"}
 
-func TestFleetBenchmarkOfManyProgramsRunsAllItsPhasesOverTLS(t *testing.T) {
+func TestBenchmarkOfManyClientProgramsReportsAllItsMeasurements(t *testing.T) {
 	skipIfShort(t)
 	r := benchReport(t, append([]string{"fleet", "--phases", strings.Join(bench.Phases, ","), "--profile", "ci", "--server-cpus", firstCPU(t)}, smallFleet...)...)
 	for name, want := range map[string]int64{load.RowHold: 12, bench.RowRenewed: 12, load.RowExit: 12, bench.RowStormExit: 3} {
@@ -105,7 +105,7 @@ func TestFleetBenchmarkOfManyProgramsRunsAllItsPhasesOverTLS(t *testing.T) {
 	}
 }
 
-func TestBenchSiteCommandSimulatesNetworkLatencyAndServesTwoTenants(t *testing.T) {
+func TestBenchmarkResultsIncludeSimulatedNetworkLatency(t *testing.T) {
 	skipIfShort(t)
 	r := benchReport(t, "site", "--sessions", "20", "--rate", "40", "--duration", "1s", "--freeze", "0", "--round-trip", "20ms",
 		"--steps", "20", "--step-duration", "500ms")

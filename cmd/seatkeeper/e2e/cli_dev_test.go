@@ -82,7 +82,7 @@ func findReadyNode(r dev.Ready, id string) dev.ReadyNode {
 }
 
 // The subtests share one dev cluster, because none of them kills a node.
-func TestDevClusterServesCommandsAndCurl(t *testing.T) {
+func TestDevClusterAnswersCLICommandsAndHTTPRequests(t *testing.T) {
 	cluster, ready := startDev(t, devCommand{})
 	t.Run("curl gets a seat from each node", func(t *testing.T) { testCurl(t, ready) })
 	t.Run("checkout, renew and checkin commands", func(t *testing.T) { testSessionCommands(t, ready) })

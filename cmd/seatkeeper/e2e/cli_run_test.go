@@ -571,7 +571,7 @@ func TestRunCommandReportsALostSeatAndObeysItsOnLostFlag(t *testing.T) {
 	}
 }
 
-func TestRunInterruptedWhileWaitingTakesNoSeat(t *testing.T) {
+func TestRunCommandTakesNoSeatIfInterruptedWhileQueued(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
 	s.mustSucceed(t, "checkout", "cad", "--user", "hog", "--host", "h")
@@ -592,7 +592,7 @@ func TestRunInterruptedWhileWaitingTakesNoSeat(t *testing.T) {
 	}
 }
 
-func TestRunQueuesForItsSeatAgainAfterLeaseExpires(t *testing.T) {
+func TestRunCommandQueuesForASeatAgainAfterItsLeaseExpires(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withNodes(1), withFeatures(briefSeat))

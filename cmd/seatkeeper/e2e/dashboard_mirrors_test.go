@@ -183,7 +183,7 @@ func TestDashboardExplainsWhyAClusterHasNoLicensePools(t *testing.T) {
 	}
 }
 
-func TestDashboardResolvesCurrentAndOldSectionURLs(t *testing.T) {
+func TestDashboardOpensPagesByTheirCurrentAndFormerURLs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -125,7 +125,7 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 	p.waitFor("a link that keeps the tenant", `document.querySelector('td a')?.href === 'http://127.0.0.1:1/ui/?tenant=acme#cluster'`)
 }
 
-func TestDashboardHandlesNonVotersThirdPartySeatsAndLeadersOfOlderReleases(t *testing.T) {
+func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -41,7 +41,7 @@ func (p *page) waitForReports() {
 }
 
 // The test checks the renewal report and the feature and user pages, served by a follower of a real cluster.
-func TestDashboardShowsReportsOnLicenseRenewalFeaturesAndUsers(t *testing.T) {
+func TestDashboardShowsUsageReportsAndLicenseRenewalAdvice(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
@@ -196,7 +196,7 @@ func testReportRoles(t *testing.T, p *page, s *testCluster) {
 }
 
 // Two vendors license the feature hpc. The usage history starts with sample data and has no data for July.
-func TestDashboardMarksGapsAndSampleDataInReports(t *testing.T) {
+func TestDashboardReportsPointOutMissingDataAndSampleData(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)

@@ -100,7 +100,7 @@ func TestDoctorDiagnosesNetworkConfigAndQuorumFaults(t *testing.T) {
 	}
 }
 
-func TestDoctorMonitorAndDebugBundleCheckRolesAndLeakNoSecrets(t *testing.T) {
+func TestDiagnosticCommandsRequireAuthorizationAndLeakNoSecrets(t *testing.T) {
 	skipIfShort(t)
 	// Give the nodes and a client TLS key files, so that the test can check that those keys do not leak.
 	s := startCluster(t, withManualTLS(), withFeatures(sampleFeature("cad", 10, longGraceProfile)), withConfig(func(c *config.Config) { c.Log.Level = "trace" }))

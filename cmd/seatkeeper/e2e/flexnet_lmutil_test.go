@@ -39,7 +39,7 @@ func normalizeLmstat(text string) string {
 
 // The cluster has reserved, shared, lingering, borrowed, uncounted and expired seats, a waiting request, and one node that is
 // down. The output of lmstat must match a golden file and have consistent totals, and lmremove and lmborrow must work.
-func TestLmutilReportsAndReleasesEveryKindOfSeat(t *testing.T) {
+func TestLmutilCommandListsAndReleasesEveryKindOfSeat(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := lease.DefaultProfile

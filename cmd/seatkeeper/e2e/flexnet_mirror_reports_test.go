@@ -57,7 +57,7 @@ func replaceReport(t *testing.T, name, text string) {
 // In each case, "seatkeeper mirror" copies seats from the lmstat report of a third-party license server, and the test checks how
 // other commands treat those seats. The cases use only commands and config keys that also exist in the earlier release with Raft
 // log format version 4.
-func TestCommandsHandleSeatsCopiedFromAThirdPartyServersLmstatReport(t *testing.T) {
+func TestCommandsWorkOnSeatsMirroredFromAFlexNetServer(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withSitesBinary(), withFeatures(sampleFeature("cad", 10, lease.DefaultProfile)))

@@ -48,7 +48,7 @@ func (f lmstatFile) awaitInUse(s *testCluster, want int32) {
 	})
 }
 
-func TestWaitingJobGetsThirdPartySeatAfterStandbyMirrorProcessTakesOver(t *testing.T) {
+func TestStandbyProcessTakesOverMirroringOfAThirdPartyLicenseServer(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t)
@@ -83,7 +83,7 @@ func TestWaitingJobGetsThirdPartySeatAfterStandbyMirrorProcessTakesOver(t *testi
 	foreign.awaitInUse(s, -1)
 }
 
-func TestMirrorCheckCommandSummarizesThirdPartyServerReportsAndExplainsErrors(t *testing.T) {
+func TestMirrorCheckCommandValidatesStatusOutputOfALicenseServer(t *testing.T) {
 	config := func(keys string) string {
 		return writeTempFile(t, "mirror.yaml", "mirror: {name: old, features: [flow], "+keys+"}")
 	}

@@ -83,7 +83,7 @@ func TestSampleHistoryIsLoadedOnceAndMatchesItsSQLiteExport(t *testing.T) {
 	}
 }
 
-func TestOverwrittenUsageDatabaseExportKeepsItsOwnerAndGroup(t *testing.T) {
+func TestExportingUsageOverAnExistingFileKeepsItsOwnerAndGroup(t *testing.T) {
 	skipIfShort(t)
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a file to another user")

@@ -74,7 +74,7 @@ func TestUsageImportedFromAFlexNetDebugLogReachesEveryNode(t *testing.T) {
 	}
 }
 
-func TestDebugLogImportHasADryRunAndCanBeRemovedAfterUsageHistoryIsLost(t *testing.T) {
+func TestImportedFlexNetLogCanBeRemovedAfterTheUsageDatabaseIsLost(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := newHistoryTest(t, withNodes(1))

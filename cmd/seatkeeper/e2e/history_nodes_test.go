@@ -283,7 +283,7 @@ func TestRemovingTheNodeWithTheLastCopyOfUsageHistoryRequiresAFlag(t *testing.T)
 	}
 }
 
-func TestRenewalReportOnAFollowerShowsASeatPriceThatWasJustSet(t *testing.T) {
+func TestFollowerShowsANewSeatPriceInTheLicenseRenewalReport(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := newHistoryTest(t)

@@ -75,7 +75,7 @@ func TestUsageHistoryIsRestoredFromABackupIntoANewCluster(t *testing.T) {
 		heldSeat{count: 1, began: second(gap.To), ended: ended})
 }
 
-func TestReportsAfterARestoreSayThatTheBackupHadNoUsageHistory(t *testing.T) {
+func TestUsageReportsWarnIfTheRestoredBackupHadNoUsageHistory(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := newHistoryTest(t, withNodes(1))

@@ -40,7 +40,7 @@ func webCertificate(t *testing.T, name string) (certFile, keyFile string) {
 
 // The cluster requires client certificates, and its nodes advertise IP addresses. Nodes must be able to join it. Commands must
 // work for a client that trusts only the API certificate of one follower, which is issued for a host name.
-func TestJoinAndDoctorWorkWithClientAndAPICertificates(t *testing.T) {
+func TestJoinAndDoctorCommandsWorkWhenClientCertificatesAreRequired(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 3)

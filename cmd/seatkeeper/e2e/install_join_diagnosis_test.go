@@ -55,7 +55,7 @@ func TestDoctorFindsWrongRaftPortInClusterCreatedByInit(t *testing.T) {
 	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
 }
 
-func TestJoinOnReinstalledHostAlwaysPrintsReplacePeerCommand(t *testing.T) {
+func TestJoinCommandOnAReinstalledHostExplainsHowToReplaceTheOldNode(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	hosts := newHosts(t, 2)

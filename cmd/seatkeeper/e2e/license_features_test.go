@@ -45,7 +45,7 @@ share: none
 
 // Seats of a suite and license tokens stay in use when the leader is killed. Installing a smaller license revokes no lease, and
 // the status shows that more seats are in use than are licensed until they are checked in.
-func TestLeasesOfTokenPoolsAndSuitesSurviveALeaderKillAndALicenseDowngrade(t *testing.T) {
+func TestSuiteAndTokenLeasesSurviveFailoverAndASmallerLicense(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(sampleFeature("cad", 1, shortProfile)))
@@ -132,7 +132,7 @@ func signerFile(t *testing.T) string {
 // The feature "cam" consumes license tokens from the pool "units". On request, the lease list of "units" includes the leases of
 // "cam", and the same goes for a suite and its components. By default the API omits those leases, because older clients revoke
 // every lease in the list. "kill --feature units" must not revoke them either.
-func TestLeaseListOfATokenPoolOrSuiteCanIncludeFeaturesThatUseIt(t *testing.T) {
+func TestLeasesThatConsumeLicenseTokensCanBeListedByTokenPool(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(sampleFeature("cad", 1, longTTLProfile)))

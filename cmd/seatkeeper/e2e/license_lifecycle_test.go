@@ -117,7 +117,7 @@ func (c *licensee) wantReleasedCheckouts(want string, key keyPair) {
 	}
 }
 
-func TestProgramsFollowLicenseLifecycleFromTrialToRevocation(t *testing.T) {
+func TestProgramsObeyEachLicenseChangeFromTrialToRevocation(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	acme, rotated, zeta := newKeyPair(t, "acme"), newKeyPair(t, "acme"), newKeyPair(t, "zeta")
@@ -239,7 +239,7 @@ func (c *licensee) applyOnTerminal(file, answer string) int {
 
 // Deployed programs reject a replacement license that is no longer signed with the vendor's old key, or no longer bound to the
 // cluster. Both "license sign" and "license apply" warn about such a license, and on a terminal the user can cancel.
-func TestReplacementLicenseThatLocksOutProgramsCausesWarnings(t *testing.T) {
+func TestCLIWarnsIfDeployedProgramsWouldRejectANewLicense(t *testing.T) {
 	t.Parallel()
 	old, rotated := newKeyPair(t, "acme"), newKeyPair(t, "acme")
 	c := newLicensee(t, old.public, rotated.public)

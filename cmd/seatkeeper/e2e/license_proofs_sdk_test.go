@@ -218,7 +218,7 @@ func TestSDKNeverReportsAClusterAsClonedAfterALeaderKillOrRestore(t *testing.T) 
 	}
 }
 
-func TestClientsFindFeatureAmongTwoClustersInOneAddressList(t *testing.T) {
+func TestClientOfTwoClustersUsesTheOneThatHasTheFeature(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	ours, theirs := startProvingNode(t, plain(), withFeatures(borrowableFeature("cad"))), startProvingNode(t, plain(), withFeatures(borrowableFeature("mesh")))

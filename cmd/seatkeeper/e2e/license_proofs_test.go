@@ -135,7 +135,7 @@ func wantRefusalReason(t *testing.T, what string, err error, reason lease.Reason
 
 // A customer who bought one seat creates a key in the vendor's name, makes the cluster trust it, and signs a license for a
 // million seats. The vendor's program must reject those seats, and still accept the purchased one.
-func TestProgramThatVerifiesSignedResponsesRejectsSeatsFromAForgedLicense(t *testing.T) {
+func TestSignedResponsesLetAProgramDetectAForgedLicense(t *testing.T) {
 	t.Parallel()
 	own := filepath.Join(t.TempDir(), "own")
 	s := startCluster(t, withNodes(1))
@@ -174,7 +174,7 @@ func TestProgramThatVerifiesSignedResponsesRejectsSeatsFromAForgedLicense(t *tes
 
 // A program detects that its cluster was replaced by a copy of the data directory. The copy has a higher Raft index than the
 // program has seen, so a comparison of indexes alone would not detect it.
-func TestProgramThatVerifiesSignedResponsesDetectsACopiedDataDirectory(t *testing.T) {
+func TestSignedResponsesLetAProgramDetectAClonedCluster(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withNodes(1))

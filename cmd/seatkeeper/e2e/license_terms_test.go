@@ -19,7 +19,7 @@ import (
 
 const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off\nend-at-expiry: yes"
 
-func TestSDKsOfEarlierReleasesAcceptLicensesWithNewerTerms(t *testing.T) {
+func TestOldSDKsAcceptLicensesThatHaveNewerFields(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	for _, commit := range sdkReleases {
@@ -45,7 +45,7 @@ func acceptsTheNewVendorTerms(t *testing.T, program string) {
 
 // The leader runs the current build, while the followers keep the cluster at log version 4. Requests and license terms that need
 // a newer log version must be rejected, and all others must work.
-func TestUpgradedLeaderRejectsNewerRequestsWhileFollowersAreAtLogVersion4(t *testing.T) {
+func TestUpgradedLeaderRejectsRequestsThatOldFollowersDoNotSupport(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withRelease(releasedBuild(t, version4Release)))

@@ -19,7 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-func TestLicenseTrustAppliesVendorKeyToWholeCluster(t *testing.T) {
+func TestLicenseTrustCommandMakesAllNodesTrustAVendorKey(t *testing.T) {
 	s := startCluster(t)
 	admin := s.adminEnv(s.follower(t))
 	says := func(code int, env map[string]string, want string, args ...string) string {

@@ -80,7 +80,7 @@ func TestProcedureReplaceNodeOnSameMachine(t *testing.T) {
 	p.checkServing(3)
 }
 
-func TestProcedureReplaceNodeWithLastCopyOfUsageHistory(t *testing.T) {
+func TestProcedureReplaceNodeThatHasTheOnlyCopyOfUsageHistory(t *testing.T) {
 	p := startProcedure(t, "If the old node has the last copy of some history")
 	const (
 		usage   = "seatkeeper usage --from 5d"

@@ -80,7 +80,7 @@ func TestProcedureRecoveryFromLostQuorumFails(t *testing.T) {
 	p.checkSeatKept()
 }
 
-func TestProcedureNodesLeftOutOfARecoveryExitUntilTheirDataIsCleared(t *testing.T) {
+func TestProcedureOldNodesMustBeWipedToRejoinARecoveredCluster(t *testing.T) {
 	p := startProcedure(t, "Old nodes after a recovery")
 	p.sh(onMachines(powerCut, 1, 2))
 	p.recoverFrom(3)

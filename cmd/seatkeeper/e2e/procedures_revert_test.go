@@ -37,7 +37,7 @@ func TestProcedureRevertNodesToVMSnapshotsOneAtATime(t *testing.T) {
 	p.checkServing(3)
 }
 
-func TestProcedureRevertedVMsElectNoLeaderWhileTheyLackCommittedEntries(t *testing.T) {
+func TestProcedureNodesRevertedToVMSnapshotsCannotElectAStaleLeader(t *testing.T) {
 	for _, outcome := range []string{"the member is reconnected", "the member is lost"} {
 		t.Run(outcome, func(t *testing.T) {
 			p := startProcedure(t, "A node is held back")
@@ -65,7 +65,7 @@ func TestProcedureRevertedVMsElectNoLeaderWhileTheyLackCommittedEntries(t *testi
 	}
 }
 
-func TestProcedureOneNodeHasChangesThatRevertedVMsLost(t *testing.T) {
+func TestProcedureRecoverChangesLostByRevertingNodesToVMSnapshots(t *testing.T) {
 	for _, choice := range []string{"replace the node", "continue from the node"} {
 		t.Run(choice, func(t *testing.T) {
 			p := startProcedure(t, "A node has changes that the others lost")

@@ -87,7 +87,7 @@ func findCommand(commands []string, prefix string) (string, bool) {
 
 // The test checks that the procedure tests run every command on the manual pages in testedPages. It only scans the tests' source
 // code, so it needs neither root nor a cluster. A call of procedure.command counts for the last section title above it.
-func TestEveryCommandInManualProceduresIsTested(t *testing.T) {
+func TestEveryCommandInDocumentedProceduresIsTested(t *testing.T) {
 	sections := manualCommands(t)
 	tested := map[string][]string{}
 	call := regexp.MustCompile(`(startProcedure\(t, |\.procedure\(|\.command\()"([^"]+)"`)

@@ -24,7 +24,7 @@ import (
 
 // All nodes must report the same usage, denials and debug log, with each event exactly once, even though the leader is killed and
 // another node is restarted during the test.
-func TestUsageDenialsAndLogsMatchOnAllNodesAfterLeaderKill(t *testing.T) {
+func TestAllNodesReportTheSameUsageHistoryAfterALeaderKill(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withLogs(), withFrequentSnapshots(), withFeatures(unsharedFeature("cad", 10, lease.DefaultProfile), unsharedFeature("mesh", 1, lease.DefaultProfile)))

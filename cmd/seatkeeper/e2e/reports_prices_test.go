@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-func TestPriceCommandsSetImportAndRemovePricesAndProducts(t *testing.T) {
+func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withFeatures(sampleFeature("cad", 2, longTTLProfile)))
 	s.applyLicenseFile(t, s.signFeatures(t, "office", "package: office\nversion: 1\ncount: 3\nexpiry: never\nserial: o-1\ncomponent: write\ncomponent: sheet\n"))

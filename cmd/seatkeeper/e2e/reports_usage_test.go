@@ -72,7 +72,7 @@ func reportedFeature(name, count, more string) string {
 }
 
 // The test checks the usage, denial and cost reports that a site uses to decide how many seats to renew.
-func TestUsageDenialAndCostReportsAreAccurate(t *testing.T) {
+func TestReportsOfUsageDenialsAndCostsAreAccurate(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withFeatures(sampleFeature("cad", 2, longTTLProfile), unsharedFeature("one", 1, longTTLProfile), unsharedFeature("hpc", 2, longTTLProfile), sampleFeature("idle", 50, longTTLProfile)))
 	s.applyLicenseFile(t, s.signFeatures(t, "tokens", reportedFeature("units", "100", "")+reportedFeature("cfd", "uncounted", "tokens: 20 of units")))

@@ -116,7 +116,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 	foreign.awaitInUse(s, 3)
 }
 
-func TestKubernetesGateControllerReportsWhyItCannotStart(t *testing.T) {
+func TestKubernetesControllerReportsWhyItCannotStart(t *testing.T) {
 	skipIfShort(t)
 	s := startCluster(t, withNodes(1))
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
@@ -140,7 +140,7 @@ func TestKubernetesGateControllerReportsWhyItCannotStart(t *testing.T) {
 	})
 }
 
-func TestKubernetesControllerWaitsForANewAccessTokenIfItsTokenHasTheWrongRole(t *testing.T) {
+func TestKubernetesControllerWaitsForAnAccessTokenWithTheRightRole(t *testing.T) {
 	skipIfShort(t)
 	s := startKubeSite(t, "")
 	s.installLicense(t, unsharedFeature("cad", 2, longGraceProfile))
@@ -164,7 +164,7 @@ func TestKubernetesControllerWaitsForANewAccessTokenIfItsTokenHasTheWrongRole(t 
 	}
 }
 
-func TestSeatsStillSetAsideForFinishedPodsAreListedAndReleased(t *testing.T) {
+func TestOrphansCommandListsAndFreesTheSeatsOfFinishedPods(t *testing.T) {
 	skipIfShort(t)
 	s := startKubeSite(t, "")
 	s.installLicense(t, unsharedFeature("cad", 3, longGraceProfile))

@@ -225,7 +225,7 @@ func postponePBSJobs(t *testing.T, f *farm) {
 
 var extendedBookings = flag.Int("bookings", 20, "how many bookings the test of the scheduler scripts extends")
 
-func TestSchedulerScriptExtendsSeatBookingsOfAllActiveJobsWithOneCommand(t *testing.T) {
+func TestSchedulerScriptRenewsTheSeatsOfAllActiveJobsInOneCall(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	n := *extendedBookings

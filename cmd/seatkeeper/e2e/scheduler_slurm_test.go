@@ -235,7 +235,7 @@ func startSlurmWithDatabase(t *testing.T, f *farm) {
 	startSlurmDaemons(t, f)
 }
 
-func TestSlurmDatabaseLicensesAreSetAsideForJobsAndSyncedWithFreeSeats(t *testing.T) {
+func TestSlurmIntegrationSupportsLicensesDefinedInSlurmdbd(t *testing.T) {
 	if os.Getenv("SEATKEEPER_SLURM_JOBS") == "" {
 		t.Skip("slow: make test-slurm runs it")
 	}

@@ -317,7 +317,7 @@ func TestBorrowedSeatIsRenewedAcrossALeaderKill(t *testing.T) {
 
 // Borrowing a seat that is already checked out converts its lease in one step, so a waiting client cannot get the seat in
 // between. The test borrows with the SDK first, and then with the CLI.
-func TestBorrowingAHeldSeatNeverFreesItForWaiters(t *testing.T) {
+func TestWaitingClientCannotTakeASeatWhileItsHolderBorrowsIt(t *testing.T) {
 	v := newBorrower(t, "van", 1)
 	_, ann := v.newSDKSession(t, "ann", nil, client.SessionConfig{})
 	held, err := ann.Checkout(t.Context(), client.Item{Feature: "van", Count: 1})

@@ -74,7 +74,7 @@ func (s *testCluster) waitForLeaseState(t *testing.T, feature string, want lease
 }
 
 // The subtests follow a lease and its fencing token through missed heartbeats, crashes, seat sharing and revocation.
-func TestLeasesHandleMissedHeartbeatsClientCrashesSeatSharingAndRevocation(t *testing.T) {
+func TestLeaseLifecycleFromCheckoutToExpiryOrRevocation(t *testing.T) {
 	s := startCluster(t, withFeatures(unsharedFeature("beat", 2, lease.Profile{Lifespan: shortTTL, Grace: 3 * shortGrace}), unsharedFeature("app", 2, longGraceProfile),
 		unsharedFeature("crash", 2, longGraceProfile), sampleFeature("shared", 2, lease.DefaultProfile), sampleFeature("loop", 2, lease.DefaultProfile), unsharedFeature("killed", 2, longGraceProfile)))
 	stop := s.trackPeakUsage(t)

@@ -14,7 +14,7 @@ import (
 
 // A policy's idle timeout reclaims idle seats, but never before the license's idle-floor (the minimum idle time). The test also
 // checks that a wait that times out counts as one denial, and that usage can be reported by the policy's groups.
-func TestIdleSeatsAreReclaimedOnlyAfterTheLicensesMinimumIdleTime(t *testing.T) {
+func TestIdleSeatIsNotReclaimedSoonerThanItsLicenseAllows(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	quick, slow := unsharedFeature("quick", 2, longGraceProfile), unsharedFeature("slow", 2, longGraceProfile)

@@ -27,7 +27,7 @@ var queuedUsers = []struct {
 // Five users wait for two seats, and one of them needs both. Two seats of another feature are set aside (booked) for a job. After
 // a leader kill, the queue keeps its order, the user who needs two seats is not starved, and the job can check out its booked
 // seats.
-func TestQueueOrderAndSeatsSetAsideForAJobSurviveLeaderKill(t *testing.T) {
+func TestLeaderKillPreservesQueueOrderAndSeatsHeldForJobs(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("solver", 2, longGraceProfile)))
 	_, holder := s.newSDKSession(t, "ann", nil, client.SessionConfig{})
@@ -118,7 +118,7 @@ func (s *testCluster) checkQueue(n int) error {
 // "booking create --wait" queues until it can set seats aside for a job, even across a leader kill. Checkouts, including those
 // through the agent, use the booking named in SEATKEEPER_BOOKING. An unknown name is ignored in that variable, but is an error in
 // the flag --booking.
-func TestJobBookingsWaitForFreeSeatsAndAreSelectedByAnEnvironmentVariable(t *testing.T) {
+func TestJobCanQueueToBookSeatsAndThenCheckThemOut(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("cad", 2, longGraceProfile), unsharedFeature("mesh", 1, longGraceProfile)))

@@ -145,7 +145,7 @@ func TestServerAndAgentNotifySystemdAndThenAcceptReloads(t *testing.T) {
 	}
 }
 
-func TestReloadSwitchesCertificatesAndLogsSettingsThatNeedARestart(t *testing.T) {
+func TestReloadAppliesNewCertificatesAndReportsWhichSettingsNeedARestart(t *testing.T) {
 	t.Parallel()
 	dir, ip := t.TempDir(), reserveIP(t)
 	for _, args := range [][]string{{"ca", "create"}, {"cert", "create", "old", "--host", ip}, {"cert", "create", "new", "--host", ip}} {
@@ -240,7 +240,7 @@ func TestSIGHUPReloadsTrustedKeysAndLogLevel(t *testing.T) {
 	logged("[DEBUG]")
 }
 
-func TestSIGHUPReloadsPerTenantInFlightLimit(t *testing.T) {
+func TestSIGHUPReloadsThePerTenantLimitOnConcurrentRequests(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
 	node := s.Nodes[0]

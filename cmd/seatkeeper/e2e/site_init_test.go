@@ -116,7 +116,7 @@ func TestSiteCreatedWithInitAndJoinCommandsSurvivesTheLossOfAnyNode(t *testing.T
 	})
 }
 
-func TestSiteInitCommandCreatesASystemdServiceOnlyIfItCanStart(t *testing.T) {
+func TestSiteInitCommandCreatesNoSystemdServiceThatWouldFailToStart(t *testing.T) {
 	s := newSite(t)
 	s.fails(onMachines("seatkeeper init --data-dir /root/data", 1), "ProtectHome")
 	s.sh(onMachines("test ! -e /root/data; test ! -e "+nodeConfig, 1))

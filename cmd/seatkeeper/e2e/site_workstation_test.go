@@ -89,7 +89,7 @@ func TestSiteConnectionStringConfiguresWorkstation(t *testing.T) {
 	})
 }
 
-func TestSiteSharedDNSNameWorksWhileFollowerIsPartitioned(t *testing.T) {
+func TestSiteClientConnectsByRoundRobinDNSWhileAFollowerIsPartitioned(t *testing.T) {
 	s := newSite(t)
 	s.initAndJoin()
 	s.sh(`printf '10.9.0.%s licenses.example.com\n' 1 2 3 >>/etc/hosts

@@ -15,7 +15,7 @@ import (
 // A mirror process copies a third-party license server's seats. The mirror process of an earlier release must keep working while
 // the cluster is upgraded. The current build then replaces that process, with the same config file. A job keeps its seat
 // throughout.
-func TestOldThirdPartyServerMirrorSurvivesClusterUpgradeAndHandsOverToNewBuild(t *testing.T) {
+func TestThirdPartyLicenseServerStaysMirroredDuringAClusterUpgrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withRelease(releasedBuild(t, version4Release)))

@@ -56,7 +56,7 @@ func releasedBuild(t *testing.T, commit string) string {
 
 // A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have seats set aside for
 // jobs.
-func TestRollingUpgradeFromLatestReleaseKeepsQueueAndSeatsSetAsideForJobs(t *testing.T) {
+func TestRollingUpgradeFromLatestReleaseKeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withRelease(releasedBuild(t, latestRelease)))

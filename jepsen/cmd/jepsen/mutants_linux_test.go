@@ -27,7 +27,7 @@ func TestWorstMutantResultDeterminesTheExitCode(t *testing.T) {
 	}
 }
 
-func TestCheckerVerdictDeterminesExitCodesOfRunsWithAndWithoutAnInjectedBug(t *testing.T) {
+func TestMutationRunPassesOnlyIfTheCheckerDetectsTheInjectedBug(t *testing.T) {
 	says := func(r checker.Result, unsure string) *run.Trial {
 		return &run.Trial{Verdicts: []checker.Verdict{{Name: "C3", Result: r}}, Unsure: unsure}
 	}

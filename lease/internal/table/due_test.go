@@ -29,7 +29,7 @@ func TestExpiryIndexOfAPoolWithOneLeaseUsesLittleMemory(t *testing.T) {
 
 // Earliest and Top both return the row with the earliest deadline, but only Top corrects outdated deadlines in the heap. If
 // the heap's first deadline is up to date, Earliest looks up no other deadline.
-func TestReadOnlyAndUpdatingHeapLookupsFindTheSameEarliestDeadline(t *testing.T) {
+func TestDeadlineHeapFindsTheEarliestDeadlineDespiteOutdatedEntries(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 9))
 	for range 200 {
 		var d Due[uint32, int64]

@@ -113,7 +113,7 @@ func TestUnusableNodeCertificateIsRejectedAndTheOldOneIsKept(t *testing.T) {
 	}
 }
 
-func TestSingleNodeCertificateDoesNotNeedClientAuthUsage(t *testing.T) {
+func TestOneNodeClusterAcceptsACertificateWithoutClientAuthKeyUsage(t *testing.T) {
 	p := newPKI(t)
 	cert, key := p.issue("node", elliptic.P256(), onlyFor(x509.ExtKeyUsageServerAuth))
 	c := p.nodeConfig(config.TLS{Cert: cert, Key: key})

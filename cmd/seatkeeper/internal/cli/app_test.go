@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestReportPrintsTheFullMessageOfAWrappedExitError(t *testing.T) {
+func TestCLIPrintsTheFullMessageOfAnErrorThatWrapsAnExitError(t *testing.T) {
 	inner := Exitf(ExitUnreachable, "no leader")
 	silent := &ExitError{Code: ExitUnreachable}
 	for _, c := range []struct {

@@ -11,7 +11,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestPageIteratorStopsAtTheLastPageOnAnErrorOrOnLoopBreak(t *testing.T) {
+func TestPageIteratorStopsWhenPagesRunOutARequestFailsOrTheLoopBreaks(t *testing.T) {
 	next := map[string]string{"": "b", "b": "c", "c": ""}
 	for _, c := range []struct {
 		name            string

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAccessNetworksAndMinimumTLSVersionSettingsAreValidated(t *testing.T) {
+func TestSettingsForAllowedNetworksAndMinimumTLSVersionAreValidated(t *testing.T) {
 	var many []string
 	for i := range 1025 {
 		many = append(many, fmt.Sprintf("10.%d.%d.0/24=lab", i/256, i%256))

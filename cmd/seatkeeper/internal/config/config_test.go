@@ -307,7 +307,7 @@ func FuzzConfigFileNeverPanics(f *testing.F) {
 	})
 }
 
-func TestIgnoreLicensesSettingHasTheSameEffectAsDeprecatedMirrorKeySetting(t *testing.T) {
+func TestDeprecatedKeySettingStillMakesAMirrorIgnoreLicenses(t *testing.T) {
 	for setting, want := range map[string]bool{"name: old": true, "ignore_licenses: true": false, "key: /etc/seatkeeper/mirror.key": false} {
 		l, err := config.Load(clitest.WriteFile(t, "mirror.yaml", "mirror: {"+setting+"}"), clitest.NoEnv, nil)
 		if err != nil {

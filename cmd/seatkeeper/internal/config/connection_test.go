@@ -14,7 +14,7 @@ func pinnedString(name string) string {
 	return connection.String{Addresses: []string{"https://" + name}, Trust: connection.Trust{Fingerprints: []connection.Fingerprint{{1}}}, Token: name, Tenant: name}.Encode()
 }
 
-func TestConnectionStringPrecedenceDependsOnWhetherItIsInAFlagEnvVarOrFile(t *testing.T) {
+func TestConnectionStringsFollowThePrecedenceOfFlagsEnvironmentAndFiles(t *testing.T) {
 	type settings = map[string]string
 	dir := t.TempDir()
 	save := func(name, content string) string {

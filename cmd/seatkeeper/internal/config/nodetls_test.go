@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-func TestClientSettingsDefaultToTheNodeTLSSettings(t *testing.T) {
+func TestCLIOnANodeDefaultsToTheTLSSettingsOfThatNode(t *testing.T) {
 	for _, c := range []struct{ key, value, addr, ca, cert string }{
 		{"name", "a", "https://a.test:7800", "ca.pem", ""},
 		{"tls.cert", "", "127.0.0.1:7800", "", ""},

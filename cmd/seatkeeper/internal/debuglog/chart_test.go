@@ -19,7 +19,7 @@ func logOf(vendor, feature, end string) string {
 `, vendor, feature, end)
 }
 
-func TestConcurrentUsageReportHasNoDataForTimesThatNoDebugLogCovers(t *testing.T) {
+func TestConcurrentUsageIsUnknownForPeriodsBetweenImportedLogs(t *testing.T) {
 	s := newSite(t, utc("2025-02-10 14:00:00"))
 	s.Install(lease.License{ID: "l", Vendor: "own", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "native", Version: "1", Serial: "1", Count: 1, Profile: lease.DefaultProfile}}})

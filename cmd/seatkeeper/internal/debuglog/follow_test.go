@@ -147,7 +147,7 @@ const quietLog = `18:00:00 (lmgrd) TIMESTAMP 1/1/2000
 12:30:00 (acme) OUT: "cad" ann@ws
 `
 
-func TestLogTailingExtendsTheImportedPeriodWhileTheLogIsIdle(t *testing.T) {
+func TestTailingAnIdleLogLeavesNoGapInTheUsageHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(day + 15*time.Hour)
 		s := newFollowed(t)
@@ -183,7 +183,7 @@ func TestLogTailingReportsTheStartAndEndOfTheInitialImport(t *testing.T) {
 	})
 }
 
-func TestTimeZoneProblemsNameTheZoneAndTheRemedy(t *testing.T) {
+func TestLogImportExplainsHowToFixAWrongTimeZone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(day + 12*time.Hour + 31*time.Minute)
 		s := newFollowed(t)

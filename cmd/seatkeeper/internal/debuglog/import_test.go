@@ -93,7 +93,7 @@ func TestLicenseServerRestartEndsOpenCheckouts(t *testing.T) {
 
 func sorted(list []string) []string { slices.Sort(list); return list }
 
-func TestLicenseServerRestartEndsCheckoutsFromAnEarlierImport(t *testing.T) {
+func TestLoggedServerRestartEndsCheckoutsThatAnEarlierLogImportLeftOpen(t *testing.T) {
 	before, _, _ := strings.Cut(restartsLog, " 7:00:00 (lmgrd) ---")
 	const after = "12:00:00 (lmgrd) FlexNet Licensing (v11) started on lic1 (linux) (2/10/2025)\n13:00:00 (acme) OUT: \"cad\" kim@ws3\n13:20:00 (lmgrd) x\n"
 	for _, second := range []string{before + after, after} {
@@ -169,7 +169,7 @@ func TestLicenseServerDowntimeIsReportedAsACoverageGap(t *testing.T) {
 	s.want("not_logged 02-04T00:00 02-20T08:00", gapsOf(r.Coverage))
 }
 
-func TestImportedUsageIsAttributedToPolicyGroups(t *testing.T) {
+func TestImportedUsageIsAttributedToTheGroupsDefinedInThePolicy(t *testing.T) {
 	s := newSite(t, march)
 	s.Apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant, Groups: []lease.PolicyGroup{{Name: "design", Members: []string{"ann", "bob"}}}}})
 	s.importLogs(Options{Prefix: "eu_"}, mondayLog+tuesdayLog+lastLog)
@@ -276,7 +276,7 @@ func TestAnImportContinuesAfterTheLeaderHasChanged(t *testing.T) {
 	s.wantSums("user", threeFileSums)
 }
 
-func TestDenialIsNotUnmetDemandIfALaterImportShowsACheckout(t *testing.T) {
+func TestDenialStopsCountingAsUnmetDemandIfALaterLogShowsTheUserGotASeat(t *testing.T) {
 	s := newSite(t, march)
 	const denial = "23:00:00 (lmgrd) TIMESTAMP 2/10/2025\n23:50:00 (acme) DENIED: \"cad\" eve@ws5  (No seats. (-4,342))\n 0:05:00 (lmgrd) x\n"
 	s.importLogs(Options{}, denial)

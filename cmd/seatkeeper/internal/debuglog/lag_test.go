@@ -34,7 +34,7 @@ func (s *site) wantCheckouts(want string) {
 	s.want(want, sums[0].Checkouts, strings.Count(s.leases(), "-"), s.plan("").Requests)
 }
 
-func TestCheckoutIsCountedOnceWhileLogImportLagsBehindLicenseServerPolling(t *testing.T) {
+func TestPolledCheckoutIsNotCountedAgainWhenItsLogLineIsImportedLater(t *testing.T) {
 	const out, in = ` (acme) OUT: "cad" ann@ws` + "\n", ` (acme) IN: "cad" ann@ws` + "\n"
 	start := func(t *testing.T, at string) (*site, *mirror) {
 		s := newSite(t, utc("2025-02-10 "+at))
@@ -104,7 +104,7 @@ func (s *site) renewalOfCad() *pb.RenewalPool {
 	return must(s.reports.Renewal(s.t.Context(), &pb.RenewalRequest{Feature: "cad"})).Pools[0]
 }
 
-func TestRenewalReportMarksUsageAsALowerBoundOnlyIfTheDebugLogHasALongGap(t *testing.T) {
+func TestRenewalReportFlagsIncompleteUsageOnlyForLongGapsInTheDebugLog(t *testing.T) {
 	const use = "7:10:00 (acme) OUT: \"cad\" ann@ws\n7:20:00 (acme) IN: \"cad\" ann@ws\n"
 	s := newSite(t, utc("2025-02-10 08:00:00"))
 	m := s.startMirror(time.Hour)
@@ -124,7 +124,7 @@ func TestRenewalReportMarksUsageAsALowerBoundOnlyIfTheDebugLogHasALongGap(t *tes
 	s.want("true", s.renewalOfCad().LowerBound)
 }
 
-func TestRenewalRecommendationRequires21DaysOfUsageFromAThirdPartyServer(t *testing.T) {
+func TestRenewalReportRecommendsASeatCountOnlyAfter21DaysOfData(t *testing.T) {
 	s := newSite(t, utc("2025-02-01 08:00:00"))
 	s.Pass(10 * 24 * time.Hour)
 	m := s.startMirror(3 * time.Hour)

@@ -47,7 +47,7 @@ func TestParseLineExtractsFieldsAndRejectsMalformedLines(t *testing.T) {
 	}
 }
 
-func TestLogClockHandlesMidnightDaylightSavingAndCorrections(t *testing.T) {
+func TestLogTimestampsAreResolvedAcrossMidnightDSTAndClockCorrections(t *testing.T) {
 	berlin := must(time.LoadLocation("Europe/Berlin"))
 	for _, c := range []struct{ name, start, lines, want string }{
 		{"midnight", "2025-02-10 22:00:00", "23:59:59 0:00:01 23:59:58 0:00:02", "10T22:59 10T23:00 10T22:59 10T23:00"},

@@ -102,7 +102,7 @@ func TestCheckoutCountsOnceIfSeenInBothTheDebugLogAndLicenseServerPolls(t *testi
 	s.want("old,kim,job,ann 1 331.0 2025-02-10T11:00:00Z", row)
 }
 
-func TestLogImportedBeforeLicenseServerPollingStartedIsNotImportedAgain(t *testing.T) {
+func TestMirroringALicenseServerDoesNotDuplicateItsAlreadyImportedLog(t *testing.T) {
 	for _, server := range []string{"", "LIC1.example.com"} {
 		s := newSite(t, utc("2025-02-10 12:00:00"))
 		s.importLogs(Options{Server: server}, lic1Log)
@@ -127,7 +127,7 @@ func TestRenewalReportMergesPolledAndLoggedUsageIntoOneRow(t *testing.T) {
 	}
 }
 
-func TestImportedLogDoesNotReplacePolledUsageOfAnotherServer(t *testing.T) {
+func TestImportingTheLogOfOneLicenseServerKeepsTheUsageOfOtherServers(t *testing.T) {
 	s := mirroredSite(t, "27000@lic2")
 	_, withoutHost, _ := strings.Cut(lic1Log, "\n")
 	if _, err := s.tryImport(Options{}, s.write("log", withoutHost)); err == nil || !strings.Contains(err.Error(), "27000@lic1, 27000@lic2") {
@@ -156,7 +156,7 @@ func (s *site) plan(to string) (plan *pb.PlanResponse) {
 	return plan
 }
 
-func TestThirdPartyServerUsageIsALowerBoundForTimesThatNoDebugLogCovers(t *testing.T) {
+func TestReportsFlagUsageAsIncompleteUntilTheLicenseServerLogIsImported(t *testing.T) {
 	s := mirroredSite(t)
 	const logged = "2025-02-10T11:00:00Z"
 	s.want("02-10T08:00 acme cad seats=3 peak=2 full=0.00 denials=0 lower=true", s.renewal(logged))
@@ -192,7 +192,7 @@ func TestUsageIsUnknownWhileDataPolledFromAThirdPartyServerIsStale(t *testing.T)
 	}
 }
 
-func TestImportedUsageIsCountedDuringAClusterOutage(t *testing.T) {
+func TestImportedUsageCountsEvenForPeriodsWhenTheClusterWasDown(t *testing.T) {
 	s := newSite(t, utc("2025-02-10 06:00:00"))
 	s.Install(lease.License{ID: "l", Vendor: "own", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "native", Version: "1", Serial: "1", Count: 1, Share: lease.DefaultShareRule, Profile: lease.Profile{Lifespan: lease.MaxTTL}}}})

@@ -51,7 +51,7 @@ func (s *site) sync() {
 	must(pb.NewDebugLogsClient(s.conn).DebugLogSync(s.t.Context(), &pb.DebugLogSyncRequest{}))
 }
 
-func TestDryRunImportReturnsTheSameSummaryAndStoresNothing(t *testing.T) {
+func TestDryRunReturnsTheSummaryOfARealImportButStoresNothing(t *testing.T) {
 	s := newSite(t, march)
 	s.importLogs(Options{}, mondayLog)
 	before := s.describeImports("")
@@ -154,7 +154,7 @@ func TestRemovedImportStaysRemovedOnEveryNodeAndAfterARestore(t *testing.T) {
 	s.want("1", records)
 }
 
-func TestImportRemovalKeepsTheSummariesOfExpiredRecords(t *testing.T) {
+func TestRemovingALogImportKeepsDailyTotalsWhoseRecordsHaveExpired(t *testing.T) {
 	s := newSite(t, utc("2025-02-12 12:00:00"), history.Retention{RecordDays: 3})
 	s.importLogs(Options{}, oneHourLog("beta sim kim@c"))
 	s.importLogs(Options{}, mondayLog+tuesdayLog+lastLog)

@@ -97,7 +97,7 @@ func TestSeatSharingContinuesAcrossAResumedImport(t *testing.T) {
 	}
 }
 
-func TestCheckoutsThatShareSeatsUseTheLargestSeatCountAfterOneOfThemGrows(t *testing.T) {
+func TestCheckoutsThatShareSeatsCountAsTheLargestOfThem(t *testing.T) {
 	s := newSite(t, march)
 	s.importLogs(Options{Sharing: sharing("user")}, morningTimestamp+usageLines(" 9:00:00", "OUT", "acme cad ann@a", "acme cad ann@a")+
 		"10:00:00 (acme) UPGRADE: \"cad\" ann@a  (1->3 licenses)\n11:00:00 (lmgrd) x\n")
@@ -116,7 +116,7 @@ func TestSeatSharingIsDetectedFromAVerboseLog(t *testing.T) {
 	s.wantSums("", "cad 2 120m 2 0/0, fem 2 120m 2 0/0")
 }
 
-func TestLogTailingReimportsARemovedImportWithNewSeatSharingRules(t *testing.T) {
+func TestTailedLogCanBeReimportedWithNewSeatSharingRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFollowed(t)
 		out := `OUT: "cad" ann@ws`

@@ -9,7 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestDoctorAdviceForAThirdPartyPoolNamesItsLicenseServer(t *testing.T) {
+func TestDoctorNamesTheThirdPartyLicenseServerWhoseSeatsExpireSoon(t *testing.T) {
 	d := &Doctor{Now: func() time.Time { return time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC) }}
 	p := &pb.PoolStatus{Feature: "cad", Total: 2, Reserved: 2, Free: new(int32(0)), Ends: []*pb.PoolEnd{{Seats: 2, At: "2026-03-03T00:00:00Z"}},
 		External: &pb.ExternalPool{Server: "27000@lic1", HighestVersion: "8.0", Stale: true}}

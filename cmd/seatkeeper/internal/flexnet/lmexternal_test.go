@@ -55,7 +55,7 @@ Users of fem:  (Total of 2 licenses issued;  Total of 2 licenses in use)
 	}
 }
 
-func TestLicenseListsLeaveOutUnknownExpiries(t *testing.T) {
+func TestFlexNetToolsOmitLicensesWhoseExpiryDateIsUnknown(t *testing.T) {
 	var table, sums bytes.Buffer
 	list := licensesOfPools(mirroredPools(), nil)
 	writeLicenses(&table, list, false)

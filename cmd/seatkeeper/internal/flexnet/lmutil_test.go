@@ -133,7 +133,7 @@ func TestServersAreReadFromFlexNetEnvironmentVariables(t *testing.T) {
 	}
 }
 
-func TestHungNodeDoesNotDelayQueryingOtherNodesWhenNoLeaderResponds(t *testing.T) {
+func TestLmutilUsesTheFirstRespondingNodeIfTheLeaderHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hangs := func(ctx context.Context) (string, error) {
 			<-ctx.Done()
@@ -148,7 +148,7 @@ func TestHungNodeDoesNotDelayQueryingOtherNodesWhenNoLeaderResponds(t *testing.T
 	})
 }
 
-func TestLmhostidPrintsTheBareIDOrFailsForAnUnsupportedType(t *testing.T) {
+func TestLmhostidPrintsTheHostIDAndRejectsUnsupportedIDTypes(t *testing.T) {
 	var out bytes.Buffer
 	u := &lmutil{stdout: &out}
 	if u.lmhostid(t.Context(), []string{"-hostname", "-n"}) != nil || u.lmhostid(t.Context(), []string{"-vsn"}) == nil || out.String() != "HOSTNAME="+config.OSHost()+"\n" {

@@ -69,7 +69,7 @@ func TestPodsKeepTheirSeatsDuringAShortAPIServerOutage(t *testing.T) {
 	}
 }
 
-func TestPodKeepsItsSeatsIfItsAdmissionPatchTimesOutButIsAppliedLater(t *testing.T) {
+func TestPodKeepsItsSeatsIfKubernetesAppliesAPatchThatTimedOut(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.rejects("PATCH .*/a$", http.StatusGatewayTimeout)
 		w.Create("a", "cad=2")
@@ -166,7 +166,7 @@ func TestStartTimeoutEvictsOnlyPodsThatHaveNotStarted(t *testing.T) {
 	}
 }
 
-func TestPodStuckInTerminatingKeepsCheckedOutSeatsAndReleasesUnusedOnes(t *testing.T) {
+func TestPodStuckInTerminatingReleasesOnlyItsUnusedSeats(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout = time.Minute
 		w.Create("a", "cad=2")
@@ -183,7 +183,7 @@ func TestPodStuckInTerminatingKeepsCheckedOutSeatsAndReleasesUnusedOnes(t *testi
 	})
 }
 
-func TestPodGetsSeatsWithoutWaitingForSchedulingGatesListedInBeforeGateFlag(t *testing.T) {
+func TestPodCanBeConfiguredToGetSeatsBeforeOtherSchedulingGatesAreRemoved(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.settings.startTimeout, w.settings.beforeGates = time.Minute, []string{"example.com/gpu"}
 		w.Create("a", "cad", `{"spec": {"schedulingGates": [{"name": "seatkeeper.dev/seats"}, {"name": "example.com/gpu"}]}}`)

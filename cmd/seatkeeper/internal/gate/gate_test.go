@@ -183,7 +183,7 @@ func (w *world) want(ungated string, bookings, places int) {
 	}
 }
 
-func TestControllerCrashAfterAnyAPICallNeverDuplicatesOrLeaksSeatsOfPods(t *testing.T) {
+func TestKubernetesControllerCrashNeverDuplicatesOrLeaksSeats(t *testing.T) {
 	for calls, killed := 1, true; killed && !t.Failed(); calls++ {
 		withWorld(t, func(t *testing.T, w *world) {
 			for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
@@ -213,7 +213,7 @@ func TestControllerCrashAfterAnyAPICallNeverDuplicatesOrLeaksSeatsOfPods(t *test
 	}
 }
 
-func TestCheckoutsUseTheSeatsSetAsideForAPodAndEndWhenThePodIsDeleted(t *testing.T) {
+func TestPodCanCheckOutItsSeatsAndKeepsThemUntilItIsDeleted(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("a", " cad:1.0 = 2 ")
 		w.Create("b", "cad=2")
@@ -270,7 +270,7 @@ func TestRefusedPodIsAnnotatedAndDoesNotBlockOtherPods(t *testing.T) {
 	}
 }
 
-func TestPodGetsSeatsOnlyOnceItHasNoSchedulingGatesOfOtherControllers(t *testing.T) {
+func TestPodGetsSeatsOnlyAfterOtherSchedulingGatesAreRemoved(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("a", "cad")
 		w.Patch("a", `{"spec":{"schedulingGates":[{"name":"seatkeeper.dev/seats"},{"name":"example.com/quota"}]}}`)

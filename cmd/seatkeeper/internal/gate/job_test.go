@@ -96,7 +96,7 @@ func TestIndexedKubernetesJobReleasesTheSeatsOfFailedIndexes(t *testing.T) {
 	})
 }
 
-func TestSuspendedJobIsResumedWhenItGetsSeatsButNotIfAUserSuspendsIt(t *testing.T) {
+func TestJobIsResumedWhenItGetsSeatsUnlessAUserSuspendedIt(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.Create("first", "cad")
 		w.CreateJob("job", 2, "", kubetest.Suspended("cad"), annotated(userKey, "ann"))
@@ -189,7 +189,7 @@ func TestJobGetsSeatsPodByPodIfAllOrNothingAdmissionIsUnavailable(t *testing.T) 
 	}
 }
 
-func TestAllOrNothingJobIsRefusedIfItExceedsTheLicense(t *testing.T) {
+func TestJobIsRefusedIfItNeedsMoreSeatsAtOnceThanAreLicensed(t *testing.T) {
 	for value, why := range map[string]string{"job": "too_many_requested", "all": "invalid value"} {
 		withWorld(t, func(t *testing.T, w *world) {
 			w.CreateJob("a", 3, "cad", annotated(admitKey, value))
@@ -202,7 +202,7 @@ func TestAllOrNothingJobIsRefusedIfItExceedsTheLicense(t *testing.T) {
 	}
 }
 
-func TestPodsAddedByRaisingAJobsParallelismGetTheirSeatsIndividually(t *testing.T) {
+func TestPodsAddedToARunningJobGetTheirSeatsOneByOne(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 3)
 		w.CreateJob("a", 2, "mesh", `{"spec": {"completions": 9}}`)
@@ -215,7 +215,7 @@ func TestPodsAddedByRaisingAJobsParallelismGetTheirSeatsIndividually(t *testing.
 	})
 }
 
-func TestPodsKeepTheirSeatsWhenControllerLosesAndRegainsAccessToJobs(t *testing.T) {
+func TestPodsKeepTheirSeatsWhileTheControllerIsForbiddenToReadJobs(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 3)
 		w.CreateJob("a", 2, "mesh")
@@ -242,7 +242,7 @@ func TestPodsKeepTheirSeatsWhenControllerLosesAndRegainsAccessToJobs(t *testing.
 	})
 }
 
-func TestJobWithAnUnknownFeatureDoesNotFallBackToPodByPodAdmission(t *testing.T) {
+func TestUnknownFeatureDoesNotMakeAJobRequestSeatsPodByPod(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.CreateJob("a", 2, "mesh")
 		w.CreatePodsOf("a", "0", "1")

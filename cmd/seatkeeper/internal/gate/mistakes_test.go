@@ -22,7 +22,7 @@ func TestKubernetesJobThatIsResumedWithoutSeatsGetsAWarningEvent(t *testing.T) {
 	})
 }
 
-func TestUserAnnotationOfAJobAppliesToTheSeatsOfItsPods(t *testing.T) {
+func TestSeatsOfAJobAreAttributedToTheUserInItsAnnotation(t *testing.T) {
 	for _, parallelism := range []int{1, 2} {
 		withWorld(t, func(t *testing.T, w *world) {
 			w.CreateJob("job", parallelism, "cad", annotated(userKey, "ann"))

@@ -26,7 +26,7 @@ func (w *world) licenseTenant(tenant, feature string, count int) {
 		Entitlements: []lease.Entitlement{{Feature: feature, Version: "1.0", Count: count, Serial: tenant + feature, Profile: lease.DefaultProfile}}}})
 }
 
-func TestRenamedControllerTakesOverThePodSeatsHeldUnderItsOldName(t *testing.T) {
+func TestPodsKeepTheirSeatsWhenTheKubernetesControllerIsRenamed(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.License("mesh", 6)
 		w.Apply(lease.MakeBooking{ID: "k8s:old:default:of-another-cluster", Items: []lease.Item{{Feature: "mesh", Count: 1}}, For: time.Hour})
@@ -53,7 +53,7 @@ func TestRenamedControllerTakesOverThePodSeatsHeldUnderItsOldName(t *testing.T) 
 	})
 }
 
-func TestControllerReleasesSeatsInItsFormerTenantWhenTheirPodsFinish(t *testing.T) {
+func TestFinishedPodReleasesItsSeatsAfterTheControllerSwitchesTenants(t *testing.T) {
 	for _, name := range []string{"prod", "renamed"} {
 		withWorld(t, func(t *testing.T, w *world) {
 			w.licenseTenant("lab", "cad", 4)

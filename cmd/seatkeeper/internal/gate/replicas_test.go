@@ -100,7 +100,7 @@ func (w *world) neverAdmits(pod string, seconds int) {
 	}
 }
 
-func TestNoReplicaAdmitsAPodWhileAnotherReplicaReleasesThePodsSeats(t *testing.T) {
+func TestPodIsNotAdmittedWhileAnotherReplicaIsReleasingItsSeats(t *testing.T) {
 	t.Run("after an eviction", func(t *testing.T) {
 		withWorld(t, func(t *testing.T, w *world) {
 			w.settings.startTimeout = 25 * time.Second
@@ -276,7 +276,7 @@ func TestDeletingTheElectionLeaseDoesNotCreateASecondLeader(t *testing.T) {
 	})
 }
 
-func TestStandbyReplicaExportsNoHealthMetricThatCouldMaskALeadersFailure(t *testing.T) {
+func TestStandbyReplicaDoesNotExportTheHealthMetric(t *testing.T) {
 	withWorld(t, func(t *testing.T, w *world) {
 		w.rejects("pods", http.StatusForbidden)
 		leader, standby := w.startReplica(), w.startReplica()

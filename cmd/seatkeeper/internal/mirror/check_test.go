@@ -25,7 +25,7 @@ func check(t *testing.T, text string, flags ...string) (code int, stdout, stderr
 	return clitest.Run(t, nil, append([]string{"mirror", "check", clitest.WriteFile(t, "report.txt", text)}, flags...)...)
 }
 
-func TestMirrorCheckCommandShowsEachPoolOfAnLmstatReport(t *testing.T) {
+func TestMirrorCheckCommandPrintsEveryPoolInLmstatOutput(t *testing.T) {
 	const want = "FEATURE TOTAL IN USE HOLDER SEATS SERVER VENDOR VERSION EXPIRY RESERVED QUEUED " +
 		"dual 5 2 ann@ws1 2 1@a acme unknown 2030-12-31 3 1 " +
 		"dual 4 0 - 0 1@b unknown unknown unknown 0 0"

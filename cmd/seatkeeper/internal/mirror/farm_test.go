@@ -110,7 +110,7 @@ func (f *farm) step(mirrored bool, seats, headroom int) {
 }
 
 // The manual says that fewer than 2% of the jobs find no seat if Seatkeeper leaves one seat of the third-party server free.
-func TestOneSpareSeatOnAThirdPartyServerKeepsJobFailuresBelowTwoPercent(t *testing.T) {
+func TestLeavingOneSeatFreeKeepsJobFailuresBelowTwoPercent(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: simulates several days")
 	}

@@ -9,7 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestMirrorListCommandShowsPollingStatusAndMergesPeriodsOfImportedLogs(t *testing.T) {
+func TestListCommandShowsThirdPartyServersAndTheDatesOfImportedLogs(t *testing.T) {
 	day := func(n int) int64 { return time.Date(2026, 11, n, 0, 0, 0, 0, time.Local).UnixMilli() }
 	imported := func(tenant, server string, from, to int, missing bool) *pb.DebugLogImport {
 		return &pb.DebugLogImport{Tenant: tenant, Source: &pb.DebugLogSource{Vendor: "acme", Server: server, Host: "lic1"}, FromMs: day(from), ToMs: day(to), Missing: missing}

@@ -47,7 +47,7 @@ func TestReservationOnAThirdPartyServerIsGrantedOnlyToItsOwner(t *testing.T) {
 	}
 }
 
-func TestReservationOnAThirdPartyServerIsCountedOnceThroughoutAJob(t *testing.T) {
+func TestSeatsReservedOnAThirdPartyServerAreNotCountedTwiceWhenCheckedOut(t *testing.T) {
 	for _, inPolicy := range []bool{false, true} {
 		withSite(t, 0, func(t *testing.T, s *site) {
 			if inPolicy {
@@ -130,7 +130,7 @@ func TestEachFeatureVersionOnAThirdPartyServerHasItsOwnPool(t *testing.T) {
 	})
 }
 
-func TestThirdPartyCheckoutCountsAgainstTheInstalledLicenseOfItsVersion(t *testing.T) {
+func TestCheckoutOnAThirdPartyServerIsCountedUnderTheCorrectVersion(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		line := func(version string) lease.Entitlement {
 			return lease.Entitlement{Feature: "cad", Version: version, Count: 4, Serial: version, Profile: lease.DefaultProfile}
@@ -142,7 +142,7 @@ func TestThirdPartyCheckoutCountsAgainstTheInstalledLicenseOfItsVersion(t *testi
 	})
 }
 
-func TestJobsKeepTheirSeatsWhenAThirdPartyServersLicenseIsUpgraded(t *testing.T) {
+func TestJobsKeepTheirSeatsWhenAThirdPartyLicenseIsUpgraded(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		rlm := func(version string) string {
 			return "acme license pool status on lic2 (port 5054)\nflow v" + version + ", pool: 1\ncount: 2, # reservations: 0, inuse: 0, exp: permanent"
@@ -176,7 +176,7 @@ func TestServerThatDisappearsFromTheLmstatReportRaisesAnAlarm(t *testing.T) {
 	})
 }
 
-func TestOveruseOnAThirdPartyServerDoesNotRaiseThePoolsSeatTotal(t *testing.T) {
+func TestOveruseOnAThirdPartyServerDoesNotIncreaseThePoolSize(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		s.start(withReport(server("lic1", feature("cad", 5, 7, holder("a h1 h1", 101, 7)))))
 		if s.want("a", 0, "2 seats are in use beyond the licensed count"); s.pools()[0].Total != 5 {
@@ -185,7 +185,7 @@ func TestOveruseOnAThirdPartyServerDoesNotRaiseThePoolsSeatTotal(t *testing.T) {
 	})
 }
 
-func TestLmstatUserNameWithASpaceIsMatchedToThatUsersLease(t *testing.T) {
+func TestLmstatCheckoutMatchesItsLeaseEvenIfTheUserNameHasASpace(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		text := mutableReport(server("lic1", feature("hook", 3, 0)))
 		s.start(withMutableReport(text))
@@ -196,7 +196,7 @@ func TestLmstatUserNameWithASpaceIsMatchedToThatUsersLease(t *testing.T) {
 	})
 }
 
-func TestThirdPartyPoolTooLargeForOneRaftCommandIsCopiedCompletely(t *testing.T) {
+func TestThirdPartyCheckoutsAreAllImportedEvenIfTheyExceedOneRaftCommand(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		const n = 2*lease.MaxMirrorChanges + 500
 		generation := func(first int) string {
@@ -225,7 +225,7 @@ func policyWithRules(n int) (policy lease.Policy) {
 
 // If the last status report of a third-party server is stale, its pools must stop granting seats. That must not depend on adding
 // a policy rule, because the policy may already have the maximum number of rules.
-func TestPoolsWithAStaleThirdPartyReportGrantNoSeatsEvenIfThePolicyIsFull(t *testing.T) {
+func TestStaleThirdPartyStatusBlocksCheckoutsEvenAtThePolicyRuleLimit(t *testing.T) {
 	for name, c := range map[string]struct{ rules, mirrors, features int }{
 		"full policy":           {lease.MaxPolicyRules, 1, 1},
 		"more pools than rules": {0, 3, lease.MaxPolicyRules/3 + 1},
@@ -254,7 +254,7 @@ func TestPoolsWithAStaleThirdPartyReportGrantNoSeatsEvenIfThePolicyIsFull(t *tes
 
 var siteFeatures = flag.Int("features", 5000, "features of the large site, each with two holders")
 
-func TestLargeThirdPartyServerIsCopiedCompletelyAndGrantsStopWhenItIsDown(t *testing.T) {
+func TestThirdPartyServerWithThousandsOfFeaturesCanBeMirrored(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		features, changed, down := *siteFeatures, new(atomic.Int64), new(atomic.Bool)
 		s.policy(policyWithRules(4000))

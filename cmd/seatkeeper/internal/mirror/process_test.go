@@ -11,7 +11,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestJobSeatKnownToBothSeatkeeperAndAThirdPartyServerIsCountedOnce(t *testing.T) {
+func TestSeatTrackedByBothSeatkeeperAndAThirdPartyServerIsCountedOnce(t *testing.T) {
 	withSite(t, 10, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start()
@@ -34,7 +34,7 @@ func TestJobSeatKnownToBothSeatkeeperAndAThirdPartyServerIsCountedOnce(t *testin
 	})
 }
 
-func TestThirdPartyCheckoutMatchesALeaseOnAnotherHostOnlyWithAnyHostOption(t *testing.T) {
+func TestAnyHostOptionMatchesThirdPartyCheckoutsToLeasesOnOtherHosts(t *testing.T) {
 	for anyHost, users := range map[bool]string{false: "ann ann", true: "ann"} {
 		withSite(t, 2, func(t *testing.T, s *site) {
 			s.start(func(c *settings) { c.anyHost = anyHost })
@@ -87,7 +87,7 @@ func TestThirdPartyCheckoutsOfAJobAreAttributedToItsUserAndProject(t *testing.T)
 	})
 }
 
-func TestAlarmNamesTheUserWhoBypassedSeatkeeperAndTookASeatHeldForAJob(t *testing.T) {
+func TestAlarmNamesTheUserWhoTookASeatThatWasSetAsideForAJob(t *testing.T) {
 	withSite(t, 2, func(t *testing.T, s *site) {
 		s.start()
 		s.book("a", "ann")
@@ -166,7 +166,7 @@ func TestNoSeatsAreGrantedForAFeatureThatAThirdPartyServerNoLongerLists(t *testi
 	})
 }
 
-func TestStandbyTakesOverPollingAThirdPartyServerWithoutReplacingLeases(t *testing.T) {
+func TestLeasesKeepTheirIDsWhenAStandbyTakesOverPollingAThirdPartyServer(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.checkOutDirectly("dan ws8")
@@ -187,7 +187,7 @@ func TestStandbyTakesOverPollingAThirdPartyServerWithoutReplacingLeases(t *testi
 	})
 }
 
-func TestOnlyOneOfSeveralProcessesStartedTogetherPollsTheThirdPartyServer(t *testing.T) {
+func TestOnlyOneProcessPollsTheThirdPartyServerIfManyStartAtOnce(t *testing.T) {
 	for range 20 { // the leader election is a race, so a single round could miss a bug
 		withSite(t, 5, func(t *testing.T, s *site) {
 			var polls atomic.Int32
@@ -203,7 +203,7 @@ func TestOnlyOneOfSeveralProcessesStartedTogetherPollsTheThirdPartyServer(t *tes
 	}
 }
 
-func TestStandbyTakesOverFromAProcessWhosePollsOfAThirdPartyServerHang(t *testing.T) {
+func TestStandbyTakesOverIfPollingAThirdPartyServerHangs(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start(func(c *settings) {
@@ -215,7 +215,7 @@ func TestStandbyTakesOverFromAProcessWhosePollsOfAThirdPartyServerHang(t *testin
 	})
 }
 
-func TestWhenPollingOfAThirdPartyServerStopsLeasesRemainAndGrantsStop(t *testing.T) {
+func TestCheckoutsAreRefusedWhileNoProcessPollsTheThirdPartyServer(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start()()
@@ -230,7 +230,7 @@ func TestWhenPollingOfAThirdPartyServerStopsLeasesRemainAndGrantsStop(t *testing
 	})
 }
 
-func TestRemovingAThirdPartyServerThatIsNotPolledDeletesItsPoolsAndLeases(t *testing.T) {
+func TestRemovingAThirdPartyServerDeletesItsPoolsAndLeases(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		kill := s.start()
@@ -265,14 +265,14 @@ func TestThirdPartyFeatureNeedsANamePrefixIfItIsAlsoLicensedInSeatkeeper(t *test
 	})
 }
 
-func TestThirdPartyCheckoutListWithoutASeatTotalRaisesAnAlarm(t *testing.T) {
+func TestAlarmIsRaisedIfAThirdPartyServerReportsNoSeatTotal(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start(withReport("ann ws1 flow 1"))
 		s.want("", 0, "the report has no total for them: flow")
 	})
 }
 
-func TestThirdPartyCheckoutListTakesItsSeatTotalFromAnInstalledLicense(t *testing.T) {
+func TestInstalledLicenseSetsThePoolSizeIfAThirdPartyServerReportsNoTotal(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.License("flow", 10)
 		list := mutableReport("# nothing is in use")
@@ -284,7 +284,7 @@ func TestThirdPartyCheckoutListTakesItsSeatTotalFromAnInstalledLicense(t *testin
 	})
 }
 
-func TestLicenseForAThirdPartyServerGrantsNothingUntilThatServerResponds(t *testing.T) {
+func TestNoSeatsOfAThirdPartyServerAreGrantedBeforeItFirstResponds(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		s.License("flow", 10)
 		s.start(describedByLicense("flow"))
@@ -310,7 +310,7 @@ func TestMirroringAThirdPartyServerDoesNotModifyThePolicy(t *testing.T) {
 	})
 }
 
-func TestRequestsWithAProjectNameReservedForThirdPartyServersAreForbidden(t *testing.T) {
+func TestClientsCannotUseAProjectNameThatIsReservedForInternalUse(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start(func(c *settings) { c.headroomSeats = 2 })
 		who := lease.Principal{User: "u9", Project: "mirror:old"}
@@ -328,7 +328,7 @@ func TestRequestsWithAProjectNameReservedForThirdPartyServersAreForbidden(t *tes
 	})
 }
 
-func TestReservedProjectNameGetsNoSeatWhileTheThirdPartyServerIsDown(t *testing.T) {
+func TestClientCannotGetASeatOfADownServerByUsingAnInternalProjectName(t *testing.T) {
 	withSite(t, 5, func(t *testing.T, s *site) {
 		s.start()
 		s.setTotal(0)
@@ -340,7 +340,7 @@ func TestReservedProjectNameGetsNoSeatWhileTheThirdPartyServerIsDown(t *testing.
 	})
 }
 
-func TestPercentageOfSeatsKeptFreeRoundsUpButLeavesOneSeatToGrant(t *testing.T) {
+func TestSeatHeadroomIsRoundedUpButNeverTakesTheWholePool(t *testing.T) {
 	for total, free := range map[int]int{1: 1, 2: 1, 5: 4, 24: 23, 50: 48} {
 		withSite(t, total, func(t *testing.T, s *site) {
 			s.start(func(c *settings) { c.headroomPercent = 4 })
@@ -349,7 +349,7 @@ func TestPercentageOfSeatsKeptFreeRoundsUpButLeavesOneSeatToGrant(t *testing.T) 
 	}
 }
 
-func TestJobWaitingForSeatsOfUsersWhoBypassSeatkeeperDoesNotBlockTheQueue(t *testing.T) {
+func TestJobDoesNotBlockTheQueueWhileItWaitsForSeatsHeldOutsideSeatkeeper(t *testing.T) {
 	withSite(t, 4, func(t *testing.T, s *site) {
 		s.checkOutDirectly("eve ws9")
 		s.start()

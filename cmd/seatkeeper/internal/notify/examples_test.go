@@ -109,7 +109,7 @@ func TestExampleChatTemplatesDisplayUntrustedTextLiterally(t *testing.T) {
 	}
 }
 
-func TestOutputOfEveryActionInANotificationTemplateIsJSONEscaped(t *testing.T) {
+func TestNotificationTemplatesEscapeEveryInsertedValueForJSON(t *testing.T) {
 	file := writeFile(t, `{{define "t"}}{{.}}{{end}}{{$t := .Text}}["{{$t}}", "{{template "t" .Text}}", "{{with .Text}}{{.}}{{end}}",
 		"{{if false}}{{else if true}}{{printf "%s" .Text}}{{end}}", "{{range 1}}{{$.Text}}{{end}}"]`)
 	body, err := problem().encode(mustLoad(t, "command: cat, template: %q", file))

@@ -181,7 +181,7 @@ func TestNotificationIsResentWithTheSameIDIfTheLeaderChangesDuringDelivery(t *te
 	})
 }
 
-func TestExpiringSeatsCauseThreeNotificationsUnlessRenewed(t *testing.T) {
+func TestLicenseExpiryIsAnnouncedThirtyDaysSevenDaysAndOneDayAhead(t *testing.T) {
 	inWorld(t, func(w *world) {
 		end := lease.DateOf(time.Now().Add(40 * day))
 		w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 5, Expiry: end}, lease.Entitlement{Feature: "cad", Version: "1", Count: 5},
@@ -195,7 +195,7 @@ func TestExpiringSeatsCauseThreeNotificationsUnlessRenewed(t *testing.T) {
 	})
 }
 
-func TestFullPoolIsReportedAfterAllVersionsAreFullForTenMinutes(t *testing.T) {
+func TestNotificationIsSentWhenNoVersionOfAFeatureHasAFreeSeatForTenMinutes(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 1}, lease.Entitlement{Feature: "cad", Version: "2", Count: 1})
 		take := func(n byte) {

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-func TestResolvedNotificationSurvivesLeaderChangesAndRestarts(t *testing.T) {
+func TestNotificationThatAnAlarmClearedIsSentDespiteLeaderChangesAndRestarts(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.hook.Resolved, w.alarms = true, backupAlarm("fails")
 		w.expect(time.Minute, "fails")
@@ -53,7 +53,7 @@ func TestLicenseExpiryWarningIsResolvedOnlyByRenewingTheLicense(t *testing.T) {
 	}
 }
 
-func TestEachLossOfTheLeaderGetsItsOwnFiringAndResolvedNotifications(t *testing.T) {
+func TestNotificationsAreSentEachTimeTheClusterLosesOrRegainsALeader(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.hook.Resolved, w.hook.Repeat = true, "1h"
 		for range 2 {

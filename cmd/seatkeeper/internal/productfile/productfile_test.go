@@ -62,7 +62,7 @@ func TestCSVExportsOfDifferentSpreadsheetProgramsParseToTheSameProductList(t *te
 	}
 }
 
-func TestNumberAndDateFormatsAreInferredFromTheWholeFile(t *testing.T) {
+func TestNumberAndDateFormatsAreInferredFromAllRowsOfACSVFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"product\tprice\na\t1,200\nb\t2.50":                     "a[a] 120000; b[b] 250",
 		"product\tprice\na\t1,200\nb\t2,50":                     "a[a] 120; b[b] 250",

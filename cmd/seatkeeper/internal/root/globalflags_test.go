@@ -87,7 +87,7 @@ func TestAnIgnoredGlobalFlagGivesOneWarning(t *testing.T) {
 	}
 }
 
-func TestRepeatedGlobalFlagUsesItsLastValueAndEmptyOneIsIgnored(t *testing.T) {
+func TestGlobalFlagsUseTheirLastValueAndIgnoreEmptyValues(t *testing.T) {
 	env := map[string]string{"SEATKEEPER_TENANT": "lab"}
 	_, stdout, _ := clitest.Run(t, env, "--addr", "first", "--json", "config", "show", "--addr", "last", "--tenant", "", "-o", "csv")
 	for _, want := range []string{"\nclient.addr,last,flag\n", "\nclient.tenant,lab,env SEATKEEPER_TENANT\n"} {
@@ -99,7 +99,7 @@ func TestRepeatedGlobalFlagUsesItsLastValueAndEmptyOneIsIgnored(t *testing.T) {
 
 // A command's own argument or input file can name a tenant (here "beta") or a config file, and then overrides the global flag.
 // The mock server refuses every request, but records whether the request named the tenant "beta".
-func TestCommandArgumentOrInputFileOverridesTheGlobalTenantOrConfigFlag(t *testing.T) {
+func TestArgumentsAndInputFilesTakePrecedenceOverGlobalFlags(t *testing.T) {
 	files := strings.NewReplacer(
 		"POLICY", clitest.WriteFile(t, "policy.yaml", "tenant: beta\n"),
 		"STATE", clitest.WriteFile(t, "seat", `{"session_id": "`+someSession+`", "session_secret": "`+someSession+`", "tenant": "beta"}`))

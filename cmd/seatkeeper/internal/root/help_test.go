@@ -31,7 +31,7 @@ func TestRootHelpStartsWithTheCommonCommands(t *testing.T) {
 	}
 }
 
-func TestClusterHealthHelpTopicListsEveryCommandThatShowsHealth(t *testing.T) {
+func TestHelpOnClusterHealthListsAllDiagnosticCommands(t *testing.T) {
 	_, help, _ := clitest.Run(t, nil, "help", "cluster-health")
 	for _, name := range []string{"status", "health", "doctor", "members", "top", "operator raft list-peers", "operator autopilot state"} {
 		if !strings.Contains(help, "\n    "+name+"  ") {
@@ -40,7 +40,7 @@ func TestClusterHealthHelpTopicListsEveryCommandThatShowsHealth(t *testing.T) {
 	}
 }
 
-func TestTheLicenseDocumentInTheHelpCanBeSignedAsPrinted(t *testing.T) {
+func TestExampleLicenseInTheHelpTextCanBeSignedUnchanged(t *testing.T) {
 	keys := filepath.Join(t.TempDir(), "acme")
 	clitest.Run(t, nil, "license", "keygen", "acme", "--out", keys)
 	for _, command := range []string{"license", "license sign"} {

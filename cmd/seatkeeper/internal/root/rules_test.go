@@ -145,7 +145,7 @@ var tenantUsedOtherwise = []string{
 	"usage import", "scheduler sync",
 }
 
-func TestEveryCommandUsesTheTenantFlagOrReportsThatItDoesNot(t *testing.T) {
+func TestNoCommandSilentlyIgnoresTheTenantFlag(t *testing.T) {
 	eachCommand(func(cmd *cobra.Command, path []string) {
 		name := strings.Join(path, " ")
 		args, sent := tenantArgs[name]

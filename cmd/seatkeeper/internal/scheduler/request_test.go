@@ -111,7 +111,7 @@ func TestLSFRusageStringsAreParsedIntoSeatRequests(t *testing.T) {
 	}
 }
 
-func TestGridEngineRequestsAreScaledByConsumableType(t *testing.T) {
+func TestGridEngineSeatRequestsAreCountedPerSlotPerHostOrPerJob(t *testing.T) {
 	for consumable, want := range map[string]string{"YES": "mesh:12", "HOST": "mesh:4", "JOB": "mesh:2"} {
 		complexes := "#name shortcut type relop requestable consumable default urgency\nmesh m INT <= YES " + consumable + " 0 0\n"
 		d, err := parseGridEngine("h_vmem=4G,mesh=9,mesh=2", complexes, allocation{tasks: 6, hosts: 2}, testFeatures)
@@ -121,7 +121,7 @@ func TestGridEngineRequestsAreScaledByConsumableType(t *testing.T) {
 	}
 }
 
-func TestJobIsTerminatedOnlyIfItsOwnSeatRequestCanNeverBeGranted(t *testing.T) {
+func TestJobIsTerminatedOnlyIfItsSeatRequestCanNeverBeGranted(t *testing.T) {
 	for reason, never := range map[lease.Reason]bool{
 		lease.TooManyRequested: true, lease.Excluded: true, lease.NotIncluded: true, lease.MaxReached: true,
 		lease.NoFeature: false, lease.LicenseExpired: false, lease.Fenced: false, lease.Forbidden: false, lease.ReservedForOthers: false,
@@ -152,7 +152,7 @@ func TestJobWithAlternativeSeatRequestsWaitsForOneThatCanBeGranted(t *testing.T)
 	}
 }
 
-func TestSampleOfJobOwnerAndHostPairsIncludesEveryOwnerAndEveryHost(t *testing.T) {
+func TestSampledJobPlacementsIncludeEveryUserAndEveryHost(t *testing.T) {
 	for _, c := range []struct{ owners, hosts, want int }{{3, 4, 12}, {4, 3, 12}, {40, 300, 900}, {5000, 7, 5000}} {
 		owners, hosts := make([]owner, c.owners), make([]host, c.hosts)
 		for i := range owners {

@@ -6,7 +6,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestThirdPartyPoolHasNoFreeSeatsForAVersionAboveItsHighestVersion(t *testing.T) {
+func TestThirdPartyPoolHasNoFreeSeatsForAVersionThatIsTooNew(t *testing.T) {
 	for _, c := range []struct {
 		highest, asked string
 		want           int64

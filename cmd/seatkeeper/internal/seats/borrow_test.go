@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-func TestReturnCommandDoesNotMistakeAFeatureNameSuffixForAVersion(t *testing.T) {
+func TestReturningABorrowedSeatAcceptsAFeatureNameThatContainsAColon(t *testing.T) {
 	seats := []*client.BorrowedSeat{{}, {}}
 	seats[0].Claims.Feature, seats[1].Claims.Feature = "tool", "tool:2"
 	for word, want := range map[string]string{"tool": "tool", "tool:3": "tool", "tool:2": "tool:2", "tool:2:": "tool:2", "tool:2:1.0": "tool:2"} {
@@ -17,7 +17,7 @@ func TestReturnCommandDoesNotMistakeAFeatureNameSuffixForAVersion(t *testing.T) 
 	}
 }
 
-func TestFeatureNamesRoundTripThroughItemWordAndParseItems(t *testing.T) {
+func TestFeatureNameFormattedAsACLIArgumentParsesBackUnchanged(t *testing.T) {
 	for _, feature := range []string{"cad", "cad/pro", "a:b", "tool:2", "tool:"} {
 		if items, err := ParseItems([]string{view.ItemWord(feature, "")}, 1); err != nil || items[0].Feature != feature || items[0].Version != "" {
 			t.Errorf("%s is read back as %v, %v", feature, items, err)

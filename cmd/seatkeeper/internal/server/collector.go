@@ -13,7 +13,7 @@ const (
 	// ballastBytes is the size of an unused allocation that makes garbage collection less frequent. The server never
 	// touches the ballast, so the ballast uses no physical memory. Without the ballast, a small heap would be collected
 	// several times a second under load. A larger ballast would let a flood of requests use more memory (see
-	// TestFloodsOnAllPortsUseBoundedMemoryAndDoNotStarveClients).
+	// TestLeaderServesClientsWithBoundedMemoryDuringATrafficFlood).
 	ballastBytes = 128 << 20
 	// The ballast is allocated in pieces, because the runtime clears a whole allocation if any part of it was used before.
 	ballastPiece = 1 << 20

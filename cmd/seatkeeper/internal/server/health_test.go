@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 )
 
-func TestHealthCommandUsesTheClientsServerAddressIfThereIsNoNodeConfig(t *testing.T) {
+func TestHealthCommandFallsBackToClientSettingsIfThereIsNoNodeConfig(t *testing.T) {
 	node := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/livez" {
 			http.Error(w, "no leader is known", http.StatusServiceUnavailable)

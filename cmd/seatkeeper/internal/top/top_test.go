@@ -142,7 +142,7 @@ func TestTopRevokesALeaseOnlyAfterConfirmation(t *testing.T) {
 }
 
 // Revoking a shared seat affects every session that shares it. Both the confirmation prompt and the result must say so.
-func TestTopSaysWhoElseLosesASharedSeat(t *testing.T) {
+func TestTopCommandNamesTheAffectedUsersBeforeRevokingASharedSeat(t *testing.T) {
 	source := busyTop()
 	for _, l := range source.frame.Leases[:2] {
 		l.Charge, l.Sharers = 7, 2 // three sessions share seat 7, but only two of them are in the lease list
@@ -158,7 +158,7 @@ func TestTopSaysWhoElseLosesASharedSeat(t *testing.T) {
 }
 
 // Revoking a borrowed seat does not free it immediately. Both the confirmation prompt and the result must say so.
-func TestTopSaysUntilWhenABorrowedSeatStaysInUse(t *testing.T) {
+func TestTopCommandShowsWhenABorrowedSeatBecomesFreeAfterRevocation(t *testing.T) {
 	source := busyTop()
 	lent := source.frame.Leases[0]
 	lent.State, lent.Until = "borrowed", new("2026-02-05T04:05:06Z")

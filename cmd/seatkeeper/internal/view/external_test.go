@@ -27,7 +27,7 @@ func wantTable(t *testing.T, draw func(*cli.Table), want ...string) {
 	}
 }
 
-func TestPoolTableShowsDetailsThatAThirdPartyServerOmitsAsUnknown(t *testing.T) {
+func TestPoolTablePrintsUnknownForValuesMissingFromAThirdPartyServer(t *testing.T) {
 	pools := []*pb.PoolStatus{
 		{Feature: "cad", Vendor: "acme", Total: 9, Reserved: 6, Expiry: "2027-01-01T00:00:00Z", ReservedFor: []*pb.PoolReservation{{WhoType: "user", Who: "batch", Seats: 3, Of: 3}},
 			External: &pb.ExternalPool{Mirror: "old", Server: "27000@lic1", HighestVersion: "8.0", Headroom: 1,
@@ -43,7 +43,7 @@ func TestPoolTableShowsDetailsThatAThirdPartyServerOmitsAsUnknown(t *testing.T) 
 		"reserved: 3 of 3 seats of cad 8.0 on 27000@lic1 for user batch")
 }
 
-func TestLeaseTableShowsDetailsThatAThirdPartyServerOmitsAsUnknown(t *testing.T) {
+func TestLeaseTablePrintsUnknownForValuesMissingFromAThirdPartyServer(t *testing.T) {
 	const since = "2026-02-16T09:00:00Z"
 	leases := []*pb.LeaseEntry{
 		{Handle: 101, Feature: "cad", Version: "9.0", RequestedVersion: "8.0", Count: 1, User: "ann", State: "active", Since: since, RemainingMs: 90_000,

@@ -64,7 +64,7 @@ func TestClockIncludesTimeSpentSuspendedOrPaused(t *testing.T) {
 	}
 }
 
-func TestClockReadsTheSystemsTimeSinceBootOnlyOccasionally(t *testing.T) {
+func TestClockReadsTheSystemUptimeOnlyOccasionally(t *testing.T) {
 	var m machine
 	clock := &stepClock{read: m.read, boot: m.boot}
 	const looks = 1000

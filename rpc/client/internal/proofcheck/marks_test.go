@@ -13,7 +13,7 @@ import (
 
 func at(index uint64) proof.Position { return proof.Position{Epoch: 1, Index: index, Run: "a"} }
 
-func TestRollbackDetectionFileKeepsEachClustersLatestLogIndexAndIsBounded(t *testing.T) {
+func TestClientSavesTheHighestLogIndexForALimitedNumberOfClusters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "marks")
 		if err := os.WriteFile(path, []byte("null"), 0o600); err != nil {

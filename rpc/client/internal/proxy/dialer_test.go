@@ -110,7 +110,7 @@ func TestFallbackUsesTheProxyOnlyIfTheDirectConnectionFails(t *testing.T) {
 	}
 }
 
-func TestFallbackRemembersWhetherDirectOrProxyWorked(t *testing.T) {
+func TestDialerRemembersWhetherTheDirectConnectionOrTheProxyWorked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{response: established}
 		dial := Fallback("http://proxy.test:3128", "", n.dial, 2*time.Second)
@@ -134,7 +134,7 @@ func TestFallbackRemembersWhetherDirectOrProxyWorked(t *testing.T) {
 	})
 }
 
-func TestDialFailsEarlyIfTheProxyRefusesAndARetryWaitsForTheSlowDirectRoute(t *testing.T) {
+func TestRetryWaitsForASlowDirectConnectionAfterTheProxyRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{direct: after(2500 * time.Millisecond), response: "HTTP/1.1 403 No\r\n\r\n"}
 		dial := Fallback("http://proxy.test:3128", "", n.dial, 2*time.Second)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestRestorePromptMentionsLicensesAndPolicies(t *testing.T) {
+func TestRestoreConfirmationWarnsThatLicensesAndPoliciesAreReplaced(t *testing.T) {
 	const want = "will replace the state of all tenants, including their licenses and policies"
 	if got := restorePrompt(time.Now()); !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to contain %q", got, want)

@@ -53,7 +53,7 @@ func (f *uncertainCluster) StatusLeader(context.Context, *pb.StatusLeaderRequest
 	return &pb.StatusLeaderResponse{Id: f.leader}, nil
 }
 
-func TestRaftCommandsCheckWhetherAMembershipChangeWithUnknownOutcomeWasApplied(t *testing.T) {
+func TestCLIChecksTheResultOfAMembershipChangeAfterAnAmbiguousError(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		command string

@@ -44,7 +44,7 @@ func TestParsePriceRejectsAmbiguousAndInvalidNumbers(t *testing.T) {
 	}
 }
 
-func TestDateRangeExcludedFromAReportCoversItsLastDay(t *testing.T) {
+func TestExcludingADateRangeFromAReportAlsoExcludesItsEndDate(t *testing.T) {
 	now := time.Date(2026, 12, 29, 12, 0, 0, 0, time.FixedZone("", 3600))
 	for text, want := range map[string]string{
 		"2026-11-17":                         "2026-11-16T23:00:00Z/2026-11-17T23:00:00Z",

@@ -102,7 +102,7 @@ func someRecords(n int) (records []*pb.UsageRecord) {
 	return records
 }
 
-func TestPaginatedUsageIsPrintedAsASingleResponse(t *testing.T) {
+func TestUsageCommandMergesAllPagesIntoOneJSONOrYAMLDocument(t *testing.T) {
 	for _, coverage := range []*pb.Coverage{{}, nil} {
 		for _, n := range []int{0, 1, 5} {
 			h := &historyServer{records: someRecords(n), coverage: coverage}
@@ -213,7 +213,7 @@ func TestUsageFailsIfTheServerIsTooOldForAFlag(t *testing.T) {
 	}
 }
 
-func TestConcurrentUsageReportUsesCalendarUnitsAndShowsMissingData(t *testing.T) {
+func TestConcurrentUsageReportGroupsByCalendarPeriodAndMarksMissingData(t *testing.T) {
 	h := &historyServer{coverage: &pb.Coverage{}}
 	for step, unit := range map[string]string{"24h": "day", "1d": "day", "1w": "week", "month": "month", "48h": ""} {
 		_, out, stderr := h.run(t, "usage --since 2026-10-23 --concurrency "+step)
@@ -272,7 +272,7 @@ func TestLicenseRenewalReportSumsCostsAndMarksMissingValuesAsUnknown(t *testing.
 	}
 }
 
-func TestLicenseRenewalReportShowsRangesWarningsAndObservedDays(t *testing.T) {
+func TestLicenseRenewalReportShowsHowCertainEachRecommendationIs(t *testing.T) {
 	row := func(feature, server string, low, high int32) *pb.RenewalPool {
 		return &pb.RenewalPool{Vendor: "acme", Feature: feature, Server: server, Seats: 10, Peak: 6, LastUse: "2026-12-24T12:00:00Z", ObservedDays: 30.5, LowerBound: true,
 			Recommended: &low, RecommendedLow: &low, RecommendedHigh: &high, Price: new(1.0), AnnualCost: new(10.0), AnnualSaving: new(float64(10 - high))}
@@ -310,7 +310,7 @@ func (h *historyServer) Plan(context.Context, *pb.PlanRequest) (*pb.PlanResponse
 	return &pb.PlanResponse{Done: true, Requests: 2, Licensed: 2, Recommended: 2, TargetPercent: 1, LowerBound: true, Coverage: h.coverage}, nil
 }
 
-func TestReportsOnThirdPartyServerPoolsMarkUnknownValuesAndLowerBounds(t *testing.T) {
+func TestReportsFlagIncompleteDataFromThirdPartyLicenseServers(t *testing.T) {
 	gaps := []*pb.ExternalGap{
 		{From: "2026-02-10T08:00:00Z", To: "2026-02-10T09:00:00Z", Server: "27000@lic1", Vendor: "acme"},
 		{From: "2026-02-10T09:00:00Z", To: "2026-02-10T10:00:00Z", Server: "27000@lic1", Vendor: "acme", Stale: true},
@@ -341,7 +341,7 @@ func (h *historyServer) UsageSums(context.Context, *pb.UsageSumsRequest) (*pb.Us
 	return &pb.UsageSumsResponse{Sums: []*pb.UsageSum{shared}, Coverage: h.coverage}, nil
 }
 
-func TestUsageColumnChargedSecondsHasTheSameNameInEveryOutputFormat(t *testing.T) {
+func TestUsageReportUsesTheSameColumnNameInTableCSVAndJSON(t *testing.T) {
 	h := &historyServer{coverage: &pb.Coverage{}}
 	for format, want := range map[string]string{
 		"table": `^FEATURE +KEY +CHECKOUTS +SEAT_SECONDS +PEAK +DENIALS +CHARGED_SECONDS\ncad +ann +2 +2.000 +1 +0 +2.000\n`,

@@ -235,7 +235,7 @@ func TestParseSplitsUserHostAndDisplayNamesThatContainSpaces(t *testing.T) {
 	}
 }
 
-func TestParseReadsHolderStartTimeVersionAndLinger(t *testing.T) {
+func TestParseReadsTheStartTimeVersionAndLingerTimeOfACheckout(t *testing.T) {
 	const lastYear = "Flexible License Manager status on Thu 1/2/2025 0:10\n"
 	for _, c := range []struct{ date, start, want string }{
 		{"", "Mon 2/16 8:00", "2026-02-16 08:00:00"},
