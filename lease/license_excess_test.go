@@ -222,3 +222,16 @@ func TestUpgradeFromLogVersion5EndsLeasesThatExceedTheLicense(t *testing.T) {
 	w.must(edition(5, "basic"))
 	w.mustRefuse(lease.NoSeats, edition(6, "pro"))
 }
+
+// Ann has two leases on one seat of a replaced license. One lingers, and the other has expired. Reclaiming the expired lease
+// leaves the seat idle, so the same checkout can also free it.
+func TestCheckoutFreesALingeringSeatOfAReplacedLicenseBeforeItIsDenied(t *testing.T) {
+	w := newWorld(t, shared("cad", 1, 2))
+	w.policy(lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: time.Hour})
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(checkoutBy(2, "ann", "cad", 1))
+	w.must(lease.CheckIn{Session: session(2)})
+	w.replaceLicense(inVersion(shared("cad", 1, 2), "2027.0"))
+	w.wait(10 * time.Minute)
+	w.must(checkoutBy(3, "bob", "cad", 1))
+}
