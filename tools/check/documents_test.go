@@ -60,3 +60,27 @@ func TestEveryTestCitedInTheDocumentationExists(t *testing.T) {
 		t.Errorf("%d tests are named in %d documents: the pattern misses them", named, len(pages))
 	}
 }
+
+// A pattern that matches no test makes "go test" pass without running anything.
+func TestEveryDocumentedTestCommandSelectsATest(t *testing.T) {
+	command := regexp.MustCompile(`go test \./([\w/]+) [^\n` + "`" + `]*?-run '?([A-Z][^\s/'` + "`" + `]*)`)
+	commands := 0
+	for page, text := range documents(t) {
+		for _, m := range command.FindAllStringSubmatch(text, -1) {
+			commands++
+			pattern := regexp.MustCompile(m[2])
+			selected := slices.ContainsFunc(sources(t), func(s source) bool {
+				return s.test && s.dir == m[1] && slices.ContainsFunc(s.file.Decls, func(d ast.Decl) bool {
+					f, ok := d.(*ast.FuncDecl)
+					return ok && strings.HasPrefix(f.Name.Name, "Test") && pattern.MatchString(f.Name.Name)
+				})
+			})
+			if !selected {
+				t.Errorf("%s: -run %s selects no test in %s", page, m[2], m[1])
+			}
+		}
+	}
+	if commands == 0 {
+		t.Error("the pattern finds no test command in the documents")
+	}
+}
