@@ -74,7 +74,7 @@ func (m *mirroredCluster) leases(feature string) (leases []lease.Lease) {
 // counted, and that every counted seat belongs to a reported checkout or to a job.
 func (m *mirroredCluster) report() {
 	change := m.server.Change(m.run.Run)
-	m.must(lease.UpdateMirror{Tenant: tenant, Name: generator.MirrorName, Claim: m.claim, Revision: m.revision, Pools: []lease.ExternalChange{change}, Complete: true})
+	s := m.must(lease.UpdateMirror{Tenant: tenant, Name: generator.MirrorName, Claim: m.claim, Revision: m.revision, Pools: []lease.ExternalChange{change}, Complete: true})
 	m.revision++
 	m.reported = m.now
 
@@ -88,6 +88,13 @@ func (m *mirroredCluster) report() {
 			if pool.Presence == lease.PoolListed && pool.Total != lease.UnknownTotal {
 				least += checkout.Count
 			}
+		}
+	}
+	// A waiter that the report lets through may reuse its lingering lease. As after any other end of a lease, the reported
+	// checkouts that this lease counted are then treated as released until the next report.
+	for _, e := range s.events {
+		if e.Feature == "cad" && e.Release == lease.ReleasedLingerOver {
+			least -= e.Count
 		}
 	}
 	for _, l := range m.leases("cad") {
