@@ -83,8 +83,8 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 	}
 	ld.acceptAllOffers()
 	ld.suspendMirrors()
-	ld.chooseAllExcess()
 	old.endMissing(ld)
+	ld.chooseAllExcess() // may end leases, which endMissing must not report a second time
 	ld.settleReservations()
 	old.settleReservations()
 }

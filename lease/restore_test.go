@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -71,4 +72,27 @@ func TestOldSigningKeyOnlyVerifiesBorrowTokensAfterARestoreFromAnotherCluster(t 
 	backup.must(lease.RotateBorrowKey{Kid: "new", Public: [32]byte{2}, Seed: [32]byte{2}, IfNone: true})
 	backup.equal("signed by", backup.must(borrow(2, "cad", time.Hour)).Lent.Kid, "new")
 	backup.equal("keys after the rotation", len(backup.BorrowKeys()), 2)
+}
+
+// The seat lingers when the backup is restored, and the smaller license of the backup has no room for it.
+func TestRestoreReportsTheEndOfALingeringExcessLeaseOnce(t *testing.T) {
+	w := newWorld(t, feature("cad", 2))
+	w.policy(lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: time.Hour})
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(checkoutBy(2, "bob", "cad", 1))
+	w.replaceLicense(feature("cad", 1))
+	backup := w.backup()
+	w.replaceLicense(feature("cad", 2))
+	w.must(lease.CheckIn{Session: session(2)})
+	replaced := w.Ledger
+	replaced.TakeEvents()
+	backup.Resume(replaced, true)
+
+	var reasons []lease.Release
+	for _, e := range slices.Concat(replaced.TakeEvents(), backup.TakeEvents()) {
+		if e.Kind == lease.Ended {
+			reasons = append(reasons, e.Release)
+		}
+	}
+	w.equalText("reasons of the Ended events", reasons, []lease.Release{lease.ReleasedLingerOver})
 }
