@@ -1,6 +1,7 @@
 package generator
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/internal/proptest"
@@ -127,6 +128,12 @@ func (g *Generator) reportMirror() {
 // reserveForMirror is the command that mirrors of earlier releases cause.
 func (g *Generator) reserveForMirror(t *tenant) lease.Command {
 	return lease.ReserveForMirror{Tenant: t.name, Name: ReleasedMirrorName, Seats: []lease.ReservedSeats{{Feature: "cad", Count: g.r.IntN(3)}}, By: "root"}
+}
+
+// noteMirrorStatus is how mirrors of earlier releases report that they are running.
+func (g *Generator) noteMirrorStatus(t *tenant) lease.Command {
+	status := fmt.Sprintf(`{"active":"p","report_age_ns":%d}`, g.r.Seconds(0, 10))
+	return lease.SetNote{Note: lease.Note{Tenant: t.name, Key: "mirror/" + ReleasedMirrorName, Text: status}, Keep: lease.MaxNoteTime}
 }
 
 func (g *Generator) removeMirror(t *tenant) lease.Command {

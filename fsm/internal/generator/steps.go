@@ -51,6 +51,7 @@ var stepKinds = []stepKind{
 	// mirrors.go
 	{weight: 30, run: (*Generator).reportMirror, needs: Mirrors},
 	{weight: 2, request: (*Generator).reserveForMirror, needs: Mirrors},
+	{weight: 2, request: (*Generator).noteMirrorStatus, needs: Mirrors},
 	{weight: 2, request: (*Generator).removeMirror, needs: Mirrors},
 
 	// time.go
