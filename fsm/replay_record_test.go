@@ -19,9 +19,23 @@ import (
 )
 
 // lastRecordedVersion is the latest released log version.
-const lastRecordedVersion = 5
+const lastRecordedVersion = 6
 
-var recordSeeds = flag.Int("record", 0, "record this many logs for each released log version; existing files are kept")
+var recordSeeds = flag.Int("record", 0, "record this many mixed logs of the latest released log version; existing files are kept")
+
+// anySubject mixes all kinds of commands that a correct client or leader sends.
+const anySubject = generator.Everything &^ generator.Malformed
+
+// A log of all subjects rarely reaches the rules that need several steps, so further logs concentrate on one subject each.
+var subjects = map[string]generator.Scope{
+	"editions":  generator.Editions | generator.AllRules,
+	"lifecycle": generator.Editions | generator.Lifecycle | generator.LateExpiry,
+	"terms":     generator.Editions | generator.Lifecycle | generator.AllRules | generator.ChangingTerms,
+	"mirrors":   generator.Editions | generator.Mirrors,
+	"clocks":    generator.Lifecycle | generator.WrongClocks | generator.Disasters,
+}
+
+const logsPerSubject = 3
 
 func TestRecordLogs(t *testing.T) {
 	if *recordSeeds == 0 {
@@ -30,13 +44,17 @@ func TestRecordLogs(t *testing.T) {
 	if err := os.MkdirAll(*recordings, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
-		for seed := range *recordSeeds {
-			file := filepath.Join(*recordings, fmt.Sprintf("v%d-%d.gz", version, seed))
+	record := func(name string, scope generator.Scope, logs, steps int) {
+		for seed := range logs {
+			file := filepath.Join(*recordings, fmt.Sprintf("v%d-%s%d.gz", lastRecordedVersion, name, seed))
 			if _, err := os.Stat(file); err != nil {
-				writeRecording(t, file, recordedInputs(t, version, uint64(seed), 700))
+				writeRecording(t, file, recordedInputs(t, lastRecordedVersion, scope, uint64(seed), steps))
 			}
 		}
+	}
+	record("", anySubject, *recordSeeds, 700)
+	for name, scope := range subjects {
+		record(name+"-", scope, logsPerSubject, 400)
 	}
 }
 
@@ -44,19 +62,19 @@ func TestRecordLogs(t *testing.T) {
 func TestNewlyRecordedLogsCanBeReplayed(t *testing.T) {
 	for _, version := range []uint32{fsm.FirstVersion + 1, lastRecordedVersion} {
 		file := filepath.Join(t.TempDir(), "new.gz")
-		writeRecording(t, file, recordedInputs(t, version, 0, 50))
+		writeRecording(t, file, recordedInputs(t, version, anySubject, 0, 50))
 		replay(t, readRecording(t, file))
 	}
 }
 
 // recordedInputs runs random commands at one log version, upgrades the cluster to the latest released version, and returns the
 // log.
-func recordedInputs(t *testing.T, version uint32, seed uint64, steps int) []string {
+func recordedInputs(t *testing.T, version uint32, scope generator.Scope, seed uint64, steps int) []string {
 	c := &recorder{state: fsm.New(fsm.Options{})}
 	program := proptest.Property{Run: func(r *proptest.Run) {
 		c.Elect()
 		c.Propose(fsm.RaiseVersion{Version: version}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
-		g := generator.New(r, c, generator.Everything&^generator.Malformed, generator.Tenants...)
+		g := generator.New(r, c, scope, generator.Tenants...)
 		run := func(steps int) {
 			for range r.Steps(steps) {
 				g.Step()

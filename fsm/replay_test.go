@@ -79,6 +79,7 @@ func TestRecordedLogsCoverTheFeaturesOfEachLogVersion(t *testing.T) {
 		"mirror note":   4, "booking that may wait": 4,
 		"final file": 5, "revocation": 5, "end at expiry": 5, "accepted keys": 5, "accepted variant": 5,
 		"mirror report": 5, "job booking": 5, "shrinking booking": 5,
+		"verified user": 6, "policy text": 6, "price of a variant": 6, "product": 6, "log import": 6, "disputed date": 6, "confirmed date": 6,
 	}
 	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
 		seen := recordedSubjects(t, version)
@@ -131,6 +132,7 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 			add("end at expiry", e.EndAtExpiry)
 		}
 	case lease.Checkout:
+		add("verified user", c.UserVerified)
 		for _, item := range c.Items {
 			add("accepted keys", strings.Contains(item.Accept.Keys, "+"))
 			add("accepted variant", item.Accept.Variant != "")
@@ -138,6 +140,7 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 	case lease.ApplyPolicy:
 		_, _, hidden := lease.SplitHiddenRules(c.Policy)
 		add("hidden rules", hidden)
+		add("policy text", c.Policy.Text != "")
 	case lease.SetNote:
 		add("mirror note", strings.HasPrefix(c.Key, "mirror/"))
 	case lease.UpdateMirror:
@@ -148,6 +151,18 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 		add("booking that may wait", c.Wait > 0)
 		add("job booking", c.Job != lease.Job{})
 		add("shrinking booking", c.Shrink)
+	case lease.SetPrices:
+		for _, change := range c.Changes {
+			add("price of a variant", change.Variant != "")
+		}
+	case lease.SetProducts:
+		add("product", true)
+	case lease.RecordLogImports:
+		add("log import", true)
+	case lease.DisputeDate:
+		add("disputed date", true)
+	case lease.ConfirmDate:
+		add("confirmed date", true)
 	}
 }
 
@@ -157,9 +172,6 @@ func TestRecordedLogsContainEveryKindOfSnapshotRecord(t *testing.T) {
 	// The record kinds "end" and "stirred" need not be in a recorded log. A "stirred" record marks a pool whose queue is only
 	// partly served, and TestASnapshotKeepsAPartlyServedQueue covers that kind.
 	seen := map[string]bool{"record end": true, "record stirred": true}
-	seen["record partitioned_license"] = true // no release has written this kind of record yet
-	seen["record product"] = true             // no release has written this kind of record yet
-	seen["record log_import"] = true          // no release has written this kind of record yet
 	for _, file := range files {
 		for _, line := range readRecording(t, file) {
 			if text, ok := strings.CutPrefix(line, "snapshot "); ok {

@@ -130,3 +130,12 @@ func TestTrustAcceptsOnlyServerCertificatesIssuedByATrustedCA(t *testing.T) {
 		t.Errorf("an expired certificate: %v", err)
 	}
 }
+
+// Workstations keep their strings for years, so the encoding of a release must stay readable.
+func TestParseReadsAConnectionStringOfLogVersion6(t *testing.T) {
+	const released = "skc_ChVodHRwczovLzEwLjAuMC4xOjc4MDAKFmh0dHBzOi8vW2ZkMDA6OjJdOjc4MDASIAEAAAAAAAAAAAAAAAAAAAAAAAAAAAAA" +
+		"AAAAAAAAAAAAEiACAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAABoMbm9kZS5leGFtcGxlIghhLXNlY3JldCoDbGFipTEqSQ"
+	if got, err := Parse(released); err != nil || !reflect.DeepEqual(got, example) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}

@@ -18,7 +18,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -37,7 +36,7 @@ import (
 const (
 	releasedDir = "testdata/released"
 	// releasedSet is the subdirectory of testdata/released to which the flag -released writes this release's files.
-	releasedSet = "v5"
+	releasedSet = "v6"
 )
 
 var writeReleased = flag.Bool("released", false, "write the set of files of this release (see testdata/released); never over an existing one")
@@ -52,7 +51,8 @@ var releasedFeatures = []dev.SampleFeature{
 	{Name: "gis/map", Version: "1.0", Count: 2, Profile: "default\n#@attribute: SN=4711"},
 }
 
-const releasedPolicy = `groups:
+const releasedPolicy = `# Agreed with the design team.
+groups:
   - {name: designers, members: [ann, "con-*"]}
 reserve:
   - {feature: mesh, group: designers, seats: 1}
@@ -116,6 +116,9 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 	if versionOfSet(set) >= 5 {
 		s.readVersion5(t)
 	}
+	if versionOfSet(set) >= 6 {
+		s.readVersion6(t)
+	}
 	states := map[string]int{}
 	for _, l := range s.leases(t, "cad") {
 		states[l.State]++
@@ -174,6 +177,9 @@ func readReleasedFiles(t *testing.T, set string) {
 		features--
 	}
 	if versionOfSet(set) >= 5 {
+		licenses++
+	}
+	if versionOfSet(set) >= 6 {
 		licenses++
 	}
 	code, out, stderr := run(t, nil, "config", "validate", "--config", filepath.Join(set, "seatkeeper.yaml"))
@@ -280,6 +286,7 @@ func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 	}
 	s.writeVersion4(t)
 	s.writeVersion5(t)
+	s.writeVersion6(t)
 	s.forceSnapshot(t)
 	s.mustSucceed(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
 	s.mustSucceed(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))
@@ -303,34 +310,6 @@ func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 func versionOfSet(set string) int {
 	version, _ := strconv.Atoi(strings.TrimPrefix(filepath.Base(set), "v"))
 	return version
-}
-
-// writeVersion4 stores the kinds of data that log version 4 added. readVersion4 checks that they are still there.
-func (s *testCluster) writeVersion4(t *testing.T) {
-	s.mustSucceed(t, "checkout", "gis/map:0.9", "--user", "bob", "--host", "ws-2")
-	s.mustSucceed(t, "booking", "create", "job-1", "gis/map", "--for", "1h", "--user", "ann")
-	waiting := &pb.BookingHoldRequest{Id: "job-2", User: "eve", Items: []*pb.Item{{Feature: "gis/map", Count: 1}}, ForMs: 60_000, QueueMs: 240_000}
-	if _, err := s.conn.Client.Queue().BookingHold(t.Context(), waiting); client.ReasonOf(err) != lease.InQueue {
-		t.Fatal("the second booking does not wait: ", err)
-	}
-	if _, err := pb.NewNotesClient(s.conn.Client).NoteSet(t.Context(), &pb.NoteSetRequest{Key: "k", Text: "ordered", KeepMs: 3_600_000}); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func (s *testCluster) readVersion4(t *testing.T) {
-	s.mustSucceed(t, "booking", "cancel", "job-1")
-	for command, want := range map[string]string{
-		"booking list": `"job-2"`, "leases": `"requested_version": "0.9"`, "policy show": `"per": "user"`, "license list": `"SN=4711"`,
-	} {
-		if _, out, stderr := s.cli(t, append(strings.Fields(command), "-o", "json")...); !strings.Contains(out, want) {
-			t.Errorf("seatkeeper %s lacks %s: %s%s", command, want, out, stderr)
-		}
-	}
-	notes, err := pb.NewNotesClient(s.conn.Client).NoteList(t.Context(), &pb.NoteListRequest{})
-	if err != nil || len(notes.Notes) != 1 || notes.Notes[0].Text != "ordered" {
-		t.Errorf("notes: %v, %v", notes, err)
-	}
 }
 
 // forceSnapshot writes log entries until the node has taken a snapshot.
@@ -417,57 +396,6 @@ func unpack(t *testing.T, name, dir string) {
 			t.Fatal(err)
 		}
 	}
-}
-
-// withdrawnLicense is installed and then revoked. The file is kept in testdata/released, to check that later builds refuse to
-// apply it again.
-const withdrawnLicense = "withdrawn.lic"
-
-// writeVersion5 stores the kinds of data that log version 5 added. readVersion5 checks that they are still there.
-func (s *testCluster) writeVersion5(t *testing.T) {
-	oldKey, newKey := newKeyPair(t, "zeta"), newKeyPair(t, "zeta")
-	sign := func(name, id string, day int, text string) string {
-		document := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: zeta\ntenant: default\ncluster: any\nissued: 2026-01-%02d\n%s\n", id, day, text)
-		s.mustSucceed(t, "license", "sign", writeTempFile(t, "order.txt", document), "--key", oldKey.signerFile, "--key", newKey.signerFile, "--out", filepath.Join(s.Dir, name))
-		return filepath.Join(s.Dir, name)
-	}
-	const entry = "\nversion: 1\ncount: 4\nexpiry: never\n"
-	s.mustSucceed(t, "license", "apply", "--trust", oldKey.public, sign("final.lic", "Z-1", 1,
-		"final: yes\n\nfeature: render"+entry+"serial: 1\nend-at-expiry: yes\nmax-lease-time: 1h\nborrow-reclaim: off"))
-	s.mustSucceed(t, "license", "apply", sign(withdrawnLicense, "Z-2", 1, "\nfeature: paint"+entry+"serial: 2"))
-	s.mustSucceed(t, "license", "apply", "--replace", sign("revocation.lic", "Z-2", 2, "revoked: yes\nfinal: yes"))
-	s.mustSucceed(t, "price", "set", "render", "1299.50")
-	s.mustSucceed(t, "booking", "create", "job-3", "render=2", "--vendor", "zeta", "--for", "1h", "--job-user", "ann", "--job-host", "cn01", "--label", "wing flutter")
-
-	server := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 10}
-	server.setHolders("eve ws9")
-	mirror := server.startMirror(s)
-	s.waitInUse(t, "flow", 1)
-	mirror.signal(syscall.SIGKILL)
-	mirror.exitCode()
-	s.mustSucceed(t, "usage", "import", "--zone", "UTC", writeTempFile(t, "lmgrd.log", ` 8:00:00 (lmgrd) TIMESTAMP 12/1/2026
- 9:00:00 (flex) OUT: "imported" ann@ws1
-10:00:00 (flex) IN: "imported" ann@ws1
-`))
-}
-
-func (s *testCluster) readVersion5(t *testing.T) {
-	for command, want := range map[string][]string{
-		"license keys": {`"zeta+`}, "license list": {`"Z-1"`, `"Z-2"`}, "price list": {"1299.5"}, "booking list": {`"wing flutter"`, `"cn01"`},
-		"leases": {`"ws9"`}, "usage": {`"imported"`},
-	} {
-		_, out, stderr := s.cli(t, append(strings.Fields(command), "-o", "json")...)
-		for _, text := range want {
-			if !strings.Contains(out, text) {
-				t.Errorf("seatkeeper %s lacks %s: %s%s", command, text, out, stderr)
-			}
-		}
-	}
-	if code, _, stderr := s.cli(t, "license", "apply", filepath.Join(s.Dir, withdrawnLicense)); code == cli.ExitOK || !strings.Contains(stderr, "final file") {
-		t.Errorf("applying the revoked license exits with %d: %s", code, stderr)
-	}
-	s.mustSucceed(t, "license", "apply", "--replace", filepath.Join(s.Dir, "final.lic"))
-	s.mustSucceed(t, "checkout", "render", "--booking", "job-3", "--user", "ann", "--host", "cn01")
 }
 
 // initializedHost is the name of the archive with the files that "seatkeeper init" wrote on a host.

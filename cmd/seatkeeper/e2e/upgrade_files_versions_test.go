@@ -1,0 +1,164 @@
+//go:build linux
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// checkJSONContains runs each command with "-o json", and checks that its output contains the given texts.
+func (s *testCluster) checkJSONContains(t *testing.T, textsByCommand map[string][]string) {
+	t.Helper()
+	for command, texts := range textsByCommand {
+		_, out, stderr := s.cli(t, append(strings.Fields(command), "-o", "json")...)
+		for _, text := range texts {
+			if !strings.Contains(out, text) {
+				t.Errorf("seatkeeper %s lacks %s: %s%s", command, text, out, stderr)
+			}
+		}
+	}
+}
+
+// writeVersion4 stores the kinds of data that log version 4 added. readVersion4 checks that they are still there.
+func (s *testCluster) writeVersion4(t *testing.T) {
+	s.mustSucceed(t, "checkout", "gis/map:0.9", "--user", "bob", "--host", "ws-2")
+	s.mustSucceed(t, "booking", "create", "job-1", "gis/map", "--for", "1h", "--user", "ann")
+	waiting := &pb.BookingHoldRequest{Id: "job-2", User: "eve", Items: []*pb.Item{{Feature: "gis/map", Count: 1}}, ForMs: 60_000, QueueMs: 240_000}
+	if _, err := s.conn.Client.Queue().BookingHold(t.Context(), waiting); client.ReasonOf(err) != lease.InQueue {
+		t.Fatal("the second booking does not wait: ", err)
+	}
+	if _, err := pb.NewNotesClient(s.conn.Client).NoteSet(t.Context(), &pb.NoteSetRequest{Key: "k", Text: "ordered", KeepMs: 3_600_000}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *testCluster) readVersion4(t *testing.T) {
+	s.mustSucceed(t, "booking", "cancel", "job-1")
+	s.checkJSONContains(t, map[string][]string{
+		"booking list": {`"job-2"`}, "leases": {`"requested_version": "0.9"`}, "policy show": {`"per": "user"`}, "license list": {`"SN=4711"`},
+	})
+	notes, err := pb.NewNotesClient(s.conn.Client).NoteList(t.Context(), &pb.NoteListRequest{})
+	if err != nil || len(notes.Notes) != 1 || notes.Notes[0].Text != "ordered" {
+		t.Errorf("notes: %v, %v", notes, err)
+	}
+}
+
+// withdrawnLicense is installed and then revoked. The file is kept in testdata/released, to check that later builds refuse to
+// apply it again.
+const withdrawnLicense = "withdrawn.lic"
+
+// writeVersion5 stores the kinds of data that log version 5 added. readVersion5 checks that they are still there.
+func (s *testCluster) writeVersion5(t *testing.T) {
+	oldKey, newKey := newKeyPair(t, "zeta"), newKeyPair(t, "zeta")
+	sign := func(name, id string, day int, text string) string {
+		document := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: zeta\ntenant: default\ncluster: any\nissued: 2026-01-%02d\n%s\n", id, day, text)
+		s.mustSucceed(t, "license", "sign", writeTempFile(t, "order.txt", document), "--key", oldKey.signerFile, "--key", newKey.signerFile, "--out", filepath.Join(s.Dir, name))
+		return filepath.Join(s.Dir, name)
+	}
+	const entry = "\nversion: 1\ncount: 4\nexpiry: never\n"
+	s.mustSucceed(t, "license", "apply", "--trust", oldKey.public, sign("final.lic", "Z-1", 1,
+		"final: yes\n\nfeature: render"+entry+"serial: 1\nend-at-expiry: yes\nmax-lease-time: 1h\nborrow-reclaim: off"))
+	s.mustSucceed(t, "license", "apply", sign(withdrawnLicense, "Z-2", 1, "\nfeature: paint"+entry+"serial: 2"))
+	s.mustSucceed(t, "license", "apply", "--replace", sign("revocation.lic", "Z-2", 2, "revoked: yes\nfinal: yes"))
+	s.mustSucceed(t, "price", "set", "render", "1299.50")
+	s.mustSucceed(t, "booking", "create", "job-3", "render=2", "--vendor", "zeta", "--for", "1h", "--job-user", "ann", "--job-host", "cn01", "--label", "wing flutter")
+
+	server := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 10}
+	server.setHolders("eve ws9")
+	mirror := server.startMirror(s)
+	s.waitInUse(t, "flow", 1)
+	mirror.signal(syscall.SIGKILL)
+	mirror.exitCode()
+	s.mustSucceed(t, "usage", "import", "--zone", "UTC", writeTempFile(t, "lmgrd.log", ` 8:00:00 (lmgrd) TIMESTAMP 12/1/2026
+ 9:00:00 (flex) OUT: "imported" ann@ws1
+10:00:00 (flex) IN: "imported" ann@ws1
+`))
+}
+
+func (s *testCluster) readVersion5(t *testing.T) {
+	s.checkJSONContains(t, map[string][]string{
+		"license keys": {`"zeta+`}, "license list": {`"Z-1"`, `"Z-2"`}, "price list": {"1299.5"}, "booking list": {`"wing flutter"`, `"cn01"`},
+		"leases": {`"ws9"`}, "usage": {`"imported"`},
+	})
+	if code, _, stderr := s.cli(t, "license", "apply", filepath.Join(s.Dir, withdrawnLicense)); code == cli.ExitOK || !strings.Contains(stderr, "final file") {
+		t.Errorf("applying the revoked license exits with %d: %s", code, stderr)
+	}
+	s.mustSucceed(t, "license", "apply", "--replace", filepath.Join(s.Dir, "final.lic"))
+	s.mustSucceed(t, "checkout", "render", "--booking", "job-3", "--user", "ann", "--host", "cn01")
+}
+
+// writeVersion6 stores the kinds of data that log version 6 added. readVersion6 checks that they are still there.
+func (s *testCluster) writeVersion6(t *testing.T) {
+	key := newKeyPair(t, "omega")
+	applyEditions := func(day, proSeats int) {
+		const entry = "\nfeature: sim\nversion: 1\nvariant: %s\nserial: %[1]s\ncount: %d\nshare: none\nprofile: %s\nexpiry: never\n"
+		document := fmt.Sprintf("seatkeeper-license/1\nlicense: O-1\nvendor: omega\ntenant: default\ncluster: any\nissued: 2026-01-%02d\n", day)
+		document += fmt.Sprintf(entry, "basic", 1, formatProfile(releasedProfile))
+		document += fmt.Sprintf(entry, "pro", proSeats, formatProfile(releasedProfile))
+		file := filepath.Join(t.TempDir(), "editions.lic")
+		s.mustSucceed(t, "license", "sign", writeTempFile(t, "order.txt", document), "--key", key.signerFile, "--out", file)
+		s.mustSucceed(t, "license", "apply", "--replace", "--trust", key.public, file)
+	}
+	applyEditions(1, 2)
+	s.mustSucceed(t, "checkout", "sim", "--variant", "pro", "--user", "ida", "--host", "ws-3")
+	s.mustSucceed(t, "checkout", "sim", "--variant", "pro", "--user", "joe", "--host", "ws-4")
+	applyEditions(2, 1) // one of the two seats becomes an excess seat
+	s.mustSucceed(t, "checkout", "render", "--booking", "job-3", "--user", "container", "--host", "pod-1")
+
+	s.mustSucceed(t, "price", "set", "sim", "7100", "--variant", "pro")
+	s.mustSucceed(t, "price", "set", "sim", "7350", "--variant", "pro", "--from", "2099-01-01")
+	s.mustSucceed(t, "price", "import", writeTempFile(t, "products.csv", "product,features,seats,price,renewal date,vendor\nFlow Suite,imported flow,10,4200.50,2099-03-31,flex\n"))
+
+	s.mustSucceed(t, "usage", "import", "--zone", "UTC", writeTempFile(t, "lmgrd.log", ` 8:00:00 (lmgrd) TIMESTAMP 12/2/2026
+ 9:00:00 (other) OUT: "mistaken" ann@ws1
+10:00:00 (other) IN: "mistaken" ann@ws1
+`))
+	for _, x := range s.logImports(t) {
+		if x.Source.Vendor == "other" {
+			s.mustSucceed(t, "usage", "imports", "remove", x.ID)
+		}
+	}
+}
+
+func (s *testCluster) readVersion6(t *testing.T) {
+	s.checkJSONContains(t, map[string][]string{
+		"price list": {"7100", "7350"}, "price products": {`"Flow Suite"`, "4200.5"}, "leases": {`"ida"`, `"joe"`, `"pod-1"`},
+	})
+	if policy := s.mustSucceed(t, "policy", "show"); !strings.Contains(policy, "# Agreed with the design team.") {
+		t.Errorf("the policy has lost its comment: %s", policy)
+	}
+	if imports := s.logImports(t); len(imports) != 1 || imports[0].Source.Vendor != "flex" {
+		t.Errorf("got the imports %v, want only the one that was not removed", imports)
+	}
+	if usage := s.mustSucceed(t, "usage", "-o", "json"); strings.Contains(usage, "mistaken") {
+		t.Errorf("the usage includes the removed import: %s", usage)
+	}
+	if code, _, stderr := s.cli(t, "checkout", "sim", "--variant", "pro", "--user", "kim", "--host", "ws-5"); code == cli.ExitOK {
+		t.Errorf("a checkout of the overused edition succeeded: %s", stderr)
+	}
+	s.mustSucceed(t, "checkout", "sim", "--variant", "basic", "--user", "kim", "--host", "ws-5")
+}
+
+type listedImport struct {
+	ID     string
+	Source struct{ Vendor string }
+}
+
+func (s *testCluster) logImports(t *testing.T) []listedImport {
+	t.Helper()
+	var list struct{ Imports []listedImport }
+	if err := json.Unmarshal([]byte(s.mustSucceed(t, "usage", "imports", "list", "-o", "json")), &list); err != nil {
+		t.Fatal(err)
+	}
+	return list.Imports
+}
