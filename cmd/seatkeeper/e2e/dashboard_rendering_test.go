@@ -154,6 +154,15 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 		"/v1/status/peers": &pb.StatusPeersResponse{Peers: []*pb.Peer{{Id: "n1", Voter: true}, {Id: "n2", Voter: true}, {Id: "n3", Voter: true}, {Id: "n4"}}},
 	}, func() { p.waitForText(".findings [data-level=warn]", "Node n4 is unreachable") })
 
+	with("a retired node says so instead of reporting a lost quorum", map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Raised: []*pb.Alarm{{Kind: "retired", Subject: "n3", Text: "node n3: an administrator has retired it"}}},
+	}, func() {
+		p.waitForText(".findings [data-level=bad]", "an administrator has retired it")
+		p.waitForCount(".findings li", "No leader", 0)
+		p.waitForCount(`.findings a[href^="docs/reference/alarms.md"]`, "", 1)
+		p.waitForText("p.value", "Node retired")
+	})
+
 	const over = "feature cad/pro: 1 seat in use beyond what is licensed now"
 	with("alarms are not hidden by another tenant or a shorter feature name", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Alarms: []string{over, over},

@@ -44,7 +44,7 @@ export function setText(el, value) {
 }
 
 // POINTER matches a pointer to the manual, such as docs/operate/membership.md#a-node-is-down. It is also a relative URL.
-const POINTER = /\b(docs\/[a-z]+\/[a-z-]+\.md(?:#[a-z0-9_-]+)?)/;
+export const POINTER = /\b(docs\/[a-z]+\/[a-z-]+\.md(?:#[a-z0-9_-]+)?)/;
 
 /** setMessage sets an element's text like setText, and turns its pointers to the manual into links. @param {Element} el @param {unknown} message */
 export function setMessage(el, message) {

@@ -3,6 +3,7 @@ import { h, byId, setText, setAttr } from './dom.js';
 import { nodeName, minute, span } from './format.js';
 import { now } from './clock.js';
 import { token } from './api.js';
+import { isRetired } from './verdict.js';
 /** @import { Frame, State } from './stream.js' */
 
 const WORDS = { opening: 'Connecting', live: 'Live', paused: 'Paused', lost: 'Reconnecting' };
@@ -36,12 +37,16 @@ export class Link {
     const leaderless = state === 'live' && Boolean(frame?.stale);
     this.leaderless = frame?.stale ? this.leaderless || now() : 0;
     const wrong = state === 'lost' || leaderless;
-    setText(byId('link'), leaderless ? 'No leader' : WORDS[state]);
+    const retired = frame && isRetired(frame.status);
+    const problem = retired ? 'Retired' : 'No leader';
+    setText(byId('link'), leaderless ? problem : WORDS[state]);
     setAttr(byId('link'), 'data-level', wrong ? 'bad' : state === 'live' && 'ok');
     setAttr(byId('main'), 'data-old', wrong || state !== 'live');
     byId('banner').hidden = !wrong;
     if (state === 'lost') this.drawLost(frame, why);
-    if (leaderless) {
+    if (leaderless && retired) {
+      setText(byId('news'), 'This node has been retired, so this page shows an outdated state. Open the dashboard of another node.');
+    } else if (leaderless) {
       setText(byId('news'), `The cluster has had no leader since ${minute(this.leaderless)}. This page shows this node’s local state, which may be stale. `
         + 'Checkouts will fail until quorum is restored.');
     }

@@ -10,6 +10,7 @@ import { coverageNotice } from './coverage.js';
 import { findings } from './findings.js';
 import { fullness, poolTable } from './seats.js';
 import { plot } from './chart.js';
+import { isRetired } from './verdict.js';
 /** @import { App, View } from './app.js' */
 
 const SHOWN = 100; // the maximum number of pools in the table
@@ -36,6 +37,7 @@ function summaryTiles(app) {
     const [all, up] = [status.nodes.length, status.nodes.filter((n) => n.role !== 'unreachable').length];
     const online = all === 1 ? '1 node online' : `${up < all ? `${up} of` : 'all'} ${all} nodes online`;
     if (app.link.state === 'lost') health.set('Unknown', 'bad', '');
+    else if (isRetired(status)) health.set('Node retired', 'bad', '');
     else if (stale || !status.leader) health.set('No leader', 'bad', online);
     else if (app.findings.some((f) => f.about === 'cluster' && f.level !== 'note')) health.set('Degraded', 'warn', online);
     else health.set('Healthy', 'ok', online);

@@ -1,5 +1,6 @@
 // Derives the dashboard's alerts (called findings in the code) from a frame. Each problem produces one finding, and
 // cluster problems are listed first.
+import { POINTER } from './dom.js';
 import { nodeName, number, plural } from './format.js';
 import { counted, ending, endsOf, featureKey, free, grouped, multiTenant, poolVersion, serverName, sum } from './pools.js';
 import { featurePage } from './pages.js';
@@ -32,6 +33,9 @@ const REMEDY = {
   reserved: 'Check who the seats are reserved for.',
 };
 
+/** isRetired reports whether the node that serves this page has been retired. Only that node raises the alarm. @param {Api.StatusResponse} status */
+export const isRetired = (status) => status.raised.some((a) => a.kind === 'retired');
+
 /** @param {Finding} f */
 const rank = (f) => (f.about === 'cluster' ? 0 : 3) + ['bad', 'warn', 'note'].indexOf(f.level);
 
@@ -42,6 +46,7 @@ const rank = (f) => (f.about === 'cluster' ? 0 : 3) + ['bad', 'warn', 'note'].in
  */
 export function evaluate(frame, denied, empty) {
   const { status } = frame;
+  if (isRetired(status)) return [...checkAlarms(status, [])]; // the node's view of the cluster is outdated
   const features = grouped(status.pools, featureKey);
   // If a feature lacks seats because its token pool or suite does, then only that pool raises an alert.
   const payerOf = (/** @type {Api.PoolStatus[]} */ [{ tenant, draw }]) => {
@@ -92,7 +97,8 @@ function* checkAlarms(status, seats) {
     const [tenant, feature] = subject.split('/');
     const text = alarms.map((a) => a.text).join('; ');
     const unnamed = feature && multiTenant(status, [{ tenant }]) && !text.includes(`tenant ${tenant}`);
-    const finding = ofCluster('warn', key, unnamed ? `Tenant ${tenant}, ${text}` : text);
+    const page = POINTER.exec(text)?.[0] ?? 'docs/reference/alarms.md#alarms'; // the text itself links to a section of the dashboard
+    const finding = ofCluster(kind === 'retired' ? 'bad' : 'warn', key, unnamed ? `Tenant ${tenant}, ${text}` : text, `See ${page}.`);
     if (kind === 'mirror') finding.to = '#mirrors';
     yield feature ? { ...finding, about: 'seats', tenant } : finding;
   }
