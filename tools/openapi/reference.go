@@ -55,8 +55,11 @@ func reference(d *document) []byte {
 		p.block("### " + name)
 		p.fields(name, true)
 	}
-	return p.Bytes()
+	return pointer.ReplaceAll(p.Bytes(), []byte("[$0](../$1)"))
 }
+
+// pointer matches a pointer to the manual in a description.
+var pointer = regexp.MustCompile(`\bdocs/([a-z]+/[a-z-]+\.md(#[\w-]+)?)`)
 
 func (p *page) routes(t tag) (list []route) {
 	for _, path := range p.Paths {

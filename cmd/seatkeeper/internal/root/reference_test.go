@@ -94,8 +94,9 @@ func flagTable(flags *pflag.FlagSet) string {
 	return "\n| Flag | Meaning |\n|---|---|\n" + rows.String()
 }
 
-// markdown converts help text. Quoted commands become code, and indented lines become code blocks.
+// markdown converts help text. Quoted commands become code, pointers to the manual become links, and indented lines become code blocks.
 func markdown(help string) string {
+	help = regexp.MustCompile(`\bdocs/([a-z]+/[a-z-]+\.md(#[\w-]+)?)`).ReplaceAllString(help, "[$0](../$1)")
 	help = regexp.MustCompile(`"(seatkeeper[^"]*)"`).ReplaceAllString(help, "`$1`")
 	help = regexp.MustCompile(`(?m)^\S.*$`).ReplaceAllStringFunc(strings.TrimSpace(help), strings.NewReplacer("*", `\*`).Replace)
 	return regexp.MustCompile(`(?m)(^  .*\n?)+`).ReplaceAllStringFunc(help, func(block string) string {
