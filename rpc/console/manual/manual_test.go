@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -115,9 +116,9 @@ func TestManualSearchFindsTheSectionsThatMatchBest(t *testing.T) {
 	}))
 	for query, want := range map[string]string{
 		"How do I RESTORE a backup?": "a/two.md#restore-a-backup a/one.md#backups",
-		"restore new host":           "a/one.md#backups",
+		"restore new host":           "a/one.md#backups a/two.md#restore-a-backup a/one.md#hosts",
 		"limits.connections":         "a/one.md#hosts",
-		"restoring new hosts":        "a/one.md#backups",
+		"restoring new hosts":        "a/one.md#backups a/two.md#restore-a-backup a/one.md#hosts",
 		"connections (37 of 37)":     "a/one.md#hosts",
 		"docs/a/one.md#hosts":        "a/one.md#hosts",
 		"store":                      "",
@@ -130,12 +131,34 @@ func TestManualSearchFindsTheSectionsThatMatchBest(t *testing.T) {
 	if _, body, _ := search(h, "<file>"); !strings.Contains(body, "from <mark>&lt;file&gt;</mark>. é é") {
 		t.Errorf("the excerpt does not show the match as text:\n%s", body)
 	}
+	if _, body, _ := search(h, "restoring"); !strings.Contains(body, "<mark>Restore</mark> a backup") {
+		t.Errorf("the excerpt does not mark the whole word:\n%s", body)
+	}
 	if _, body, _ := search(h, `"><script>x</script>`+"\xff"); strings.Contains(body, "<script") {
 		t.Errorf("the query became markup:\n%s", body)
 	}
 	for length, want := range map[int]int{manual.MaxQuery: http.StatusOK, manual.MaxQuery + 1: http.StatusBadRequest} {
 		if status, _, _ := search(h, strings.Repeat("é", length)); status != want {
 			t.Errorf("a query of %d characters: status %d, want %d", length, status, want)
+		}
+	}
+}
+
+func TestManualSearchAnswersCommonQuestionsNearTheTop(t *testing.T) {
+	const top = 3
+	h := manual.New(docs.Files)
+	for query, want := range map[string]string{
+		"Why was I denied?":                "use/denied.md#why-was-i-denied",
+		"how many licenses should I renew": "reports/renewal.md#how-many-seats-should-i-renew",
+		"system time is wrong":             "operate/troubleshooting.md#a-clock-is-wrong",
+		"hardware requirements":            "deploy/install.md#how-large-a-server-do-i-need",
+		"forgot admin token":               "deploy/authentication.md#recover-from-lost-admin-tokens",
+		"decommission a host":              "operate/membership.md#retire-a-host",
+		"connect my workstation":           "use/workstations.md#how-do-i-connect-a-workstation",
+	} {
+		_, _, links := search(h, query)
+		if links = links[:min(top, len(links))]; !slices.Contains(links, want) {
+			t.Errorf("%q found %q first, want %s among them", query, links, want)
 		}
 	}
 }

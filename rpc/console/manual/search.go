@@ -114,9 +114,13 @@ func stem(term string) string {
 	return term
 }
 
-// search returns the sections that contain all terms, best first. If there are none, it returns those that contain
-// some, because a pasted error message also has names and numbers that the manual lacks.
+// search returns the sections that contain any term, best first. A section may lack some terms, because people use
+// words that the manual does not, and a pasted error message also has names and numbers. The second result reports
+// whether any section has all terms.
 func (s *site) search(terms []string) (results []result, complete bool) {
+	if len(terms) == 0 {
+		return nil, false
+	}
 	sections := 0
 	containing := make([]int, len(terms))
 	for _, p := range s.pages {
@@ -136,12 +140,21 @@ func (s *site) search(terms []string) (results []result, complete bool) {
 	lacksTerm := func(r result) bool { return slices.Contains(r.points, 0) }
 	complete = slices.ContainsFunc(results, func(r result) bool { return !lacksTerm(r) })
 	for i := range results {
-		for n, points := range results[i].points {
+		r := &results[i]
+		found := 0
+		for n, points := range r.points {
 			rarity := math.Log1p(float64(sections) / float64(max(containing[n], 1)))
-			results[i].score += points * rarity
+			r.score += points * rarity
+			if points > 0 {
+				found++
+			}
+		}
+		r.score *= math.Pow(float64(found)/float64(len(terms)), 3) // each missing term lowers the rank steeply
+		if slices.Equal(termsOf(r.Section.Title), terms) {
+			r.score *= 2
 		}
 	}
-	results = slices.DeleteFunc(results, func(r result) bool { return r.score == 0 || complete && lacksTerm(r) })
+	results = slices.DeleteFunc(results, func(r result) bool { return r.score == 0 })
 	slices.SortStableFunc(results, func(a, b result) int {
 		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.Page.Path, b.Page.Path))
 	})
@@ -217,6 +230,8 @@ func (s *section) excerpt(terms []string) (spans []span) {
 			break
 		}
 		at += from
+		rest := s.text[at+length : to]
+		length += len(rest) - len(strings.TrimLeftFunc(rest, unicode.IsLetter)) // a term can be the stem of the word
 		spans = append(spans, span{Text: s.text[from:at]}, span{Text: s.text[at : at+length], Match: true})
 		from = at + length
 	}
