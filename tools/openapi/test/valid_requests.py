@@ -154,12 +154,18 @@ def administer(node: Node, license_file: Path) -> None:
     node.call("GET /v1/mirrors/pools", query={"name": "old"})
     node.call("POST /v1/mirrors/remove", {"name": "old"})
     node.call("POST /v1/prices", {"prices": [price]})
+    product = {"vendor": "acme", "name": "Design Suite"}
+    node.call("POST /v1/products", {"products": [{**product, "features": ["cad"], "seats": 5}]})
+    node.call("GET /v1/products")
+    node.call("POST /v1/products/remove", product)
     source = {"vendor": "flex", "server": "27000@lic1"}
     now = node.call("POST /v1/debug-logs/state", {"source": source})["now_ms"]
     node.call(
         "POST /v1/debug-logs/append", {"source": source, "from_ms": str(int(now) - 1), "to_ms": now}
     )
     node.call("POST /v1/debug-logs/sync", {})
+    imported = node.call("GET /v1/debug-logs")["imports"][0]
+    node.call("POST /v1/debug-logs/remove", {"ids": [imported["id"]]})
     node.call("POST /v1/notes", {"key": "k", "text": "hello", "keep_ms": "3600000"})
     node.call("POST /v1/operator/gossip-keys", {})
 
