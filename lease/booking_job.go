@@ -126,7 +126,7 @@ func (ld *Ledger) joinJob(req *request) {
 		req.Principal = holder
 		req.who = ld.match(req.Tenant, holder)
 	default:
-		req.job = &requestJob{owner, ld.match(req.Tenant, holder)}
+		req.job = &requestJob{owner: owner, who: ld.match(req.Tenant, holder), reported: req.who}
 	}
 }
 
@@ -134,6 +134,8 @@ func (ld *Ledger) joinJob(req *request) {
 type requestJob struct {
 	owner JobOwner
 	who   matched
+	// reported is the identity that the program reports. It decides the request's place in the queue.
+	reported matched
 }
 
 // planForJob is like planSeats, for a program that does not report the identity of its job. The program has the job's

@@ -117,3 +117,19 @@ func TestAShrunkBookingFreesOnlyItsUnusedSeats(t *testing.T) {
 		t.Errorf("shrinking an unknown booking gives %v", r)
 	}
 }
+
+// Ann's waiter keeps the one free license token. Bob's request names the booking of Cy's job, but needs no booked seat.
+func TestRequestThatNamesAJobBookingHasItsOwnQueuePriorityForOtherSeats(t *testing.T) {
+	for _, x := range []struct {
+		favored string
+		granted bool
+	}{{"bob", true}, {"cy", false}} {
+		policy := lease.Policy{Groups: []lease.PolicyGroup{{Name: "vip", Members: []string{x.favored}, Priority: 5}}}
+		w := newPolicyWorld(t, policy, feature("cad", 1), feature("units", 3), tokenPriced("solver", 2))
+		w.must(jobBooking("job", lease.Principal{User: "cy"}, 1))
+		w.must(checkoutBy(1, "ann", "solver", 1))
+		w.wantQueuedAt(1, waiting(checkoutBy(2, "ann", "solver", 1)))
+		reply := w.do(withBooking(checkoutBy(3, "bob", "units", 1), "job"))
+		w.equal("granted while "+x.favored+" has priority", reply.Refusal == nil, x.granted)
+	}
+}

@@ -210,7 +210,11 @@ func (ld *Ledger) turnOf(req *request) claim {
 	if entry := ld.entryFor(req.slot, req); entry != 0 && !ld.entryAt(entry).Cancelled {
 		return claim{priority: ld.entryAt(entry).Priority, ticket: ld.entryAt(entry).Ticket}
 	}
-	return claim{priority: ld.priority(req.Tenant, req.who), ticket: ld.Places + 1}
+	who := req.who
+	if req.job != nil { // planForJob replaces req.who while it tries the booked seats
+		who = req.job.reported
+	}
+	return claim{priority: ld.priority(req.Tenant, who), ticket: ld.Places + 1}
 }
 
 // stalledBy returns the waiters that could deadlock with a request's session. In each pool where the session holds seats,

@@ -397,7 +397,7 @@ func (ld *Ledger) regrantBorrowed(old *Ledger, slot leaseSlot, session sessionSl
 	who := old.holderOf(slot)
 	p := plan{item: Item{Feature: ld.pools.At(pool).Feature, Count: int(l.Count)}, pool: pool, seats: int(l.Count)}
 	if owner := old.jobOwnerOf(slot); owner != (JobOwner{}) {
-		p.job = &requestJob{owner, ld.match(ld.pools.At(pool).Tenant, who)}
+		p.job = &requestJob{owner: owner, who: ld.match(ld.pools.At(pool).Tenant, who)}
 	}
 	if rule := ld.pools.At(pool).Share; ld.applies(nextSeat) && ld.shares(rule.By, who) {
 		p.charge = ld.shareOn(pool, old.seats(l.Charge)[0], who)
