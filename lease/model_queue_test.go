@@ -160,14 +160,17 @@ func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool 
 	if own.Booking != "" || lingered || len(s.after.pools[pool].rulesFor(lease.RuleReserve, g.Principal)) > 0 {
 		return nil // the grant may have used booked, lingering or reserved seats, which earlier queue entries cannot use
 	}
+	afterGrant := false
 	for _, e := range s.events {
 		// Granting seats to a session can cancel an earlier queued request of that session. The grant may then use the
-		// canceled request's position in the queue.
+		// canceled request's position in the queue. The same applies to a waiter that expired only after it was overtaken.
 		x, waited := s.before.entry(e.Ticket)
 		invalidated := waited && e.Kind == lease.Dequeued && e.Reason == lease.Invalid && e.Session == g.Session
-		if invalidated && !x.Aside && servedBefore(x, own) && s.mayNeedSeatsOf(x, g) {
+		expired := waited && e.Kind == lease.Dequeued && e.Reason == lease.NoSeats && afterGrant
+		if (invalidated || expired) && !x.Aside && servedBefore(x, own) && s.mayNeedSeatsOf(x, g) {
 			own = x
 		}
+		afterGrant = afterGrant || e.Kind == lease.Granted && e.Lease.ID == g.Lease.ID
 	}
 	claimed := 0
 	for _, x := range s.after.entries {

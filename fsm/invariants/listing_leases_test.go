@@ -132,10 +132,14 @@ func (c *change) shrinks(feature string) bool {
 	if _, installs := c.cmd.(lease.InstallLicense); installs && c.ok() {
 		return true
 	}
-	totals := func(v *listing) (list []int) {
+	type size struct {
+		version, variant string
+		total, overdraft int
+	}
+	totals := func(v *listing) (list []size) {
 		for _, p := range v.pools {
 			if p.Feature == feature {
-				list = append(list, p.Total, p.LicensedOverdraft)
+				list = append(list, size{p.Version, p.Variant, p.Total, p.LicensedOverdraft})
 			}
 		}
 		return list
