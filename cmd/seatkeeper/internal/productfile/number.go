@@ -39,11 +39,17 @@ func parseNumber(cell string) (n number) {
 		if !currencySign.MatchString(unit) && !slices.Contains(strings.Fields(currencyNames), unit) {
 			return number{}
 		}
-		n.currency = cmp.Or(map[string]string{"usd": "$", "us$": "$", "eur": "€", "euro": "€", "gbp": "£"}[unit], unit)
+		n.currency = currencyOf(unit)
 	}
 	n.point = valueOf(withPoint.FindStringSubmatch(m[2]))
 	n.comma = valueOf(withComma.FindStringSubmatch(m[2]))
 	return n
+}
+
+// currencyOf returns the same name for the code and the sign of a common currency.
+func currencyOf(unit string) string {
+	unit = strings.ToLower(unit)
+	return cmp.Or(map[string]string{"usd": "$", "us$": "$", "eur": "€", "euro": "€", "gbp": "£"}[unit], unit)
 }
 
 func valueOf(match []string) *big.Rat {
@@ -73,8 +79,9 @@ type numberStyle struct {
 	// decimal is the decimal separator, or 0 if no number shows it. mixed is true if the numbers disagree.
 	decimal rune
 	mixed   bool
-	// currency is the first currency that a price has named.
-	currency string
+	// currency is the first currency that a price has named, and currencyColumn is the first in the currency column. They are
+	// not compared with each other, because a sign such as "$" stands for several currencies.
+	currency, currencyColumn string
 }
 
 func numberStyleOf(t *table) *numberStyle {
@@ -152,11 +159,19 @@ func (s *numberStyle) cents(cell string) (*int64, error) {
 	if value == nil || value.Cmp(big.NewRat(lease.MaxPrice, 1)) > 0 {
 		return nil, fmt.Errorf("%.40q is not a valid price: write the yearly price of one seat, such as 1299.50, from 0 to %d", cell, int64(lease.MaxPrice))
 	}
-	s.currency = cmp.Or(s.currency, n.currency)
-	if n.currency != "" && n.currency != s.currency {
-		return nil, fmt.Errorf("%.40q has another currency than the earlier prices (%s): convert all prices to one currency", cell, strings.ToUpper(s.currency))
+	if err := checkCurrency(&s.currency, n.currency, cell); err != nil {
+		return nil, err
 	}
 	cents := new(big.Rat).Mul(value, big.NewRat(100, 1))
 	cents.Add(cents, big.NewRat(1, 2))
 	return new(new(big.Int).Quo(cents.Num(), cents.Denom()).Int64()), nil
+}
+
+// checkCurrency fails if the currency of a cell differs from the first one, which it records.
+func checkCurrency(first *string, currency, cell string) error {
+	*first = cmp.Or(*first, currency)
+	if currency != "" && currency != *first {
+		return fmt.Errorf("%.40q has another currency than the earlier prices (%.40s): convert all prices to one currency", cell, strings.ToUpper(*first))
+	}
+	return nil
 }

@@ -107,6 +107,11 @@ func (f *File) parseRow(r record, numbers *numberStyle, dates dateOrder) (row Ro
 	if row.Cents, err = numbers.cents(t.value(r, Price)); err != nil {
 		return row, f.Errorf(r.line, Price, "%v", err)
 	}
+	if currency := t.value(r, Currency); row.Cents != nil {
+		if err := checkCurrency(&numbers.currencyColumn, currencyOf(currency), currency); err != nil {
+			return row, f.Errorf(r.line, Currency, "%v", err)
+		}
+	}
 	if row.Renewal, err = dates.parse(t.value(r, Renewal)); err != nil {
 		return row, f.Errorf(r.line, Renewal, "%v", err)
 	}

@@ -101,6 +101,8 @@ func TestCSVParseErrorsNameTheInvalidCellAndSayHowToFixIt(t *testing.T) {
 		header + "a,,1,5/month,":                            "is not a valid price",
 		header + "a,,1,99999999999999999999,":               "is not a valid price",
 		header + "a,,1,$5,\nb,,1,5 USD,\nc,,1,5 €,":         "line 4, column 4 (price): \"5 €\" has another currency",
+		"product,price,currency\na,$5,USD\nb,5,\nc,5,EUR":   `line 4, column 3 (currency): "EUR" has another currency`,
+		"product;Preis;Währung\na;5;BRL\nb;5;ARS":           `line 3, column 3 (Währung): "ARS" has another currency`,
 		header + "a,,1,1,200,2027-01-01":                    "line 2, column 6: the row has more cells",
 		header + "a,\"cad,1,1,\nb,,1,1,":                    "line 2, column 2: a quotation mark",
 		header + "Design Suite,,1,1,":                       "line 2, column 2 (features)",

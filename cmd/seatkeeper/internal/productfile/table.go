@@ -28,6 +28,7 @@ const (
 	Vendor
 	Server
 	Tenant
+	Currency
 )
 
 // headerWords describes the headers of each column. A header has at least one of the names, and otherwise only
@@ -41,9 +42,10 @@ var headerWords = []struct{ names, qualifiers string }{
 		"per unit seat license licence year yr yearly annual renewal net in p a pro jahr lizenz unitaire unitario " + currencyNames},
 	Renewal: {"renewal renewaldate renews renew verlängerung verlängerungsdatum renouvellement renovación rinnovo expiry expiration expires ablauf ablaufdatum échéance",
 		"date next on due de di fecha data datum"},
-	Vendor: {"daemon vendor hersteller publisher éditeur", "name"},
-	Server: {"server serveur servidor lizenzserver", "license licence name"},
-	Tenant: {"tenant", ""},
+	Vendor:   {"daemon vendor hersteller publisher éditeur", "name"},
+	Server:   {"server serveur servidor lizenzserver", "license licence name"},
+	Tenant:   {"tenant", ""},
+	Currency: {"currency währung devise moneda valuta", "code"},
 }
 
 // columnOf returns the meaning of a header. A lower rank is a better match.
