@@ -20,7 +20,9 @@ type Filter struct {
 	User, Host, Project              string
 	// ExceptUsers lists users whose records are left out. Only Summarize and MatchesHolder apply it.
 	ExceptUsers []string
-	features    []string // unless nil, only these features match
+	// Excepted, unless nil, receives the names in ExceptUsers for which a record was left out.
+	Excepted map[string]bool
+	features []string // unless nil, only these features match
 }
 
 func (f *Filter) selectsHolders() bool { return f.User+f.Host+f.Project != "" }
@@ -33,10 +35,16 @@ func (f *Filter) matchesFeature(tenant, vendor, feature string) bool {
 // MatchesHolder reports whether the filter selects the records of a holder.
 func (f *Filter) MatchesHolder(h *hv1.Holder) bool {
 	is := func(want, name string) bool { return want == "" || NameKey(h, want) == NameKey(h, name) }
-	if slices.ContainsFunc(f.ExceptUsers, func(user string) bool { return is(user, h.User) }) {
-		return false
+	excepted := false
+	for _, user := range f.ExceptUsers {
+		if is(user, h.User) {
+			excepted = true
+			if f.Excepted != nil {
+				f.Excepted[user] = true
+			}
+		}
 	}
-	return is(f.User, h.User) && is(f.Host, h.Host) && is(f.Project, h.Project)
+	return !excepted && is(f.User, h.User) && is(f.Host, h.Host) && is(f.Project, h.Project)
 }
 
 // where is the condition of a query.

@@ -18,6 +18,7 @@ const MaxExclusions = 100
 // exclusions is what a recommendation leaves out.
 type exclusions struct {
 	users   []string
+	found   map[string]bool // the users who have records in the report
 	periods history.Ranges
 }
 
@@ -29,6 +30,7 @@ func decodeExclusions(users, periods []string) (x exclusions, err error) {
 		return x, apierror.Invalid(fmt.Sprintf("the name of an excluded user must have 1 to %d bytes", lease.MaxNameLen))
 	}
 	x.users = users
+	x.found = map[string]bool{}
 	for _, p := range periods {
 		start, end, _ := strings.Cut(p, "/")
 		from, err := decode.Date("the start of an excluded period", start)
@@ -61,8 +63,19 @@ func (x exclusions) has(date lease.Date) bool {
 }
 
 func (x exclusions) describe() (notes []string) {
-	if len(x.users) > 0 {
-		notes = append(notes, "The figures leave out these users: "+strings.Join(x.users, ", ")+".")
+	var found, missing []string
+	for _, user := range x.users {
+		if x.found[user] {
+			found = append(found, user)
+		} else {
+			missing = append(missing, user)
+		}
+	}
+	if len(found) > 0 {
+		notes = append(notes, "The figures leave out these users: "+strings.Join(found, ", ")+".")
+	}
+	if len(missing) > 0 {
+		notes = append(notes, "These excluded users have no records in the report: "+strings.Join(missing, ", ")+". Check the spelling and the letter case.")
 	}
 	var periods []string
 	for _, r := range x.periods {

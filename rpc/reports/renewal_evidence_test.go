@@ -307,6 +307,24 @@ func TestRenewalReportWarnsOfAUserWhoCausesMostDenialsAndCanExcludeThatUser(t *t
 	})
 }
 
+func TestReportsSayWhichExcludedUsersHaveNoRecords(t *testing.T) {
+	s := newEmptySite(t)
+	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 6})
+	l.everyDay("sim", 3, 9*hour)
+	l.use("sim", "robot", february+10*hour, hour)
+	l.deny("sim", "script", february+history.Day+10*hour)
+	s.importFebruary(l)
+	s.eachSource(func() {
+		r := inFebruary(&pb.RenewalRequest{ExcludeUsers: []string{"robot", "robto", "script"}})
+		_, report := s.renewal(r)
+		p := s.plan(&pb.PlanRequest{Feature: "sim", To: r.To, ExcludeUsers: r.ExcludeUsers})
+		for _, notes := range [][]string{report.Notes, p.Notes} {
+			wantWarning(t, notes, "leave out these users: robot, script.")
+			wantWarning(t, notes, "no records in the report: robto.")
+		}
+	})
+}
+
 func TestRenewalReportRefusesInvalidExcludedUsersAndPeriods(t *testing.T) {
 	s := newSite(t, 1)
 	for _, r := range []*pb.RenewalRequest{

@@ -90,6 +90,7 @@ func (s *Service) newSurvey(tenant string, req surveyRequest) (v *survey, err er
 		}
 	}
 	q.ExceptUsers = v.exclusions.users
+	q.Excepted = v.exclusions.found
 	q.Cuts = v.exclusions.edges()
 	q.Pools = true
 	q.Rules = v.changedRules
