@@ -155,14 +155,15 @@ const (
 )
 
 func reclaimBacklog() *Refusal {
-	r := refuse(Overloaded, "the server is still reclaiming a large number of expired leases; try again")
+	r := refuse(Overloaded, "the server is still reclaiming expired leases; try again")
 	r.RetryAfter = reclaimRetry
 	return r
 }
 
 // reclaimFor removes expired records one at a time, until the callback reports that enough seats are free. Leases are
-// removed first, then bookings, and then queue entries. The result is false if the work limit (maxReclaim) was reached
-// first. The order depends only on the replicated state, so all replicas remove the same records.
+// removed first, then bookings, and then queue entries. The result is false if the request must be retried, because
+// the work limit (maxReclaim) was reached first, or because the queue must be served first. The order depends only on the
+// replicated state, so all replicas remove the same records.
 func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 	pools := ld.poolsToReclaim(req)
 	for left := maxReclaim; left > 0; {
@@ -182,11 +183,12 @@ func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 		}
 		switch {
 		case !ok:
-			return true
+			mayBeGranted := req.Partial && left < maxReclaim
+			return !mayBeGranted || !ld.unblocksWaiter(req, pools)
 		case gained:
 			left -= len(req.Items)
 			if enough() {
-				return true
+				return !ld.unblocksWaiter(req, pools)
 			}
 		default:
 			left-- // the booking held seats in other pools, so retrying the request would not help
@@ -230,6 +232,39 @@ func reclaimHelps(r *Refusal) bool {
 	switch r.Reason {
 	case NoSeats, SessionsExceeded, MaxReached, ReservedForOthers, BorrowNoneLeft:
 		return !r.Final
+	}
+	return false
+}
+
+// unblocksWaiter reports whether a waiter ahead of a request would claim free seats again if it were tried now. For
+// example, the reclaimed leases may have filled its MAX limit. Waiters are tried only after the command, so the request's
+// plan has left no seats for that waiter.
+func (ld *Ledger) unblocksWaiter(req *request, pools []poolSlot) bool {
+	if !ld.applies(reclaimsServeWaitersFirst) || ld.queue.empty() {
+		return false
+	}
+	limit := serveWork
+	if ld.queue.backlog[req.Tenant] != nil {
+		limit = backlogWork
+	}
+	work := 0
+	seen := map[*waitlist]bool{}
+	for _, pool := range pools {
+		l := ld.queue.waitlistOf(ld.pools.At(pool).feature())
+		if l == nil || seen[l] {
+			continue
+		}
+		seen[l] = true
+		for _, x := range l.wants[:l.before(ld.turnOf(req))] {
+			if !x.aside || work >= limit {
+				continue
+			}
+			claims, cost := ld.wouldClaim(x.entry)
+			if claims {
+				return true
+			}
+			work += cost
+		}
 	}
 	return false
 }

@@ -68,6 +68,23 @@ func (ld *Ledger) decideClaims(p *QueueRecord, req *request, why waitReason) {
 	}
 }
 
+// wouldClaim reports whether a waiter would be served, or would claim free seats, if it were tried now. It also returns the
+// work that this took.
+func (ld *Ledger) wouldClaim(slot entrySlot) (claims bool, work int) {
+	p := *ld.entryAt(slot)
+	if p.Cancelled || ld.entryDue(slot) <= ld.Now() {
+		return false, 1
+	}
+	req := ld.requestOf(slot)
+	plans, refusal := ld.planCheckout(&req, nil)
+	p.Aside = false
+	if refusal != nil {
+		_, why := ld.whyWaits(&req, plans, refusal)
+		ld.decideClaims(&p, &req, why)
+	}
+	return !p.Aside, workOfRequest + req.scan.work
+}
+
 // claimsLess reports whether a change to a queue entry may unblock other requests.
 func (ld *Ledger) claimsLess(old, p *QueueRecord) bool {
 	stepsAside := p.Aside && !old.Aside

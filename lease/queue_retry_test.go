@@ -43,6 +43,19 @@ func TestAWaiterAtACapIsServedWhenItsReservedSeatBecomesFree(t *testing.T) {
 	w.wantHolders("cad", 2)
 }
 
+func TestRequestThatReclaimsExpiredLeasesDoesNotOvertakeAWaiterWhoseCapTheyFilled(t *testing.T) {
+	w := newWorld(t, feature("cad", 2))
+	w.policy(rule(lease.RuleMax, "cad", user("ann"), 1))
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(checkoutBy(2, "bob", "cad", 1))
+	w.wait(lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace - time.Second)
+	w.wantQueuedAt(1, waiting(checkoutBy(3, "ann", "cad", 1)))
+	w.wantQueuedAt(2, waiting(checkoutBy(4, "cy", "cad", 1)))
+	w.wait(time.Second)
+	w.do(checkoutBy(5, "dan", "cad", 1))
+	w.wantHolders("cad", 3, 4)
+}
+
 func TestWaiterIsServedWhenTheCheckoutPauseAfterARestoreEnds(t *testing.T) {
 	ends := map[string]func(w *world){
 		"by time": func(w *world) {

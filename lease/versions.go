@@ -207,6 +207,8 @@ const (
 	// closedPoolsServeNobody leaves out the pools that the policy closes to a waiter when it decides whether the waiter can be
 	// served before its deadline. Before log version 6, only INCLUDE rules counted.
 	closedPoolsServeNobody ruleChange = 6
+	// reclaimsServeWaitersFirst makes a request retry if the expired leases that it has reclaimed unblock an earlier waiter.
+	reclaimsServeWaitersFirst ruleChange = 6
 
 	// Log version 6: bookings and jobs.
 
