@@ -1,6 +1,7 @@
 package history_test
 
 import (
+	"errors"
 	"reflect"
 	"testing"
 	"time"
@@ -72,5 +73,73 @@ func TestHistoryIsCorrectAfterTheClocksAreSetBack(t *testing.T) {
 		if got := n.contents(); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s has\n%+v\nwant\n%+v", name, got, want)
 		}
+	}
+}
+
+// wantOnlyPastSummaries checks that a node has no summary of a day that is not over.
+func (n *node) wantOnlyPastSummaries() {
+	n.t.Helper()
+	today := history.DayOf(lease.DateOf(n.site.Now()))
+	for day := range must(n.Inventory(n.t.Context())).Summaries {
+		if day >= today {
+			n.t.Errorf("the node has a summary of %v, but today is %v", day.Time(), today.Time())
+		}
+	}
+}
+
+// jumpAhead records some leases before and after a restart during which the clocks jump ahead.
+func jumpAhead(site *simulated.Site) {
+	installLicense(site)
+	recordLeases(site, 5)
+	site.Outage(clockError)
+	recordLeases(site, 5)
+}
+
+func TestSummaryIsDiscardedIfTheClocksAreSetBackWhileItIsComputed(t *testing.T) {
+	site := simulated.NewSite("c", time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
+	n := open(t, site, history.Config{})
+	jumpAhead(site)
+	n.Persist()
+	err := n.SummarizeAfter(t.Context(), func() {
+		if refusal := site.CorrectClocks(clockError); refusal != nil {
+			t.Error(refusal)
+		}
+		n.Persist()
+	})
+	if err != nil && !errors.Is(err, history.ErrUnavailable) {
+		t.Fatal(err)
+	}
+	n.wantOnlyPastSummaries()
+}
+
+func TestNodeNeitherWantsNorStoresASummaryOfADayThatIsNotOver(t *testing.T) {
+	site := simulated.NewSite("c", time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
+	n := open(t, site, history.Config{})
+	jumpAhead(site)
+	n.maintain()
+	offered := must(n.Inventory(t.Context()))
+	var chunks []*history.Chunk
+	for day := range offered.Summaries {
+		collect := func(c *history.Chunk) error { chunks = append(chunks, c); return nil }
+		if err := n.Export(t.Context(), history.Selection{Summary: day}, collect); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(chunks) == 0 {
+		t.Fatal("the node has no summaries")
+	}
+	if refusal := site.CorrectClocks(clockError); refusal != nil {
+		t.Fatal(refusal)
+	}
+	for _, c := range chunks {
+		if err := n.NewImport().Add(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.wantOnlyPastSummaries()
+	stale := must(n.Inventory(t.Context()))
+	stale.Summaries = offered.Summaries
+	if wanted := must(n.Wanted(t.Context(), stale)); len(wanted) > 0 {
+		t.Errorf("the node wants %d parts that it would not store", len(wanted))
 	}
 }

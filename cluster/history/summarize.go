@@ -360,6 +360,9 @@ func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
 	}
 	var decided []*hv1.Denial
 	store := func(u *update) error {
+		if u.Rewinds != r.view.Ledger.Header().Rewind.Count { // the calendar was set back, so the day has other records now
+			return ErrUnavailable
+		}
 		if u.lackingFor(day, r.Now()) < r.lackingFor(day, r.Now()) { // records have arrived that can change the verdicts
 			decided = nil
 		}

@@ -92,10 +92,11 @@ func (s *Store) Keeps(part Selection) (keeps bool) {
 func (s *Store) Revision() uint32 { return s.revision.Load()<<1 | 1 }
 
 // Beyond returns the parts of this inventory that another lacks: first the summaries, and then the records from the newest
-// to the oldest. The cluster's own records after the position upTo are left out.
+// to the oldest. The cluster's own records after the position upTo are left out, and so are the summaries of days that
+// are not over by then.
 func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) {
 	for _, day := range slices.Backward(slices.Sorted(maps.Keys(i.Summaries))) {
-		if lacking, found := other.Summaries[day]; day >= other.summaryFloor && (!found || i.Summaries[day] < lacking) {
+		if lacking, found := other.Summaries[day]; day >= other.summaryFloor && isOver(day, upTo) && (!found || i.Summaries[day] < lacking) {
 			parts = append(parts, Selection{Summary: day, Improves: found})
 		}
 	}
@@ -113,6 +114,9 @@ func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) 
 	slices.SortStableFunc(parts[summaries:], func(a, b Selection) int { return b.Range.Through.Compare(a.Range.Through) })
 	return parts
 }
+
+// isOver reports whether a day has ended by a position. Only such a day can have a summary.
+func isOver(day lease.Date, at Position) bool { return day+Day <= at.edge() }
 
 func (s *scanner) inventory(cluster string) (Inventory, error) {
 	days, err := s.summarized(0)
@@ -392,9 +396,11 @@ func (u *update) noteSource(c *Chunk) {
 // extend beyond the position upTo, because the node must still record the entries after it.
 func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Date, upTo Position) error {
 	future := upTo.Date + Day // a backup can have dates that were later set back
-	if len(c.Summaries) > 0 && Dates(summaryFloor, future).contains(Position{Date: lease.Date(c.Summaries[0].Day)}) {
-		if err := u.addSummary(c.Summaries); err != nil {
-			return err
+	if len(c.Summaries) > 0 {
+		if day := lease.Date(c.Summaries[0].Day); day >= summaryFloor && isOver(day, upTo) {
+			if err := u.addSummary(c.Summaries); err != nil {
+				return err
+			}
 		}
 	}
 	if c.Log != nil {
