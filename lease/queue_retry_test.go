@@ -44,16 +44,27 @@ func TestAWaiterAtACapIsServedWhenItsReservedSeatBecomesFree(t *testing.T) {
 }
 
 func TestRequestThatReclaimsExpiredLeasesDoesNotOvertakeAWaiterWhoseCapTheyFilled(t *testing.T) {
-	w := newWorld(t, feature("cad", 2))
-	w.policy(rule(lease.RuleMax, "cad", user("ann"), 1))
-	w.must(checkoutBy(1, "ann", "cad", 1))
-	w.must(checkoutBy(2, "bob", "cad", 1))
-	w.wait(lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace - time.Second)
-	w.wantQueuedAt(1, waiting(checkoutBy(3, "ann", "cad", 1)))
-	w.wantQueuedAt(2, waiting(checkoutBy(4, "cy", "cad", 1)))
-	w.wait(time.Second)
-	w.do(checkoutBy(5, "dan", "cad", 1))
-	w.wantHolders("cad", 3, 4)
+	partial := withItem(checkoutBy(5, "dan", "cad", 1), "mesh", 1)
+	partial.Partial = true
+	for name, request := range map[string]lease.Command{
+		"checkout":         checkoutBy(5, "dan", "cad", 1),
+		"partial checkout": partial,
+		"booking":          bookingFor("dan", "job", "cad", 1),
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, feature("cad", 2), feature("mesh", 1))
+			w.policy(rule(lease.RuleMax, "cad", user("ann"), 1))
+			w.must(checkoutBy(1, "ann", "cad", 1))
+			w.must(checkoutBy(2, "bob", "cad", 1))
+			w.wait(lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace - time.Second)
+			w.must(checkoutBy(6, "eve", "mesh", 1))
+			w.wantQueuedAt(1, waiting(checkoutBy(3, "ann", "cad", 1)))
+			w.wantQueuedAt(2, waiting(checkoutBy(4, "cy", "cad", 1)))
+			w.wait(time.Second)
+			w.do(request)
+			w.wantHolders("cad", 3, 4)
+		})
+	}
 }
 
 func TestWaiterIsServedWhenTheCheckoutPauseAfterARestoreEnds(t *testing.T) {
