@@ -118,8 +118,12 @@ func (g *guide) exercise(command string) {
 	group := -program.cmd.Process.Pid
 	must(g.t, syscall.Kill(group, syscall.SIGSTOP))
 	g.awaitLeases(0)
+	// The booking keeps the seat lost until the program has noticed. Otherwise the seat can return between two of its checks.
+	g.command("booking", "create", "other", "draw=10", "--for", "1h")
 	must(g.t, syscall.Kill(group, syscall.SIGCONT))
 	program.expectResponse("saved your work")
+	g.awaitQueue(1)
+	g.command("booking", "cancel", "other")
 	program.expectResponse("the seat is back")
 
 	g.command("kill", "--user", g.get("/v1/leases").Leases[0].User)
