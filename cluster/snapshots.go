@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
 // snapshotCheckInterval is how often the log size is checked. At full load, the log grows by a few MiB between two
@@ -32,21 +34,18 @@ func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore)
 	lateness := func() float64 { return 1 + rand.Float64()/2 }
 	late := lateness()
 	saved := n.storedOrigin
-	var log growth
 	for {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}
-		grown := n.fsm.Unsaved()
-		n.metrics.unsaved.Set(float64(grown))
-		log.update(n.fsm.Status().AppliedIndex, grown)
-		if !log.trailingSet && log.entries() > n.cfg.SnapshotThreshold/2 { // Raft will take a snapshot soon
-			log.trailingSet = true
+		log := n.fsm.Unsaved()
+		n.metrics.unsaved.Set(float64(log.Bytes))
+		if log.Entries > n.cfg.SnapshotThreshold/2 { // Raft will take a snapshot soon
 			n.keepTrailing(log, newestSnapshot(snapshots).Size)
 		}
-		enough := int64(float64(grown) / late)
+		enough := int64(float64(log.Bytes) / late)
 		now := n.origin()
 		newLineage := now.Recoveries != saved.Recoveries || now.Lineage != saved.Lineage
 		// newestSnapshot reads the disk, so it is checked last.
@@ -59,7 +58,7 @@ func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore)
 		late = lateness()
 		n.keepTrailing(log, newestSnapshot(snapshots).Size)
 		if err := n.waitFuture(ctx, n.raft.Snapshot()); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && ctx.Err() == nil {
-			n.log.Warn("failed to take a snapshot to compact the log; will retry", "log_bytes", grown, "error", err)
+			n.log.Warn("failed to take a snapshot to compact the log; will retry", "log_bytes", log.Bytes, "error", err)
 			continue
 		}
 		saved = now
@@ -75,27 +74,9 @@ func newestSnapshot(snapshots raft.SnapshotStore) raft.SnapshotMeta {
 	return *list[0]
 }
 
-// growth measures the entries applied since the last snapshot.
-type growth struct {
-	from, to    uint64 // indexes
-	had, bytes  int64  // log bytes not yet in a snapshot, at those two indexes
-	trailingSet bool   // keepTrailing was called halfway to Raft's snapshot threshold
-}
-
-// update records the applied index and the size of the log since the last snapshot.
-func (g *growth) update(applied uint64, unsaved int64) {
-	if unsaved < g.bytes || g.to == 0 {
-		*g = growth{from: applied, had: unsaved}
-	}
-	g.to = applied
-	g.bytes = unsaved
-}
-
-func (g *growth) entries() uint64 { return g.to - g.from }
-
-// entriesIn estimates how many entries fit in the given number of bytes, from the average entry size.
-func (g *growth) entriesIn(bytes int64) uint64 {
-	return uint64(float64(bytes) * float64(g.entries()) / float64(max(1, g.bytes-g.had)))
+// entriesIn estimates how many entries fit in the given number of bytes, from the average size of the entries in log.
+func entriesIn(bytes int64, log fsm.LogSize) uint64 {
+	return uint64(float64(bytes) * float64(log.Entries) / float64(max(1, log.Bytes)))
 }
 
 // keepTrailing sets how many entries Raft keeps after the next snapshot. Raft keeps at least TrailingLogs entries, and
@@ -103,12 +84,12 @@ func (g *growth) entriesIn(bytes int64) uint64 {
 // bytes. The leader may take newer snapshots while it is still sending an older one over a slow link. When a follower
 // has received a snapshot, the leader must still have the entries that follow it. If those entries were gone, the
 // follower would need one snapshot after another.
-func (n *Node) keepTrailing(log growth, state int64) {
-	if log.entries() == 0 {
+func (n *Node) keepTrailing(log fsm.LogSize, state int64) {
+	if log.Entries == 0 {
 		return
 	}
-	keep := max(n.cfg.TrailingLogs, log.entriesIn(state))
-	keep = max(min(keep, log.entriesIn(maxTrailing)), MaxEntriesInFlight+1)
+	keep := max(n.cfg.TrailingLogs, entriesIn(state, log))
+	keep = max(min(keep, entriesIn(maxTrailing, log)), MaxEntriesInFlight+1)
 	rc := n.raft.ReloadableConfig()
 	if rc.TrailingLogs == keep {
 		return

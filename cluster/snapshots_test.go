@@ -51,7 +51,7 @@ func TestLogSizeInBytesTriggersASnapshot(t *testing.T) {
 		leaderOf(t, n)
 		// fill proposes about the given number of bytes, and waits for the node to check the size of its log.
 		fill := func(bytes int64) {
-			for from := n.fsm.Unsaved(); n.fsm.Unsaved()-from < bytes; {
+			for from := n.fsm.Unsaved().Bytes; n.fsm.Unsaved().Bytes-from < bytes; {
 				propose(t, n)
 			}
 			time.Sleep(2 * snapshotCheckInterval)
@@ -63,7 +63,7 @@ func TestLogSizeInBytesTriggersASnapshot(t *testing.T) {
 		fill(minSnapshotBytes) // the node randomly raises the log size that triggers a snapshot by up to 50%
 		first := snaps.newest(t)
 		if first == 0 {
-			t.Fatalf("%d bytes of log triggered no snapshot", n.fsm.Unsaved())
+			t.Fatalf("%d bytes of log triggered no snapshot", n.fsm.Unsaved().Bytes)
 		}
 		// A node takes no new snapshot while its log is smaller than its previous snapshot.
 		snaps.extraBytes.Store(3 * minSnapshotBytes)
@@ -79,6 +79,46 @@ func TestLogSizeInBytesTriggersASnapshot(t *testing.T) {
 	})
 }
 
+func proposeLargeEntry(t *testing.T, n *Node) {
+	t.Helper()
+	features := make([]lease.Entitlement, 400)
+	for i := range features {
+		features[i] = lease.Entitlement{Feature: fmt.Sprint("feature-", i), Version: "1", Count: 1, Serial: fmt.Sprint(i), Profile: lease.Profiles["ci"]}
+	}
+	_, err := n.Propose(t.Context(), lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: features}})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestKeptLogIsLimitedWhenEverySizeCheckTakesASnapshot(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
+		n := b.nodes[0]
+		leaderOf(t, n)
+		before := n.fsm.Unsaved().Bytes
+		proposeLargeEntry(t, n)
+		size := uint64(n.fsm.Unsaved().Bytes - before)
+		// The load varies, so the log can be larger or smaller than it was at the previous check.
+		for _, load := range []int64{3, 4, 3, 3, 5} {
+			previous := b.snaps[0].newest(t)
+			for n.fsm.Unsaved().Bytes < load*minSnapshotBytes {
+				proposeLargeEntry(t, n)
+			}
+			time.Sleep(snapshotCheckInterval)
+			synctest.Wait()
+			if b.snaps[0].newest(t) == previous {
+				t.Fatalf("%d times the threshold triggered no snapshot", load)
+			}
+			if got := n.raft.ReloadableConfig().TrailingLogs; got*size > maxTrailing*3/2 || got*size < maxTrailing/2 {
+				t.Errorf("at %d times the threshold, %d entries of %d bytes are kept, want about %d bytes", load, got, size, maxTrailing)
+			}
+		}
+		b.stop(t)
+	})
+}
+
 func TestSnapshotCompactionKeepsFewerEntriesWhenEntriesAreLarge(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -88,10 +128,10 @@ func TestSnapshotCompactionKeepsFewerEntriesWhenEntriesAreLarge(t *testing.T) {
 		// grow appends log entries by calling more() until the node has taken another snapshot.
 		grow := func(more func()) {
 			for from := b.snaps[0].newest(t); b.snaps[0].newest(t) == from; time.Sleep(2 * snapshotCheckInterval) {
-				if unsaved := n.fsm.Unsaved(); unsaved > 10*minSnapshotBytes {
+				if unsaved := n.fsm.Unsaved().Bytes; unsaved > 10*minSnapshotBytes {
 					t.Fatalf("%d bytes of log triggered no snapshot", unsaved)
 				}
-				for from := n.fsm.Unsaved(); n.fsm.Unsaved()-from < minSnapshotBytes; {
+				for from := n.fsm.Unsaved().Bytes; n.fsm.Unsaved().Bytes-from < minSnapshotBytes; {
 					more()
 				}
 			}
@@ -100,21 +140,12 @@ func TestSnapshotCompactionKeepsFewerEntriesWhenEntriesAreLarge(t *testing.T) {
 		if got := n.raft.ReloadableConfig().TrailingLogs; got != DefaultTrailingLogs {
 			t.Errorf("with small entries, %d are kept after a snapshot, want %d", got, DefaultTrailingLogs)
 		}
-		features := make([]lease.Entitlement, 400)
-		for i := range features {
-			features[i] = lease.Entitlement{Feature: fmt.Sprint("feature-", i), Version: "1", Count: 1, Serial: fmt.Sprint(i), Profile: lease.Profiles["ci"]}
-		}
-		large := func() {
-			_, err := n.Propose(t.Context(), lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: features}})
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
+		large := func() { proposeLargeEntry(t, n) }
 		grow(large)
 		grow(large) // now all entries since the previous snapshot have the same size
-		index, bytes := n.fsm.Status().AppliedIndex, n.fsm.Unsaved()
+		index, bytes := n.fsm.Status().AppliedIndex, n.fsm.Unsaved().Bytes
 		large()
-		size := uint64(n.fsm.Unsaved() - bytes)
+		size := uint64(n.fsm.Unsaved().Bytes - bytes)
 		if n.fsm.Status().AppliedIndex != index+1 || size < maxTrailing/DefaultTrailingLogs {
 			t.Fatalf("an entry of %d bytes is unsuitable for this test", size)
 		}

@@ -105,7 +105,7 @@ type FSM struct {
 	today    atomic.Int64  // copy of book's calendar date, for access token expiry
 	replaced []lease.Event // events collected so far for the current entry, including those from before a restore
 	reported int           // how many of the collected events have been passed to Step
-	unsaved  atomic.Int64
+	unsaved  LogSize
 
 	// These buffers are reused for each entry.
 	many       renewBuffers // holds at most lease.MaxRenewMany sessions
@@ -134,9 +134,10 @@ func (f *FSM) Apply(l *raft.Log) any {
 		f.opts.Fatal(fmt.Errorf("log index %d: %w", l.Index, err))
 		return Outcome{Index: l.Index, Term: l.Term, Stale: true}
 	}
-	f.unsaved.Add(int64(len(l.Data)))
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.unsaved.Entries++
+	f.unsaved.Bytes += int64(len(l.Data))
 	named := f.named(e)
 	f.ancestry.extend(l, e, f.ledger.Now(), f.ledger.Grants)
 	o := f.applyEntry(l, e, named)
@@ -329,16 +330,25 @@ func (f *FSM) Due(limit int) []lease.Command {
 	}
 }
 
-// Unsaved returns the total size of the entries applied since the last snapshot was taken or restored. A
-// restart would have to replay that many bytes.
-func (f *FSM) Unsaved() int64 { return f.unsaved.Load() }
+// LogSize is the number and the total size of some log entries.
+type LogSize struct {
+	Entries uint64
+	Bytes   int64
+}
+
+// Unsaved measures the entries applied since the last snapshot was taken or restored. A restart would have to replay them.
+func (f *FSM) Unsaved() LogSize {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.unsaved
+}
 
 // Snapshot takes a read-only copy of the current state. Raft can write the copy to disk while the node continues to
 // apply log entries.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.unsaved.Store(0)
+	f.unsaved = LogSize{}
 	return &snapshot{status: f.statusLocked(), view: f.ledger.Freeze(), stage: f.stage, ancestry: f.ancestry, tokens: f.tokens.Load(), persisting: f.opts.Persisting}, nil
 }
 
@@ -356,7 +366,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.unsaved.Store(0)
+	f.unsaved = LogSize{}
 	f.status = s.status
 	f.ledger = s.ledger
 	f.stage = s.stage
