@@ -9,7 +9,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -66,20 +68,42 @@ func (h *historyTest) missManyEntries(t *testing.T) {
 	for i := range names {
 		group.Members = append(group.Members, fmt.Sprintf("%0*d", nameBytes, i))
 	}
-	pad := func() {
-		_, _ = pb.NewPoliciesClient(h.conn.Client).PolicyApply(t.Context(), &pb.PolicyApplyRequest{Tenant: "padding", Policy: &pb.Policy{Groups: []*pb.PolicyGroup{group}}})
+	pad := func(entries int) {
+		for range entries {
+			_, _ = pb.NewPoliciesClient(h.conn.Client).PolicyApply(t.Context(), &pb.PolicyApplyRequest{Tenant: "padding", Policy: &pb.Policy{Groups: []*pb.PolicyGroup{group}}})
+		}
 	}
-	const entries = cluster.MaxEntriesInFlight + 100
-	compacted := h.status(t).RaftIndex + entries
-	for range entries {
-		pad()
+	missed := h.status(t).RaftIndex
+	pad(cluster.MaxEntriesInFlight) // a node keeps at least this many entries
+	for _, n := range h.Nodes {
+		if n == down {
+			continue
+		}
+		eventually(t, "the compaction of the log on "+n.Name, func() error {
+			if through := compactedThrough(t, n); through < missed {
+				pad(50)
+				return fmt.Errorf("the log is compacted through entry %d, want %d", through, missed)
+			}
+			return nil
+		})
 	}
-	awaitSnapshots(t, compacted, slices.DeleteFunc(slices.Clone(h.Nodes), func(n *dev.Node) bool { return n == down }), pad)
 	startNode(t, down)
 	h.waitForSameState(t)
 	if !bytes.Contains(readAll(t, down.LogPath()), []byte("Installed remote snapshot")) {
 		t.Errorf("%s did not catch up from a snapshot", down.Name)
 	}
+}
+
+// Raft logs the first message before it deletes the entries, and the second one afterward.
+var finishedCompaction = regexp.MustCompile(`(?s)compacting logs: from=\d+ to=(\d+).*?snapshot complete`)
+
+// compactedThrough returns the last index that a node has deleted from its Raft log, or 0.
+func compactedThrough(t *testing.T, n *dev.Node) (index uint64) {
+	t.Helper()
+	for _, match := range finishedCompaction.FindAllSubmatch(readAll(t, n.LogPath()), -1) {
+		index, _ = strconv.ParseUint(string(match[1]), 10, 64) // the pattern matches only digits
+	}
+	return index
 }
 
 // overwrite replaces a part of a file with bytes that mean nothing to SQLite.
