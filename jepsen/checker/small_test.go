@@ -363,6 +363,24 @@ func TestRetryMayRepeatTheOriginalDenialEvenIfSeatsAreFree(t *testing.T) {
 	}
 }
 
+// Such a denial names no pool, but it still shows that the attempt without a response took no seat.
+func TestDeniedRetryForSeveralFeaturesSettlesTheUnansweredAttempt(t *testing.T) {
+	for result, want := range map[history.Result]Result{"no_seats": Invalid, "overloaded": Valid} {
+		items := []history.Item{{Feature: "cad", Count: 1}, {Feature: "solver", Count: 1}}
+		lost := completedOp(0, 5, 0, history.FCheckout, "b", &history.Checkout{Items: items})
+		lost[1].Type, lost[1].RaftIndex = history.Info, 0
+		again := completedOp(10, 12, 1, history.FCheckout, "b", &history.Checkout{Items: items, Result: result})
+		for i := range lost {
+			lost[i].Seq, again[i].Seq = 1, 1
+		}
+		oneInUse := &history.Status{Result: history.Done, Pools: []history.PoolUse{{Feature: "cad", Total: 3, InUse: 1}}}
+		ops := slices.Concat(lost, again, completedOp(20, 22, 2, history.FStatus, "", oneInUse))
+		if got := searchWindow(t, ops, 1, 0); got != want {
+			t.Errorf("with a seat in use after the retry was refused with %s: %s, want %s", result, got, want)
+		}
+	}
+}
+
 // An operator may kill a lease whose holder never received the grant.
 func TestKillMayRevokeALeaseWhoseHolderNeverReceivedTheGrant(t *testing.T) {
 	for owner, want := range map[string]Result{"a": Valid, "b": Invalid} {

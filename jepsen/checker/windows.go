@@ -196,7 +196,9 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 			return nil
 		}
 		if x.Result.Refused() {
-			if r.deniedPool(x.Items, string(x.Result)) == p && !x.Replayed {
+			// The denial of a retry settles the earlier attempt in every pool. The view then drops the denial.
+			settles := x.Result == "no_seats" && v.unanswered[numberOf(pair)]
+			if settles || r.deniedPool(x.Items, string(x.Result)) == p && !x.Replayed {
 				return []step{{kind: stepDeny, session: session, group: group, count: x.Items[0].Count, reason: string(x.Result)}}
 			}
 			return nil
