@@ -28,6 +28,9 @@ var noServerPattern = lazyregexp.New(`(?i)connection refused|actively refused it
 // disconnectPattern matches a connection that was closed during a request.
 var disconnectPattern = lazyregexp.New(`error reading from server|transport is closing|connection is (closing|draining)|keepalive ping failed`)
 
+// closedAtOncePattern matches a new connection that was closed or reset while the client read the server's preface or wrote its own.
+var closedAtOncePattern = lazyregexp.New(`error reading server preface: (EOF|read tcp|connection reset)|write tcp .*(broken pipe|connection reset|wsasend)`)
+
 // notGRPCPattern matches the errors that result from a proxy or web server that cannot pass gRPC to a node. The pattern
 // does not match statuses such as 502, because a working proxy returns those when the nodes are down.
 var notGRPCPattern = lazyregexp.New(`http2: frame too large|tls: no application protocol|missing selected ALPN|` +
@@ -43,9 +46,7 @@ func isCertificateError(message string) bool { return certificatePattern.MatchSt
 func isNoServerError(message string) bool { return noServerPattern.MatchString(message) }
 
 // isClosedAtOnce reports whether the server closed a new connection without speaking HTTP/2.
-func isClosedAtOnce(message string) bool {
-	return strings.Contains(message, "error reading server preface: EOF") || strings.Contains(message, "error reading server preface: read tcp")
-}
+func isClosedAtOnce(message string) bool { return closedAtOncePattern.MatchString(message) }
 
 // isMessageTooLarge reports whether a message exceeded the receiver's size limit.
 func isMessageTooLarge(message string) bool { return strings.Contains(message, "larger than max") }

@@ -1,9 +1,11 @@
 package client
 
 import (
+	"crypto/tls"
 	"io"
 	"log"
 	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -129,6 +131,24 @@ func TestConnectionErrorsNameEnvVarsWithTheVendorPrefix(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "ca.pem")
 	if err := statusError(t, Config{CACert: missing}, map[string]string{EnvAddr: server.URL}); err.Reason != lease.Invalid || !strings.Contains(err.Message, missing) {
 		t.Errorf("without the CA file: %v", err)
+	}
+}
+
+// A server that closes a connection with unread data resets it. The client sees the reset when it reads or when it writes.
+func TestPlainTextClientIsToldAboutTLSWhenTheServerResetsTheConnection(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.Config.ConnState = func(c net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			_ = c.(*tls.Conn).NetConn().(*net.TCPConn).SetLinger(0)
+		}
+	}
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	defer server.Close()
+	err := statusError(t, Config{}, map[string]string{"ACME_LICENSE_SERVERS": server.Listener.Addr().String()})
+	if !strings.Contains(err.Message, requiresTLS) {
+		t.Errorf("got %v, want %q", err, requiresTLS)
 	}
 }
 
