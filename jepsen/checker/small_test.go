@@ -363,7 +363,8 @@ func TestRetryMayRepeatTheOriginalDenialEvenIfSeatsAreFree(t *testing.T) {
 	}
 }
 
-// Such a denial names no pool, but it still shows that the attempt without a response took no seat.
+// The denial of a checkout for several features does not say which pool was full. If the checkout is a retry, the denial
+// still shows that the earlier, unanswered attempt took no seat.
 func TestDeniedRetryForSeveralFeaturesSettlesTheUnansweredAttempt(t *testing.T) {
 	for result, want := range map[history.Result]Result{"no_seats": Invalid, "overloaded": Valid} {
 		items := []history.Item{{Feature: "cad", Count: 1}, {Feature: "solver", Count: 1}}

@@ -196,7 +196,8 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 			return nil
 		}
 		if x.Result.Refused() {
-			// The denial of a retry settles the earlier attempt in every pool. The view then drops the denial.
+			// If a retry is denied, its unanswered attempt took no seat in any pool. Run.view uses the step only to settle
+			// that attempt, and then removes it.
 			settles := x.Result == "no_seats" && v.unanswered[numberOf(pair)]
 			if settles || r.deniedPool(x.Items, string(x.Result)) == p && !x.Replayed {
 				return []step{{kind: stepDeny, session: session, group: group, count: x.Items[0].Count, reason: string(x.Result)}}
