@@ -123,23 +123,20 @@ func (d *demand) drawWork(round int) (drawn int) {
 	return drawn
 }
 
+// findBatchRequests marks the requests of batch accounts. A request belongs to the day on which its last attempt ends, as
+// in a Selection. The records of one day therefore suffice to classify all of that day's requests.
 func (d *demand) findBatchRequests() {
-	counts := make([]int, d.people)
-	for rest := d.requests; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && rest[n].day() == rest[0].day() {
-			n++
-		}
-		for i := range n {
-			counts[rest[i].who.person]++
-		}
-		for i := range n {
-			rest[i].batch = counts[rest[i].who.person] > batchRequestsPerDay
-		}
-		for i := range n {
-			counts[rest[i].who.person] = 0
-		}
-		rest = rest[n:]
+	type personDay struct {
+		person int
+		day    millis
+	}
+	keyOf := func(r *request) personDay { return personDay{r.who.person, r.last().end() / day} }
+	counts := map[personDay]int{}
+	for i := range d.requests {
+		counts[keyOf(&d.requests[i])]++
+	}
+	for i := range d.requests {
+		d.requests[i].batch = counts[keyOf(&d.requests[i])] > batchRequestsPerDay
 	}
 }
 

@@ -285,6 +285,12 @@ func TestRecommendedRangeOfSeatsContainsTheTrueNeedOfSimulatedUsers(t *testing.T
 	}
 }
 
+// At this site, one job of a batch account is refused before midnight and gets its seat after midnight.
+func TestJobThatRetriesAcrossMidnightDoesNotCountAsAnInteractiveRequest(t *testing.T) {
+	t.Parallel()
+	checkGeneratedSite(t, 1016)
+}
+
 // checkGeneratedSite generates usage of the feature "cad" on two third-party license servers and on Seatkeeper itself, and
 // checks the recommended numbers of seats.
 func checkGeneratedSite(t *testing.T, seed uint64) {
