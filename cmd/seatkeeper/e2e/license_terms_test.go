@@ -48,7 +48,7 @@ func acceptsTheNewVendorTerms(t *testing.T, program string) {
 func TestUpgradedLeaderRejectsRequestsThatOldFollowersDoNotSupport(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startCluster(t, withRelease(releasedBuild(t, version4Release)))
+	s := startRelease(t, version4Release)
 	s.applyLicense(t, "plain", unsharedEntry("cad", 10, "borrow: 96h"))
 	_, version, _ := run(t, nil, "version")
 	upgraded := s.nodesLeaderLast(t)[0]

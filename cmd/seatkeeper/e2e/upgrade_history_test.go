@@ -53,7 +53,7 @@ func TestUsageHistoryOfEarlierReleasesIsMigrated(t *testing.T) {
 	for _, commit := range []string{firstRelease, version4Release} {
 		t.Run(commit[:7], func(t *testing.T) {
 			t.Parallel()
-			h := &historyTest{testCluster: startCluster(t, withRelease(releasedBuild(t, commit)), withFrequentSnapshots())}
+			h := &historyTest{testCluster: startRelease(t, commit, withFrequentSnapshots())}
 			terms := "version: 1\nshare: none\nprofile: " + formatProfile(historyProfile) + "\nexpiry: never\n"
 			h.applyLicense(t, "site", "feature: cad\ncount: 4\nserial: 1\n"+terms+"\nfeature: solver\ncount: 1\nserial: 2\n"+terms)
 			kept := h.hold(t, "keeper", "solver", 1)

@@ -18,7 +18,7 @@ import (
 func TestThirdPartyLicenseServerStaysMirroredDuringAClusterUpgrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startCluster(t, withRelease(releasedBuild(t, version4Release)))
+	s := startRelease(t, version4Release)
 	server := lmstatFile{t, writeTempFile(t, "lmstat.txt", ""), 10}
 	server.setHolders("eve ws9")
 	args := []string{"mirror", "--addr", s.Address(), "--config", writeTempFile(t, "mirror.yaml",

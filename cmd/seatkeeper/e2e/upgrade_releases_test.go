@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
@@ -54,12 +55,49 @@ func releasedBuild(t *testing.T, commit string) string {
 	return binary
 }
 
+// startRelease builds a release and starts a cluster that runs it.
+func startRelease(t *testing.T, commit string, options ...clusterOption) *testCluster {
+	t.Helper()
+	options = append([]clusterOption{withRelease(releasedBuild(t, commit))}, options...)
+	if commit == firstRelease {
+		options = append(options, plainIn(dirForFirstRelease(t)))
+	}
+	return startCluster(t, options...)
+}
+
+// dirForFirstRelease returns a temporary directory in which the first release grants seats. That release refuses checkouts if
+// less than 10% of the disk is free, however large the disk is, and no setting changes the threshold. If the disk of the
+// temporary files is close to the threshold, the directory is in memory instead.
+func dirForFirstRelease(t *testing.T) string {
+	t.Helper()
+	const minFreePercent = 15 // leaves room for the files of other tests
+	parents := []string{os.TempDir(), "/dev/shm"}
+	for _, parent := range parents {
+		free, total, err := storage.DiskSpace(parent)
+		if err != nil || free*100 <= total*minFreePercent {
+			continue
+		}
+		dir, err := os.MkdirTemp(parent, "seatkeeper-first-release-")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			if err := os.RemoveAll(dir); err != nil {
+				t.Error(err)
+			}
+		})
+		return dir
+	}
+	t.Fatalf("none of %q has more than %d%% free space, which the first release needs; free some space or set TMPDIR", parents, minFreePercent)
+	return ""
+}
+
 // A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have seats set aside for
 // jobs.
 func TestRollingUpgradeFromLatestReleaseKeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startCluster(t, withRelease(releasedBuild(t, latestRelease)))
+	s := startRelease(t, latestRelease)
 	editions := s.occupyEditions(t)
 	s.rollingUpgradeFrom(t, latestReleaseLogVersion)
 	editions.checkNothingWasLost(t)
@@ -71,7 +109,7 @@ func TestRollingUpgradeFromLatestReleaseKeepsWaitersAndSeatsHeldForJobs(t *testi
 func TestRollingUpgradeFromLogVersion4LosesNoSeats(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	startCluster(t, withRelease(releasedBuild(t, version4Release))).rollingUpgradeFrom(t, 4)
+	startRelease(t, version4Release).rollingUpgradeFrom(t, 4)
 }
 
 func (s *testCluster) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
@@ -88,7 +126,7 @@ func (s *testCluster) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
 func TestUpgradeFromFirstReleaseChangesReservationLogicOnAllNodesAtOnce(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startCluster(t, withRelease(releasedBuild(t, firstRelease)))
+	s := startRelease(t, firstRelease)
 	profile := "profile: " + formatProfile(workloadProfile) + "\nexpiry: never\n"
 	s.applyLicense(t, "first", "feature: other\nversion: 1\ncount: 1\nserial: 1\n"+profile)
 	s.applyLicense(t, "suite", "suite: crowd\nversion: 1\ncount: 30\nserial: 2\ncomponent: paint\n"+profile)
