@@ -4,20 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"math/big"
-	"slices"
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-const currencyNames = "usd eur euro gbp chf jpy cny rmb cad aud nzd sek nok dkk pln czk huf ron inr brl mxn krw sgd hkd twd zar ils try " +
-	"kr zł kč ft fr sfr rs lei tl 円 元"
-
 var (
 	// amount splits a cell into the text before a number, the number, and the text after it. "100,-" is a whole amount.
-	amount       = lazyregexp.New(`^(\pL+\.|[^\d.,]*) *([\d.,'’ ]*\d)(?:[.,][-–]{1,2})? *(\D*)$`)
-	currencySign = lazyregexp.New(`^[a-z]{0,3}\p{Sc}$`)
+	amount = lazyregexp.New(`^(\pL+\.|[^\d.,]*) *([\d.,'’ ]*\d)(?:[.,][-–]{1,2})? *(\D*)$`)
 	// withPoint and withComma match a number that has that decimal separator. India groups by two digits.
 	withPoint = lazyregexp.New(`^(\d*|[1-9]\d{0,2}(?:[,'’ ]\d{3})+|[1-9]\d?(?:,\d\d)+,\d{3})(?:\.(\d+))?$`)
 	withComma = lazyregexp.New(`^(\d*|[1-9]\d{0,2}(?:[.'’ ]\d{3})+)(?:,(\d+))?$`)
@@ -36,20 +31,14 @@ func parseNumber(cell string) (n number) {
 	}
 	for _, unit := range strings.Fields(strings.ToLower(m[1] + " " + m[3])) {
 		unit = strings.TrimSuffix(unit, ".")
-		if !currencySign.MatchString(unit) && !slices.Contains(strings.Fields(currencyNames), unit) {
+		if !isCurrency(unit) {
 			return number{}
 		}
-		n.currency = currencyOf(unit)
+		n.currency = unit
 	}
 	n.point = valueOf(withPoint.FindStringSubmatch(m[2]))
 	n.comma = valueOf(withComma.FindStringSubmatch(m[2]))
 	return n
-}
-
-// currencyOf returns the same name for the code and the sign of a common currency.
-func currencyOf(unit string) string {
-	unit = strings.ToLower(unit)
-	return cmp.Or(map[string]string{"usd": "$", "us$": "$", "eur": "€", "euro": "€", "gbp": "£"}[unit], unit)
 }
 
 func valueOf(match []string) *big.Rat {
@@ -77,11 +66,9 @@ func parseCount(cell string) number {
 type numberStyle struct {
 	delimiter rune
 	// decimal is the decimal separator, or 0 if no number shows it. mixed is true if the numbers disagree.
-	decimal rune
-	mixed   bool
-	// currency is the first currency that a price has named, and currencyColumn is the first in the currency column. They are
-	// not compared with each other, because a sign such as "$" stands for several currencies.
-	currency, currencyColumn string
+	decimal  rune
+	mixed    bool
+	currency fileCurrency
 }
 
 func numberStyleOf(t *table) *numberStyle {
@@ -159,19 +146,10 @@ func (s *numberStyle) cents(cell string) (*int64, error) {
 	if value == nil || value.Cmp(big.NewRat(lease.MaxPrice, 1)) > 0 {
 		return nil, fmt.Errorf("%.40q is not a valid price: write the yearly price of one seat, such as 1299.50, from 0 to %d", cell, int64(lease.MaxPrice))
 	}
-	if err := checkCurrency(&s.currency, n.currency, cell); err != nil {
+	if err := s.currency.addPrice(n.currency, cell); err != nil {
 		return nil, err
 	}
 	cents := new(big.Rat).Mul(value, big.NewRat(100, 1))
 	cents.Add(cents, big.NewRat(1, 2))
 	return new(new(big.Int).Quo(cents.Num(), cents.Denom()).Int64()), nil
-}
-
-// checkCurrency fails if the currency of a cell differs from the first one, which it records.
-func checkCurrency(first *string, currency, cell string) error {
-	*first = cmp.Or(*first, currency)
-	if currency != "" && currency != *first {
-		return fmt.Errorf("%.40q has another currency than the earlier prices (%.40s): convert all prices to one currency", cell, strings.ToUpper(*first))
-	}
-	return nil
 }

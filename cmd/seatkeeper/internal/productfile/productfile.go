@@ -108,7 +108,7 @@ func (f *File) parseRow(r record, numbers *numberStyle, dates dateOrder) (row Ro
 		return row, f.Errorf(r.line, Price, "%v", err)
 	}
 	if currency := t.value(r, Currency); row.Cents != nil {
-		if err := checkCurrency(&numbers.currencyColumn, currencyOf(currency), currency); err != nil {
+		if err := numbers.currency.addColumn(currency); err != nil {
 			return row, f.Errorf(r.line, Currency, "%v", err)
 		}
 	}

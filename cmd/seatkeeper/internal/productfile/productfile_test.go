@@ -100,9 +100,9 @@ func TestCSVParseErrorsNameTheInvalidCellAndSayHowToFixIt(t *testing.T) {
 		header + "a,,1,5k,":                                 "is not a valid price",
 		header + "a,,1,5/month,":                            "is not a valid price",
 		header + "a,,1,99999999999999999999,":               "is not a valid price",
-		header + "a,,1,$5,\nb,,1,5 USD,\nc,,1,5 €,":         "line 4, column 4 (price): \"5 €\" has another currency",
-		"product,price,currency\na,$5,USD\nb,5,\nc,5,EUR":   `line 4, column 3 (currency): "EUR" has another currency`,
-		"product;Preis;Währung\na;5;BRL\nb;5;ARS":           `line 3, column 3 (Währung): "ARS" has another currency`,
+		header + "a,,1,$5,\nb,,1,5 USD,\nc,,1,5 €,":         "line 4, column 4 (price): \"5 €\" differs from the currency",
+		"product,price,currency\na,$5,USD\nb,5,\nc,5,EUR":   `line 4, column 3 (currency): "EUR" differs from the currency`,
+		"product;Preis;Währung\na;5;BRL\nb;5;ARS":           `line 3, column 3 (Währung): "ARS" differs from the currency`,
 		header + "a,,1,1,200,2027-01-01":                    "line 2, column 6: the row has more cells",
 		header + "a,\"cad,1,1,\nb,,1,1,":                    "line 2, column 2: a quotation mark",
 		header + "Design Suite,,1,1,":                       "line 2, column 2 (features)",
@@ -118,6 +118,28 @@ func TestCSVParseErrorsNameTheInvalidCellAndSayHowToFixIt(t *testing.T) {
 	} {
 		if got := describe(text); !strings.Contains(got, want) {
 			t.Errorf("%.80q: got %.200s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestCurrencyColumnMustAgreeWithThePrices(t *testing.T) {
+	for rows, agrees := range map[string]bool{
+		"a,$5,EUR\nb,5,EUR":     false,
+		"a,5,EUR\nb,USD 5,":     false,
+		"a,5 €,\nb,5,GBP":       false,
+		"a,5,CAD\nb,USD 5,":     false,
+		"a,5,EUR/USD":           false,
+		"a,$5,CAD\nb,5,CAD":     true,
+		"a,5 kr,SEK":            true,
+		"a,¥5,CNY":              true,
+		"a,5 RMB,CNY":           true,
+		"a,5 €,EUR (€)":         true,
+		"a,$5,US Dollar":        true,
+		"a,5 €,Euros\nb,EUR 5,": true,
+	} {
+		got := describe("product,price,currency\n" + rows)
+		if refused := strings.Contains(got, "convert all prices"); refused == agrees {
+			t.Errorf("%q: got %s", rows, got)
 		}
 	}
 }
