@@ -42,6 +42,9 @@ func isNotGRPCError(message string) bool { return notGRPCPattern.MatchString(mes
 // isCertificateError reports whether the TLS handshake was rejected by either side.
 func isCertificateError(message string) bool { return certificatePattern.MatchString(message) }
 
+// isSetupError reports whether a server has responded, but a certificate, a setting or a proxy prevents the call.
+func isSetupError(message string) bool { return isCertificateError(message) || isNotGRPCError(message) }
+
 // isNoServerError reports whether an error message proves that no server is reachable at the address.
 func isNoServerError(message string) bool { return noServerPattern.MatchString(message) }
 

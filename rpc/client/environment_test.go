@@ -152,6 +152,26 @@ func TestPlainTextClientIsToldAboutTLSWhenTheServerResetsTheConnection(t *testin
 	}
 }
 
+func TestTLSErrorIsReportedAlthoughAnotherAddressIsDown(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	defer server.Close()
+	stopped := httptest.NewServer(http.NotFoundHandler())
+	stopped.Close()
+	up, down := server.Listener.Addr().String(), stopped.Listener.Addr().String()
+	for servers, want := range map[string]string{
+		up + "," + down:                      requiresTLS,
+		down + "," + up:                      requiresTLS,
+		"https://" + up + ",https://" + down: "unknown authority",
+	} {
+		if err := statusError(t, Config{}, map[string]string{"ACME_LICENSE_SERVERS": servers}); !strings.Contains(err.Message, want) {
+			t.Errorf("%s: got %v, want %q", servers, err, want)
+		}
+	}
+}
+
 func TestUnconfiguredClientReportsHowToSetTheServer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "elsewhere:1")

@@ -53,8 +53,10 @@ func (s *search) note(ctx context.Context, addr string, v verdict) {
 	}
 	// "No leader" explains the failure better than "this node is down", so keep that error.
 	leaderless := s.last != nil && s.last.Reason == NotLeader && !s.led && v.err.Reason == Unreachable
+	// The same is true of a wrong certificate or proxy.
+	wrongSetup := s.last != nil && isSetupError(s.last.Message) && isNoServerError(v.err.Message)
 	informative := v.err.Message != "" && !errors.Is(v.err.Cause, context.Canceled)
-	if s.last == nil || informative && !leaderless {
+	if s.last == nil || informative && !leaderless && !wrongSetup {
 		s.last = v.err
 		s.led = v.leader != ""
 	}
@@ -63,7 +65,7 @@ func (s *search) note(ctx context.Context, addr string, v verdict) {
 	}
 	s.hint = max(s.hint, v.err.RetryAfter)
 	s.tries++
-	if v.kind == notHere && (isCertificateError(v.err.Message) || isNotGRPCError(v.err.Message)) {
+	if v.kind == notHere && isSetupError(v.err.Message) {
 		s.misconfigured++
 	}
 	s.mayRecover = s.mayRecover || v.err.Reason != Unreachable || !isNoServerError(v.err.Message)
