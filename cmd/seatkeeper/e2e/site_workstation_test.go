@@ -24,6 +24,7 @@ func TestSiteConnectionStringConfiguresWorkstation(t *testing.T) {
 	s.step("only administrative commands use admin.yaml", func() {
 		s.succeeds(withoutSettings("token whoami", 1), "admin")
 		s.fails(withoutSettings(checkout, 1), "the server uses TLS")
+		s.fails(withoutSettings("lmutil lmstat -a -c 7800@10.9.0.1", 4), "(-97,121)", "the server uses TLS")
 		s.fails(withoutSettings("status", 4), "seatkeeper connect")
 	})
 	s.step("a connection string of another cluster is refused", func() {

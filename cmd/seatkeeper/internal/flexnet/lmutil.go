@@ -253,14 +253,18 @@ func (u *lmutil) onPath(list string, stopWhenDone bool, tool func(*lmutil) error
 }
 
 // The why method translates an API error to a FlexNet error, or returns nil if there is no equivalent. FlexNet's errors
-// cannot describe a problem with an access token, so the details of an authentication error go to stderr.
+// cannot describe a problem with an access token or with TLS, so the details of such errors go to stderr.
 func (u *lmutil) why(ctx context.Context, err error) *lmError {
 	var worded *lmError
 	switch {
 	case errors.As(err, &worded):
 		return worded
 	case cli.IsUnreachable(err):
-		return whyUnreachable(ctx, config.SplitList(u.settings.Addr))
+		why := whyUnreachable(ctx, config.SplitList(u.settings.Addr))
+		if why == lmVendorGone {
+			fmt.Fprintf(u.Stderr, "seatkeeper: %s\n", cli.OneLine(err.Error()))
+		}
+		return why
 	case cli.ReasonOf(err) == string(lease.Forbidden), cli.ReasonOf(err) == string(client.Unauthenticated):
 		fmt.Fprintf(u.Stderr, "seatkeeper: %s\n", cli.OneLine(err.Error()))
 		return lmNotAdmin
