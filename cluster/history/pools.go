@@ -111,6 +111,8 @@ type server struct {
 	// used is the newest pool that was used, if none had seats.
 	used   edition
 	groups map[groupKey]*group
+	// excepted is true if the filter has left out one of the server's records.
+	excepted bool
 	// These fields say how far back the records can matter for the need.
 	leases, shortages int
 	leased, firstWait lease.Date
@@ -256,6 +258,7 @@ func (all *servers) addSpan(x span) {
 	all.records++
 	for _, u := range usesOf(x.Pool, x.Drawn, false) {
 		if s := all.find(u); s != nil {
+			s.excepted = s.excepted || !all.tally.filter.MatchesHolder(x.Holder)
 			s.leases++
 			s.leased += x.until - lease.Date(x.Start)
 			if len(s.licensed) == 0 && s.editionOf(u).compare(s.used) > 0 {
@@ -268,15 +271,22 @@ func (all *servers) addSpan(x span) {
 func (all *servers) addAttempt(d *hv1.Denial) {
 	d.Pool = all.reader.Locate(d.Index, d.Pool)
 	all.records++
-	if d.Capped || !all.tally.filter.MatchesHolder(d.Holder) {
+	if d.Capped {
 		return
 	}
 	for _, u := range usesOf(d.Pool, d.Drawn, true) {
 		s := all.find(u)
-		if s != nil && d.Queued == 0 && Unmet(d) {
-			s.shortages++
+		if s == nil {
+			continue
 		}
-		if s == nil || d.Queued == 0 {
+		if !all.tally.filter.MatchesHolder(d.Holder) {
+			s.excepted = true
+			continue
+		}
+		if d.Queued == 0 {
+			if Unmet(d) {
+				s.shortages++
+			}
 			continue
 		}
 		s.firstWait = min(s.firstWait, lease.Date(d.Queued))
@@ -285,6 +295,25 @@ func (all *servers) addAttempt(d *hv1.Denial) {
 			g.use.Waited += d.Date - d.Queued
 		}
 	}
+}
+
+// excepted returns a pool for each server of which the filter has left out records.
+func (all *servers) excepted() (list []*hv1.Pool) {
+	for _, s := range all.all {
+		if s.excepted {
+			list = append(list, s.poolOf(s.onlyEdition()))
+		}
+	}
+	return list
+}
+
+// onlyEdition returns the edition that stands for a server whose use is not divided.
+func (s *server) onlyEdition() edition { return append(s.licensed, s.used)[0] }
+
+func (s *server) poolOf(e edition) *hv1.Pool {
+	p := ServerOf(s.source)
+	p.Version, p.Variant = e.version, e.variant
+	return p
 }
 
 // finish returns the use of a server's groups. The tally must have been finished.
@@ -297,10 +326,9 @@ func (s *server) finish() (list []*hv1.PoolUse) {
 		use.OfPool = only || k.level == ofPool
 		e := k.edition
 		if only {
-			e = append(s.licensed, s.used)[0]
+			e = s.onlyEdition()
 		}
-		use.Pool = ServerOf(s.source)
-		use.Pool.Version, use.Pool.Variant = e.version, e.variant
+		use.Pool = s.poolOf(e)
 		list = append(list, use)
 	}
 	return list

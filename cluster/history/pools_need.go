@@ -76,17 +76,17 @@ func (x *needReader) lookBack(s *server) lease.Date {
 
 func (x *needReader) read() error {
 	first := x.from
+	last := max(min(x.to+verdictWindow, x.Now()), x.to)
 	for _, s := range x.servers.all {
 		if len(s.groups) > 0 {
-			x.inputs[s] = &plan.Input{Feature: s.source.Feature, From: x.from, To: x.to}
+			x.inputs[s] = &plan.Input{Feature: s.source.Feature, From: max(x.from-verdictWindow, 1), To: last}
 			first = min(first, x.lookBack(s))
 		}
 	}
-	last := min(x.to+verdictWindow, x.Now())
-	if err := x.readAttempts(first, max(last, x.to)); err != nil {
+	if err := x.readAttempts(first, last); err != nil {
 		return err
 	}
-	return x.readLeases(first, max(last, x.to))
+	return x.readLeases(first, last)
 }
 
 // eachInput visits the inputs of a record's seats and of their payment.
@@ -104,7 +104,7 @@ func (x *needReader) eachInput(p *hv1.Pool, h *hv1.Holder, count, drawn int32, v
 	}
 }
 
-// readAttempts adds the denials and waits. The input of a feature that has any is extended to the time around the period.
+// readAttempts adds the denials and waits. The input of a feature that has any looks back further.
 func (x *needReader) readAttempts(first, last lease.Date) error {
 	w := inRange(x.dates(first, last)).ofPools(x.servers.tally.filter, true)
 	return x.countedDenials(w, true, func(d *hv1.Denial) error {
@@ -114,7 +114,6 @@ func (x *needReader) readAttempts(first, last lease.Date) error {
 				return
 			}
 			in.From = x.lookBack(s)
-			in.To = last
 			record := DenialOf(d)
 			record.Count = count
 			if u.payment {

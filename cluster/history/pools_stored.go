@@ -39,6 +39,7 @@ func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords boo
 	}
 	p.Pools = slices.DeleteFunc(p.Pools, func(u *hv1.PoolUse) bool { return slices.Contains(again.features, u.Pool.Feature) })
 	p.Pools = append(p.Pools, recorded.Pools...)
+	p.Excepted = recorded.Excepted
 	return p, nil
 }
 

@@ -34,9 +34,11 @@ type Piece struct {
 	Edges  []lease.Date
 	Series map[hv1.Part][]*hv1.Series
 	Pools  []*hv1.PoolUse
-	Gaps   []Gap
-	logged Ranges
-	window *window
+	// Excepted lists the pools in which the query's ExceptUsers have records.
+	Excepted []*hv1.Pool
+	Gaps     []Gap
+	logged   Ranges
+	window   *window
 }
 
 // From returns the start of the piece.
@@ -297,6 +299,7 @@ func (r *Reader) pieceOfRecords(q *Query, from, to lease.Date) (*Piece, error) {
 	p.Gaps = append(p.Gaps, r.logGaps(&q.Filter, from, to, Usage, Denials)...)
 	if q.Pools {
 		p.Pools, err = r.finishPools(t.servers, q.Rules)
+		p.Excepted = t.servers.excepted()
 	}
 	return p, err
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // millis is a calendar date or a duration in milliseconds. The replay does not use cluster time, because cluster time
@@ -17,8 +18,12 @@ const (
 	day  = 24 * hour
 )
 
-// batchRequestsPerDay separates batch accounts from interactive users.
-const batchRequestsPerDay = 50
+const (
+	// batchRequestsPerDay separates batch accounts from interactive users.
+	batchRequestsPerDay = 50
+	// Requests within batchMargin of a day also count toward that limit, because midnight may split a nightly run.
+	batchMargin = millis(usage.ServedWithin / time.Millisecond)
+)
 
 func hours(span millis) float64 { return float64(span) / float64(hour) }
 
@@ -124,19 +129,22 @@ func (d *demand) drawWork(round int) (drawn int) {
 }
 
 // findBatchRequests marks the requests of batch accounts. A request belongs to the day on which its last attempt ends, as
-// in a Selection. The records of one day therefore suffice to classify all of that day's requests.
+// in a Selection. The records of one day and its margins therefore suffice to classify all of that day's requests.
 func (d *demand) findBatchRequests() {
 	type personDay struct {
 		person int
 		day    millis
 	}
-	keyOf := func(r *request) personDay { return personDay{r.who.person, r.last().end() / day} }
 	counts := map[personDay]int{}
 	for i := range d.requests {
-		counts[keyOf(&d.requests[i])]++
+		r := &d.requests[i]
+		for n := (r.last().end() - batchMargin) / day; n <= (r.last().end()+batchMargin)/day; n++ {
+			counts[personDay{r.who.person, n}]++
+		}
 	}
 	for i := range d.requests {
-		d.requests[i].batch = counts[keyOf(&d.requests[i])] > batchRequestsPerDay
+		r := &d.requests[i]
+		r.batch = counts[personDay{r.who.person, r.last().end() / day}] > batchRequestsPerDay
 	}
 }
 

@@ -40,6 +40,7 @@ func (h *history) findSequentialAttempts() {
 	type run struct {
 		last       *attempt
 		afterGrant bool
+		since      millis // the start of the attempts that have followed each other within restartWithin
 	}
 	accounts := make([]account, h.people)
 	runs := map[requester]run{}
@@ -63,14 +64,21 @@ func (h *history) findSequentialAttempts() {
 			r.last.sequential = true
 			a.sequential = true
 		}
-		runs[a.who.requester()] = run{a, r.afterGrant}
+		if r.last == nil || a.at-r.last.end() > restartWithin {
+			r.since = a.at
+		}
+		r.last = a
+		runs[a.who.requester()] = r
 	}
-	// An account that never got a seat shows neither pattern. It is taken for a person if people are seen to retry.
+	// An account that never got a seat shows neither pattern. It is taken for a person if people are seen to retry. If it
+	// is still retrying when the records end, its request is left to the later period in which the pattern shows.
 	peopleRetry := slices.ContainsFunc(accounts, func(a account) bool { return a.retried && !a.parallel })
 	for i := range h.attempts {
 		if a := &h.attempts[i]; a.result != deniedOtherwise {
 			account := accounts[a.who.person]
-			a.sequential = a.sequential || !account.parallel && (account.lastGrant != nil || peopleRetry)
+			r := runs[a.who.requester()]
+			unfinished := a.at >= r.since && h.to-r.last.end() <= restartWithin
+			a.sequential = a.sequential || !account.parallel && (account.lastGrant != nil || peopleRetry || unfinished)
 		}
 	}
 }

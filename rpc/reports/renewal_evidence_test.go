@@ -559,6 +559,73 @@ func TestRenewalReportWarnsOfAUserWhoKeepsRetryingDeniedCheckouts(t *testing.T) 
 	wantWarning(t, s.row(inFebruary(&pb.RenewalRequest{})).Warnings, `"robot"`)
 }
 
+// Each day, Bob retries for five hours until Ann checks in the only seat. The records of one day may end long before he gets it.
+func TestRetriesOfOnePersonCountOnceAtAnyTimeOfDay(t *testing.T) {
+	for _, start := range []lease.Date{8 * hour, 20*hour + 30*minute, 23 * hour} {
+		s := newEmptySite(t)
+		l := s.mirror("acme", "27000@lic", map[string]int{"cad": 1})
+		for day := february; day < march-history.Day; day += history.Day {
+			l.use("cad", "ann", day+start, 5*hour)
+			for pause := minute; pause < 5*hour; pause += 5 * minute {
+				l.deny("cad", "bob", day+start+pause)
+			}
+			l.use("cad", "bob", day+start+5*hour+minute, 5*hour)
+		}
+		s.importFebruary(l)
+		s.eachSource(func() {
+			row := s.row(inFebruary(&pb.RenewalRequest{}))
+			s.want("2 2 2", row.GetRecommendedLow(), row.GetRecommended(), row.GetRecommendedHigh())
+		})
+	}
+}
+
+// The nightly run of "ci" has 80 jobs. Fewer than 50 of them start on either side of midnight.
+func TestNightlyRunAcrossMidnightDoesNotCountAsInteractiveUse(t *testing.T) {
+	for _, denials := range []bool{false, true} {
+		s := newEmptySite(t)
+		l := s.mirror("acme", "27000@lic", map[string]int{"cad": 30})
+		l.everyDay("cad", 3, 9*hour)
+		for midnight := february + history.Day; midnight < march; midnight += 7 * history.Day {
+			for i := range lease.Date(80) {
+				l.use("cad", "ci", midnight+(i-40)*minute, 20*minute)
+			}
+			if denials {
+				l.deny("cad", "ci", midnight-second)
+			}
+		}
+		s.importFebruary(l)
+		s.eachSource(func() {
+			wantWarning(t, s.plan(&pb.PlanRequest{Feature: "cad", To: stamp(march.Time())}).Notes, "Interactive users need 3 seats")
+		})
+	}
+}
+
+func TestProductKeepsItsRowIfAllOfItsUseIsExcluded(t *testing.T) {
+	s := newEmptySite(t)
+	day := february + 10*history.Day
+	for _, server := range []string{"27000@eu", "27000@us"} {
+		l := s.unmirrored("acme", server)
+		l.everyDay("draw", 2, 9*hour)
+		if server == "27000@eu" {
+			l.use("solve", "robot", day+hour, hour)
+		}
+		s.importFebruary(l)
+	}
+	s.Apply(lease.SetProducts{Tenant: lease.DefaultTenant, Changes: []lease.ProductChange{
+		{Vendor: "acme", Name: "Solver", Features: []string{"solve"}, Seats: new(int64(4)), Cents: new(int64(100_00))}}})
+	s.eachSource(func() {
+		for _, r := range []*pb.RenewalRequest{
+			{ExcludeUsers: []string{"robot"}},
+			{ExcludeUsers: []string{"robot"}, Server: "eu"},
+			{ExcludePeriods: []string{stamp(day.Time()) + "/" + stamp((day + history.Day).Time())}, Server: "eu"},
+		} {
+			r.Feature = "Solver"
+			row := s.row(inFebruary(r))
+			s.want("27000@eu 4 0 400 []", row.Server, row.Seats, row.Peak, row.GetAnnualCost(), row.Warnings)
+		}
+	})
+}
+
 func TestCapacityPlanCountsLeasesThatOutlastAnExcludedDateRange(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"sim": 20})

@@ -186,7 +186,15 @@ func (s *survey) changedRules(p *hv1.Pool) *plan.Rules {
 // run reads the history and returns the requested rows. It also passes each piece of the period to a callback.
 func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, history.Coverage, error) {
 	c, err := r.Summarize(s.query, func(p *history.Piece) error {
+		for _, pool := range p.Excepted {
+			s.find(pool).exclude(pool)
+		}
 		if s.exclusions.has((p.From() + p.To()) / 2) {
+			for _, u := range p.Pools {
+				if u.OfPool && u.Total.GetPeak()+u.Total.GetShortages()+u.Waits > 0 {
+					s.find(u.Pool).exclude(u.Pool)
+				}
+			}
 			return nil
 		}
 		for _, u := range p.Pools {

@@ -59,6 +59,15 @@ func (f *featureUse) add(p *history.Piece, u *hv1.PoolUse, number func(user stri
 	}
 }
 
+// exclude records that the report leaves out some use of a pool. A feature without a license then keeps its row and its
+// server, even if no other use remains.
+func (f *featureUse) exclude(p *hv1.Pool) {
+	if len(f.licensed) == 0 {
+		f.all.excluded = true
+		entry(f.pools, poolName{p.Version, p.Variant}).excluded = true
+	}
+}
+
 // has reports whether a pool of the feature is on this server.
 func (f *featureUse) has(p *lease.PoolStatus) bool {
 	var source lease.ExternalSource
@@ -99,9 +108,11 @@ type poolUse struct {
 	earlyLevels    histogram
 	earlyFull      int64
 	usedUnrecorded lease.Date
+	excluded       bool // see featureUse.exclude
 }
 
-func (u *poolUse) used() bool { return u != nil && u.peak+u.shortages+u.waits > 0 }
+// used reports whether the pool has records, including those that the report leaves out.
+func (u *poolUse) used() bool { return u != nil && (u.excluded || u.peak+u.shortages+u.waits > 0) }
 
 func (u *poolUse) add(day *dayUse) {
 	t := day.GetTimeline()

@@ -2082,7 +2082,7 @@ type PlanOutcome struct {
 	// a request.
 	UserDaysRefusedPercent float64 `protobuf:"fixed64,12,opt,name=user_days_refused_percent,json=userDaysRefusedPercent,proto3" json:"user_days_refused_percent,omitempty"`
 	// The percentage of the interactive users' requests that were refused. A user who makes more than 50 requests on a
-	// UTC day is a batch account on that day, and all other users are interactive.
+	// UTC day, including the hour before and after it, is a batch account on that day. All other users are interactive.
 	InteractiveRefusedPercent float64 `protobuf:"fixed64,13,opt,name=interactive_refused_percent,json=interactiveRefusedPercent,proto3" json:"interactive_refused_percent,omitempty"`
 	unknownFields             protoimpl.UnknownFields
 	sizeCache                 protoimpl.SizeCache
