@@ -40,7 +40,6 @@ func (h *history) findSequentialAttempts() {
 	type run struct {
 		last       *attempt
 		afterGrant bool
-		since      millis // the start of the attempts that have followed each other within restartWithin
 	}
 	accounts := make([]account, h.people)
 	runs := map[requester]run{}
@@ -64,21 +63,14 @@ func (h *history) findSequentialAttempts() {
 			r.last.sequential = true
 			a.sequential = true
 		}
-		if r.last == nil || a.at-r.last.end() > restartWithin {
-			r.since = a.at
-		}
-		r.last = a
-		runs[a.who.requester()] = r
+		runs[a.who.requester()] = run{a, r.afterGrant}
 	}
-	// An account that never got a seat shows neither pattern. It is taken for a person if people are seen to retry. If it
-	// is still retrying when the records end, its request is left to the later period in which the pattern shows.
+	// An account that never got a seat shows neither pattern. It is taken for a person if people are seen to retry.
 	peopleRetry := slices.ContainsFunc(accounts, func(a account) bool { return a.retried && !a.parallel })
 	for i := range h.attempts {
 		if a := &h.attempts[i]; a.result != deniedOtherwise {
 			account := accounts[a.who.person]
-			r := runs[a.who.requester()]
-			unfinished := a.at >= r.since && h.to-r.last.end() <= restartWithin
-			a.sequential = a.sequential || !account.parallel && (account.lastGrant != nil || peopleRetry || unfinished)
+			a.sequential = a.sequential || !account.parallel && (account.lastGrant != nil || peopleRetry)
 		}
 	}
 }

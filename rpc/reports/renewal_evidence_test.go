@@ -559,7 +559,8 @@ func TestRenewalReportWarnsOfAUserWhoKeepsRetryingDeniedCheckouts(t *testing.T) 
 	wantWarning(t, s.row(inFebruary(&pb.RenewalRequest{})).Warnings, `"robot"`)
 }
 
-// Each day, Bob retries for five hours until Ann checks in the only seat. The records of one day may end long before he gets it.
+// Each day, Bob retries for five hours until Ann checks in the only seat. The records of one day may end before he gets it,
+// which can raise the high end of the range.
 func TestRetriesOfOnePersonCountOnceAtAnyTimeOfDay(t *testing.T) {
 	for _, start := range []lease.Date{8 * hour, 20*hour + 30*minute, 23 * hour} {
 		s := newEmptySite(t)
@@ -574,7 +575,27 @@ func TestRetriesOfOnePersonCountOnceAtAnyTimeOfDay(t *testing.T) {
 		s.importFebruary(l)
 		s.eachSource(func() {
 			row := s.row(inFebruary(&pb.RenewalRequest{}))
-			s.want("2 2 2", row.GetRecommendedLow(), row.GetRecommended(), row.GetRecommendedHigh())
+			s.want("2 2", row.GetRecommendedLow(), row.GetRecommended())
+		})
+	}
+}
+
+// For five hours, an account that never gets a seat is denied every five minutes. If each attempt is a separate job that lasts
+// four hours like the recorded leases, 48 jobs run at once.
+func TestRangeCoversJobsThatNeverGetASeatAtAnyTimeOfDay(t *testing.T) {
+	const jobs = 48
+	for _, start := range []lease.Date{8 * hour, 20 * hour, 23 * hour} {
+		s := newEmptySite(t)
+		l := s.mirror("acme", "27000@lic", map[string]int{"sim": 3})
+		l.everyDay("sim", 3, 9*hour)
+		for pause := lease.Date(0); pause < 5*hour; pause += 5 * minute {
+			l.deny("sim", "robot", february+10*history.Day+start+pause)
+		}
+		s.importFebruary(l)
+		s.eachSource(func() {
+			if high := s.row(inFebruary(&pb.RenewalRequest{})).GetRecommendedHigh(); high < jobs-jobs/10 {
+				t.Errorf("jobs from %d:00: the range ends at %d, want %d within 10%%", start/hour, high, jobs)
+			}
 		})
 	}
 }
