@@ -165,19 +165,34 @@ func (ld *Ledger) grantAll(index uint64, req *request, plans []plan) (reply Repl
 }
 
 // grant creates a lease on the seats that were chosen for an item, and returns the lease's slot. The wait argument
-// is how long the request was willing to wait.
+// is how long the request was willing to wait. The order of the steps decides the order of the events and of the
+// queue's retries, so it is part of the replicated behavior.
 func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan, wait time.Duration) leaseSlot {
-	var owner JobOwner
 	if p.job != nil {
-		owner = p.job.owner
 		who = p.job.who
 	}
-	if p.lingers != 0 && p.charge == 0 { // free the lingering seats, so that the new lease can take them
+	ld.freeLingeringFor(p)
+	slot := ld.writeLease(index, session, who, p, wait)
+	ld.indexNewLease(slot, who, p)
+	ld.events = append(ld.events, ld.leaseEvent(Granted, slot))
+	ld.wakeAfterGrant(slot, p)
+	ld.endDisplaced(p)
+	ld.reviewClaimsAfterGrant(slot, who, p)
+	return slot
+}
+
+// freeLingeringFor frees the lingering seats that a plan reuses, so that the new lease can take them.
+func (ld *Ledger) freeLingeringFor(p *plan) {
+	if p.lingers != 0 && p.charge == 0 {
 		ld.release(p.lingers, ReleasedLingerOver)
 	}
 	for _, slot := range ld.leasesOn(p.draw.takesOver) {
 		ld.release(slot, ReleasedLingerOver)
 	}
+}
+
+// writeLease stores a new lease with its seats, their payment and its fencing token.
+func (ld *Ledger) writeLease(index uint64, session sessionSlot, who matched, p *plan, wait time.Duration) leaseSlot {
 	slot := ld.leaseIndex.freeSlots().Take()
 	s := ld.sessions.Edit(ld.gen, session)
 	ld.Grants++
@@ -185,6 +200,40 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 		ld.tenants.countSession(ld.owner(session).tenant(), 0, -1)
 		s.Rev++
 	}
+	charge := ld.chargeLease(slot, who, p)
+	l := ld.leases.Edit(ld.gen, slot)
+	*l = leaseRow{
+		grantAndNext: ld.Grants << slotBits, Session: session, Charge: charge,
+		Count: uint32(p.item.Count), Granted: ld.Now(), Since: ld.Calendar(),
+	}
+	var owner JobOwner
+	if p.job != nil {
+		owner = p.job.owner
+	}
+	ld.setJobOwner(slot, owner)
+	ld.assignHandle(slot)
+	ld.setRequestedVersion(slot, p.item.Version)
+	ld.setRequestedWait(slot, wait)
+	if p.draw.pool != 0 {
+		ld.payForCharge(charge, session, who, p.draw)
+	}
+	if p.charge == 0 && ld.charges.At(charge).Shared && !ld.sharedByDraw(p.pool) {
+		ld.indexGroup(ld.shareKeyAt(charge), seatGroup(charge))
+	}
+	l.Token = ld.issueToken(index, charge, l.Count)
+	if who.is != nil {
+		ld.postCharge(charge, 1, who)
+		ld.setProfile(slot, p.pool, who)
+	}
+	ld.link(s, slot, l)
+	ld.pools.Edit(ld.gen, p.pool).Grants++
+	ld.extendSpan(s, ld.profileOf(slot))
+	return slot
+}
+
+// chargeLease adds a new lease to the charge that it shares, or to a new one, and gives the charge the seats that it lacks.
+// The charge counts toward no cap or reservation until the caller posts it.
+func (ld *Ledger) chargeLease(slot leaseSlot, who matched, p *plan) chargeSlot {
 	charge := p.charge
 	if charge == 0 {
 		mayShare := !p.alone && (p.booked.Seats == 0 || ld.applies(jobsShareBookedSeats))
@@ -200,37 +249,23 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 		ld.completeHolder(p.booked, who.Principal)
 	}
 	ld.addMember(charge, slot)
-	l := ld.leases.Edit(ld.gen, slot)
-	*l = leaseRow{
-		grantAndNext: ld.Grants << slotBits, Session: session, Charge: charge,
-		Count: uint32(p.item.Count), Granted: ld.Now(), Since: ld.Calendar(),
-	}
-	ld.setJobOwner(slot, owner)
-	ld.assignHandle(slot)
-	ld.setRequestedVersion(slot, p.item.Version)
-	ld.setRequestedWait(slot, wait)
-	if p.draw.pool != 0 {
-		ld.payForCharge(charge, session, who, p.draw)
-	}
-	if ch := ld.charges.At(charge); p.charge == 0 && ch.Shared && !ld.sharedByDraw(p.pool) {
-		ld.indexGroup(ld.shareKeyAt(charge), seatGroup(charge))
-	}
-	l.Token = ld.issueToken(index, charge, l.Count)
-	if who.is != nil {
-		ld.postCharge(charge, 1, who)
-		ld.setProfile(slot, p.pool, who)
-	}
-	ld.link(s, slot, l)
-	ld.pools.Edit(ld.gen, p.pool).Grants++
-	ld.extendSpan(s, ld.profileOf(slot))
+	return charge
+}
+
+// indexNewLease adds a lease to the indexes of expiry and mirrors, and updates the rank of its shared seat.
+func (ld *Ledger) indexNewLease(slot leaseSlot, who matched, p *plan) {
 	ld.leaseIndex.add(p.pool, slot, ld.leaseDue(slot))
 	ld.postMirrored(p.pool, who.Principal, p.item.Count)
 	if ld.shareIndex.hasHeaps() {
 		ld.reindexGroup(ld.groupOf(slot))
 	}
-	ld.events = append(ld.events, ld.leaseEvent(Granted, slot))
-	// A grant can let waiting requests proceed in two ways. If the granted seats count toward a reservation, the
-	// reservation holds back fewer free seats. A waiting session may also be able to share the granted seats.
+}
+
+// wakeAfterGrant schedules a retry of the waiters that a new lease may let proceed, and reviews its excess seats. If the
+// granted seats count toward a reservation, the reservation holds back fewer free seats. A waiting session may also be
+// able to share the granted seats.
+func (ld *Ledger) wakeAfterGrant(slot leaseSlot, p *plan) {
+	charge := ld.leases.At(slot).Charge
 	addsSharedSeats := p.seats > 0 && ld.charges.At(charge).Shared
 	if !ld.queue.empty() && (p.booked.Seats != 0 || addsSharedSeats) {
 		ld.markForService(p.pool)
@@ -239,19 +274,30 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 	ld.reviewExcess(ld.groupsOf(slot))
 	ld.markAfterTaking(p.pool)
 	ld.markAfterTaking(ld.payerOf(charge))
-	if p.lingers != 0 && p.charge != 0 { // the new lease has joined the charge, so the seats stay in use
+}
+
+// endDisplaced ends the leases that a new lease replaces on a shared seat. The new lease has already joined the charge,
+// so the seats stay in use.
+func (ld *Ledger) endDisplaced(p *plan) {
+	if p.lingers != 0 && p.charge != 0 {
 		ld.release(p.lingers, ReleasedLingerOver)
 	}
 	if p.replaces != 0 {
 		ld.evictSharer(p.replaces)
 	}
+}
+
+// reviewClaimsAfterGrant updates the waiters that a new lease affects: those under the same caps, and those of its own
+// session.
+func (ld *Ledger) reviewClaimsAfterGrant(slot leaseSlot, who matched, p *plan) {
+	l := ld.leases.At(slot)
+	session := l.Session
 	if who.is != nil {
 		own := func(x *QueueRecord) bool { return x.session() == session && slices.Contains(x.Items, p.item) }
 		ld.reviewCaps(p.pool, who, own)
-		ld.reviewCaps(ld.payerOf(charge), who, own)
+		ld.reviewCaps(ld.payerOf(l.Charge), who, own)
 	}
 	ld.outdateClaims(session)
-	return slot
 }
 
 // issueToken returns the fencing token for a new lease on the first n seats of a charge. The token is the Raft index,

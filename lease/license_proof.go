@@ -45,19 +45,6 @@ type Source struct {
 	Serial  string
 }
 
-// addSource records that a license line provides seats to the pool. An expired line provides no seats, but leases that
-// were granted before the expiry can still name it as their Origin.
-func (st *poolState) addSource(x *License, line *Entitlement, s Standing) {
-	if s == NotYet || s == Superseded {
-		return
-	}
-	st.origin.Include(x, line)
-	if s != Expired {
-		st.sources = append(st.sources, Source{x, line.Serial})
-		st.attributes.Add(line)
-	}
-}
-
 // Backing describes the licenses that provide a lease's seats in one pool.
 type Backing struct {
 	Feature, Version string
@@ -101,10 +88,9 @@ func (ld *Ledger) Backings(ref Ref) []Backing {
 
 func (ld *Ledger) backing(pool poolSlot, seats []uint32, pin *Pin) Backing {
 	p := ld.pools.At(pool)
-	st := &ld.poolIndex.states[pool]
 	highest := int(slices.Max(seats))
-	x := Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: ld.borrowedDuring(pool, pin),
-		Highest: highest, LeftOver: highest > st.highestSeat(), InUse: int(p.Charged)}
+	x := Backing{Feature: p.Feature, Version: p.Version, Sources: ld.poolIndex.sources(pool), Borrowed: ld.borrowedDuring(pool, pin),
+		Highest: highest, LeftOver: highest > ld.poolIndex.highestSeat(pool), InUse: int(p.Charged)}
 	if !ld.isExcess(ld.groupOn(pool, seats[0])) {
 		x.InUse = max(ld.keptSeats(pool), len(seats))
 	}
@@ -116,18 +102,15 @@ func (ld *Ledger) backing(pool poolSlot, seats []uint32, pin *Pin) Backing {
 	}
 	if x.LeftOver || ld.lapsed(pool) {
 		for _, i := range ld.renewalsOf(pool) {
-			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: ld.pools.At(i).Version, Sources: ld.poolIndex.states[i].sources})
+			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: ld.pools.At(i).Version, Sources: ld.poolIndex.sources(i)})
 		}
 	}
 	return x
 }
 
-// highestSeat returns the highest seat number that the pool's licenses provide.
-func (st *poolState) highestSeat() int { return st.total + max(st.overdraft, st.paidOverdraft) }
-
 // provable reports whether the proof for a new lease on seats that are in use would pass verification.
 func (ld *Ledger) provable(pool poolSlot, g seatGroup) bool {
-	highest := ld.poolIndex.states[pool].highestSeat()
+	highest := ld.poolIndex.highestSeat(pool)
 	return int(slices.Max(ld.seatsAt(g))) <= highest || ld.keptSeats(pool) <= highest && !ld.hasHadOtherSigners(pool)
 }
 
@@ -136,49 +119,10 @@ func (ld *Ledger) borrowedDuring(pool poolSlot, pin *Pin) []BorrowedSeats {
 		return nil
 	}
 	list := []BorrowedSeats{{ld.Calendar(), ld.pinned.borrowedAt(pool, ld.Calendar())}}
-	for _, line := range ld.poolIndex.states[pool].expiring {
-		if line.end > list[len(list)-1].At && line.end < pin.Until {
-			list = append(list, BorrowedSeats{line.end, ld.pinned.borrowedAt(pool, line.end)})
+	for _, end := range ld.poolIndex.expiryDates(nil, pool) {
+		if end > list[len(list)-1].At && end < pin.Until {
+			list = append(list, BorrowedSeats{end, ld.pinned.borrowedAt(pool, end)})
 		}
 	}
 	return list
-}
-
-// licenseOf returns the ID of the license that provides the pool's seats, directly or through a package. If
-// there are several, it returns the lowest ID.
-func (ld *Ledger) licenseOf(pool poolSlot) string { return ld.poolIndex.states[pool].license }
-
-// licenseID returns the ID of the license that provides the pool's seats, or "" if it has been removed.
-func (x *poolIndex) licenseID(pool poolSlot) string {
-	st := &x.states[pool]
-	if st.origin == nil {
-		return st.license
-	}
-	return cmp.Or(st.origin.Licence, st.license)
-}
-
-// lapsed reports whether all of a pool's license lines have been removed or have passed their expiry date.
-func (ld *Ledger) lapsed(pool poolSlot) bool {
-	st := &ld.poolIndex.states[pool]
-	return !st.valid || st.expiry != 0 && st.expiry <= ld.Calendar()
-}
-
-// originOf returns the license that a lease on seats of a pool shows. That is a renewal if the pool's own licenses have
-// lapsed.
-func (ld *Ledger) originOf(pool poolSlot, seats []int) *Origin {
-	st := &ld.poolIndex.states[pool]
-	if ld.poolIndex.hasSiblings(pool) && ld.lapsed(pool) {
-		for _, i := range ld.renewalsOf(pool) {
-			if other := &ld.poolIndex.states[i]; st.origin.EndsBefore(other.origin.End) {
-				st = other
-			}
-		}
-	}
-	attributes, differ := st.attributes.Of(seats)
-	if !differ {
-		return st.origin
-	}
-	origin := *st.origin
-	origin.Attributes = attributes
-	return &origin
 }

@@ -68,6 +68,14 @@ func (q *queueIndex) marked() bool { return len(q.marks) > 0 || q.claimsOutdated
 // withHandle returns the queue entry that has a handle, or 0.
 func (q *queueIndex) withHandle(h Handle) entrySlot { return q.byHandle[h] }
 
+// firstEntryOf returns the oldest queue entry of a session, or 0.
+func (q *queueIndex) firstEntryOf(session sessionSlot) entrySlot {
+	if entries := q.ofSession[session]; len(entries) > 0 {
+		return entries[0]
+	}
+	return 0
+}
+
 // waitingBooking returns the queue entry of a waiting booking, or 0.
 func (q *queueIndex) waitingBooking(k bookingKey) entrySlot { return q.ofBooking[k] }
 

@@ -24,13 +24,13 @@ func (ld *Ledger) ExemptSessions(index uint64) {
 			return true
 		}
 		ld.setExempt(slot, true)
-		if len(ld.queue.ofSession[slot]) > 0 {
+		if ld.queue.firstEntryOf(slot) != 0 {
 			waiting = append(waiting, slot)
 		}
 		return true
 	})
 	// The order of the slots depends on other tenants, so the requests leave in the order of their arrival.
-	arrival := func(slot sessionSlot) uint64 { return ld.entryAt(ld.queue.ofSession[slot][0]).Ticket }
+	arrival := func(slot sessionSlot) uint64 { return ld.entryAt(ld.queue.firstEntryOf(slot)).Ticket }
 	slices.SortFunc(waiting, func(a, b sessionSlot) int { return cmp.Compare(arrival(a), arrival(b)) })
 	for _, slot := range waiting {
 		ld.endEntriesOf(slot, Left)
