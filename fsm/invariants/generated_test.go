@@ -64,6 +64,18 @@ func listings(r *run) {
 	checkNothingLeaks(c)
 }
 
+// purchases is like listings, but each program concentrates on a customer who has made several purchases from one vendor.
+func purchases(r *run) {
+	c := r.newClusterWith(consistencyChecks | listingChecks)
+	c.observe = r.noteResult
+	subject := pick(r, generator.GraceRenewals, generator.SeparateSeats, generator.Overdrafts, generator.LaterVersions, generator.SeveralEditions)
+	g := generator.New(r.Run, c, subject|generator.LateExpiry|generator.Editions|generator.Lifecycle, generator.Tenants...)
+	for range r.Steps(200) {
+		g.Step()
+	}
+	checkNothingLeaks(c)
+}
+
 var replicaCases = slices.Concat(generatedCases, []string{"RaiseVersion ok", "Restore ok", "UpdateMirror ok"})
 
 // replicas runs the widest range of random commands, and checks only that the state is consistent and that replicas agree. Some

@@ -46,7 +46,7 @@ const (
 	// Malformed sets single fields of commands to values that no correct client sends.
 	Malformed
 
-	// Everything selects all features.
+	// Everything selects all of the features above.
 	Everything Scope = 1<<iota - 1
 )
 
@@ -84,6 +84,10 @@ type Generator struct {
 	collidingNames bool
 	// busy programs have fewer seats and slower time, so that more requests are refused or wait.
 	busy bool
+	// customer is nil unless the program has one of the scopes in purchases.go.
+	customer *customer
+	// version is the latest version that LaterVersions has sold.
+	version int
 
 	kinds   []stepKind // within the scope
 	weights []int      // of the kinds, in this program
@@ -100,6 +104,8 @@ type tenant struct {
 	terms  map[string]lease.Entitlement
 	files  []signedFile // oldest first
 	mirror *mirror      // nil until it has claimed its name
+	// expiry is the date on which the purchase acme-1 expires, or 0.
+	expiry lease.Date
 }
 
 // Tenants lists the tenants that a program can have.
@@ -108,9 +114,9 @@ var Tenants = []string{lease.DefaultTenant, "lab"}
 // New returns a generator for some of the [Tenants]. The first one gets most requests. New installs their licenses
 // and policies.
 func New(r *proptest.Run, cluster Cluster, scope Scope, tenants ...string) *Generator {
-	g := &Generator{r: r, cluster: cluster, scope: scope}
+	g := &Generator{r: r, cluster: cluster, scope: scope, customer: customers[scope&^Everything]}
 	g.collidingNames = g.sometimes(CollidingNames, 2)
-	g.busy = r.OneIn(2)
+	g.busy = g.customer != nil || r.OneIn(2)
 	g.features = g.chooseFeatures()
 	g.variants = g.chooseVariants()
 	for _, kind := range stepKinds {
@@ -122,7 +128,7 @@ func New(r *proptest.Run, cluster Cluster, scope Scope, tenants ...string) *Gene
 	for _, name := range tenants {
 		t := &tenant{name: name, clients: g.newClients(name), terms: g.usualTerms()}
 		g.tenants = append(g.tenants, t)
-		for _, id := range licenseIDs {
+		for _, id := range g.licenseIDs() {
 			if g.usually() {
 				g.propose(g.license(t, id))
 			}
@@ -138,6 +144,9 @@ func New(r *proptest.Run, cluster Cluster, scope Scope, tenants ...string) *Gene
 // chooseWeights gives half of the programs the usual mix of steps. In the others, some kinds are missing and some
 // are frequent, because many faults need a long run of similar steps (swarm testing).
 func (g *Generator) chooseWeights() (weights []int) {
+	if g.customer != nil {
+		return g.purchaseWeights()
+	}
 	factors := proptest.Pick(g.r, []int{1}, []int{1}, []int{0, 0, 1, 1, 1, 3}, []int{0, 0, 0, 0, 0, 0, 0, 0, 0, 6})
 	for _, kind := range g.kinds {
 		factor := proptest.Pick(g.r, factors...)

@@ -9,12 +9,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Each tenant has up to three licenses, from two vendors. The parts in brackets need ChangingTerms.
+// licenseIDs returns the IDs of a tenant's licenses. Except in the scopes of purchases.go, they are from two
+// vendors and have these lines. The parts in brackets need ChangingTerms.
 //
 //	acme-1  cad; units (license tokens); render (costs units); studio (a suite of paint and post [, mesh and cad])
 //	acme-2  cad; units; draft (costs units); office (a package of mesh [, units and cad]) [; solver (counted, costs units)]
 //	beta-1  cad; units [; mesh (may cost units); viewer (uncounted)]
-var licenseIDs = []string{"acme-1", "acme-2", "beta-1"}
+func (g *Generator) licenseIDs() []string {
+	if g.has(LaterVersions) {
+		return purchaseIDs[:1]
+	}
+	if g.customer != nil {
+		return purchaseIDs
+	}
+	return []string{"acme-1", "acme-2", "beta-1"}
+}
 
 // collidingFeatures are the only names in the licenses of CollidingNames.
 var collidingFeatures = []string{"cad", "mesh", "units"}
@@ -29,6 +38,9 @@ func (g *Generator) chooseVariants() []string {
 
 // chooseFeatures lets half of the programs compete for a few features, so that queues and bookings are busy.
 func (g *Generator) chooseFeatures() []string {
+	if g.customer != nil {
+		return g.customer.features
+	}
 	features := slices.Clone(collidingFeatures)
 	if !g.collidingNames {
 		all := []string{"cad", "cad", "cad", "mesh", "mesh", "units", "render", "render", "draft", "paint", "post"}
@@ -49,6 +61,9 @@ func (g *Generator) usualTerms() map[string]lease.Entitlement {
 	terms := map[string]lease.Entitlement{}
 	for _, feature := range []string{"cad", "mesh", "units", "render", "draft", "solver", "viewer", "studio", "office"} {
 		terms[feature] = g.terms()
+	}
+	if g.customer != nil {
+		g.addPurchaseTerms(terms)
 	}
 	return terms
 }
@@ -196,6 +211,9 @@ func (g *Generator) bundle(t *tenant) lease.Entitlement {
 }
 
 func (g *Generator) lines(t *tenant, id string) []lease.Entitlement {
+	if g.customer != nil {
+		return g.customer.lines(g, t, id)
+	}
 	if g.collidingNames {
 		return g.collidingLines(t)
 	}
@@ -271,11 +289,11 @@ func (g *Generator) license(t *tenant, id string) lease.InstallLicense {
 }
 
 func (g *Generator) installLicense(t *tenant) lease.Command {
-	cmd := g.license(t, proptest.Pick(g.r, licenseIDs...))
+	cmd := g.license(t, proptest.Pick(g.r, g.licenseIDs()...))
 	cmd.Replace = !g.r.OneIn(8)
 	return cmd
 }
 
 func (g *Generator) removeLicense(t *tenant) lease.Command {
-	return lease.RemoveLicense{Tenant: t.name, ID: proptest.Pick(g.r, licenseIDs...), Vendor: proptest.Pick(g.r, "", "", "acme", "beta"), By: "root"}
+	return lease.RemoveLicense{Tenant: t.name, ID: proptest.Pick(g.r, g.licenseIDs()...), Vendor: proptest.Pick(g.r, "", "", "acme", "beta"), By: "root"}
 }

@@ -35,7 +35,12 @@ func (g *Generator) applyPolicy(t *tenant) lease.Command {
 		p.Groups[1].Members = proptest.Pick(r, p.Groups[1].Members, p.Groups[1].Members, []string{"a*"}, []string{"CY"}, nil)
 		p.Groups = append(p.Groups, lease.PolicyGroup{Name: "rack", Hosts: true, Members: []string{proptest.Pick(r, "h1", "10.1.0.0/24")}, Priority: proptest.Pick(r, 0, 0, 3)})
 	}
-	for range r.IntN(9) {
+	most := 8
+	if g.customer != nil {
+		p.Rules = g.purchaseRules()
+		most = 2
+	}
+	for range r.Between(0, most) {
 		p.Rules = append(p.Rules, g.rule())
 	}
 	cmd := lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion, By: "root"}

@@ -135,6 +135,9 @@ func (g *Generator) reference(l lease.Lease) lease.Ref {
 }
 
 func (g *Generator) item() lease.Item {
+	if g.customer != nil {
+		return g.purchasedItem()
+	}
 	item := lease.Item{
 		Feature: proptest.Pick(g.r, g.features...),
 		Version: proptest.Pick(g.r, "", "", "", "", "", "", "1", "1.0", "2"),

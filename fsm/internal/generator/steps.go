@@ -12,14 +12,16 @@ type stepKind struct {
 	needs Scope
 	// essential kinds occur in every program.
 	essential bool
+	// purchaseFactor multiplies the weight in the scopes of purchases.go. 0 means 1.
+	purchaseFactor int
 }
 
 var stepKinds = []stepKind{
 	// sessions.go
-	{weight: 120, request: (*Generator).checkout, essential: true},
-	{weight: 45, request: (*Generator).checkIn, essential: true},
+	{weight: 120, request: (*Generator).checkout, essential: true, purchaseFactor: 5},
+	{weight: 45, request: (*Generator).checkIn, essential: true, purchaseFactor: 5},
 	{weight: 25, request: (*Generator).renew},
-	{weight: 20, request: (*Generator).renewMany},
+	{weight: 20, request: (*Generator).renewMany, purchaseFactor: 2},
 	{weight: 10, request: (*Generator).kill},
 	{weight: 8, request: (*Generator).leaveQueue},
 	{weight: 4, request: (*Generator).cancelWaiter},
@@ -31,19 +33,19 @@ var stepKinds = []stepKind{
 	{weight: 30, request: (*Generator).repeat},
 
 	// borrowing.go
-	{weight: 26, request: (*Generator).borrow},
+	{weight: 26, request: (*Generator).borrow, purchaseFactor: 2},
 	{weight: 7, request: (*Generator).renewBorrow},
 	{weight: 7, request: (*Generator).returnEarly},
 	{weight: 7, request: (*Generator).revokeBorrow},
 
 	// bookings.go
-	{weight: 14, request: (*Generator).makeBooking},
+	{weight: 14, request: (*Generator).makeBooking, purchaseFactor: 2},
 	{weight: 16, request: (*Generator).holdBooking},
 	{weight: 4, request: (*Generator).shrinkBooking},
 	{weight: 5, request: (*Generator).cancelBooking},
 
 	// licenses.go, signatures.go and policies.go
-	{weight: 14, request: (*Generator).installLicense},
+	{weight: 14, request: (*Generator).installLicense, purchaseFactor: 5},
 	{weight: 4, request: (*Generator).removeLicense},
 	{weight: 4, request: (*Generator).signAgain, needs: Editions},
 	{weight: 12, request: (*Generator).applyPolicy},
@@ -55,7 +57,7 @@ var stepKinds = []stepKind{
 	{weight: 2, request: (*Generator).removeMirror, needs: Mirrors},
 
 	// time.go
-	{weight: 50, run: (*Generator).passTime, essential: true},
+	{weight: 50, run: (*Generator).passTime, essential: true, purchaseFactor: 2},
 	{weight: 25, run: (*Generator).expireSome, needs: LateExpiry},
 	{weight: 3, run: (*Generator).tick},
 	{weight: 5, run: (*Generator).shiftClock, needs: WrongClocks},
