@@ -33,6 +33,12 @@ var subjects = map[string]generator.Scope{
 	"terms":     generator.Editions | generator.Lifecycle | generator.AllRules | generator.ChangingTerms,
 	"mirrors":   generator.Editions | generator.Mirrors,
 	"clocks":    generator.Lifecycle | generator.WrongClocks | generator.Disasters,
+
+	"grace":            generator.GraceRenewals | generator.Editions | generator.Lifecycle,
+	"separate-seats":   generator.SeparateSeats | generator.Editions | generator.Lifecycle,
+	"overdraft":        generator.Overdrafts,
+	"later-versions":   generator.LaterVersions | generator.Editions | generator.Lifecycle,
+	"several-editions": generator.SeveralEditions,
 }
 
 const logsPerSubject = 3
