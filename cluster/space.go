@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -75,14 +76,17 @@ func (l LowSpace) Lacks(free, total uint64) bool {
 	return l.classify(hasSpace, free, total) != hasSpace
 }
 
-// fullError is returned for commands that take seats while the disks are nearly full. It matches ErrOverloaded.
+// ErrDiskFull means that a command was refused because it takes seats while the disks are nearly full.
+var ErrDiskFull = errors.New("the disks are nearly full")
+
+// fullError names the full disks. It matches ErrDiskFull and ErrOverloaded.
 type fullError struct{ why string }
 
 func (e *fullError) Error() string {
 	return e.why + ": new checkouts, borrows and bookings are refused until disk space is freed; heartbeats and check-ins still work"
 }
 
-func (e *fullError) Is(target error) bool { return target == ErrOverloaded }
+func (e *fullError) Is(target error) bool { return target == ErrDiskFull || target == ErrOverloaded }
 
 // checkSpaceToStart returns an error if the disk has too little space for the first entries.
 func checkSpaceToStart(dir string, measure func(dir string) (free, total uint64, err error)) error {

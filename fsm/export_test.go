@@ -210,6 +210,10 @@ func Records() map[string][2]any {
 		Fill(reflect.ValueOf(v).Elem(), &n)
 	}
 	g.N, s.Last.Kind = uint8(len(g.Members)), lease.DoneCheckIn
+	s.Last.Refusal.Detail = "" // a snapshot omits the detail, and a node recovers it from the message
+	for _, item := range s.Last.Refused {
+		item.Refusal.Detail = ""
+	}
 	st2, h2 := fromHeader(headerRecord(st, h).GetHeader())
 	// Copy the fields that a node does not read from the decoded status, so that they cannot fail the round-trip comparison.
 	st2.Now, st2.Calendar, st2.LogVersion = st.Now, st.Calendar, st.LogVersion

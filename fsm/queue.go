@@ -203,5 +203,6 @@ func fromRefusal(x *logv1.Refusal) *lease.Refusal {
 	if x.Rule != nil {
 		r.Rule = new(fromRule(x.Rule))
 	}
+	r.RecoverCause()
 	return r
 }

@@ -17,7 +17,8 @@ func (ld *Ledger) bookingsFenced(tenant string) *Refusal {
 	if left <= 0 {
 		return nil
 	}
-	r := refuse(Overloaded, "the cluster was restored from a backup; bookings resume in %v", left.Round(time.Second))
+	r := refuse(Overloaded, "the cluster was restored from a backup; bookings"+resumePhrase+"%v", left.Round(time.Second))
+	r.Detail = DetailRestoreFence
 	r.RetryAfter = left
 	return r
 }

@@ -58,7 +58,7 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 	if len(unaccepted) > 0 {
 		return nil, ld.refuseUnaccepted(it, unaccepted)
 	}
-	return nil, refuse(NoFeature, "%s", missingLicenseText(tenant, it.Feature))
+	return nil, refuseUnlicensed(NoFeature, it.Feature, "%s", missingLicenseText(tenant, it.Feature))
 }
 
 // poolFit says whether the licenses of a pool cover an item.
@@ -232,13 +232,13 @@ func (ld *Ledger) refuseUnaccepted(it Item, pools []poolSlot) *Refusal {
 	}
 	switch {
 	case none(Accept{Keys: a.Keys}) && a.Verified().Keys == "":
-		return refuse(NoFeature, "feature %s has no license from the vendor %s", it.Feature, strings.ReplaceAll(a.Keys, " ", " or "))
+		return refuseUnlicensed(NoFeature, it.Feature, "feature %s"+unacceptedPhrase+"from the vendor %s", it.Feature, strings.ReplaceAll(a.Keys, " ", " or "))
 	case none(Accept{Keys: a.Keys}):
-		return refuse(NotGenuine, "feature %s has no license that is signed with this program's vendor key (%s); install a license from that vendor", it.Feature, strings.ReplaceAll(a.Keys, " ", " or "))
+		return refuseUnlicensed(NotGenuine, it.Feature, "feature %s"+unacceptedPhrase+"that is signed with this program's vendor key (%s); install a license from that vendor", it.Feature, strings.ReplaceAll(a.Keys, " ", " or "))
 	case none(Accept{Keys: a.Keys, Bound: a.Bound}):
 		return refuse(NotGenuine, "feature %s: this program requires a license that is bound to the cluster's key (see seatkeeper license request), but none is installed", it.Feature)
 	}
-	return refuse(NoFeature, "feature %s has no license for the variant %q", it.Feature, a.Variant)
+	return refuseUnlicensed(NoFeature, it.Feature, "feature %s"+unacceptedPhrase+"for the variant %q", it.Feature, a.Variant)
 }
 
 // preferPools reorders each vendor's pools of the same version. Bound licenses come first, so that a customer who has paid

@@ -102,7 +102,8 @@ func (ld *Ledger) refuseFenced(k featureKey) *Refusal {
 		return nil
 	}
 	left = max(left, ld.payerFenceOf(k).Sub(ld.Now()))
-	r := refuse(Overloaded, "feature %s: %s; checkouts resume in %v", k.feature, ld.fenceCause(), left.Round(time.Second))
+	r := refuse(Overloaded, "feature %s: %s; checkouts"+resumePhrase+"%v", k.feature, ld.fenceCause(), left.Round(time.Second))
+	r.Detail = DetailRestoreFence
 	r.RetryAfter = left
 	return r
 }

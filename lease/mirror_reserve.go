@@ -348,7 +348,9 @@ func (ld *Ledger) refuseStale(pools []poolSlot) *Refusal {
 	if p == nil {
 		return nil
 	}
-	return refuse(NoSeats, "feature %s: no seats are granted, because mirror %s has no current report from %s; try again later", p.Feature, p.Mirror, serverText(p.source()))
+	r := refuse(NoSeats, "feature %s: no seats are granted, because mirror %s"+staleMirrorPhrase+"from %s; try again later", p.Feature, p.Mirror, serverText(p.source()))
+	r.Detail = DetailStaleMirror
+	return r
 }
 
 // headroomOf returns how many of a pool's seats no job can ever get. It is 0 if the pool has a reservation, whose owner

@@ -547,7 +547,8 @@ func (ld *Ledger) refuseCancelled(req *request) *Refusal {
 	if slot == 0 || !ld.entryAt(slot).Cancelled || req.Wait == 0 {
 		return nil
 	}
-	r := refuse(NoSeats, "feature %s: an operator removed this request from the queue", req.Items[ld.entryAt(slot).Short].Feature)
+	r := refuse(NoSeats, "feature %s: an operator "+waitCanceledPhrase, req.Items[ld.entryAt(slot).Short].Feature)
+	r.Detail = DetailWaitCanceled
 	r.Final = true
 	if req.Session.Seq != 0 || req.Ephemeral {
 		ld.endEntry(slot, NoSeats)

@@ -52,6 +52,15 @@ const (
 	Forked     Reason = "forked"      // the cluster's state was rolled back, or a copy of the cluster is running
 )
 
+// These details tell apart the unrelated causes of one reason. docs/reference/errors.md describes them.
+const (
+	DetailStaleMirror  = "stale_mirror"  // NoSeats: the feature's mirror has no current report
+	DetailWaitCanceled = "wait_canceled" // NoSeats: an operator removed the request from the queue
+	DetailRestoreFence = "restore_fence" // Overloaded: seats are fenced after a restore or recovery
+	DetailDiskFull     = "disk_full"     // Overloaded: the disks of the nodes are nearly full
+	DetailBorrowed     = "borrowed"      // Fenced: a check-in named a borrowed lease
+)
+
 // Refusal is the error that the ledger returns. A Refusal means that the command was definitely not carried out.
 type Refusal struct {
 	Reason  Reason
@@ -63,6 +72,10 @@ type Refusal struct {
 	RetryAfter time.Duration
 	// Rule is the policy rule that caused the refusal, or nil. It must not be modified.
 	Rule *Rule
+	// Detail is the machine-readable cause, such as DetailStaleMirror. It is empty if the reason has its usual cause.
+	Detail string
+	// unlicensed is the requested feature, if the cause is that no license covers it.
+	unlicensed string
 }
 
 func (r *Refusal) Error() string { return string(r.Reason) + ": " + r.Message }
@@ -71,6 +84,13 @@ func refuse(r Reason, format string, args ...any) *Refusal {
 	final := r != NoSeats && r != SessionsExceeded && r != Overloaded && r != NotStarted &&
 		r != InQueue && r != MaxReached && r != ReservedForOthers && r != TooSoon && r != BorrowNoneLeft
 	return &Refusal{Reason: r, Message: fmt.Sprintf(format, args...), Final: final}
+}
+
+// refuseUnlicensed refuses a request for a feature that no accepted license covers.
+func refuseUnlicensed(reason Reason, feature, format string, args ...any) *Refusal {
+	r := refuse(reason, format, args...)
+	r.unlicensed = feature
+	return r
 }
 
 // causedBy records the policy rule that caused a new refusal, and returns the refusal.

@@ -96,7 +96,8 @@ func (ld *Ledger) checkIn(c CheckIn) Reply {
 	if len(lost) > 0 && len(slots) == 0 && !c.Close {
 		refusal = refuse(Fenced, "nothing was checked in, because this session does not hold lease %d", lost[0].ID)
 		if ld.borrowedBy(slot, lost[0].Ref) {
-			refusal = refuse(Fenced, "nothing was checked in, because lease %d is borrowed and may be in use offline; return it with its borrow token (seatkeeper return)", lost[0].ID)
+			refusal = refuse(Fenced, "nothing was checked in, because lease %d"+borrowedPhrase+"; return it with its borrow token (seatkeeper return)", lost[0].ID)
+			refusal.Detail = DetailBorrowed
 		}
 		ld.storeResult(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Refusal: refusal})
 		return Reply{Refusal: refusal}

@@ -13,7 +13,8 @@ import (
 // checkout is partial. To avoid an allocation, the results are stored in the caller's buffer if they fit.
 func (ld *Ledger) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 	if left := ld.FenceUntil.Sub(ld.Now()); left > 0 {
-		r := refuse(Overloaded, "the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", left.Round(time.Second))
+		r := refuse(Overloaded, "the cluster was restored from a backup or recovered without a quorum; checkouts"+resumePhrase+"%v", left.Round(time.Second))
+		r.Detail = DetailRestoreFence
 		r.RetryAfter = left
 		return nil, r
 	}

@@ -185,6 +185,10 @@ func StatusOf(err error, self string, leader func() (fsm.Epoch, bool)) *status.S
 		return Refused(notUpgraded(behind))
 	case errors.Is(err, cluster.ErrNotApplied), errors.Is(err, cluster.ErrStopped):
 		return Refused(&lease.Refusal{Reason: NotLeader, Message: err.Error(), RetryAfter: retryNoLeader})
+	case errors.Is(err, cluster.ErrDiskFull):
+		r := OverloadedFor(err.Error())
+		r.Detail = lease.DetailDiskFull
+		return Refused(r)
 	case errors.Is(err, cluster.ErrOverloaded):
 		return Refused(OverloadedFor(err.Error()))
 	case errors.Is(err, cluster.ErrTooLarge):
