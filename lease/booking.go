@@ -245,7 +245,7 @@ func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine, wait time.Durat
 	slot = ld.storeBooking(record)
 	if !ld.queue.empty() {
 		who := ld.match(c.Tenant, c.booker())
-		own := func(x *QueueRecord) bool { return x.Books == c.ID }
+		own := recipient{booking: c.ID}
 		for _, l := range lines {
 			ld.markAfterTaking(l.pool())
 			ld.markAfterTaking(l.payer())
@@ -356,17 +356,7 @@ func (ld *Ledger) freeBookedSeats(x *BookingRecord) {
 	for k := range x.Lines {
 		l := &x.Lines[k]
 		ld.postBookedLine(x, l, -1)
-		ld.markForService(l.pool())
-		ld.markForService(l.payer())
-		ld.markOtherVersions(l.pool())
-		ld.markOtherVersions(l.payer())
-		if ld.applies(bookingsCountTowardPolicy) || ld.queue.waitingBookings() > 0 { // the booked seats counted toward caps
-			ld.markAfterReturn(l.pool())
-			ld.markAfterReturn(l.payer())
-		}
-		if l.Used > 0 && !ld.lingering.empty() && ld.applies(lingeringPaymentsAreReused) { // users outside the job can now reuse the job's lingering seats
-			ld.markForReviewOf(l.pool())
-		}
+		ld.waitlists.markUnbooked(ld, *l)
 	}
 }
 

@@ -20,13 +20,7 @@ func (ld *Ledger) Check() error {
 	if err := ld.checkRules(); err != nil {
 		return err
 	}
-	if ld.queue.empty() || !ld.applies(waitlistsPerFeature) {
-		return nil
-	}
-	if err := ld.checkWaitlists(); err != nil {
-		return err
-	}
-	return ld.checkNoServableWaiter()
+	return ld.waitlists.check(ld)
 }
 
 // checkIndexes verifies that every session, lease and shared charge is indexed. The check is unnecessary right after

@@ -291,13 +291,12 @@ func (ld *Ledger) endDisplaced(p *plan) {
 // session.
 func (ld *Ledger) reviewClaimsAfterGrant(slot leaseSlot, who matched, p *plan) {
 	l := ld.leases.At(slot)
-	session := l.Session
 	if who.is != nil {
-		own := func(x *QueueRecord) bool { return x.session() == session && slices.Contains(x.Items, p.item) }
+		own := recipient{session: l.Session, item: p.item}
 		ld.reviewCaps(p.pool, who, own)
 		ld.reviewCaps(ld.payerOf(l.Charge), who, own)
 	}
-	ld.outdateClaims(session)
+	ld.outdateClaims(l.Session)
 }
 
 // issueToken returns the fencing token for a new lease on the first n seats of a charge. The token is the Raft index,

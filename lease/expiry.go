@@ -235,36 +235,3 @@ func reclaimHelps(r *Refusal) bool {
 	}
 	return false
 }
-
-// unblocksWaiter reports whether a waiter ahead of a request would claim free seats again if it were tried now. For
-// example, the reclaimed leases may have filled its MAX limit. Waiters are tried only after the command, so the request's
-// plan has left no seats for that waiter.
-func (ld *Ledger) unblocksWaiter(req *request, pools []poolSlot) bool {
-	if !ld.applies(reclaimsServeWaitersFirst) || ld.queue.empty() {
-		return false
-	}
-	limit := serveWork
-	if ld.queue.backlog[req.Tenant] != nil {
-		limit = backlogWork
-	}
-	work := 0
-	seen := map[*waitlist]bool{}
-	for _, pool := range pools {
-		l := ld.queue.waitlistOf(ld.pools.At(pool).feature())
-		if l == nil || seen[l] {
-			continue
-		}
-		seen[l] = true
-		for _, x := range l.wants[:l.before(ld.turnOf(req))] {
-			if !x.aside || work >= limit {
-				continue
-			}
-			claims, cost := ld.wouldClaim(x.entry)
-			if claims {
-				return true
-			}
-			work += cost
-		}
-	}
-	return false
-}

@@ -14,6 +14,7 @@ import (
 // seats are recounted. A command that reclaims expired leases also takes longer, but each lease is reclaimed only once.
 type Ledger struct {
 	tables
+	mechanisms
 	// gen is the current generation number for copy-on-write. A table page from an older generation must be copied
 	// before it is modified. Freeze starts a new generation.
 	gen uint64
@@ -110,11 +111,7 @@ func (ld *Ledger) Apply(index uint64, cmd Command) Reply {
 // settle serves the wait queue and fills the reservations after a change.
 func (ld *Ledger) settle(index uint64) {
 	ld.freeIdleExcess()
-	if len(ld.toServe) > 0 || ld.queue.marked() {
-		ld.serveQueue(index)
-		ld.freeIdleExcess()
-		ld.deferMarked()
-	}
+	ld.waitlists.serve(ld, index)
 	ld.settleReservations()
 }
 
@@ -212,6 +209,7 @@ func (ld *Ledger) Counts() (sessions, leases int) {
 
 // reindex rebuilds everything that is derived from the tables. It fails if it finds a duplicate key.
 func (ld *Ledger) reindex() error {
+	ld.chooseMechanisms()
 	ld.compiled = compiledPolicies{}
 	ld.tenants = newTenantIndex()
 	ld.shareIndex = newShareIndex()
@@ -232,14 +230,9 @@ func (ld *Ledger) reindex() error {
 	ld.reindexQueue()
 	ld.reindexBookings()
 	ld.reindexExternal()
-	toServe := ld.toServe // rebuilding the indexes must not cause waiting requests to be retried
 	ld.recount()
 	ld.compilePolicies()
-	ld.rebuildAllWaitlistsV5() // the policy's overdraft affects which pools a request can wait for
-	ld.toServe = toServe
-	if ld.applies(waitlistsPerFeature) {
-		ld.indexWaiters()
-	}
+	ld.waitlists.rebuild(ld)
 	return nil
 }
 

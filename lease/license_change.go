@@ -65,8 +65,7 @@ func (ld *Ledger) findNextDate() {
 // adjustToTotals updates the waiting requests and bookings of tenants whose seat totals have changed.
 func (ld *Ledger) adjustToTotals(tenants ...string) {
 	if !ld.applies(changesStayInTenant) {
-		ld.rebuildAllWaitlistsV5()
-		ld.rebook()
+		ld.adjustToTotalsV4()
 		return
 	}
 	for _, tenant := range tenants {
@@ -100,7 +99,6 @@ func (ld *Ledger) recount() {
 		ld.recountTenant(tenant)
 	}
 	ld.findNextDate()
-	ld.rebuildAllWaitlistsV5()
 }
 
 // mustEnd reports whether a running lease has the term EndAtExpiry and is on an excess seat.

@@ -231,6 +231,7 @@ func (ld *Ledger) TryLicense(x License) ([]PoolStatus, []Standing, *Refusal) {
 	}
 	trial := NewLedger()
 	trial.Header = ld.Header
+	trial.chooseMechanisms()
 	trial.licenses = ld.licenses
 	trial.cutoffs = ld.cutoffs
 	trial.indexSerials()

@@ -16,6 +16,7 @@ type Loader struct {
 func NewLoader(h Header) *Loader {
 	ld := NewLedger()
 	ld.Header = h
+	ld.chooseMechanisms()
 	return &Loader{ledger: ld}
 }
 
@@ -204,21 +205,7 @@ func (l *Loader) QueueEntry(row uint32, r QueueRecord) {
 }
 
 // QueueMarks adds deferred work of the wait queue. The queue entries must already be loaded.
-func (l *Loader) QueueMarks(marks []uint32) {
-	ld := l.ledger
-	if !ld.applies(waitlistsPerFeature) {
-		ld.toServe = append(ld.toServe, convertSlots[queueMark](marks)...)
-		return
-	}
-	for _, mark := range marks {
-		slot := entrySlot(retry(mark) &^ retryBits)
-		if ld.entryAt(slot) == nil || retry(mark)&(inRound|inNextRound) == 0 {
-			l.fail("the retry of queue entry %d is not valid", slot)
-			return
-		}
-		*ld.retries.Edit(ld.gen, slot) = retry(mark) & retryBits
-	}
-}
+func (l *Loader) QueueMarks(marks []uint32) { l.ledger.waitlists.loadMarks(l, marks) }
 
 // Booking adds a booking at the given slot.
 func (l *Loader) Booking(row uint32, r BookingRecord) {
@@ -492,9 +479,6 @@ func (l *Loader) checkExternal() {
 
 func (l *Loader) checkQueue() {
 	ld := l.ledger
-	if len(ld.toServe) > maxClusterEntries*MaxItems {
-		l.fail("too many pools (%d) have waiting requests that are scheduled for a retry", len(ld.toServe))
-	}
 	tickets := map[uint64]bool{}
 	ld.eachEntry(func(i entrySlot, p *QueueRecord) bool {
 		s := ld.sessions.At(p.session())

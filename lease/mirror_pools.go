@@ -198,7 +198,7 @@ func (ld *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
 		ld.countExternalTotal(i)
 	}
 	ld.groupMirroredPools(tenant, pools)
-	if slices.ContainsFunc(pools, ld.hasWaiters) {
+	if slices.ContainsFunc(pools, func(i poolSlot) bool { return ld.waitlists.hasWaiters(ld, i) }) {
 		ld.reviewQueueOf(tenant)
 	}
 }

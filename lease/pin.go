@@ -93,7 +93,7 @@ func (ld *Ledger) pin(slot leaseSlot, p Pin) {
 func (ld *Ledger) unpin(slot leaseSlot) {
 	ld.forgetPin(slot)
 	ld.reindexDue(slot)
-	ld.countHoldings(ld.leases.At(slot).Session)
+	ld.waitlists.countHoldings(ld, ld.leases.At(slot).Session)
 }
 
 func (ld *Ledger) forgetPin(slot leaseSlot) {

@@ -459,11 +459,7 @@ func (ld *Ledger) applyPolicy(c ApplyPolicy) Reply {
 	ld.policies = list
 	ld.compilePolicy(&p)
 	ld.groupFamilies(p.Tenant)
-	if !ld.applies(changesStayInTenant) {
-		ld.rebuildAllWaitlistsV5()
-	} else {
-		ld.reviewQueueOf(p.Tenant)
-	}
+	ld.reviewQueueOf(p.Tenant)
 	return Reply{PolicyVersion: p.Version}
 }
 

@@ -255,9 +255,11 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 	p.Until = ld.Now().Add(min(req.Wait, MaxWait))
 	ld.decideClaims(&p, req, why)
 	ld.setEntry(entry, p)
-	ld.enterWaitlists(entry)
-	if !fresh && ld.claimsLess(&old, &p) {
-		ld.markWaitlistsOf(entry)
+	ld.waitlists.enter(ld, entry)
+	if !fresh && claimsLess(&old, &p) {
+		ld.waitlists.markListsOf(ld, entry)
+	} else if !fresh && p.Until < old.Until {
+		ld.waitlists.markShortened(ld, entry)
 	}
 	ld.queue.due.Remove(entry)
 	ld.queue.due.Push(entry, ld.entryDue(entry))
@@ -282,7 +284,7 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 // tokens from.
 func (ld *Ledger) longestProfileFor(req *request) (longest Profile) {
 	for _, it := range req.Items {
-		for i := range ld.needsOf(req.Tenant, it, req.books != nil) {
+		for i := range ld.waitlists.needsOf(ld, req.Tenant, it, req.books != nil) {
 			p := ld.pools.At(i).Profile
 			longest.Lifespan = max(longest.Lifespan, p.Lifespan)
 			longest.Grace = max(longest.Grace, p.Grace)
@@ -317,14 +319,14 @@ func (ld *Ledger) endEntry(slot entrySlot, reason Reason) {
 	}
 	ld.queue.ofTenant.remove(ld.owner(p.session()).tenant(), slot)
 	ld.queue.bookingsOfTenant.remove(ld.owner(p.session()).tenant(), slot)
-	ld.leaveWaitlists(slot, true)
+	ld.waitlists.leave(ld, slot, true)
 	ld.queue.due.Remove(slot)
 	of := slices.DeleteFunc(ld.queue.ofSession[p.session()], func(x entrySlot) bool { return x == slot })
 	ld.queue.ofSession[p.session()] = of
 	if len(of) == 0 {
 		delete(ld.queue.ofSession, p.session())
 	}
-	ld.countHoldings(p.session())
+	ld.waitlists.countHoldings(ld, p.session())
 	ld.queue.unindexJob(bookingKey{ld.owner(p.session()).tenant(), p.Booking}, slot)
 	ld.removeWaiter(slot)
 	*ld.entries.Edit(ld.gen, slot) = nil
@@ -436,7 +438,7 @@ func (ld *Ledger) showEntry(slot entrySlot) QueueEntry {
 		Tenant:    own.tenant(),
 		Items:     p.Items,
 		Session:   ld.sessions.At(p.session()).ID,
-		Position:  ld.position(slot),
+		Position:  ld.waitlists.position(ld, slot),
 		Priority:  p.Priority,
 		Principal: own.principal(),
 		Since:     p.JoinedDate,
@@ -526,7 +528,7 @@ func (ld *Ledger) cancelWaiter(c CancelWaiter) Reply {
 		return Reply{Place: &shown}
 	}
 	ld.events = append(ld.events, ld.entryEvent(Dequeued, slot, NoSeats), ld.entryEvent(Denied, slot, NoSeats))
-	ld.leaveWaitlists(slot, true)
+	ld.waitlists.leave(ld, slot, true)
 	p.Cancelled = true
 	p.Aside = true
 	p.Cap = 0
@@ -535,7 +537,7 @@ func (ld *Ledger) cancelWaiter(c CancelWaiter) Reply {
 	ld.queue.cancelled++
 	ld.queue.due.Remove(slot)
 	ld.queue.due.Push(slot, ld.entryDue(slot))
-	ld.countHoldings(p.session())
+	ld.waitlists.countHoldings(ld, p.session())
 	return Reply{Place: &shown}
 }
 
@@ -564,12 +566,7 @@ func (ld *Ledger) endOverdueEntry(pools []poolSlot, req *request) bool {
 	if _, due := ld.queue.byDeadline().Top(ld.Now(), ld.entryDue); !due {
 		return false
 	}
-	var slot entrySlot
-	if ld.applies(waitlistsPerFeature) {
-		slot = ld.overdueEntry(pools, ld.entryFor(req.slot, req))
-	} else {
-		slot = ld.overdueEntryV5(pools, req.Session.ID)
-	}
+	slot := ld.waitlists.overdueEntry(ld, pools, req.Session.ID, ld.entryFor(req.slot, req))
 	switch {
 	case slot == 0:
 		return false
@@ -581,7 +578,7 @@ func (ld *Ledger) endOverdueEntry(pools []poolSlot, req *request) bool {
 	return true
 }
 
-func (ld *Ledger) overdueEntry(pools []poolSlot, except entrySlot) entrySlot {
+func (featureWaitlists) overdueEntry(ld *Ledger, pools []poolSlot, _ SessionID, own entrySlot) entrySlot {
 	var first *waiter
 	seen := map[*waitlist]bool{nil: true}
 	for _, pool := range pools {
@@ -590,7 +587,7 @@ func (ld *Ledger) overdueEntry(pools []poolSlot, except entrySlot) entrySlot {
 			continue
 		}
 		seen[l] = true
-		at := slices.IndexFunc(l.wants, func(x want) bool { return x.entry != except && ld.entryDue(x.entry) <= ld.Now() })
+		at := slices.IndexFunc(l.wants, func(x want) bool { return x.entry != own && ld.entryDue(x.entry) <= ld.Now() })
 		if at >= 0 && (first == nil || compareWaiters(l.wants[at].waiter, first) < 0) {
 			first = l.wants[at].waiter
 		}
@@ -616,9 +613,7 @@ func (ld *Ledger) QueueEntryByHandle(tenant string, h Handle) (QueueEntry, bool)
 func (ld *Ledger) emptyQueue() {
 	events := ld.events
 	ld.endAllEntries()
-	ld.queue.marks = nil
-	ld.toServe = nil
-	ld.ServedTo = Turn{}
+	ld.waitlists.discardMarks(ld)
 	ld.events = events
 }
 

@@ -68,6 +68,39 @@ func (ld *Ledger) decideClaims(p *QueueRecord, req *request, why waitReason) {
 	}
 }
 
+// unblocksWaiter reports whether a waiter ahead of a request would claim free seats again if it were tried now. For
+// example, the reclaimed leases may have filled its MAX limit. Waiters are tried only after the command, so the request's
+// plan has left no seats for that waiter.
+func (ld *Ledger) unblocksWaiter(req *request, pools []poolSlot) bool {
+	if !ld.applies(reclaimsServeWaitersFirst) || ld.queue.empty() {
+		return false
+	}
+	limit := serveWork
+	if ld.queue.backlog[req.Tenant] != nil {
+		limit = backlogWork
+	}
+	work := 0
+	seen := map[*waitlist]bool{}
+	for _, pool := range pools {
+		l := ld.queue.waitlistOf(ld.pools.At(pool).feature())
+		if l == nil || seen[l] {
+			continue
+		}
+		seen[l] = true
+		for _, x := range l.wants[:l.before(ld.turnOf(req))] {
+			if !x.aside || work >= limit {
+				continue
+			}
+			claims, cost := ld.wouldClaim(x.entry)
+			if claims {
+				return true
+			}
+			work += cost
+		}
+	}
+	return false
+}
+
 // wouldClaim reports whether a waiter would be served, or would claim free seats, if it were tried now. It also returns the
 // work that this took.
 func (ld *Ledger) wouldClaim(slot entrySlot) (claims bool, work int) {
@@ -86,14 +119,10 @@ func (ld *Ledger) wouldClaim(slot entrySlot) (claims bool, work int) {
 }
 
 // claimsLess reports whether a change to a queue entry may unblock other requests.
-func (ld *Ledger) claimsLess(old, p *QueueRecord) bool {
+func claimsLess(old, p *QueueRecord) bool {
 	stepsAside := p.Aside && !old.Aside
 	leavesCap := old.Cap != 0 && p.Cap != old.Cap
-	mayMissDeadline := ld.applies(waitersCanBeOvertaken) && p.Until < old.Until
-	if !ld.applies(waitlistsPerFeature) && ld.pinned.empty() {
-		mayMissDeadline = false
-	}
-	return stepsAside || leavesCap || mayMissDeadline
+	return stepsAside || leavesCap
 }
 
 // waitsInsideBooking reports whether the request's booking is large enough for all requested items. If so, the request
@@ -105,7 +134,7 @@ func (ld *Ledger) waitsInsideBooking(req *request) bool {
 	}
 	return !slices.ContainsFunc(req.Items, func(it Item) bool {
 		return ld.heldBy(req.row, it) == 0 && !slices.ContainsFunc(ld.bookingAt(slot).Lines, func(l BookedLine) bool {
-			for pool, need := range ld.needsOf(req.Tenant, it, false) { // the feature, or the license tokens that pay for it
+			for pool, need := range ld.waitlists.needsOf(ld, req.Tenant, it, false) { // the feature, or the license tokens that pay for it
 				if pool == l.pool() && need <= l.Item.Count {
 					return true
 				}
@@ -254,23 +283,18 @@ func (ld *Ledger) stalledBy(req *request) map[entrySlot]bool {
 			return first.entry == 0
 		})
 		if first.entry != 0 {
-			ld.eachWaiterFrom(pool, first, func(entry entrySlot) { scan.stalled[entry] = true })
+			ld.waitlists.addWaitersFrom(ld, scan.stalled, pool, first)
 		}
 	}
 	return scan.stalled
 }
 
-// eachWaiterFrom visits the waiters that a pool fits, from a position in the queue on.
-func (ld *Ledger) eachWaiterFrom(pool poolSlot, from claim, visit func(entrySlot)) {
-	for _, x := range ld.queue.v5.claims[pool] {
-		if compareClaims(x.claim, from) >= 0 {
-			visit(x.entry)
-		}
-	}
+// addWaitersFrom adds the waiters that a pool fits to a set, from a position in the queue on.
+func (featureWaitlists) addWaitersFrom(ld *Ledger, set map[entrySlot]bool, pool poolSlot, from claim) {
 	if l := ld.queue.waitlistOf(ld.pools.At(pool).feature()); l != nil {
 		for _, x := range l.wants[l.before(from):] {
 			if ld.mayDrawOn(pool, x.demand.Value()) {
-				visit(x.entry)
+				set[x.entry] = true
 			}
 		}
 	}
@@ -305,10 +329,10 @@ func (ld *Ledger) holdingsOf(session sessionSlot) (held map[poolSlot]int) {
 }
 
 // countHoldings updates the queue after the leases or queue entries of a session have changed.
-func (ld *Ledger) countHoldings(session sessionSlot) {
+func (featureWaitlists) countHoldings(ld *Ledger, session sessionSlot) {
 	before := ld.queue.holdings[session]
 	ld.recountHoldings(session)
-	if held := ld.queue.holdings[session]; ld.applies(waitlistsPerFeature) && !maps.Equal(before, held) {
+	if held := ld.queue.holdings[session]; !maps.Equal(before, held) {
 		ld.setHolder(session, held)
 	}
 }
@@ -324,7 +348,7 @@ func (ld *Ledger) recountHoldings(session sessionSlot) {
 	}
 	delete(q.holdings, session)
 	waits := func(entry entrySlot) bool { return !ld.entryAt(entry).Cancelled }
-	if !ld.applies(waitersCanBeOvertaken) || !slices.ContainsFunc(q.ofSession[session], waits) {
+	if !slices.ContainsFunc(q.ofSession[session], waits) {
 		return
 	}
 	if held := ld.holdingsOf(session); len(held) > 0 {
@@ -351,7 +375,7 @@ func (ld *Ledger) claimCap(w *waiter) {
 	if p.Cap == 0 || ld.heldBy(ld.sessions.At(p.session()), p.Items[p.Short]) != 0 {
 		return
 	}
-	for pool, need := range ld.needsOf(w.queue.tenant, p.Items[p.Short], p.Books != "") {
+	for pool, need := range ld.waitlists.needsOf(ld, w.queue.tenant, p.Items[p.Short], p.Books != "") {
 		if rules := ld.rulesOf(pool); rules.hasCap(p.Cap - 1) {
 			who := ld.principalOf(p.session())
 			x := w.claim
@@ -381,7 +405,7 @@ func (ld *Ledger) unclaimCap(entry entrySlot, mark bool) {
 	if len(rest) == 0 {
 		delete(ld.queue.capWaiters, key)
 	} else if mark {
-		ld.markWaitlistsOf(rest[0].entry)
+		ld.waitlists.markListsOf(ld, rest[0].entry)
 	}
 }
 
@@ -419,12 +443,43 @@ func (ld *Ledger) capClaimsAhead(req *request, pool poolSlot, share capShare) (s
 	return seats
 }
 
+// recipient identifies the request that has just got seats: an item of a session, or a booking.
+type recipient struct {
+	session sessionSlot
+	item    Item
+	booking string
+}
+
+func (r *recipient) owns(p *QueueRecord) bool {
+	if r.booking != "" {
+		return p.Books == r.booking
+	}
+	return p.session() == r.session && slices.Contains(p.Items, r.item)
+}
+
+// capRemainder is the part of a MAX limit that is neither in use nor claimed, after a recipient has got seats.
+type capRemainder struct {
+	rules  *poolRules
+	share  capShare
+	room   int
+	served recipient
+}
+
+// exceededBy reports whether another waiter than the recipient claims more seats under the limit than remain.
+func (r *capRemainder) exceededBy(ld *Ledger, c claim) bool {
+	if c.aside || c.need <= r.room {
+		return false
+	}
+	p := ld.entryAt(c.entry)
+	return r.rules.countsUnder(r.share, ld.principalOf(p.session())) && !r.served.owns(p)
+}
+
 // reviewCaps runs after seats of a pool were granted or booked. The new seats count toward MAX limits, so some waiting
 // requests may now exceed a limit. reviewCaps schedules a retry of those requests, after which they stop blocking free
-// seats. The "served" callback identifies the request that just got the seats, so that reviewCaps can skip it.
-func (ld *Ledger) reviewCaps(pool poolSlot, who matched, served func(*QueueRecord) bool) {
+// seats.
+func (ld *Ledger) reviewCaps(pool poolSlot, who matched, served recipient) {
 	x := ld.rulesOf(pool)
-	if ld.queue.empty() || x == nil || !ld.applies(capsHaveWaiters) {
+	if ld.queue.empty() || x == nil {
 		return
 	}
 	feature := ld.pools.At(pool).feature()
@@ -433,23 +488,12 @@ func (ld *Ledger) reviewCaps(pool poolSlot, who matched, served func(*QueueRecor
 		for _, c := range ld.queue.capWaiters[capKey{feature, share}] {
 			room -= c.need
 		}
-		exceeds := func(c claim) bool {
-			if c.aside || c.need <= room {
-				return false
-			}
-			p := ld.entryAt(c.entry)
-			return x.countsUnder(share, ld.principalOf(p.session())) && !served(p)
-		}
-		if ld.applies(waitlistsPerFeature) {
-			ld.reviewCap(pool, exceeds)
-		} else {
-			ld.reviewCapV5(feature, share.rule, exceeds)
-		}
+		ld.waitlists.reviewCap(ld, pool, capRemainder{x, share, room, served})
 	}
 }
 
 // reviewCap reviews the waiters for a pool's feature that exceed a MAX limit.
-func (ld *Ledger) reviewCap(pool poolSlot, exceeds func(claim) bool) {
+func (featureWaitlists) reviewCap(ld *Ledger, pool poolSlot, limit capRemainder) {
 	l := ld.queue.waitlistOf(ld.pools.At(pool).feature())
 	if l == nil {
 		return
@@ -466,7 +510,7 @@ func (ld *Ledger) reviewCap(pool poolSlot, exceeds func(claim) bool) {
 		}
 		c := x.claim
 		c.need = most
-		if exceeds(c) {
+		if limit.exceededBy(ld, c) {
 			ld.markWaiter(x.waiter, true)
 		}
 	}
@@ -488,7 +532,7 @@ func (ld *Ledger) mostNeeded(l *waitlist, d demand) (most int) {
 // capInReach reports whether an item could be granted by a deadline without exceeding a MAX limit. It assumes that all
 // seats are released in time, except those that are borrowed or lingering past the deadline.
 func (ld *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) bool {
-	for pool, need := range ld.needsOf(req.Tenant, it, req.books != nil) {
+	for pool, need := range ld.waitlists.needsOf(ld, req.Tenant, it, req.books != nil) {
 		if !ld.rulesOf(pool).hasCap(rule) {
 			continue
 		}

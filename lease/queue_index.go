@@ -43,8 +43,6 @@ type queueIndex struct {
 	holdings      map[sessionSlot]map[poolSlot]int
 	// heldLists lists the waitlists that have each session as a holder.
 	heldLists map[sessionSlot][]*waitlist
-
-	v5 queueIndexV5
 }
 
 // name adds a queue entry to the index by handle, if it has a handle.
@@ -104,7 +102,6 @@ func newQueueIndex() queueIndex {
 		heldByWaiters:    map[poolSlot]int{},
 		holdings:         map[sessionSlot]map[poolSlot]int{},
 		heldLists:        map[sessionSlot][]*waitlist{},
-		v5:               newQueueIndexV5(),
 	}
 }
 
@@ -124,15 +121,11 @@ func (ld *Ledger) updateClaims() {
 	}
 	for _, session := range ld.queue.changed {
 		for _, slot := range ld.queue.ofSession[session] {
-			ld.markWaitlistsOf(slot)
+			ld.waitlists.markListsOf(ld, slot)
 			ld.advanceShortItem(slot)
-			ld.enterWaitlists(slot)
-			ld.markWaitlistsOf(slot)
-			if ld.applies(waitlistsPerFeature) {
-				ld.markWaiter(ld.queue.waiters[slot], true)
-			} else if ld.queue.v5.unfit[slot] && len(ld.queue.v5.poolsOf[slot]) == 0 {
-				ld.addMark(unfitEntries)
-			}
+			ld.waitlists.enter(ld, slot)
+			ld.waitlists.markListsOf(ld, slot)
+			ld.waitlists.reviewEntry(ld, slot)
 		}
 	}
 	ld.queue.changed = nil
@@ -206,7 +199,7 @@ func (q *queueIndex) unindexJob(k bookingKey, slot entrySlot) {
 	}
 }
 
-// checkQueue verifies that the queue entries are consistent with the waitlists, indexes and counters.
+// checkQueue verifies that the queue entries are consistent with the indexes and counters.
 func (ld *Ledger) checkQueue() (err error) {
 	n := 0
 	offers := 0
@@ -249,12 +242,6 @@ func (ld *Ledger) checkQueue() (err error) {
 		}
 		return true
 	})
-	if err == nil {
-		err = ld.checkHoldings()
-	}
-	if err == nil && !ld.applies(waitlistsPerFeature) {
-		err = ld.checkWaitlistsV5()
-	}
 	countersMatch := n == ld.queue.n && offers == ld.pinned.offerCount()
 	if err == nil && (!countersMatch || n > maxClusterEntries) {
 		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; grants not yet accepted: %d, counted: %d)", n, ld.queue.n, offers, ld.pinned.offerCount())

@@ -71,6 +71,19 @@ func (q *queueIndex) countScheduled(t *tenantQueue, n int) {
 	}
 }
 
+// loadMarks fills the table of retries from a snapshot.
+func (featureWaitlists) loadMarks(l *Loader, marks []uint32) {
+	ld := l.ledger
+	for _, mark := range marks {
+		slot := entrySlot(retry(mark) &^ retryBits)
+		if ld.entryAt(slot) == nil || retry(mark)&(inRound|inNextRound) == 0 {
+			l.fail("the retry of queue entry %d is not valid", slot)
+			return
+		}
+		*ld.retries.Edit(ld.gen, slot) = retry(mark) & retryBits
+	}
+}
+
 // indexRetries rebuilds the rounds from the table of retries.
 func (ld *Ledger) indexRetries() {
 	for _, w := range slices.SortedFunc(maps.Values(ld.queue.waiters), compareWaiters) {
@@ -87,10 +100,9 @@ func (ld *Ledger) indexRetries() {
 	}
 }
 
-// serveQueue tries the waiters that the command has marked.
-func (ld *Ledger) serveQueue(index uint64) {
-	if !ld.applies(waitlistsPerFeature) {
-		ld.serveQueueV5(index)
+// serve tries the waiters that the command has marked.
+func (f featureWaitlists) serve(ld *Ledger, index uint64) {
+	if !ld.queue.marked() {
 		return
 	}
 	ld.updateClaims()
@@ -102,12 +114,14 @@ func (ld *Ledger) serveQueue(index uint64) {
 		}
 		ld.serveTenant(index, t, marks, work)
 	}
+	ld.freeIdleExcess()
+	f.deferMarked(ld)
 }
 
 // deferMarked adds the marked waiters to the backlog without trying them. Snapshots contain no marks, so none may remain
 // after a command or after time has advanced.
-func (ld *Ledger) deferMarked() {
-	if !ld.queue.marked() || !ld.applies(waitlistsPerFeature) {
+func (featureWaitlists) deferMarked(ld *Ledger) {
+	if !ld.queue.marked() {
 		return
 	}
 	ld.updateClaims()
@@ -116,13 +130,15 @@ func (ld *Ledger) deferMarked() {
 	}
 }
 
+func (featureWaitlists) discardMarks(ld *Ledger) { ld.queue.marks = nil }
+
 // serveBacklog continues the deferred work of the tenants. The log index decides which tenant comes first, so that none
 // is always left until last.
 func (ld *Ledger) serveBacklog(index uint64) {
 	if !ld.HasQueueBacklog() {
 		return
 	}
-	ld.deferMarked()
+	ld.waitlists.deferMarked(ld)
 	tenants := slices.Sorted(maps.Keys(ld.queue.backlog))
 	first := int(index % uint64(len(tenants)))
 	left := 2 * serveWork

@@ -60,11 +60,7 @@ const (
 )
 
 // eachClaim calls yield, in queue order, for each waiter before the given turn that claims seats of a pool.
-func (ld *Ledger) eachClaim(pool poolSlot, before claim, scan *claimScan, yield func(claim) bool) {
-	if !ld.applies(waitlistsPerFeature) {
-		ld.eachClaimV5(pool, before, yield)
-		return
-	}
+func (featureWaitlists) eachClaim(ld *Ledger, pool poolSlot, before claim, scan *claimScan, yield func(claim) bool) {
 	l := ld.queue.waitlistOf(ld.pools.At(pool).feature())
 	if l == nil {
 		return
@@ -250,10 +246,7 @@ func (ld *Ledger) mayDrawOn(pool poolSlot, d demand) bool {
 
 // needsOf yields each pool that an item could take seats or license tokens from, with the number that the item needs. It
 // leaves the policy aside.
-func (ld *Ledger) needsOf(tenant string, it Item, books bool) iter.Seq2[poolSlot, int] {
-	if !ld.applies(waitlistsPerFeature) {
-		return ld.claimsOfV5(tenant, it, books)
-	}
+func (featureWaitlists) needsOf(ld *Ledger, tenant string, it Item, books bool) iter.Seq2[poolSlot, int] {
 	d := demand{it, books}
 	return func(yield func(pool poolSlot, need int) bool) {
 		for _, i := range ld.poolIndex.ofFeature(featureKey{tenant, it.Feature}) {

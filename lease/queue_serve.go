@@ -64,9 +64,9 @@ func (ld *Ledger) refuseEntry(slot entrySlot, req *request, why waitReason) bool
 		return false
 	}
 	ld.setEntry(slot, p)
-	ld.enterWaitlists(slot)
-	if ld.claimsLess(&old, &p) {
-		ld.markWaitlistsOf(slot)
+	ld.waitlists.enter(ld, slot)
+	if claimsLess(&old, &p) {
+		ld.waitlists.markListsOf(ld, slot)
 	}
 	return p.Short != old.Short
 }
@@ -81,30 +81,16 @@ func (ld *Ledger) yieldEntry(req *request) {
 	p := *ld.entryAt(slot)
 	p.Aside = true
 	ld.setEntry(slot, p)
-	ld.enterWaitlists(slot)
-	ld.markWaitlistsOf(slot)
+	ld.waitlists.enter(ld, slot)
+	ld.waitlists.markListsOf(ld, slot)
 }
 
 // reuses reports whether a session could get a seat of the pool that is already in use. The session could share the
 // seat, or take over a seat that is lingering for the same user and host.
 func (ld *Ledger) reuses(pool poolSlot, session sessionSlot) bool {
 	who := ld.principalOf(session)
-	switch p := ld.pools.At(pool); {
-	case !ld.shares(p.Share.By, who):
-	case ld.applies(nextSeat):
-		if ld.canShare(pool, session, who) {
-			return true
-		}
-	case p.Suite: // a suite's seats are recorded in a draw instead of a charge
-		d := ld.findDraw(ld.holderKeyOf(pool, 0, who))
-		return d != 0 && !ld.drawFullV1(d, 0)
-	default:
-		if ch := ld.findCharge(shareKeyOf(pool, p.Share.By, who)); ch != 0 && (len(ld.members(ch)) < p.Share.MaxSessions || ld.lingeringMember(ch) != 0) {
-			return true
-		}
-	}
-	if !ld.applies(lingeringPaymentsAreReused) {
-		return ld.lingeringForV4(pool, who) != 0
+	if ld.shares(ld.pools.At(pool).Share.By, who) && ld.canShare(pool, session, who) {
+		return true
 	}
 	return len(ld.lingering.of(pool, who)) > 0
 }

@@ -3,6 +3,7 @@ package lease
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +13,42 @@ import (
 // Each feature that somebody waits for has one waitlist. A waitlist records what its waiters want, but not which pools
 // could serve them. Its size therefore does not depend on the number of pools, and it stays valid when licenses or the
 // policy change. queue_scan.go works out the claims on a pool when they are needed.
+
+// waitlists records who waits for which seats, and schedules the retries. featureWaitlists implements it.
+//
+// An argument of an interface method escapes to the heap, so no method takes a request or a closure.
+type waitlists interface {
+	enter(ld *Ledger, slot entrySlot)
+	leave(ld *Ledger, slot entrySlot, mark bool)
+	countHoldings(ld *Ledger, session sessionSlot)
+	rebuild(ld *Ledger)
+	check(ld *Ledger) error
+
+	position(ld *Ledger, slot entrySlot) int
+	waiting(ld *Ledger, pool poolSlot) int
+	hasWaiters(ld *Ledger, pool poolSlot) bool
+	crowdedFeature(ld *Ledger, tenant string, d demand, limit int) string
+	needsOf(ld *Ledger, tenant string, it Item, books bool) iter.Seq2[poolSlot, int]
+	addWaitersFrom(ld *Ledger, set map[entrySlot]bool, pool poolSlot, from claim)
+	overdueEntry(ld *Ledger, pools []poolSlot, session SessionID, own entrySlot) entrySlot
+
+	markPool(ld *Ledger, pool poolSlot, released bool)
+	markUnbooked(ld *Ledger, line BookedLine)
+	markListsOf(ld *Ledger, slot entrySlot)
+	markShortened(ld *Ledger, slot entrySlot)
+	reviewEntry(ld *Ledger, slot entrySlot)
+	reviewDeadlines(ld *Ledger, pool poolSlot, end Time)
+	reviewCap(ld *Ledger, pool poolSlot, limit capRemainder)
+	reviewTenant(ld *Ledger, tenant string)
+
+	serve(ld *Ledger, index uint64)
+	deferMarked(ld *Ledger)
+	discardMarks(ld *Ledger)
+	loadMarks(l *Loader, marks []uint32)
+}
+
+// featureWaitlists keeps one waitlist for each feature. Its data is in the queueIndex.
+type featureWaitlists struct{}
 
 // tenantQueue holds the waitlists of one tenant, and its waiters that must be tried again.
 type tenantQueue struct {
@@ -146,7 +183,7 @@ func (ld *Ledger) updatePayers(t *tenantQueue) {
 		}
 	}
 	for _, w := range slices.SortedFunc(maps.Keys(moved), compareWaiters) {
-		ld.enterWaitlists(w.entry)
+		ld.waitlists.enter(ld, w.entry)
 	}
 }
 
@@ -171,16 +208,12 @@ func (ld *Ledger) removeWaiter(slot entrySlot) {
 	}
 }
 
-// enterWaitlists adds the items of a queue entry that its session does not hold to their waitlists. The entry is first
+// enter adds the items of a queue entry that its session does not hold to their waitlists. The entry is first
 // removed from any waitlists that it is already on.
-func (ld *Ledger) enterWaitlists(slot entrySlot) {
-	if !ld.applies(waitlistsPerFeature) {
-		ld.enterWaitlistsV5(slot)
-		return
-	}
-	ld.leaveWaitlists(slot, false)
+func (f featureWaitlists) enter(ld *Ledger, slot entrySlot) {
+	f.leave(ld, slot, false)
 	p := ld.entryAt(slot)
-	ld.countHoldings(p.session())
+	f.countHoldings(ld, p.session())
 	if p.Cancelled {
 		return
 	}
@@ -221,15 +254,11 @@ func (l *waitlist) add(w *waiter, d demand) {
 	l.wants = slices.Insert(l.wants, to, x)
 }
 
-// leaveWaitlists removes a queue entry from all waitlists. If mark is true, it also schedules a retry of the remaining
+// leave removes a queue entry from all waitlists. If mark is true, it also schedules a retry of the remaining
 // waiters on those lists.
-func (ld *Ledger) leaveWaitlists(slot entrySlot, mark bool) {
-	if !ld.applies(waitlistsPerFeature) {
-		ld.leaveWaitlistsV5(slot, mark)
-		return
-	}
+func (f featureWaitlists) leave(ld *Ledger, slot entrySlot, mark bool) {
 	if mark {
-		ld.markWaitlistsOf(slot)
+		f.markListsOf(ld, slot)
 	}
 	w := ld.queue.waiters[slot]
 	for _, l := range w.lists {
@@ -276,10 +305,10 @@ func (ld *Ledger) setHolder(session sessionSlot, held map[poolSlot]int) {
 	}
 }
 
-// indexWaiters fills the waitlists of a ledger that has been loaded. It marks no waiter.
-func (ld *Ledger) indexWaiters() {
+// rebuild fills the waitlists of a ledger that has been loaded. It marks no waiter.
+func (f featureWaitlists) rebuild(ld *Ledger) {
 	for _, w := range slices.SortedFunc(maps.Values(ld.queue.waiters), compareWaiters) { // every insertion is an append
-		ld.enterWaitlists(w.entry)
+		f.enter(ld, w.entry)
 		ld.queue.marks = nil
 	}
 	ld.indexRetries()
@@ -290,10 +319,7 @@ func compareWaiters(x, y *waiter) int { return compareClaims(x.claim, y.claim) }
 // position returns the position of a queue entry, starting at 1. It counts the earlier waiters for the same feature,
 // except those that ask for another variant or vendor. If the entry is on several waitlists, the result is the highest of
 // its positions.
-func (ld *Ledger) position(slot entrySlot) int {
-	if !ld.applies(waitlistsPerFeature) {
-		return ld.positionV5(slot)
-	}
+func (featureWaitlists) position(ld *Ledger, slot entrySlot) int {
 	w := ld.queue.waiters[slot]
 	most := 0
 	for _, l := range w.lists {
@@ -324,33 +350,36 @@ func (l *waitlist) compete(x, y Item) bool {
 
 // crowdedFeature returns a feature for which at least limit waiters compete with a request, or "" if there is none.
 func (ld *Ledger) crowdedFeature(req *request, limit int) string {
-	if !ld.applies(waitlistsPerFeature) {
-		return ld.crowdedFeatureV5(req, limit)
-	}
 	for _, it := range req.Items {
-		for _, feature := range slices.Concat([]string{it.Feature}, ld.payerNames(featureKey{req.Tenant, it.Feature})) {
-			l := ld.queue.waitlistOf(featureKey{req.Tenant, feature})
-			if l == nil || len(l.wants) < limit {
-				continue
-			}
-			if l.countWaiters(len(l.wants), func(other demand) bool { return l.compete(it, other.Item) }) >= limit {
-				return feature
-			}
+		if feature := ld.waitlists.crowdedFeature(ld, req.Tenant, demand{it, req.books != nil}, limit); feature != "" {
+			return feature
+		}
+	}
+	return ""
+}
+
+func (featureWaitlists) crowdedFeature(ld *Ledger, tenant string, d demand, limit int) string {
+	for _, feature := range slices.Concat([]string{d.Feature}, ld.payerNames(featureKey{tenant, d.Feature})) {
+		l := ld.queue.waitlistOf(featureKey{tenant, feature})
+		if l == nil || len(l.wants) < limit {
+			continue
+		}
+		if l.countWaiters(len(l.wants), func(other demand) bool { return l.compete(d.Item, other.Item) }) >= limit {
+			return feature
 		}
 	}
 	return ""
 }
 
 // hasWaiters reports whether any request is on the waitlist of a pool.
-func (ld *Ledger) hasWaiters(pool poolSlot) bool {
-	return ld.queue.v5.claims[pool] != nil || ld.queue.waitlistOf(ld.pools.At(pool).feature()) != nil
+func (featureWaitlists) hasWaiters(ld *Ledger, pool poolSlot) bool {
+	return ld.queue.waitlistOf(ld.pools.At(pool).feature()) != nil
 }
 
 // waiting returns the number of requests that wait for seats which a pool fits.
-func (ld *Ledger) waiting(pool poolSlot) int {
-	if !ld.applies(waitlistsPerFeature) {
-		return len(ld.queue.v5.claims[pool])
-	}
+func (ld *Ledger) waiting(pool poolSlot) int { return ld.waitlists.waiting(ld, pool) }
+
+func (featureWaitlists) waiting(ld *Ledger, pool poolSlot) int {
 	l := ld.queue.waitlistOf(ld.pools.At(pool).feature())
 	if l == nil {
 		return 0
@@ -358,11 +387,15 @@ func (ld *Ledger) waiting(pool poolSlot) int {
 	return l.countWaiters(len(l.wants), func(d demand) bool { return ld.mayDrawOn(pool, d) })
 }
 
-// checkWaitlists verifies that the waitlists are those that loading the queue entries would produce.
-func (ld *Ledger) checkWaitlists() error {
+// check verifies that the waitlists are those that loading the queue entries would produce, and that no waiter
+// could be served.
+func (f featureWaitlists) check(ld *Ledger) error {
+	if err := ld.checkHoldings(); err != nil || ld.queue.empty() {
+		return err
+	}
 	fresh := *ld // the copy only reads the tables and rebuilds the derived data
 	fresh.reindexQueue()
-	fresh.indexWaiters()
+	f.rebuild(&fresh)
 	if len(fresh.queue.tenants) != len(ld.queue.tenants) || len(fresh.queue.backlog) != len(ld.queue.backlog) {
 		return fmt.Errorf("the queue has the wrong tenants")
 	}
@@ -375,7 +408,7 @@ func (ld *Ledger) checkWaitlists() error {
 	if !maps.EqualFunc(fresh.queue.capWaiters, ld.queue.capWaiters, slices.Equal) {
 		return fmt.Errorf("the lists of requests that wait for a MAX limit do not match the queue entries")
 	}
-	return nil
+	return ld.checkNoServableWaiter()
 }
 
 func sameWaitlist(a, b *waitlist) bool {

@@ -129,7 +129,9 @@ func TestRestoreKeepsSeatsThatWereBorrowedAfterTheBackup(t *testing.T) {
 			terms := Terms{BorrowHours: 100}
 			ledger := func() *Ledger {
 				ld := NewLedger()
-				ld.LogVersion = version
+				if err := ld.SetLogVersion(version); err != nil {
+					t.Fatal(err)
+				}
 				ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 					{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile, Share: share, Terms: terms},
 					{Feature: "units", Version: "1", Count: 9, Serial: "2", Profile: DefaultProfile},

@@ -48,7 +48,7 @@ func (ld *Ledger) Advance(t Time, wall Date) {
 	ld.noteStaleReports()
 	ld.markAfterFences(before)
 	ld.dropEndedFences()
-	ld.deferMarked()
+	ld.waitlists.deferMarked(ld)
 }
 
 // Tick advances cluster time when there are no other commands, and continues the deferred work of the wait queue.

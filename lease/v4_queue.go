@@ -21,12 +21,18 @@ func (ld *Ledger) markAllForService() {
 	}
 	all := []queueMark{unfitEntries}
 	ld.pools.All(func(i poolSlot, _ *PoolRecord) bool {
-		if ld.queue.v5.claims[i] != nil {
+		if ld.waitlistsV5().claims[i] != nil {
 			all = append(all, markOf(i))
 		}
 		return true
 	})
 	ld.toServe = all
+}
+
+// adjustToTotalsV4 updates the waiting requests and bookings of all tenants after the seat totals of any have changed.
+func (ld *Ledger) adjustToTotalsV4() {
+	ld.waitlistsV5().rebuildAll(ld)
+	ld.rebookV4()
 }
 
 // serveQueueV4 grants free seats to waiting requests. If a command reaches its work limit, the next command serves the
@@ -53,7 +59,7 @@ func (ld *Ledger) serveQueueV4(index uint64) {
 func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 	last := claim{priority: math.MaxInt}
 	for tries := 0; tries < serveTries; {
-		l := ld.queue.v5.claims[pool]
+		l := ld.waitlistsV5().claims[pool]
 		if l == nil {
 			return work
 		}
@@ -63,7 +69,7 @@ func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 			if free > 0 || kept > 0 && ld.keepsFor(pool, entry) {
 				return true
 			}
-			return ld.reuses(pool, ld.entryAt(entry).session())
+			return ld.reusesV4(pool, ld.entryAt(entry).session())
 		}
 		at := -1
 		for i, x := range l {
@@ -94,11 +100,29 @@ func (ld *Ledger) serveWaitlistV4(index uint64, pool poolSlot, work int) int {
 	return work
 }
 
+// reusesV4 reports whether a session could share a seat of the pool, or take over a lingering one.
+func (ld *Ledger) reusesV4(pool poolSlot, session sessionSlot) bool {
+	who := ld.principalOf(session)
+	shares := false
+	switch p := ld.pools.At(pool); {
+	case !ld.shares(p.Share.By, who):
+	case ld.applies(nextSeat):
+		shares = ld.canShare(pool, session, who)
+	case p.Suite: // a suite's seats are recorded in a draw instead of a charge
+		d := ld.findDraw(ld.holderKeyOf(pool, 0, who))
+		return d != 0 && !ld.drawFullV1(d, 0)
+	default:
+		ch := ld.findCharge(shareKeyOf(pool, p.Share.By, who))
+		shares = ch != 0 && (len(ld.members(ch)) < p.Share.MaxSessions || ld.lingeringMember(ch) != 0)
+	}
+	return shares || ld.lingeringForV4(pool, who) != 0
+}
+
 // claimsAheadV4 returns how many seats of a pool are needed by the requests that are ahead of a checkout in the queue.
 // A new checkout counts as if it joined the queue at the position that its priority gives it.
 func (ld *Ledger) claimsAheadV4(pool poolSlot, req *request) (seats, entries int) {
 	ld.updateClaims()
-	l := ld.queue.v5.claims[pool]
+	l := ld.waitlistsV5().claims[pool]
 	if l == nil {
 		return 0, 0
 	}

@@ -10,8 +10,9 @@ import (
 // Before log version 6, each pool has its own waitlist. A queue entry is on the waitlist of every pool that could serve
 // it, whatever the policy says.
 
-// queueIndexV5 holds the waitlists. It is empty from log version 6.
-type queueIndexV5 struct {
+// poolWaitlistsV5 implements waitlists before log version 6. It creates no waitlist of a feature, so markFeature has no
+// effect, and it discards the marks of markWaiter. Its own marks are in toServe.
+type poolWaitlistsV5 struct {
 	// claims lists the requests that wait for each pool, in queue order. poolsOf lists the pools that each entry waits for.
 	claims  map[poolSlot][]claimV5
 	poolsOf map[entrySlot][]poolSlot
@@ -20,9 +21,11 @@ type queueIndexV5 struct {
 	unfit map[entrySlot]bool
 }
 
-func newQueueIndexV5() queueIndexV5 {
-	return queueIndexV5{claims: map[poolSlot][]claimV5{}, poolsOf: map[entrySlot][]poolSlot{}, unfit: map[entrySlot]bool{}}
+func newPoolWaitlistsV5() *poolWaitlistsV5 {
+	return &poolWaitlistsV5{claims: map[poolSlot][]claimV5{}, poolsOf: map[entrySlot][]poolSlot{}, unfit: map[entrySlot]bool{}}
 }
+
+func (ld *Ledger) waitlistsV5() *poolWaitlistsV5 { return ld.waitlists.(*poolWaitlistsV5) }
 
 // claimV5 is one element of a waitlist.
 type claimV5 struct {
@@ -36,8 +39,8 @@ type claimV5 struct {
 
 func compareToTurn(x claimV5, turn claim) int { return compareClaims(x.claim, turn) }
 
-func (ld *Ledger) eachClaimV5(pool poolSlot, before claim, yield func(claim) bool) {
-	for _, x := range ld.queue.v5.claims[pool] {
+func (w *poolWaitlistsV5) eachClaim(ld *Ledger, pool poolSlot, before claim, yield func(claim) bool) {
+	for _, x := range w.claims[pool] {
 		if compareClaims(x.claim, before) >= 0 {
 			return
 		}
@@ -47,21 +50,36 @@ func (ld *Ledger) eachClaimV5(pool poolSlot, before claim, yield func(claim) boo
 	}
 }
 
-func (ld *Ledger) crowdedFeatureV5(req *request, limit int) string {
-	for _, it := range req.Items {
-		for pool := range ld.claimsOfV5(req.Tenant, it, req.books != nil) {
-			if ld.waiting(pool) >= limit {
-				return ld.pools.At(pool).Feature
-			}
+func (w *poolWaitlistsV5) addWaitersFrom(_ *Ledger, set map[entrySlot]bool, pool poolSlot, from claim) {
+	for _, x := range w.claims[pool] {
+		if compareClaims(x.claim, from) >= 0 {
+			set[x.entry] = true
+		}
+	}
+}
+
+func (w *poolWaitlistsV5) waiting(_ *Ledger, pool poolSlot) int     { return len(w.claims[pool]) }
+func (w *poolWaitlistsV5) hasWaiters(_ *Ledger, pool poolSlot) bool { return w.claims[pool] != nil }
+
+func (w *poolWaitlistsV5) crowdedFeature(ld *Ledger, tenant string, d demand, limit int) string {
+	for pool := range w.needsOf(ld, tenant, d.Item, d.books) {
+		if len(w.claims[pool]) >= limit {
+			return ld.pools.At(pool).Feature
 		}
 	}
 	return ""
 }
 
-// overdueEntryV5 returns the first expired queue entry that waits for one of the pools and belongs to another session.
-func (ld *Ledger) overdueEntryV5(pools []poolSlot, asks SessionID) entrySlot {
+func (*poolWaitlistsV5) countHoldings(ld *Ledger, session sessionSlot) {
+	if ld.applies(waitersCanBeOvertaken) {
+		ld.recountHoldings(session)
+	}
+}
+
+// overdueEntry returns the first expired queue entry that waits for one of the pools and belongs to another session.
+func (w *poolWaitlistsV5) overdueEntry(ld *Ledger, pools []poolSlot, asks SessionID, _ entrySlot) entrySlot {
 	for _, pool := range pools {
-		for _, x := range ld.queue.v5.claims[pool] {
+		for _, x := range w.claims[pool] {
 			if ld.entryDue(x.entry) <= ld.Now() && ld.sessions.At(ld.entryAt(x.entry).session()).ID != asks {
 				return x.entry
 			}
@@ -70,14 +88,14 @@ func (ld *Ledger) overdueEntryV5(pools []poolSlot, asks SessionID) entrySlot {
 	return 0
 }
 
-// enterWaitlistsV5 adds a queue entry to the waitlist of every pool that could serve it. The entry is first removed from
+// enter adds a queue entry to the waitlist of every pool that could serve it. The entry is first removed from
 // any waitlists that it is already on.
-func (ld *Ledger) enterWaitlistsV5(slot entrySlot) {
-	ld.leaveWaitlistsV5(slot, false)
+func (w *poolWaitlistsV5) enter(ld *Ledger, slot entrySlot) {
+	w.leave(ld, slot, false)
 	p := ld.entryAt(slot)
 	s := ld.sessions.At(p.session())
 	tenant := ld.owner(p.session()).tenant()
-	ld.countHoldings(p.session())
+	w.countHoldings(ld, p.session())
 	if p.Cancelled {
 		return
 	}
@@ -87,7 +105,7 @@ func (ld *Ledger) enterWaitlistsV5(slot entrySlot) {
 			continue
 		}
 		none := true
-		for pool, need := range ld.claimsOfV5(tenant, it, p.Books != "") {
+		for pool, need := range w.needsOf(ld, tenant, it, p.Books != "") {
 			none = false
 			x := claimV5{
 				claim: claim{priority: p.Priority, ticket: p.Ticket, entry: slot, need: need, aside: p.Aside, by: ld.deadlineOfEntry(p)},
@@ -96,7 +114,7 @@ func (ld *Ledger) enterWaitlistsV5(slot entrySlot) {
 			if n == p.Short {
 				ld.claimCapV5(p, pool, &x)
 			}
-			l := ld.queue.v5.claims[pool]
+			l := w.claims[pool]
 			at, found := slices.BinarySearchFunc(l, x.claim, compareToTurn)
 			if found { // two items of the entry match this pool
 				l[at].need += x.need
@@ -104,13 +122,13 @@ func (ld *Ledger) enterWaitlistsV5(slot entrySlot) {
 				l[at].capped = l[at].capped || x.capped
 				continue
 			}
-			ld.queue.v5.claims[pool] = slices.Insert(l, at, x)
-			ld.queue.v5.poolsOf[slot] = append(ld.queue.v5.poolsOf[slot], pool)
+			w.claims[pool] = slices.Insert(l, at, x)
+			w.poolsOf[slot] = append(w.poolsOf[slot], pool)
 		}
 		unfit = unfit || none
 	}
-	if unfit || len(ld.queue.v5.poolsOf[slot]) == 0 {
-		ld.queue.v5.unfit[slot] = true
+	if unfit || len(w.poolsOf[slot]) == 0 {
+		w.unfit[slot] = true
 	}
 }
 
@@ -130,9 +148,9 @@ func (ld *Ledger) claimCapV5(p *QueueRecord, pool poolSlot, x *claimV5) {
 	ld.queue.addCapWaiter(key, x.claim)
 }
 
-// claimsOfV5 yields each pool that an item could take seats or license tokens from, and how many the item needs. Pools
+// needsOf yields each pool that an item could take seats or license tokens from, and how many the item needs. Pools
 // that are too small for the item are skipped, so that their free seats stay available to other requests.
-func (ld *Ledger) claimsOfV5(tenant string, it Item, books bool) iter.Seq2[poolSlot, int] {
+func (*poolWaitlistsV5) needsOf(ld *Ledger, tenant string, it Item, books bool) iter.Seq2[poolSlot, int] {
 	return func(yield func(pool poolSlot, need int) bool) {
 		pools, _ := ld.poolsThatServe(tenant, it, books)
 		for _, i := range pools {
@@ -155,76 +173,88 @@ func (ld *Ledger) claimsOfV5(tenant string, it Item, books bool) iter.Seq2[poolS
 	}
 }
 
-// leaveWaitlistsV5 removes a queue entry from all waitlists. If mark is true, it also schedules a retry of the remaining
+// leave removes a queue entry from all waitlists. If mark is true, it also schedules a retry of the remaining
 // waiters on those lists.
-func (ld *Ledger) leaveWaitlistsV5(slot entrySlot, mark bool) {
+func (w *poolWaitlistsV5) leave(ld *Ledger, slot entrySlot, mark bool) {
 	p := ld.entryAt(slot)
-	for _, pool := range ld.queue.v5.poolsOf[slot] {
-		l := ld.queue.v5.claims[pool]
+	for _, pool := range w.poolsOf[slot] {
+		l := w.claims[pool]
 		at, _ := slices.BinarySearchFunc(l, claim{priority: p.Priority, ticket: p.Ticket}, compareToTurn)
 		l = slices.Delete(l, at, at+1)
-		ld.queue.v5.claims[pool] = l
+		w.claims[pool] = l
 		if len(l) == 0 {
-			delete(ld.queue.v5.claims, pool)
+			delete(w.claims, pool)
 		} else if mark {
 			ld.markForService(pool)
 		}
 	}
 	ld.unclaimCap(slot, mark)
-	delete(ld.queue.v5.poolsOf, slot)
-	delete(ld.queue.v5.unfit, slot)
+	delete(w.poolsOf, slot)
+	delete(w.unfit, slot)
 }
 
-// rebuildAllWaitlistsV5 rebuilds the waitlists of all tenants. It does nothing from log version 6.
-func (ld *Ledger) rebuildAllWaitlistsV5() {
-	if ld.applies(waitlistsPerFeature) {
-		return
+// rebuild fills the waitlists of a ledger that has been loaded. It must not cause waiting requests to be retried.
+func (w *poolWaitlistsV5) rebuild(ld *Ledger) {
+	toServe := ld.toServe
+	w.rebuildAll(ld)
+	ld.toServe = toServe
+}
+
+func (w *poolWaitlistsV5) reviewTenant(ld *Ledger, tenant string) {
+	if ld.applies(changesStayInTenant) {
+		w.rebuildTenant(ld, tenant)
+	} else {
+		w.rebuildAll(ld)
 	}
+}
+
+// rebuildAll rebuilds the waitlists of all tenants.
+func (w *poolWaitlistsV5) rebuildAll(ld *Ledger) {
 	for _, tenant := range slices.Sorted(maps.Keys(ld.queue.ofTenant)) {
-		ld.rebuildWaitlistsV5(tenant)
+		w.rebuildTenant(ld, tenant)
 	}
 	if !ld.applies(queueHasOneOrder) {
 		ld.markAllForService()
 	}
 }
 
-// rebuildWaitlistsV5 rebuilds a tenant's waitlists after its seat counts or policy have changed. It also schedules a
+// rebuildTenant rebuilds a tenant's waitlists after its seat counts or policy have changed. It also schedules a
 // retry of all the tenant's queue entries. Before log version 5, the caller must schedule the retry by calling
 // markAllForService.
-func (ld *Ledger) rebuildWaitlistsV5(tenant string) {
+func (w *poolWaitlistsV5) rebuildTenant(ld *Ledger, tenant string) {
 	q := &ld.queue
 	slots := slices.SortedFunc(maps.Keys(q.ofTenant[tenant]), func(x, y entrySlot) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
 	for _, slot := range slots {
-		for _, pool := range q.v5.poolsOf[slot] {
-			delete(q.v5.claims, pool)
+		for _, pool := range w.poolsOf[slot] {
+			delete(w.claims, pool)
 		}
 		delete(q.capWaiters, q.capOf[slot])
 		delete(q.capOf, slot)
-		delete(q.v5.poolsOf, slot)
+		delete(w.poolsOf, slot)
 	}
 	for _, slot := range slots { // going in queue order means that every insertion is an append
-		ld.enterWaitlistsV5(slot)
+		w.enter(ld, slot)
 	}
 	if ld.applies(queueHasOneOrder) {
 		ld.markForReview(slots)
 	}
 }
 
-// positionV5 returns the position of a queue entry, starting at 1. If the entry is on several waitlists, the result is
+// position returns the position of a queue entry, starting at 1. If the entry is on several waitlists, the result is
 // the highest of its positions.
-func (ld *Ledger) positionV5(slot entrySlot) int {
+func (w *poolWaitlistsV5) position(ld *Ledger, slot entrySlot) int {
 	p := ld.entryAt(slot)
 	most := 0
-	for _, pool := range ld.queue.v5.poolsOf[slot] {
-		at, _ := slices.BinarySearchFunc(ld.queue.v5.claims[pool], claim{priority: p.Priority, ticket: p.Ticket}, compareToTurn)
+	for _, pool := range w.poolsOf[slot] {
+		at, _ := slices.BinarySearchFunc(w.claims[pool], claim{priority: p.Priority, ticket: p.Ticket}, compareToTurn)
 		most = max(most, at)
 	}
 	return most + 1
 }
 
-// checkClaimsV5 verifies that a queue entry is on the waitlist of every pool that could serve it, and on no
+// checkClaims verifies that a queue entry is on the waitlist of every pool that could serve it, and on no
 // other.
-func (ld *Ledger) checkClaimsV5(slot entrySlot, p *QueueRecord, s *sessionRow) error {
+func (w *poolWaitlistsV5) checkClaims(ld *Ledger, slot entrySlot, p *QueueRecord, s *sessionRow) error {
 	want := map[poolSlot]int{}
 	unfit := false
 	for _, it := range p.Items {
@@ -232,41 +262,41 @@ func (ld *Ledger) checkClaimsV5(slot entrySlot, p *QueueRecord, s *sessionRow) e
 			continue
 		}
 		none := true
-		for pool, need := range ld.claimsOfV5(ld.owner(p.session()).tenant(), it, p.Books != "") {
+		for pool, need := range w.needsOf(ld, ld.owner(p.session()).tenant(), it, p.Books != "") {
 			want[pool] += need
 			none = false
 		}
 		unfit = unfit || none
 	}
 	unfit = unfit || len(want) == 0
-	if unfit != ld.queue.v5.unfit[slot] {
-		return fmt.Errorf("queue entry %d is indexed wrongly (servable: %v, indexed as servable: %v)", p.Ticket, !unfit, !ld.queue.v5.unfit[slot])
+	if unfit != w.unfit[slot] {
+		return fmt.Errorf("queue entry %d is indexed wrongly (servable: %v, indexed as servable: %v)", p.Ticket, !unfit, !w.unfit[slot])
 	}
-	for _, pool := range ld.queue.v5.poolsOf[slot] {
+	for _, pool := range w.poolsOf[slot] {
 		right := func(x claimV5) bool { return x.ticket == p.Ticket && x.need == want[pool] && x.aside == p.Aside }
-		if !slices.ContainsFunc(ld.queue.v5.claims[pool], right) {
+		if !slices.ContainsFunc(w.claims[pool], right) {
 			return fmt.Errorf("queue entry %d needs seats (%d) from pool %d, but is not listed correctly among the requests that wait for that pool", p.Ticket, want[pool], pool)
 		}
 	}
-	if len(want) != len(ld.queue.v5.poolsOf[slot]) {
-		return fmt.Errorf("queue entry %d is on the wrong number of waitlists (%d instead of %d)", p.Ticket, len(ld.queue.v5.poolsOf[slot]), len(want))
+	if len(want) != len(w.poolsOf[slot]) {
+		return fmt.Errorf("queue entry %d is on the wrong number of waitlists (%d instead of %d)", p.Ticket, len(w.poolsOf[slot]), len(want))
 	}
 	return nil
 }
 
-// checkWaitlistsV5 verifies that the waitlists match the queue entries.
-func (ld *Ledger) checkWaitlistsV5() error {
+// check verifies that the waitlists match the queue entries.
+func (w *poolWaitlistsV5) check(ld *Ledger) error {
 	claims := 0
 	for slot, p := range ld.eachEntry {
-		claims += len(ld.queue.v5.poolsOf[slot])
+		claims += len(w.poolsOf[slot])
 		if p.Cancelled {
 			continue
 		}
-		if err := ld.checkClaimsV5(slot, p, ld.sessions.At(p.session())); err != nil {
+		if err := w.checkClaims(ld, slot, p, ld.sessions.At(p.session())); err != nil {
 			return err
 		}
 	}
-	for _, l := range ld.queue.v5.claims {
+	for _, l := range w.claims {
 		claims -= len(l)
 		if len(l) == 0 || !slices.IsSortedFunc(l, func(x, y claimV5) int { return compareClaims(x.claim, y.claim) }) {
 			return fmt.Errorf("a pool's list of waiting requests must be sorted and not empty (length: %d)", len(l))
@@ -275,5 +305,8 @@ func (ld *Ledger) checkWaitlistsV5() error {
 	if claims != 0 {
 		return fmt.Errorf("the waitlists have %d items without a queue entry", -claims)
 	}
-	return nil
+	if !ld.applies(waitersCanBeOvertaken) {
+		return nil
+	}
+	return ld.checkHoldings()
 }

@@ -18,6 +18,26 @@ func (ld *Ledger) serveEntryV5(index uint64, slot entrySlot) bool {
 	return ld.serveEntry(index, slot, &req)
 }
 
+func (w *poolWaitlistsV5) serve(ld *Ledger, index uint64) {
+	ld.serveQueueV5(index)
+	w.deferMarked(ld)
+}
+
+func (*poolWaitlistsV5) deferMarked(ld *Ledger) { ld.queue.marks = nil }
+
+func (*poolWaitlistsV5) discardMarks(ld *Ledger) {
+	ld.toServe = nil
+	ld.ServedTo = Turn{}
+}
+
+func (*poolWaitlistsV5) loadMarks(l *Loader, marks []uint32) {
+	ld := l.ledger
+	ld.toServe = append(ld.toServe, convertSlots[queueMark](marks)...)
+	if len(ld.toServe) > maxClusterEntries*MaxItems {
+		l.fail("too many pools (%d) have waiting requests that are scheduled for a retry", len(ld.toServe))
+	}
+}
+
 // serveQueueV5 grants free seats to waiting requests in the pools that recent commands have affected. One command does
 // only a limited amount of this work (serveWorkV5). The next command continues where the previous one stopped.
 func (ld *Ledger) serveQueueV5(index uint64) {
@@ -39,12 +59,12 @@ func (ld *Ledger) serveQueueV5(index uint64) {
 // serveUnfit removes the queue entries that no license can serve any longer. It also removes entries whose session
 // already holds everything that they request.
 func (ld *Ledger) serveUnfit(index uint64) {
-	slots := slices.Sorted(maps.Keys(ld.queue.v5.unfit))
+	slots := slices.Sorted(maps.Keys(ld.waitlistsV5().unfit))
 	if ld.applies(queueHasOneOrder) {
 		slices.SortFunc(slots, func(x, y entrySlot) int { return compareEntries(ld.entryAt(x), ld.entryAt(y)) })
 	}
 	for _, slot := range slots {
-		if ld.queue.v5.unfit[slot] { // this entry may have been removed together with an earlier one
+		if ld.waitlistsV5().unfit[slot] { // this entry may have been removed together with an earlier one
 			ld.serveEntryV5(index, slot)
 		}
 	}
@@ -70,15 +90,15 @@ const (
 )
 
 // unfitEntries is a special value in toServe. It schedules the removal of the queue entries that no pool can serve; see
-// queueIndexV5.unfit.
+// poolWaitlistsV5.unfit.
 const unfitEntries queueMark = 0
 
-// markForReviewOf schedules every waiter of a pool to be tried again. It does nothing from log version 6.
+// markForReviewOf schedules every waiter of a pool to be tried again.
 func (ld *Ledger) markForReviewOf(pool poolSlot) { ld.markPoolV5(markOf(pool) | reviewMark) }
 
 // markPoolV5 adds a mark if its pool has waiters.
 func (ld *Ledger) markPoolV5(mark queueMark) {
-	if ld.queue.v5.claims[mark.pool()] != nil {
+	if ld.waitlistsV5().claims[mark.pool()] != nil {
 		ld.addMark(mark)
 	}
 }
@@ -89,9 +109,9 @@ func (ld *Ledger) addMark(mark queueMark) {
 	}
 }
 
-// markWaitlistsOfV5 schedules a retry of the waiters in every pool that a queue entry waits for.
-func (ld *Ledger) markWaitlistsOfV5(slot entrySlot) {
-	for _, pool := range ld.queue.v5.poolsOf[slot] {
+// markListsOf schedules a retry of the waiters in every pool that a queue entry waits for.
+func (w *poolWaitlistsV5) markListsOf(ld *Ledger, slot entrySlot) {
+	for _, pool := range w.poolsOf[slot] {
 		ld.markForService(pool)
 	}
 }
@@ -113,7 +133,7 @@ func (ld *Ledger) markForReview(entries []entrySlot) {
 	}
 	add(unfitEntries)
 	for _, slot := range entries {
-		for _, pool := range ld.queue.v5.poolsOf[slot] {
+		for _, pool := range ld.waitlistsV5().poolsOf[slot] {
 			add(markOf(pool) | reviewMark)
 		}
 	}
@@ -194,7 +214,7 @@ func (r *round) serve(index uint64, work int) int {
 // waiter takes over a lingering lease that has more seats than the waiter needs.
 func (r *round) try(index uint64, entry entrySlot) (freed bool) {
 	ld := r.ld
-	pools := slices.Clone(ld.queue.v5.poolsOf[entry])
+	pools := slices.Clone(ld.waitlistsV5().poolsOf[entry])
 	free := make([]int, len(pools))
 	for i, pool := range pools {
 		free[i] = ld.freeSeats(pool)
@@ -226,7 +246,7 @@ func (r *round) interrupt() {
 // reservations or thousands of MAX rules.
 func (ld *Ledger) workToTry(entry entrySlot) int {
 	perItem := 1
-	for _, pool := range ld.queue.v5.poolsOf[entry] {
+	for _, pool := range ld.waitlistsV5().poolsOf[entry] {
 		if x := ld.rulesOf(pool); x != nil {
 			perItem = max(perItem, x.costOfPlanning())
 		}
@@ -274,7 +294,7 @@ func (c *candidates) Pop() any {
 // seats now, or might have to let others overtake it. Skipping the other waiters is only an optimization, and the
 // admit method makes the actual decision.
 func (ld *Ledger) nextToTry(pool poolSlot, after claim, review bool) (claim, bool) {
-	l := ld.queue.v5.claims[pool]
+	l := ld.waitlistsV5().claims[pool]
 	if l == nil {
 		return claim{}, false
 	}
@@ -353,27 +373,62 @@ func (ld *Ledger) capMayAdmit(pool poolSlot, x *claimV5) bool {
 	return ld.queue.capWaiters[key][0].entry == x.entry || ld.queue.holdings[ld.entryAt(x.entry).session()] != nil
 }
 
-// markCappedVersionsV5 marks all pools of a feature if a MAX rule applies to one, because the rule counts them together.
-func (ld *Ledger) markCappedVersionsV5(pool poolSlot) {
-	if !ld.queue.empty() && ld.rulesOf(pool).hasCaps() {
+// markPool marks a pool. After a release, it marks all pools of the feature if a MAX rule applies, because the rule counts
+// them together.
+func (*poolWaitlistsV5) markPool(ld *Ledger, pool poolSlot, released bool) {
+	ld.markPoolV5(markOf(pool))
+	if released && ld.rulesOf(pool).hasCaps() {
 		for _, i := range ld.poolIndex.ofFeature(ld.pools.At(pool).feature()) {
-			ld.markForService(i)
+			ld.markPoolV5(markOf(i))
 		}
 	}
 }
 
-func (ld *Ledger) reviewDeadlinesV5(pool poolSlot, pin *Pin) {
+func (*poolWaitlistsV5) markUnbooked(ld *Ledger, line BookedLine) {
+	ld.markForService(line.pool())
+	ld.markForService(line.payer())
+	ld.markOtherVersions(line.pool())
+	ld.markOtherVersions(line.payer())
+	if ld.applies(bookingsCountTowardPolicy) || ld.queue.waitingBookings() > 0 { // the booked seats counted toward caps
+		ld.markAfterReturn(line.pool())
+		ld.markAfterReturn(line.payer())
+	}
+	if line.Used > 0 && !ld.lingering.empty() && ld.applies(lingeringPaymentsAreReused) { // users outside the job can now reuse the job's lingering seats
+		ld.markForReviewOf(line.pool())
+	}
+}
+
+func (w *poolWaitlistsV5) markShortened(ld *Ledger, slot entrySlot) {
+	if ld.applies(waitersCanBeOvertaken) && !ld.pinned.empty() {
+		w.markListsOf(ld, slot)
+	}
+}
+
+func (w *poolWaitlistsV5) reviewEntry(ld *Ledger, slot entrySlot) {
+	if w.unfit[slot] && len(w.poolsOf[slot]) == 0 {
+		ld.addMark(unfitEntries)
+	}
+}
+
+func (w *poolWaitlistsV5) reviewDeadlines(ld *Ledger, pool poolSlot, end Time) {
+	if !ld.applies(waitersCanBeOvertaken) {
+		return
+	}
 	for _, i := range ld.poolIndex.ofFeature(ld.pools.At(pool).feature()) {
-		if slices.ContainsFunc(ld.queue.v5.claims[i], func(x claimV5) bool { return x.by.at < pin.End }) {
+		if slices.ContainsFunc(w.claims[i], func(x claimV5) bool { return x.by.at < end }) {
 			ld.markForReviewOf(i)
 		}
 	}
 }
 
-// reviewCapV5 reviews each pool of a feature under a MAX rule in which a waiter exceeds the limit.
-func (ld *Ledger) reviewCapV5(feature featureKey, rule uint16, exceeds func(claim) bool) {
-	for _, i := range ld.poolIndex.ofFeature(feature) {
-		if ld.rulesOf(i).hasCap(rule) && slices.ContainsFunc(ld.queue.v5.claims[i], func(x claimV5) bool { return exceeds(x.claim) }) {
+// reviewCap reviews each pool of a feature under a MAX rule in which a waiter exceeds the limit.
+func (w *poolWaitlistsV5) reviewCap(ld *Ledger, pool poolSlot, limit capRemainder) {
+	if !ld.applies(capsHaveWaiters) {
+		return
+	}
+	exceeds := func(x claimV5) bool { return limit.exceededBy(ld, x.claim) }
+	for _, i := range ld.poolIndex.ofFeature(ld.pools.At(pool).feature()) {
+		if ld.rulesOf(i).hasCap(limit.share.rule) && slices.ContainsFunc(w.claims[i], exceeds) {
 			ld.markForReviewOf(i)
 		}
 	}

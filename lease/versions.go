@@ -19,8 +19,9 @@ type ruleChange uint32
 func (h *Header) applies(change ruleChange) bool { return h.LogVersion >= uint32(change) }
 
 // This table lists every rule change. To change a rule, raise LatestLogVersion if that version has been released, add a
-// row for the new version, and call applies wherever the two rules differ. If an old rule needs more than a few lines,
-// it is in one of the v4_*.go files. Log version 3 added commands and changed no rule.
+// row for the new version, and call applies where the two rules differ. An old rule that needs more than a few lines is
+// in a v*_ file, which is named after the last version that has the rule. If one decision would need checks in several
+// places, add an interface to mechanisms instead. Log version 3 added commands and changed no rule.
 const (
 	// Log version 2.
 
@@ -248,6 +249,30 @@ const (
 	pricesHaveDates ruleChange = 6
 )
 
+// mechanisms holds the parts of the ledger that a log version has replaced as a whole.
+type mechanisms struct {
+	waitlists waitlists
+}
+
+// chooseMechanisms selects the implementations for the ledger's log version. Their derived data starts out empty.
+func (ld *Ledger) chooseMechanisms() {
+	ld.mechanisms = mechanisms{featureWaitlists{}}
+	if !ld.applies(waitlistsPerFeature) {
+		ld.waitlists = newPoolWaitlistsV5()
+	}
+}
+
+// eachClaim calls the method of that name of the chosen waitlists. It is not part of their interface, because the scan
+// would then escape to the heap, and with it the request of every checkout.
+func (ld *Ledger) eachClaim(pool poolSlot, before claim, scan *claimScan, yield func(claim) bool) {
+	switch w := ld.waitlists.(type) {
+	case featureWaitlists:
+		w.eachClaim(ld, pool, before, scan, yield)
+	case *poolWaitlistsV5:
+		w.eachClaim(ld, pool, before, yield)
+	}
+}
+
 // SetLogVersion switches to the rules of another log version. SetLogVersion rebuilds all derived data, as loading a
 // snapshot does. All waiting requests are then retried under the new rules.
 func (ld *Ledger) SetLogVersion(v uint32) error {
@@ -261,8 +286,7 @@ func (ld *Ledger) SetLogVersion(v uint32) error {
 		ld.assignAllHandles()
 	}
 	if begins(waitlistsPerFeature) {
-		ld.toServe = nil
-		ld.ServedTo = Turn{}
+		ld.waitlists.discardMarks(ld)
 	}
 	if err := ld.reindex(); err != nil {
 		return err
@@ -279,7 +303,7 @@ func (ld *Ledger) SetLogVersion(v uint32) error {
 	for _, tenant := range slices.Sorted(maps.Keys(ld.queue.ofTenant)) {
 		ld.reviewQueueOf(tenant)
 	}
-	ld.deferMarked()
+	ld.waitlists.deferMarked(ld)
 	ld.settleReservations()
 	return nil
 }

@@ -19,7 +19,11 @@ func (v *View) Header() Header { return v.t.Header }
 
 // withoutIndexes returns a Ledger that has the tables but no indexes. Callers may use only read-only methods that need
 // no index.
-func (v *View) withoutIndexes() *Ledger { return &Ledger{tables: v.t} }
+func (v *View) withoutIndexes() *Ledger {
+	ld := &Ledger{tables: v.t}
+	ld.chooseMechanisms()
+	return ld
+}
 
 // ExplainPolicy runs [Ledger.ExplainPolicy] on the view.
 func (v *View) ExplainPolicy(p Policy) []Finding {

@@ -228,7 +228,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "queue-cancel", what: "a cancelled waiter keeps its claim",
-		edits: []edit{{"lease/queue.go", "ld.leaveWaitlists(slot, true)\n\tp.Cancelled = true", "p.Cancelled = true"}},
+		edits: []edit{{"lease/queue.go", "ld.waitlists.leave(ld, slot, true)\n\tp.Cancelled = true", "p.Cancelled = true"}},
 		tests: []test{invariant("queue-order")},
 	},
 	{
@@ -248,7 +248,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "queue-own-cap", what: "a waiter keeps its claims after its own session has filled its cap",
-		edits: []edit{{"lease/checkout.go", " && slices.Contains(x.Items, p.item)", ""}},
+		edits: []edit{{"lease/queue_claims.go", " && slices.Contains(p.Items, r.item)", ""}},
 		tests: []test{regression("TestWaiterStopsBlockingFreeSeatsWhenItsOwnSessionUsesUpItsCap")},
 	},
 	{
@@ -263,7 +263,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "queue-pinned", what: "a waiter keeps its claims after a borrow has put its seats out of reach",
-		edits: []edit{{"lease/queue_marks.go", "return x.by.at < pin.End", "return false"}},
+		edits: []edit{{"lease/queue_marks.go", "return x.by.at < end", "return false"}},
 		tests: []test{regression("TestWaiterStopsBlockingFreeSeatsOnceABorrowMakesItImpossibleToServeInTime")},
 	},
 	{
