@@ -49,12 +49,15 @@ func difference(a, b reflect.Value) string {
 	case !b.IsValid():
 		b = reflect.Zero(a.Type())
 	}
+	if a.Type() != b.Type() { // the values of two interfaces
+		return fmt.Sprintf(" is a %v, not a %v", a.Type(), b.Type())
+	}
 	name, _, _ := strings.Cut(a.Type().Name(), "[")
 	if a.IsZero() && b.IsZero() || slices.Contains(unstableLayoutTypes, name) {
 		return ""
 	}
 	switch a.Kind() {
-	case reflect.Pointer:
+	case reflect.Pointer, reflect.Interface:
 		return difference(a.Elem(), b.Elem())
 	case reflect.Struct:
 		return structDifference(a, b)
