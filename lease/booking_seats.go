@@ -377,31 +377,36 @@ func (ld *Ledger) moveLine(slot bookingSlot, k int) {
 	*ld.bookings.Edit(ld.gen, slot) = &record
 }
 
+// poolsToMoveTo returns the pools that could take one item of a booking, and a function that reports whether a pool
+// continues the item's present one.
+func (ld *Ledger) poolsToMoveTo(tenant string, line BookedLine) (pools []poolSlot, continues func(poolSlot) bool) {
+	if !ld.applies(seatsFollowTheirFamily) {
+		return ld.poolsToMoveToV5(tenant, line)
+	}
+	old := ld.pools.At(line.pool())
+	continues = func(i poolSlot) bool { return ld.pools.At(i).Continues(&old.PoolKey) }
+	pools, _ = ld.bookable(tenant, line.Item)
+	if len(pools) == 0 { // a renewal may have fewer seats than are booked
+		one := line.Item
+		one.Count = 1
+		pools, _ = ld.bookable(tenant, one)
+		pools = slices.DeleteFunc(pools, func(i poolSlot) bool { return !continues(i) })
+	}
+	return pools, continues
+}
+
 // poolForLine chooses the pool for one item of a booking, and the pool of license tokens that pays for the item. The
 // caller must first subtract the item's seats from the counters. If the item's license is gone and no pool has room,
 // the item is still assigned to a pool. The booking then gets the next seats that become free in that pool.
 func (ld *Ledger) poolForLine(r *BookingRecord, line BookedLine) (pool, payer poolSlot) {
-	pools, _ := ld.bookable(r.Tenant, line.Item)
-	old := ld.pools.At(line.pool())
-	continues := func(p *PoolRecord) bool {
-		if !ld.applies(seatsFollowTheirFamily) {
-			return p.Vendor == old.Vendor
-		}
-		return p.Continues(&old.PoolKey)
-	}
-	if len(pools) == 0 && ld.applies(seatsFollowTheirFamily) { // a renewal may have fewer seats than are booked
-		one := line.Item
-		one.Count = 1
-		pools, _ = ld.bookable(r.Tenant, one)
-		pools = slices.DeleteFunc(pools, func(i poolSlot) bool { return !continues(ld.pools.At(i)) })
-	}
+	pools, continues := ld.poolsToMoveTo(r.Tenant, line)
 	// A new pool may be withholding seats because the job still has leases under the old license. Prefer that pool if
 	// it continues the old one, because its seats become free when the job's leases end.
 	rank := func(i poolSlot) int {
 		switch {
 		case line.Item.Count > ld.largestCheckout(i):
 			return 3
-		case !continues(ld.pools.At(i)):
+		case !continues(i):
 			return 2
 		case line.Used > 0 && ld.poolIndex.heldBack(i) == 0:
 			return 1

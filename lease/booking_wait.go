@@ -74,13 +74,8 @@ func (ld *Ledger) checkHold(c *HoldBooking) *Refusal {
 	if c.Wait < 0 {
 		return refuse(Invalid, "the wait time %v must not be negative", c.Wait)
 	}
-	if ld.applies(duplicateItemsHaveOneRule) {
-		return nil
-	}
-	for i, it := range c.Items {
-		if slices.ContainsFunc(c.Items[:i], func(x Item) bool { return x.Feature == it.Feature }) {
-			return listedTwice(it.Feature)
-		}
+	if !ld.applies(duplicateItemsHaveOneRule) {
+		return refuseRepeatedFeaturesV5(c.Items)
 	}
 	return nil
 }
@@ -162,9 +157,9 @@ func (ld *Ledger) unusedSessionID(k bookingKey) SessionID {
 // whyBookingWaits determines why a booking must wait in the queue. The short argument is the index of the refused item.
 func (ld *Ledger) whyBookingWaits(req *request, short int, refusal *Refusal) waitReason {
 	if !ld.applies(oneAdmissionPath) {
-		short, refusal = ld.decidingBookingRefusalV4(req, short, refusal)
+		return ld.whyBookingWaitsV4(req, short, refusal)
 	}
-	if !ld.applies(oneAdmissionPath) || refusal.Reason == Overloaded {
+	if refusal.Reason == Overloaded {
 		return waitReason{denial{Refusal: refusal}, short}
 	}
 	plans, refusal := ld.planCheckout(req, nil)

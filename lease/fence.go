@@ -20,17 +20,23 @@ func (Fence) isCommand() {}
 // fence applies a Fence command. It blocks checkouts for as long as clients may hold leases that the ledger
 // does not know about.
 func (ld *Ledger) fence() Reply {
-	minimum := max(unknownFence, ld.FenceUntil.Sub(ld.Now()))
-	times := leaseTimes{}
-	if !ld.applies(fencesPerFeature) {
-		minimum = max(minimum, ld.longestLeaseTime())
-	} else {
-		times.coverLedger(ld)
-	}
-	ld.startFences(times, minimum)
+	ld.startFences(ld.fenceTimes(max(unknownFence, ld.FenceUntil.Sub(ld.Now())), ld))
 	ld.High = max(ld.High, ld.Floor) + generation
 	ld.Floor = ld.High
 	return Reply{}
+}
+
+// fenceTimes returns for how long each feature must be fenced to outlast the leases that some ledgers may have granted.
+// It also returns the minimum time for all features.
+func (ld *Ledger) fenceTimes(minimum time.Duration, ledgers ...*Ledger) (leaseTimes, time.Duration) {
+	if !ld.applies(fencesPerFeature) {
+		return nil, max(minimum, longestLeaseTimeV4(ledgers))
+	}
+	times := leaseTimes{}
+	for _, x := range ledgers {
+		times.coverLedger(x)
+	}
+	return times, minimum
 }
 
 // unknownFence is the minimum time for which a restore blocks checkouts if the state after the backup is unknown. The

@@ -22,15 +22,27 @@ const (
 	// handlesPerUse keeps most handles free. The sequence grows so that it has at least this many handles for each live
 	// lease or queue entry.
 	handlesPerUse = 4
-	// maxHandleStep is the largest step that nextHandle takes to skip handles that are in use.
+	// maxHandleStep is the largest step that next takes to skip handles that are in use.
 	maxHandleStep = 1 << 10
 )
 
-// nextHandle returns the next unused handle in the sequence.
-func (ld *Ledger) nextHandle() Handle {
-	if !ld.applies(handleSequence) {
-		return 0
-	}
+// numbering gives handles to leases and queue entries.
+type numbering interface {
+	next(ld *Ledger) Handle
+	handleOf(ld *Ledger, slot leaseSlot) Handle
+	find(ld *Ledger, h Handle) leaseSlot
+	fillIndex(ld *Ledger) error
+	// mayStore reports whether a snapshot may contain a handle for a lease or queue entry.
+	mayStore(h Handle) bool
+}
+
+// sequentialHandles takes all handles from one sequence.
+type sequentialHandles struct{}
+
+func (sequentialHandles) mayStore(h Handle) bool { return h != 0 }
+
+// next returns the next unused handle in the sequence.
+func (s sequentialHandles) next(ld *Ledger) Handle {
 	last := uint64(lastHandle)
 	for last < handlesPerUse*uint64(ld.leaseIndex.liveCount()+ld.queue.len()) {
 		last = 10*last + 9
@@ -40,44 +52,14 @@ func (ld *Ledger) nextHandle() Handle {
 	// quickly. The steps are powers of two and the length of the sequence is odd, so the loop can reach every handle.
 	for step := uint64(1); ; step = min(2*step, maxHandleStep) {
 		ld.Handles += step
-		if h := Handle(firstHandle + (ld.Handles-1)%length); ld.leaseByHandle(h) == 0 && ld.queue.withHandle(h) == 0 {
+		if h := Handle(firstHandle + (ld.Handles-1)%length); s.find(ld, h) == 0 && ld.queue.withHandle(h) == 0 {
 			return h
 		}
 	}
 }
 
-// assignAllHandles assigns handles to all leases and queue entries when the cluster upgrades to log version 2. Before
-// the upgrade, listings showed other numbers (lease slots and queue tickets). The new handles start above those numbers
-// to avoid confusion.
-func (ld *Ledger) assignAllHandles() {
-	shown := uint64(firstHandle - 1)
-	ld.eachLease(func(slot leaseSlot, _ *leaseRow) bool {
-		shown = max(shown, uint64(slot))
-		return true
-	})
-	ld.entries.All(func(_ entrySlot, p **QueueRecord) bool {
-		if *p != nil && (*p).Ticket <= lastHandle { // the sequence will not reach higher tickets for a long time
-			shown = max(shown, (*p).Ticket)
-		}
-		return true
-	})
-	ld.Handles = max(ld.Handles, shown-firstHandle+1)
-	ld.eachLease(func(slot leaseSlot, _ *leaseRow) bool {
-		*ld.handles.Edit(ld.gen, slot) = ld.nextHandle()
-		return true
-	})
-	ld.entries.All(func(slot entrySlot, p **QueueRecord) bool {
-		if *p != nil {
-			named := **p
-			named.Handle = ld.nextHandle()
-			ld.setEntry(slot, named)
-		}
-		return true
-	})
-}
-
 func (ld *Ledger) assignHandle(slot leaseSlot) {
-	if h := ld.nextHandle(); h != 0 {
+	if h := ld.numbering.next(ld); h != 0 {
 		ld.setHandle(slot, h)
 	}
 }
@@ -96,9 +78,10 @@ func (ld *Ledger) freeHandle(slot leaseSlot) {
 
 func (ld *Ledger) indexHandles() error {
 	ld.handleIndex = table.NewIndex[leaseSlot]()
-	if !ld.applies(handleSequence) {
-		return nil
-	}
+	return ld.numbering.fillIndex(ld)
+}
+
+func (sequentialHandles) fillIndex(ld *Ledger) error {
 	leases := func(yield func(slot leaseSlot) bool) {
 		ld.eachLease(func(i leaseSlot, _ *leaseRow) bool { return yield(i) })
 	}
@@ -109,21 +92,14 @@ func (ld *Ledger) indexHandles() error {
 	return nil
 }
 
-func (ld *Ledger) handleOf(slot leaseSlot) Handle {
-	if !ld.applies(handleSequence) {
-		return Handle(slot)
-	}
-	return *ld.handles.At(slot)
-}
+func (ld *Ledger) handleOf(slot leaseSlot) Handle { return ld.numbering.handleOf(ld, slot) }
+
+func (sequentialHandles) handleOf(ld *Ledger, slot leaseSlot) Handle { return *ld.handles.At(slot) }
 
 // leaseByHandle returns the slot of the lease with the given handle, or 0 if there is none.
-func (ld *Ledger) leaseByHandle(h Handle) leaseSlot {
-	if !ld.applies(handleSequence) {
-		if l := ld.leases.At(leaseSlot(h)); l == nil || l.free() {
-			return 0
-		}
-		return leaseSlot(h)
-	}
+func (ld *Ledger) leaseByHandle(h Handle) leaseSlot { return ld.numbering.find(ld, h) }
+
+func (sequentialHandles) find(ld *Ledger, h Handle) leaseSlot {
 	return ld.handleIndex.Find(ld.hashOf(h), func(slot leaseSlot) bool { return *ld.handles.At(slot) == h })
 }
 

@@ -142,7 +142,7 @@ func TestShortLeaseIDsSkipNumbersInUseAfterWrappingAround(t *testing.T) {
 func TestShortLeaseIDsGrowLongerWhenThereAreManyLeases(t *testing.T) {
 	n := newHandleLedger(t, LatestLogVersion, 1)
 	n.Handles, n.leaseIndex.live = lastHandle, MaxLeases
-	if h := n.nextHandle(); h <= lastHandle {
+	if h := n.numbering.next(n.Ledger); h <= lastHandle {
 		t.Errorf("with %d leases handle %d follows %d", MaxLeases, h, lastHandle)
 	}
 }

@@ -378,7 +378,11 @@ func (l *Loader) checkLeases() {
 				l.fail("lease %d links to lease slot %d, which is empty", i, n)
 			}
 		}
-		if h := l.ledger.handles.At(i); (h != nil && *h != 0) != l.ledger.applies(handleSequence) {
+		var handle Handle
+		if h := l.ledger.handles.At(i); h != nil {
+			handle = *h
+		}
+		if !l.ledger.numbering.mayStore(handle) {
 			l.fail("lease %d must have a handle from log version 2 on, and none before", i)
 		}
 		return l.err == nil
@@ -489,7 +493,7 @@ func (l *Loader) checkQueue() {
 			l.fail("queue entry %d is in an invalid state", i)
 		case p.Ticket > ld.Places || tickets[p.Ticket]:
 			l.fail("queue entry %d has a duplicate or out-of-range ticket number", i)
-		case (p.Handle != 0) != ld.applies(handleSequence):
+		case !ld.numbering.mayStore(p.Handle):
 			l.fail("queue entry %d must have a handle from log version 2 on, and none before", i)
 		case p.Until < 0 || !p.Profile.possibleMaximum():
 			l.fail("queue entry %d has an invalid deadline or profile", i)

@@ -581,9 +581,7 @@ func (ld *Ledger) dropMirror(k mirrorKey) {
 	for _, slot := range ld.poolsOfMirror(k) {
 		changes = append(changes, ExternalChange{ExternalKey: ld.externalPoolAt(slot).ExternalKey, Presence: PoolRemoved})
 	}
-	if ld.applies(mirrorsIgnoreSlotOrder) {
-		slices.SortFunc(changes, func(a, b ExternalChange) int { return a.Compare(b.ExternalKey) })
-	}
+	ld.mirrorOrder.sortRemovals(changes)
 	ld.changePools(k, changes, false)
 	ld.mirrors = slices.DeleteFunc(slices.Clone(ld.mirrors), func(m *MirrorRecord) bool { return m.key() == k })
 }

@@ -40,14 +40,21 @@ func (ld *Ledger) addCheckouts(k mirrorKey, changes []ExternalChange) (slots []e
 }
 
 func (ld *Ledger) checkoutsIn(pool externalPoolSlot) []externalCheckoutSlot {
-	return ld.sortCheckouts(maps.Values(ld.external.checkouts[pool]))
+	return ld.mirrorOrder.checkouts(ld, maps.Values(ld.external.checkouts[pool]))
 }
 
-// sortCheckouts orders the checkouts of a tenant by pool and ID. Their slots would depend on other tenants.
-func (ld *Ledger) sortCheckouts(checkouts iter.Seq[externalCheckoutSlot]) []externalCheckoutSlot {
-	if !ld.applies(mirrorsIgnoreSlotOrder) {
-		return slices.Sorted(checkouts)
-	}
+// mirrorOrder decides in which order a mirror's checkouts, leases and pools are processed.
+type mirrorOrder interface {
+	checkouts(ld *Ledger, checkouts iter.Seq[externalCheckoutSlot]) []externalCheckoutSlot
+	leases(ld *Ledger, leases iter.Seq[leaseSlot]) []leaseSlot
+	sortRemovals(changes []ExternalChange)
+}
+
+// identityOrder sorts by keys and IDs, because slots would depend on other tenants.
+type identityOrder struct{}
+
+// checkouts orders the checkouts of a tenant by pool and ID.
+func (identityOrder) checkouts(ld *Ledger, checkouts iter.Seq[externalCheckoutSlot]) []externalCheckoutSlot {
 	return slices.SortedFunc(checkouts, func(x, y externalCheckoutSlot) int {
 		a, b := ld.externalCheckoutAt(x), ld.externalCheckoutAt(y)
 		if a.Pool == b.Pool {
@@ -58,12 +65,13 @@ func (ld *Ledger) sortCheckouts(checkouts iter.Seq[externalCheckoutSlot]) []exte
 	})
 }
 
-// sortMirroredLeases orders leases from oldest to newest. Their slots would depend on other tenants.
-func (ld *Ledger) sortMirroredLeases(leases iter.Seq[leaseSlot]) []leaseSlot {
-	if !ld.applies(mirrorsIgnoreSlotOrder) {
-		return slices.Sorted(leases)
-	}
+// leases orders leases from oldest to newest.
+func (identityOrder) leases(ld *Ledger, leases iter.Seq[leaseSlot]) []leaseSlot {
 	return slices.SortedFunc(leases, func(x, y leaseSlot) int { return cmp.Compare(ld.leases.At(x).id(x), ld.leases.At(y).id(y)) })
+}
+
+func (identityOrder) sortRemovals(changes []ExternalChange) {
+	slices.SortFunc(changes, func(a, b ExternalChange) int { return a.Compare(b.ExternalKey) })
 }
 
 // endCheckouts removes the checkouts that a change ends.
@@ -109,7 +117,7 @@ func (ld *Ledger) endExternalLease(slot leaseSlot) {
 
 // endJobLeases ends the leases that were created for a booked job, so that the next job need not wait for a report.
 func (ld *Ledger) endJobLeases(booking uint64) {
-	for _, slot := range ld.sortMirroredLeases(maps.Keys(ld.external.jobLeases[booking])) {
+	for _, slot := range ld.mirrorOrder.leases(ld, maps.Keys(ld.external.jobLeases[booking])) {
 		ld.endExternalLease(slot)
 	}
 }
@@ -133,7 +141,7 @@ func (ld *Ledger) countCheckouts(index uint64, m *MirrorRecord, checkouts []exte
 		for _, slot := range checkouts {
 			isNew[slot] = true
 		}
-		for _, slot := range ld.sortCheckouts(maps.Keys(ld.external.loose[m.key()])) {
+		for _, slot := range ld.mirrorOrder.checkouts(ld, maps.Keys(ld.external.loose[m.key()])) {
 			if h := ld.externalCheckoutAt(slot); !isNew[slot] && h.Loosened <= max(0, m.Reported.At) && ld.externalPoolAt(h.pool()).Listed {
 				checkouts = append(checkouts, slot)
 			}
@@ -160,9 +168,7 @@ func (ld *Ledger) countCheckouts(index uint64, m *MirrorRecord, checkouts []exte
 			}
 		}
 	}
-	if ld.applies(jobsHaveOneIdentity) {
-		checkouts = append(checkouts, ld.correctJobs(m, checkouts, jobs)...)
-	}
+	checkouts = append(checkouts, ld.jobMatcher.correctJobs(ld, m, checkouts, jobs)...)
 	for _, slot := range checkouts {
 		if h := ld.externalCheckoutAt(slot); h.loose() > 0 {
 			who := h.readings()[0]

@@ -49,13 +49,20 @@ type job struct {
 	item Item
 }
 
+// jobMatcher decides which jobs a listed checkout can belong to.
+type jobMatcher interface {
+	mayHaveMade(ld *Ledger, x *job, h *ExternalCheckoutRecord) bool
+	namesOfJob(r *BookingRecord, anyHost bool) []jobName
+	correctJobs(ld *Ledger, m *MirrorRecord, checkouts []externalCheckoutSlot, jobs jobIndex) []externalCheckoutSlot
+}
+
+// ownerMatcher recognizes a job by its owner and by what it has requested.
+type ownerMatcher struct{}
+
 // mayHaveMade reports whether a job may have made a checkout in another group of pools than the one that has its seats.
 // That is ruled out if the job has asked for another vendor or variant, or if it has named a version and the checkout
 // is for a higher version than the job's pool has.
-func (ld *Ledger) mayHaveMade(x *job, h *ExternalCheckoutRecord) bool {
-	if !ld.applies(jobsHaveOneIdentity) {
-		return true
-	}
+func (ownerMatcher) mayHaveMade(ld *Ledger, x *job, h *ExternalCheckoutRecord) bool {
 	version := cmp.Or(h.Version, h.PoolVersion, ld.externalPoolAt(h.pool()).Version)
 	if x.item.Version != "" && !ld.pools.At(x.pool).covers(version) {
 		return false
@@ -66,11 +73,8 @@ func (ld *Ledger) mayHaveMade(x *job, h *ExternalCheckoutRecord) bool {
 // namesOfJob returns the names under which a report can list the job of a booking. An empty user or host matches any.
 // The job's owner or host is enough to recognize it, because a container has its own user names, and a job can run on
 // several hosts. The restriction of the booking must always match.
-func (ld *Ledger) namesOfJob(r *BookingRecord, anyHost bool) []jobName {
+func (ownerMatcher) namesOfJob(r *BookingRecord, anyHost bool) []jobName {
 	only := jobNameOf(r.Only, anyHost)
-	if !ld.applies(jobsHaveOneIdentity) {
-		return []jobName{only}
-	}
 	full := jobNameOf(r.booker(), anyHost)
 	switch {
 	case only != jobName{}:
@@ -118,7 +122,7 @@ func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jo
 			if ld.booking.booked(pool) > 0 {
 				booked[pool] = true
 			}
-			for _, lease := range ld.sortMirroredLeases(ld.leaseIndex.inPool(pool)) {
+			for _, lease := range ld.mirrorOrder.leases(ld, ld.leaseIndex.inPool(pool)) {
 				if l := ld.leases.At(lease); int(l.Count) > ld.external.confirmed[lease] {
 					x := &job{lease: lease, pool: pool, left: int(l.Count) - ld.external.confirmed[lease], item: Item{Version: ld.requestedVersion(lease)}}
 					add(x, jobNameOf(ld.principalOf(l.Session), m.AnyHost))
@@ -138,7 +142,7 @@ func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jo
 					pool:   line.pool(),
 					left:   line.Item.Count - line.Used,
 					item:   line.Item,
-				}, ld.namesOfJob(r, m.AnyHost)...)
+				}, ld.jobMatcher.namesOfJob(r, m.AnyHost)...)
 			}
 		}
 	}
@@ -154,7 +158,7 @@ func (ld *Ledger) matchJobs(index uint64, m *MirrorRecord, checkout externalChec
 	for _, g := range slices.Concat([]*mirrorGroup{own}, jobs.groups[ld.externalPoolAt(h.pool()).Feature]) {
 		for loose > 0 {
 			x := jobs.first(jobKey{name, g})
-			if x == nil || g != own && !ld.mayHaveMade(x, h) {
+			if x == nil || g != own && !ld.jobMatcher.mayHaveMade(ld, x, h) {
 				break
 			}
 			seats := min(x.left, loose)
@@ -187,7 +191,7 @@ func (jobs jobIndex) first(k jobKey) *job {
 // correctJobs handles a checkout that has found no job, although a job of the same user and host has seats in its pool.
 // If that job was matched to a checkout in another pool, the match was wrong, so the job gets this checkout instead.
 // correctJobs returns the checkouts that have lost their job.
-func (ld *Ledger) correctJobs(m *MirrorRecord, checkouts []externalCheckoutSlot, jobs jobIndex) (loosened []externalCheckoutSlot) {
+func (ownerMatcher) correctJobs(ld *Ledger, m *MirrorRecord, checkouts []externalCheckoutSlot, jobs jobIndex) (loosened []externalCheckoutSlot) {
 	elsewhere := map[jobKey][]misplaced{}
 	searched := map[*mirrorGroup]bool{}
 	for _, slot := range checkouts {
@@ -228,8 +232,8 @@ type misplaced struct {
 // findMisplaced adds the checkouts of other groups that the leases of a group count to an index.
 func (ld *Ledger) findMisplaced(m *MirrorRecord, g *mirrorGroup, index map[jobKey][]misplaced) {
 	for _, pool := range g.pools {
-		for _, lease := range ld.sortMirroredLeases(ld.leaseIndex.inPool(pool)) {
-			for _, slot := range ld.sortCheckouts(slices.Values(ld.external.checkoutsOf[lease])) {
+		for _, lease := range ld.mirrorOrder.leases(ld, ld.leaseIndex.inPool(pool)) {
+			for _, slot := range ld.mirrorOrder.checkouts(ld, slices.Values(ld.external.checkoutsOf[lease])) {
 				h := ld.externalCheckoutAt(slot)
 				if own := ld.groupOfRecord(h.pool()); own != g && own != nil {
 					k := jobKey{h.name(m), g}

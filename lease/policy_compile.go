@@ -467,17 +467,10 @@ func (t *tenantRules) featuresOf(rule int) []string {
 // indexRules indexes the rules by the feature or package that they name. The time needed is proportional to the number
 // of rules plus the number of package components, not to their product.
 func (ld *Ledger) indexRules(t *tenantRules) {
-	split := selectorOf
-	if !ld.applies(rulesSelectLines) {
-		split = splitAtFirstColon
-	}
 	t.selectors = make([]selector, len(t.policy.Rules))
 	for i := range t.policy.Rules {
 		feature := t.policy.Rules[i].Feature
-		s := split(feature)
-		if ld.applies(rulesSelectVariants) {
-			s = s.withPoolTerms()
-		}
+		s := ld.ruleSelector(feature)
 		t.selectors[i] = s
 		if feature == "" {
 			t.every = append(t.every, uint16(i))
@@ -489,6 +482,14 @@ func (ld *Ledger) indexRules(t *tenantRules) {
 		t.packages = packagesIn(ld.licensesOf(t.policy.Tenant), func(name string) bool { return t.named[name] != nil })
 	}
 	ld.indexReservations(t)
+}
+
+// ruleSelector parses the feature that a rule names.
+func (ld *Ledger) ruleSelector(feature string) selector {
+	if !ld.applies(rulesSelectVariants) {
+		return ld.ruleSelectorV5(feature)
+	}
+	return selectorOf(feature).withPoolTerms()
 }
 
 // packagesIn returns the features of each package, keyed by package name. The wanted function selects which packages to

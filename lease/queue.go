@@ -187,10 +187,10 @@ type waitReason struct {
 // item. If one item lacks free seats and another is blocked by a limit such as a MAX rule, the limit is reported.
 func (ld *Ledger) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
 	if !ld.applies(oneAdmissionPath) {
-		plans, first = ld.decidingRefusalV4(req, plans, first)
+		return ld.whyWaitsV4(req, plans, first)
 	}
 	why := waitReason{denial{Refusal: first}, max(0, len(plans)-1)}
-	if !ld.applies(oneAdmissionPath) || len(plans) == 0 || first.Final {
+	if len(plans) == 0 || first.Final {
 		return plans, why
 	}
 	why.cap = plans[why.item].cap
@@ -237,7 +237,7 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 		ld.Places++
 		p.Ticket = ld.Places
 		p.Priority = ld.priority(req.Tenant, req.who)
-		p.Handle = ld.nextHandle()
+		p.Handle = ld.numbering.next(ld)
 		if c := req.books; c != nil {
 			p.Books = c.ID
 			p.By = c.By

@@ -38,13 +38,7 @@ func (ld *Ledger) resume(old *Ledger, known bool, chosen time.Duration) {
 	if !known && chosen == 0 {
 		fence = max(fence, unknownFence)
 	}
-	times := leaseTimes{}
-	if !ld.applies(fencesPerFeature) {
-		fence = max(fence, ld.longestLeaseTime(), old.longestLeaseTime())
-	} else {
-		times.coverLedger(ld)
-		times.coverLedger(old)
-	}
+	times, fence := ld.fenceTimes(fence, ld, old)
 	was := ld.Now()
 	ld.resumeCalendar(old, known, max(was, old.Now()))
 	ld.emptyQueue()
@@ -399,14 +393,12 @@ func (ld *Ledger) regrantBorrowed(old *Ledger, slot leaseSlot, session sessionSl
 	if owner := old.jobOwnerOf(slot); owner != (JobOwner{}) {
 		p.job = &requestJob{owner: owner, who: ld.match(ld.pools.At(pool).Tenant, who)}
 	}
-	if rule := ld.pools.At(pool).Share; ld.applies(nextSeat) && ld.shares(rule.By, who) {
+	switch {
+	case !ld.shares(ld.pools.At(pool).Share.By, who):
+	case !ld.applies(nextSeat):
+		ld.shareRestoredV1(&p, who)
+	default:
 		p.charge = ld.shareOn(pool, old.seats(l.Charge)[0], who)
-	} else if ld.shares(rule.By, who) {
-		p.charge = ld.findCharge(shareKeyOf(pool, rule.By, who))
-		if p.charge != 0 && len(ld.members(p.charge)) >= rule.MaxSessions {
-			p.charge = 0
-			p.alone = true // the shared seat is full, so the borrowed lease gets a separate seat
-		}
 	}
 	if p.charge != 0 {
 		p.seats = max(0, p.seats-len(ld.seats(p.charge)))

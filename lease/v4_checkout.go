@@ -256,6 +256,16 @@ func (ld *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
 	return nil
 }
 
+// shareRestoredV1 chooses the charge that a borrowed lease joins after a restore, under the rules of log version 1.
+func (ld *Ledger) shareRestoredV1(p *plan, who Principal) {
+	share := ld.pools.At(p.pool).Share
+	p.charge = ld.findCharge(shareKeyOf(p.pool, share.By, who))
+	if p.charge != 0 && len(ld.members(p.charge)) >= share.MaxSessions {
+		p.charge = 0
+		p.alone = true // the shared seat is full, so the borrowed lease gets a separate seat
+	}
+}
+
 // drawFullV1 reports whether a suite seat is already shared by the maximum number of other sessions,
 // under the rules of log version 1. Lingering leases do not count.
 func (ld *Ledger) drawFullV1(slot drawSlot, session sessionSlot) bool {
@@ -420,14 +430,16 @@ func (ld *Ledger) endV4(slot leaseSlot, c cause, why Release, who matched) Relea
 	return Released{Ref: Ref{l.id(slot), l.Token}, Feature: ld.pools.At(ld.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
 }
 
-// longestLeaseTime returns the longest time for which any lease may be in use after its last heartbeat. Checking the
-// pools is enough, because a pool exists for as long as it has leases.
-func (ld *Ledger) longestLeaseTime() (longest time.Duration) {
-	longest = ld.longestProfile()
-	ld.pools.All(func(_ poolSlot, p *PoolRecord) bool {
-		longest = max(longest, p.Profile.Lifespan+p.Profile.Grace)
-		return true
-	})
+// longestLeaseTimeV4 returns the longest time for which any lease of some ledgers may be in use after its last heartbeat.
+// Checking the pools is enough, because a pool exists for as long as it has leases.
+func longestLeaseTimeV4(ledgers []*Ledger) (longest time.Duration) {
+	for _, ld := range ledgers {
+		longest = max(longest, ld.longestProfile())
+		ld.pools.All(func(_ poolSlot, p *PoolRecord) bool {
+			longest = max(longest, p.Profile.Lifespan+p.Profile.Grace)
+			return true
+		})
+	}
 	return longest
 }
 

@@ -149,6 +149,11 @@ func (ld *Ledger) claimsAheadV4(pool poolSlot, req *request) (seats, entries int
 	return seats, entries
 }
 
+func (ld *Ledger) whyWaitsV4(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
+	plans, first = ld.decidingRefusalV4(req, plans, first)
+	return plans, waitReason{denial{Refusal: first}, max(0, len(plans)-1)}
+}
+
 // decidingRefusalV4 checks the remaining items of a request after one item found too few free seats. If a later item
 // can never be granted, the caller can refuse the request without waiting for seats. The returned list then ends with
 // the item that can never be granted. If a later item is blocked by something other than a lack of seats, such as a MAX
@@ -312,21 +317,21 @@ func (ld *Ledger) rebookItem(r *BookingRecord, k int) {
 	ld.postBookedLine(r, l, 1)
 }
 
-// decidingBookingRefusalV4 chooses the refusal to report for a booking in which one item lacks seats. The function
+// whyBookingWaitsV4 chooses the refusal to report for a booking in which one item lacks seats. The function
 // prefers a refusal that would remain even if seats became free. For a final refusal, the function also returns the
 // index of its item.
-func (ld *Ledger) decidingBookingRefusalV4(req *request, short int, decides *Refusal) (int, *Refusal) {
+func (ld *Ledger) whyBookingWaitsV4(req *request, short int, decides *Refusal) waitReason {
 	if !queueHelps(decides) {
-		return short, decides
+		return waitReason{denial{Refusal: decides}, short}
 	}
 	for n, it := range req.Items {
 		if r := ld.refuseDespiteSeats(req, it); r != nil && r.Final {
-			return n, r
+			return waitReason{denial{Refusal: r}, n}
 		} else if r != nil && !queueHelps(r) {
 			decides = r
 		}
 	}
-	return short, decides
+	return waitReason{denial{Refusal: decides}, short}
 }
 
 // refuseDespiteSeats returns a refusal if an item could not be booked even if its seats were free.

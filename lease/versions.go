@@ -20,8 +20,8 @@ func (h *Header) applies(change ruleChange) bool { return h.LogVersion >= uint32
 
 // This table lists every rule change. To change a rule, raise LatestLogVersion if that version has been released, add a
 // row for the new version, and call applies where the two rules differ. An old rule that needs more than a few lines is
-// in a v*_ file, which is named after the last version that has the rule. If one decision would need checks in several
-// places, add an interface to mechanisms instead. Log version 3 added commands and changed no rule.
+// in a v*_ file. If one decision would need checks in several places, add an interface to mechanisms instead.
+// Log version 3 added commands and changed no rule.
 const (
 	// Log version 2.
 
@@ -251,12 +251,24 @@ const (
 
 // mechanisms holds the parts of the ledger that a log version has replaced as a whole.
 type mechanisms struct {
-	waitlists waitlists
+	waitlists   waitlists
+	numbering   numbering
+	mirrorOrder mirrorOrder
+	jobMatcher  jobMatcher
 }
 
 // chooseMechanisms selects the implementations for the ledger's log version. Their derived data starts out empty.
 func (ld *Ledger) chooseMechanisms() {
-	ld.mechanisms = mechanisms{featureWaitlists{}}
+	ld.mechanisms = mechanisms{featureWaitlists{}, sequentialHandles{}, identityOrder{}, ownerMatcher{}}
+	if !ld.applies(handleSequence) {
+		ld.numbering = slotHandlesV1{}
+	}
+	if !ld.applies(mirrorsIgnoreSlotOrder) {
+		ld.mirrorOrder = slotOrderV5{}
+	}
+	if !ld.applies(jobsHaveOneIdentity) {
+		ld.jobMatcher = restrictionMatcherV5{}
+	}
 	if !ld.applies(waitlistsPerFeature) {
 		ld.waitlists = newPoolWaitlistsV5()
 	}

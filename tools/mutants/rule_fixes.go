@@ -70,7 +70,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "booking-other-edition", what: "a renewal moves a booking to another edition",
-		edits: []edit{{"lease/booking_seats.go", "p.Continues(&old.PoolKey)", "p.Vendor == old.Vendor"}},
+		edits: []edit{{"lease/booking_seats.go", "ld.pools.At(i).Continues(&old.PoolKey)", "ld.pools.At(i).Vendor == old.Vendor"}},
 		tests: []test{regression("TestSeatsBookedForAJobKeepTheirEditionWhenTheLicenseIsRenewed")},
 	},
 
