@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // Nodes that apply the same log reach the same state, unless there is a bug or a memory or disk fault. To detect
@@ -114,12 +115,13 @@ func (dv *divergence) disputed() dispute {
 	return dispute{}
 }
 
-func (d dispute) alarms() (out []string) {
+func (d dispute) alarms() (out []lease.Alarm) {
 	for _, id := range d.members {
-		out = append(out, fmt.Sprintf("node %s: its replicated state differs from this node's; the node that disagrees with the quorum exits and must be rebuilt (see docs/operate/troubleshooting.md)", id))
+		out = append(out, nodeAlarm(AlarmLedger, id, "its replicated state differs from this node's; the node that disagrees with the quorum exits and must be rebuilt (see docs/operate/troubleshooting.md)"))
 	}
 	if d.undecided {
-		out = append(out, "the cluster is unavailable because its nodes have different replicated states and no quorum agrees on one; start the nodes that are down")
+		out = append(out, lease.Alarm{Kind: AlarmLedger,
+			Text: "the cluster is unavailable because its nodes have different replicated states and no quorum agrees on one; start the nodes that are down"})
 	}
 	return out
 }
@@ -174,7 +176,7 @@ func (dv *divergence) publishDispute(d dispute) {
 	dv.node.metrics.differing.Set(float64(len(d.members)))
 	for _, alarm := range d.alarms() {
 		if !slices.Contains(known, alarm) {
-			dv.node.log.Error(alarm)
+			dv.node.log.Error(alarm.Text)
 		}
 	}
 }

@@ -150,7 +150,7 @@ func (f *faults) alarms() (out []lease.Alarm) {
 	for _, id := range slices.Sorted(maps.Keys(said)) {
 		for _, kind := range said[id].Faults {
 			if text, known := faultTexts[kind]; known {
-				out = append(out, lease.Alarm{Kind: kind, Subject: id, Text: fmt.Sprintf("node %s: %s; see seatkeeper doctor", id, text)})
+				out = append(out, nodeAlarm(kind, id, text+"; see seatkeeper doctor"))
 			}
 		}
 		if keys := said[id].KeysID; keys != "" {

@@ -30,8 +30,8 @@ const (
 // dates compares the voters' clocks on the leader, and holds the result of the last comparison.
 type dates struct {
 	node  *Node
-	off   atomic.Int64             // nanoseconds to add to this node's wall clock
-	wrong atomic.Pointer[[]string] // alarms about wrong clocks
+	off   atomic.Int64                  // nanoseconds to add to this node's wall clock
+	wrong atomic.Pointer[[]lease.Alarm] // alarms about wrong clocks
 	// origin is when the monotonic clock read zero, according to the last wall-clock time that agreed with the calendar.
 	origin atomic.Pointer[time.Time]
 }
@@ -58,7 +58,7 @@ func (d *dates) stepped() *int64 {
 }
 
 // wrongClocks returns the alarms of the last comparison.
-func (d *dates) wrongClocks() []string {
+func (d *dates) wrongClocks() []lease.Alarm {
 	if wrong := d.wrong.Load(); wrong != nil {
 		return *wrong
 	}
@@ -66,13 +66,14 @@ func (d *dates) wrongClocks() []string {
 }
 
 // calendarAhead returns an alarm if the license calendar is ahead of the clocks.
-func (d *dates) calendarAhead() []string {
+func (d *dates) calendarAhead() []lease.Alarm {
 	_, calendar := d.node.fsm.Access()
 	if d.wrong.Load() == nil || calendar.Time().Sub(d.now()) <= lease.CalendarSlack {
 		return nil
 	}
-	return []string{fmt.Sprintf("the cluster's date (%s) is ahead of the nodes' clocks; if the clocks are right, run seatkeeper operator confirm-date",
-		calendar.Time().Format("2006-01-02 15:04 UTC"))}
+	text := fmt.Sprintf("the cluster's date (%s) is ahead of the nodes' clocks; if the clocks are right, run seatkeeper operator confirm-date",
+		calendar.Time().Format("2006-01-02 15:04 UTC"))
+	return []lease.Alarm{{Kind: lease.AlarmCalendar, Text: text}}
 }
 
 // run compares the voters' clocks while this node is the leader. The state machine does not immediately accept a
@@ -163,7 +164,7 @@ func (d *dates) askClocks(ctx context.Context) []ahead {
 type comparison struct {
 	middle time.Duration // how far the median clock is ahead of this node's
 	agreed bool          // a quorum of voters is within dateTolerance of the median
-	wrong  []string      // alarms
+	wrong  []lease.Alarm
 	// contradicted is true if the median is far ahead of the date by the monotonic clocks of at least half the witnesses.
 	contradicted bool
 }
@@ -189,14 +190,14 @@ func compareClocks(list []ahead) (c comparison) {
 			continue
 		}
 		if off := (a.by - c.middle).Round(time.Second); off.Abs() > dateTolerance {
-			c.wrong = append(c.wrong, fmt.Sprintf("node %s: its clock differs from the other nodes' by %s; synchronize it with NTP", a.id, off))
+			c.wrong = append(c.wrong, nodeAlarm(AlarmClock, a.id, fmt.Sprintf("its clock differs from the other nodes' by %s; synchronize it with NTP", off)))
 		} else {
 			near++
 		}
 	}
 	c.agreed = 2*near > len(list)
 	if !c.agreed {
-		c.wrong = []string{"the nodes' clocks disagree on the date and time; synchronize them with NTP"}
+		c.wrong = []lease.Alarm{{Kind: AlarmClock, Text: "the nodes' clocks disagree on the date and time; synchronize them with NTP"}}
 	}
 	return c
 }

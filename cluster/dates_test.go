@@ -35,7 +35,7 @@ func TestCompareClocksUsesTheMedianAndNamesOutliers(t *testing.T) {
 		{"all disagree", said(0, years, -years), 0, false, "clocks disagree"},
 	} {
 		got := compareClocks(c.said)
-		if got.middle != c.middle || got.agreed != c.agreed || !strings.Contains(strings.Join(got.wrong, "; "), c.wrong) || (c.wrong == "") != (len(got.wrong) == 0) {
+		if got.middle != c.middle || got.agreed != c.agreed || !strings.Contains(strings.Join(lease.AlarmTexts(got.wrong), "; "), c.wrong) || (c.wrong == "") != (len(got.wrong) == 0) {
 			t.Errorf("%s: %+v", c.name, got)
 		}
 	}

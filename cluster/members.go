@@ -108,7 +108,7 @@ func (n *Node) configuration() raft.Configuration {
 type membership struct {
 	node         *Node
 	changed      chan struct{}                 // capacity 1; see wakeLeader
-	joinAlarms   atomic.Pointer[[]string]      // set by updateJoinAlarms
+	joinAlarms   atomic.Pointer[[]lease.Alarm] // set by updateJoinAlarms
 	refusedJoins atomic.Pointer[[]lease.Alarm] // set by withoutTooOld
 	stability    stability
 }
@@ -120,7 +120,7 @@ func (ms *membership) reset() {
 }
 
 // waitingAlarms returns an alarm for each discovered node that cannot join; see whyCannotJoin.
-func (ms *membership) waitingAlarms() []string {
+func (ms *membership) waitingAlarms() []lease.Alarm {
 	if waiting := ms.joinAlarms.Load(); waiting != nil {
 		return *waiting
 	}
@@ -355,13 +355,13 @@ func (ms *membership) waitingNodes(members []Member, servers map[string]raft.Ser
 
 // updateJoinAlarms raises an alarm for each node that cannot join, and logs the alarms when they change.
 func (ms *membership) updateJoinAlarms(members []Member, servers map[string]raft.Server) {
-	var waiting []string
+	var waiting []lease.Alarm
 	for _, w := range ms.waitingNodes(members, servers) {
-		waiting = append(waiting, w.Why)
+		waiting = append(waiting, lease.Alarm{Kind: AlarmJoin, Subject: w.ID, Text: w.Why})
 	}
 	if old := ms.joinAlarms.Swap(&waiting); len(waiting) > 0 && (old == nil || !slices.Equal(*old, waiting)) {
 		for _, w := range waiting {
-			ms.node.log.Warn(w)
+			ms.node.log.Warn(w.Text)
 		}
 	}
 }

@@ -194,15 +194,15 @@ func (n *Node) SetLowSpace(l LowSpace) { n.space.setThresholds(l) }
 func (sm *spaceMonitor) setThresholds(l LowSpace) { sm.low.Store(&l) }
 
 // alarms returns an alarm for each member whose disk is nearly full, and another if new checkouts are refused.
-func (sm *spaceMonitor) alarms() (out []string) {
+func (sm *spaceMonitor) alarms() (out []lease.Alarm) {
 	disks := sm.disks()
 	for _, s := range sm.node.configuration().Servers {
 		if disks[string(s.ID)] != hasSpace {
-			out = append(out, fmt.Sprintf("node %s: its disk is nearly full", s.ID))
+			out = append(out, nodeAlarm(AlarmDisk, string(s.ID), "its disk is nearly full"))
 		}
 	}
 	if why := sm.refusal.Load(); why != nil {
-		out = append(out, why.Error())
+		out = append(out, lease.Alarm{Kind: AlarmDisk, Text: why.Error()})
 	}
 	return out
 }

@@ -155,10 +155,11 @@ func (u *upgrades) checkLeaderUnderstands(cmd lease.Command) error {
 }
 
 // alarms returns an alarm for each node that blocks an upgrade.
-func (u *upgrades) alarms() (out []string) {
+func (u *upgrades) alarms() (out []lease.Alarm) {
 	at := u.node.fsm.LogVersion()
 	for _, b := range u.membersBehind(u.node.fsm.Understands()) {
-		out = append(out, fmt.Sprintf("the cluster stays at log version %d until all members are upgraded; waiting for %s", at, b))
+		text := fmt.Sprintf("the cluster stays at log version %d until all members are upgraded; waiting for %s", at, b)
+		out = append(out, lease.Alarm{Kind: AlarmVersion, Text: text})
 	}
 	return out
 }
