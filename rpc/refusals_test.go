@@ -1,11 +1,17 @@
 package rpc
 
 import (
+	"crypto/tls"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 func TestRefusalNamesThePolicyRuleThatCausedIt(t *testing.T) {
@@ -63,6 +69,59 @@ func TestRefusalsCausedByBorrowingOrByARestoreStateTheirCause(t *testing.T) {
 	applyTo(t, a.node, lease.Fence{})
 	want(a.post(t, "/v1/checkout", `{"feature":"van","user":"bob"}`), lease.Overloaded, "restore_fence")
 	want(a.post(t, "/v1/bookings", `{"id":"job","feature":"van","for_ms":"60000"}`), lease.Overloaded, "restore_fence")
+}
+
+// Released commands decide by these phrases, and so does this build if the server or the snapshot has no detail.
+func TestRefusalsKeepTheWordingThatReleasedCommandsSearchFor(t *testing.T) {
+	want := func(got httpResponse, detail, phrase string) {
+		t.Helper()
+		message := got.str(t, "message")
+		if !strings.Contains(message, phrase) || wire.DetailOf(got.str(t, "reason"), "", message) != detail {
+			t.Errorf("got %s, want the wording %q for the detail %q", got.text, phrase, detail)
+		}
+		if sent, _ := got.body["detail"].(string); sent != detail {
+			t.Errorf("got %s, want the detail %q", got.text, detail)
+		}
+	}
+	node := newFakeNode(t)
+	a := startAPI(t, node, func(c *Config) { c.TokensRequired = true })
+	checkout := func(body, token string) httpResponse {
+		return a.call(t, "POST", "/v1/checkout", body, "Authorization", "Bearer "+token)
+	}
+	want(a.get(t, "/v1/status"), "no_tokens_yet", "acl bootstrap")
+	admin := node.createToken(t, access.Token{Role: access.Admin})
+	ann := node.createToken(t, access.Token{Role: access.Client, Tenant: lease.DefaultTenant, User: "ann", Expires: fakeDay + 1000})
+	want(a.get(t, "/v1/status"), "token_missing", "Authorization: Bearer")
+	want(checkout(`{"feature":"cad","user":"bob"}`, ann), "other_user", ", so you cannot act for ")
+	want(checkout(`{"feature":"cad","tenant":"other"}`, ann), "other_tenant", "scoped to tenant")
+
+	mirrorPool(t, node)
+	node.set(func() { node.ledger.Advance(lease.Time(2*time.Minute), fakeDay+2000) })
+	want(checkout(`{"feature":"fem","user":"bob"}`, admin), "stale_mirror", "has no current report")
+	want(checkout(`{"feature":"cad"}`, ann), "token_expired", "expired")
+
+	node.set(func() {
+		node.leading = false
+		node.known = false
+	})
+	want(checkout(`{"feature":"cad"}`, access.Text([8]byte{9}, [32]byte{9})), "", "no leader is known")
+	want(startAPI(t, newFakeNode(t), newPKI(t).serve(tls.NoClientCert)).get(t, "/v1/status"), "tls_required", "speaks TLS")
+
+	for _, released := range []struct{ reason, message, detail string }{
+		{"overloaded", "the cluster was restored from a backup; bookings resume in 5s", "restore_fence"},
+		{"no_seats", "feature cad: an operator removed this request from the queue", "wait_canceled"},
+		{"fenced", "nothing was checked in, because lease 7 is borrowed and may be in use offline", "borrowed"},
+	} {
+		if got := wire.DetailOf(released.reason, "", released.message); got != released.detail {
+			t.Errorf("%q has the detail %q, want %q", released.message, got, released.detail)
+		}
+	}
+}
+
+func TestRefusalBecauseOfFullDisksStatesItsCause(t *testing.T) {
+	if got := apierror.ProblemOf(apierror.StatusOf(cluster.ErrDiskFull, "", nil)); got.Reason != "overloaded" || got.GetDetail() != "disk_full" {
+		t.Errorf("got %v", got)
+	}
 }
 
 // Google's load balancer reuses an idle connection for 600 seconds, and requires its backend to keep the connection open for

@@ -27,6 +27,9 @@ type Table struct{ tokens map[string]*Token }
 // last admin token cannot be revoked, so authentication cannot be disabled again.
 func (t *Table) Enforced() bool { return t != nil && len(t.tokens) > 0 }
 
+// ProblemExpired is the problem that Judge returns for an access token that has expired.
+const ProblemExpired = "the access token has expired: ask an admin for a new one"
+
 // Judge authenticates the text of an access token. It returns the token, or nil and the reason for rejecting
 // it. Digests are compared in constant time.
 func (t *Table) Judge(text string, now lease.Date) (token *Token, problem string) {
@@ -42,7 +45,7 @@ func (t *Table) Judge(text string, now lease.Date) (token *Token, problem string
 	case found == nil || subtle.ConstantTimeCompare(found.Digest[:], digest[:]) != 1:
 		return nil, "unknown access token: it was revoked or belongs to another cluster"
 	case found.Expired(now):
-		return nil, "the access token has expired: ask an admin for a new one"
+		return nil, ProblemExpired
 	}
 	return found, ""
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // Node is the part of a cluster node that authentication uses.
@@ -119,9 +120,9 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		}
 		const none = "this node requires an access token, but none has been created yet; create the first one with `seatkeeper acl bootstrap`"
 		if text, err := bearer(ctx); err == nil {
-			return who, a.unknownToken(text, none)
+			return who, a.unknownToken(text, badToken(wire.DetailNoTokensYet, none))
 		}
-		return who, apierror.BadToken(none)
+		return who, badToken(wire.DetailNoTokensYet, none)
 	}
 	if table.Enforced() && !exempt {
 		if token == nil {
@@ -193,8 +194,11 @@ func (a *Authenticator) validateToken(ctx context.Context, table *access.Table, 
 		return nil, err
 	}
 	token, problem := table.Judge(text, today)
-	if token == nil {
-		return nil, a.unknownToken(text, problem)
+	switch {
+	case problem == access.ProblemExpired:
+		return nil, a.unknownToken(text, badToken(wire.DetailTokenExpired, problem))
+	case token == nil:
+		return nil, a.unknownToken(text, apierror.BadToken(problem))
 	}
 	return token, nil
 }
@@ -302,10 +306,10 @@ func (c Caller) Bind(r Rule, req any) error {
 	if !ok {
 		return nil
 	}
-	if err := c.bindField(m, "tenant", tenant); err != nil {
+	if err := c.bindField(m, "tenant", tenant, wire.DetailOtherTenant); err != nil {
 		return err
 	}
-	return c.bindField(m, "user", user)
+	return c.bindField(m, "user", user, wire.DetailOtherUser)
 }
 
 // credentials returns the subject of a sentence about the caller's scope.
@@ -317,8 +321,8 @@ func (c Caller) credentials(scope protoreflect.Name) string {
 }
 
 // bindField enforces that a request field has the one value that the caller is allowed to use. An empty field is set to
-// that value, and any other value is refused.
-func (c Caller) bindField(m proto.Message, name protoreflect.Name, to string) error {
+// that value, and any other value is refused with the given detail.
+func (c Caller) bindField(m proto.Message, name protoreflect.Name, to, detail string) error {
 	msg := m.ProtoReflect()
 	f := msg.Descriptor().Fields().ByName(name)
 	if to == "" || f == nil || f.Kind() != protoreflect.StringKind {
@@ -329,16 +333,22 @@ func (c Caller) bindField(m proto.Message, name protoreflect.Name, to string) er
 	case "":
 		msg.Set(f, protoreflect.ValueOfString(to))
 	default:
-		return apierror.Forbidden(fmt.Sprintf("%s are scoped to %s %.80q, so you cannot act for %.80q; set the %[2]s to %.80[3]q", c.credentials(name), name, to, got))
+		message := fmt.Sprintf("%s are scoped to %s %.80q, so you cannot act for %.80q; set the %[2]s to %.80[3]q", c.credentials(name), name, to, got)
+		return &lease.Refusal{Reason: lease.Forbidden, Detail: detail, Message: message, Final: true}
 	}
 	return nil
 }
 
-// unknownToken returns the error for an access token that this node rejects. A follower redirects the caller to the
+// badToken is like apierror.BadToken, for a cause that has a detail.
+func badToken(detail, message string) error {
+	return &lease.Refusal{Reason: apierror.Unauthenticated, Detail: detail, Message: message, Final: true}
+}
+
+// unknownToken returns the refusal of an access token that this node rejects. A follower redirects the caller to the
 // leader instead, because the token may be too new to have reached the follower. That also holds without a leader.
-func (a *Authenticator) unknownToken(text, problem string) error {
+func (a *Authenticator) unknownToken(text string, refusal error) error {
 	if _, _, ok := access.Parse(text); !ok {
-		return apierror.BadToken(problem) // the leader would reject a malformed token too
+		return refusal // the leader would reject a malformed token too
 	}
 	switch epoch, known := a.Node.Leader(); {
 	case a.Node.Leading():
@@ -347,7 +357,7 @@ func (a *Authenticator) unknownToken(text, problem string) error {
 	case epoch.Node != a.Node.ID():
 		return &cluster.NotLeaderError{Leader: epoch}
 	}
-	return apierror.BadToken(problem)
+	return refusal
 }
 
 // bearer returns the bearer token of a call. The errors never include the value of the Authorization header.
@@ -355,7 +365,7 @@ func bearer(ctx context.Context) (string, error) {
 	values := metadata.ValueFromIncomingContext(ctx, "authorization")
 	switch len(values) {
 	case 0:
-		return "", apierror.BadToken("this cluster requires an access token; send it as \"Authorization: Bearer TOKEN\"")
+		return "", badToken(wire.DetailTokenMissing, "this cluster requires an access token; send it as \"Authorization: Bearer TOKEN\"")
 	case 1:
 	default:
 		return "", apierror.BadToken("the request has more than one Authorization header")

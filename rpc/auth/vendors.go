@@ -5,6 +5,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // VendorScope says how a call is limited to the vendor that an access token is bound to.
@@ -46,7 +47,7 @@ func (c Caller) bindVendor(req any) error {
 	if !ok {
 		return errNotLimited
 	}
-	return c.bindField(m, "vendor", c.Vendor())
+	return c.bindField(m, "vendor", c.Vendor(), wire.DetailOtherVendor)
 }
 
 // Redact removes the list elements that name another vendor from a response, such as pools or gaps in a report's coverage.

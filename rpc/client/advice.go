@@ -3,6 +3,9 @@ package client
 import (
 	"cmp"
 	"strings"
+
+	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // This file adapts messages about the connection to the settings that this program reads.
@@ -22,8 +25,8 @@ func (c Config) settingNames() *strings.Replacer {
 }
 
 // adviseUnreachable completes the message of a call that no node has served.
-func (c Config) adviseUnreachable(message string) string {
-	if len(c.Addresses) == 0 && isNoServerError(message) {
+func (c Config) adviseUnreachable(message string, failure connection.Failure) string {
+	if len(c.Addresses) == 0 && failure.NoServer && !failure.TimedOut {
 		advice := "no license server is configured, and none is running on this machine: set " + EnvAddr + " to the connection string from your administrator"
 		advice = c.settingNames().Replace(advice)
 		if c.found.read && c.ConnectionFile != "" {
@@ -39,14 +42,14 @@ func (c Config) adviseUnreachable(message string) string {
 }
 
 // adviseUnauthenticated completes the message of a node that has refused the access token, or requires one.
-func (c Config) adviseUnauthenticated(message string) string {
-	if c.Token == "" && strings.Contains(message, "Authorization: Bearer") {
+func (c Config) adviseUnauthenticated(e *Error) string {
+	if c.Token == "" && e.Detail == wire.DetailTokenMissing {
 		return c.settingNames().Replace("this cluster requires an access token: ask your administrator for one, and set " + EnvToken + " to it")
 	}
 	if c.found.token != "" {
-		return message + "; the access token is from " + c.found.token
+		return e.Message + "; the access token is from " + c.found.token
 	}
-	return message
+	return e.Message
 }
 
 // originOfString describes where the connection string came from.

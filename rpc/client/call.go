@@ -121,7 +121,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 			s.succeeded(addr)
 			return s.answer, v.err
 		case v.kind == refused && v.err.Reason == Unauthenticated:
-			v.err.Message = c.cfg.adviseUnauthenticated(v.err.Message)
+			v.err.Message = c.cfg.adviseUnauthenticated(v.err)
 			return s.answer, v.err
 		case v.kind == refused, v.kind == busy && p.returnBusy:
 			return s.answer, v.err

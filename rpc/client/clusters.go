@@ -62,7 +62,7 @@ func (s *search) allPassed() bool {
 // that never responded, because they may belong to another cluster.
 func (s *search) refusalOfAll() *Error {
 	if s.refusal.Reason == Unauthenticated {
-		s.refusal.Message = s.c.cfg.adviseUnauthenticated(s.refusal.Message)
+		s.refusal.Message = s.c.cfg.adviseUnauthenticated(s.refusal)
 	}
 	unheard := slices.DeleteFunc(s.tried, func(addr string) bool { return s.c.routes.ClusterAt(addr) != "" })
 	if len(unheard) > 0 {

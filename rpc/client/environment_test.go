@@ -147,8 +147,8 @@ func TestPlainTextClientIsToldAboutTLSWhenTheServerResetsTheConnection(t *testin
 	server.StartTLS()
 	defer server.Close()
 	err := statusError(t, Config{}, map[string]string{"ACME_LICENSE_SERVERS": server.Listener.Addr().String()})
-	if !strings.Contains(err.Message, requiresTLS) {
-		t.Errorf("got %v, want %q", err, requiresTLS)
+	if !strings.Contains(err.Message, connection.RequiresTLS) {
+		t.Errorf("got %v, want %q", err, connection.RequiresTLS)
 	}
 }
 
@@ -162,8 +162,8 @@ func TestTLSErrorIsReportedAlthoughAnotherAddressIsDown(t *testing.T) {
 	stopped.Close()
 	up, down := server.Listener.Addr().String(), stopped.Listener.Addr().String()
 	for servers, want := range map[string]string{
-		up + "," + down:                      requiresTLS,
-		down + "," + up:                      requiresTLS,
+		up + "," + down:                      connection.RequiresTLS,
+		down + "," + up:                      connection.RequiresTLS,
 		"https://" + up + ",https://" + down: "unknown authority",
 	} {
 		if err := statusError(t, Config{}, map[string]string{"ACME_LICENSE_SERVERS": servers}); !strings.Contains(err.Message, want) {

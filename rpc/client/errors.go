@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
@@ -35,6 +36,15 @@ const (
 	NotGenuine = lease.NotGenuine
 	// Forked means that the cluster was rolled back to an earlier state, or that a copy of it responded.
 	Forked = lease.Forked
+)
+
+// These values of Error.Detail tell apart the causes of Unreachable.
+const (
+	// DetailCannotConnect means that no connection could be opened, because nothing listens at the address, the network
+	// is down or a proxy has failed.
+	DetailCannotConnect = "cannot_connect"
+	// DetailNoLeader means that a node has responded, but knows no leader.
+	DetailNoLeader = "no_leader"
 )
 
 // Sentinel errors for use with [errors.Is]. Each sentinel matches any [*Error] that has the corresponding reason.
@@ -154,6 +164,8 @@ type verdict struct {
 	err *Error
 	// leader is the address that a follower redirected to.
 	leader string
+	// noLeader is true if the node responded that it knows no leader.
+	noLeader bool
 	// silent is true if the attempt timed out without a response.
 	silent bool
 	// cluster is the cluster ID that the node reported.
@@ -194,7 +206,7 @@ func classify(err error, onWire bool) verdict {
 		e.RetryAfter = time.Duration(problem.RetryAfterMs) * time.Millisecond
 		e.Position = int(problem.Position)
 		e.ticket = problem.Ticket
-		e.Detail = problem.GetDetail()
+		e.Detail = wire.DetailOf(problem.Reason, problem.GetDetail(), problem.Message)
 		e.Rule = problem.GetRule()
 		if problem.Message != "" {
 			e.Message = problem.Message
@@ -203,7 +215,7 @@ func classify(err error, onWire bool) verdict {
 	switch {
 	case elsewhere != nil:
 		e.Reason = NotLeader
-		return verdict{kind: notHere, err: e, leader: elsewhere.LeaderAddress}
+		return verdict{kind: notHere, err: e, leader: elsewhere.LeaderAddress, noLeader: elsewhere.LeaderAddress == ""}
 	case problem != nil && problem.Reason != "":
 		switch e.Reason {
 		case NotLeader:
@@ -221,7 +233,8 @@ func classify(err error, onWire bool) verdict {
 // classifyCode classifies a gRPC status that has no Seatkeeper error details. A status without those details comes from
 // the transport, a proxy or another kind of server.
 func classifyCode(code codes.Code, e *Error, onWire bool) verdict {
-	if isNotGRPCError(e.Message) {
+	failure := connection.Classify(e.Message)
+	if failure.NotGRPC {
 		e.Reason = Unreachable
 		return verdict{kind: notHere, err: e}
 	}
@@ -235,7 +248,7 @@ func classifyCode(code codes.Code, e *Error, onWire bool) verdict {
 		e.Final = true
 		return verdict{kind: refused, err: e}
 	}
-	if code == codes.ResourceExhausted && isMessageTooLarge(e.Message) {
+	if code == codes.ResourceExhausted && failure.TooLarge {
 		e.Reason = lease.Invalid
 		e.Final = true
 		e.Message = fmt.Sprintf("the response is too large (the limit is %d MiB): narrow the request, for example to one tenant or one license", wire.MaxAnswer>>20)
@@ -263,28 +276,9 @@ func badConfig(err error) error {
 
 // PlainMessage rewrites a connection error from gRPC or crypto/tls as a message for users. You do not need PlainMessage
 // for the Message field of an [Error], which is already in this form.
-func PlainMessage(message string) string { return simplifyConnError(message) }
+func PlainMessage(message string) string { return connection.Classify(message).Plain() }
 
 // closedError returns the error for a call on a closed lease, session or client.
 func closedError(what string) *Error {
 	return &Error{Reason: Closed, Message: what + " is closed", Final: true}
-}
-
-// giveUp builds the error for a call that has run out of attempts. If any attempt may have been applied, the reason is
-// UnknownOutcome. Otherwise the reason is Unreachable or Overloaded.
-func giveUp(last *Error, unknown bool, cause error) *Error {
-	e := &Error{Reason: Unreachable, Cause: cause}
-	if last != nil {
-		e.Message, e.RetryAfter = last.Message, last.RetryAfter
-		if last.Reason == lease.Overloaded {
-			e.Reason = lease.Overloaded
-		}
-	}
-	if unknown {
-		e.Reason = UnknownOutcome
-	}
-	if e.Message == "" {
-		e.Message = "no node of the cluster responded"
-	}
-	return e
 }

@@ -27,12 +27,12 @@ func notifyObserver(ctx context.Context, cause error) {
 // reachable but busy.
 func (s *search) unreachableCause() error {
 	switch {
-	case s.last == nil, s.last.Reason == lease.Overloaded:
+	case s.last.err == nil, s.last.err.Reason == lease.Overloaded:
 		return nil
-	case isNoServerError(s.last.Message):
-		return errors.New(noServerPattern.FindString(s.last.Message))
-	case s.last.Message == "", timeoutPattern.MatchString(s.last.Message):
+	case s.failure.NoServer:
+		return errors.New(s.failure.NoServerCause())
+	case s.last.err.Message == "", s.failure.TimedOut:
 		return errors.New("no response")
 	}
-	return errors.New(describeConnError(s.tried, s.last.Message))
+	return errors.New(s.failure.Describe(s.tried))
 }

@@ -1,11 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 )
 
@@ -24,9 +27,10 @@ type search struct {
 	lap    route.Lap
 	laps   int
 	answer answer
-	last   *Error
-	led    bool // the last error was a redirect to a known leader
-	hint   time.Duration
+	// last is the most informative of the failed attempts, and failure classifies its error.
+	last    verdict
+	failure connection.Failure
+	hint    time.Duration
 	// follower is the last node that redirected this round, until it is asked to forward. leader is the address
 	// that it named. fellBack is the follower while the current attempt asks it to forward.
 	follower, leader, fellBack string
@@ -48,27 +52,28 @@ type search struct {
 // note records a failed attempt that may be retried.
 func (s *search) note(ctx context.Context, addr string, v verdict) {
 	name, _ := route.SplitEndpoint(addr)
-	if s.c.tls == nil && !s.plan.retryTLS && isClosedAtOnce(v.err.Message) && s.c.speaksTLS(ctx, name) {
-		v.err.Message = requiresTLS
+	failure := connection.Classify(v.err.Message)
+	if s.c.tls == nil && !s.plan.retryTLS && failure.ClosedAtOnce && s.c.speaksTLS(ctx, name) {
+		failure = connection.Classify(connection.RequiresTLS)
 	}
 	// "No leader" explains the failure better than "this node is down", so keep that error.
-	leaderless := s.last != nil && s.last.Reason == NotLeader && !s.led && v.err.Reason == Unreachable
+	leaderless := s.last.err != nil && s.last.err.Reason == NotLeader && s.last.leader == "" && v.err.Reason == Unreachable
 	// The same is true of a wrong certificate or proxy.
-	wrongSetup := s.last != nil && isSetupError(s.last.Message) && isNoServerError(v.err.Message)
+	wrongSetup := s.failure.WrongSetup() && failure.NoServer
 	informative := v.err.Message != "" && !errors.Is(v.err.Cause, context.Canceled)
-	if s.last == nil || informative && !leaderless && !wrongSetup {
-		s.last = v.err
-		s.led = v.leader != ""
+	if s.last.err == nil || informative && !leaderless && !wrongSetup {
+		s.last = v
+		s.failure = failure
 	}
 	if !slices.Contains(s.tried, name) {
 		s.tried = append(s.tried, name)
 	}
 	s.hint = max(s.hint, v.err.RetryAfter)
 	s.tries++
-	if v.kind == notHere && isSetupError(v.err.Message) {
+	if v.kind == notHere && failure.WrongSetup() {
 		s.misconfigured++
 	}
-	s.mayRecover = s.mayRecover || v.err.Reason != Unreachable || !isNoServerError(v.err.Message)
+	s.mayRecover = s.mayRecover || v.err.Reason != Unreachable || !failure.NoServer
 	if v.kind == busy {
 		// The other nodes would only redirect back to this one, so finish the round and retry it after a
 		// delay.
@@ -76,7 +81,7 @@ func (s *search) note(ctx context.Context, addr string, v verdict) {
 		s.lap.Slow = nil
 		return
 	}
-	if s.plan.patience > 0 && v.err.Reason == Unreachable && isNoServerError(v.err.Message) {
+	if s.plan.patience > 0 && v.err.Reason == Unreachable && failure.NoServer {
 		s.c.links.drop(addr) // otherwise gRPC would keep reconnecting to a node that is down
 	}
 	s.answer.doubted = s.answer.doubted || v.kind == doubtful && !s.plan.read
@@ -121,21 +126,32 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 	return true, nil
 }
 
-// giveUp returns the result of a call that has run out of attempts.
+// giveUp returns the result of a call that has run out of attempts. If any attempt may have been applied, the reason is
+// UnknownOutcome. Otherwise the reason is Unreachable or Overloaded.
 func (s *search) giveUp(cause error) (answer, error) {
 	s.answer.cluster = ""
 	if s.refusal != nil && s.allPassed() {
 		return s.answer, s.refusalOfAll()
 	}
-	e := giveUp(s.last, s.answer.doubted, cause)
-	e.Message = describeConnError(s.tried, e.Message)
-	if s.last != nil && s.last.Reason == Unreachable {
-		e.Message = s.c.cfg.adviseUnreachable(e.Message)
+	last := cmp.Or(s.last.err, &Error{})
+	e := &Error{Reason: Unreachable, RetryAfter: last.RetryAfter, Cause: cause}
+	e.Message = cmp.Or(s.failure.Describe(s.tried), "no node of the cluster responded")
+	if last.Reason == Unreachable {
+		e.Message = s.c.cfg.adviseUnreachable(e.Message, s.failure)
 	}
-	if s.c.ctx.Err() != nil {
+	switch {
+	case s.c.ctx.Err() != nil:
 		e.Reason = Closed
 		e.Message = "client is closed"
 		e.Final = true
+	case s.answer.doubted:
+		e.Reason = UnknownOutcome
+	case last.Reason == lease.Overloaded:
+		e.Reason = lease.Overloaded
+	case s.last.noLeader:
+		e.Detail = DetailNoLeader
+	case s.failure.CannotConnect():
+		e.Detail = DetailCannotConnect
 	}
 	return s.answer, e
 }

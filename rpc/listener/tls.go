@@ -147,7 +147,8 @@ func (c *trackedConn) linger() {
 
 // rejectPlainHTTP tells a client that sent plain HTTP to a TLS port to use https.
 func rejectPlainHTTP(c net.Conn) {
-	const body = `{"code":"INVALID_ARGUMENT","message":"this port speaks TLS; use https:// in the URL","reason":"invalid","final":true,"retry_after_ms":0}` + "\n"
+	const body = `{"code":"INVALID_ARGUMENT","message":"this port speaks TLS; use https:// in the URL","reason":"invalid","final":true,"retry_after_ms":0,` +
+		`"detail":"` + wire.DetailTLSRequired + `"}` + "\n"
 	_ = c.SetWriteDeadline(time.Now().Add(time.Second))
 	_, _ = fmt.Fprintf(c, "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }

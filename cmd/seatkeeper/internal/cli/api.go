@@ -108,9 +108,9 @@ func (c *Conn) Close() {
 }
 
 // Refused is the error for a request that the cluster rejected. Reason is a stable error code, such as "no_seats", that
-// programs can check.
+// programs can check. Detail is the cause, as in client.Error.
 type Refused struct {
-	Reason, Message string
+	Reason, Detail, Message string
 }
 
 func (e *Refused) Error() string { return e.Reason + ": " + e.Message }
@@ -126,15 +126,15 @@ func ReasonOf(err error) string {
 
 // Refusal returns the error for a rejected request. The reason for the rejection determines the exit code.
 func Refusal(reason lease.Reason, message string, final bool) error {
-	return refusal(reason, message+remedy(reason, message), final)
+	return APIError(&client.Error{Reason: reason, Message: message, Final: final})
 }
 
 // RefusalWithoutAdvice is like APIError, for a request that did not use the usual settings.
-func RefusalWithoutAdvice(e *client.Error) error { return refusal(e.Reason, e.Message, e.Final) }
+func RefusalWithoutAdvice(e *client.Error) error { return refusal(e, e.Message) }
 
-func refusal(reason lease.Reason, message string, final bool) error {
+func refusal(e *client.Error, message string) error {
 	code := ExitError1
-	switch reason {
+	switch e.Reason {
 	case client.Unauthenticated, lease.Forbidden, lease.Fenced, "excluded", "not_included", "borrow_off":
 		code = ExitNotAllowed
 	case lease.Invalid:
@@ -143,23 +143,23 @@ func refusal(reason lease.Reason, message string, final bool) error {
 		code = ExitUnreachable
 	case lease.SessionUnknown, lease.StaleRequest, client.Closed, lease.BookingUnknown:
 	default:
-		if !final {
+		if !e.Final {
 			code = ExitNoSeat
 		}
 	}
-	return &ExitError{Code: code, Err: &Refused{string(reason), message}}
+	return &ExitError{Code: code, Err: &Refused{Reason: string(e.Reason), Detail: e.Detail, Message: message}}
 }
 
 // remedy returns advice for command-line users to append to the server's error message. The advice is empty for most
 // errors, and names only commands that every role may run.
-func remedy(reason lease.Reason, message string) string {
-	if reason == client.Unreachable && strings.HasPrefix(message, "no leader") {
+func remedy(e *client.Error) string {
+	if e.Detail == client.DetailNoLeader {
 		return "; run `seatkeeper status` to see which nodes are down"
 	}
-	if reason == client.Unauthenticated && strings.Contains(message, client.EnvToken) {
-		return ""
+	if e.Reason == client.Unauthenticated && strings.Contains(e.Message, client.EnvToken) {
+		return "" // the advice would repeat the message
 	}
-	switch reason {
+	switch e.Reason {
 	case lease.NoFeature:
 		return "; run `seatkeeper status` to list the licensed features"
 	case client.Unauthenticated:
@@ -195,7 +195,7 @@ func APIError(err error) error {
 	if !errors.As(err, &e) {
 		return err
 	}
-	return Refusal(e.Reason, WithRule(cmp.Or(e.Message, "no response"), e.Rule), e.Final)
+	return refusal(e, WithRule(cmp.Or(e.Message, "no response"), e.Rule)+remedy(e))
 }
 
 // WithRule adds the policy rule that caused a refusal to its message. The rule may be empty.

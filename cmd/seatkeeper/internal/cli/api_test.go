@@ -13,8 +13,8 @@ import (
 
 func TestAProxyWithoutGRPCIsNotMistakenForAnOldNode(t *testing.T) {
 	err := status.Error(codes.Unimplemented, "unexpected HTTP status code received from server: 404 (Not Found)")
-	if got := StatusOf(err).Message; !strings.Contains(got, NotGRPC) {
-		t.Error(got)
+	if got := StatusOf(err); got.TooOld || !got.Failure.NotGRPC {
+		t.Errorf("got %+v", got)
 	}
 }
 

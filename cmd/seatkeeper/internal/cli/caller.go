@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // This file adapts a command to the role and scope of its caller. Only the cluster knows them, so most commands ask only
@@ -67,11 +67,10 @@ func adoptUserOf(me *pb.WhoAmIResponse, cmd *cobra.Command) bool {
 	return user != "" && user != f.Value.String() && f.Value.Set(user) == nil
 }
 
-// IsOutOfScope reports whether a request was refused because it named another tenant or user than the caller's own. It
-// looks at the message, because older servers give no other sign.
+// IsOutOfScope reports whether a request was refused because it named another tenant, user or vendor than the caller's own.
 func IsOutOfScope(err error) bool {
 	r, ok := errors.AsType[*Refused](APIError(err))
-	return ok && r.Reason == string(lease.Forbidden) && strings.Contains(r.Message, ", so you cannot act for ")
+	return ok && (r.Detail == wire.DetailOtherTenant || r.Detail == wire.DetailOtherUser || r.Detail == wire.DetailOtherVendor)
 }
 
 // retryInScope runs a command again with the caller's own tenant and user, if it was refused for the built-in defaults.
@@ -102,7 +101,7 @@ func (a *App) offerDetails(ctx context.Context, err error) {
 	}
 	switch me := a.whoAmI(ctx); {
 	case me == nil:
-	case strings.Contains(r.Message, "has no current report"):
+	case r.Detail == lease.DetailStaleMirror:
 		if !auth.IsClient(me) { // clients do not see the alarms of mirrors
 			r.Message += "; run `seatkeeper status` to see the mirror's alarm"
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -115,7 +116,7 @@ func (a *App) suggestNames(ctx context.Context, cmd *cobra.Command, err error) {
 		return
 	}
 	defer c.Close()
-	message := strings.TrimSuffix(r.Message, remedy(lease.NoFeature, ""))
+	message := strings.TrimSuffix(r.Message, remedy(&client.Error{Reason: lease.NoFeature}))
 	if err := a.unknownTenant(ctx, c); err != nil {
 		r.Message = message + "; " + err.Error()
 		return

@@ -1,11 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -16,10 +16,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // nodeLink is a connection to one specific node. Unlike an SDK client, a nodeLink does not follow redirects to the
@@ -150,30 +152,35 @@ func LinkError(err error) error {
 		return nil
 	}
 	st := StatusOf(err)
-	if st.Reason == "" {
-		return Refusal(client.Unreachable, st.Message, false)
+	e := &client.Error{Reason: cmp.Or(lease.Reason(st.Reason), client.Unreachable), Detail: st.Detail, Message: st.Message, Final: st.final}
+	if st.Failure.ViaProxy {
+		e.Detail = client.DetailCannotConnect
 	}
-	return Refusal(lease.Reason(st.Reason), st.Message, st.final)
+	return APIError(e)
 }
 
 // nodeError describes a failed call to one node. Reason is set only if the node itself rejected the call.
 type nodeError struct {
-	Reason, Message string
-	final           bool
+	Reason, Detail, Message string
+	final                   bool
+	// TooOld is true if the node's release does not have the method.
+	TooOld bool
+	// Failure is set if the node did not respond.
+	Failure connection.Failure
 }
 
 func StatusOf(err error) nodeError {
 	st := status.Convert(err)
 	for _, d := range st.Details() {
 		if p, ok := d.(*pb.Problem); ok {
-			return nodeError{p.Reason, p.Message, p.Final}
+			return nodeError{Reason: p.Reason, Detail: wire.DetailOf(p.Reason, p.GetDetail(), p.Message), Message: p.Message, final: p.Final}
 		}
 	}
-	message := client.PlainMessage(st.Message())
-	if st.Code() == codes.Unimplemented && !strings.Contains(message, NotGRPC) {
-		return nodeError{string(lease.Invalid), "this node is too old to support the request: upgrade it", true}
+	failure := connection.Classify(st.Message())
+	if st.Code() == codes.Unimplemented && !failure.NotGRPC {
+		return nodeError{Reason: string(lease.Invalid), Message: "this node is too old to support the request: upgrade it", final: true, TooOld: true}
 	}
-	return nodeError{Message: message}
+	return nodeError{Message: failure.Plain(), Failure: failure}
 }
 
 // Peers returns the members of the cluster. Any node can list the members, so no leader is needed.
@@ -186,6 +193,3 @@ func (a *App) Peers(ctx context.Context) (*pb.StatusPeersResponse, error) {
 	answer, err := c.Cluster.StatusPeers(ctx, &pb.StatusPeersRequest{})
 	return answer, APIError(err)
 }
-
-// NotGRPC occurs in the SDK's message for an address that is served by a proxy that does not pass gRPC.
-const NotGRPC = "responds, but not with gRPC"

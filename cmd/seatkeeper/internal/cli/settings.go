@@ -12,6 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // adminConfig is the file in which "seatkeeper init" saves the first admin token.
@@ -80,13 +81,13 @@ func (a *App) nameSettings(err error) {
 		}
 	}
 	switch reason := lease.Reason(refused.Reason); {
-	case reason == client.Unreachable && a.Cfg.Origin["client.addr"] == "" && a.Cfg.File == "" && strings.HasPrefix(refused.Message, "cannot connect"):
+	case refused.Detail == client.DetailCannotConnect && a.Cfg.Origin["client.addr"] == "" && a.Cfg.File == "":
 		refused.Message += "; no cluster is configured, so run `seatkeeper connect STRING` with the connection string from your administrator"
 	case reason == client.Unreachable && readable(cmp.Or(a.Cfg.SavedConnection, connection.UserFile(a.LookupEnv))):
 		name("address", "client.addr")
 	case reason == client.Unauthenticated:
 		name("access token", "client.token")
-	case reason == lease.NoFeature, IsOutOfScope(err) && strings.Contains(refused.Message, "scoped to tenant"):
+	case reason == lease.NoFeature, refused.Detail == wire.DetailOtherTenant:
 		name("tenant", "client.tenant")
 	}
 }

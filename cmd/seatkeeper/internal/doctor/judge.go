@@ -19,8 +19,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // expirySoon is how far in advance doctor warns that a license, certificate or access token will expire. The warning
@@ -91,7 +93,8 @@ func (d *Doctor) internalPort(v *Visit) string {
 const passGRPC = "configure the proxy at that address to pass TCP or gRPC through (see docs/deploy/load-balancers.md)"
 
 func (d *Doctor) checkHandshake(v *Visit) {
-	if v.plainText || strings.Contains(v.tlsErr.Error(), "first record does not look like") {
+	failure := connection.Classify(v.tlsErr.Error())
+	if v.plainText || failure.NoTLS {
 		d.Fail("tls", v.address, v.address+" does not use TLS, but its address has https://", "remove https:// from the address, or set tls.cert, tls.key and tls.ca on the node")
 		return
 	}
@@ -99,7 +102,7 @@ func (d *Doctor) checkHandshake(v *Visit) {
 	switch {
 	case errors.Is(v.tlsErr, context.DeadlineExceeded):
 		do = "if seatkeeper doctor --config FILE can connect on that host, the network is dropping large packets (MTU); test with ping -M do -s 1472 HOST"
-	case strings.Contains(v.tlsErr.Error(), "no application protocol"):
+	case failure.NotGRPC:
 		do = passGRPC
 	case errors.Is(v.tlsErr, io.EOF):
 		do += "; if it is a load balancer, check that it has a healthy node, and that it is in trusted_proxies if it uses the PROXY protocol"
@@ -234,7 +237,7 @@ func (d *Doctor) checkResponse(v *Visit, chain bool) {
 		target = fmt.Sprintf("%s (%s)", v.address, v.health.Node)
 	}
 	switch {
-	case lease.Reason(a.Reason) == client.Unauthenticated && strings.Contains(a.Message, "acl bootstrap"):
+	case a.Detail == wire.DetailNoTokensYet:
 		d.Fail("token", v.address, target+" requires an access token, but the cluster has none yet", "create the first one with seatkeeper acl bootstrap")
 	case lease.Reason(a.Reason) == client.Unauthenticated && d.client.Token == "":
 		d.Fail("token", v.address, target+" requires an access token, but none was given", getToken)
@@ -244,11 +247,11 @@ func (d *Doctor) checkResponse(v *Visit, chain bool) {
 		d.Fail("token", v.address, target+" does not know the access token", getToken)
 	case lease.Reason(a.Reason) == lease.Forbidden:
 		d.Fail("token", v.address, fmt.Sprintf("the access token is not authorized to examine %s: %s", target, a.Message), getToken)
-	case strings.Contains(a.Message, cli.NotGRPC):
-		d.Fail("api", v.address, v.address+" "+cli.NotGRPC, passGRPC)
-	case strings.Contains(a.Message, "too old"):
+	case a.Failure.NotGRPC:
+		d.Fail("api", v.address, v.address+" responds, but not with gRPC", passGRPC)
+	case a.TooOld:
 		d.warn("version", v.address, fmt.Sprintf("%s runs a version that is too old to be examined", target), "upgrade the nodes one at a time (see docs/operate/upgrades.md)")
-	case strings.Contains(a.Message, "certificate required"), v.healthErr != nil && strings.Contains(v.healthErr.Error(), "certificate required"):
+	case a.Failure.NeedsClientCert, v.healthErr != nil && connection.Classify(v.healthErr.Error()).NeedsClientCert:
 		d.Fail("tls/client", v.address, v.address+" requires a client certificate", "set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY (seatkeeper tls cert create NAME --client)")
 	default:
 		d.Fail("api", v.address, fmt.Sprintf("%s accepts connections but does not respond: %s", target, a.Message), "check whether the process is suspended or its disk is hung, then run systemctl restart seatkeeper and read its log")

@@ -18,7 +18,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // Visit holds the results of examining one API address. Doctor resolves the address, connects and queries the node, and
@@ -193,7 +195,10 @@ func (v *Visit) askHealth(ctx context.Context, secure bool) (*HealthSeen, error)
 	}
 	var h HealthSeen
 	if err := json.Unmarshal(body, &h); err != nil || h.Node == "" {
-		if strings.Contains(string(body), "speaks TLS") || strings.Contains(string(body), "HTTPS server") {
+		var problem struct{ Reason, Detail, Message string }
+		_ = json.Unmarshal(body, &problem)                     // any other body leaves the fields empty
+		byGo := strings.Contains(string(body), "HTTPS server") // the response of net/http, as from a proxy
+		if byGo || wire.DetailOf(problem.Reason, problem.Detail, problem.Message) == wire.DetailTLSRequired {
 			return nil, errSpeaksTLS
 		}
 		return nil, errNotOurs
@@ -323,7 +328,7 @@ func explainDialError(v *Visit) (what, do string) {
 	switch err := v.dialErr; {
 	case viaProxy(err):
 		return err.Error(), "check the proxy settings (see docs/use/proxies.md)"
-	case strings.Contains(err.Error(), "refused"):
+	case connection.Classify(err.Error()).Refused:
 		return fmt.Sprintf("nothing is listening on %s (connection refused)", v.address),
 			fmt.Sprintf("on that host, run systemctl status seatkeeper and then seatkeeper doctor --config FILE; if the node is running, api.bind is probably 127.0.0.1 or uses a port other than %s", port)
 	case errors.As(err, &timeout) && timeout.Timeout():

@@ -47,9 +47,9 @@ type runReport struct {
 	// Ping asks "run" to prove that it is alive by sending pong.
 	Ping bool
 
-	// Code is the exit code for "run". Reason and Message describe an error that "run" must print.
-	Code            int
-	Reason, Message string
+	// Code is the exit code for "run". Reason, Detail and Message describe an error that "run" must print.
+	Code                    int
+	Reason, Detail, Message string
 	// Signal is the signal that ended the command, or 0. If "run" has received that signal, it dies of it.
 	Signal syscall.Signal
 	// Detached is true if the supervisor keeps running, because descendants of the command are left.
@@ -65,7 +65,9 @@ func errorReport(err error) runReport {
 		r.Code = e.Code
 	}
 	if e, ok := errors.AsType[*cli.Refused](err); ok {
-		r.Reason, r.Message = e.Reason, e.Message
+		r.Reason = e.Reason
+		r.Detail = e.Detail
+		r.Message = e.Message
 	}
 	return r
 }
@@ -73,7 +75,7 @@ func errorReport(err error) runReport {
 func (r runReport) err() error {
 	switch {
 	case r.Reason != "":
-		return &cli.ExitError{Code: r.Code, Err: &cli.Refused{Reason: r.Reason, Message: r.Message}}
+		return &cli.ExitError{Code: r.Code, Err: &cli.Refused{Reason: r.Reason, Detail: r.Detail, Message: r.Message}}
 	case r.Message != "":
 		return cli.Exitf(r.Code, "%s", r.Message)
 	case r.Code != cli.ExitOK:

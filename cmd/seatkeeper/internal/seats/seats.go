@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // seatFlags describe which seats to check out and for whom.
@@ -443,7 +444,8 @@ func previewVerdict(answer *pb.PreviewResponse) error {
 	}
 	for _, i := range answer.Items {
 		if !i.Granted {
-			return cli.Refusal(lease.Reason(i.Reason), cli.WithRule(withFeature(i.Feature, i.Message), i.GetRule()), i.Final)
+			return cli.APIError(&client.Error{Reason: lease.Reason(i.Reason), Detail: wire.DetailOf(i.Reason, i.GetDetail(), i.Message),
+				Message: withFeature(i.Feature, i.Message), Rule: i.GetRule(), Final: i.Final})
 		}
 	}
 	return cli.Exitf(cli.ExitNoSeat, "the features are available separately but not together: request fewer seats, or try again later")

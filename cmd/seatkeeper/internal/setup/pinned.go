@@ -22,6 +22,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // attemptTimeout limits the connection to one node, and the request on it.
@@ -105,12 +106,12 @@ func callNode(ctx context.Context, address string, settings *tls.Config, token s
 	const another = ": create a new one on a node of the cluster with `seatkeeper init`, or with `seatkeeper token create --role join`"
 	switch status := cli.StatusOf(err); lease.Reason(status.Reason) {
 	case "", client.NotLeader, client.UnknownOutcome, lease.Overloaded:
-		if strings.Contains(status.Message, "SEATKEEPER_CLIENT_CERT") {
+		if status.Failure.NeedsClientCert || status.Failure.ClientCertRejected {
 			return nil, nil, cli.Exitf(cli.ExitNotAllowed, "the cluster requires a client certificate from its CA: add --client-cert and --client-key")
 		}
 		return nil, errors.New(status.Message), nil
 	case client.Unauthenticated:
-		if strings.Contains(status.Message, "expired") {
+		if status.Detail == wire.DetailTokenExpired {
 			return nil, nil, cli.Exitf(cli.ExitNotAllowed, "the join token has expired"+another)
 		}
 		return nil, nil, cli.Exitf(cli.ExitNotAllowed, "the cluster does not know the join token, which has probably been revoked"+another)

@@ -1,22 +1,57 @@
-package client
+package connection
 
 import (
 	"strings"
 
-	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
-// gRPC passes on only the text of a connection error, so this file classifies errors by their
-// text. Keep all such comparisons here.
+// Failure says why a connection or a call has failed. Several causes can apply, because gRPC reports a timeout together with
+// the last connection error.
+type Failure struct {
+	text string
+
+	TimedOut     bool // the call ended without a response
+	NoServer     bool // nothing listens at the address, or the network is down
+	Refused      bool // the host refused the connection
+	ViaProxy     bool // an HTTP proxy did not provide the connection
+	ClosedAtOnce bool // the server closed a new connection without speaking HTTP/2
+	NotGRPC      bool // the address is served by something that does not speak gRPC
+	TooLarge     bool // a message exceeded the receiver's size limit
+
+	TLS                bool // either side rejected the TLS handshake
+	NoTLS              bool // the server does not use TLS
+	NeedsClientCert    bool // the server requires a client certificate, and got none
+	ClientCertRejected bool // the server rejected the client certificate
+}
+
+// Classify finds the causes in the text of an error from gRPC, crypto/tls or the network. gRPC passes on only that text. Keep
+// all comparisons with it in this file.
+func Classify(text string) Failure {
+	says := func(phrase string) bool { return strings.Contains(text, phrase) }
+	return Failure{
+		text:               text,
+		TimedOut:           timeoutPattern.MatchString(text),
+		NoServer:           noServerPattern.MatchString(text),
+		Refused:            says("refused"),
+		ViaProxy:           says(" the proxy http"),
+		ClosedAtOnce:       closedAtOncePattern.MatchString(text),
+		NotGRPC:            notGRPCPattern.MatchString(text),
+		TooLarge:           says("larger than max"),
+		TLS:                certificatePattern.MatchString(text),
+		NoTLS:              says("first record does not look like a TLS handshake"),
+		NeedsClientCert:    says("certificate required"),
+		ClientCertRejected: says("remote error: tls: expired certificate") || says("remote error: tls: bad certificate") || says("remote error: tls: unknown certificate"),
+	}
+}
 
 // certificatePattern matches TLS handshake failures. After these failures, a retry cannot succeed until someone fixes a
 // certificate, a setting or a clock.
 var certificatePattern = lazyregexp.New(`x509: |remote error: tls: .*(certificate|unknown authority)|first record does not look like a TLS handshake|` +
-	connection.ErrForeign.Error() + "|" + requiresTLS)
+	ErrForeign.Error() + "|" + RequiresTLS)
 
-// requiresTLS is the message for a plain-text address at which a server has responded with TLS.
-const requiresTLS = "the server uses TLS: add https:// to its address, or ask your administrator for a connection string"
+// RequiresTLS is the message for a plain-text address at which a server has responded with TLS.
+const RequiresTLS = "the server uses TLS: add https:// to its address, or ask your administrator for a connection string"
 
 // timeoutPattern matches a call that ended without a response.
 var timeoutPattern = lazyregexp.New(`context (deadline exceeded|canceled)`)
@@ -36,70 +71,63 @@ var closedAtOncePattern = lazyregexp.New(`error reading server preface: (EOF|rea
 var notGRPCPattern = lazyregexp.New(`http2: frame too large|tls: no application protocol|missing selected ALPN|` +
 	`unexpected HTTP status code received from server: (200|30\d|40[045]|415|50[15])`)
 
-// isNotGRPCError reports whether the address is served by something that does not speak gRPC.
-func isNotGRPCError(message string) bool { return notGRPCPattern.MatchString(message) }
+// WrongSetup reports whether a server has responded, but a certificate, a setting or a proxy prevents the call.
+func (f Failure) WrongSetup() bool { return f.TLS || f.NotGRPC }
 
-// isCertificateError reports whether the TLS handshake was rejected by either side.
-func isCertificateError(message string) bool { return certificatePattern.MatchString(message) }
+// CannotConnect reports whether the failure to open a connection is the cause that Describe gives.
+func (f Failure) CannotConnect() bool { return f.ViaProxy || f.NoServer && !f.TimedOut && !f.TLS }
 
-// isSetupError reports whether a server has responded, but a certificate, a setting or a proxy prevents the call.
-func isSetupError(message string) bool { return isCertificateError(message) || isNotGRPCError(message) }
+// NoServerCause returns the operating system's words for a failure that has NoServer set.
+func (f Failure) NoServerCause() string { return noServerPattern.FindString(f.text) }
 
-// isNoServerError reports whether an error message proves that no server is reachable at the address.
-func isNoServerError(message string) bool { return noServerPattern.MatchString(message) }
-
-// isClosedAtOnce reports whether the server closed a new connection without speaking HTTP/2.
-func isClosedAtOnce(message string) bool { return closedAtOncePattern.MatchString(message) }
-
-// isMessageTooLarge reports whether a message exceeded the receiver's size limit.
-func isMessageTooLarge(message string) bool { return strings.Contains(message, "larger than max") }
-
-// describeConnError returns a message for the user after a call has failed on all of the given addresses.
-func describeConnError(addresses []string, message string) string {
+// Describe returns a message for the user after a call has failed on all of the given addresses.
+func (f Failure) Describe(addresses []string) string {
 	where := strings.Join(addresses, ", ")
 	switch {
-	case where == "", isCertificateError(message), strings.Contains(message, " the proxy http"):
-	case timeoutPattern.MatchString(message):
+	case where == "", f.TLS, f.ViaProxy:
+	case f.TimedOut:
 		return "no response from " + where
-	case isNoServerError(message):
-		return "cannot connect to the license server at " + where + " (" + noServerPattern.FindString(message) + ")"
-	case disconnectPattern.MatchString(message):
+	case f.NoServer:
+		return "cannot connect to the license server at " + where + " (" + f.NoServerCause() + ")"
+	case disconnectPattern.MatchString(f.text):
 		return "lost the connection to the license server (" + where + ")"
 	}
-	return simplifyConnError(message)
+	return f.Plain()
 }
 
-// simplifyConnError removes gRPC's wrapping from a message and explains common TLS failures.
-func simplifyConnError(message string) string {
+// Plain returns the error's text without gRPC's wrapping, and explains common TLS failures.
+func (f Failure) Plain() string {
+	message := f.text
 	if inner := dialPattern.FindStringSubmatch(message); inner != nil {
 		message = inner[1]
 	}
+	says := func(phrase string) bool { return strings.Contains(message, phrase) }
 	switch {
-	case strings.Contains(message, connection.ErrForeign.Error()):
-		return connection.ErrForeign.Error() + ": ask your administrator for a new connection string"
-	case isClosedAtOnce(message):
+	case says(ErrForeign.Error()):
+		return ErrForeign.Error() + ": ask your administrator for a new connection string"
+	case f.ClosedAtOnce:
 		return "the server closed the connection: if it uses TLS, add https:// to its address"
-	case isNotGRPCError(message):
+	case f.NotGRPC:
 		return "the address responds, but not with gRPC (" + notGRPCPattern.FindString(message) + "): check the port, and if a proxy or load balancer is in between, " +
 			"configure it to pass TCP or gRPC through, for example with grpc_pass in nginx"
-	case strings.Contains(message, "remote error: tls: internal error"):
+	case says("remote error: tls: internal error"):
 		return "the server refused the connection because too many clients are connecting at once (limits.connections): try again later"
-	case strings.Contains(message, "authentication handshake failed: EOF"):
+	case says("authentication handshake failed: EOF"):
 		return "the connection was closed during the TLS handshake: if the address is a load balancer, check that it has a healthy node, " +
 			"and that it is in the nodes' trusted_proxies if it uses the PROXY protocol"
-	case strings.Contains(message, "first record does not look like a TLS handshake"):
+	case f.NoTLS:
 		return "the server does not use TLS: remove https:// from its address"
-	case strings.Contains(message, "certificate required"):
+	case f.NeedsClientCert:
 		return "the server requires a client certificate (tls: certificate required): set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY"
-	case strings.Contains(message, "remote error: tls: expired certificate"):
+	case says("remote error: tls: expired certificate"):
 		return "the server rejected your client certificate (SEATKEEPER_CLIENT_CERT) because it has expired: renew it with seatkeeper tls cert renew NAME"
-	case strings.Contains(message, "remote error: tls: bad certificate"), strings.Contains(message, "remote error: tls: unknown certificate"):
+	case f.ClientCertRejected:
 		return "the server rejected your client certificate (SEATKEEPER_CLIENT_CERT): use one that is signed by the cluster's CA"
-	case strings.Contains(message, "certificate has expired or is not yet valid"):
+	case says("certificate has expired or is not yet valid"):
 		return "the server's certificate has expired or is not valid yet: check this machine's clock, or renew the certificate with seatkeeper tls cert renew (" + x509Detail(message) + ")"
-	case strings.Contains(message, "x509: certificate is valid for"), strings.Contains(message, "x509: cannot validate certificate for"):
+	case says("x509: certificate is valid for"), says("x509: cannot validate certificate for"):
 		return "the server's certificate is not valid for this address: use an address that it lists, or create a new certificate with --host (" + x509Detail(message) + ")"
-	case strings.Contains(message, "signed by unknown authority"):
+	case says("signed by unknown authority"):
 		return "the server's certificate is signed by an unknown authority: set SEATKEEPER_CACERT to the cluster's CA certificate, or ask your administrator for a connection string"
 	}
 	return message

@@ -1,4 +1,4 @@
-package client
+package connection
 
 import "testing"
 
@@ -9,8 +9,8 @@ func TestRefusedConnectionIsRecognizedOnEveryPlatform(t *testing.T) {
 		"connectex: Connection refused.": true, // the message when a Windows program runs under Wine
 		"i/o timeout":                    false,
 	} {
-		if isNoServerError(message) != want {
-			t.Errorf("isNoServerError(%q) is not %v", message, want)
+		if Classify(message).NoServer != want {
+			t.Errorf("Classify(%q).NoServer is not %v", message, want)
 		}
 	}
 }
