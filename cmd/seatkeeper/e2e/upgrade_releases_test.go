@@ -18,13 +18,14 @@ import (
 const (
 	firstRelease    = "d9d2096626b90fcce831feaf1a9ffd819c680610" // log version 1
 	version4Release = "0cf3ca9d417dd584b947f5d3483467eed705d94d"
-	latestRelease   = "1526bf820668ca23c4b666708eb107a81da94235"
+	version5Release = "1526bf820668ca23c4b666708eb107a81da94235"
+	latestRelease   = "e89d3bf1c88bd546c8eae0d0c24c2e36dc4593ac"
 
-	latestReleaseLogVersion = 5
+	latestReleaseLogVersion = 6
 )
 
 // sdkReleases are the releases whose SDKs the tests link into vendors' programs.
-var sdkReleases = []string{version4Release, latestRelease}
+var sdkReleases = []string{version4Release, version5Release, latestRelease}
 
 // releasedSource unpacks the source of a release from the history of this repository. If the
 // commit is missing, as in a shallow clone, the test is skipped. CI sets
@@ -97,9 +98,18 @@ func dirForFirstRelease(t *testing.T) string {
 func TestRollingUpgradeFromLatestReleaseKeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startRelease(t, latestRelease)
+	startRelease(t, latestRelease).rollingUpgradeWithWaitersFrom(t, latestReleaseLogVersion)
+}
+
+func TestRollingUpgradeFromLogVersion5KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	startRelease(t, version5Release).rollingUpgradeWithWaitersFrom(t, 5)
+}
+
+func (s *testCluster) rollingUpgradeWithWaitersFrom(t *testing.T, logVersion uint32) {
 	editions := s.occupyEditions(t)
-	s.rollingUpgradeFrom(t, latestReleaseLogVersion)
+	s.rollingUpgradeFrom(t, logVersion)
 	editions.checkNothingWasLost(t)
 	editions.checkJobs(t)
 	editions.checkWaitersAreServed(t)
