@@ -2,6 +2,15 @@
 // happens when a lease is not renewed. Its main type is [Ledger], the ledger, which is the state that Raft
 // replicates.
 //
+// # Use by other programs
+//
+// Other programs may use the types that the public packages reach through their signatures and exported fields, such as
+// [Item], [Principal] and [Refusal]. That includes the fields, methods and constants of those types. The public packages
+// are the SDK in rpc/client and the others that docs/integrate/clients.md lists.
+//
+// Everything else is exported only for the server, including [Ledger], its commands, [View], [Loader] and the snapshot
+// records. Such a name may change in any release, unless the release of log version 6 already exported it.
+//
 // # Where to start
 //
 // Every change is a [Command] that [Ledger.Apply] executes (ledger.go). To follow a seat through the ledger, read these

@@ -3,12 +3,7 @@
 package e2e
 
 import (
-	"errors"
 	"flag"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"go/types"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,7 +32,7 @@ func TestCurrentBuildKeepsThePublicInterfaceOfEarlierReleases(t *testing.T) {
 	if *surfaceOf != "" {
 		recordSurface(t, *surfaceOf)
 	}
-	today := publicSurface(t, "../../..", programUnderTest(t))
+	today := publicSurface(t, "../../..", programUnderTest(t), exportedGoNames)
 	for _, list := range readSourceFiles(t, "testdata/released/*/surface.txt") {
 		for item := range strings.SplitSeq(strings.TrimSpace(list), "\n") {
 			if _, there := slices.BinarySearch(today, item); !there && item != neverServedPath && !nonPublicReportNames.MatchString(item) {
@@ -60,14 +55,15 @@ func recordSurface(t *testing.T, commit string) {
 		}
 	}
 	binary := releasedBuild(t, commit)
-	added := slices.DeleteFunc(publicSurface(t, filepath.Dir(binary), binary), func(item string) bool { return recorded[item] })
+	added := slices.DeleteFunc(publicSurface(t, filepath.Dir(binary), binary, publicGoNames), func(item string) bool { return recorded[item] })
 	if err := os.WriteFile(file, []byte(strings.Join(added, "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // publicSurface returns the sorted public interface of a source tree and of the program that was built from it.
-func publicSurface(t *testing.T, root, program string) (list []string) {
+// goNames selects its Go declarations.
+func publicSurface(t *testing.T, root, program string, goNames func(t *testing.T, root string) []string) (list []string) {
 	collect := func(text, pattern, form string) {
 		re := regexp.MustCompile(pattern)
 		for _, at := range re.FindAllStringSubmatchIndex(text, -1) {
@@ -118,12 +114,7 @@ func publicSurface(t *testing.T, root, program string) (list []string) {
 		collect(text, `"(seatkeeper\.dev/[\w-]+)"`, "annotation $1")
 	}
 	list = append(list, cDeclarations(t, root)...)
-	packages := sourceImporter{t, root, map[string]*types.Package{}}
-	for _, dir := range []string{"lease", "lease/access", "lease/license", "lease/offline", "lease/proof",
-		"rpc/agent/verify", "rpc/client", "rpc/client/clienttest", "rpc/client/oteltrace"} {
-		p, _ := packages.Import(modulePrefix + dir)
-		list = append(list, exportedNames(p)...)
-	}
+	list = append(list, goNames(t, root)...)
 	slices.Sort(list)
 	return slices.Compact(list)
 }
@@ -164,74 +155,4 @@ func readSourceFiles(t *testing.T, patterns ...string) map[string]string {
 		}
 	}
 	return texts
-}
-
-const modulePrefix = "github.com/seatkeeper/seatkeeper/"
-
-// sourceImporter type-checks this module's packages from source, to list their declarations. It does not load dependencies.
-type sourceImporter struct {
-	t     *testing.T
-	root  string
-	known map[string]*types.Package
-}
-
-func (s sourceImporter) Import(path string) (*types.Package, error) {
-	dir, ours := strings.CutPrefix(path, modulePrefix)
-	if !ours || strings.HasPrefix(dir, "rpc/proto") {
-		return nil, errors.New("not needed")
-	}
-	if s.known[path] == nil {
-		set := token.NewFileSet()
-		var files []*ast.File
-		for name, text := range readSourceFiles(s.t, filepath.Join(s.root, dir, "*.go")) {
-			file, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution)
-			if err != nil {
-				s.t.Fatal(err)
-			}
-			// Earlier releases have files for mutation tests, which are skipped.
-			if !strings.HasPrefix(text, "//go:build mutants") {
-				files = append(files, file)
-			}
-		}
-		check := types.Config{IgnoreFuncBodies: true, Importer: s, Error: func(error) {}}
-		s.known[path], _ = check.Check(path, set, files, nil)
-	}
-	return s.known[path], nil
-}
-
-func exportedNames(p *types.Package) (list []string) {
-	for _, name := range p.Scope().Names() {
-		o := p.Scope().Lookup(name)
-		if !o.Exported() {
-			continue
-		}
-		full := "go " + p.Name() + "." + name
-		list = append(list, full)
-		if _, isType := o.(*types.TypeName); !isType {
-			continue
-		}
-		for _, member := range membersOf(o.Type()) {
-			if token.IsExported(member) {
-				list = append(list, full+"."+member)
-			}
-		}
-	}
-	return list
-}
-
-// membersOf returns the names of a type's methods and fields, including promoted ones.
-func membersOf(t types.Type) (names []string) {
-	for _, receiver := range []types.Type{t, types.NewPointer(t)} {
-		for m := range types.NewMethodSet(receiver).Methods() {
-			names = append(names, m.Obj().Name())
-		}
-	}
-	if s, ok := t.Underlying().(*types.Struct); ok {
-		for f := range s.Fields() {
-			if names = append(names, f.Name()); f.Embedded() {
-				names = append(names, membersOf(f.Type())...)
-			}
-		}
-	}
-	return names
 }
