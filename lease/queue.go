@@ -284,7 +284,7 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 // tokens from.
 func (ld *Ledger) longestProfileFor(req *request) (longest Profile) {
 	for _, it := range req.Items {
-		for i := range ld.waitlists.needsOf(ld, req.Tenant, it, req.books != nil) {
+		for i := range ld.needsOf(req.Tenant, it, req.books != nil) {
 			p := ld.pools.At(i).Profile
 			longest.Lifespan = max(longest.Lifespan, p.Lifespan)
 			longest.Grace = max(longest.Grace, p.Grace)

@@ -134,7 +134,7 @@ func (ld *Ledger) waitsInsideBooking(req *request) bool {
 	}
 	return !slices.ContainsFunc(req.Items, func(it Item) bool {
 		return ld.heldBy(req.row, it) == 0 && !slices.ContainsFunc(ld.bookingAt(slot).Lines, func(l BookedLine) bool {
-			for pool, need := range ld.waitlists.needsOf(ld, req.Tenant, it, false) { // the feature, or the license tokens that pay for it
+			for pool, need := range ld.needsOf(req.Tenant, it, false) { // the feature, or the license tokens that pay for it
 				if pool == l.pool() && need <= l.Item.Count {
 					return true
 				}
@@ -375,7 +375,7 @@ func (ld *Ledger) claimCap(w *waiter) {
 	if p.Cap == 0 || ld.heldBy(ld.sessions.At(p.session()), p.Items[p.Short]) != 0 {
 		return
 	}
-	for pool, need := range ld.waitlists.needsOf(ld, w.queue.tenant, p.Items[p.Short], p.Books != "") {
+	for pool, need := range ld.needsOf(w.queue.tenant, p.Items[p.Short], p.Books != "") {
 		if rules := ld.rulesOf(pool); rules.hasCap(p.Cap - 1) {
 			who := ld.principalOf(p.session())
 			x := w.claim
@@ -532,7 +532,7 @@ func (ld *Ledger) mostNeeded(l *waitlist, d demand) (most int) {
 // capInReach reports whether an item could be granted by a deadline without exceeding a MAX limit. It assumes that all
 // seats are released in time, except those that are borrowed or lingering past the deadline.
 func (ld *Ledger) capInReach(req *request, it Item, rule uint16, by deadline) bool {
-	for pool, need := range ld.waitlists.needsOf(ld, req.Tenant, it, req.books != nil) {
+	for pool, need := range ld.needsOf(req.Tenant, it, req.books != nil) {
 		if !ld.rulesOf(pool).hasCap(rule) {
 			continue
 		}

@@ -3,7 +3,6 @@ package lease
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -28,7 +27,6 @@ type waitlists interface {
 	waiting(ld *Ledger, pool poolSlot) int
 	hasWaiters(ld *Ledger, pool poolSlot) bool
 	crowdedFeature(ld *Ledger, tenant string, d demand, limit int) string
-	needsOf(ld *Ledger, tenant string, it Item, books bool) iter.Seq2[poolSlot, int]
 	addWaitersFrom(ld *Ledger, set map[entrySlot]bool, pool poolSlot, from claim)
 	overdueEntry(ld *Ledger, pools []poolSlot, session SessionID, own entrySlot) entrySlot
 

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"iter"
 	"maps"
 	"slices"
 )
@@ -274,14 +275,26 @@ func (ld *Ledger) chooseMechanisms() {
 	}
 }
 
-// eachClaim calls the method of that name of the chosen waitlists. It is not part of their interface, because the scan
-// would then escape to the heap, and with it the request of every checkout.
+// eachClaim and needsOf call the methods of the chosen waitlists directly. Through the interface, the request and the
+// loop bodies of a checkout would escape to the heap.
+
 func (ld *Ledger) eachClaim(pool poolSlot, before claim, scan *claimScan, yield func(claim) bool) {
 	switch w := ld.waitlists.(type) {
 	case featureWaitlists:
 		w.eachClaim(ld, pool, before, scan, yield)
 	case *poolWaitlistsV5:
 		w.eachClaim(ld, pool, before, yield)
+	}
+}
+
+func (ld *Ledger) needsOf(tenant string, it Item, books bool) iter.Seq2[poolSlot, int] {
+	return func(yield func(pool poolSlot, need int) bool) {
+		switch w := ld.waitlists.(type) {
+		case featureWaitlists:
+			w.needsOf(ld, tenant, it, books)(yield)
+		case *poolWaitlistsV5:
+			w.needsOf(ld, tenant, it, books)(yield)
+		}
 	}
 }
 
