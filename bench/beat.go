@@ -150,7 +150,10 @@ func (s *streamRenewer) open(ctx context.Context) error {
 		cancel()
 		return err
 	}
-	s.stream, s.cancel, s.sent, s.got = stream, cancel, map[uint64]time.Time{}, nil
+	s.stream = stream
+	s.cancel = cancel
+	s.sent = map[uint64]time.Time{}
+	s.got = nil
 	return nil
 }
 

@@ -210,7 +210,9 @@ func newFirstAck() *firstAck { return &firstAck{got: make(chan time.Duration, 1)
 func (a *firstAck) expect(killed time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.killed, a.gone, a.refused = killed, time.Now(), map[string]int{}
+	a.killed = killed
+	a.gone = time.Now()
+	a.refused = map[string]int{}
 }
 
 // acked records an acknowledged checkout.

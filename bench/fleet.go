@@ -350,7 +350,8 @@ func (f *fleetRun) elections(ctx context.Context, name string) (report func()) {
 	before, errBefore := f.term(ctx)
 	return func() {
 		after, err := f.term(ctx)
-		if err = cmp.Or(errBefore, err); err != nil {
+		err = cmp.Or(errBefore, err)
+		if err != nil {
 			f.r.Notes = append(f.r.Notes, fmt.Sprintf("the number of %s is unknown: %v", name, err))
 			return
 		}

@@ -76,7 +76,9 @@ func (h *holder) newSession() {
 	rand.Read(id[:])
 	rand.Read(secret[:])
 	h.id, h.secret = hex.EncodeToString(id[:]), hex.EncodeToString(secret[:])
-	h.seq, h.opened, h.held = 0, false, nil
+	h.seq = 0
+	h.opened = false
+	h.held = nil
 }
 
 // checkout checks out all features that the session is configured to request.

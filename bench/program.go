@@ -40,7 +40,8 @@ func (f *TLSFiles) Config(protocol string) (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the CA certificate: %w", err)
 		}
-		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
+		c.RootCAs = x509.NewCertPool()
+		if !c.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("%s contains no PEM certificate", f.CACert)
 		}
 	}
@@ -100,7 +101,9 @@ func (p *sdkPrograms) Start(ctx context.Context, i int) (load.Program, error) {
 		cfg.Addresses = append(cfg.Addresses, p.scheme+a)
 	}
 	if p.TLS != nil {
-		cfg.CACert, cfg.ClientCert, cfg.ClientKey = p.TLS.CACert, p.TLS.ClientCert, p.TLS.ClientKey
+		cfg.CACert = p.TLS.CACert
+		cfg.ClientCert = p.TLS.ClientCert
+		cfg.ClientKey = p.TLS.ClientKey
 		cfg.Addresses = []string{connection.String{Addresses: cfg.Addresses, Trust: p.TLS.Trust}.Encode()}
 	}
 	if p.SpreadSources || p.GiveWay {

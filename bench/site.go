@@ -149,7 +149,9 @@ func (s Site) together(ctx context.Context, t *Target, r *load.Report, large, se
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var frozen atomic.Bool
-	whileFrozen, beats, cycles := load.NewTally(), load.NewTally(), load.NewTally()
+	whileFrozen := load.NewTally()
+	beats := load.NewTally()
+	cycles := load.NewTally()
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := s.freezeFollower(ctx, t, large.wire, &frozen); err != nil {

@@ -98,7 +98,7 @@ func (f *faults) keysIDs() (configured, unstored string) {
 	}
 	var stored []string
 	if len(keys) > 0 {
-		f.node.fsm.Read(func(b *lease.Ledger) { stored = b.TrustedKeys() })
+		f.node.fsm.Read(func(ld *lease.Ledger) { stored = ld.TrustedKeys() })
 	}
 	return keysID(keys), keysID(slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(stored, strings.TrimSpace(key)) }))
 }

@@ -212,7 +212,7 @@ func TestUnrenewedLeasesExpireAfterTTLAndGracePeriod(t *testing.T) {
 				Principal: lease.Principal{User: fmt.Sprint("u", i), Host: "h"}, Items: []lease.Item{{Feature: "cad", Version: "1", Count: 1}}})
 		}
 		live := func() (leases int) {
-			n.ReadStale(func(b *lease.Ledger) { _, leases = b.Counts() })
+			n.ReadStale(func(ld *lease.Ledger) { _, leases = ld.Counts() })
 			return leases
 		}
 		life := profile.Lifespan + profile.Grace

@@ -92,7 +92,7 @@ func (d *dates) run(ctx context.Context) {
 			return
 		}
 		var h lease.Header
-		n.fsm.Read(func(b *lease.Ledger) { h = b.Header })
+		n.fsm.Read(func(ld *lease.Ledger) { h = ld.Header })
 		if h.Calendar.Time().Sub(n.clocks.Wall()).Abs() <= lease.CalendarSlack {
 			d.origin.Store(new(d.clockOrigin()))
 		}

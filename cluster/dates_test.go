@@ -65,7 +65,7 @@ func TestLicenseExpiryUsesTheDateOnWhichMostNodesAgree(t *testing.T) {
 			leader = leaderOf(t, nodes...)
 			<-time.After(DefaultTick / 10) // poll slowly, because each poll writes a log entry to disk
 			_, _ = leader.Propose(t.Context(), lease.Tick{})
-			leader.fsm.Read(func(b *lease.Ledger) { ahead, held = time.Until(b.Calendar().Time()), b.HeldSince != 0 })
+			leader.fsm.Read(func(ld *lease.Ledger) { ahead, held = time.Until(ld.Calendar().Time()), ld.HeldSince != 0 })
 			return ahead, held
 		}
 		wrong := func(n *Node) *atomic.Int64 {
@@ -164,9 +164,9 @@ func (c *clockedCluster) waitFor(what string, calendarError time.Duration, alarm
 		leader := leaderOf(c.t, c.nodes...)
 		<-time.After(DefaultTick / 10)
 		alarms := leader.Raised()
-		leader.fsm.Read(func(b *lease.Ledger) {
-			ok = (time.Until(b.Calendar().Time()) - calendarError).Abs() < lease.CalendarSlack
-			alarms = append(alarms, b.Raised("")...)
+		leader.fsm.Read(func(ld *lease.Ledger) {
+			ok = (time.Until(ld.Calendar().Time()) - calendarError).Abs() < lease.CalendarSlack
+			alarms = append(alarms, ld.Raised("")...)
 		})
 		at := slices.IndexFunc(alarms, func(a lease.Alarm) bool { return a.Kind == lease.AlarmCalendar })
 		if at < 0 {

@@ -93,7 +93,7 @@ func (f *forks) reportLostEntries(ctx context.Context, apart []raft.Server) erro
 		if _, err := replayStored(n.raftLog, n.snapshots, machine); err != nil {
 			n.log.Error("cannot find out which leases the other nodes have lost", "error", err)
 		}
-		machine.Read(func(b *lease.Ledger) { f.setNewestGrant(b.NewestGrant()) })
+		machine.Read(func(ld *lease.Ledger) { f.setNewestGrant(ld.NewestGrant()) })
 		fault := fmt.Errorf("the log of %s differs from entry %d on", s.ID, from)
 		if n.cfg.DataDir == "" {
 			return fault

@@ -36,7 +36,7 @@ func (h *historyLink) config(cfg Config) history.Config {
 }
 
 func viewOf(machine *fsm.FSM) (v history.View) {
-	st := machine.Read(func(b *lease.Ledger) { v.Ledger = fsm.Freeze(b) })
+	st := machine.Read(func(ld *lease.Ledger) { v.Ledger = fsm.Freeze(ld) })
 	v.Cluster = fsm.OriginalID(st.ClusterID)
 	v.Index = st.AppliedIndex
 	return v

@@ -106,7 +106,7 @@ func TestRecoveredClusterRefusesCheckoutsForAWhileAndKeepsExistingLeases(t *test
 		t.Errorf("the lease has %v left, want a full TTL", left)
 	}
 	var floor lease.Token
-	n.ReadStale(func(b *lease.Ledger) { floor = b.Floor })
+	n.ReadStale(func(ld *lease.Ledger) { floor = ld.Floor })
 	if floor <= before.Reply.Leases[0].Token+recoveryIndexJump/2 {
 		t.Errorf("fencing tokens continue from %d, after %d", floor, before.Reply.Leases[0].Token)
 	}

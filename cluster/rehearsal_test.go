@@ -54,7 +54,7 @@ func TestRecoveryRehearsalDoesNotAffectTheOriginalCluster(t *testing.T) {
 }
 
 func clusterKeyOf(n *Node) (seed lease.ClusterSeed) {
-	n.ReadStale(func(b *lease.Ledger) { seed, _ = b.ClusterSeed() })
+	n.ReadStale(func(ld *lease.Ledger) { seed, _ = ld.ClusterSeed() })
 	return seed
 }
 

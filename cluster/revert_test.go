@@ -76,7 +76,7 @@ func (r *reversion) restartSlowly(t *testing.T) {
 func (r *reversion) all() []*Node { return append([]*Node{r.witness}, r.reverted...) }
 
 func hasLicense(n *Node) (has bool) {
-	n.ReadStale(func(b *lease.Ledger) { has = len(b.Pools("")) > 0 })
+	n.ReadStale(func(ld *lease.Ledger) { has = len(ld.Pools("")) > 0 })
 	return has
 }
 

@@ -94,7 +94,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		must2(lease.CheckIn{Session: lease.SessionRef{ID: lease.SessionID{1}, Digest: checkoutOf(1).Session.Digest, Incarnation: 1, Seq: 2}})
 		time.Sleep(time.Minute) // the second session is not renewed, so its lease expires
 		var left int
-		n.ReadStale(func(b *lease.Ledger) { _, left = b.Counts() })
+		n.ReadStale(func(ld *lease.Ledger) { _, left = ld.Counts() })
 		if left != 0 {
 			t.Errorf("%d leases not reclaimed", left)
 		}

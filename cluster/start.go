@@ -175,9 +175,9 @@ func startMachine(cfg Config, dir *storage.Dir, usage history.Config, opened *cl
 			go cfg.Fatal(err.Error())
 			select {} // block until the process exits; applying the next entry would make this replica diverge
 		},
-		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
+		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease.Ledger, events []lease.Event) {
 			dir.Log.MarkApplied(l.Index)
-			recorder.Observe(l, e, o, b, events)
+			recorder.Observe(l, e, o, ld, events)
 		},
 		Restored:   recorder.Restored,
 		Persisting: recorder.Persist,

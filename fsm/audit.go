@@ -256,7 +256,7 @@ type AuditSession struct {
 }
 
 // Audit describes one applied entry. Its arguments are the ones passed to Options.Observe.
-func Audit(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Ledger, events []lease.Event) AuditEntry {
+func Audit(l *raft.Log, e *logv1.Entry, o Outcome, ld *lease.Ledger, events []lease.Event) AuditEntry {
 	a := AuditEntry{
 		Index: l.Index, Term: l.Term, NowNS: int64(o.Now), StampNS: e.Stamp, CalendarMS: e.Calendar,
 		Epoch: e.Epoch, Stale: o.Stale, Hash: hex.EncodeToString(o.StateHash[:]),
@@ -283,31 +283,31 @@ func Audit(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Ledger, events []lea
 			if i > 0 {
 				from = o.Steps[i-1]
 			}
-			a.Commands[i].Events = auditEvents(b, events[from:o.Steps[i]], &o.Replies[i])
+			a.Commands[i].Events = auditEvents(ld, events[from:o.Steps[i]], &o.Replies[i])
 		}
 	}
 	return a
 }
 
 // AuditState describes the whole replicated state as one line of JSON, with the keys "snapshot" and "hash".
-func AuditState(st Status, b *lease.Ledger) []byte {
+func AuditState(st Status, ld *lease.Ledger) []byte {
 	s := &AuditSnapshot{
 		Index: st.AppliedIndex, Term: st.AppliedTerm, ClusterID: st.ClusterID, Epoch: st.Epoch.Index, EpochTerm: st.Epoch.Term,
-		NowNS: int64(b.Now()), CalendarMS: int64(b.Calendar()),
+		NowNS: int64(ld.Now()), CalendarMS: int64(ld.Calendar()),
 		Licenses: []AuditLicense{}, Pools: []AuditPool{}, Sessions: []AuditSession{}, Leases: []AuditLease{},
 	}
-	for _, x := range b.Licenses("") {
+	for _, x := range ld.Licenses("") {
 		s.Licenses = append(s.Licenses, *auditLicense(&x))
 	}
-	for _, p := range b.Pools("") {
+	for _, p := range ld.Pools("") {
 		s.Pools = append(s.Pools, AuditPool{p.Tenant, p.Feature, p.Version, p.Total, p.InUse})
 	}
-	b.Freeze().Sessions(func(_ uint32, r *lease.SessionRecord) bool {
+	ld.Freeze().Sessions(func(_ uint32, r *lease.SessionRecord) bool {
 		s.Sessions = append(s.Sessions, AuditSession{ID: r.ID.String(), Tenant: r.Tenant, Principal: auditPrincipal(r.Principal),
 			Incarnation: r.Incarnation, Seq: r.Seq, Rev: r.Rev, RenewedNS: int64(r.Renewed), Closed: r.Closed})
 		return true
 	})
-	leases, _ := b.Leases(lease.Filter{}, 0, lease.MaxLeases)
+	leases, _ := ld.Leases(lease.Filter{}, 0, lease.MaxLeases)
 	s.Leases = append(s.Leases, auditLeases(leases)...)
 	line, _ := json.Marshal(struct { // cannot fail for plain data
 		Snapshot *AuditSnapshot `json:"snapshot"`

@@ -77,7 +77,7 @@ func auditPolicy(p *lease.Policy) *AuditPolicy {
 }
 
 // auditEvents lists the events of a command. It returns nil if the reply already shows all of them.
-func auditEvents(b *lease.Ledger, events []lease.Event, r *lease.Reply) (list []AuditEvent) {
+func auditEvents(ld *lease.Ledger, events []lease.Event, r *lease.Reply) (list []AuditEvent) {
 	told := true
 	for _, e := range events {
 		switch e.Kind {
@@ -101,8 +101,8 @@ func auditEvents(b *lease.Ledger, events []lease.Event, r *lease.Reply) (list []
 		if e.Kind == lease.Ended {
 			x.Reason = e.Release.String()
 		}
-		if e.Kind == lease.Granted && b != nil {
-			if live, _ := b.Leases(lease.Filter{ID: e.Lease.ID}, 0, 1); len(live) == 1 {
+		if e.Kind == lease.Granted && ld != nil {
+			if live, _ := ld.Leases(lease.Filter{ID: e.Lease.ID}, 0, 1); len(live) == 1 {
 				x.Seats = live[0].Seats
 				x.DeadlineNS = int64(live[0].Deadline)
 			}

@@ -16,8 +16,8 @@ import (
 // grant gets no audit event, because the result of the checkout already records it.
 func TestAuditRecordsPoliciesAndGrantsFromTheQueue(t *testing.T) {
 	var told fsm.AuditEntry
-	n := &node{t: t, f: fsm.New(fsm.Options{Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
-		told = fsm.Audit(l, e, o, b, events)
+	n := &node{t: t, f: fsm.New(fsm.Options{Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease.Ledger, events []lease.Event) {
+		told = fsm.Audit(l, e, o, ld, events)
 	}})}
 	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, startDate)
 	n.log(data, err)

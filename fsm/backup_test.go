@@ -85,8 +85,8 @@ func TestRestoreIsTheSameOnEveryReplica(t *testing.T) {
 // were borrowed after the backup was taken.
 func leasesOf(f *fsm.FSM) map[lease.Ref]bool {
 	held := map[lease.Ref]bool{}
-	f.Read(func(b *lease.Ledger) {
-		list, _ := b.Leases(lease.Filter{}, 0, lease.MaxLeases)
+	f.Read(func(ld *lease.Ledger) {
+		list, _ := ld.Leases(lease.Filter{}, 0, lease.MaxLeases)
 		for _, l := range list {
 			if l.State == lease.Quarantined {
 				continue

@@ -20,8 +20,8 @@ import (
 // randomBorrowCommand returns a random borrowing command. Commands that need a borrowed lease use one from the current state.
 func randomBorrowCommand(f *fsm.FSM, rnd *rand.Rand, s int) lease.Command {
 	var some lease.Lease
-	f.Read(func(b *lease.Ledger) {
-		if all, _ := b.Leases(lease.Filter{State: lease.Borrowed}, 0, 20); len(all) > 0 {
+	f.Read(func(ld *lease.Ledger) {
+		if all, _ := ld.Leases(lease.Filter{State: lease.Borrowed}, 0, 20); len(all) > 0 {
 			some = all[rnd.IntN(len(all))]
 		}
 	})
@@ -103,8 +103,8 @@ func TestAuditOutputOmitsPrivateKeys(t *testing.T) {
 	if !strings.Contains(said[1], `"rotate_borrow_key"`) || !strings.Contains(said[1], `"set_cluster_key"`) || !strings.Contains(said[1], `"k1"`) {
 		t.Fatal(said[1])
 	}
-	f.Read(func(b *lease.Ledger) {
-		said = append(said, string(fsm.AuditState(f.Status(), b)), fmt.Sprintf("%+v %+v", b.BorrowKeys(), clusterKey))
+	f.Read(func(ld *lease.Ledger) {
+		said = append(said, string(fsm.AuditState(f.Status(), ld)), fmt.Sprintf("%+v %+v", ld.BorrowKeys(), clusterKey))
 	})
 	for _, line := range said {
 		for _, enc := range []string{hex.EncodeToString(cmd.Seed[:]), base64.StdEncoding.EncodeToString(cmd.Seed[:]), base64.RawURLEncoding.EncodeToString(cmd.Seed[:]), "192 193 194"} {

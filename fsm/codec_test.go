@@ -160,8 +160,8 @@ func FuzzDecode(f *testing.F) {
 		}
 		m := fsm.New(fsm.Options{Fatal: func(error) {}})
 		m.Apply(&raft.Log{Index: 1, Data: fsm.Sealed(data)})
-		m.Read(func(b *lease.Ledger) {
-			if err := b.Check(); err != nil {
+		m.Read(func(ld *lease.Ledger) {
+			if err := ld.Check(); err != nil {
 				t.Fatal(err)
 			}
 		})

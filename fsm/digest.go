@@ -87,7 +87,7 @@ const widerHashVersion = 5
 
 // appendSideEffects adds changes that do not appear in responses to the input of the state hash. The input includes
 // the entry's events, such as grants from the queue, and the pools and seats of all bookings.
-func appendSideEffects(buf []byte, b *lease.Ledger, replies []lease.Reply, events []lease.Event) []byte {
+func appendSideEffects(buf []byte, ld *lease.Ledger, replies []lease.Reply, events []lease.Event) []byte {
 	for i := range events {
 		e := &events[i]
 		buf = append(buf, byte(e.Kind))
@@ -101,7 +101,7 @@ func appendSideEffects(buf []byte, b *lease.Ledger, replies []lease.Reply, event
 			buf = binary.AppendUvarint(buf, uint64(x.Remaining))
 		}
 	}
-	return binary.BigEndian.AppendUint64(buf, b.BookingsDigest())
+	return binary.BigEndian.AppendUint64(buf, ld.BookingsDigest())
 }
 
 // appendReply adds a response to the input of the state hash. Only the fields that must be identical on all replicas

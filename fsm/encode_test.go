@@ -82,8 +82,8 @@ func TestAuditShowsSessionIDsEvenIfHeartbeatsAreEncodedWithoutThem(t *testing.T)
 	var told fsm.AuditEntry
 	stepped := false
 	n := &node{t: t, f: fsm.New(fsm.Options{Named: true,
-		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
-			told = fsm.Audit(l, e, o, b, events)
+		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease.Ledger, events []lease.Event) {
+			told = fsm.Audit(l, e, o, ld, events)
 		},
 		Step: func(_ *raft.Log, pb *logv1.Command, _ lease.Reply, _ *lease.Ledger, _ []lease.Event) {
 			stepped = pb.GetRenewMany() != nil

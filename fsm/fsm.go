@@ -71,16 +71,16 @@ type Options struct {
 	// Observe is an optional callback that runs after every log entry, with the FSM's lock held. The simulator uses
 	// Observe to check invariants. The callback must not retain any part of the decoded entry, whose memory is reused
 	// for the next entry. The callback may retain the events.
-	Observe func(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Ledger, events []lease.Event)
+	Observe func(l *raft.Log, e *logv1.Entry, o Outcome, ld *lease.Ledger, events []lease.Event)
 	// Step is an optional callback that runs after each command of a log entry, with the FSM's lock held. Step lets
 	// tests check the effect of a single command before the next command changes the state. The callback must not
 	// retain any part of the decoded command.
-	Step func(l *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event)
+	Step func(l *raft.Log, pb *logv1.Command, r lease.Reply, ld *lease.Ledger, events []lease.Event)
 	// If Named is true, each RenewAt command is converted to a RenewMany before it is passed to Observe and Step. The
 	// callbacks then see session IDs instead of row numbers.
 	Named bool
 	// Restored is an optional callback that runs after a snapshot has replaced the state, with the FSM's lock held.
-	Restored func(s Status, b *lease.Ledger)
+	Restored func(s Status, ld *lease.Ledger)
 	// Persisting is an optional callback that runs before a snapshot is written, without the FSM's lock. Once the
 	// snapshot is stored, a restart no longer replays the log entries that the snapshot covers.
 	Persisting func(s Status)
@@ -96,13 +96,13 @@ type FSM struct {
 	mu       sync.RWMutex
 	status   Status // Now, Calendar and LogVersion are read from the ledger instead
 	ledger   *lease.Ledger
-	version  atomic.Uint32 // copy of book's log version, for reading without the lock
+	version  atomic.Uint32 // copy of the ledger's log version, for reading without the lock
 	events   ring
 	digests  digests
 	ancestry Ancestry
 	stage    stage // chunks of a backup that is being restored
 	tokens   atomic.Pointer[access.Table]
-	today    atomic.Int64  // copy of book's calendar date, for access token expiry
+	today    atomic.Int64  // copy of the ledger's calendar date, for access token expiry
 	replaced []lease.Event // events collected so far for the current entry, including those from before a restore
 	reported int           // how many of the collected events have been passed to Step
 	unsaved  LogSize
@@ -282,7 +282,7 @@ func (f *FSM) beginEpoch(l *raft.Log, e *logv1.Entry) {
 
 // Read calls the given function with the current ledger, while holding the read lock. The function must not modify or
 // retain the ledger.
-func (f *FSM) Read(fn func(b *lease.Ledger)) Status {
+func (f *FSM) Read(fn func(ld *lease.Ledger)) Status {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	fn(f.ledger)
@@ -295,10 +295,10 @@ var freezing sync.Mutex
 // Freeze returns a read-only snapshot of the ledger, and is meant to be called inside a Read callback. Freeze is a
 // constant-time operation. The caller can compute a report from the snapshot after Read returns, without delaying log
 // entries.
-func Freeze(b *lease.Ledger) *lease.View {
+func Freeze(ld *lease.Ledger) *lease.View {
 	freezing.Lock()
 	defer freezing.Unlock()
-	return b.Freeze()
+	return ld.Freeze()
 }
 
 // Status returns the current status of the FSM.

@@ -165,7 +165,7 @@ func TestSameLogGivesEqualSnapshotsAcrossRestores(t *testing.T) {
 }
 
 func counts(f *fsm.FSM) (sessions, leases int) {
-	f.Read(func(b *lease.Ledger) { sessions, leases = b.Counts() })
+	f.Read(func(ld *lease.Ledger) { sessions, leases = ld.Counts() })
 	return sessions, leases
 }
 

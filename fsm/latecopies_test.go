@@ -40,8 +40,8 @@ func TestDelayedDuplicatesHaveNoEffectInAnyInterleaving(t *testing.T) {
 			f, _ := applyAfterRestore(t, snap, todo[0])
 			copies, rest := append(slices.Clip(sent), todo[0]), left
 			rest[client] = todo[1:]
-			f.Read(func(b *lease.Ledger) {
-				leases, _ := b.Leases(lease.Filter{}, 0, 2)
+			f.Read(func(ld *lease.Ledger) {
+				leases, _ := ld.Leases(lease.Filter{}, 0, 2)
 				if len(leases) > 1 {
 					t.Fatalf("one seat has two leases after %+v", copies)
 				}

@@ -83,10 +83,10 @@ func TestInconsistentSnapshotNeverPanics(t *testing.T) {
 // exerciseState sends requests for every session and lets all leases expire.
 func exerciseState(t *testing.T, f *fsm.FSM) {
 	st := f.Status()
-	f.Read(func(b *lease.Ledger) {
-		b.Leases(lease.Filter{}, 0, 1000)
-		b.Pools("")
-		b.Alarms("")
+	f.Read(func(ld *lease.Ledger) {
+		ld.Leases(lease.Filter{}, 0, 1000)
+		ld.Pools("")
+		ld.Alarms("")
 	})
 	cmds := []lease.Command{lease.RemoveLicense{Tenant: "default", ID: "L-1"}, lease.InstallLicense{Licence: license()}, lease.Fence{}}
 	for n := range 60 { // covers every session number in the snapshot that busySnapshot returns

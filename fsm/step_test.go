@@ -19,7 +19,7 @@ func TestStepCallbackSeesEachCommandSeparately(t *testing.T) {
 	var replies []lease.Reply
 	var told, all []lease.Event
 	looked := fsm.New(fsm.Options{
-		Step: func(l *raft.Log, _ *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event) {
+		Step: func(l *raft.Log, _ *logv1.Command, r lease.Reply, ld *lease.Ledger, events []lease.Event) {
 			replies, told = append(replies, r), append(told, events...)
 			for _, e := range events {
 				switch e.Kind {
@@ -29,7 +29,7 @@ func TestStepCallbackSeesEachCommandSeparately(t *testing.T) {
 					live--
 				}
 			}
-			if _, leases := b.Counts(); leases != live {
+			if _, leases := ld.Counts(); leases != live {
 				t.Fatalf("entry %d: the ledger has %d leases, but the events imply %d", l.Index, leases, live)
 			}
 		},

@@ -12,8 +12,8 @@ import (
 func wantTrusted(t *testing.T, r *replica, want ...string) {
 	t.Helper()
 	for name, f := range map[string]*fsm.FSM{"the replica": r.FSM, "its snapshot": r.reloaded()} {
-		f.Read(func(b *lease.Ledger) {
-			if got := b.TrustedKeys(); !slices.Equal(got, want) {
+		f.Read(func(ld *lease.Ledger) {
+			if got := ld.TrustedKeys(); !slices.Equal(got, want) {
 				t.Errorf("%s trusts %v, want %v", name, got, want)
 			}
 		})

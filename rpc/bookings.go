@@ -62,8 +62,8 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 // so that a scheduler keeps starting jobs during a rolling upgrade.
 func (s *Server) completeBooking(ctx context.Context, cmd *lease.MakeBooking) {
 	cmd.By = auth.CallerOf(ctx).Name
-	s.cfg.Node.ReadStale(func(b *lease.Ledger) {
-		if b.LogVersion < lease.JobsVersion {
+	s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
+		if ld.LogVersion < lease.JobsVersion {
 			cmd.Job = lease.Job{}
 		}
 	})
@@ -78,9 +78,9 @@ func (s *Server) joinJob(ctx context.Context, cmd *lease.Checkout) {
 	}
 	verified := auth.CallerOf(ctx).User
 	var job lease.Principal
-	s.cfg.Node.ReadStale(func(b *lease.Ledger) {
-		if b.LogVersion < lease.JobIdentityVersion {
-			job = b.JobOf(cmd.Tenant, cmd.Booking)
+	s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
+		if ld.LogVersion < lease.JobIdentityVersion {
+			job = ld.JobOf(cmd.Tenant, cmd.Booking)
 		} else {
 			cmd.UserVerified = verified != ""
 		}
@@ -100,7 +100,7 @@ func (h *queueService) BookingFree(ctx context.Context, r *pb.BookingFreeRequest
 	}
 	var free int
 	var refusal *lease.Refusal
-	st, err := h.s.read(ctx, false, func(b *lease.Ledger) { free, refusal = b.FreeFor(tenant, it, jobs) })
+	st, err := h.s.read(ctx, false, func(ld *lease.Ledger) { free, refusal = ld.FreeFor(tenant, it, jobs) })
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 	woken := h.s.queueWatch.add(place.Session)
 	defer h.s.queueWatch.remove(place.Session, woken)
 	var waits bool // the booking may have been granted before the watch began
-	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { _, waits = b.QueueEntryByHandle("", place.Handle) })
+	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { _, waits = ld.QueueEntryByHandle("", place.Handle) })
 	if waits {
 		ticket.Leave()
 		if err = errors.Join(h.s.sleep(ctx, woken, wait, time.Now().Add(wait)), ctx.Err()); err != nil {
@@ -138,7 +138,7 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 	// Sending the items again could recreate a booking that was canceled in the meantime. However, only a command with
 	// items removes the booking from the wait queue. The items are therefore sent only if the booking is still queued
 	// and has to be removed.
-	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { _, waits = b.QueueEntryByHandle("", place.Handle) })
+	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { _, waits = ld.QueueEntryByHandle("", place.Handle) })
 	if !waits || cmd.Wait > 0 {
 		cmd.Items = nil
 	}
@@ -148,7 +148,7 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 // killBookedLeases revokes the leases that use a booking's seats, as Kill does.
 func (h *queueService) killBookedLeases(ctx context.Context, tenant, id string) error {
 	var refs []lease.Ref
-	if _, err := h.s.read(ctx, false, func(b *lease.Ledger) { refs = b.LeasesToTakeBack(tenant, id) }); err != nil {
+	if _, err := h.s.read(ctx, false, func(ld *lease.Ledger) { refs = ld.LeasesToTakeBack(tenant, id) }); err != nil {
 		return err
 	}
 	for some := range slices.Chunk(refs, decode.MaxPage) {
@@ -169,8 +169,8 @@ func (h *queueService) BookingList(ctx context.Context, r *pb.BookingListRequest
 	}
 	var list []lease.Booking
 	var last uint64
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
-		list, last = b.BookingsOfFeature(r.GetTenant(), r.GetVendor(), r.GetFeature(), after, pageSizeOf(r.GetLimit()))
+	st, err := h.s.read(ctx, r.GetStale(), func(ld *lease.Ledger) {
+		list, last = ld.BookingsOfFeature(r.GetTenant(), r.GetVendor(), r.GetFeature(), after, pageSizeOf(r.GetLimit()))
 	})
 	if err != nil {
 		return nil, err

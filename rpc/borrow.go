@@ -130,9 +130,9 @@ func (h *borrowingService) token(a cluster.Applied, prove bool) (issued, error) 
 	var seed [32]byte
 	var known bool
 	var keys []lease.BorrowKey
-	st := h.s.cfg.Node.ReadStale(func(b *lease.Ledger) {
-		seed, known = b.BorrowSeed(lent.Kid)
-		keys = b.BorrowKeys()
+	st := h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
+		seed, known = ld.BorrowSeed(lent.Kid)
+		keys = ld.BorrowKeys()
 	})
 	if !known { // the key was rotated after the command was applied
 		return issued{}, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the signing key was rotated during this request; retry with the same seq"}
@@ -195,7 +195,7 @@ func (h *borrowingService) verifyToken(ctx context.Context, token string) (c off
 		return c, apierror.Invalid("token is missing")
 	}
 	var keys []lease.BorrowKey
-	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { keys = b.BorrowKeys() })
+	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { keys = ld.BorrowKeys() })
 	c, err = offline.Read(token, jwks(keys))
 	switch offline.CodeOf(err) {
 	case "":
@@ -263,9 +263,9 @@ func (h *borrowingService) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowR
 	if id == 0 {
 		var found []lease.Lease
 		var waits error
-		_, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
-			found, _ = b.Leases(lease.Filter{Tenant: tenant, Handle: lease.Handle(r.GetHandle())}, 0, 1)
-			waits = manage.RejectQueueHandles(b, tenant, lease.Handle(r.GetHandle()))
+		_, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+			found, _ = ld.Leases(lease.Filter{Tenant: tenant, Handle: lease.Handle(r.GetHandle())}, 0, 1)
+			waits = manage.RejectQueueHandles(ld, tenant, lease.Handle(r.GetHandle()))
 		})
 		if err = cmp.Or(err, waits); err != nil {
 			return nil, err
@@ -300,7 +300,7 @@ func (h *borrowingService) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowR
 // rotation immediately. The JWK set that a follower serves may be out of date.
 func (h *borrowingService) BorrowKeys(ctx context.Context, _ *pb.BorrowKeysRequest) (*pb.BorrowKeysResponse, error) {
 	var keys []lease.BorrowKey
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { keys = b.BorrowKeys() }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { keys = ld.BorrowKeys() }); err != nil {
 		return nil, err
 	}
 	answer := &pb.BorrowKeysResponse{}
@@ -327,7 +327,7 @@ func (h *borrowingService) RotateBorrowKey(ctx context.Context, _ *pb.RotateBorr
 // ensureKey creates the first signing key when the first seat is borrowed.
 func (h *borrowingService) ensureKey(ctx context.Context) error {
 	var have bool
-	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { have = b.CanSign() })
+	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { have = ld.CanSign() })
 	if have {
 		return nil
 	}
@@ -358,7 +358,7 @@ func newBorrowKey() (lease.RotateBorrowKey, error) {
 // serveJWKS serves the public keys for borrow tokens from this node's local state.
 func (s *Server) serveJWKS(w http.ResponseWriter, _ *http.Request) {
 	var keys []lease.BorrowKey
-	s.cfg.Node.ReadStale(func(b *lease.Ledger) { keys = b.BorrowKeys() })
+	s.cfg.Node.ReadStale(func(ld *lease.Ledger) { keys = ld.BorrowKeys() })
 	text, err := json.Marshal(jwks(keys))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError) // cannot happen: the keys consist of plain strings

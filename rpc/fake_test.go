@@ -300,7 +300,7 @@ func (n *fakeNode) HistoryPending(context.Context, string) (int, error) { return
 
 func (n *fakeNode) CheckVersion(what string, needs uint32) error {
 	var at uint32
-	n.ReadStale(func(b *lease.Ledger) { at = b.LogVersion })
+	n.ReadStale(func(ld *lease.Ledger) { at = ld.LogVersion })
 	if at < needs {
 		return &cluster.VersionError{What: what, Needs: needs, Cluster: at, Behind: []string{"node n2"}}
 	}

@@ -37,9 +37,9 @@ func (s *Server) prove(r *proof.Request, a cluster.Applied) *pb.Proof {
 	var evidence proof.Evidence
 	var generation uint64
 	leases := a.Reply.Leases
-	st := s.cfg.Node.ReadStale(func(b *lease.Ledger) {
-		evidence = proof.Gather(b, leases)
-		generation = b.Generation()
+	st := s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
+		evidence = proof.Gather(ld, leases)
+		generation = ld.Generation()
 	})
 	var at proof.Position
 	if st.Epoch.Index <= a.Index { // otherwise leadership has changed since the command was applied

@@ -43,10 +43,10 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 	var places []lease.QueueEntry
 	var external []lease.ExternalPoolRecord
 	var more bool
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Ledger) {
-		places, more = b.QueueOfUser(r.GetTenant(), r.GetFeature(), r.GetUser(), after, pageSizeOf(r.GetLimit()))
+	st, err := h.s.read(ctx, r.GetStale(), func(ld *lease.Ledger) {
+		places, more = ld.QueueOfUser(r.GetTenant(), r.GetFeature(), r.GetUser(), after, pageSizeOf(r.GetLimit()))
 		if r.GetPageToken() == "" && r.GetUser() == "" {
-			external = b.ExternalQueues(r.GetTenant(), r.GetFeature(), pageSizeOf(r.GetLimit()))
+			external = ld.ExternalQueues(r.GetTenant(), r.GetFeature(), pageSizeOf(r.GetLimit()))
 		}
 	})
 	if err != nil {

@@ -175,15 +175,15 @@ func (s *Server) completeRefs(session lease.SessionID, refs []lease.Ref) {
 	if len(refs) > lease.MaxLeasesPerSession || !slices.ContainsFunc(refs, func(r lease.Ref) bool { return r.Token == 0 }) {
 		return
 	}
-	s.cfg.Node.ReadStale(func(b *lease.Ledger) {
-		if b.LogVersion > lastVersionWithoutIDCheck {
+	s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
+		if ld.LogVersion > lastVersionWithoutIDCheck {
 			return
 		}
 		for i, r := range refs {
 			if r.Token != 0 || r.ID == 0 {
 				continue
 			}
-			if found, _ := b.Leases(lease.Filter{ID: r.ID}, 0, 1); len(found) == 1 && found[0].Session == session {
+			if found, _ := ld.Leases(lease.Filter{ID: r.ID}, 0, 1); len(found) == 1 && found[0].Session == session {
 				refs[i].Token = found[0].Token
 			}
 		}
@@ -224,9 +224,9 @@ func (h *seatsService) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.P
 	var items []lease.PreviewItem
 	var granted bool
 	var wait time.Duration
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
-		if items, granted = b.Preview(cmd); !granted {
-			wait = b.BookingWait(cmd)
+	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		if items, granted = ld.Preview(cmd); !granted {
+			wait = ld.BookingWait(cmd)
 		}
 	})
 	if err != nil {
@@ -251,7 +251,7 @@ func (h *seatsService) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.Ver
 	ref := lease.Ref{ID: lease.ID(r.GetLeaseId()), Token: lease.Token(r.GetFencingToken())}
 	var found lease.Lease
 	var valid bool
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { found, valid = b.Verify(ref) })
+	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { found, valid = ld.Verify(ref) })
 	if err != nil {
 		return nil, err
 	}

@@ -203,8 +203,8 @@ func TestShutdownTellsWaitingClientsWhetherTheyAreStillQueued(t *testing.T) {
 			if p, _ := apierror.Details(status.Convert(err)); p.GetReason() != string(apierror.NotLeader) || (p.GetTicket() != 0) != (tt.places != 0) {
 				t.Errorf("%v, %v", err, p)
 			}
-			a.node.ReadStale(func(b *lease.Ledger) {
-				if got := b.QueueCounts(); got != tt.places {
+			a.node.ReadStale(func(ld *lease.Ledger) {
+				if got := ld.QueueCounts(); got != tt.places {
 					t.Errorf("%d entries are left in the queue, want %d", got, tt.places)
 				}
 			})
@@ -250,7 +250,7 @@ func TestDisconnectedCallerWithoutASessionLosesItsQueueEntry(t *testing.T) {
 	eventually(t, "one request waits", func() bool { return hasWaiters(a) })
 	cancel()
 	eventually(t, "the queue entry is removed", func() (free bool) {
-		a.node.ReadStale(func(b *lease.Ledger) { free = b.QueueCounts() == 0 })
+		a.node.ReadStale(func(ld *lease.Ledger) { free = ld.QueueCounts() == 0 })
 		return free
 	})
 	eventually(t, "the queue watcher has stopped", func() bool {

@@ -268,7 +268,7 @@ func (o *operatorService) restore(ctx context.Context, upload io.Reader, options
 		return nil, fmt.Errorf("%w: it has only usage history", cluster.ErrBadBackup)
 	}
 	var trusted []string
-	o.s.cfg.Node.ReadStale(func(b *lease.Ledger) { trusted = b.TrustedKeys() })
+	o.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { trusted = ld.TrustedKeys() })
 	how := cluster.RestoreOptions{TakeClusterID: options.GetForceClusterId(), Rehearsal: options.GetRehearsal(), By: auth.CallerOf(ctx).Name}
 	r, err := o.s.cfg.Node.Restore(ctx, file.State(), how)
 	if err != nil {
@@ -352,7 +352,7 @@ func (r *receiver) Read(p []byte) (int, error) {
 // keysTrustedSince returns the IDs of the stored keys that are not in an earlier list.
 func (s *Server) keysTrustedSince(earlier []string) (ids []string) {
 	var stored []string
-	s.cfg.Node.ReadStale(func(b *lease.Ledger) { stored = b.TrustedKeys() })
+	s.cfg.Node.ReadStale(func(ld *lease.Ledger) { stored = ld.TrustedKeys() })
 	for _, key := range stored {
 		if id, err := license.KeyID(key); err == nil && !slices.Contains(earlier, key) {
 			ids = append(ids, id)

@@ -80,8 +80,8 @@ func (f *tenantsFound) has(tenant string) (known, fresh bool) {
 // refresh reloads the cache from this node's local state. A lagging follower briefly treats new tenants as unknown.
 func (k *knownTenants) refresh() {
 	names := make(map[string]struct{})
-	k.node.ReadStale(func(b *lease.Ledger) {
-		for _, name := range b.LicensedTenants() {
+	k.node.ReadStale(func(ld *lease.Ledger) {
+		for _, name := range ld.LicensedTenants() {
 			names[name] = struct{}{}
 		}
 	})

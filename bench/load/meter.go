@@ -120,7 +120,9 @@ func rows(s Step, meters []*Meter) []Row {
 	for _, name := range slices.Sorted(maps.Keys(total.parts)) {
 		h := total.parts[name]
 		part := row
-		part.Name, part.Errors, part.Unsent = s.Name+" "+name, nil, 0
+		part.Name = s.Name + " " + name
+		part.Errors = nil
+		part.Unsent = 0
 		part.Count = h.TotalCount()
 		part.PerSecond = float64(part.Count) / s.Duration.Seconds()
 		part.Latency = summary(h)

@@ -153,7 +153,8 @@ func (c *comparison) run(ctx context.Context, s section, keep func() error) erro
 	r.Isolated = todo.isolated && canIsolate(ctx, c.self)
 	seen := map[string]int{}
 	for _, each := range todo.single {
-		if seen[each.name]++; seen[each.name] <= len(r.Single[each.name]) {
+		seen[each.name]++
+		if seen[each.name] <= len(r.Single[each.name]) {
 			continue
 		}
 		c.progress("%s: %s", s.name, each.name)

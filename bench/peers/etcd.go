@@ -44,7 +44,10 @@ func etcdMember(ctx context.Context, args []string) error {
 		return err
 	}
 	cfg := embed.NewConfig() // the default settings, which enable fsync
-	cfg.Name, cfg.Dir, cfg.InitialCluster, cfg.LogLevel = *name, *dir, *cluster, "error"
+	cfg.Name = *name
+	cfg.Dir = *dir
+	cfg.InitialCluster = *cluster
+	cfg.LogLevel = "error"
 	clientURL, peerURL := url.URL{Scheme: scheme(*certs), Host: *client}, url.URL{Scheme: scheme(*certs), Host: *peer}
 	if *certs != "" {
 		cfg.ClientTLSInfo, cfg.PeerTLSInfo = memberTLS(*certs, *name), memberTLS(*certs, *name)
@@ -86,7 +89,9 @@ func startMembers(ctx context.Context, dir, certs string) (*etcd, error) {
 		if err != nil {
 			return nil, err
 		}
-		e.endpoints, peers, web = append(e.endpoints, free[0]), append(peers, free[1]), append(web, free[2])
+		e.endpoints = append(e.endpoints, free[0])
+		peers = append(peers, free[1])
+		web = append(web, free[2])
 		initial = append(initial, fmt.Sprintf("%s=%s://%s", memberName(i), scheme(certs), peers[i]))
 	}
 	for i := range members {

@@ -106,7 +106,9 @@ Seatkeeper is also measured with ` + "`raft.timeout: 1s`" + `.
 | Measurement | Seatkeeper, 200 ms | Seatkeeper, 1 s | etcd, 1 s | Ratio with the defaults | Ratio with equal timeouts |
 |---|---|---|---|---|---|`)
 	for _, row := range r.idleRows() {
-		ours, equal, etcd := row.of(runFleet), row.of(runEqualTimeout), row.of(runEtcdFleet)
+		ours := row.of(runFleet)
+		equal := row.of(runEqualTimeout)
+		etcd := row.of(runEtcdFleet)
 		m.line("| %s | %s | %s | %s | %s | %s |", row.what, ours.only(spread.median), equal.only(spread.median), etcd.only(spread.median),
 			over(ours, etcd), over(equal, etcd))
 	}

@@ -133,7 +133,9 @@ their retries starve the nodes, and most seats expire.`,
 // sizing writes a table of the leader's memory and CPU use for each lease profile.
 func (m *markdown) sizing(r *results) {
 	value := func(name string) float64 { return r.single(runLargeFleet, name, 1).median() }
-	idle, process, kernel := value(load.ValueIdleMemory), value(load.MemoryPerProgram(load.Leader)), value(load.ValueSocketMemory)
+	idle := value(load.ValueIdleMemory)
+	process := value(load.MemoryPerProgram(load.Leader))
+	kernel := value(load.ValueSocketMemory)
 	megabytes := func(programs float64) float64 { return (idle + programs*(process+kernel)) / 1e6 }
 	ran := r.singleRow(runLargeFleet, load.RowHold, succeeded, 1).median()
 	m.line(`

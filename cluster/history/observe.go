@@ -71,11 +71,11 @@ type Entry struct {
 
 // Observe records a log entry, given the ledger after it. The caller holds the state machine's write lock, and must not
 // modify the events afterward. Observe does no I/O.
-func (s *Store) Observe(applied Entry, b *lease.Ledger) {
+func (s *Store) Observe(applied Entry, ld *lease.Ledger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := &s.observer
-	at := Position{b.Calendar(), int64(applied.Index)}
+	at := Position{ld.Calendar(), int64(applied.Index)}
 	cluster, events := applied.Cluster, applied.Events
 	if at.Date == 0 {
 		return // no entry has had a date yet
@@ -90,30 +90,30 @@ func (s *Store) Observe(applied Entry, b *lease.Ledger) {
 		if starts {
 			first = Before(at.Date)
 		}
-		o.reset(cluster, first, b)
+		o.reset(cluster, first, ld)
 	}
-	if b.Rewind != o.rewind {
-		events = s.observeRewind(b, events)
+	if ld.Rewind != o.rewind {
+		events = s.observeRewind(ld, events)
 	}
 	e := entry{cluster: cluster, covers: Range{o.queued, at}, starts: starts, events: events, policies: o.policies}
 	if at.Date-o.at.Date >= minOutage || DayOf(at.Date) != DayOf(o.at.Date) {
-		o.passTime(&e, b.Now().Sub(o.now))
+		o.passTime(&e, ld.Now().Sub(o.now))
 	}
-	o.noteCapacities(&e, b, applied.Recounted)
-	policies := b.AllPolicies()
+	o.noteCapacities(&e, ld, applied.Recounted)
+	policies := ld.AllPolicies()
 	if policies.Regroups(o.policies) {
 		e.regrouped = new(policies)
 	}
 	if e.regrouped != nil || len(e.midnights) > 0 {
-		e.live = b.Freeze()
+		e.live = ld.Freeze()
 	}
 	o.at = at
-	o.now = b.Now()
-	o.settled = b.SettledDate()
+	o.now = ld.Now()
+	o.settled = ld.SettledDate()
 	o.policies = policies
-	o.ledger = b
-	importsChanged := !sameImports(o.imports, b.LogImports())
-	o.imports = b.LogImports()
+	o.ledger = ld
+	importsChanged := !sameImports(o.imports, ld.LogImports())
+	o.imports = ld.LogImports()
 	if starts || importsChanged || e.live != nil || len(e.capacities)+len(e.outages)+len(e.pollings) > 0 || slices.ContainsFunc(events, isRecorded) {
 		s.enqueue(e)
 	}
@@ -123,22 +123,22 @@ func isRecorded(e lease.Event) bool { return e.Kind != lease.Granted && e.Kind !
 
 // Restored records that a snapshot has replaced the state. The entries that led to the snapshot are missing unless the
 // database already has them.
-func (s *Store) Restored(cluster string, index uint64, b *lease.Ledger) {
+func (s *Store) Restored(cluster string, index uint64, ld *lease.Ledger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.enqueueProgress()
-	s.observer.reset(cluster, Position{b.Calendar(), int64(index)}, b)
+	s.observer.reset(cluster, Position{ld.Calendar(), int64(index)}, ld)
 	s.enqueueProgress() // opens the database
 	s.revision.Add(1)
 }
 
-func (o *observer) reset(cluster string, at Position, b *lease.Ledger) {
-	*o = observer{cluster: cluster, at: at, queued: at, now: b.Now(), settled: b.SettledDate(), rewind: b.Rewind, policies: b.AllPolicies(), ledger: b, capacity: map[string][]lease.Capacity{}, restate: true,
-		polling: pollingStatesOf(b, ""), imports: b.LogImports()}
+func (o *observer) reset(cluster string, at Position, ld *lease.Ledger) {
+	*o = observer{cluster: cluster, at: at, queued: at, now: ld.Now(), settled: ld.SettledDate(), rewind: ld.Rewind, policies: ld.AllPolicies(), ledger: ld, capacity: map[string][]lease.Capacity{}, restate: true,
+		polling: pollingStatesOf(ld, ""), imports: ld.LogImports()}
 	if at.Index == lastIndex {
 		o.at.Date++
 	}
-	for _, c := range b.Capacities("") {
+	for _, c := range ld.Capacities("") {
 		o.capacity[c.Tenant] = append(o.capacity[c.Tenant], c)
 	}
 }
@@ -179,13 +179,13 @@ func (o *observer) recordAll(e *entry, at Position) {
 }
 
 // noteCapacities records the capacities and the polling states that the entry has changed.
-func (o *observer) noteCapacities(e *entry, b *lease.Ledger, tenants []string) {
-	if b != o.ledger {
+func (o *observer) noteCapacities(e *entry, ld *lease.Ledger, tenants []string) {
+	if ld != o.ledger {
 		tenants = slices.AppendSeq(slices.Clip(tenants), maps.Keys(o.capacity))
 		tenants = slices.AppendSeq(tenants, maps.Keys(o.polling))
 	}
 	for _, tenant := range tenants {
-		list := b.Capacities(tenant)
+		list := ld.Capacities(tenant)
 		if changed := capacityChanges(o.capacity[tenant], list); len(changed) > 0 {
 			e.capacities = append(e.capacities, capacityAt{e.covers.Through, changed})
 		}
@@ -193,7 +193,7 @@ func (o *observer) noteCapacities(e *entry, b *lease.Ledger, tenants []string) {
 		if len(list) == 0 {
 			delete(o.capacity, tenant)
 		}
-		states := pollingStatesOf(b, tenant)[tenant]
+		states := pollingStatesOf(ld, tenant)[tenant]
 		e.pollings = append(e.pollings, states.changesFrom(o.polling[tenant], e.covers.Through)...)
 		o.polling[tenant] = states
 		if len(states) == 0 {

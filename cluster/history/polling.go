@@ -33,9 +33,9 @@ func (p polled) compare(o polled) int {
 // is not, so that a large server needs few records.
 type pollingStates map[polled]hv1.PollingState
 
-func pollingStatesOf(b *lease.Ledger, tenant string) map[string]pollingStates {
+func pollingStatesOf(ld *lease.Ledger, tenant string) map[string]pollingStates {
 	tenants := map[string]pollingStates{}
-	pools := b.PolledPools(tenant)
+	pools := ld.PolledPools(tenant)
 	sourceOf := func(p lease.PolledPool) Source {
 		return Source{Tenant: p.Tenant, Vendor: p.Vendor, Mirror: p.Mirror, Server: p.Server}
 	}

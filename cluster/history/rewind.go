@@ -13,19 +13,19 @@ import (
 
 // observeRewind queues the move of the records, before the entry that causes it is observed. It returns the entry's events
 // with corrected dates. The caller holds s.mu.
-func (s *Store) observeRewind(b *lease.Ledger, events []lease.Event) []lease.Event {
+func (s *Store) observeRewind(ld *lease.Ledger, events []lease.Event) []lease.Event {
 	o := &s.observer
 	s.enqueueProgress()
-	o.rewind = b.Rewind
-	o.at.Date = min(b.Rewind.Correct(o.at.Date), b.Calendar())
-	s.enqueue(entry{cluster: o.cluster, covers: Range{o.at, o.at}, rewinds: true, live: b.Freeze(), policies: o.policies, events: events})
+	o.rewind = ld.Rewind
+	o.at.Date = min(ld.Rewind.Correct(o.at.Date), ld.Calendar())
+	s.enqueue(entry{cluster: o.cluster, covers: Range{o.at, o.at}, rewinds: true, live: ld.Freeze(), policies: o.policies, events: events})
 	events = slices.Clone(events)
 	for i := range events {
-		if x := &events[i]; x.StartDate > b.Calendar() {
-			x.StartDate = b.Rewind.Correct(x.StartDate)
+		if x := &events[i]; x.StartDate > ld.Calendar() {
+			x.StartDate = ld.Rewind.Correct(x.StartDate)
 		}
-		if x := &events[i]; x.Deducted.Until > b.Calendar() {
-			x.Deducted.Until = b.Rewind.Correct(x.Deducted.Until)
+		if x := &events[i]; x.Deducted.Until > ld.Calendar() {
+			x.Deducted.Until = ld.Rewind.Correct(x.Deducted.Until)
 		}
 	}
 	return events

@@ -101,8 +101,8 @@ func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (
 	return d, nil
 }
 
-// observe queues the events of an applied entry. The argument b is the replicated state after the entry.
-func (d *debugLog) observe(index uint64, date lease.Date, events []lease.Event, b *lease.Ledger) {
+// observe queues the events of an applied entry. The argument ld is the replicated state after the entry.
+func (d *debugLog) observe(index uint64, date lease.Date, events []lease.Event, ld *lease.Ledger) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if index <= d.seen {
@@ -111,26 +111,26 @@ func (d *debugLog) observe(index uint64, date lease.Date, events []lease.Event, 
 	d.seen = index
 	switch minute := date / 60_000; {
 	case d.behind:
-		d.catchUp(date, b)
+		d.catchUp(date, ld)
 	case len(events) > 0 || minute != d.minute: // an idle cluster applies a tick every second, but timestamps need only one per minute
 		d.minute = minute
 		d.behind = !d.out.add(debugItem{index: index, date: date, events: events}, 1)
 	}
 }
 
-func (d *debugLog) restored(s fsm.Status, b *lease.Ledger) {
+func (d *debugLog) restored(s fsm.Status, ld *lease.Ledger) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if s.AppliedIndex > d.seen {
 		d.seen = s.AppliedIndex
-		d.catchUp(s.Calendar, b)
+		d.catchUp(s.Calendar, ld)
 	}
 }
 
 // catchUp queues the list of active leases, so that the writer can correct the debug log after missed entries. The
 // caller must hold mu. Listing the leases is expensive, so catchUp does nothing while the write queue is overflowing.
-func (d *debugLog) catchUp(date lease.Date, b *lease.Ledger) {
-	d.behind = d.out.overflowing() || !d.out.add(debugItem{index: d.seen, date: date, live: b.LiveUsage(""), balance: true}, 1)
+func (d *debugLog) catchUp(date lease.Date, ld *lease.Ledger) {
+	d.behind = d.out.overflowing() || !d.out.add(debugItem{index: d.seen, date: date, live: ld.LiveUsage(""), balance: true}, 1)
 }
 
 func (d *debugLog) persist() {

@@ -52,26 +52,26 @@ func Open(cfg Config) (r *Recorder, err error) {
 }
 
 // Observe records an applied entry; see fsm.Options.
-func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
+func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease.Ledger, events []lease.Event) {
 	if !o.Stale {
-		r.History.Observe(history.Entry{Cluster: fsm.OriginalID(o.ClusterID), Index: l.Index, Events: events, Recounted: b.TakeRecounted()}, b)
+		r.History.Observe(history.Entry{Cluster: fsm.OriginalID(o.ClusterID), Index: l.Index, Events: events, Recounted: ld.TakeRecounted()}, ld)
 	}
 	if r.audit != nil {
-		r.audit.addObject(fsm.Audit(l, e, o, b, events))
+		r.audit.addObject(fsm.Audit(l, e, o, ld, events))
 	}
 	if r.debug != nil {
-		r.debug.observe(l.Index, b.Calendar(), events, b)
+		r.debug.observe(l.Index, ld.Calendar(), events, ld)
 	}
 }
 
 // Restored records that a snapshot has replaced the state.
-func (r *Recorder) Restored(s fsm.Status, b *lease.Ledger) {
-	r.History.Restored(fsm.OriginalID(s.ClusterID), s.AppliedIndex, b)
+func (r *Recorder) Restored(s fsm.Status, ld *lease.Ledger) {
+	r.History.Restored(fsm.OriginalID(s.ClusterID), s.AppliedIndex, ld)
 	if r.audit != nil {
-		r.audit.addLine(fsm.AuditState(s, b))
+		r.audit.addLine(fsm.AuditState(s, ld))
 	}
 	if r.debug != nil {
-		r.debug.restored(s, b)
+		r.debug.restored(s, ld)
 	}
 }
 

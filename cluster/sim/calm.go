@@ -108,7 +108,7 @@ func (w *world) violated(letter, format string, args ...any) {
 func (w *world) serveWaiters() {
 	var pools []lease.PoolStatus
 	if c := w.target(true).current(); c != nil {
-		c.ReadStale(func(b *lease.Ledger) { pools = b.Pools("") })
+		c.ReadStale(func(ld *lease.Ledger) { pools = ld.Pools("") })
 	}
 	healed := w.real()
 	if w.cfg.Ruled { // remove all restrictions and reservations
@@ -251,15 +251,15 @@ func (w *world) compareReplicas() bool {
 
 // checkNoLeaks checks that no seats, leases or sessions remain after all clients are gone.
 func (w *world) checkNoLeaks() {
-	w.nodes[0].current().ReadStale(func(b *lease.Ledger) {
+	w.nodes[0].current().ReadStale(func(ld *lease.Ledger) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		for _, p := range b.Pools("") {
+		for _, p := range ld.Pools("") {
 			if p.InUse != 0 {
 				w.fail("L7", "leaked seats: %d of %s still in use after all clients are gone", p.InUse, p.Feature)
 			}
 		}
-		if sessions, leases := b.Counts(); sessions+leases != 0 {
+		if sessions, leases := ld.Counts(); sessions+leases != 0 {
 			w.fail("I4", "state remains after all clients are gone (sessions: %d, leases: %d)", sessions, leases)
 		}
 		w.monitor.finish()

@@ -33,8 +33,8 @@ func (j *monitoredLog) next(id lease.SessionID) uint64 {
 func newMonitoredLog(t *testing.T) *monitoredLog {
 	j := &monitoredLog{t: t, w: newWorld(Config{Seed: 1, Ruled: true}), seqs: map[lease.SessionID]uint64{}}
 	j.fsm = fsm.New(fsm.Options{
-		Step: func(_ *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event) {
-			j.steps = append(j.steps, newStep(pb, r, b, events))
+		Step: func(_ *raft.Log, pb *logv1.Command, r lease.Reply, ld *lease.Ledger, events []lease.Event) {
+			j.steps = append(j.steps, newStep(pb, r, ld, events))
 		},
 		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, _ *lease.Ledger, _ []lease.Event) {
 			j.w.monitor.entry("n1", l, e, o, j.steps)

@@ -243,9 +243,9 @@ func (w *world) operate(ctx context.Context) {
 			continue
 		}
 		var leases, late []lease.Lease
-		n.ReadStale(func(b *lease.Ledger) {
-			leases, _ = b.Leases(lease.Filter{}, 0, 100)
-			late, _ = b.Leases(lease.Filter{State: lease.Expiring}, 0, 100)
+		n.ReadStale(func(ld *lease.Ledger) {
+			leases, _ = ld.Leases(lease.Filter{}, 0, 100)
+			late, _ = ld.Leases(lease.Filter{State: lease.Expiring}, 0, 100)
 		})
 		var cmd lease.Command
 		switch p := rnd.IntN(10); {

@@ -86,12 +86,12 @@ func (n *node) start() {
 	r.fsm = fsm.New(fsm.Options{
 		Named: true,
 		Fatal: func(err error) { n.w.logf("%s FATAL %v", n.name, err) },
-		Step: func(l *raft.Log, pb *logv1.Command, reply lease.Reply, b *lease.Ledger, ev []lease.Event) {
-			n.step(r, l, pb, reply, b, ev)
+		Step: func(l *raft.Log, pb *logv1.Command, reply lease.Reply, ld *lease.Ledger, ev []lease.Event) {
+			n.step(r, l, pb, reply, ld, ev)
 		},
-		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, _ []lease.Event) {
+		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease.Ledger, _ []lease.Event) {
 			d.markApplied(l.Index)
-			n.observe(r, l, e, o, b)
+			n.observe(r, l, e, o, ld)
 		},
 	})
 	cfg := cluster.Config{
@@ -300,18 +300,18 @@ func (n *node) asking(e *endpoint) func(ctx context.Context, to raft.Server, q t
 }
 
 // step runs after each command that this node applies. Only the first node that applies an entry records its commands.
-func (n *node) step(r *run, l *raft.Log, pb *logv1.Command, reply lease.Reply, b *lease.Ledger, events []lease.Event) {
+func (n *node) step(r *run, l *raft.Log, pb *logv1.Command, reply lease.Reply, ld *lease.Ledger, events []lease.Event) {
 	if n.isNew(r, l) {
-		r.steps = append(r.steps, newStep(pb, reply, b, events))
+		r.steps = append(r.steps, newStep(pb, reply, ld, events))
 	}
 }
 
 // observe runs after each entry this node applies.
-func (n *node) observe(r *run, l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger) {
+func (n *node) observe(r *run, l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease.Ledger) {
 	steps := r.steps
 	r.steps = nil
 	if len(e.Commands) == 0 && n.isNew(r, l) {
-		steps = []step{newStep(nil, lease.Reply{}, b, nil)}
+		steps = []step{newStep(nil, lease.Reply{}, ld, nil)}
 	}
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()

@@ -134,7 +134,7 @@ func (w *world) scriptSession(c *client, i int) *session {
 
 // noSeatInUse checks that closed sessions hold no leases.
 func (w *world) noSeatInUse() {
-	w.nodes[0].current().ReadStale(func(b *lease.Ledger) {
+	w.nodes[0].current().ReadStale(func(ld *lease.Ledger) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		open := map[lease.SessionID]bool{}
@@ -143,7 +143,7 @@ func (w *world) noSeatInUse() {
 				open[c.session.id] = true
 			}
 		}
-		leases, _ := b.Leases(lease.Filter{}, 0, 1000)
+		leases, _ := ld.Leases(lease.Filter{}, 0, 1000)
 		for _, l := range leases {
 			if open[l.Session] {
 				w.fail("L7", "lease %d of %s is still held by a session that was closed", l.ID, l.Feature)

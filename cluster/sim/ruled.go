@@ -150,9 +150,9 @@ func (w *world) rule(ctx context.Context) {
 		}
 		var borrowed []lease.Lease
 		var booked []lease.Booking
-		n.ReadStale(func(b *lease.Ledger) {
-			borrowed, _ = b.Leases(lease.Filter{State: lease.Borrowed}, 0, 100)
-			booked = b.ListBookings("", 100)
+		n.ReadStale(func(ld *lease.Ledger) {
+			borrowed, _ = ld.Leases(lease.Filter{State: lease.Borrowed}, 0, 100)
+			booked = ld.ListBookings("", 100)
 		})
 		short, cancel := context.WithTimeout(ctx, 3*time.Second)
 		switch p := rnd.IntN(10); {

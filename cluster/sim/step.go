@@ -23,12 +23,12 @@ type step struct {
 	wrong   error // result of the state's built-in consistency check
 }
 
-func newStep(pb *logv1.Command, r lease.Reply, b *lease.Ledger, events []lease.Event) step {
+func newStep(pb *logv1.Command, r lease.Reply, ld *lease.Ledger, events []lease.Event) step {
 	if pb != nil {
 		pb = proto.CloneOf(pb) // the next entry is decoded into the same memory
 		useBaseKind(pb)
 	}
-	return step{command: pb, reply: r, events: events, now: b.Now(), view: viewOf(b), policy: b.Policy(""), wrong: b.Check()}
+	return step{command: pb, reply: r, events: events, now: ld.Now(), view: viewOf(ld), policy: ld.Policy(""), wrong: ld.Check()}
 }
 
 // useBaseKind replaces a kind that only adds fields to an older one, so that the monitor sees one kind for each command.
@@ -75,8 +75,8 @@ type view struct {
 	leases   []lease.Lease
 }
 
-func viewOf(b *lease.Ledger) view {
-	v := view{pools: b.Pools(""), bookings: b.ListBookings("", lease.MaxBookings), places: b.Queue("", "", 1000)}
-	v.leases, _ = b.Leases(lease.Filter{}, 0, 10_000)
+func viewOf(ld *lease.Ledger) view {
+	v := view{pools: ld.Pools(""), bookings: ld.ListBookings("", lease.MaxBookings), places: ld.Queue("", "", 1000)}
+	v.leases, _ = ld.Leases(lease.Filter{}, 0, 10_000)
 	return v
 }

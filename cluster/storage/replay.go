@@ -114,17 +114,17 @@ func (p *replayer) restore(machine *fsm.FSM) (next, last uint64, err error) {
 	return 1, last, nil
 }
 
-func (p *replayer) observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Ledger, events []lease.Event) {
+func (p *replayer) observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease.Ledger, events []lease.Event) {
 	if l.Index < p.From || p.err != nil {
 		return
 	}
-	a := fsm.Audit(l, e, o, b, events)
+	a := fsm.Audit(l, e, o, ld, events)
 	a.Uncertain = l.Index > p.applied
 	p.err = p.out.Encode(a)
 }
 
-func (p *replayer) restored(s fsm.Status, b *lease.Ledger) {
+func (p *replayer) restored(s fsm.Status, ld *lease.Ledger) {
 	if p.From <= s.AppliedIndex+1 {
-		_, p.err = p.w.Write(append(fsm.AuditState(s, b), '\n'))
+		_, p.err = p.w.Write(append(fsm.AuditState(s, ld), '\n'))
 	}
 }

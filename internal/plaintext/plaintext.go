@@ -62,7 +62,8 @@ func isWestern(text string) bool {
 		case r != utf8.RuneError, charmap.Windows1252.DecodeByte(b) == utf8.RuneError:
 			return false
 		default:
-			if run++; run == 3 {
+			run++
+			if run == 3 {
 				return false
 			}
 		}

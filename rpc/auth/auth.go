@@ -178,7 +178,7 @@ func (a *Authenticator) checkUnknownOrigin(req any) error {
 		return err
 	}
 	var usesAddresses bool
-	a.Node.ReadStale(func(b *lease.Ledger) { usesAddresses = b.PolicyUsesAddresses(tenant) })
+	a.Node.ReadStale(func(ld *lease.Ledger) { usesAddresses = ld.PolicyUsesAddresses(tenant) })
 	if !usesAddresses {
 		return nil
 	}

@@ -27,9 +27,9 @@ func (a *Authenticator) mayOpenPipeline(enforced bool) bool {
 		return true
 	}
 	var needed bool
-	a.Node.ReadStale(func(b *lease.Ledger) {
-		sessions, _ := b.Counts()
-		needed = b.HasExemptSessions() || !enforced && sessions > 0
+	a.Node.ReadStale(func(ld *lease.Ledger) {
+		sessions, _ := ld.Counts()
+		needed = ld.HasExemptSessions() || !enforced && sessions > 0
 	})
 	return needed
 }
@@ -46,9 +46,9 @@ func (a *Authenticator) isExempt(req any, enforced bool) (bool, error) {
 	sessions := secretsOf(req)
 	exempt := make([]bool, len(sessions))
 	found := false
-	a.Node.ReadStale(func(b *lease.Ledger) {
+	a.Node.ReadStale(func(ld *lease.Ledger) {
 		for i, s := range sessions {
-			valid, marked := b.CheckSecret(s.ID, s.Digest)
+			valid, marked := ld.CheckSecret(s.ID, s.Digest)
 			exempt[i] = marked || valid && !enforced
 			found = found || exempt[i]
 		}

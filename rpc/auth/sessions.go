@@ -20,9 +20,9 @@ func (a *Authenticator) CheckSessions(who Caller, req any) error {
 		return nil
 	}
 	var foreign bool
-	a.Node.ReadStale(func(b *lease.Ledger) {
+	a.Node.ReadStale(func(ld *lease.Ledger) {
 		foreign = slices.ContainsFunc(ids, func(id lease.SessionID) bool {
-			tenant := b.TenantOf(id)
+			tenant := ld.TenantOf(id)
 			return tenant != "" && tenant != who.Tenant()
 		})
 	})

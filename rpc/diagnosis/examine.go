@@ -55,7 +55,7 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 	}
 	node := d.node
 	var alarms []lease.Alarm
-	st := node.ReadStale(func(b *lease.Ledger) { alarms = b.Raised("") })
+	st := node.ReadStale(func(ld *lease.Ledger) { alarms = ld.Raised("") })
 	alarms = append(alarms, node.Raised()...)
 	f := d.node.Facts()
 	_, mono := d.node.Clocks()

@@ -143,7 +143,7 @@ func ledgerWith(t *testing.T, lines ...lease.Entitlement) (ledger *lease.Ledger)
 	if r := f.Apply(&raft.Log{Index: 1, Data: data}).(fsm.Outcome).Replies[1].Refusal; r != nil {
 		t.Fatal(r)
 	}
-	f.Read(func(b *lease.Ledger) { ledger = b }) // keeping the ledger after Read returns is safe, because f is not used again
+	f.Read(func(ld *lease.Ledger) { ledger = ld }) // keeping the ledger after Read returns is safe, because f is not used again
 	return ledger
 }
 

@@ -78,11 +78,11 @@ func (h *debugLogsService) DebugLogState(ctx context.Context, r *pb.DebugLogStat
 	}
 	response := &pb.DebugLogStateResponse{StoresSharedSeats: true}
 	var pools []lease.PolledPool
-	store, status, err := h.store(ctx, func(b *lease.Ledger) {
-		pools = b.PolledPools(source.Tenant)
-		policy := b.AllPolicies().Of(source.Tenant)
+	store, status, err := h.store(ctx, func(ld *lease.Ledger) {
+		pools = ld.PolledPools(source.Tenant)
+		policy := ld.AllPolicies().Of(source.Tenant)
 		response.NoGroups = policy == nil || !slices.ContainsFunc(policy.Groups, func(g lease.PolicyGroup) bool { return !g.Hosts })
-		response.Licensed = slices.ContainsFunc(b.Capacities(source.Tenant), func(c lease.Capacity) bool { return c.Vendor == source.Vendor && !c.Mirrored })
+		response.Licensed = slices.ContainsFunc(ld.Capacities(source.Tenant), func(c lease.Capacity) bool { return c.Vendor == source.Vendor && !c.Mirrored })
 	})
 	if err != nil {
 		return nil, err

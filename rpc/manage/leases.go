@@ -42,7 +42,7 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	}
 	var found []lease.Lease
 	var next uint64
-	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(b *lease.Ledger) { found, next = b.Leases(filter, cursor, size) })
+	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(ld *lease.Ledger) { found, next = ld.Leases(filter, cursor, size) })
 	if err != nil {
 		return nil, err
 	}
@@ -96,12 +96,12 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	var whole bool
 	var waits error
 	var lingers []time.Duration // set only in a dry run
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
-		found, whole = sel.find(b)
-		waits = RejectQueueHandles(b, sel.filter.Tenant, sel.handles...)
+	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		found, whole = sel.find(ld)
+		waits = RejectQueueHandles(ld, sel.filter.Tenant, sel.handles...)
 		lingers = nil
 		for i := 0; r.GetDryRun() && i < len(found); i++ {
-			lingers = append(lingers, b.LingerAfterKill(found[i].ID))
+			lingers = append(lingers, ld.LingerAfterKill(found[i].ID))
 		}
 	})
 	if err = cmp.Or(err, waits); err != nil {
@@ -152,9 +152,9 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 }
 
 // RejectQueueHandles returns an error if one of the handles belongs to a queue entry, which holds no seat.
-func RejectQueueHandles(b *lease.Ledger, tenant string, handles ...lease.Handle) error {
+func RejectQueueHandles(ld *lease.Ledger, tenant string, handles ...lease.Handle) error {
 	for _, h := range handles {
-		if p, ok := b.QueueEntryByHandle(tenant, h); ok {
+		if p, ok := ld.QueueEntryByHandle(tenant, h); ok {
 			return apierror.Invalid(fmt.Sprintf("nothing was revoked: handle %d is a queue entry for %s and holds no seat; run `seatkeeper queue cancel %[1]d` to remove it from the queue",
 				h, p.Items[0].Feature))
 		}
@@ -204,12 +204,12 @@ func selectionOf(r *pb.KillRequest) (selection, error) {
 }
 
 // find returns the selected leases. The boolean result is false if more than MaxKill leases match.
-func (s selection) find(b *lease.Ledger) (found []lease.Lease, whole bool) {
+func (s selection) find(ld *lease.Ledger) (found []lease.Lease, whole bool) {
 	seen := make(map[lease.ID]bool)
 	whole = true
 	scan := func(f lease.Filter) {
 		for cursor := uint64(0); whole; {
-			page, next := b.Leases(f, cursor, decode.MaxPage)
+			page, next := ld.Leases(f, cursor, decode.MaxPage)
 			for _, l := range page {
 				named := len(s.handles) == 0 || slices.Contains(s.handles, l.Handle)
 				if named && !seen[l.ID] {
@@ -238,7 +238,7 @@ func (s selection) find(b *lease.Ledger) (found []lease.Lease, whole bool) {
 	}
 	if len(s.handles) > 0 {
 		for _, l := range found {
-			for _, x := range b.Together(l.ID) {
+			for _, x := range ld.Together(l.ID) {
 				if !seen[x.ID] {
 					seen[x.ID] = true
 					found = append(found, x)

@@ -32,10 +32,10 @@ func (h *clusterService) installable(ctx context.Context, file []byte, extraKey 
 	}
 	var current []lease.Standing
 	var key string
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
-		current = b.Standings(&l)
-		key = proof.KeyOf(b)
-		view = fsm.Freeze(b)
+	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		current = ld.Standings(&l)
+		key = proof.KeyOf(ld)
+		view = fsm.Freeze(ld)
 	})
 	if err != nil {
 		return l, nil, err
@@ -57,9 +57,9 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 	var before []lease.PoolStatus
 	now := view.Header().Calendar
 	// A local read is up to date here, because the license check above has just done a linearizable read.
-	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) {
-		before = b.Pools(l.Tenant)
-		view = fsm.Freeze(b)
+	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
+		before = ld.Pools(l.Tenant)
+		view = fsm.Freeze(ld)
 	})
 	after, standings, refusal := view.TryLicense(l)
 	if refusal != nil {
@@ -115,7 +115,7 @@ func licenseRefusal(err error) error {
 // LicenseList lists the installed licenses. It includes the signed file only if the request names a license ID.
 func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
 	var view *lease.View
-	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(b *lease.Ledger) { view = fsm.Freeze(b) })
+	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(ld *lease.Ledger) { view = fsm.Freeze(ld) })
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveR
 		return nil, err
 	}
 	var view *lease.View
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { view = fsm.Freeze(b) }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { view = fsm.Freeze(ld) }); err != nil {
 		return nil, err
 	}
 	cmd := lease.RemoveLicense{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor(), By: h.s.author(ctx)}

@@ -32,16 +32,16 @@ func (h *mirrorService) MirrorList(ctx context.Context, r *pb.MirrorListRequest)
 		return nil, err
 	}
 	response := &pb.MirrorListResponse{}
-	_, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { response.Mirrors = mirrorMessages(b, r.GetTenant()) })
+	_, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { response.Mirrors = mirrorMessages(ld, r.GetTenant()) })
 	if err != nil {
 		return nil, err
 	}
 	return response, nil
 }
 
-func mirrorMessages(b *lease.Ledger, tenant string) (list []*pb.MirrorStatus) {
-	for _, m := range b.Mirrors(tenant) {
-		servers, pools := b.MirroredServers(m.Tenant, m.Name)
+func mirrorMessages(ld *lease.Ledger, tenant string) (list []*pb.MirrorStatus) {
+	for _, m := range ld.Mirrors(tenant) {
+		servers, pools := ld.MirroredServers(m.Tenant, m.Name)
 		list = append(list, &pb.MirrorStatus{
 			Tenant:      m.Tenant,
 			Name:        m.Name,
@@ -93,7 +93,7 @@ func (h *mirrorService) MirrorPools(ctx context.Context, r *pb.MirrorPoolsReques
 	}
 	var page []lease.ExternalPoolState
 	var next uint32
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { page, next = b.ExternalPools(tenant, r.GetName(), uint32(cursor), mirrorPage) }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { page, next = ld.ExternalPools(tenant, r.GetName(), uint32(cursor), mirrorPage) }); err != nil {
 		return nil, err
 	}
 	response := &pb.MirrorPoolsResponse{}
@@ -143,7 +143,7 @@ func (h *mirrorService) MirrorRemove(ctx context.Context, r *pb.MirrorRemoveRequ
 		return nil, err
 	}
 	var before []lease.MirrorStatus
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { before = b.Mirrors(tenant) }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { before = ld.Mirrors(tenant) }); err != nil {
 		return nil, err
 	}
 	if _, err := h.s.cfg.Replicate(ctx, lease.RemoveMirror{Tenant: tenant, Name: r.GetName(), By: auth.CallerOf(ctx).Name}); err != nil {

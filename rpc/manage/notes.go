@@ -24,9 +24,9 @@ func (h *notesService) NoteList(ctx context.Context, r *pb.NoteListRequest) (*pb
 	}
 	var notes []lease.NoteRecord
 	var now lease.Time
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
-		notes = b.Notes(tenant)
-		now = b.Now()
+	if _, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		notes = ld.Notes(tenant)
+		now = ld.Now()
 	}); err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 		return nil, err
 	}
 	var p lease.Policy
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { p = b.Policy(tenant) })
+	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { p = ld.Policy(tenant) })
 	if err != nil {
 		return nil, err
 	}
@@ -54,9 +54,9 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	}
 	var view *lease.View
 	var previous lease.Policy
-	status, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
-		view = fsm.Freeze(b)
-		previous = b.Policy(p.Tenant)
+	status, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		view = fsm.Freeze(ld)
+		previous = ld.Policy(p.Tenant)
 	})
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	if lost != nil {
 		answer.CommentsLost = lost.Error()
 	}
-	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { view = fsm.Freeze(b) }) // this node has just applied the policy
+	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { view = fsm.Freeze(ld) }) // this node has just applied the policy
 	for _, f := range view.ExplainPolicy(p) {
 		if f.Severity == lease.FindingWarning {
 			answer.Warnings = append(answer.Warnings, encode.Finding(f))
@@ -120,9 +120,9 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 	}
 	var stored lease.Policy
 	var view *lease.View
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
-		stored = b.Policy(p.Tenant)
-		view = fsm.Freeze(b)
+	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		stored = ld.Policy(p.Tenant)
+		view = fsm.Freeze(ld)
 	})
 	if err != nil {
 		return nil, err

@@ -50,7 +50,7 @@ func (h *policyService) PolicyReserve(ctx context.Context, r *pb.PolicyReserveRe
 func (h *policyService) reserveExternal(ctx context.Context, tenant string, r *pb.PolicyReserveRequest) (*pb.PolicyReserveResponse, error) {
 	var seats map[string]int32
 	var refusal *lease.Refusal
-	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { seats, refusal = b.LegacyReservations(tenant, r.GetMirror()) }); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { seats, refusal = ld.LegacyReservations(tenant, r.GetMirror()) }); err != nil {
 		return nil, err
 	}
 	if refusal != nil {
@@ -80,7 +80,7 @@ func (h *policyService) reserveExternal(ctx context.Context, tenant string, r *p
 func (h *policyService) editHiddenRules(ctx context.Context, tenant string, edit func(lease.Policy) (lease.ApplyPolicy, error)) (applied cluster.Applied, stored lease.Policy, err error) {
 	for {
 		var status fsm.Status
-		if status, err = h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { stored = b.Policy(tenant) }); err != nil {
+		if status, err = h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { stored = ld.Policy(tenant) }); err != nil {
 			return applied, stored, err
 		}
 		if status.LogVersion >= lease.ExternalPoolsVersion {

@@ -28,7 +28,7 @@ func (h *pricesService) PriceList(ctx context.Context, r *pb.PriceListRequest) (
 		return nil, err
 	}
 	var prices []lease.Price
-	status, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { prices = b.Prices(r.GetTenant()) })
+	status, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { prices = ld.Prices(r.GetTenant()) })
 	if err != nil {
 		return nil, err
 	}
@@ -49,12 +49,12 @@ func (s *Services) AwaitPrices(ctx context.Context, tenant string) {
 	}
 	await(pb.Prices_ProductList_FullMethodName, &pb.ProductListRequest{Tenant: tenant}, func() proto.Message {
 		var products []lease.Product
-		status := s.cfg.Node.ReadStale(func(b *lease.Ledger) { products = b.Products(tenant) })
+		status := s.cfg.Node.ReadStale(func(ld *lease.Ledger) { products = ld.Products(tenant) })
 		return productList(products, status.Calendar)
 	})
 	await(pb.Prices_PriceList_FullMethodName, &pb.PriceListRequest{Tenant: tenant}, func() proto.Message {
 		var prices []lease.Price
-		status := s.cfg.Node.ReadStale(func(b *lease.Ledger) { prices = b.Prices(tenant) })
+		status := s.cfg.Node.ReadStale(func(ld *lease.Ledger) { prices = ld.Prices(tenant) })
 		return priceList(prices, status.Calendar)
 	})
 }
@@ -146,7 +146,7 @@ func (h *pricesService) ProductList(ctx context.Context, r *pb.ProductListReques
 		return nil, err
 	}
 	var products []lease.Product
-	status, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { products = b.Products(r.GetTenant()) })
+	status, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { products = ld.Products(r.GetTenant()) })
 	if err != nil {
 		return nil, err
 	}
@@ -187,9 +187,9 @@ func (h *pricesService) ProductSet(ctx context.Context, r *pb.ProductSetRequest)
 	cmd.By = auth.CallerOf(ctx).Name
 	var before, after []lease.Product
 	var refusal *lease.Refusal
-	status, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
-		before = b.Products(cmd.Tenant)
-		after, refusal = b.TryProducts(cmd)
+	status, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		before = ld.Products(cmd.Tenant)
+		after, refusal = ld.TryProducts(cmd)
 	})
 	if err != nil {
 		return nil, err

@@ -34,16 +34,16 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	var sessions, leases int
 	var key string
 	vendor := auth.CallerOf(ctx).Vendor()
-	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(b *lease.Ledger) {
-		pools = b.Pools(r.GetTenant()) // auth.Caller.Redact removes the pools of other vendors
-		key = proof.KeyOf(b)
+	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(ld *lease.Ledger) {
+		pools = ld.Pools(r.GetTenant()) // auth.Caller.Redact removes the pools of other vendors
+		key = proof.KeyOf(ld)
 		if vendor != "" {
-			alarms = b.RaisedFor(r.GetTenant(), vendor)
-			leases = b.LeasesOfVendor(r.GetTenant(), vendor)
+			alarms = ld.RaisedFor(r.GetTenant(), vendor)
+			leases = ld.LeasesOfVendor(r.GetTenant(), vendor)
 			return
 		}
-		alarms = b.Raised(r.GetTenant())
-		sessions, leases = b.CountsOf(r.GetTenant())
+		alarms = ld.Raised(r.GetTenant())
+		sessions, leases = ld.CountsOf(r.GetTenant())
 	})
 	if err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func (h *tenantsService) TenantList(ctx context.Context, r *pb.TenantListRequest
 	}
 	var list []lease.TenantStatus
 	var others lease.UnknownTenants
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Ledger) { list, others = b.Tenants(also) })
+	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { list, others = ld.Tenants(also) })
 	if err != nil {
 		return nil, err
 	}

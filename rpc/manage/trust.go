@@ -28,9 +28,9 @@ type keyring struct {
 
 // readKeyring performs a linearizable read, so that a change of the keys applies to the very next request.
 func (s *Services) readKeyring(ctx context.Context) (k keyring, err error) {
-	_, err = s.cfg.Node.Read(ctx, func(b *lease.Ledger) {
-		k.stored = b.TrustedKeys()
-		k.logVersion = b.LogVersion
+	_, err = s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		k.stored = ld.TrustedKeys()
+		k.logVersion = ld.LogVersion
 	})
 	for _, text := range s.cfg.TrustedKeys() {
 		if key, err := license.ParsePublicKey(text); err == nil { // a configuration with an invalid key is never loaded
@@ -138,7 +138,7 @@ func (h *trustService) TrustedKeyRemove(ctx context.Context, r *pb.TrustedKeyRem
 	}
 	response.Key.InCluster = false
 	var view *lease.View
-	h.s.cfg.Node.ReadStale(func(b *lease.Ledger) { view = fsm.Freeze(b) })
+	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { view = fsm.Freeze(ld) })
 	for _, l := range view.Licenses() {
 		if l.Vendor == response.Key.Vendor && slices.Contains(strings.Fields(l.Provenance().Keys), response.Key.Id) {
 			response.Licenses++

@@ -72,11 +72,11 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 	var pools []lease.PoolStatus
 	var sessions, unleased, leases int
 	var alarms []lease.Alarm
-	status := m.read(func(b *lease.Ledger) {
-		pools = b.Pools("")
-		sessions, leases = b.Counts()
-		unleased, _ = b.Unleased()
-		alarms = b.Raised("")
+	status := m.read(func(ld *lease.Ledger) {
+		pools = ld.Pools("")
+		sessions, leases = ld.Counts()
+		unleased, _ = ld.Unleased()
+		alarms = ld.Raised("")
 	})
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)

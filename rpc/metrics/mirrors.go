@@ -23,7 +23,7 @@ func (c *mirrorAges) Describe(to chan<- *prometheus.Desc) { to <- c.age }
 
 func (c *mirrorAges) Collect(to chan<- prometheus.Metric) {
 	var list []lease.MirrorStatus
-	c.read(func(b *lease.Ledger) { list = b.Mirrors("") })
+	c.read(func(ld *lease.Ledger) { list = ld.Mirrors("") })
 	for _, m := range list {
 		to <- prometheus.MustNewConstMetric(c.age, prometheus.GaugeValue, m.ReportAge.Seconds(), m.Tenant, m.Name)
 	}

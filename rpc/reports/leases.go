@@ -163,7 +163,7 @@ func (s *Service) eachLease(ctx context.Context, f lease.Filter, visit func(*lea
 	defer s.leaseSlots.release()
 	for cursor := uint64(0); ctx.Err() == nil; {
 		var page []lease.Lease
-		s.node.ReadStale(func(b *lease.Ledger) { page, cursor = b.Leases(f, cursor, decode.MaxPage) })
+		s.node.ReadStale(func(ld *lease.Ledger) { page, cursor = ld.Leases(f, cursor, decode.MaxPage) })
 		for i := range page {
 			visit(&page[i])
 		}

@@ -116,8 +116,8 @@ func (s *site) runRandomWorkload(random *rand.Rand, steps int, each func()) (tru
 	features := []string{"cad", "sim", "cfd", "draw", "paint"}
 	for range steps {
 		o := observed{from: s.Now(), inUse: map[string]int{}}
-		s.ReadStale(func(b *lease.Ledger) {
-			for _, p := range b.Pools("") {
+		s.ReadStale(func(ld *lease.Ledger) {
+			for _, p := range ld.Pools("") {
 				o.inUse[p.Feature] += p.InUse
 			}
 		})

@@ -51,8 +51,8 @@ func (s *survey) firstPriced(x *row) lease.Date {
 }
 
 func (s *survey) priceOfPool(x *row, name poolName, date lease.Date) (cents int64, found bool) {
-	s.node.ReadStale(func(b *lease.Ledger) {
-		cents, found = b.PriceBefore(x.Tenant, lease.PriceKey{Vendor: x.Vendor, Feature: x.Feature, Version: name.version, Variant: name.variant}, date)
+	s.node.ReadStale(func(ld *lease.Ledger) {
+		cents, found = ld.PriceBefore(x.Tenant, lease.PriceKey{Vendor: x.Vendor, Feature: x.Feature, Version: name.version, Variant: name.variant}, date)
 	})
 	return cents, found
 }

@@ -57,15 +57,15 @@ func (s *Service) newSurvey(tenant string, req surveyRequest) (v *survey, err er
 	}
 	var licensed []lease.Capacity
 	var prices []lease.Price
-	s.node.ReadStale(func(b *lease.Ledger) {
-		v.today = b.Calendar() + 1
-		licensed = b.Capacities(tenant)
-		v.packages = b.PackageCapacities(tenant)
-		v.products = b.Products(tenant)
-		prices = b.Prices(tenant)
+	s.node.ReadStale(func(ld *lease.Ledger) {
+		v.today = ld.Calendar() + 1
+		licensed = ld.Capacities(tenant)
+		v.packages = ld.PackageCapacities(tenant)
+		v.products = ld.Products(tenant)
+		prices = ld.Prices(tenant)
 		for _, c := range licensed {
 			if _, known := v.rules[c.Tenant]; !known {
-				v.rules[c.Tenant] = plan.Rules{Pools: b.Pools(c.Tenant), Policy: lease.SitePolicy(b.Policy(c.Tenant))}
+				v.rules[c.Tenant] = plan.Rules{Pools: ld.Pools(c.Tenant), Policy: lease.SitePolicy(ld.Policy(c.Tenant))}
 			}
 		}
 	})

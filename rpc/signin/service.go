@@ -117,7 +117,7 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 	table, now := s.node.Access()
 	signedIn := slices.DeleteFunc(table.List(), func(t access.Token) bool { return t.Description != description })
 	var settled lease.Date // a token that has expired only because of wrong clocks becomes valid again
-	if _, err := s.node.Read(ctx, func(b *lease.Ledger) { settled = b.SettledDate() }); err != nil {
+	if _, err := s.node.Read(ctx, func(ld *lease.Ledger) { settled = ld.SettledDate() }); err != nil {
 		return "", err
 	}
 	obsolete := tokensToRevoke(signedIn, token, settled)

@@ -71,8 +71,11 @@ func (f *Files) Reload(cfg *config.Config) error {
 	before, old := f.cfg, f.inUse
 	f.cfg = new(*cfg)
 	err := f.read()
-	if f.reloadErr = nil; err != nil && before != nil && !slices.Equal(paths(cfg), paths(before)) {
-		f.cfg, f.inUse, f.reloadErr = before, old, err
+	f.reloadErr = nil
+	if err != nil && before != nil && !slices.Equal(paths(cfg), paths(before)) {
+		f.cfg = before
+		f.inUse = old
+		f.reloadErr = err
 	}
 	f.lastCheck, f.stamp = time.Now(), f.stamps()
 	return err

@@ -46,7 +46,9 @@ func MintCA(name string, life time.Duration, now time.Time) (certPEM, keyPEM []b
 		return nil, nil, err
 	}
 	t := CertTemplate(name, life, now)
-	t.IsCA, t.BasicConstraintsValid, t.MaxPathLenZero = true, true, true
+	t.IsCA = true
+	t.BasicConstraintsValid = true
+	t.MaxPathLenZero = true
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	return encodePair(t, t, key, key)
 }
@@ -128,7 +130,8 @@ func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) 
 	case keyErr != nil:
 		return nil, nil, keyErr
 	}
-	if list = slices.DeleteFunc(list, func(c *x509.Certificate) bool { return !c.IsCA }); len(list) == 0 {
+	list = slices.DeleteFunc(list, func(c *x509.Certificate) bool { return !c.IsCA })
+	if len(list) == 0 {
 		return nil, nil, fmt.Errorf("%s is not a CA certificate", certFile)
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(private.Bytes)

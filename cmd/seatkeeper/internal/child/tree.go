@@ -69,7 +69,9 @@ func (t *Tree) SignalCommand(s syscall.Signal) {
 // with its next command. If spareGroup is true, Terminate skips the members of this process group, for a signal that
 // they have already received from the terminal.
 func (t *Tree) Terminate(s syscall.Signal, spareGroup bool) {
-	t.signal, t.spareGroup, t.signaled = s, spareGroup, map[int]bool{}
+	t.signal = s
+	t.spareGroup = spareGroup
+	t.signaled = map[int]bool{}
 	t.TerminateOrphans()
 }
 

@@ -83,7 +83,9 @@ func readProcess(pid int) (p Process, ok bool) {
 	}
 	var state string
 	_, err := fmt.Sscan(stat[right+1:], &state, &p.parent, &p.group)
-	p.PID, p.Name, p.zombie = pid, stat[left+1:right], state == "Z"
+	p.PID = pid
+	p.Name = stat[left+1 : right]
+	p.zombie = state == "Z"
 	p.Supervisor = p.Name == supervisorName
 	return p, err == nil
 }

@@ -53,7 +53,8 @@ func (t *Table) Row(cells ...any) {
 	}
 	row := make([]string, len(cells))
 	for i, c := range cells {
-		if row[i] = fmt.Sprint(c); row[i] == "" {
+		row[i] = fmt.Sprint(c)
+		if row[i] == "" {
 			row[i] = "-"
 		} else if t.width > 0 {
 			row[i] = Printable(row[i])
@@ -68,7 +69,8 @@ func (t *Table) Row(cells ...any) {
 
 // Flush writes the remaining rows, and says how to see the columns that were hidden.
 func (t *Table) Flush() error {
-	if t.fit(); len(t.hidden) > 0 {
+	t.fit()
+	if len(t.hidden) > 0 {
 		t.Text("(%s hidden; add -o wide to see all)", Plural(len(t.hidden), "column"))
 	}
 	return t.W.Flush()

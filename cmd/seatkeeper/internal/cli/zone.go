@@ -34,7 +34,8 @@ func (a *App) localZoneName(etc string) string {
 	}
 	file := filepath.Join(etc, "localtime")
 	if tz, set := a.LookupEnv("TZ"); set {
-		if tz = strings.TrimPrefix(tz, ":"); !filepath.IsAbs(tz) {
+		tz = strings.TrimPrefix(tz, ":")
+		if !filepath.IsAbs(tz) {
 			return tz // an empty name means UTC
 		}
 		file = tz

@@ -148,7 +148,9 @@ func (l *Loaded) refused(found []Problem) error {
 		if tk == nil {
 			continue
 		}
-		p.Row, p.Col, p.Excerpt = tk.Position.Line, tk.Position.Column, strictyaml.Excerpt(tk, reflect.TypeFor[Config]())
+		p.Row = tk.Position.Line
+		p.Col = tk.Position.Column
+		p.Excerpt = strictyaml.Excerpt(tk, reflect.TypeFor[Config]())
 	}
 	return &Error{File: l.File, Problems: found}
 }
@@ -328,7 +330,8 @@ func (f field) Text() string {
 func SplitList(s string) []string {
 	var list []string
 	for part := range strings.SplitSeq(s, ",") {
-		if part = strings.TrimSpace(part); part != "" {
+		part = strings.TrimSpace(part)
+		if part != "" {
 			list = append(list, part)
 		}
 	}

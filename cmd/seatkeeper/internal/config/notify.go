@@ -58,7 +58,8 @@ func (h *HeaderLines) UnmarshalYAML(decode func(any) error) error {
 // headerLines splits the text of an environment variable or file, which has one header per line.
 func headerLines(text string) (h HeaderLines) {
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			h = append(h, line)
 		}
 	}

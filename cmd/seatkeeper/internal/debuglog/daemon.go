@@ -81,7 +81,8 @@ func (d *daemon) begin() (err error) {
 	if d.begun {
 		return nil
 	}
-	if d.begun = true; d.From.IsZero() {
+	d.begun = true
+	if d.From.IsZero() {
 		d.From = time.UnixMilli(d.from).UTC()
 	}
 	if survey := d.r.survey; survey != nil {
@@ -197,7 +198,8 @@ func (d *daemon) checkIn(h holder, count int32, at millis, reason string) error 
 		list := d.open[h]
 		i := max(slices.IndexFunc(list, func(c *checkout) bool { return c.Count == count }), 0)
 		c := list[i]
-		if d.open[h] = slices.Delete(list, i, i+1); len(d.open[h]) == 0 {
+		d.open[h] = slices.Delete(list, i, i+1)
+		if len(d.open[h]) == 0 {
 			delete(d.open, h)
 		}
 		d.opened--
@@ -224,7 +226,8 @@ func (d *daemon) leaveQueue(h holder) (since millis, found bool) {
 	if len(list) == 0 {
 		return 0, false
 	}
-	if d.queue[h] = list[1:]; len(list) == 1 {
+	d.queue[h] = list[1:]
+	if len(list) == 1 {
 		delete(d.queue, h)
 	}
 	d.waiting--
@@ -237,8 +240,11 @@ func (d *daemon) grantWait(h holder, at millis) {
 	if i := slices.IndexFunc(d.left, func(w wait) bool { return w.holder == h }); i >= 0 {
 		w = d.left[i]
 		d.left = slices.Delete(d.left, i, i+1)
-	} else if w.queued, _ = d.leaveQueue(h); w.queued == 0 {
-		return
+	} else {
+		w.queued, _ = d.leaveQueue(h)
+		if w.queued == 0 {
+			return
+		}
 	}
 	d.endWait(w, at, "")
 }
@@ -332,7 +338,9 @@ func (d *daemon) adopt(open []*checkout) (same bool) {
 			}
 			c.SharedSeat = 0
 			c.Count = int32(min(int64(c.Count), lacking))
-			starts[c.StartMs], lacking, same = true, lacking-int64(c.Count), false
+			starts[c.StartMs] = true
+			lacking = lacking - int64(c.Count)
+			same = false
 			d.hold(c)
 		}
 	}

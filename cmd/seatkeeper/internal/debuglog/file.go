@@ -96,10 +96,13 @@ func (f *file) findStart(zone *time.Location) error {
 			rlm = rlm || rlmLine.MatchString(text)
 			return nil
 		}
-		if date, l.date = l.date, (time.Time{}); first.IsZero() {
+		date = l.date
+		l.date = time.Time{}
+		if first.IsZero() {
 			first, l.date = epoch.Add(l.clock), epoch
 		}
-		if relative.advance(&l); !date.IsZero() {
+		relative.advance(&l)
+		if !date.IsZero() {
 			return errFound
 		}
 		return nil
@@ -117,7 +120,8 @@ func (f *file) findStart(zone *time.Location) error {
 		_, offset := modified.In(zone).Zone()
 		local := modified.UTC().Add(time.Duration(offset) * time.Second)
 		midnight := local.Add(-relative.now.Sub(relative.now.Truncate(day)))
-		if date = midnight.Round(day); midnight.Sub(date).Abs() > jitter {
+		date = midnight.Round(day)
+		if midnight.Sub(date).Abs() > jitter {
 			return errNoDate
 		}
 	}

@@ -92,7 +92,8 @@ func (f *follower) setProblem(text string) {
 	if text == f.problem {
 		return
 	}
-	if f.problem = text; text != "" {
+	f.problem = text
+	if text != "" {
 		f.Logger.Warn(text)
 	}
 	if f.Problem != nil {
@@ -125,7 +126,11 @@ func (f *follower) follow() error {
 		return err
 	}
 	survey.foreign = survey.foreign || survey.summary.Lines == 0
-	f.r, f.caughtUp, f.late, f.lines, f.examples = newReader(f.ctx, o, survey), time.Time{}, false, 0, 0
+	f.r = newReader(f.ctx, o, survey)
+	f.caughtUp = time.Time{}
+	f.late = false
+	f.lines = 0
+	f.examples = 0
 	if err := f.r.readAll(older, &progress{}); err != nil {
 		return err
 	}
@@ -188,7 +193,9 @@ func (f *follower) openRotated(zone *time.Location) (files []*file, skipped int)
 
 // idle sends what is due, after all lines of the file have been read. The first time, everything is due.
 func (f *follower) idle() error {
-	r, now, first := f.r, time.Now(), f.caughtUp.IsZero()
+	r := f.r
+	now := time.Now()
+	first := f.caughtUp.IsZero()
 	if r.summary.Lines > f.lines {
 		f.late = !first && now.Sub(r.clock.now) > maxDelay
 	}
@@ -282,9 +289,13 @@ func (f *follower) stored() bool {
 
 // logEnd logs that reports now include the log.
 func (f *follower) logEnd() {
-	to, checkouts, denials := max(f.r.first, f.r.last), 0, 0
+	to := max(f.r.first, f.r.last)
+	checkouts := 0
+	denials := 0
 	for _, d := range f.r.daemons {
-		to, checkouts, denials = max(to, d.upload.reached()), checkouts+d.Checkouts, denials+d.Denials
+		to = max(to, d.upload.reached())
+		checkouts = checkouts + d.Checkouts
+		denials = denials + d.Denials
 	}
 	format := func(at millis) string { return time.UnixMilli(at).In(f.r.Zone).Format(time.DateTime) }
 	f.importing = false

@@ -214,7 +214,8 @@ type progress struct {
 }
 
 func (p *progress) Write(data []byte) (int, error) {
-	if p.done += int64(len(data)); p.report != nil {
+	p.done += int64(len(data))
+	if p.report != nil {
 		p.report(p.done/passes, p.total)
 	}
 	return len(data), nil

@@ -56,14 +56,16 @@ const otherReason = string(decode.OtherReason)
 // is a malformed usage or TIMESTAMP line, or an unknown kind of usage line.
 func parseLine(text string) (l line, ok bool) {
 	first, rest := cutWord(text)
-	if l.date = parseDate(first); !l.date.IsZero() {
+	l.date = parseDate(first)
+	if !l.date.IsZero() {
 		first, rest = cutWord(rest)
 	}
 	daemon, message := cutWord(rest)
 	if l.clock, ok = parseClock(first); !ok || len(daemon) < 3 || daemon[0] != '(' || daemon[len(daemon)-1] != ')' {
 		return l, false
 	}
-	if daemon = daemon[1 : len(daemon)-1]; daemon != "lmgrd" {
+	daemon = daemon[1 : len(daemon)-1]
+	if daemon != "lmgrd" {
 		l.vendor = daemon
 	}
 	switch word, rest := cutWord(message); word {
@@ -75,7 +77,8 @@ func parseLine(text string) (l line, ok bool) {
 	case "IN:":
 		ok = l.parseUsage(in, rest)
 	case "DENIED:", "UNSUPPORTED:":
-		if ok = l.parseUsage(denied, rest); word == "UNSUPPORTED:" {
+		ok = l.parseUsage(denied, rest)
+		if word == "UNSUPPORTED:" {
 			l.reason = string(lease.NoFeature)
 		}
 	case "QUEUED:":
@@ -143,7 +146,8 @@ var (
 func (l *line) parseUsage(k kind, text string) bool {
 	text, quoted := strings.CutPrefix(text, `"`)
 	feature, text, closed := strings.Cut(text, `"`)
-	if text = strings.TrimSpace(text); strings.HasPrefix(text, "(") { // UNSUPPORTED lines name the kind of connection
+	text = strings.TrimSpace(text)
+	if strings.HasPrefix(text, "(") { // UNSUPPORTED lines name the kind of connection
 		_, text, _ = strings.Cut(text, ")")
 	}
 	// A user name can contain spaces and "@", and a host name contains neither.
@@ -248,7 +252,9 @@ func (l *line) parseMessage(message string) {
 			l.kind = started
 		}
 	} else if m := lmgrdStarted.FindStringSubmatch(message); m != nil {
-		l.kind, l.server, l.date = started, m[1], parseDate(m[2])
+		l.kind = started
+		l.server = m[1]
+		l.date = parseDate(m[2])
 	} else if m := lmgrdStarts.FindStringSubmatch(message); m != nil {
 		l.kind, l.vendor = started, m[1]
 	} else if m := lmgrdSawExit.FindStringSubmatch(message); m != nil {

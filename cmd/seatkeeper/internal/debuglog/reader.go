@@ -83,7 +83,8 @@ func (r *reader) read(name string, contents io.Reader, first time.Time) error {
 	f.continues = first.IsZero()
 	number, dated := 0, false
 	err := eachLine(contents, r.Encoding, func(text string, guessed bool) error {
-		if number++; number%1024 == 0 && r.ctx.Err() != nil {
+		number++
+		if number%1024 == 0 && r.ctx.Err() != nil {
 			return r.ctx.Err()
 		}
 		if strings.TrimSpace(text) == "" {
@@ -177,7 +178,8 @@ func (r *reader) apply(l *line, at millis) error {
 	case exited:
 		return r.restart(l.vendor, restart{at, at})
 	}
-	if f.alive = max(f.alive, at); l.vendor == "" {
+	f.alive = max(f.alive, at)
+	if l.vendor == "" {
 		return nil
 	}
 	d, err := r.daemonOf(l.vendor)
@@ -280,7 +282,8 @@ func (r *reader) finish() (*Summary, error) {
 }
 
 func (s *Summary) reject(file string, number int, text string) {
-	if s.NotUnderstood++; len(s.Examples) < maxExamples {
+	s.NotUnderstood++
+	if len(s.Examples) < maxExamples {
 		text = strings.TrimSpace(text)
 		s.Examples = append(s.Examples, Example{file, number, strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxQuoted)], ""))})
 	}

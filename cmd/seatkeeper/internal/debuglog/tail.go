@@ -108,7 +108,8 @@ func (t *tail) truncated() bool {
 // the complete file is found first, because its name sorts before that of the compressed one.
 func (t *tail) readCopy(p []byte) (n int, err error) {
 	for _, path := range rotatedPaths(t.follower.Path) {
-		if t.rotated = t.openIfCopy(path); t.rotated != nil {
+		t.rotated = t.openIfCopy(path)
+		if t.rotated != nil {
 			if t.rest, err = t.rotated.contentsFrom(t.offset); err != nil {
 				return 0, err
 			}

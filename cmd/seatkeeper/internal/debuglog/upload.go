@@ -50,7 +50,9 @@ func newUpload(d *daemon) (*upload, error) {
 	}
 	r.summary.AllTooOld = survey.last < state.EarliestMs
 	r.summary.NoGroups = state.NoGroups
-	u.source, u.earliest, d.Server = state.Source, state.EarliestMs, state.Source.GetServer()
+	u.source = state.Source
+	u.earliest = state.EarliestMs
+	d.Server = state.Source.GetServer()
 	if !r.Replace {
 		u.imported = state.Imported
 	}
@@ -144,7 +146,8 @@ func (u *upload) reach(to millis, record bool) error {
 				return err
 			}
 		}
-		if u.sending = u.at != imported; u.sending && u.at == midnight {
+		u.sending = u.at != imported
+		if u.sending && u.at == midnight {
 			u.restate()
 		}
 	}
@@ -153,7 +156,11 @@ func (u *upload) reach(to millis, record bool) error {
 
 // resume begins to send at a time.
 func (u *upload) resume(at millis) error {
-	u.at, u.from, u.sending, u.id, u.checkouts = at, at, true, 0, nil
+	u.at = at
+	u.from = at
+	u.sending = true
+	u.id = 0
+	u.checkouts = nil
 	if slices.ContainsFunc(u.imported, func(p *pb.DebugLogPeriod) bool { return p.ToMs == at }) {
 		state, err := u.state(at)
 		if err != nil {
@@ -193,8 +200,12 @@ func (u *upload) flush() error {
 		req := &pb.DebugLogAppendRequest{Tenant: r.Tenant, Source: u.source, ImportId: u.id, FromMs: u.from, ToMs: u.from}
 		n := min(len(checkouts), history.MaxLogBatch)
 		m := min(len(denials), history.MaxLogBatch-n)
-		req.Checkouts, checkouts, req.Denials, denials = checkouts[:n], checkouts[n:], denials[:m], denials[m:]
-		if last = len(checkouts)+len(denials) == 0; last {
+		req.Checkouts = checkouts[:n]
+		checkouts = checkouts[n:]
+		req.Denials = denials[:m]
+		denials = denials[m:]
+		last = len(checkouts)+len(denials) == 0
+		if last {
 			req.ToMs = u.at
 		}
 		response, err := pb.NewDebugLogsClient(r.Client).DebugLogAppend(r.ctx, req)
@@ -203,7 +214,10 @@ func (u *upload) flush() error {
 		}
 		u.id = response.ImportId
 	}
-	u.from, u.checkouts, u.denials, u.sent = u.at, nil, nil, time.Now()
+	u.from = u.at
+	u.checkouts = nil
+	u.denials = nil
+	u.sent = time.Now()
 	return nil
 }
 
@@ -235,7 +249,8 @@ func (u *upload) deny(d *pb.DebugLogDenial) {
 	if u == nil || !u.sending {
 		return
 	}
-	if u.denials = append(u.denials, d); d.QueuedMs == 0 {
+	u.denials = append(u.denials, d)
+	if d.QueuedMs == 0 {
 		u.d.Denials++
 	} else {
 		u.d.Waits++

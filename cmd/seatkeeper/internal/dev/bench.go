@@ -108,7 +108,10 @@ results can be given as a fraction of these limits.`,
 	cmd.Flags().BoolVar(&b.Limits, "limits", true, "also measure the gRPC echo, fsync and Raft round-trip baselines")
 	cmd.Flags().DurationVar(&b.Probe, "probe", b.Probe, "measurement time for each baseline")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		b.Clients, b.Warmup, b.Duration, b.Rate = l.clients, l.warmup, l.duration, l.rate
+		b.Clients = l.clients
+		b.Warmup = l.warmup
+		b.Duration = l.duration
+		b.Rate = l.rate
 		return measure(a, cmd, *f, benchNeeds{seats: maxOf(l.clients), clients: maxOf(l.clients)}, b)
 	}
 	return cmd
@@ -130,7 +133,10 @@ func benchHeartbeatCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	cmd.Flags().IntVar(&b.PerMessage, "per-message", b.PerMessage, "sessions renewed per message in batched heartbeats")
 	cmd.Flags().IntVar(&b.Window, "window", b.Window, "messages in flight per stream")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		b.Clients, b.Warmup, b.Duration, b.Rate = l.clients, l.warmup, l.duration, l.rate
+		b.Clients = l.clients
+		b.Warmup = l.warmup
+		b.Duration = l.duration
+		b.Rate = l.rate
 		return measure(a, cmd, *f, benchNeeds{seats: b.Need(), clients: maxOf(l.clients)}, b)
 	}
 	return cmd
@@ -228,7 +234,9 @@ func benchAggressorsCommand(a *cli.App, f *benchFlags) *cobra.Command {
 			return fmt.Errorf("failed to lower the priority of the aggressive clients: %w", err)
 		}
 		g.Working = func() { fmt.Fprintln(a.Stderr, aggressorsWork) }
-		g.Tenant, g.Warmup, g.Duration = a.Cfg.Client.Tenant, l.warmup, l.duration
+		g.Tenant = a.Cfg.Client.Tenant
+		g.Warmup = l.warmup
+		g.Duration = l.duration
 		return measure(a, cmd, *f, benchNeeds{seats: g.Clients}, g)
 	}
 	return cmd

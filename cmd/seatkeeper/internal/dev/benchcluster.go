@@ -52,7 +52,9 @@ func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds
 	if err != nil {
 		return nil, end, err
 	}
-	t.Addresses, t.DataDir, t.Nodes = config.SplitList(d.Address()), d.Dir, benchNodes{d}
+	t.Addresses = config.SplitList(d.Address())
+	t.DataDir = d.Dir
+	t.Nodes = benchNodes{d}
 	t.PID = benchNodes{d}.pid
 	if needs.delayed {
 		t.SetRoundTrip = d.relays.setRoundTrip

@@ -106,7 +106,9 @@ const (
 
 // step implements bench.Progress.
 func (b *stepBar) step(what string, takes time.Duration, done *atomic.Int64, total int64) (finished func()) {
-	began, stop, stopped := time.Now(), make(chan struct{}), make(chan struct{})
+	began := time.Now()
+	stop := make(chan struct{})
+	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
 		tick := time.NewTicker(stepBarEvery)

@@ -200,8 +200,13 @@ func (d *Cluster) MakeVendor() error {
 
 func (d *Cluster) WriteNodeConfig(node *Node, label, gossipKey string) error {
 	c := config.Default()
-	c.Name, c.ClusterName, c.DataDir = node.Name, label, node.Dir
-	c.API.Bind, c.Raft.Bind, c.Gossip.Bind, c.Gossip.Key = node.API, node.Raft, node.Gossip, gossipKey
+	c.Name = node.Name
+	c.ClusterName = label
+	c.DataDir = node.Dir
+	c.API.Bind = node.API
+	c.Raft.Bind = node.Raft
+	c.Gossip.Bind = node.Gossip
+	c.Gossip.Key = gossipKey
 	c.BootstrapExpect = len(d.Nodes)
 	c.TrustedKeys = []string{d.Vendor.VerifierKey}
 	c.Client.Addr = d.Address()

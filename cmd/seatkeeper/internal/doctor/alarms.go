@@ -62,7 +62,8 @@ func (d *Doctor) checkAlarms(nodes []*Visit) {
 				continue // a node that stays out of the cluster does not know the cluster's state
 			}
 			m := alarmKey{a.Kind, a.Subject}
-			if reporter[m] = cmp.Or(reporter[m], v); reporter[m] != v {
+			reporter[m] = cmp.Or(reporter[m], v)
+			if reporter[m] != v {
 				continue
 			}
 			x := alarmFindings[a.Kind]

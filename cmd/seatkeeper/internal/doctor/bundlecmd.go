@@ -92,14 +92,18 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 	if err != nil {
 		return err
 	}
-	out, summary, finish := a.Stdout, a.OnStderr(), func(err error) error { return err }
+	out := a.Stdout
+	summary := a.OnStderr()
+	finish := func(err error) error { return err }
 	folder := "seatkeeper-debug"
 	if output != "-" {
 		f, err := os.OpenFile(output, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {
 			return cli.Exitf(cli.ExitError1, "%s: %s; choose another file name", output, files.Message(err))
 		}
-		out, summary, folder = f, a, strings.TrimSuffix(filepath.Base(output), ".tar.gz")
+		out = f
+		summary = a
+		folder = strings.TrimSuffix(filepath.Base(output), ".tar.gz")
 		finish = func(err error) error {
 			if err = errors.Join(err, f.Close()); err != nil {
 				_ = os.Remove(output)

@@ -190,7 +190,9 @@ func (d *Doctor) checkQuorum(nodes []*Visit) {
 	if newest == nil {
 		return
 	}
-	voters, there, missing := 0, 0, []string{}
+	voters := 0
+	there := 0
+	missing := []string{}
 	for _, m := range newest.Members {
 		if !m.Voter {
 			continue

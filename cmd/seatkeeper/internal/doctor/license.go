@@ -84,7 +84,9 @@ func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[str
 
 // checkExpiry reports seats that have expired, or that expire soon and have not been renewed.
 func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
-	ends, pool, advice := p.Ends, view.PoolName(p), renewAdvice
+	ends := p.Ends
+	pool := view.PoolName(p)
+	advice := renewAdvice
 	if p.External != nil {
 		advice = "ask the vendor for a new license, and install it on " + view.PoolServer(p)
 	}

@@ -108,7 +108,8 @@ func (v *Visit) run(ctx context.Context) {
 		v.resolved, v.lookupErr = net.DefaultResolver.LookupHost(lookup, host)
 		cancel()
 	}
-	if v.connect(ctx); v.dialErr == nil || viaProxy(v.dialErr) {
+	v.connect(ctx)
+	if v.dialErr == nil || viaProxy(v.dialErr) {
 		v.lookupErr = nil // a proxy resolves the name itself
 	}
 	if v.unreachable() || v.settings != nil {
@@ -132,7 +133,8 @@ func (v *Visit) connect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn, err := cli.NodeDialer(v.client, v.given)(ctx, v.address)
-	if v.dialErr = err; err != nil {
+	v.dialErr = err
+	if err != nil {
 		return
 	}
 	defer conn.Close()
@@ -140,7 +142,8 @@ func (v *Visit) connect(ctx context.Context) {
 		return
 	}
 	settings, err := cli.ClientTLS(v.client)
-	if v.settings = err; err != nil {
+	v.settings = err
+	if err != nil {
 		return
 	}
 	settings.InsecureSkipVerify = true
@@ -150,7 +153,8 @@ func (v *Visit) connect(ctx context.Context) {
 	}
 	settings.ServerName, _, _ = net.SplitHostPort(v.address) // the name selects the certificate
 	secure := tls.Client(conn, settings)
-	if v.tlsErr = secure.HandshakeContext(ctx); v.tlsErr == nil {
+	v.tlsErr = secure.HandshakeContext(ctx)
+	if v.tlsErr == nil {
 		state := secure.ConnectionState()
 		v.tls = &state
 		leaf := state.PeerCertificates[0]

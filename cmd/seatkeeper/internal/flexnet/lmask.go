@@ -39,7 +39,8 @@ func leaderOrAny[T any](ctx context.Context, wait time.Duration, leader func(con
 	waiting, stop := context.WithTimeout(ctx, wait)
 	defer stop()
 	answer, err := leader(waiting)
-	if err = cli.APIError(err); !cli.IsUnreachable(err) {
+	err = cli.APIError(err)
+	if !cli.IsUnreachable(err) {
 		return answer, err
 	}
 	for range nodes {
@@ -177,7 +178,9 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 		return err
 	}
 	queue, err := cli.AllPlaces(ctx, u.conn, &pb.QueueListRequest{Tenant: u.tenant()})
-	s.now, s.leases, s.places = u.now(), all.Leases, queue.GetPlaces()
+	s.now = u.now()
+	s.leases = all.Leases
+	s.places = queue.GetPlaces()
 	return err
 }
 

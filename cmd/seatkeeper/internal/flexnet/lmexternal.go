@@ -44,7 +44,8 @@ func (q *lmPool) addServer(p *pb.PoolStatus) {
 // withheldByMirror names the reserved seats of a mirrored pool that have no owner, up to the given number.
 func withheldByMirror(x *pb.ExternalPool, seats int) (list []lmReservation) {
 	add := func(name string, n int) {
-		if n = min(n, seats); n > 0 {
+		n = min(n, seats)
+		if n > 0 {
 			list, seats = append(list, lmReservation{n, "GROUP", name}), seats-n
 		}
 	}

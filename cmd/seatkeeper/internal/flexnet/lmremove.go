@@ -29,7 +29,8 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 	for i := 0; i < len(args); i++ {
 		switch {
 		case args[i] == "-c":
-			if i++; i == len(args) {
+			i++
+			if i == len(args) {
 				return h, "", fmt.Errorf("-c needs a list such as 7800@node-1,7800@node-2")
 			}
 			list = args[i]
@@ -45,14 +46,21 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 	}
 	switch {
 	case byHandle && len(words) == 4:
-		h.Feature, h.server, h.port = words[0], words[1], words[2]
+		h.Feature = words[0]
+		h.server = words[1]
+		h.port = words[2]
 		if h.handle, err = strconv.ParseUint(words[3], 10, 32); err != nil || h.handle == 0 {
 			return h, "", fmt.Errorf("%q is not a valid handle; use the last number in parentheses on the user's line of lmstat -a", words[3])
 		}
 	case !byHandle && len(words) == 4:
-		h.Feature, h.User, h.Host, h.display = words[0], words[1], words[2], words[3]
+		h.Feature = words[0]
+		h.User = words[1]
+		h.Host = words[2]
+		h.display = words[3]
 	case !byHandle && len(words) == 3: // the shell dropped an empty display argument
-		h.Feature, h.User, h.Host = words[0], words[1], words[2]
+		h.Feature = words[0]
+		h.User = words[1]
+		h.Host = words[2]
 	default:
 		return h, "", fmt.Errorf("expected 4 arguments, got %d", len(words))
 	}

@@ -58,7 +58,8 @@ func lmNodes(infos []nodeInfo) []lmNode {
 	for _, f := range infos {
 		host, port, _ := net.SplitHostPort(f.address)
 		n := lmNode{Host: host, Up: f.role != "unreachable", Master: f.role == "leader", Version: lmServerVersion(f.version)}
-		if n.Port, _ = strconv.Atoi(port); n.Port == 0 {
+		n.Port, _ = strconv.Atoi(port)
+		if n.Port == 0 {
 			n.Port = config.APIPort
 		}
 		if !byAddress || host == "" {

@@ -86,7 +86,8 @@ func ParseLmstat(args []string) (f lmstatFlags, err error) {
 		case "-S":
 			f.vendors, f.vendor = true, lmOption(args, &i)
 		case "-c":
-			if f.list = lmOption(args, &i); f.list == "" {
+			f.list = lmOption(args, &i)
+			if f.list == "" {
 				return f, fmt.Errorf("-c needs a list such as 7800@node-1,7800@node-2")
 			}
 		case "-t":
@@ -181,7 +182,9 @@ func (u *lmutil) askAll(ctx context.Context, f *lmstatFlags) (reports []lmReport
 				defer one.conn.Close()
 				err = one.gather(ctx, f, r)
 			}
-			if r.pathEntry, r.err = e, err; cli.IsUnreachable(err) {
+			r.pathEntry = e
+			r.err = err
+			if cli.IsUnreachable(err) {
 				r.err = one.why(ctx, err)
 			}
 		})
@@ -229,7 +232,9 @@ func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstat
 			failure = cmp.Or(failure, u.statusError(ctx, r))
 			continue
 		}
-		if licenses, answered = append(licenses, onlyFeature(r.licenses, f.license)...), true; !f.wantsStatus() {
+		licenses = append(licenses, onlyFeature(r.licenses, f.license)...)
+		answered = true
+		if !f.wantsStatus() {
 			continue
 		}
 		system := systemOf(r.state)

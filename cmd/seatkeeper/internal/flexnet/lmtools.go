@@ -167,7 +167,8 @@ func (u *lmutil) lmcksumFile(ctx context.Context, name string) error {
 	}
 	bad := false
 	for _, l := range license.ListFlexNet(data) {
-		if bad = bad || l.Problem != ""; l.Problem != "" {
+		bad = bad || l.Problem != ""
+		if l.Problem != "" {
 			fmt.Fprintf(u.stdout, "line %d: %s\n", l.Line, l.Problem)
 			continue
 		}

@@ -148,7 +148,8 @@ func takeSettings(a *cli.App, cmd *cobra.Command, args []string) ([]string, erro
 		if !given && f.NoOptDefVal != "" {
 			value = f.NoOptDefVal
 		} else if !given {
-			if i++; i == len(args) {
+			i++
+			if i == len(args) {
 				return nil, cli.Usagef("--%s needs a value", name)
 			}
 			value = args[i]
@@ -242,7 +243,9 @@ func (u *lmutil) onPath(list string, stopWhenDone bool, tool func(*lmutil) error
 			err = tool(one)
 			one.conn.Close()
 		}
-		if failure, done = cmp.Or(failure, err), done || err == nil; done && stopWhenDone {
+		failure = cmp.Or(failure, err)
+		done = done || err == nil
+		if done && stopWhenDone {
 			break
 		}
 	}

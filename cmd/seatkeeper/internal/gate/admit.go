@@ -47,12 +47,15 @@ func (g *gate) admit(ctx context.Context, w *workload, capacity int) (err error)
 	// The refusal is not an error, so that an admission policy that rejects one pod cannot block all other pods.
 	g.log.Warn("failed to admit the workload", w.subject.logAttr(), "error", err)
 	g.monitor.failures.WithLabelValues(g.scope, "patch").Inc()
-	w.rejected, w.nextRequest, w.reason = true, time.Now().Add(requestInterval), event{reasonPatchRefused, "Kubernetes refused the gate's update: " + err.Error()}
+	w.rejected = true
+	w.nextRequest = time.Now().Add(requestInterval)
+	w.reason = event{reasonPatchRefused, "Kubernetes refused the gate's update: " + err.Error()}
 	if busy(err) && elapsed(&w.delayed) < requestInterval { // the patch may still be applied, or succeed soon
 		w.nextRequest = time.Now().Add(busyInterval)
 		return nil
 	}
-	if w.delayed = (time.Time{}); inUse {
+	w.delayed = time.Time{}
+	if inUse {
 		return nil
 	}
 	return g.yield(ctx, w, "Kubernetes refused the gate's update")

@@ -119,7 +119,8 @@ func (g *gate) shrink(ctx context.Context, w *workload, b *pb.Booking) (*pb.Book
 	if generalFailure(err) {
 		return b, err
 	}
-	if b = cmp.Or(response.GetBooking(), b); w.size < w.capacity(b) { // it was refused, or a killed pod's lease has not expired
+	b = cmp.Or(response.GetBooking(), b)
+	if w.size < w.capacity(b) { // it was refused, or a killed pod's lease has not expired
 		w.nextShrink = time.Now().Add(requestInterval)
 	}
 	return b, nil

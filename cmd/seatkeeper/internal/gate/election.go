@@ -92,7 +92,8 @@ func (e *election) lead(ctx context.Context, renewed time.Time, work func(contex
 	working.Go(func() { work(term) })
 	for sleep.For(term, electionInterval) == nil {
 		begun, elected := time.Now(), false
-		if elected, err = e.campaign(term); elected {
+		elected, err = e.campaign(term)
+		if elected {
 			deadline.Reset(time.Until(begun.Add(renewDeadline)))
 		} else if err == nil {
 			break

@@ -45,7 +45,8 @@ type controller struct {
 }
 
 func newController(s settings, kube *kubernetes, queue pb.QueueClient, checkRole func(context.Context) error, log *slog.Logger) *controller {
-	if s.namespaces = slices.Compact(slices.Sorted(slices.Values(s.namespaces))); len(s.namespaces) == 0 {
+	s.namespaces = slices.Compact(slices.Sorted(slices.Values(s.namespaces)))
+	if len(s.namespaces) == 0 {
 		s.namespaces = []string{""}
 	}
 	return &controller{s, kube, queue, checkRole, log, newMonitor(s.namespaces)}

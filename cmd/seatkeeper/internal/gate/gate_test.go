@@ -157,8 +157,8 @@ func (w *world) ungated() (names []string) {
 	time.Sleep(time.Second)
 	synctest.Wait()
 	booked := map[string]bool{}
-	w.Read(func(b *lease.Ledger) {
-		for _, x := range b.ListBookings("", 100) {
+	w.Read(func(ld *lease.Ledger) {
+		for _, x := range ld.ListBookings("", 100) {
 			booked[x.ID] = x.Remaining > bookingDuration-extendInterval-time.Minute
 		}
 	})
@@ -177,7 +177,7 @@ func (w *world) ungated() (names []string) {
 func (w *world) want(ungated string, bookings, places int) {
 	w.t.Helper()
 	got, booked, queued := strings.Join(w.ungated(), " "), 0, 0
-	w.Read(func(b *lease.Ledger) { booked, queued = b.BookingCounts(), b.QueueCounts() })
+	w.Read(func(ld *lease.Ledger) { booked, queued = ld.BookingCounts(), ld.QueueCounts() })
 	if got != ungated || booked != bookings || queued != places {
 		w.t.Errorf("admitted pods [%s], %d bookings, %d queue entries; want [%s], %d, %d", got, booked, queued, ungated, bookings, places)
 	}

@@ -67,7 +67,8 @@ func newMonitor(namespaces []string) *monitor {
 func (m *monitor) report(scope string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.health[scope] = err; err == nil {
+	m.health[scope] = err
+	if err == nil {
 		m.up.WithLabelValues(scope).Set(1)
 		return
 	}
@@ -102,7 +103,8 @@ func (m *monitor) standBy(err error) {
 		gauge.Reset()
 	}
 	for scope := range m.health {
-		if m.health[scope] = err; err == nil {
+		m.health[scope] = err
+		if err == nil {
 			m.up.DeleteLabelValues(scope)
 		} else {
 			m.countFailure(scope)

@@ -12,7 +12,7 @@ import (
 )
 
 func (w *world) bookings() (list []lease.Booking) {
-	w.Read(func(b *lease.Ledger) { list = b.ListBookings("", 100) })
+	w.Read(func(ld *lease.Ledger) { list = ld.ListBookings("", 100) })
 	return list
 }
 

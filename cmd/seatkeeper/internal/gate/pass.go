@@ -78,10 +78,13 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 	if more {
 		return true, nil
 	}
-	sorted, begun, waiting := slices.SortedFunc(maps.Values(all), compareWorkloads), time.Now(), 0
+	sorted := slices.SortedFunc(maps.Values(all), compareWorkloads)
+	begun := time.Now()
+	waiting := 0
 	for _, w := range sorted {
 		if p.seats.bookings[w.id] == nil {
-			if waiting++; time.Since(begun) > passBudget {
+			waiting++
+			if time.Since(begun) > passBudget {
 				more = true
 				continue
 			}
@@ -139,7 +142,8 @@ func (p *pass) advance(ctx context.Context, w *workload) error {
 
 // The rest method handles a workload that has no use for seats yet.
 func (p *pass) rest(ctx context.Context, w *workload, b *pb.Booking) (err error) {
-	if w.reason = (event{}); len(w.blocked) > 0 {
+	w.reason = event{}
+	if len(w.blocked) > 0 {
 		w.reason = event{reasonOtherGates, "no seats are requested until these scheduling gates are removed: " + strings.Join(p.blockers(w.blocked[0].pod), ", ")}
 	}
 	if p.seats.has(w.id) && elapsed(&w.idle) >= idleLimit {
@@ -162,7 +166,8 @@ func (p *pass) wait(ctx context.Context, w *workload, granted bool) (err error) 
 	}
 	request := fmt.Sprintf("%s %q %d", kind, w.template.Metadata.Annotations[seatsKey], w.size)
 	changed := w.request != "" && w.request != request
-	if w.request = request; changed {
+	w.request = request
+	if changed {
 		w.nextRequest = time.Time{}
 	}
 	full := len(p.ofKind[kind]) >= entriesPerKind || slices.ContainsFunc(items, func(it *pb.Item) bool { return len(p.ofFeature[it.Feature]) >= entriesPerFeature })
@@ -227,7 +232,9 @@ func (p *pass) request(ctx context.Context, w *workload) error {
 	}
 	err := p.hold(ctx, w, items, lease.MaxBookingWait)
 	if client.ReasonOf(err) == lease.Invalid { // the request may have changed while the workload was queued
-		if ticket, err = 0, p.cancel(ctx, w.id, false); err == nil {
+		ticket = 0
+		err = p.cancel(ctx, w.id, false)
+		if err == nil {
 			err = p.hold(ctx, w, items, lease.MaxBookingWait)
 		}
 	}
@@ -244,7 +251,8 @@ func (p *pass) request(ctx context.Context, w *workload) error {
 		return err
 	case refusal.Reason == lease.InQueue:
 		w.announced = false
-		if p.seats.entries[w.id] = ticket; ticket == 0 {
+		p.seats.entries[w.id] = ticket
+		if ticket == 0 {
 			p.seats.entries[w.id] = math.MaxUint64
 		}
 		w.reason = event{reasonWaiting, "waiting for " + w.seats() + ": " + refusal.Message}

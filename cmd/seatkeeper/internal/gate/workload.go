@@ -139,7 +139,8 @@ func (g *gate) workloads(ctx context.Context, seats *seatState) map[string]*work
 		default:
 			w := get(id, p)
 			g.add(w, p)
-			if w.size++; id == g.podID(p.pod) {
+			w.size++
+			if id == g.podID(p.pod) {
 				separate[owner]++
 			}
 		}
@@ -179,7 +180,10 @@ func (g *gate) groupJob(ctx context.Context, all map[string]*workload, j *job, g
 	}
 	w = cmp.Or(w, &workload{progress: g.progressOf(id), id: id})
 	all[id] = w
-	w.subject, w.template, w.job, w.size = j.object(), j.template(), j, max(j.size()-separate, len(w.admitted), 1)
+	w.subject = j.object()
+	w.template = j.template()
+	w.job = j
+	w.size = max(j.size()-separate, len(w.admitted), 1)
 	if j.awaitsResume() {
 		w.priority = g.priorityOf(ctx, j.Spec.Template.Spec.PriorityClassName)
 	} else if b := seats.bookings[id]; b != nil { // a booking cannot grow, so pods beyond it are booked separately
@@ -203,11 +207,13 @@ func (g *gate) priorityOf(ctx context.Context, class string) int {
 		}
 		values := map[string]int{}
 		_, err := list(ctx, g.kube, priorityKind, "", func(c *priorityClass) {
-			if values[c.Metadata.Name] = c.Value; c.GlobalDefault {
+			values[c.Metadata.Name] = c.Value
+			if c.GlobalDefault {
 				values[""] = c.Value
 			}
 		})
-		if g.prioritiesAge = time.Now(); err == nil {
+		g.prioritiesAge = time.Now()
+		if err == nil {
 			g.priorities = values
 		} else if class != "" {
 			g.log.Warn("cannot read the priority of suspended Jobs; grant the gate permission to list priority classes", "error", err)

@@ -110,7 +110,8 @@ func merge(old, patch object) object {
 func (f *fake) store(change string, o object) object {
 	o = merge(o, object{"metadata": object{"resourceVersion": strconv.Itoa(len(f.events) + 1)}})
 	key := o["kind"].(string) + "/" + metadata(o, "namespace") + "/" + metadata(o, "name")
-	if f.objects[key] = o; change == "DELETED" {
+	f.objects[key] = o
+	if change == "DELETED" {
 		delete(f.objects, key)
 	}
 	f.events = append(f.events, object{"type": change, "object": o})

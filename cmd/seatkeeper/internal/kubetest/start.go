@@ -60,7 +60,9 @@ func Start(t *testing.T, programs string) *Cluster {
 }
 
 func (c *Cluster) startReal(key string) {
-	etcd, peers, port := "http://127.0.0.1:"+c.freePort(), "http://127.0.0.1:"+c.freePort(), c.freePort()
+	etcd := "http://127.0.0.1:" + c.freePort()
+	peers := "http://127.0.0.1:" + c.freePort()
+	port := c.freePort()
 	c.URL = "https://127.0.0.1:" + port
 	c.spawn("etcd", "--data-dir", c.T.TempDir(), "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
@@ -135,7 +137,8 @@ func (c *Cluster) spawn(program string, args ...string) *exec.Cmd {
 	cmd.Env, cmd.Stderr = []string{}, &log
 	c.must(cmd.Start())
 	c.T.Cleanup(func() {
-		if _ = cmd.Wait(); c.T.Failed() {
+		_ = cmd.Wait()
+		if c.T.Failed() {
 			c.T.Logf("last log output of %s: %s", program, log.Bytes()[max(0, log.Len()-1000):])
 		}
 	})

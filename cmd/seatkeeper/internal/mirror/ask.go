@@ -22,7 +22,9 @@ func runReportCommand(ctx context.Context, c *config.Mirror) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, c.Command[0], c.Command[1:]...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SEATKEEPER_TOKEN") })
 	out, stderr := &child.Head{Limit: report.MaxBytes + 1}, &child.Head{Limit: 160}
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = out, stderr, 5*time.Second
+	cmd.Stdout = out
+	cmd.Stderr = stderr
+	cmd.WaitDelay = 5 * time.Second
 	child.CancelWithChildren(cmd)
 	err := cmd.Run()
 	exit, _ := errors.AsType[*exec.ExitError](err)

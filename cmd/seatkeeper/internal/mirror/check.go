@@ -87,7 +87,8 @@ func reportToCheck(ctx context.Context, a *cli.App, args []string) (data []byte,
 			return nil, "", err
 		}
 	default:
-		if data, err = files.ReadLimited(args[0], report.MaxBytes); mirrorSection.Match(data) {
+		data, err = files.ReadLimited(args[0], report.MaxBytes)
+		if mirrorSection.Match(data) {
 			return nil, "", cli.Usagef("%s is a config file, not a report: to check the output of its command, run `seatkeeper mirror check --config %[1]s`", args[0])
 		}
 	}
@@ -131,7 +132,9 @@ func sumByFeature(pools []report.Pool) map[string]*featureSum {
 		}
 		f := sums[p.Feature]
 		f.Total += p.Total // only a list can have NoTotal, and it has one pool for each feature
-		f.InUse, f.Reserved, f.Holders = f.InUse+p.InUse(), f.Reserved+p.Reserved(), append(f.Holders, p.Holders...)
+		f.InUse = f.InUse + p.InUse()
+		f.Reserved = f.Reserved + p.Reserved()
+		f.Holders = append(f.Holders, p.Holders...)
 	}
 	return sums
 }

@@ -109,7 +109,9 @@ func (s *selection) differences(stored storedPools, pools []report.Pool, license
 		c, old := &pb.ExternalChange{Key: keyPB(key)}, stored[key]
 		for _, was := range ofFeature[key.Feature] {
 			if old == nil && listed[was] == nil && !renamed[was] && mayBecome(was, key) {
-				c.Was, old, renamed[was] = keyPB(was), stored[was], true
+				c.Was = keyPB(was)
+				old = stored[was]
+				renamed[was] = true
 			}
 		}
 		if s.compare(c, cmp.Or(old, &storedPool{}), listed[key], licensed[key.Feature]) {
@@ -156,7 +158,8 @@ func (s *selection) compare(c *pb.ExternalChange, old *storedPool, p *report.Poo
 		h := &p.Holders[i]
 		sum := sha256.Sum256(fmt.Appendf(nil, "%t %s", h.Linger, h.ID))
 		id := binary.BigEndian.Uint64(sum[:])
-		if current[id] = true; !old.checkouts[id] {
+		current[id] = true
+		if !old.checkouts[id] {
 			c.Begun = append(c.Begun, &pb.ExternalCheckout{Id: id, User: h.User, Host: h.Host, Display: h.Display,
 				Version: h.Version, PoolVersion: h.PoolVersion, Count: int32(h.Count), Start: dateOf(h.Start), Linger: h.Linger})
 		}

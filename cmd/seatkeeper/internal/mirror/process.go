@@ -106,7 +106,8 @@ func (p *process) run(ctx context.Context) error {
 		case <-syncs.C:
 			err = p.sync(ctx)
 		case o := <-observed:
-			if reading = false; ctx.Err() == nil {
+			reading = false
+			if ctx.Err() == nil {
 				p.noteReport(o)
 				err = p.sync(ctx)
 			}
@@ -119,7 +120,8 @@ func (p *process) observe(ctx context.Context) *observation {
 	ctx, cancel := context.WithTimeout(ctx, p.stale/2)
 	defer cancel()
 	data, err := p.read(ctx)
-	if o.err = err; err == nil {
+	o.err = err
+	if err == nil {
 		o.Report, o.err = report.Parse(p.format, data, time.Now())
 	}
 	return o
@@ -246,7 +248,10 @@ func (p *process) standBy() {
 	if p.deactivate != nil {
 		p.deactivate()
 	}
-	p.deactivate, p.wantReport, p.unsent, p.stored = nil, false, nil, nil
+	p.deactivate = nil
+	p.wantReport = false
+	p.unsent = nil
+	p.stored = nil
 }
 
 // send brings the cluster up to date with the unsent report, if there is one.
@@ -270,7 +275,8 @@ func (p *process) send(ctx context.Context) error {
 		}
 		p.stored.apply(batch)
 	}
-	if p.unsent = nil; o != nil {
+	p.unsent = nil
+	if o != nil {
 		p.setProblem(clusterProblem, "")
 	}
 	return nil
@@ -293,7 +299,11 @@ func (p *process) licensedSeats(ctx context.Context) (map[string]int, error) {
 }
 
 func (p *process) update(ctx context.Context, r *pb.MirrorUpdateRequest) error {
-	r.Tenant, r.Name, r.Claim, r.Revision, r.Problems = p.tenant, p.name, p.claim, p.revision, p.currentProblems()
+	r.Tenant = p.tenant
+	r.Name = p.name
+	r.Claim = p.claim
+	r.Revision = p.revision
+	r.Problems = p.currentProblems()
 	_, err := p.api.MirrorUpdate(ctx, r)
 	if err == nil {
 		p.revision++

@@ -302,8 +302,8 @@ func TestMirroringAThirdPartyServerDoesNotModifyThePolicy(t *testing.T) {
 		s.checkOutDirectly("eve ws9")
 		pass(every)
 		s.want("eve", 3)
-		s.Read(func(b *lease.Ledger) {
-			if p := b.Policy(""); p.Version != 1 || len(p.Rules) != 1 || len(p.Groups) != 0 {
+		s.Read(func(ld *lease.Ledger) {
+			if p := ld.Policy(""); p.Version != 1 || len(p.Rules) != 1 || len(p.Groups) != 0 {
 				t.Errorf("policy %+v", p)
 			}
 		})

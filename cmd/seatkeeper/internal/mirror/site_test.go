@@ -172,14 +172,14 @@ func (s *site) policy(p lease.Policy) {
 }
 
 func (s *site) pools() (list []lease.PoolStatus) {
-	s.Read(func(b *lease.Ledger) { list = b.Pools("") })
+	s.Read(func(ld *lease.Ledger) { list = ld.Pools("") })
 	return list
 }
 
 func (s *site) cancel(job string) { s.Apply(lease.CancelBooking{ID: job}) }
 
 func (s *site) leases() (list []lease.Lease) {
-	s.Read(func(b *lease.Ledger) { list, _ = b.Leases(lease.Filter{}, 0, 1000) })
+	s.Read(func(ld *lease.Ledger) { list, _ = ld.Leases(lease.Filter{}, 0, 1000) })
 	return list
 }
 
@@ -187,8 +187,8 @@ func (s *site) leases() (list []lease.Lease) {
 // string in alarms.
 func (s *site) want(users string, free int, alarms ...string) {
 	s.t.Helper()
-	s.Read(func(b *lease.Ledger) {
-		if err := b.Check(); err != nil {
+	s.Read(func(ld *lease.Ledger) {
+		if err := ld.Check(); err != nil {
 			s.t.Error(err)
 		}
 	})

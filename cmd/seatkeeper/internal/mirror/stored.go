@@ -106,7 +106,8 @@ func batchesOf(changes []*pb.ExternalChange) [][]*pb.ExternalChange {
 		empty := cost{changes: 1, bytes: proto.Size(part) + 2*framing}
 		size := empty
 		finish := func(state string) {
-			if total = total.plus(size); !total.fits() {
+			total = total.plus(size)
+			if !total.fits() {
 				batches, total = append(batches, nil), size
 			}
 			part.State, batches[len(batches)-1] = state, append(batches[len(batches)-1], part)

@@ -68,7 +68,9 @@ func lostNodes(health cluster.Autopilot) (list []condition) {
 // expiringSeats reports seats that expire soon. All seats of a vendor that expire on the same day are reported
 // together. The seats are grouped because a license file may have thousands of features.
 func expiringSeats(pools []lease.PoolStatus, today lease.Date) (list []condition) {
-	heads, features, lapses := map[string]string{}, map[string][]string{}, map[string]time.Time{}
+	heads := map[string]string{}
+	features := map[string][]string{}
+	lapses := map[string]time.Time{}
 	for _, p := range pools {
 		for _, e := range p.Ends {
 			left := e.At.Time().Sub(today.Time())

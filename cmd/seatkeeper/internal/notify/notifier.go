@@ -143,8 +143,10 @@ func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record,
 	var pools []lease.PoolStatus
 	var alarms []lease.Alarm
 	var notes []lease.NoteRecord
-	st, err := n.node.Read(ctx, func(b *lease.Ledger) {
-		pools, alarms, notes = b.Pools(""), b.Raised(""), b.Notes("")
+	st, err := n.node.Read(ctx, func(ld *lease.Ledger) {
+		pools = ld.Pools("")
+		alarms = ld.Raised("")
+		notes = ld.Notes("")
 	})
 	if err != nil {
 		return nil, nil, st, err
@@ -234,11 +236,13 @@ func (n *Notifier) sendDue(ctx context.Context, hook config.Notify, records map[
 		}
 		r, a := records[key], tried[ids[key]]
 		n.tryDeliver(ctx, hook, r.outgoing(), &a)
-		if tried[ids[key]] = a; !a.done || !r.pending() {
+		tried[ids[key]] = a
+		if !a.done || !r.pending() {
 			continue
 		}
 		keep := lease.MaxNoteTime
-		if r.Done = true; !r.Resolved.IsZero() {
+		r.Done = true
+		if !r.Resolved.IsZero() {
 			r, keep = record{}, 0
 		}
 		if err := n.store(ctx, key, r, keep); err != nil {
@@ -266,7 +270,8 @@ func (n *Notifier) store(ctx context.Context, key string, r record, keep time.Du
 func firstSeen(before map[string]time.Time, keys []string) map[string]time.Time {
 	seen := make(map[string]time.Time, len(keys))
 	for _, key := range keys {
-		if seen[key] = before[key]; seen[key].IsZero() {
+		seen[key] = before[key]
+		if seen[key].IsZero() {
 			seen[key] = time.Now()
 		}
 	}
@@ -285,7 +290,8 @@ func digest(parts ...any) string {
 func shorten(text string, limit int) string {
 	for i, r := range text {
 		quoted, _ := json.Marshal(string(r))
-		if limit -= len(quoted) - len(`""`); limit < 0 {
+		limit -= len(quoted) - len(`""`)
+		if limit < 0 {
 			return text[:i] + "…"
 		}
 	}

@@ -61,7 +61,8 @@ func (n *Notifier) newOutageNotice() Notice {
 		o.epoch, o.count = st.Epoch.Index, 0
 	}
 	id := digest(st.ClusterID, kindNoLeader, st.Epoch.Index)
-	if o.count++; o.count > 1 {
+	o.count++
+	if o.count > 1 {
 		id = digest(id, o.count)
 	}
 	return Notice{ID: id, Kind: kindNoLeader, Time: o.since.UTC().Truncate(time.Second),

@@ -110,7 +110,8 @@ func refuseWrongLines(name string, account []license.OptionsLine) error {
 	var first license.OptionsLine
 	for _, l := range account {
 		if l.Fate == license.Malformed {
-			if wrong++; wrong == 1 {
+			wrong++
+			if wrong == 1 {
 				first = l
 			}
 		}

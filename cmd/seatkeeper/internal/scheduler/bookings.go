@@ -161,7 +161,8 @@ func (s *site) extend(ctx context.Context, c *cli.Conn, active []string) (int64,
 			if err == nil || client.ReasonOf(err) == lease.BookingUnknown { // the job has just finished
 				return nil
 			}
-			if err = cli.APIError(err); cli.IsUnreachable(err) {
+			err = cli.APIError(err)
+			if cli.IsUnreachable(err) {
 				cancel()
 			}
 			return err

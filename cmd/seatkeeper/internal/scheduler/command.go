@@ -76,7 +76,8 @@ func schedulerArgs(rest func(kind) string) cobra.PositionalArgs {
 // open validates the settings for the named scheduler.
 func (s *site) open(name string) (scheduler, error) {
 	k := kinds[name]
-	if s.projectFrom = cmp.Or(s.projectFrom, k.projectSources[0]); !slices.Contains(k.projectSources, s.projectFrom) {
+	s.projectFrom = cmp.Or(s.projectFrom, k.projectSources[0])
+	if !slices.Contains(k.projectSources, s.projectFrom) {
 		return nil, cli.Usagef("--project-from %s is not available for %s: use one of %s", s.projectFrom, name, strings.Join(k.projectSources, ", "))
 	}
 	var err error
@@ -138,7 +139,8 @@ Also requeue the job after any other exit code, which indicates wrong settings.`
 		PreRunE:     schedulerArgs(func(k kind) string { return k.prologArgs }),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			sch, err := s.open(args[0])
-			if err = cmp.Or(err, seatrequest.CheckBookingTimes(s.span, s.wait)); err != nil {
+			err = cmp.Or(err, seatrequest.CheckBookingTimes(s.span, s.wait))
+			if err != nil {
 				return err
 			}
 			r := s.prolog(cmd.Context(), sch, args[1:])

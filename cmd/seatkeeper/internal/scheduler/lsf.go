@@ -83,7 +83,8 @@ func parseLSF(requirement, chosen string, size allocation, features []string) (r
 				}
 			}
 		}
-		if all = append(all, usages...); len(all) > maxAlternatives {
+		all = append(all, usages...)
+		if len(all) > maxAlternatives {
 			return nil, errTooManyAlternatives
 		}
 	}
@@ -119,7 +120,8 @@ func addRusage(usages []lsfUsage, section string, size allocation, features []st
 					return nil, err
 				}
 			}
-			if combined = append(combined, u); len(combined) > maxAlternatives {
+			combined = append(combined, u)
+			if len(combined) > maxAlternatives {
 				return nil, errTooManyAlternatives
 			}
 		}

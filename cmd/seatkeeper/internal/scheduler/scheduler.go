@@ -100,7 +100,8 @@ func (s *site) run(ctx context.Context, name string, args ...string) (string, er
 }
 
 func withOutput(err error, output string) error {
-	if output = strings.TrimSpace(output); output == "" {
+	output = strings.TrimSpace(output)
+	if output == "" {
 		return err
 	}
 	return fmt.Errorf("%w: %s", err, output)

@@ -136,7 +136,8 @@ func parseSlurm(text string, featureOf func(string) string) (r request, err erro
 				}
 			}
 		}
-		if r = append(r, d); len(r) > maxAlternatives {
+		r = append(r, d)
+		if len(r) > maxAlternatives {
 			return nil, errTooManyAlternatives
 		}
 	}

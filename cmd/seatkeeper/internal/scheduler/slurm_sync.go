@@ -132,9 +132,12 @@ func (s slurm) postponeBlocked(ctx context.Context, c *cli.Conn, jobs []pendingJ
 					seats, err := s.bookable(ctx, c, feature, placements([]owner{j.owner}, hosts))
 					if client.ReasonOf(err) == client.NotUpgraded {
 						return nil
-					} else if err = cli.APIError(err); cli.IsUnreachable(err) {
+					}
+					err = cli.APIError(err)
+					if cli.IsUnreachable(err) {
 						return err
-					} else if err != nil {
+					}
+					if err != nil {
 						seats = free[feature] // let the prolog explain the failure
 					}
 					bookable[k] = seats

@@ -58,7 +58,8 @@ func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingH
 			sleep.For(ctx, min(retryPause, time.Until(until)))
 		}
 		left := max(0, time.Until(until))
-		if req.WaitMs = uint32(min(left, WaitPoll).Milliseconds()); left <= WaitPoll {
+		req.WaitMs = uint32(min(left, WaitPoll).Milliseconds())
+		if left <= WaitPoll {
 			req.QueueMs = 0
 		}
 		answer, err = c.Client.Queue().BookingHold(ctx, req)

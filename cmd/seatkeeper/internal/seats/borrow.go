@@ -178,11 +178,21 @@ func showSeat(s *client.BorrowedSeat, h offline.Holder) Shown {
 		x.State, x.Message = string(offline.CodeOf(err)), err.Error()
 	}
 	c := &s.Claims
-	x.Feature, x.Version, x.Count, x.Until = c.Feature, c.Version, c.Count, s.Until().UTC().Format(time.RFC3339)
+	x.Feature = c.Feature
+	x.Version = c.Version
+	x.Count = c.Count
+	x.Until = s.Until().UTC().Format(time.RFC3339)
 	x.Lease, x.Token = c.LeaseID.String(), strconv.FormatUint(uint64(c.FencingToken), 10)
-	x.User, x.Host, x.InstanceID, x.RenewDue, x.File = c.User, c.Host, c.InstanceID, s.RenewDue(), s.Path()
+	x.User = c.User
+	x.Host = c.Host
+	x.InstanceID = c.InstanceID
+	x.RenewDue = s.RenewDue()
+	x.File = s.Path()
 	if x.State == string(offline.Unanswered) {
-		x.Until, x.Lease, x.Token, x.RenewDue = "", "", "", false
+		x.Until = ""
+		x.Lease = ""
+		x.Token = ""
+		x.RenewDue = false
 	}
 	return x
 }

@@ -37,7 +37,9 @@ func startCommand(spec *runSpec, env []string) (*child.Tree, error) {
 	start := func(path string, args []string) (*child.Tree, error) {
 		cmd := exec.Command(path)
 		cmd.Args, cmd.Env = args, append(os.Environ(), env...)
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+		cmd.Stdin = os.Stdin
+		cmd.Stdout = os.Stdout
+		cmd.Stderr = os.Stderr
 		if spec.TermOnLoss { // also terminate the command if this process is killed and heartbeats stop
 			cmd.SysProcAttr = cli.EndWithParent()
 		}

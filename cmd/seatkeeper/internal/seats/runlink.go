@@ -183,7 +183,9 @@ func startSupervisor(a *cli.App) (cmd *exec.Cmd, to, from *os.File, err error) {
 	}
 	defer out.Close()
 	cmd = exec.Command(binary, supervisorFlag)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.Stdin, a.Stdout, a.Stderr
+	cmd.Stdin = a.Stdin
+	cmd.Stdout = a.Stdout
+	cmd.Stderr = a.Stderr
 	if err := child.StartWithFiles(cmd, in, out); err != nil {
 		to.Close()
 		from.Close()

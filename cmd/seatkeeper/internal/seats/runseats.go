@@ -141,7 +141,11 @@ const expiryMargin = 5 * time.Second
 // to a killed job step, so waitInsideBooking waits until they are due to expire. If the leases are renewed, their job
 // step is still running, and the checkout fails.
 func (h *heldSeats) waitInsideBooking(ctx context.Context, refusal error) ([]*client.Lease, error) {
-	a, s, items, booking, who := h.app, h.session, h.spec.Items, h.spec.Booking, h.spec.Principal
+	a := h.app
+	s := h.session
+	items := h.spec.Items
+	booking := h.spec.Booking
+	who := h.spec.Principal
 	e, ok := errors.AsType[*client.Error](refusal)
 	if booking == "" || !ok || e.Final || !slices.Contains([]lease.Reason{lease.NoSeats, lease.MaxReached, lease.ReservedForOthers}, e.Reason) {
 		return nil, refusal

@@ -210,7 +210,8 @@ func (s *supervisor) wait(done <-chan struct{}, timeout <-chan time.Time) bool {
 			s.tree.Kill()
 			fmt.Fprintf(s.app.Stderr, "seatkeeper: sent SIGKILL to the processes that were still running after %s (--kill-after)\n", s.spec.KillAfter)
 		case <-sweep:
-			if sweep = nil; s.killing {
+			sweep = nil
+			if s.killing {
 				s.tree.Kill()
 			} else {
 				s.tree.TerminateOrphans()

@@ -165,7 +165,8 @@ func (k *backupScheduler) backUp(ctx context.Context) (name string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if k.incomplete = nil; historyErr != nil {
+	k.incomplete = nil
+	if historyErr != nil {
 		k.incomplete = fmt.Errorf("the last backup has the whole state, but not all of the usage history: %w", historyErr)
 	}
 	return name, cmp.Or(k.prune(keep), k.pruneDays())
@@ -259,7 +260,8 @@ func writeVerified(ctx context.Context, name string, source *backupfile.Source) 
 		return config.PlainPath(err)
 	}
 	defer func() {
-		if f.Close(); err != nil {
+		f.Close()
+		if err != nil {
 			os.Remove(tmp)
 		}
 	}()

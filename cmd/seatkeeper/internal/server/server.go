@@ -136,7 +136,9 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	served.TrustedProxies, _ = apilistener.ParseProxies(l.TrustedProxies) // Validate has already checked the list
 	served.Diagnosis.CheckFiles = fileChecker(node, l.DataDir, keys)
 	if keys != nil {
-		served.TLS, served.PeerTLS, served.PeerName = keys.API(), keys.DialNode, l.TLS.NodeName()
+		served.TLS = keys.API()
+		served.PeerTLS = keys.DialNode
+		served.PeerName = l.TLS.NodeName()
 		served.Diagnosis.Certificates = keys.Shown
 		served.Enrollment = &enrollment{node, keys, running.Load}
 	}

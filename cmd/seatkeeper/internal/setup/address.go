@@ -30,7 +30,8 @@ func ownAddress() (string, error) {
 	for _, remote := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} {
 		if conn, err := net.Dial("udp", remote); err == nil {
 			ip := conn.LocalAddr().(*net.UDPAddr).IP
-			if conn.Close(); ip.IsGlobalUnicast() {
+			conn.Close()
+			if ip.IsGlobalUnicast() {
 				return ip.String(), nil
 			}
 		}

@@ -79,7 +79,11 @@ func (h *host) settings(address string) (*config.Config, error) {
 		return net.JoinHostPort(bind, port), net.JoinHostPort(address, port)
 	}
 	c := new(config.Default())
-	c.Name, c.BootstrapExpect, c.Voters, c.ACL.Required, c.Raft.TieBreaker = cmp.Or(h.name, c.Name), 0, h.voters, true, h.tieBreaker
+	c.Name = cmp.Or(h.name, c.Name)
+	c.BootstrapExpect = 0
+	c.Voters = h.voters
+	c.ACL.Required = true
+	c.Raft.TieBreaker = h.tieBreaker
 	c.DataDir, _ = filepath.Abs(h.dataDir)
 	if err := h.checkSandbox(h.cmd.Context(), c.DataDir); err != nil {
 		return nil, err

@@ -167,11 +167,17 @@ func (h *host) enroll(ctx context.Context, token jointoken.Token) (c *config.Con
 
 // adopt adds the cluster's settings to a node's config.
 func adopt(c *config.Config, given *pb.JoinResponse, peerName string) {
-	c.ClusterName, c.Voters, c.Raft.Timeout = given.ClusterName, max(c.Voters, int(given.Voters)), given.RaftTimeout
+	c.ClusterName = given.ClusterName
+	c.Voters = max(c.Voters, int(given.Voters))
+	c.Raft.Timeout = given.RaftTimeout
 	c.Join = slices.DeleteFunc(given.GossipAddresses, func(address string) bool { return address == c.Gossip.Advertise })
-	if c.Gossip.Keys = given.GossipKeys; len(given.GossipKeys) == 1 {
+	c.Gossip.Keys = given.GossipKeys
+	if len(given.GossipKeys) == 1 {
 		c.Gossip.Key, c.Gossip.Keys = given.GossipKeys[0], nil
 	}
 	c.TrustedKeys, c.TrustedProxies = given.TrustedKeys, given.TrustedProxies
-	c.TLS.PeerName, c.TLS.ClientCerts, c.TLS.BindUser, c.TLS.CertLifetime = peerName, given.ClientCerts, given.BindUser, given.CertLifetime
+	c.TLS.PeerName = peerName
+	c.TLS.ClientCerts = given.ClientCerts
+	c.TLS.BindUser = given.BindUser
+	c.TLS.CertLifetime = given.CertLifetime
 }

@@ -37,7 +37,9 @@ func callCluster(ctx context.Context, a *cli.App, token jointoken.Token, request
 	if err != nil {
 		return nil, err
 	}
-	settings.MinVersion, settings.ServerName, settings.NextProtos = tls.VersionTLS13, token.PeerName, []string{"h2"}
+	settings.MinVersion = tls.VersionTLS13
+	settings.ServerName = token.PeerName
+	settings.NextProtos = []string{"h2"}
 	settings.InsecureSkipVerify = true // VerifyConnection replaces the default verification
 	settings.VerifyConnection = func(s tls.ConnectionState) error { return verifyPinned(s.PeerCertificates, token) }
 	addresses := token.Addresses
@@ -52,7 +54,8 @@ func callCluster(ctx context.Context, a *cli.App, token jointoken.Token, request
 			if failure == nil {
 				return response, err
 			}
-			if failures = append(failures, fmt.Sprintf("%s: %v", address, failure)); errors.Is(failure, errForeign) {
+			failures = append(failures, fmt.Sprintf("%s: %v", address, failure))
+			if errors.Is(failure, errForeign) {
 				foreign++
 			}
 		}

@@ -117,7 +117,9 @@ func (m *Model) refreshed(msg topRefreshed) tea.Cmd {
 	if msg.err != nil {
 		m.lastErr = cli.OneLine(msg.err.Error())
 	} else {
-		m.lastErr, m.frame, m.seen = "", msg.frame, time.Now()
+		m.lastErr = ""
+		m.frame = msg.frame
+		m.seen = time.Now()
 		switch {
 		case !msg.frame.Stale:
 			m.leaderless = time.Time{}

@@ -105,7 +105,8 @@ func formatSince(since string, now time.Time) string {
 	if err != nil {
 		return since
 	}
-	if t = t.Local(); t.Format(time.DateOnly) == now.Format(time.DateOnly) {
+	t = t.Local()
+	if t.Format(time.DateOnly) == now.Format(time.DateOnly) {
 		return t.Format(time.TimeOnly)
 	}
 	return t.Format(time.DateOnly)

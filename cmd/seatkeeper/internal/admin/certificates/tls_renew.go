@@ -42,7 +42,8 @@ directory. The previous files are kept as NAME.pem.old and NAME-key.pem.old.`,
 			if err != nil {
 				return err
 			}
-			if kind.Hosts = append(kind.Hosts, hosts...); len(hosts) > 0 {
+			kind.Hosts = append(kind.Hosts, hosts...)
+			if len(hosts) > 0 {
 				if err := check(certs.Kind{Name: name, Client: kind.Client, Hosts: hosts, Peer: config.DefaultPeerName}, days); err != nil {
 					return err
 				}

@@ -164,7 +164,9 @@ func handleAdvice(ctx context.Context, c *cli.Conn, tenant string) string {
 
 func drawKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 	view.DrawLeases(t, killed)
-	kept, lingering, longest := 0, 0, uint32(0)
+	kept := 0
+	lingering := 0
+	longest := uint32(0)
 	for _, l := range killed {
 		if l.LingerMs != nil {
 			lingering, longest = lingering+1, max(longest, *l.LingerMs)

@@ -212,7 +212,9 @@ func drawPoolChanges(t *cli.Table, before, after []*pb.PoolStatus) {
 				keys, sums[k] = append(keys, k), new([2]sum)
 			}
 			s := &sums[k][side]
-			s.seats, s.inUse, s.uncounted = s.seats+p.Total, s.inUse+p.InUse, s.uncounted || p.Uncounted
+			s.seats = s.seats + p.Total
+			s.inUse = s.inUse + p.InUse
+			s.uncounted = s.uncounted || p.Uncounted
 			s.expiry = max(s.expiry, view.PoolExpiry(p)) // "never" and "unknown" sort after all dates
 		}
 	}

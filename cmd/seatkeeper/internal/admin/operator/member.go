@@ -107,7 +107,9 @@ func replacePeer(ctx context.Context, a *cli.App, r *pb.ReplacePeerRequest, time
 			if x.Done {
 				return a.Print(x, func(t *cli.Table) { t.Text("%s", x.Step) })
 			}
-			r.Old, r.New, r.Begun = x.Old, x.New, true
+			r.Old = x.Old
+			r.New = x.New
+			r.Begun = true
 			if x.Step != lastStep {
 				lastStep = x.Step
 				fmt.Fprintln(a.Stderr, lastStep)
@@ -182,7 +184,8 @@ func memberError(err error) error {
 	if errors.As(err, &e) && e.Reason == client.UnknownOutcome {
 		return &cli.ExitError{Code: cli.ExitUnreachable, Err: &cli.Refused{Reason: string(e.Reason), Message: e.Message + "; run `seatkeeper operator raft list-peers` to see whether the change took effect"}}
 	}
-	if err = cli.APIError(err); cli.IsUnreachable(err) {
+	err = cli.APIError(err)
+	if cli.IsUnreachable(err) {
 		return cli.Exitf(cli.ExitUnreachable, "%w; membership changes need a quorum: restart the failed nodes, or see `seatkeeper help operator recover` if they are permanently lost", err)
 	}
 	return err

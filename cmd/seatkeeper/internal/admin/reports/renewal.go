@@ -173,9 +173,13 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 	c := poolCells{seats: p.Seats, expires: view.ExpiryOf(p.Expiry, v.licenseZones[[4]string{p.Tenant, p.Vendor, p.Feature, p.Version}]),
 		peak: p.Peak, p95: p.P95, users: p.Users, denials: p.Denials, lastUse: p.LastUse,
 		hoursFull: unknown, recommended: unknown, cost: amount(p.AnnualCost, unknown), saving: amount(p.AnnualSaving, unknown)}
-	c.days, c.waits, c.hoursWaited = fmt.Sprint(p.ObservedDays), p.Waits, fmt.Sprintf("%.1f", p.HoursWaited)
+	c.days = fmt.Sprint(p.ObservedDays)
+	c.waits = p.Waits
+	c.hoursWaited = fmt.Sprintf("%.1f", p.HoursWaited)
 	if v.older {
-		c.days, c.waits, c.hoursWaited = unknown, unknown, unknown
+		c.days = unknown
+		c.waits = unknown
+		c.hoursWaited = unknown
 	}
 	if v.isTable() {
 		c.days = int(p.ObservedDays)
@@ -219,7 +223,11 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 		c.saving = "left out"
 	}
 	if v.lacksData(p) {
-		c.peak, c.p95, c.users, c.denials, c.lastUse = unknown, unknown, unknown, unknown, unknown
+		c.peak = unknown
+		c.p95 = unknown
+		c.users = unknown
+		c.denials = unknown
+		c.lastUse = unknown
 		c.waits, c.hoursWaited = unknown, unknown
 	}
 	return c
@@ -328,7 +336,9 @@ func (v *renewal) drawVendor(t *cli.Table, pools []*pb.RenewalPool) {
 	}
 	if priced && len(pools) > 1 {
 		sum := slices.Repeat([]any{" "}, len(rows[0]))
-		sum[0], sum[costColumn], sum[costColumn+1] = "Total", total(pools, annualCost), total(pools, annualSaving)
+		sum[0] = "Total"
+		sum[costColumn] = total(pools, annualCost)
+		sum[costColumn+1] = total(pools, annualSaving)
 		rows = append(rows, sum)
 	}
 	alignRight(rows, 1, 3, 4, 5, 6, 7, 9, 10, 11, 12, 13, 14)

@@ -131,7 +131,9 @@ type owned interface {
 // addOwners appends the columns TENANT and VENDOR to rows, which are a header and one row for each item. A table gets a
 // column only if it is needed to tell rows apart.
 func addOwners[T owned](r *report, rows [][]any, items []T) {
-	tenants, vendors, sharedName := map[string]bool{}, map[[2]string]string{}, false
+	tenants := map[string]bool{}
+	vendors := map[[2]string]string{}
+	sharedName := false
 	for _, x := range items {
 		if x.GetFeature() == "" {
 			continue

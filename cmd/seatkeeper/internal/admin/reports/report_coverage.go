@@ -96,11 +96,13 @@ func (r *report) externalTexts(gaps []*pb.ExternalGap) (texts []string) {
 			if g.Feature != "" {
 				name = g.Feature + " of " + name
 			}
-			if last = max(last, g.To); !slices.Contains(names, name) {
+			last = max(last, g.To)
+			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
 		}
-		if subject = strings.Join(names[:min(len(names), listed)], ", "); len(names) > listed {
+		subject = strings.Join(names[:min(len(names), listed)], ", ")
+		if len(names) > listed {
 			subject += fmt.Sprintf(" and %d more", len(names)-listed)
 		}
 		if slices.ContainsFunc(gaps, func(g *pb.ExternalGap) bool { return g.From != gaps[0].From || g.To != last }) {

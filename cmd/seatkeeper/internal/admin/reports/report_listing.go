@@ -98,7 +98,9 @@ func (l *listing[Page, Record]) eachPageOfOldServer(newest Page, visit func(Page
 func (l *listing[Page, Record]) run(ctx context.Context) error {
 	var coverage *pb.Coverage
 	structured := l.a.NewListPrinter(l.field)
-	pages, count, truncated := 0, 0, false
+	pages := 0
+	count := 0
+	truncated := false
 	failure := l.eachPage(func(p Page) (err error) {
 		coverage = mergeCoverage(coverage, p.GetCoverage())
 		truncated = truncated || p.GetTruncated() && p.GetNextPageToken() == ""

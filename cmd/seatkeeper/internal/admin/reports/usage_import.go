@@ -78,7 +78,8 @@ func importLogs(ctx context.Context, a *cli.App, o debuglog.Options, paths []str
 	bar := view.NewBar(a, "importing", 0)
 	o.Progress = bar.Set
 	summary, err := debuglog.Import(ctx, o, paths)
-	if bar.End(); err != nil {
+	bar.End()
+	if err != nil {
 		return importError(err)
 	}
 	if len(summary.Vendors) > 0 && !o.DryRun {
@@ -164,7 +165,8 @@ func awaitCopies(ctx context.Context, a *cli.App, o debuglog.Options) error {
 	bar := view.NewBar(a, "", 0)
 	for deadline := time.Now().Add(copyTimeout); ; time.Sleep(pause) {
 		r, err := pb.NewDebugLogsClient(o.Client).DebugLogSync(ctx, &pb.DebugLogSyncRequest{Tenant: o.Tenant})
-		if bar.End(); err != nil {
+		bar.End()
+		if err != nil {
 			return cli.APIError(err)
 		}
 		if len(r.Fetching) == 0 || time.Now().After(deadline) {

@@ -109,7 +109,8 @@ func fitScreen(text string, width, height int) string {
 	const more = "… more below: make the window taller, or use seatkeeper top\n"
 	end, left := 0, height-rowsOf(more, width)
 	for line := range strings.Lines(text) {
-		if left -= rowsOf(line, width); left < 0 {
+		left -= rowsOf(line, width)
+		if left < 0 {
 			break
 		}
 		end += len(line)
@@ -134,7 +135,8 @@ func status(ctx context.Context, a *cli.App) error {
 	req := &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant}
 	answer, err := cli.LeaderStatus(ctx, c, req, timeout)
 	var noLeader error
-	if err = cli.APIError(err); cli.IsUnreachable(err) {
+	err = cli.APIError(err)
+	if cli.IsUnreachable(err) {
 		// A node that cannot reach a leader can still report its local state.
 		ctx, cancel := context.WithTimeout(ctx, cli.StaleTimeout)
 		defer cancel()

@@ -235,7 +235,8 @@ func tokenListCommand(a *cli.App) *cobra.Command {
 					return cli.APIError(err)
 				}
 				if tenant := a.TenantFlag(); tenant != "" {
-					if r.Tokens = slices.DeleteFunc(r.Tokens, func(x *pb.AccessToken) bool { return x.GetTenant() != tenant }); len(r.Tokens) == 0 {
+					r.Tokens = slices.DeleteFunc(r.Tokens, func(x *pb.AccessToken) bool { return x.GetTenant() != tenant })
+					if len(r.Tokens) == 0 {
 						a.WarnOfUnknownName(cmd.Context(), c, "")
 					}
 				}

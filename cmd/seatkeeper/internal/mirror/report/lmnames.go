@@ -26,8 +26,11 @@ func (p *lmstat) nameClients() {
 				continue
 			}
 			at, _ := known.hostIndex(c.words)
-			c.User, c.Host, c.Display = cutName(strings.Join(c.words[:at], " ")), cutName(c.words[at]), cutName(strings.Join(c.words[at+1:], " "))
-			if p.Lines[c.line].Becomes = describeHolder(b.feature, c.Holder); c.queued {
+			c.User = cutName(strings.Join(c.words[:at], " "))
+			c.Host = cutName(c.words[at])
+			c.Display = cutName(strings.Join(c.words[at+1:], " "))
+			p.Lines[c.line].Becomes = describeHolder(b.feature, c.Holder)
+			if c.queued {
 				p.Lines[c.line].Becomes = fmt.Sprintf("%s: %s is queued for %d", b.feature, c.Name(), c.Count)
 			}
 		}

@@ -65,7 +65,8 @@ func (t table) add(feature string, row license) {
 	}
 	r := f.byVendor[row.vendor]
 	r.licenses, r.highest = append(r.licenses, row), higher(r.highest, row.version)
-	if f.only = nil; len(f.byVendor) == 1 {
+	f.only = nil
+	if len(f.byVendor) == 1 {
 		f.only = r
 	}
 }
@@ -113,7 +114,8 @@ func (p *lmstat) finish() {
 			}
 			continue
 		}
-		if seen[key] = true; rows != nil {
+		seen[key] = true
+		if rows != nil {
 			rows.blocks++
 		}
 		blocks = append(blocks, described{b, key, rows})

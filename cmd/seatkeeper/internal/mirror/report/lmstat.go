@@ -159,9 +159,12 @@ func (p *lmstat) endSection() {
 // status, or the status of all daemons and then all features.
 func (p *lmstat) readDaemon(name string) (Fate, string) {
 	if p.listed {
-		p.daemons, p.listed, p.open = nil, false, map[string]*block{}
+		p.daemons = nil
+		p.listed = false
+		p.open = map[string]*block{}
 	}
-	if p.serves = true; tooLong(name) {
+	p.serves = true
+	if tooLong(name) {
 		return NotUnderstood, nameTooLong
 	}
 	p.daemons = append(p.daemons, name)
@@ -169,7 +172,9 @@ func (p *lmstat) readDaemon(name string) (Fate, string) {
 }
 
 func (p *lmstat) readHeader(feature, rest string) (Fate, string) {
-	p.block, p.table, p.listed = nil, nil, true
+	p.block = nil
+	p.table = nil
+	p.listed = true
 	m := lmTotals.FindStringSubmatch(rest)
 	switch {
 	case strings.HasPrefix(rest, "Cannot get users") && lmNoContact.MatchString(rest) && !p.failed:
@@ -186,7 +191,9 @@ func (p *lmstat) readHeader(feature, rest string) (Fate, string) {
 		return NotUnderstood, feature + " is not mirrored"
 	}
 	b := p.beginBlock(feature)
-	b.hasHeader, b.total, b.inUse = true, number(m[1]), number(m[2])
+	b.hasHeader = true
+	b.total = number(m[1])
+	b.inUse = number(m[2])
 	b.lines = append(b.lines, len(p.Lines))
 	return Counted, describeSeats(feature, b.total, b.inUse)
 }
@@ -197,13 +204,17 @@ func (p *lmstat) beginBlock(feature string) *block {
 		b.daemon = p.daemons[0]
 	}
 	p.blocks, p.open[feature] = append(p.blocks, b), b
-	p.block, p.version, p.serves = b, "", true
+	p.block = b
+	p.version = ""
+	p.serves = true
 	return b
 }
 
 // readPart reads the line that lmstat --no-user-info prints for each pool of a feature.
 func (p *lmstat) readPart(terms, totals []string) (Fate, string) {
-	p.block, p.table, p.listed = nil, nil, true
+	p.block = nil
+	p.table = nil
+	p.listed = true
 	switch {
 	case terms == nil || totals == nil:
 		return NotUnderstood, "this pool is not mirrored"
@@ -233,7 +244,8 @@ func (p *lmstat) readDetail(line string) (Fate, string) {
 	}
 	if m := lmTerms.FindStringSubmatch(line); m != nil {
 		terms := p.licenseOf(m)
-		if p.version = terms.version; tooLong(terms.vendor) {
+		p.version = terms.version
+		if tooLong(terms.vendor) {
 			return NotUnderstood, nameTooLong
 		}
 		b.terms = append(b.terms, terms)
@@ -282,7 +294,9 @@ func (p *lmstat) readRow(line string) (Fate, string) {
 	if len(words) != 5 || strings.Trim(words[2], "0123456789") != "" || number(words[2]) == 0 {
 		return Skipped, "not a counted license"
 	}
-	feature, expires, vendor := words[0], words[3], words[4]
+	feature := words[0]
+	expires := words[3]
+	vendor := words[4]
 	if p.vendorFirst {
 		expires, vendor = vendor, expires
 	}

@@ -82,10 +82,12 @@ func mergeEnds(ends []End, total int) (merged []End) {
 	slices.SortFunc(ends, func(a, b End) int { return compareEnds(a.At, b.At) })
 	var last time.Time
 	for _, e := range ends {
-		if e.Seats = min(e.Seats, total); e.Seats == 0 {
+		e.Seats = min(e.Seats, total)
+		if e.Seats == 0 {
 			break
 		}
-		if total -= e.Seats; merged != nil && e.At.Equal(last) {
+		total -= e.Seats
+		if merged != nil && e.At.Equal(last) {
 			merged[len(merged)-1].Seats += e.Seats
 		} else {
 			merged, last = append(merged, e), e.At

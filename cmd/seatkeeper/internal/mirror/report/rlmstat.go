@@ -45,11 +45,15 @@ func (p *rlmstat) read(line string) (Fate, string) {
 	heading := p.heading
 	p.heading = poolKey{}
 	if m := rlmSection.FindStringSubmatch(line); m != nil {
-		p.vendor, p.section, p.server, p.failing = m[1], m[2], serverName(m[3]), false
+		p.vendor = m[1]
+		p.section = m[2]
+		p.server = serverName(m[3])
+		p.failing = false
 		if p.seen[line] || tooLong(p.vendor) {
 			p.section = "ignored"
 		}
-		if p.seen[line] = true; tooLong(p.vendor) {
+		p.seen[line] = true
+		if tooLong(p.vendor) {
 			return NotUnderstood, nameTooLong
 		}
 		return Skipped, "heading"
