@@ -113,7 +113,7 @@ func (h *queueService) BookingFree(ctx context.Context, r *pb.BookingFreeRequest
 // awaitBooking sleeps until the booking leaves the wait queue or the wait times out. It then submits the booking
 // command again to get the result.
 func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, place *lease.QueueEntry, wait time.Duration) (none cluster.Applied, err error) {
-	ticket := ticketOf(ctx)
+	pass := passOf(ctx)
 	endWait, err := h.s.beginWait(ctx)
 	if err != nil {
 		return none, err
@@ -124,11 +124,11 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 	var waits bool // the booking may have been granted before the watch began
 	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { _, waits = ld.QueueEntryByHandle("", place.Handle) })
 	if waits {
-		ticket.Leave()
+		pass.Leave()
 		if err = errors.Join(h.s.sleep(ctx, woken, wait, time.Now().Add(wait)), ctx.Err()); err != nil {
 			return none, err
 		}
-		if err = ticket.Enter(ctx); err != nil {
+		if err = pass.Enter(ctx); err != nil {
 			return none, err
 		}
 		if err = h.s.auth.Recheck(ctx); err != nil {

@@ -21,9 +21,9 @@
 //	forward    Instead of redirecting, a follower can call the leader itself, for one hop only. Callers
 //	           request this with "X-Seatkeeper-Forward: 1". It is the default for most JSON calls.
 //	stale      A stale read is served from the node's local state, without contacting the leader.
-//	ticket     A request's concurrency slot in admission control. A request that waits for seats
-//	           releases its ticket while it sleeps. The API field "ticket" is unrelated: it numbers a
-//	           queue entry.
+//	pass       Tracks a request through admission control, and holds its concurrency slot. A request
+//	           that waits for seats releases the slot while it sleeps.
+//	ticket     The number of an entry in the wait queue.
 //
 // Every call has one of four outcomes: success, refusal, not applied, or unknown. A refusal says whether a retry can
 // succeed. A call that was not applied (not_leader or overloaded) is safe to retry on any node. If the outcome is

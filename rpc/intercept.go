@@ -205,19 +205,19 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 	defer cancel()
 	a := &admittedCall{Context: ctx, caller: who}
 	row := wire.Methods[method]
-	a.ticket = s.admission.NewTicket(s.bucketFor(tenant, who), row.Class, admission.ClientOf(req, who.IP))
-	t := &a.ticket
-	t.Slotless = row.Slotless
+	a.pass = s.admission.NewPass(s.bucketFor(tenant, who), row.Class, admission.ClientOf(req, who.IP))
+	pass := &a.pass
+	pass.Slotless = row.Slotless
 	if conn := listener.PeerOf(ctx); conn != nil {
 		defer conn.InFlight.Add(-1)
-		if err := t.CheckConnection(conn.InFlight.Add(1)); err != nil {
+		if err := pass.CheckConnection(conn.InFlight.Add(1)); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.admit(ctx, t); err != nil {
+	if err := s.admit(ctx, pass); err != nil {
 		return nil, err
 	}
-	defer t.Leave()
+	defer pass.Leave()
 	if err := s.auth.CheckSessions(who, req); err != nil {
 		return nil, err
 	}
@@ -236,11 +236,11 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 	return resp, nil
 }
 
-// admittedCall is the context of an admitted call. It carries the caller and the admission ticket.
+// admittedCall is the context of an admitted call. It carries the caller and the admission pass.
 type admittedCall struct {
 	context.Context
 	caller auth.Caller
-	ticket admission.Ticket
+	pass   admission.Pass
 }
 
 type admittedCallKey struct{}
@@ -256,9 +256,9 @@ func (a *admittedCall) Value(key any) any {
 	return a.Context.Value(key)
 }
 
-func ticketOf(ctx context.Context) *admission.Ticket {
+func passOf(ctx context.Context) *admission.Pass {
 	if a, ok := ctx.Value(admittedCallKey{}).(*admittedCall); ok {
-		return &a.ticket
+		return &a.pass
 	}
 	return nil
 }

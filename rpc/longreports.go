@@ -21,7 +21,7 @@ var errReportTimeout = apierror.Invalid(fmt.Sprintf("the report did not finish w
 // serveReport runs an admitted report. A report may take minutes, so it gives its concurrency slot back for checkouts to
 // use, and counts toward a separate limit instead. It is canceled when the node shuts down.
 func (s *Server) serveReport(call *admittedCall, req any, next grpc.UnaryHandler) (any, error) {
-	tenant := call.ticket.Tenant
+	tenant := call.pass.Tenant
 	conn := listener.PeerOf(call)
 	if !s.openReports.enter(tenant) {
 		return nil, apierror.Overloaded("this node has too many reports in progress; try again, or use another node")
@@ -31,7 +31,7 @@ func (s *Server) serveReport(call *admittedCall, req any, next grpc.UnaryHandler
 		return nil, tooManyLongCalls()
 	}
 	defer conn.Release()
-	call.ticket.Leave()
+	call.pass.Leave()
 
 	limited, stop := context.WithTimeoutCause(call, wire.ReportTimeout, errReportTimeout)
 	defer stop()

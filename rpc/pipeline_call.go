@@ -50,7 +50,7 @@ type pipelineCall struct {
 	err     error
 
 	// These fields track the resources that the call holds while it is in flight.
-	ticket  admission.Ticket
+	pass    admission.Pass
 	attempt *admission.Attempt // nil unless the call had to wait for admission
 	counted bool               // included in the connection's in-flight count
 	permit  bool               // counts toward maxStreamedRenewals
@@ -123,7 +123,7 @@ func (x *pipelineCall) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth
 		return
 	}
 	x.cmd = cmd
-	x.ticket = p.s.admission.NewTicket(p.s.bucketFor(cmd.Tenant, who), wire.Asking, admission.ClientOf(r, who.IP))
+	x.pass = p.s.admission.NewPass(p.s.bucketFor(cmd.Tenant, who), wire.Asking, admission.ClientOf(r, who.IP))
 }
 
 // answer builds the response to a call and updates the metrics.

@@ -23,20 +23,20 @@ type proposal struct {
 // beginAdmission passes a checkout through admission control. If the checkout is admitted or refused immediately, it is
 // added to the given group of calls. A checkout that has to wait is continued later by resumeWoken.
 func (p *pipeline) beginAdmission(x *pipelineCall, b *callGroup) {
-	t := &x.ticket
+	pass := &x.pass
 	if p.conn != nil {
 		x.counted = true
-		x.err = t.CheckConnection(p.conn.InFlight.Add(1))
+		x.err = pass.CheckConnection(p.conn.InFlight.Add(1))
 		if x.err != nil {
 			b.finished = append(b.finished, x)
 			return
 		}
 	}
-	if t.TryEnter() {
+	if pass.TryEnter() {
 		b.checkouts = append(b.checkouts, x)
 		return
 	}
-	x.attempt = t.NewAttempt(func() { p.wake(x) })
+	x.attempt = pass.NewAttempt(func() { p.wake(x) })
 	p.mu.Lock()
 	closed := p.closed
 	if !closed {
@@ -105,7 +105,7 @@ func (p *pipeline) flush(b callGroup) callGroup {
 	if len(b.renewals) > 0 {
 		n := int64(len(b.renewals))
 		if !p.s.streamedRenewals.TryAcquire(n) && p.s.streamedRenewals.Acquire(p.ctx, n) != nil {
-			p.finishCalls(b.checkouts) // the stream has closed, so this only releases their tickets
+			p.finishCalls(b.checkouts) // the stream has closed, so this only releases their passes
 			return callGroup{}
 		}
 		for _, x := range b.renewals {
@@ -215,5 +215,5 @@ func (p *pipeline) release(x *pipelineCall) {
 		x.counted = false
 		p.conn.InFlight.Add(-1)
 	}
-	x.ticket.Leave()
+	x.pass.Leave()
 }

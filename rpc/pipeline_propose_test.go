@@ -127,7 +127,7 @@ func TestCanceledPipelineStreamReleasesItsConcurrencySlots(t *testing.T) {
 	p := a.openPipeline(t)
 	p.send(renewCall(1, id, secret), checkoutCallAs(2, "ann"), checkoutCallAs(3, "bob"), checkoutCallAs(4, "eve"), checkoutCallAs(5, "max"))
 	eventually(t, "two checkouts are queued", func() bool { return a.queuedRequests() == 2 })
-	rude := a.admission.NewTicket(lease.DefaultTenant, wire.Asking, admission.ClientOf(checkoutCallAs(6, "rude").GetCheckout(), ""))
+	rude := a.admission.NewPass(lease.DefaultTenant, wire.Asking, admission.ClientOf(checkoutCallAs(6, "rude").GetCheckout(), ""))
 	if rude.CheckConnection(math.MaxInt64) == nil {
 		t.Fatal("the client was not refused")
 	}

@@ -51,7 +51,7 @@ func (h *seatsService) checkoutOrWait(ctx context.Context, cmd lease.Checkout, w
 // beginWait counts a request toward the limits on waiting requests and long-lived connections. Call the returned
 // function when the wait is over.
 func (s *Server) beginWait(ctx context.Context) (end func(), err error) {
-	tenant := ticketOf(ctx).Tenant
+	tenant := passOf(ctx).Tenant
 	conn := listener.PeerOf(ctx)
 	if !s.waiters.enter(tenant) {
 		return nil, apierror.Overloaded("too many requests are already waiting for seats on this node (limits.waiting)")
@@ -92,10 +92,10 @@ type waitingCheckout struct {
 // each heartbeat interval, and once more at the deadline. The request releases its concurrency slot while it sleeps, so
 // that waiting requests do not block others.
 func (h *seatsService) await(ctx context.Context, x *waitingCheckout, applied cluster.Applied, queued error) (cluster.Applied, error) {
-	ticket := ticketOf(ctx)
+	pass := passOf(ctx)
 	pause := pauseAfter(applied)
 	for {
-		ticket.Leave()
+		pass.Leave()
 		if err := h.s.sleep(ctx, x.woken, pause, x.until); err != nil {
 			return applied, h.stillQueued(x, applied, err)
 		}
@@ -109,7 +109,7 @@ func (h *seatsService) await(ctx context.Context, x *waitingCheckout, applied cl
 		if last && !x.kept.After(x.until) {
 			x.cmd.Wait = 0 // remove the queue entry when the request returns
 		}
-		if ticket.Enter(ctx) != nil { // too many waiters woke up at once
+		if pass.Enter(ctx) != nil { // too many waiters woke up at once
 			if last {
 				return applied, queued
 			}

@@ -75,13 +75,13 @@ func endSpan(span trace.Span, st *status.Status) {
 }
 
 // admit waits until admission control lets the request run. If the call is traced, it records the wait as a span.
-func (s *Server) admit(ctx context.Context, t *admission.Ticket) error {
+func (s *Server) admit(ctx context.Context, pass *admission.Pass) error {
 	if s.cfg.Tracer == nil || !trace.SpanFromContext(ctx).IsRecording() {
-		return t.Enter(ctx)
+		return pass.Enter(ctx)
 	}
-	_, span := s.cfg.Tracer.Start(ctx, "seatkeeper.admission", trace.WithAttributes(attribute.String("seatkeeper.class", t.Class.String())))
+	_, span := s.cfg.Tracer.Start(ctx, "seatkeeper.admission", trace.WithAttributes(attribute.String("seatkeeper.class", pass.Class.String())))
 	defer span.End()
-	err := t.Enter(ctx)
+	err := pass.Enter(ctx)
 	if err != nil {
 		span.SetStatus(codes.Error, "refused")
 	}

@@ -21,22 +21,22 @@ func TestDisabledTracingAddsNoAllocations(t *testing.T) {
 	}
 	s := &Server{}
 	gate := admission.New(admission.Limits{InFlight: 8, InFlightShared: 8, ClientInFlight: 8, MaxInFlight: 8}, admission.DefaultWait, func() time.Duration { return 0 }, m)
-	tk := new(gate.NewTicket("default", wire.Keeping, admission.Client{}))
+	pass := new(gate.NewPass("default", wire.Keeping, admission.Client{}))
 	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"))
 	plain := testing.AllocsPerRun(200, func() {
-		if err := tk.Enter(ctx); err != nil {
+		if err := pass.Enter(ctx); err != nil {
 			t.Fatal(err)
 		}
-		tk.Leave()
+		pass.Leave()
 	})
 	tracingOff := testing.AllocsPerRun(200, func() {
 		if s.tracing(pb.Seats_Checkout_FullMethodName) {
 			t.Fatal("tracing is enabled")
 		}
-		if err := s.admit(ctx, tk); err != nil {
+		if err := s.admit(ctx, pass); err != nil {
 			t.Fatal(err)
 		}
-		tk.Leave()
+		pass.Leave()
 	})
 	if tracingOff > plain {
 		t.Errorf("%v allocations per call with tracing disabled, and %v for admission alone", tracingOff, plain)

@@ -11,7 +11,7 @@ import (
 // delayed until its Retry-After time. The request may then have to wait in the admission queue. An Attempt needs no
 // goroutine, so hundreds of requests on one stream can wait cheaply.
 type Attempt struct {
-	t *Ticket
+	pass *Pass
 	// wake signals that Step should be called. The callback runs under the gate's lock or from a timer, so it must not
 	// block or call the gate.
 	wake func()
@@ -25,7 +25,7 @@ type Attempt struct {
 
 // NewAttempt prepares an admission attempt. The attempt runs the wake callback when Step should be called. The
 // callback must not block.
-func (t *Ticket) NewAttempt(wake func()) *Attempt { return &Attempt{t: t, wake: wake} }
+func (p *Pass) NewAttempt(wake func()) *Attempt { return &Attempt{pass: p, wake: wake} }
 
 // Begin starts the attempt. Like Step, Begin reports whether the attempt is over, and returns an error if the request
 // was refused.
@@ -35,11 +35,11 @@ func (a *Attempt) Begin() (known bool, err error) {
 	if a.over {
 		return false, nil
 	}
-	adm := a.t.gate
-	if a.t.Class != wire.Keeping && !a.t.ranBefore {
-		if wait := adm.holdTime(a.t); wait > 0 {
-			if !adm.addHeld(a.t, 1) {
-				return a.end(adm.refuse(a.t, "held"))
+	adm := a.pass.gate
+	if a.pass.Class != wire.Keeping && !a.pass.ranBefore {
+		if wait := adm.holdTime(a.pass); wait > 0 {
+			if !adm.addHeld(a.pass, 1) {
+				return a.end(adm.refuse(a.pass, "held"))
 			}
 			a.held = true
 			a.timer = time.AfterFunc(wait, a.wake)
@@ -50,11 +50,11 @@ func (a *Attempt) Begin() (known bool, err error) {
 }
 
 func (a *Attempt) enqueue() (known bool, err error) {
-	adm := a.t.gate
-	w, limit := adm.enterOrQueue(a.t, a.wake)
+	adm := a.pass.gate
+	w, limit := adm.enterOrQueue(a.pass, a.wake)
 	switch {
 	case limit != "":
-		return a.end(adm.refuse(a.t, limit))
+		return a.end(adm.refuse(a.pass, limit))
 	case w == nil:
 		return a.end(nil)
 	}
@@ -68,23 +68,23 @@ func (a *Attempt) enqueue() (known bool, err error) {
 func (a *Attempt) Step() (known bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	adm := a.t.gate
+	adm := a.pass.gate
 	switch {
 	case a.over:
 		return false, nil // an earlier wake-up already finished the attempt
 	case a.held:
 		a.held = false
-		adm.addHeld(a.t, -1)
+		adm.addHeld(a.pass, -1)
 		return a.enqueue()
 	}
 	a.timer.Stop()
-	switch adm.outcome(a.t, a.w) {
+	switch adm.outcome(a.pass, a.w) {
 	case admitted:
 		return a.end(nil)
 	case evicted:
-		return a.end(adm.refuse(a.t, "client"))
+		return a.end(adm.refuse(a.pass, "client"))
 	}
-	return a.end(adm.refuse(a.t, "wait"))
+	return a.end(adm.refuse(a.pass, "wait"))
 }
 
 func (a *Attempt) end(err error) (bool, error) {
@@ -105,10 +105,10 @@ func (a *Attempt) Abandon() {
 	}
 	a.timer.Stop()
 	if a.held {
-		a.t.gate.addHeld(a.t, -1)
+		a.pass.gate.addHeld(a.pass, -1)
 		return
 	}
-	if a.t.gate.outcome(a.t, a.w) == admitted {
-		a.t.Leave()
+	if a.pass.gate.outcome(a.pass, a.w) == admitted {
+		a.pass.Leave()
 	}
 }

@@ -4,9 +4,9 @@ import "slices"
 
 // waiter is a request in an admission queue. Gate.mu guards its state.
 type waiter struct {
-	ticket *Ticket
-	wake   func() // called when the request is admitted or evicted
-	state  waitState
+	pass  *Pass
+	wake  func() // called when the request is admitted or evicted
+	state waitState
 }
 
 type waitState uint8
@@ -105,9 +105,9 @@ func (l *fairQueue) lastOfLongest(least int) *waiter {
 // client has been refused at least the given number of times.
 func (l *fairQueue) leastRefused(limit int) (least *waiter) {
 	for _, q := range l.order {
-		if w := q.waiters[len(q.waiters)-1]; w.ticket.refused < limit {
+		if w := q.waiters[len(q.waiters)-1]; w.pass.refused < limit {
 			least = w
-			limit = w.ticket.refused + 1 // on a tie, the later client is chosen
+			limit = w.pass.refused + 1 // on a tie, the later client is chosen
 		}
 	}
 	return least

@@ -133,38 +133,38 @@ func (a *Gate) clientIsFull(r *bucket, c Client) bool {
 // enterOrQueue admits a request, queues it or refuses it. If the request is queued, enterOrQueue returns the queue
 // entry. If the request is refused, enterOrQueue returns the name of the limit that was reached. If the request is
 // admitted, both results are empty. The wake callback runs with the lock held when the request leaves the queue.
-func (a *Gate) enterOrQueue(t *Ticket, wake func()) (w *waiter, limit string) {
+func (a *Gate) enterOrQueue(pass *Pass, wake func()) (w *waiter, limit string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.all >= a.nodeLimit(t.Class) {
+	if a.all >= a.nodeLimit(pass.Class) {
 		return nil, "node"
 	}
-	r := a.bucketOf(t.Tenant)
-	if t.Class != wire.Keeping && a.clientIsFull(r, t.client) {
+	r := a.bucketOf(pass.Tenant)
+	if pass.Class != wire.Keeping && a.clientIsFull(r, pass.client) {
 		a.dropIfEmpty(r)
 		return nil, "client"
 	}
-	r.markActive(t)
-	slotGroup := slotGroupOf(t.Class)
-	if a.fits(r, t) {
-		a.countPresent(r, t, 1)
-		a.countRunning(r, t, 1)
-		a.clearPenalty(t)
-		t.bucket = r
+	r.markActive(pass)
+	slotGroup := slotGroupOf(pass.Class)
+	if a.fits(r, pass) {
+		a.countPresent(r, pass, 1)
+		a.countRunning(r, pass, 1)
+		a.clearPenalty(pass)
+		pass.bucket = r
 		return nil, ""
 	}
 	most := queueFactor * a.threshold(r)
 	if slotGroup == 1 {
 		most = keepQueueFactor * a.threshold(r)
 	}
-	if r.waiting(slotGroup) >= most && !a.evictFor(r, t) {
+	if r.waiting(slotGroup) >= most && !a.evictFor(r, pass) {
 		a.dropIfEmpty(r)
 		return nil, "tenant"
 	}
-	w = &waiter{ticket: t, wake: wake}
-	r.queues[t.Class].push(t.client, w)
-	a.queued[t.Class].Inc()
-	a.countPresent(r, t, 1)
+	w = &waiter{pass: pass, wake: wake}
+	r.queues[pass.Class].push(pass.client, w)
+	a.queued[pass.Class].Inc()
+	a.countPresent(r, pass, 1)
 	a.letWaitersIn(r)
 	return w, ""
 }
@@ -180,14 +180,14 @@ func (r *bucket) waiting(slotGroup int) int {
 // newest request of the client that has the most queued requests. If the clients have about equally many queued
 // requests, a new checkout may evict a read. As a last resort, the new request evicts one from a client that has been
 // refused less often, so that no client is refused forever.
-func (a *Gate) evictFor(r *bucket, t *Ticket) bool {
-	l := &r.queues[t.Class]
-	w := l.lastOfLongest(len(l.waiters(t.client)) + 2)
-	if w == nil && t.Class == wire.Asking {
+func (a *Gate) evictFor(r *bucket, pass *Pass) bool {
+	l := &r.queues[pass.Class]
+	w := l.lastOfLongest(len(l.waiters(pass.client)) + 2)
+	if w == nil && pass.Class == wire.Asking {
 		w = r.queues[wire.Reading].lastOfLongest(1)
 	}
 	if w == nil {
-		w = l.leastRefused(t.refused)
+		w = l.leastRefused(pass.refused)
 	}
 	if w == nil {
 		return false
@@ -230,10 +230,10 @@ func (a *Gate) besideQuiet() int {
 }
 
 // fits reports whether a new request can run immediately, which requires a free slot and an empty queue.
-func (a *Gate) fits(r *bucket, t *Ticket) bool {
-	slotGroup := slotGroupOf(t.Class)
+func (a *Gate) fits(r *bucket, pass *Pass) bool {
+	slotGroup := slotGroupOf(pass.Class)
 	slotIsFree := r.running[slotGroup] < a.allowed(r, slotGroup) && r.waiting(slotGroup) == 0
-	return slotIsFree && (slotGroup != slotGroupOf(wire.Asking) || a.mayEnter(r, t.client))
+	return slotIsFree && (slotGroup != slotGroupOf(wire.Asking) || a.mayEnter(r, pass.client))
 }
 
 // mayEnter reports whether a client may run one more checkout or read. While a lightly loaded client of the same tenant
@@ -242,43 +242,43 @@ func (a *Gate) mayEnter(r *bucket, c Client) bool {
 	return r.clients.isQuiet(c) || !r.clients.besideQuiet(c) || r.of[c].running+r.throttledSlots(c) < a.besideQuiet()
 }
 
-func (r *bucket) markActive(t *Ticket) {
-	if t.Class != wire.Keeping {
-		r.clients.markActive(time.Now(), t.client)
+func (r *bucket) markActive(pass *Pass) {
+	if pass.Class != wire.Keeping {
+		r.clients.markActive(time.Now(), pass.client)
 	}
 }
 
-// countPresent adds n to the counts of running and queued requests for the ticket's client, its tenant and the node.
-func (a *Gate) countPresent(r *bucket, t *Ticket, n int) {
+// countPresent adds n to the counts of running and queued requests for the pass's client, its tenant and the node.
+func (a *Gate) countPresent(r *bucket, pass *Pass, n int) {
 	a.all += n
 	r.requests += n
-	if t.Class != wire.Keeping {
-		of := r.of[t.client]
+	if pass.Class != wire.Keeping {
+		of := r.of[pass.client]
 		of.requests += n
 		if of.requests == 0 {
-			delete(r.of, t.client)
+			delete(r.of, pass.client)
 		} else {
-			r.of[t.client] = of
+			r.of[pass.client] = of
 		}
 		r.asks += n
 		a.active.asking(r.tenant, r.asks)
-		r.clients.asking(t.client, of.requests)
+		r.clients.asking(pass.client, of.requests)
 	}
 	a.dropIfEmpty(r)
 }
 
-// countRunning adds n to the counts of running requests for the ticket's client and tenant.
-func (a *Gate) countRunning(r *bucket, t *Ticket, n int) {
-	r.running[slotGroupOf(t.Class)] += n
-	if t.Class == wire.Keeping {
+// countRunning adds n to the counts of running requests for the pass's client and tenant.
+func (a *Gate) countRunning(r *bucket, pass *Pass, n int) {
+	r.running[slotGroupOf(pass.Class)] += n
+	if pass.Class == wire.Keeping {
 		return
 	}
 	if n > 0 {
-		t.admittedAt = time.Now()
+		pass.admittedAt = time.Now()
 	}
-	if of, here := r.of[t.client]; here {
+	if of, here := r.of[pass.client]; here {
 		of.running += n
-		r.of[t.client] = of
+		r.of[pass.client] = of
 	}
 }
 
@@ -299,11 +299,11 @@ func (a *Gate) letWaitersIn(r *bucket) {
 			if w == nil {
 				break // every queued client is at its own limit
 			}
-			a.queued[w.ticket.Class].Dec()
-			a.countRunning(r, w.ticket, 1)
+			a.queued[w.pass.Class].Dec()
+			a.countRunning(r, w.pass, 1)
 			w.state = admitted
-			w.ticket.bucket = r
-			a.clearPenalty(w.ticket)
+			w.pass.bucket = r
+			a.clearPenalty(w.pass)
 			w.wake()
 		}
 	}
@@ -329,20 +329,20 @@ func (a *Gate) nextWaiter(r *bucket, slotGroup int) *waiter {
 
 // outcome reports whether a queued request was admitted, was evicted, or is still waiting. If the request is still
 // queued, outcome removes it from the queue.
-func (a *Gate) outcome(t *Ticket, w *waiter) waitState {
+func (a *Gate) outcome(pass *Pass, w *waiter) waitState {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if w.state == inQueue {
-		a.drop(a.tenants[t.Tenant], w)
+		a.drop(a.tenants[pass.Tenant], w)
 	}
 	return w.state
 }
 
 func (a *Gate) drop(r *bucket, w *waiter) {
-	t := w.ticket
-	r.queues[t.Class].remove(t.client, w)
-	a.queued[t.Class].Dec()
-	a.countPresent(r, t, -1)
+	pass := w.pass
+	r.queues[pass.Class].remove(pass.client, w)
+	a.queued[pass.Class].Dec()
+	a.countPresent(r, pass, -1)
 }
 
 // bucketOf returns a tenant's bucket, creating it if necessary, and marks the tenant as active. Unknown tenants never

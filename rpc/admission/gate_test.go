@@ -49,30 +49,30 @@ func fastCommitTime() time.Duration { return time.Millisecond }
 
 var testLimits = Limits{InFlight: 60, InFlightShared: 16, InFlightBesideQuiet: 4, InFlightStrangers: 8, ClientInFlight: 30, MaxInFlight: 4096}
 
-func (d testGate) ticket(tenant string, c wire.Class, who string) *Ticket {
-	return &Ticket{gate: d.Gate, Tenant: tenant, Class: c, client: Client{name: who}}
+func (d testGate) pass(tenant string, c wire.Class, who string) *Pass {
+	return &Pass{gate: d.Gate, Tenant: tenant, Class: c, client: Client{name: who}}
 }
 
 // admit admits n requests one after another, each from a different client. The test fails if one is refused.
-func (d testGate) admit(tenant string, c wire.Class, n int) (list []*Ticket) {
+func (d testGate) admit(tenant string, c wire.Class, n int) (list []*Pass) {
 	d.t.Helper()
 	for i := range n {
-		tk := d.ticket(tenant, c, fmt.Sprint("in-", i))
-		if err := tk.Enter(d.t.Context()); err != nil {
+		pass := d.pass(tenant, c, fmt.Sprint("in-", i))
+		if err := pass.Enter(d.t.Context()); err != nil {
 			d.t.Fatalf("request %d of %d is refused: %v", i+1, n, err)
 		}
-		list = append(list, tk)
+		list = append(list, pass)
 	}
 	return list
 }
 
 // admitConcurrently admits n simultaneous checkouts of a tenant, each from a different client.
-func (d testGate) admitConcurrently(tenant string, n int) (list []*Ticket) {
+func (d testGate) admitConcurrently(tenant string, n int) (list []*Pass) {
 	d.t.Helper()
 	var known []<-chan error
 	for i := range n {
-		tk := d.ticket(tenant, wire.Asking, fmt.Sprint("in-", i))
-		list, known = append(list, tk), append(known, d.enterAsync(tk))
+		pass := d.pass(tenant, wire.Asking, fmt.Sprint("in-", i))
+		list, known = append(list, pass), append(known, d.enterAsync(pass))
 	}
 	for i, err := range known {
 		if err := <-err; err != nil {
@@ -82,18 +82,18 @@ func (d testGate) admitConcurrently(tenant string, n int) (list []*Ticket) {
 	return list
 }
 
-func leaveAll(list []*Ticket) {
-	for _, tk := range list {
-		tk.Leave()
-		tk.Leave() // a second call must have no effect
+func leaveAll(list []*Pass) {
+	for _, pass := range list {
+		pass.Leave()
+		pass.Leave() // a second call must have no effect
 	}
 }
 
 // enterAsync calls Enter in a goroutine, and returns once that call has finished or is waiting in the queue. The channel
 // receives the result.
-func (d testGate) enterAsync(tk *Ticket) chan error {
+func (d testGate) enterAsync(pass *Pass) chan error {
 	done := make(chan error, 1)
-	go func() { done <- tk.Enter(d.t.Context()) }()
+	go func() { done <- pass.Enter(d.t.Context()) }()
 	synctest.Wait()
 	return done
 }
@@ -106,7 +106,7 @@ func isOverloaded(err error) bool {
 func TestTenantIsLimitedToSixtyRequestsInFlight(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		in := d.admit("a", wire.Asking, 60)
-		late := d.enterAsync(d.ticket("a", wire.Asking, "late"))
+		late := d.enterAsync(d.pass("a", wire.Asking, "late"))
 		time.Sleep(DefaultWait)
 		if err := <-late; !isOverloaded(err) {
 			t.Errorf("the 61st request returned %v, want an overloaded refusal", err)
@@ -119,10 +119,10 @@ func TestHeartbeatsAreServedWhileCheckoutsAreRefused(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		in := d.admit("a", wire.Asking, 60) // these checkouts keep their concurrency slots until the end of the test
 		for i := range queueFactor * 60 {
-			go func() { _ = d.ticket("a", wire.Asking, fmt.Sprint("waits-", i)).Enter(d.t.Context()) }()
+			go func() { _ = d.pass("a", wire.Asking, fmt.Sprint("waits-", i)).Enter(d.t.Context()) }()
 		}
 		synctest.Wait()
-		if err := d.ticket("a", wire.Asking, "late").Enter(d.t.Context()); !isOverloaded(err) {
+		if err := d.pass("a", wire.Asking, "late").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("a checkout that finds the queue full returned %v, want an overloaded refusal", err)
 		}
 		keep := d.admit("a", wire.Keeping, 60)
@@ -139,14 +139,14 @@ func TestQueuedCheckoutsHavePriorityOverReadsButDoNotStarveThem(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range 20 {
 			for _, c := range []wire.Class{wire.Reading, wire.Asking} {
-				tk := d.ticket("a", c, fmt.Sprint(c.String(), i))
+				pass := d.pass("a", c, fmt.Sprint(c.String(), i))
 				all.Go(func() {
-					if err := tk.Enter(d.t.Context()); err != nil {
+					if err := pass.Enter(d.t.Context()); err != nil {
 						t.Error(err)
 						return
 					}
-					order = append(order, tk.Class.String())
-					tk.Leave()
+					order = append(order, pass.Class.String())
+					pass.Leave()
 				})
 				synctest.Wait()
 			}
@@ -173,14 +173,14 @@ func TestQueueServesClientsOfATenantRoundRobin(t *testing.T) {
 		var order []string
 		var all sync.WaitGroup
 		send := func(who string) {
-			tk := d.ticket("a", wire.Asking, who)
+			pass := d.pass("a", wire.Asking, who)
 			all.Go(func() {
-				if err := tk.Enter(d.t.Context()); err != nil {
+				if err := pass.Enter(d.t.Context()); err != nil {
 					t.Errorf("%s: %v", who, err)
 					return
 				}
 				order = append(order, who)
-				tk.Leave()
+				pass.Leave()
 			})
 			synctest.Wait()
 		}
@@ -206,20 +206,20 @@ func TestFullQueueEvictsFromTheClientWithTheMostRequests(t *testing.T) {
 	limits.InFlight, limits.InFlightShared, limits.ClientInFlight = 3, 3, 5
 	withGate(t, limits, func(d testGate) {
 		in := d.admit("a", wire.Asking, 3)
-		send := func(who string) (*Ticket, chan error) {
-			tk := d.ticket("a", wire.Asking, who)
-			return tk, d.enterAsync(tk)
+		send := func(who string) (*Pass, chan error) {
+			pass := d.pass("a", wire.Asking, who)
+			return pass, d.enterAsync(pass)
 		}
 		var greedy []chan error
-		var first *Ticket
+		var first *Pass
 		for range 5 {
-			tk, done := send("greedy")
+			pass, done := send("greedy")
 			greedy = append(greedy, done)
 			if first == nil {
-				first = tk
+				first = pass
 			}
 		}
-		if err := d.ticket("a", wire.Asking, "greedy").Enter(d.t.Context()); !isOverloaded(err) {
+		if err := d.pass("a", wire.Asking, "greedy").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("a sixth request of one client: %v", err)
 		}
 		one, oneDone := send("modest-0") // this request fills the queue, which holds six requests
@@ -239,7 +239,7 @@ func TestFullQueueEvictsFromTheClientWithTheMostRequests(t *testing.T) {
 				t.Errorf("a remaining request of the greedy client returned %v, want an overloaded refusal", err)
 			}
 		}
-		leaveAll([]*Ticket{first, one, two})
+		leaveAll([]*Pass{first, one, two})
 	})
 }
 
@@ -249,7 +249,7 @@ func TestTenantGetsFewerConcurrencySlotsWhileAnotherTenantIsActive(t *testing.T)
 		leaveAll(d.admitConcurrently("b", maxQuietRequests+1)) // tenant b is admitted immediately, although tenant a is at its limit
 		leaveAll(in[10:])
 		more := d.admit("a", wire.Asking, testLimits.InFlightShared-10)
-		late := d.enterAsync(d.ticket("a", wire.Asking, "late"))
+		late := d.enterAsync(d.pass("a", wire.Asking, "late"))
 		time.Sleep(DefaultWait)
 		if err := <-late; !isOverloaded(err) {
 			t.Errorf("a request beyond InFlightShared returned %v, want an overloaded refusal", err)
@@ -270,10 +270,10 @@ func TestBusyTenantIsThrottledToProtectALightlyLoadedTenant(t *testing.T) {
 			var all sync.WaitGroup
 			for i := range 80 {
 				all.Go(func() {
-					tk := d.ticket("a", c, fmt.Sprint("in-", i))
-					if tk.Enter(ctx) == nil {
+					pass := d.pass("a", c, fmt.Sprint("in-", i))
+					if pass.Enter(ctx) == nil {
 						<-ctx.Done()
-						tk.Leave()
+						pass.Leave()
 					}
 				})
 			}
@@ -317,14 +317,14 @@ func TestBusyClientIsThrottledToProtectALightlyLoadedClient(t *testing.T) {
 		greedy := func(n int) (asked []chan error, in *atomic.Int32) {
 			in = new(atomic.Int32)
 			for range n {
-				tk, known := d.ticket("a", wire.Asking, "greedy"), make(chan error, 1)
+				pass, known := d.pass("a", wire.Asking, "greedy"), make(chan error, 1)
 				go func() {
-					err := tk.Enter(d.t.Context())
+					err := pass.Enter(d.t.Context())
 					if err == nil {
 						in.Add(1)
 						time.Sleep(work)
 						in.Add(-1)
-						tk.Leave()
+						pass.Leave()
 					}
 					known <- err
 				}()
@@ -359,7 +359,7 @@ func TestBusyClientIsThrottledToProtectALightlyLoadedClient(t *testing.T) {
 			if got := int(in.Load()); got > most {
 				t.Errorf("the greedy client has %d requests in flight next to quiet clients, want at most %d", got, most)
 			}
-			quiet := d.ticket("a", wire.Asking, "quiet")
+			quiet := d.pass("a", wire.Asking, "quiet")
 			begin := time.Now()
 			if err := quiet.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
 				t.Errorf("a quiet client waits for %v: %v", time.Since(begin), err)
@@ -369,9 +369,9 @@ func TestBusyClientIsThrottledToProtectALightlyLoadedClient(t *testing.T) {
 			synctest.Wait()
 		}
 		served(asked)
-		var few []*Ticket
+		var few []*Pass
 		for range maxQuietRequests {
-			few = append(few, d.ticket("a", wire.Asking, "busy"))
+			few = append(few, d.pass("a", wire.Asking, "busy"))
 			begin := time.Now()
 			if err := few[len(few)-1].Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
 				t.Errorf("request %d of a lightly loaded client waited for %v: %v", len(few), time.Since(begin), err)
@@ -429,15 +429,15 @@ func TestSlowRequestsFromABusyCallerAreSpacedOutToProtectOtherCallers(t *testing
 						if c.other == "loud" {
 							who = "greedy"
 						}
-						tk := d.ticket("loud", wire.Asking, who)
-						if tk.Enter(d.t.Context()) != nil {
+						pass := d.pass("loud", wire.Asking, who)
+						if pass.Enter(d.t.Context()) != nil {
 							return // the request was refused, for example after too long in the queue
 						}
 						mu.Lock()
 						came[time.Since(begun)]++
 						mu.Unlock()
 						time.Sleep(c.work)
-						tk.Leave()
+						pass.Leave()
 					})
 				}
 				all.Wait()
@@ -455,11 +455,11 @@ func TestNodeKeepsSomeConcurrencySlotsFreeForHeartbeats(t *testing.T) {
 	limits := testLimits
 	limits.MaxInFlight = 4
 	withGate(t, limits, func(d testGate) {
-		var in []*Ticket
+		var in []*Pass
 		for i := range 3 {
 			in = append(in, d.admit(fmt.Sprint("t", i), wire.Asking, 1)...)
 		}
-		if err := d.ticket("t9", wire.Asking, "x").Enter(d.t.Context()); !isOverloaded(err) {
+		if err := d.pass("t9", wire.Asking, "x").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("checkouts may use only three of the node's four slots, but the fourth returned %v", err)
 		}
 		in = append(in, d.admit("t9", wire.Keeping, 1)...)
@@ -473,33 +473,33 @@ func TestEarlyRetryIsDelayedUntilItsRetryAfterTime(t *testing.T) {
 	limits.InFlight, limits.InFlightShared = 1, 1
 	withGate(t, limits, func(d testGate) {
 		in := d.admit("a", wire.Asking, 1)
-		err := d.ticket("a", wire.Asking, "hasty").Enter(d.t.Context())
+		err := d.pass("a", wire.Asking, "hasty").Enter(d.t.Context())
 		var refusal *lease.Refusal
 		if !errors.As(err, &refusal) {
 			t.Fatal(err)
 		}
 		leaveAll(in)
 		begin := time.Now()
-		tk := d.ticket("a", wire.Asking, "hasty")
+		pass := d.pass("a", wire.Asking, "hasty")
 		other := d.admit("a", wire.Asking, 1) // other clients are not delayed
 		leaveAll(other)
-		keep := d.ticket("a", wire.Keeping, "hasty")
+		keep := d.pass("a", wire.Keeping, "hasty")
 		if err := keep.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
 			t.Errorf("a heartbeat was delayed: %v, %v", time.Since(begin), err)
 		}
 		keep.Leave()
-		if err := tk.Enter(d.t.Context()); err != nil {
+		if err := pass.Enter(d.t.Context()); err != nil {
 			t.Error(err)
 		}
 		if held := time.Since(begin); held < refusal.RetryAfter {
 			t.Errorf("admitted after %v, but Retry-After was %v", held, refusal.RetryAfter)
 		}
-		tk.Leave()
+		pass.Leave()
 		begin = time.Now()
-		if err := tk.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
+		if err := pass.Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
 			t.Errorf("the next request was delayed too: %v, %v", time.Since(begin), err)
 		}
-		tk.Leave()
+		pass.Leave()
 	})
 }
 
@@ -508,7 +508,7 @@ func TestEarlyRetryIsDelayedUntilItsRetryAfterTime(t *testing.T) {
 func TestEarlyRetriesOfOneClientAreSpreadOverTime(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		held := d.admit("a", wire.Asking, testLimits.InFlight)
-		greedy := func() *Ticket { return d.ticket("a", wire.Asking, "greedy") }
+		greedy := func() *Pass { return d.pass("a", wire.Asking, "greedy") }
 		var refusal *lease.Refusal
 		if err := greedy().Enter(d.t.Context()); !errors.As(err, &refusal) {
 			t.Fatalf("a request beyond the tenant's limit was not refused: %v", err)
@@ -522,12 +522,12 @@ func TestEarlyRetriesOfOneClientAreSpreadOverTime(t *testing.T) {
 		var first, last time.Duration
 		for range n {
 			wg.Go(func() {
-				tk := greedy()
-				if err := tk.Enter(d.t.Context()); err != nil {
+				pass := greedy()
+				if err := pass.Enter(d.t.Context()); err != nil {
 					t.Errorf("refused although the tenant has free slots: %v", err)
 				}
 				at := time.Since(begin)
-				tk.Leave()
+				pass.Leave()
 				mu.Lock()
 				defer mu.Unlock()
 				perTenth[at/(100*time.Millisecond)]++
@@ -565,13 +565,13 @@ func TestFiveHundredClientsAreServedWithoutDelayingAnotherTenant(t *testing.T) {
 				for i := range clients {
 					all.Go(func() {
 						for ctx.Err() == nil {
-							tk := d.ticket("loud", wire.Asking, fmt.Sprint("c", i))
-							err := tk.Enter(ctx)
+							pass := d.pass("loud", wire.Asking, fmt.Sprint("c", i))
+							err := pass.Enter(ctx)
 							var refusal *lease.Refusal
 							switch {
 							case err == nil:
 								time.Sleep(work)
-								tk.Leave()
+								pass.Leave()
 								served[i]++
 							case errors.As(err, &refusal):
 								if refused[i]++; refused[i] > 1000 {
@@ -587,13 +587,13 @@ func TestFiveHundredClientsAreServedWithoutDelayingAnotherTenant(t *testing.T) {
 				}
 				all.Go(func() {
 					for ctx.Err() == nil {
-						tk := d.ticket("quiet", wire.Asking, "q")
+						pass := d.pass("quiet", wire.Asking, "q")
 						begin := time.Now()
-						if err := tk.Enter(ctx); err != nil || time.Since(begin) > 0 {
+						if err := pass.Enter(ctx); err != nil || time.Since(begin) > 0 {
 							t.Errorf("the quiet tenant waited %v: %v", time.Since(begin), err)
 							return
 						}
-						tk.Leave()
+						pass.Leave()
 						time.Sleep(5 * time.Millisecond)
 					}
 				})

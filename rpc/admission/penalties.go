@@ -35,8 +35,8 @@ type penalties struct {
 	maxHeld, max int
 }
 
-func (a *Gate) penaltiesOf(t *Ticket) *penalties {
-	if t.Tenant == UnknownTenants {
+func (a *Gate) penaltiesOf(pass *Pass) *penalties {
+	if pass.Tenant == UnknownTenants {
 		return &a.unknownPenalties
 	}
 	return &a.penalties
@@ -53,19 +53,19 @@ type penalty struct {
 	held  int // the client's requests that are being held back
 }
 
-// recordRefusal records that the ticket's client was refused, and how long it must wait before it retries.
-func (a *Gate) recordRefusal(t *Ticket, after time.Duration) {
+// recordRefusal records that the pass's client was refused, and how long it must wait before it retries.
+func (a *Gate) recordRefusal(pass *Pass, after time.Duration) {
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	p := a.penaltiesOf(t)
+	p := a.penaltiesOf(pass)
 	if p.of == nil {
 		p.of = make(map[penalized]penalty)
 	}
 	if len(p.of) >= p.max || now.Sub(p.swept) > penaltyMemory {
 		p.sweep(now)
 	}
-	who := penalized{t.Tenant, t.client}
+	who := penalized{pass.Tenant, pass.client}
 	if old, found := p.of[who]; found || len(p.of) < p.max {
 		p.of[who] = penalty{until: now.Add(after), times: old.times + 1, held: old.held}
 	}
@@ -80,14 +80,14 @@ func (p *penalties) sweep(now time.Time) {
 	}
 }
 
-// holdTime returns how long to delay a request that was retried too early. holdTime also records in the ticket how
+// holdTime returns how long to delay a request that was retried too early. holdTime also records in the pass how
 // often the client has been refused. If the client already has delayed requests, holdTime adds a random delay. Without
 // the random delay, hundreds of requests that arrived together would all resume together and be refused again.
-func (a *Gate) holdTime(t *Ticket) time.Duration {
+func (a *Gate) holdTime(pass *Pass) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	x := a.penaltiesOf(t).of[penalized{t.Tenant, t.client}]
-	t.refused = x.times
+	x := a.penaltiesOf(pass).of[penalized{pass.Tenant, pass.client}]
+	pass.refused = x.times
 	wait := time.Until(x.until)
 	if x.times == 0 || wait <= retryTolerance {
 		return 0
@@ -99,22 +99,22 @@ func (a *Gate) holdTime(t *Ticket) time.Duration {
 }
 
 // clearPenalty forgets a client's refusals once one of its requests is admitted.
-func (a *Gate) clearPenalty(t *Ticket) {
-	if t.refused > 0 {
-		delete(a.penaltiesOf(t).of, penalized{t.Tenant, t.client})
-		t.refused = 0
+func (a *Gate) clearPenalty(pass *Pass) {
+	if pass.refused > 0 {
+		delete(a.penaltiesOf(pass).of, penalized{pass.Tenant, pass.client})
+		pass.refused = 0
 	}
 }
 
-func (a *Gate) addHeld(t *Ticket, n int) bool {
+func (a *Gate) addHeld(pass *Pass, n int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	p := a.penaltiesOf(t)
+	p := a.penaltiesOf(pass)
 	if p.held+n > p.maxHeld {
 		return false
 	}
 	p.held += n
-	who := penalized{t.Tenant, t.client}
+	who := penalized{pass.Tenant, pass.client}
 	if x, found := p.of[who]; found { // not found if the client was admitted or its entry expired meanwhile
 		x.held = max(0, x.held+n)
 		p.of[who] = x

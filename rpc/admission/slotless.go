@@ -11,24 +11,24 @@ const nodeSlotlessFactor = 2
 // enterSlotless admits a request without a slot, unless its tenant or the node has too many such requests. It reports
 // whether it did. The request does not make its tenant active, because it uses no CPU time while it waits. The caller
 // must hold the lock.
-func (a *Gate) enterSlotless(t *Ticket) bool {
-	if !t.Slotless || t.Tenant == UnknownTenants {
+func (a *Gate) enterSlotless(pass *Pass) bool {
+	if !pass.Slotless || pass.Tenant == UnknownTenants {
 		return false
 	}
 	limits := a.limits.Load()
-	if a.allSlotless/nodeSlotlessFactor >= limits.MaxInFlight || a.slotless[t.Tenant]/slotlessFactor >= limits.of(t.Tenant) {
+	if a.allSlotless/nodeSlotlessFactor >= limits.MaxInFlight || a.slotless[pass.Tenant]/slotlessFactor >= limits.of(pass.Tenant) {
 		return false
 	}
-	a.countSlotless(t.Tenant, 1)
-	t.withoutSlot = true
+	a.countSlotless(pass.Tenant, 1)
+	pass.withoutSlot = true
 	return true
 }
 
-func (a *Gate) leaveSlotless(t *Ticket) {
-	t.withoutSlot = false
+func (a *Gate) leaveSlotless(pass *Pass) {
+	pass.withoutSlot = false
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.countSlotless(t.Tenant, -1)
+	a.countSlotless(pass.Tenant, -1)
 }
 
 func (a *Gate) countSlotless(tenant string, n int) {

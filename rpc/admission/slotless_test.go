@@ -8,14 +8,14 @@ import (
 )
 
 // admitHeartbeats admits as many heartbeats of a tenant as can run immediately.
-func (d testGate) admitHeartbeats(tenant string) (running []*Ticket) {
+func (d testGate) admitHeartbeats(tenant string) (running []*Pass) {
 	for {
-		tk := d.ticket(tenant, wire.Keeping, "program")
-		tk.Slotless = true
-		if !tk.TryEnter() {
+		pass := d.pass(tenant, wire.Keeping, "program")
+		pass.Slotless = true
+		if !pass.TryEnter() {
 			return running
 		}
-		running = append(running, tk)
+		running = append(running, pass)
 	}
 }
 
@@ -59,14 +59,14 @@ func TestHeartbeatFloodFromOneTenantDoesNotBlockAnotherTenant(t *testing.T) {
 
 func TestHeartbeatsDoNotReduceTheConcurrencyLimitOfAnotherTenant(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
-		heartbeat := d.ticket("fleet", wire.Keeping, "program")
+		heartbeat := d.pass("fleet", wire.Keeping, "program")
 		heartbeat.Slotless = true
 		if !heartbeat.TryEnter() {
 			t.Fatal("the heartbeat was not admitted")
 		}
 		defer heartbeat.Leave()
 		for i := range 60 {
-			checkout := d.ticket("lab", wire.Asking, strconv.Itoa(i))
+			checkout := d.pass("lab", wire.Asking, strconv.Itoa(i))
 			if !checkout.TryEnter() {
 				t.Fatalf("only %d checkouts run", i)
 			}

@@ -22,11 +22,11 @@ func (d testGate) runClients(ctx context.Context, tenant string, n int, work, pa
 	for i := range n {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				tk := d.ticket(tenant, wire.Asking, fmt.Sprint("c", i))
-				switch err := tk.Enter(ctx); {
+				pass := d.pass(tenant, wire.Asking, fmt.Sprint("c", i))
+				switch err := pass.Enter(ctx); {
 				case err == nil:
 					d.sleep(work)
-					tk.Leave()
+					pass.Leave()
 					served[i]++
 				case !errors.Is(err, context.DeadlineExceeded):
 					refused[i]++
@@ -75,12 +75,12 @@ func TestBurstOfRequestsIsServedUpToTheTenantLimitAndQueueOverflowIsRefused(t *t
 			var served, refused atomic.Int32
 			for i := range burst {
 				all.Go(func() {
-					tk := d.ticket("busy", wire.Asking, fmt.Sprint("c", i))
+					pass := d.pass("busy", wire.Asking, fmt.Sprint("c", i))
 					var refusal *lease.Refusal
-					switch err := tk.Enter(d.t.Context()); {
+					switch err := pass.Enter(d.t.Context()); {
 					case err == nil:
 						d.sleep(5 * time.Millisecond)
-						tk.Leave()
+						pass.Leave()
 						served.Add(1)
 					case errors.As(err, &refusal) && refusal.Reason == lease.Overloaded:
 						refused.Add(1)
@@ -104,15 +104,15 @@ func TestBurstOfRequestsIsServedUpToTheTenantLimitAndQueueOverflowIsRefused(t *t
 // The limit on one client's requests in flight applies only while all concurrency slots of the client's tenant are in use.
 func TestOneClientCanUseAllConcurrencySlotsOfItsTenant(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
-		var in []*Ticket
+		var in []*Pass
 		for i := range testLimits.InFlight {
-			tk := d.ticket("a", wire.Asking, "ci")
-			if err := tk.Enter(d.t.Context()); err != nil {
+			pass := d.pass("a", wire.Asking, "ci")
+			if err := pass.Enter(d.t.Context()); err != nil {
 				d.t.Fatalf("request %d is refused: %v", i+1, err)
 			}
-			in = append(in, tk)
+			in = append(in, pass)
 		}
-		if err := d.ticket("a", wire.Asking, "ci").Enter(d.t.Context()); !isOverloaded(err) {
+		if err := d.pass("a", wire.Asking, "ci").Enter(d.t.Context()); !isOverloaded(err) {
 			t.Errorf("a request beyond the limit returned %v, want an overloaded refusal", err)
 		}
 		leaveAll(in)
@@ -132,8 +132,8 @@ func TestNoneOfAThousandClientsIsStarved(t *testing.T) {
 			all.Go(func() {
 				begin := time.Now()
 				for ctx.Err() == nil {
-					tk := d.ticket("a", wire.Asking, fmt.Sprint("c", i))
-					err := tk.Enter(ctx)
+					pass := d.pass("a", wire.Asking, fmt.Sprint("c", i))
+					err := pass.Enter(ctx)
 					var refusal *lease.Refusal
 					if errors.As(err, &refusal) {
 						d.sleep(refusal.RetryAfter)
@@ -144,7 +144,7 @@ func TestNoneOfAThousandClientsIsStarved(t *testing.T) {
 					}
 					if err == nil {
 						d.sleep(work)
-						tk.Leave()
+						pass.Leave()
 					}
 					begin = time.Now()
 				}
@@ -157,7 +157,7 @@ func TestNoneOfAThousandClientsIsStarved(t *testing.T) {
 func TestRaisingTheConcurrencyLimitOfATenantAdmitsItsQueuedRequests(t *testing.T) {
 	withGate(t, testLimits, func(d testGate) {
 		in := d.admit("acme", wire.Asking, testLimits.InFlight)
-		next := d.ticket("acme", wire.Asking, "next")
+		next := d.pass("acme", wire.Asking, "next")
 		known := d.enterAsync(next)
 		more := testLimits
 		more.InFlightOf = map[string]int{"acme": 100}
@@ -169,7 +169,7 @@ func TestRaisingTheConcurrencyLimitOfATenantAdmitsItsQueuedRequests(t *testing.T
 		leaveAll(append(append(in, next), d.admit("acme", wire.Asking, 39)...))
 		d.sleep(2 * activeFor)
 		in = d.admit("other", wire.Asking, testLimits.InFlight)
-		known = d.enterAsync(d.ticket("other", wire.Asking, "next"))
+		known = d.enterAsync(d.pass("other", wire.Asking, "next"))
 		if err := <-known; !isOverloaded(err) {
 			t.Errorf("the higher limit also applies to another tenant: %v", err)
 		}
@@ -183,7 +183,7 @@ func TestBusyTenantRegainsFullConcurrencyAfterALightlyLoadedTenantGoesIdle(t *te
 		in := d.admitConcurrently("busy", 30)
 		quiet := d.admit("quiet", wire.Asking, 1)
 		d.sleep(time.Second) // a tenant stays active for as long as it has a request in flight
-		late := d.ticket("busy", wire.Asking, "late")
+		late := d.pass("busy", wire.Asking, "late")
 		known := d.enterAsync(late)
 		if d.tenants["busy"].waiting(0) != 1 {
 			t.Error("a busy tenant has more than its share beside a quiet one")
@@ -217,8 +217,8 @@ func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 		for i := range 500 {
 			all.Go(func() {
 				for try := 0; ctx.Err() == nil; try++ {
-					tk := d.ticket(UnknownTenants, wire.Asking, fmt.Sprint("s", i, "-", try)) // a new client name for each request
-					if tk.Enter(ctx) != nil {
+					pass := d.pass(UnknownTenants, wire.Asking, fmt.Sprint("s", i, "-", try)) // a new client name for each request
+					if pass.Enter(ctx) != nil {
 						time.Sleep(50 * time.Millisecond)
 						continue
 					}
@@ -226,7 +226,7 @@ func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 					most = max(most, d.tenants[UnknownTenants].running[0])
 					d.mu.Unlock()
 					time.Sleep(5 * time.Millisecond)
-					tk.Leave()
+					pass.Leave()
 				}
 			})
 		}
@@ -235,13 +235,13 @@ func TestUnknownTenantsDoNotSlowDownAKnownTenant(t *testing.T) {
 		in := d.admit("known", wire.Asking, limits.InFlight)
 		leaveAll(in)
 		for ctx.Err() == nil {
-			tk := d.ticket("known", wire.Asking, "k")
+			pass := d.pass("known", wire.Asking, "k")
 			begin := time.Now()
-			if err := tk.Enter(ctx); err != nil || time.Since(begin) > 0 {
+			if err := pass.Enter(ctx); err != nil || time.Since(begin) > 0 {
 				t.Fatalf("the known tenant waited %v: %v", time.Since(begin), err)
 			}
 			time.Sleep(2 * time.Millisecond)
-			tk.Leave()
+			pass.Leave()
 		}
 		all.Wait()
 		if most != limits.InFlightStrangers {

@@ -27,17 +27,17 @@ const (
 // already in flight when it arrives. There is no pause if the CPUs are idle, if commits are slow, or if
 // InFlightBesideQuiet equals InFlightShared. All of a tenant's paused slots reopen at the same time, so that the next
 // requests are batched into one log entry.
-func (a *Gate) throttle(r *bucket, t *Ticket) {
+func (a *Gate) throttle(r *bucket, pass *Pass) {
 	slots := a.besideQuiet()
 	limits := a.limits.Load()
-	if t.Class == wire.Keeping || slots > limits.InFlightBesideQuiet || slots == limits.InFlightShared || !a.shouldThrottle(r, t.client) {
+	if pass.Class == wire.Keeping || slots > limits.InFlightBesideQuiet || slots == limits.InFlightShared || !a.shouldThrottle(r, pass.client) {
 		return
 	}
-	d := min(throttleFactor*(time.Since(t.admittedAt)-2*a.entryTime()), maxThrottle)
+	d := min(throttleFactor*(time.Since(pass.admittedAt)-2*a.entryTime()), maxThrottle)
 	if d < minThrottle && len(r.throttled) == 0 {
 		return
 	}
-	r.throttled = append(r.throttled, t.client)
+	r.throttled = append(r.throttled, pass.client)
 	if len(r.throttled) == 1 {
 		time.AfterFunc(d, func() { a.reopen(r) })
 	}

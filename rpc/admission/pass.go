@@ -27,9 +27,9 @@ func ClientOf(req any, ip string) Client {
 	return Client{host: ip}
 }
 
-// Ticket tracks one request through admission control. A request may release its concurrency slot and acquire one again
+// Pass tracks one request through admission control. A request may release its concurrency slot and acquire one again
 // later.
-type Ticket struct {
+type Pass struct {
 	gate   *Gate
 	Tenant string // name of the bucket; UnknownTenants if the tenant has none of its own
 	Class  wire.Class
@@ -44,51 +44,51 @@ type Ticket struct {
 	admittedAt time.Time // not set for renewals
 }
 
-// NewTicket returns the ticket for one request, which is not yet admitted.
-func (a *Gate) NewTicket(tenant string, c wire.Class, who Client) Ticket {
-	return Ticket{gate: a, Tenant: tenant, Class: c, client: who}
+// NewPass returns the pass for one request, which is not yet admitted.
+func (a *Gate) NewPass(tenant string, c wire.Class, who Client) Pass {
+	return Pass{gate: a, Tenant: tenant, Class: c, client: who}
 }
 
 // CheckConnection refuses a checkout or read if its connection has too many requests in flight.
-func (t *Ticket) CheckConnection(inFlight int64) error {
-	if t.Class != wire.Keeping && inFlight > int64(t.gate.limits.Load().ConnInFlight) {
-		return t.gate.refuse(t, "connection")
+func (p *Pass) CheckConnection(inFlight int64) error {
+	if p.Class != wire.Keeping && inFlight > int64(p.gate.limits.Load().ConnInFlight) {
+		return p.gate.refuse(p, "connection")
 	}
 	return nil
 }
 
 // TryEnter admits the request if it can run immediately, and reports whether it did. If TryEnter returns false, use an
 // Attempt to wait for admission.
-func (t *Ticket) TryEnter() bool {
-	a := t.gate
+func (p *Pass) TryEnter() bool {
+	a := p.gate
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.enterSlotless(t) {
+	if a.enterSlotless(p) {
 		return true
 	}
-	if _, refused := a.penaltiesOf(t).of[penalized{t.Tenant, t.client}]; refused || a.all >= a.nodeLimit(t.Class) {
+	if _, refused := a.penaltiesOf(p).of[penalized{p.Tenant, p.client}]; refused || a.all >= a.nodeLimit(p.Class) {
 		return false
 	}
-	r := a.bucketOf(t.Tenant)
-	r.markActive(t)
-	if a.clientIsFull(r, t.client) || !a.fits(r, t) {
+	r := a.bucketOf(p.Tenant)
+	r.markActive(p)
+	if a.clientIsFull(r, p.client) || !a.fits(r, p) {
 		a.dropIfEmpty(r)
 		return false
 	}
-	a.countPresent(r, t, 1)
-	a.countRunning(r, t, 1)
-	t.bucket = r
+	a.countPresent(r, p, 1)
+	a.countRunning(r, p, 1)
+	p.bucket = r
 	return true
 }
 
 // Enter waits briefly until the request is allowed to run. It fails with an "overloaded" refusal or with ctx's error.
 // If the client was refused earlier and retries too soon, Enter first holds the request until the Retry-After time.
-func (t *Ticket) Enter(ctx context.Context) error {
-	if t.TryEnter() {
+func (p *Pass) Enter(ctx context.Context) error {
+	if p.TryEnter() {
 		return nil
 	}
 	woken := make(chan struct{}, 1)
-	attempt := t.NewAttempt(func() {
+	attempt := p.NewAttempt(func() {
 		select {
 		case woken <- struct{}{}:
 		default:
@@ -108,34 +108,34 @@ func (t *Ticket) Enter(ctx context.Context) error {
 }
 
 // Leave releases the request's concurrency slot. Calling Leave again has no effect.
-func (t *Ticket) Leave() {
-	if t.withoutSlot {
-		t.gate.leaveSlotless(t)
+func (p *Pass) Leave() {
+	if p.withoutSlot {
+		p.gate.leaveSlotless(p)
 	}
-	if t.bucket == nil {
+	if p.bucket == nil {
 		return
 	}
-	a, r := t.gate, t.bucket
-	t.bucket = nil
-	t.ranBefore = true
+	a, r := p.gate, p.bucket
+	p.bucket = nil
+	p.ranBefore = true
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.countRunning(r, t, -1)
-	a.throttle(r, t)
+	a.countRunning(r, p, -1)
+	a.throttle(r, p)
 	a.letWaitersIn(r)
-	a.countPresent(r, t, -1)
+	a.countPresent(r, p, -1)
 }
 
 // refuse records that a request hit the named limit, and returns the refusal.
-func (a *Gate) refuse(t *Ticket, limit string) error {
-	if t.Tenant == UnknownTenants && (limit == "tenant" || limit == "wait") {
+func (a *Gate) refuse(p *Pass, limit string) error {
+	if p.Tenant == UnknownTenants && (limit == "tenant" || limit == "wait") {
 		limit = "strangers"
 	}
-	err := overloadedBy(limit, t.Tenant)
-	a.countRefusal(t.Tenant)
-	a.metrics.Overloaded.WithLabelValues(t.Class.String(), limit).Inc()
-	if t.Class != wire.Keeping && !t.ranBefore {
-		a.recordRefusal(t, err.RetryAfter)
+	err := overloadedBy(limit, p.Tenant)
+	a.countRefusal(p.Tenant)
+	a.metrics.Overloaded.WithLabelValues(p.Class.String(), limit).Inc()
+	if p.Class != wire.Keeping && !p.ranBefore {
+		a.recordRefusal(p, err.RetryAfter)
 	}
 	return err
 }
