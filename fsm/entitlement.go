@@ -105,12 +105,12 @@ func fromTerms(x *logv1.Terms) lease.Terms {
 
 func drawRecord(slot uint32, d *lease.DrawRecord) *logv1.SnapshotRecord {
 	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Draw{Draw: &logv1.DrawRecord{
-		Slot: slot, Pool: d.Pool, Seats: d.Seats, Charges: d.Charges, Excess: uint32(d.Excess),
+		Slot: slot, Pool: d.Pool, Seats: d.Seats, Charges: d.Charges, Excess: uint32(d.Excess), Overdraft: d.Overdraft,
 	}}}
 }
 
 func fromDraw(x *logv1.DrawRecord) lease.DrawRecord {
-	return lease.DrawRecord{Pool: x.Pool, Seats: x.Seats, Charges: x.Charges, Excess: uint8(x.Excess)}
+	return lease.DrawRecord{Pool: x.Pool, Seats: x.Seats, Charges: x.Charges, Excess: uint8(x.Excess), Overdraft: x.Overdraft}
 }
 
 func fromInstall(x *logv1.InstallLicence) lease.InstallLicense {

@@ -163,13 +163,14 @@ func (m *groupMessage) of(slot uint32, g *lease.ChargeRecord) *logv1.SnapshotRec
 	x.Members = g.Members[:g.N]
 	x.Shared = g.Shared
 	x.Excess = uint32(g.Excess)
+	x.Overdraft = g.Overdraft
 	m.kind.Group = x
 	m.record.Kind = &m.kind
 	return &m.record
 }
 
 func fromGroup(x *logv1.GroupRecord) (lease.ChargeRecord, error) {
-	g := lease.ChargeRecord{Pool: x.Pool, Seats: x.Seats, Shared: x.Shared, Excess: uint8(x.Excess), N: uint8(len(x.Members))}
+	g := lease.ChargeRecord{Pool: x.Pool, Seats: x.Seats, Shared: x.Shared, Excess: uint8(x.Excess), Overdraft: x.Overdraft, N: uint8(len(x.Members))}
 	if len(x.Members) > len(g.Members) {
 		return g, fmt.Errorf("snapshot: a share group has too many members (%d)", len(x.Members))
 	}

@@ -37,6 +37,8 @@ type denial struct {
 	cap uint16
 	// most is how many seats the request could get now, if a lack of seats is the only problem.
 	most int
+	// overdraft is true if the usage is allowed, but only because the policy allows an overdraft.
+	overdraft bool
 }
 
 // notFree is the refusal that admit returns when a pool has too few free seats. refuseItem replaces it with a
@@ -83,7 +85,8 @@ func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
 	}
 	available := ld.availableWith(u.pool, req, booked)
 	if seats <= available {
-		return denial{}
+		beyondCount := u.seats > u.booked && seats > available-ld.overdraft(u.pool)
+		return denial{overdraft: beyondCount && ld.applies(poolsAreOrderedByCost)}
 	}
 	d := denial{Refusal: ld.refuseReserved(u.pool, req.who, seats, booked, available)}
 	if d.Refusal == nil {
@@ -178,7 +181,11 @@ func (ld *Ledger) serving(k featureKey) []poolSlot {
 
 // freeSeats returns how many seats of the pool are unused, excluding seats withheld to offset overuse in other pools.
 func (ld *Ledger) freeSeats(i poolSlot) int {
-	return max(0, ld.seatsOf(i)-int(ld.pools.At(i).Charged)-ld.poolIndex.heldBack(i))
+	seats := ld.seatsOf(i)
+	if heldBack := ld.poolIndex.heldBack(i); heldBack > 0 {
+		seats = min(seats, ld.ownSeats(i)-heldBack)
+	}
+	return max(0, seats-int(ld.pools.At(i).Charged))
 }
 
 // seatsOf returns the capacity of a pool, which is its licensed seats plus the overdraft that the policy

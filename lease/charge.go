@@ -22,17 +22,20 @@ type ChargeRecord struct {
 	Shared  bool
 	// Excess is 0 unless the license no longer covers the seats. A lower value means that they are kept sooner.
 	Excess uint8
+	// Overdraft is true if a seat was granted beyond the licensed count.
+	Overdraft bool
 }
 
 // chargeRow is the stored form of a ChargeRecord and takes 16 bytes. Nearly all charges have one lease and one seat.
 // Larger charges store their leases and seats in a largeCharge.
 type chargeRow struct {
-	Pool   poolSlot // zero if the slot is free
-	member [1]leaseSlot
-	seat   [1]uint32
-	Shared bool
-	excess keepRank
-	many   bool // the members and seats are stored in largeCharges
+	Pool      poolSlot // zero if the slot is free
+	member    [1]leaseSlot
+	seat      [1]uint32
+	Shared    bool
+	excess    keepRank
+	overdraft bool
+	many      bool // the members and seats are stored in largeCharges
 }
 
 // largeCharge holds the leases and seats of a charge that has several leases or several seats. It is immutable.
@@ -103,7 +106,7 @@ func (ld *Ledger) removeMember(slot chargeSlot, member leaseSlot) {
 
 func (t *tables) chargeRecord(slot chargeSlot, ch *chargeRow) ChargeRecord {
 	members := t.members(slot)
-	x := ChargeRecord{Pool: uint32(ch.Pool), Shared: ch.Shared, Excess: uint8(ch.excess), Seats: t.seats(slot), N: uint8(len(members))}
+	x := ChargeRecord{Pool: uint32(ch.Pool), Shared: ch.Shared, Excess: uint8(ch.excess), Overdraft: ch.overdraft, Seats: t.seats(slot), N: uint8(len(members))}
 	for i, m := range members {
 		x.Members[i] = uint32(m)
 	}
@@ -111,7 +114,7 @@ func (t *tables) chargeRecord(slot chargeSlot, ch *chargeRow) ChargeRecord {
 }
 
 func (ld *Ledger) putCharge(slot chargeSlot, x *ChargeRecord) {
-	*ld.charges.Edit(ld.gen, slot) = chargeRow{Pool: poolSlot(x.Pool), Shared: x.Shared, excess: keepRank(x.Excess)}
+	*ld.charges.Edit(ld.gen, slot) = chargeRow{Pool: poolSlot(x.Pool), Shared: x.Shared, excess: keepRank(x.Excess), overdraft: x.Overdraft}
 	var members [maxMembers]leaseSlot
 	for i, m := range x.Members {
 		members[i] = leaseSlot(m)

@@ -21,9 +21,11 @@ type plan struct {
 	// taken is how many seats or license tokens the item takes from its booking.
 	taken int
 	// uses holds the seats that the item takes, followed by the license tokens or suite seats that pay for them.
-	uses    [2]usage
-	refusal *Refusal
-	cap     uint16 // see denial.cap
+	uses [2]usage
+	// overdraft is true if the seats or their payment are available only because the policy allows an overdraft.
+	overdraft bool
+	refusal   *Refusal
+	cap       uint16 // see denial.cap
 }
 
 // planCheckout decides where the seats of each item of a checkout or booking would come from. It stops at the first
@@ -136,7 +138,8 @@ func (ld *Ledger) admitHeld(req *request, slot leaseSlot) *Refusal {
 	return d.Refusal
 }
 
-// choosePool chooses seats for an item from the first pool that can grant them.
+// choosePool chooses seats for an item from the first pool that can grant them. It takes overdraft only if no pool of the
+// same vendor has paid seats.
 func (ld *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
 	pools, refusal := ld.poolsThatServe(req.Tenant, it, req.books != nil)
 	if refusal != nil {
@@ -144,15 +147,25 @@ func (ld *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
 	}
 	ld.orderPools(pools, it, req, earlier)
 	var met obstacles
+	var overdraft plan
 	for _, pool := range pools {
-		p := plan{item: it, pool: pool}
-		d := ld.planInPool(&p, req, othersFor(pool, earlier))
-		if d.Refusal == nil {
-			return p
+		if overdraft.pool != 0 && ld.pools.At(pool).Vendor != ld.pools.At(overdraft.pool).Vendor {
+			continue // the vendors keep their positions
 		}
-		met.add(d)
+		p := plan{item: it, pool: pool}
+		switch d := ld.planInPool(&p, req, othersFor(pool, earlier)); {
+		case d.Refusal != nil:
+			met.add(d)
+		case !p.overdraft:
+			return p
+		case overdraft.pool == 0:
+			overdraft = p
+		}
 	}
-	if p, ok := ld.shareRenewedSeat(req, it, pools, earlier); ok {
+	if overdraft.pool != 0 {
+		return overdraft
+	}
+	if p, ok := ld.shareRenewedSeatV6(req, it, pools, earlier); ok {
 		return p
 	}
 	refused := plan{item: it, refusal: met.borrowing}
@@ -205,30 +218,6 @@ func (ld *Ledger) reusableIn(pool poolSlot, it Item, req *request, earlier []pla
 		}
 	}
 	return min(seats, it.Count)
-}
-
-// shareRenewedSeat plans an item on a seat that the user got before a renewal. Such a pool has no license of its own, but
-// one of the given pools holds back seats for it and has the same share rule. This is the last resort, because the
-// license proof of the old pool names no license, and some programs verify their seats without saying so in the request.
-func (ld *Ledger) shareRenewedSeat(req *request, it Item, fit []poolSlot, earlier []plan) (plan, bool) {
-	if !ld.applies(sharedSeatsComeFirst) || req.books != nil {
-		return plan{}, false
-	}
-	for _, pool := range ld.poolIndex.ofFeature(featureKey{req.Tenant, it.Feature}) {
-		x := ld.pools.At(pool)
-		if x.Charged == 0 || ld.poolIndex.valid(pool) || !x.reusable(it) {
-			continue
-		}
-		sharesAlike := func(i poolSlot) bool { return ld.pools.At(i).Continues(&x.PoolKey) && ld.pools.At(i).Share == x.Share }
-		if !slices.ContainsFunc(fit, sharesAlike) {
-			continue
-		}
-		p := plan{item: it, pool: pool}
-		if ld.planInPool(&p, req, othersFor(pool, earlier)).Refusal == nil {
-			return p, true
-		}
-	}
-	return plan{}, false
 }
 
 // planInPool chooses seats for an item from one pool, along with any license tokens or suite seats that they cost. The
@@ -286,6 +275,7 @@ func (ld *Ledger) admitPlan(p *plan, req *request, line BookedLease, earlier []p
 	}
 	d := ld.admit(req, own, earlier)
 	p.uses[0] = own
+	p.overdraft = d.overdraft
 	if ld.pools.At(p.pool).Draw.Of == "" || d.Refusal != nil && d.Final {
 		return d
 	}
@@ -293,6 +283,7 @@ func (ld *Ledger) admitPlan(p *plan, req *request, line BookedLease, earlier []p
 	// for the item. Otherwise a request that is waiting for a MAX limit on license tokens would block free
 	// seats in the queue.
 	paid := ld.planPayment(p, req, left, earlier)
+	p.overdraft = p.overdraft || paid.overdraft
 	if d.Refusal == nil {
 		return paid
 	}
@@ -366,6 +357,9 @@ func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) d
 		return pay(payer, 0, 0)
 	}
 	payers := ld.acceptedPayers(x, p.item.Accept)
+	if len(payers) > 1 && ld.applies(poolsAreOrderedByCost) {
+		ld.preferPools(payers, p.item.Accept)
+	}
 	for i := 0; x.Draw.Suite && i < len(payers); i++ {
 		found, refusal := ld.findDrawFor(payers[i], req.slot, req.who.Principal, earlier)
 		if refusal != nil {
@@ -380,14 +374,19 @@ func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) d
 		}
 	}
 	var best denial
+	var overdraft poolSlot
 	for _, payer := range payers {
-		d := pay(payer, 0, 0)
-		if d.Refusal == nil {
+		switch d := pay(payer, 0, 0); {
+		case d.Refusal == nil && !d.overdraft:
 			return d
-		}
-		if preferTemporary(best.Refusal, d.Refusal) == d.Refusal {
+		case d.Refusal == nil:
+			overdraft = cmp.Or(overdraft, payer)
+		case preferTemporary(best.Refusal, d.Refusal) == d.Refusal:
 			best = d
 		}
+	}
+	if overdraft != 0 {
+		return pay(overdraft, 0, 0)
 	}
 	if best.Refusal == nil {
 		best.Refusal = notFree

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// This file decides which pools can serve an item, and in which order they are tried.
+// This file decides which pools can serve an item.
 
-// fittingPools returns the pools that the item accepts and that are licensed for its version, lowest version first. The
+// fittingPools returns the pools that the item accepts and that are licensed for its version, in their order. The
 // result is a refusal if no pool could grant the item even with all of its seats free.
 func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 	all := ld.poolIndex.ofFeature(featureKey{tenant, it.Feature})
@@ -41,9 +41,7 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 	case len(fit) > 0 && it.Count > largest:
 		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d", it.Feature, seatsText(it.Count), largest)
 	case len(fit) > 0:
-		if len(fit) > 1 && ld.applies(boundLicensesComeFirst) {
-			ld.preferPools(fit, it.Accept)
-		}
+		ld.preferPools(fit, it.Accept)
 		return fit, nil
 	case early:
 		return nil, refuse(NotStarted, "feature %s: its license is not valid yet (the cluster's date is %s)", it.Feature, dayText(ld.Calendar()))
@@ -239,63 +237,6 @@ func (ld *Ledger) refuseUnaccepted(it Item, pools []poolSlot) *Refusal {
 		return refuse(NotGenuine, "feature %s: this program requires a license that is bound to the cluster's key (see seatkeeper license request), but none is installed", it.Feature)
 	}
 	return refuseUnlicensed(NoFeature, it.Feature, "feature %s"+unacceptedPhrase+"for the variant %q", it.Feature, a.Variant)
-}
-
-// preferPools reorders each vendor's pools of the same version. Bound licenses come first, so that a customer who has paid
-// does not get a seat of a leftover trial. A program that names its keys then takes the seats that the fewest other programs
-// can use: those with the fewest signatures, and of these the ones that were installed last.
-//
-// The vendors keep their positions, because a released program works only if its own vendor's pool comes first.
-func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
-	keys := func(i poolSlot) (n int) {
-		for _, p := range ld.poolIndex.provenances(i) {
-			n = max(n, strings.Count(p.Keys, "+"))
-		}
-		return n
-	}
-	sorted := slices.Clone(pools)
-	positions := make([]int, len(pools))
-	for at := range positions {
-		positions[at] = at
-	}
-	slices.SortStableFunc(positions, func(x, y int) int { return cmp.Compare(ld.pools.At(pools[x]).Vendor, ld.pools.At(pools[y]).Vendor) })
-	slices.SortStableFunc(sorted, func(i, j poolSlot) int {
-		p, q := ld.pools.At(i), ld.pools.At(j)
-		order := cmp.Or(
-			cmp.Compare(p.Vendor, q.Vendor),
-			CompareVersions(p.Version, q.Version),
-			compareBool(ld.isBound(j), ld.isBound(i)),
-			compareBool(p.Draw.Of != "", q.Draw.Of != ""),
-		)
-		if order == 0 && a.Keys != "" {
-			return cmp.Or(cmp.Compare(keys(i), keys(j)), cmp.Compare(q.Partition, p.Partition))
-		}
-		return order
-	})
-	for n, at := range positions {
-		pools[at] = sorted[n]
-	}
-}
-
-// compareForReservations puts the pools first that can serve the most requests, so that the owner of a reservation can use
-// its seats. Those are the pools of bound licenses and of higher versions. Pools that cost license tokens or suite seats
-// come after all pools that cost nothing, because the tokens or suite seats may run out. A suite with the same name as
-// the feature comes last, because its seats cannot serve requests for the feature.
-func (ld *Ledger) compareForReservations(i, j poolSlot) int {
-	p, q := ld.pools.At(i), ld.pools.At(j)
-	if ld.applies(reserveFeatureBeforeSuite) && p.Suite != q.Suite {
-		return compareBool(p.Suite, q.Suite)
-	}
-	bound := 0
-	if ld.applies(reservationsPreferBound) {
-		bound = compareBool(ld.isBound(j), ld.isBound(i))
-	}
-	return cmp.Or(compareBool(p.Draw.Of != "", q.Draw.Of != ""), bound, CompareVersions(q.Version, p.Version))
-}
-
-// isBound reports whether a license of the pool is bound to the cluster's key.
-func (ld *Ledger) isBound(pool poolSlot) bool {
-	return slices.ContainsFunc(ld.poolIndex.provenances(pool), func(p Provenance) bool { return p.Bound })
 }
 
 // deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown. If several vendors sell

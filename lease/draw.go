@@ -67,18 +67,20 @@ func (ld *Ledger) drawOf(charge chargeSlot) drawSlot { return ld.drawIndex.ofCha
 
 // DrawRecord holds the license tokens or suite seats that pay for one or more charges.
 type DrawRecord struct {
-	Pool    uint32 // the paying pool; zero if the slot is free
-	Seats   []uint32
-	Charges []uint32 // the charges that are paid for; only suite seats can pay for more than one group
-	Excess  uint8    // see ChargeRecord.Excess
+	Pool      uint32 // the paying pool; zero if the slot is free
+	Seats     []uint32
+	Charges   []uint32 // the charges that are paid for; only suite seats can pay for more than one group
+	Excess    uint8    // see ChargeRecord.Excess
+	Overdraft bool     // see ChargeRecord.Overdraft
 }
 
 // drawRow is the stored form of a DrawRecord.
 type drawRow struct {
-	Pool    poolSlot
-	Seats   []uint32
-	Charges []chargeSlot
-	excess  keepRank
+	Pool      poolSlot
+	Seats     []uint32
+	Charges   []chargeSlot
+	excess    keepRank
+	overdraft bool
 }
 
 // drawMark is set in SeatRecord.Group if the seat pays for another feature. When this bit is set, the other bits refer
@@ -155,10 +157,15 @@ func (ld *Ledger) payForCharge(charge chargeSlot, session sessionSlot, who match
 	if slot == 0 && suite {
 		slot = ld.drawToJoin(session, plan)
 	}
+	ld.payWith(charge, slot, plan.pool, who)
+}
+
+// payWith lets a draw pay for a charge. If the slot is 0, it creates a draw in the paying pool.
+func (ld *Ledger) payWith(charge chargeSlot, slot drawSlot, payer poolSlot, who matched) {
 	fresh := slot == 0
 	if fresh {
 		slot = ld.drawIndex.slots.Take()
-		*ld.draws.Edit(ld.gen, slot) = drawRow{Pool: plan.pool}
+		*ld.draws.Edit(ld.gen, slot) = drawRow{Pool: payer}
 	}
 	ld.postDraw(slot, -1, who)
 	d := ld.draws.Edit(ld.gen, slot)
@@ -168,7 +175,7 @@ func (ld *Ledger) payForCharge(charge chargeSlot, session sessionSlot, who match
 	}
 	ld.fitDraw(slot)
 	ld.postDraw(slot, 1, who)
-	if fresh && suite {
+	if fresh && ld.pools.At(payer).Suite {
 		ld.indexDraw(slot)
 	}
 }
@@ -190,12 +197,17 @@ func (ld *Ledger) drawToJoin(session sessionSlot, plan drawPlan) drawSlot {
 // for nothing. Before calling shrinkDraw, subtract the payment with postDraw and remove the lease from its charge. Free
 // the lease's seats only after shrinkDraw returns.
 func (ld *Ledger) shrinkDraw(charge chargeSlot, session sessionSlot, who matched) {
+	ld.reduceDraw(charge, len(ld.members(charge)) == 0, session, who)
+}
+
+// reduceDraw implements shrinkDraw. If leaves is true, the draw no longer pays for the charge.
+func (ld *Ledger) reduceDraw(charge chargeSlot, leaves bool, session sessionSlot, who matched) {
 	slot := ld.drawOf(charge)
 	if slot == 0 {
 		return
 	}
 	d := ld.draws.Edit(ld.gen, slot)
-	if len(ld.members(charge)) == 0 {
+	if leaves {
 		d.Charges = slices.DeleteFunc(slices.Clone(d.Charges), func(ch chargeSlot) bool { return ch == charge })
 		delete(ld.drawIndex.ofCharge, charge)
 	}

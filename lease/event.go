@@ -91,7 +91,7 @@ type Event struct {
 	// The remaining fields are facts for the usage history. They are not set in Granted events.
 	//
 	// Licence is the ID of the license that provides the seats. Shareable is true if other leases can share the seats.
-	// Overdraft is true if one of the seats is beyond the licensed number.
+	// Overdraft is true if one of the seats was granted beyond the licensed number.
 	Licence              string
 	Shareable, Overdraft bool
 	// Payment is what the lease costs. For a request that was denied or had to wait, it is set only if the license tokens

@@ -171,7 +171,7 @@ func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 		gained := ok
 		if ok {
 			ld.release(slot, ld.dueReason(slot))
-			ld.freeIdleExcess() // the lease may have been the last running one on a lingering seat
+			ld.settleExcess() // the lease may have been the last running one on a lingering seat
 		} else {
 			ended := ld.endNextBooking()
 			ok = len(ended) > 0

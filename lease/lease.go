@@ -40,7 +40,7 @@ type Lease struct {
 	Charge uint32
 	// Sharers is the number of other leases that share these seats.
 	Sharers int
-	// Overdraft is true if the lease has a seat beyond the licensed count.
+	// Overdraft is true if the lease has a seat that was granted beyond the licensed count.
 	Overdraft bool
 	// Origin describes the license that provides the seats. Leases of a pool may point to the same Origin, so callers
 	// must not modify it.
@@ -197,10 +197,9 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 		x.State = Expiring
 		x.Grace = max(0, end.Add(grace).Sub(ld.Now()))
 	}
-	x.Overdraft = ld.poolIndex.overdrawn(ld.poolAt(slot), ld.seats(l.Charge))
+	x.Overdraft = ld.isOverdraft(seatGroup(l.Charge), ld.seats(l.Charge))
 	if draw := ld.drawOf(l.Charge); draw != 0 && ld.applies(overdraftOfPayers) {
-		d := ld.draws.At(draw)
-		x.Overdraft = x.Overdraft || ld.poolIndex.overdrawn(d.Pool, d.Seats)
+		x.Overdraft = x.Overdraft || ld.isOverdraft(groupOfDraw(draw), ld.draws.At(draw).Seats)
 	}
 	if pin := ld.pinAt(slot); pin != nil {
 		x.State = ld.stateOf(slot)

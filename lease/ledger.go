@@ -110,7 +110,7 @@ func (ld *Ledger) Apply(index uint64, cmd Command) Reply {
 
 // settle serves the wait queue and fills the reservations after a change.
 func (ld *Ledger) settle(index uint64) {
-	ld.freeIdleExcess()
+	ld.settleExcess()
 	ld.waitlists.serve(ld, index)
 	ld.settleReservations()
 }

@@ -4,20 +4,22 @@ import "slices"
 
 // This file decides what a license change does to running leases. A license changes when it is installed, replaced or
 // removed, and when one of its lines starts or expires. The ledger then recounts the tenant's seats. Running leases stay
-// valid, even if they now exceed the license, and no seat is granted until enough of them have been released. The ledger
-// chooses the excess seats (license_excess.go), and only a license with the term EndAtExpiry ends their leases.
+// valid, even if they now exceed the license, and no seat is granted until enough of them have been released. Seats move
+// to what renews (license_move.go) or replaces (license_trade.go) their license. The ledger chooses the excess seats
+// (license_excess.go), and only a license with the term EndAtExpiry ends their leases.
 
-// licensesChanged updates a tenant's derived data after one of its licenses was installed or removed.
-func (ld *Ledger) licensesChanged(tenant string) {
+// licensesChanged updates a tenant's derived data after one of its licenses was installed or removed. The last argument is
+// the license that a new file has replaced, or nil.
+func (ld *Ledger) licensesChanged(tenant string, replaced *License) {
 	c := ld.poolIndex.catalogs[tenant]
 	before := c.nextDate
-	ld.recountChanged(tenant)
+	trade := ld.recountChanged(tenant, replaced)
 	ld.forgetFormerLicenses(tenant)
 	if before != 0 && before == ld.poolIndex.nextDate && before != c.nextDate { // another tenant may now have the earliest start or expiry date
 		ld.findNextDate()
 	}
 	ld.poolIndex.nextDate = earlierDate(ld.poolIndex.nextDate, c.nextDate)
-	ld.chooseExcess(tenant)
+	ld.fitSeats(tenant, trade)
 	ld.adjustToTotals(tenant)
 	if !ld.applies(changesStayInTenant) {
 		tenant = "" // before log version 5, the unused pools of all tenants are removed
@@ -44,12 +46,13 @@ func (ld *Ledger) recountDueTenants() {
 
 // datesChanged recomputes the seat totals of tenants after the calendar has moved.
 func (ld *Ledger) datesChanged(tenants []string) {
-	for _, tenant := range tenants {
-		ld.recountChanged(tenant)
+	trades := make([]tradeIn, len(tenants))
+	for i, tenant := range tenants {
+		trades[i] = ld.recountChanged(tenant, nil)
 	}
 	ld.findNextDate()
-	for _, tenant := range tenants {
-		ld.chooseExcess(tenant)
+	for i, tenant := range tenants {
+		ld.fitSeats(tenant, trades[i])
 	}
 	ld.adjustToTotals(tenants...)
 	ld.settleReservations()
@@ -74,14 +77,28 @@ func (ld *Ledger) adjustToTotals(tenants ...string) {
 	}
 }
 
-// recountChanged recomputes the seat totals of a tenant whose valid licenses have changed.
-func (ld *Ledger) recountChanged(tenant string) {
-	pools := ld.poolsBesideSeatsInUse(tenant)
-	before := ld.validFamilies(pools)
-	ld.recountTenant(tenant)
-	if ld.applies(variantsAreSeparate) {
-		ld.replaceVariants(tenant, pools, before)
+// recountChanged recomputes the seat totals of a tenant whose valid licenses have changed, and returns what the change
+// trades in.
+func (ld *Ledger) recountChanged(tenant string, replaced *License) tradeIn {
+	if !ld.applies(seatsFollowTheirProduct) {
+		ld.recountChangedV6(tenant)
+		return tradeIn{}
 	}
+	pools := ld.withPayers(ld.poolsBesideSeatsInUse(tenant))
+	before := ld.soldIn(pools)
+	ld.recountTenant(tenant)
+	trade := ld.findTradeIn(pools, before, replaced)
+	ld.replaceVariants(tenant, trade)
+	return trade
+}
+
+// fitSeats decides where the seats in use count after a tenant's totals have changed.
+func (ld *Ledger) fitSeats(tenant string, trade tradeIn) {
+	ld.chooseExcess(tenant)
+	if ld.moveTradedSeats(trade) {
+		ld.chooseExcess(tenant)
+	}
+	ld.settleExcess()
 }
 
 // recountTenant recomputes a tenant's seat totals and the parts of its compiled policy that depend on them.

@@ -28,6 +28,9 @@ const (
 	// rankIdle is for a seat that no program uses, such as a lingering one. Idle seats are never kept while their
 	// family is overused.
 	rankIdle = rankSilent + 2
+	// rankSpared is for a seat that a new log version has put in excess. EndAtExpiry ends its leases only after the tenant's
+	// licenses have changed again, so that an upgrade stops no program.
+	rankSpared = rankSilent + 3
 )
 
 // rankedSizes is the number of seats per program beyond which all charges rank alike.
@@ -80,7 +83,7 @@ func (ld *Ledger) isExcess(g seatGroup) bool {
 // that share seats can need different numbers of them, so a small one may fit where a large one does not. Several
 // small programs can count on the same room, but only until the large ones have ended at their next heartbeats.
 func (ld *Ledger) stillCovered(g seatGroup, seats int) bool {
-	return !ld.isExcess(g) || seats < len(ld.seatsAt(g)) && seats <= ld.roomOf(ld.poolOfGroup(g))
+	return !ld.isExcess(g) || ld.storedRank(g) == rankSpared || seats < len(ld.seatsAt(g)) && seats <= ld.roomOf(ld.poolOfGroup(g))
 }
 
 // rankOf ranks a charge or draw by the current state of its leases.
@@ -116,13 +119,12 @@ func (ld *Ledger) keptSeats(pool poolSlot) int {
 	return kept
 }
 
-// capacity returns how many seats the vendor lets a pool keep, including the whole overdraft. A pool that costs license
-// tokens or suite seats has room for other pools only as far as those can pay. Its own seats are not limited here,
-// because the paying pool chooses its own excess.
+// capacity returns how many seats the vendor lets a pool keep, including the whole overdraft. License tokens and suite
+// seats do not limit it, because the paying pool chooses its own excess.
 func (ld *Ledger) capacity(pool poolSlot) int {
 	st := &ld.poolIndex.states[pool]
-	if p := ld.pools.At(pool); p.Draw.Of != "" {
-		return min(st.signed+st.overdraft, max(st.payable, int(p.Charged)))
+	if ld.pools.At(pool).Draw.Of != "" && !ld.applies(seatsFollowTheirProduct) {
+		return ld.paidCapacityV6(pool)
 	}
 	return st.signed + st.overdraft
 }
@@ -191,12 +193,29 @@ func (ld *Ledger) choosesExcess(pool poolSlot) bool {
 func (ld *Ledger) chooseAllExcess() {
 	for _, tenant := range ld.tenantsMatching("") {
 		ld.chooseExcess(tenant)
+		ld.settleExcess()
 	}
 }
 
-// chooseExcess chooses the excess seats of a tenant after its licensed totals have changed. Features that cost license
-// tokens or suite seats come first, so that the paying pools can give up the payments of seats that are excess anyway.
+// chooseExcess chooses the excess seats of a tenant after its licensed totals have changed, and moves the seats that
+// another pool of their family covers. Call settleExcess afterward.
 func (ld *Ledger) chooseExcess(tenant string) {
+	families := ld.familiesToChooseIn(tenant)
+	if !ld.applies(seatsFollowTheirProduct) {
+		ld.chooseExcessV6(families)
+		return
+	}
+	for _, family := range families {
+		ld.chooseInFamily(family)
+	}
+	for _, family := range slices.Backward(families) { // a seat can follow a new price only after its payment has moved
+		ld.moveToRenewals(family)
+	}
+}
+
+// familiesToChooseIn returns the families of a tenant that need a choice. Features that cost license tokens or suite seats
+// come first, so that the paying pools can give up the payments of seats that are excess anyway.
+func (ld *Ledger) familiesToChooseIn(tenant string) [][]poolSlot {
 	paid := func(pool poolSlot) bool { return ld.pools.At(pool).Draw.Of != "" }
 	var features, others [][]poolSlot
 	for _, pool := range ld.poolsOf(tenant) {
@@ -209,10 +228,7 @@ func (ld *Ledger) chooseExcess(tenant string) {
 			others = append(others, family)
 		}
 	}
-	for _, family := range slices.Concat(features, others) {
-		ld.chooseInFamily(family)
-		ld.freeIdleExcess()
-	}
+	return slices.Concat(features, others)
 }
 
 // needsChoice reports whether a pool's family is overused, or still has seats that are not kept.
@@ -236,6 +252,7 @@ func (ld *Ledger) chooseInFamily(family []poolSlot) {
 			ld.setRank(g, rankIdle)
 			ld.excess.idled = append(ld.excess.idled, groupInPool{pool, g})
 		}
+		ld.rankSparedAgain(pool)
 		if ld.pools.At(pool).ReplacedBy != nil {
 			ld.rankAll(pool)
 		}
@@ -281,6 +298,16 @@ func (ld *Ledger) rankAll(pool poolSlot) {
 	if x := ld.excess.byPool[pool]; x != nil {
 		slices.SortFunc(x.inUse, compareExcess)
 	}
+}
+
+// rankSparedAgain makes the spared seats of a pool ordinary excess seats.
+func (ld *Ledger) rankSparedAgain(pool poolSlot) {
+	ld.changeRanks(pool, func(s excessSeat) keepRank {
+		if s.rank == rankSpared {
+			return ld.rankOf(s.group)
+		}
+		return s.rank
+	})
 }
 
 // keepWhatFits keeps the excess seats of a family for which there is room. Higher versions come first, because fewer
@@ -342,9 +369,19 @@ func (ld *Ledger) reviewExcess(groups [2]groupInPool) {
 		}
 		family := ld.familyOf(x.pool)
 		ld.keepWhatFits(family)
+		if ld.applies(seatsFollowTheirProduct) {
+			ld.reviewLater(x.pool)
+		}
 		for _, pool := range family { // waiters may now be able to share or reuse a seat
 			ld.markForService(pool)
 		}
+	}
+}
+
+// reviewLater makes settleExcess look for room in a pool's family.
+func (ld *Ledger) reviewLater(pool poolSlot) {
+	if first := ld.familyOf(pool)[0]; !slices.Contains(ld.excess.unsettled, first) {
+		ld.excess.unsettled = append(ld.excess.unsettled, first)
 	}
 }
 
@@ -364,20 +401,34 @@ func (ld *Ledger) rankAgain(x groupInPool) {
 	}
 }
 
+// settleExcess runs after a command, when no plan refers to a seat any more. It moves seats to the room that has become
+// free in their family, and frees the idle seats for which there is none.
+func (ld *Ledger) settleExcess() {
+	for len(ld.excess.unsettled) > 0 || len(ld.excess.idled) > 0 {
+		unsettled := ld.excess.unsettled
+		ld.excess.unsettled = nil
+		for _, pool := range unsettled {
+			if ld.needsChoice(pool) {
+				ld.keepWhatFits(ld.familyOf(pool))
+				ld.moveToRenewals(ld.familyOf(pool))
+			}
+		}
+		ld.freeIdleExcess()
+	}
+}
+
 // freeIdleExcess frees the seats that have become idle during a command, if the license has no room for them. A seat
 // stays in use for as long as the license's own terms require, because removing a license must not shorten those.
 func (ld *Ledger) freeIdleExcess() {
-	for len(ld.excess.idled) > 0 {
-		idled := ld.excess.idled
-		ld.excess.idled = nil
-		for _, x := range idled {
-			if ld.poolOfGroup(x.group) != x.pool || ld.storedRank(x.group) != rankIdle || ld.hasRoomForIdle(x.pool) {
-				continue
-			}
-			for _, slot := range slices.Clone(ld.leasesOfGroup(x.group)) {
-				if ld.lingers(slot) && ld.inUseUntil(slot, outgrown, matched{}) < ld.pinAt(slot).End {
-					ld.end(slot, outgrown, ReleasedLingerOver, ld.matchHolder(slot))
-				}
+	idled := ld.excess.idled
+	ld.excess.idled = nil
+	for _, x := range idled {
+		if ld.poolOfGroup(x.group) != x.pool || ld.storedRank(x.group) != rankIdle || ld.hasRoomForIdle(x.pool) {
+			continue
+		}
+		for _, slot := range slices.Clone(ld.leasesOfGroup(x.group)) {
+			if ld.lingers(slot) && ld.inUseUntil(slot, outgrown, matched{}) < ld.pinAt(slot).End {
+				ld.end(slot, outgrown, ReleasedLingerOver, ld.matchHolder(slot))
 			}
 		}
 	}

@@ -31,6 +31,13 @@ type excessIndex struct {
 	byPool map[poolSlot]*poolExcess // only for pools that have seats that are not kept
 	// idled lists the seats that have become idle during the current command.
 	idled []groupInPool
+	// unsettled lists one pool of each family in which the current command may have made room.
+	unsettled []poolSlot
+}
+
+// hasIdle reports whether a pool has idle seats that are not kept.
+func (x *excessIndex) hasIdle(pool poolSlot) bool {
+	return x.byPool[pool] != nil && x.byPool[pool].idle > 0
 }
 
 func (ld *Ledger) storedRank(g seatGroup) keepRank {
@@ -64,6 +71,21 @@ func (ld *Ledger) setRank(g seatGroup, rank keepRank) {
 		}
 	}
 	ld.reindexGroup(g)
+}
+
+// changeRanks gives each excess seat of a pool another rank, which must also be that of an excess seat.
+func (ld *Ledger) changeRanks(pool poolSlot, rank func(excessSeat) keepRank) {
+	x := ld.excess.byPool[pool]
+	if x == nil {
+		return
+	}
+	for i, s := range x.inUse {
+		if next := rank(s); next != s.rank {
+			x.inUse[i].rank = next
+			ld.storeRank(s.group, next)
+		}
+	}
+	slices.SortFunc(x.inUse, compareExcess)
 }
 
 func (ld *Ledger) excessSeatOf(g seatGroup) excessSeat {

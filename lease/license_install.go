@@ -74,9 +74,11 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 		}
 	}
 	list := slices.Clone(ld.licenses)
+	var replaced *License
 	if found {
-		ld.rememberLicense(list[at])
-		ld.serials.remove(list[at])
+		replaced = list[at]
+		ld.rememberLicense(replaced)
+		ld.serials.remove(replaced)
 		list[at] = &x
 	} else {
 		list = slices.Insert(list, at, &x)
@@ -91,7 +93,7 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 		}
 	})
 	ld.fenceNewPools(added)
-	ld.licensesChanged(x.Tenant)
+	ld.licensesChanged(x.Tenant, replaced)
 	return Reply{}
 }
 
@@ -188,7 +190,7 @@ func (ld *Ledger) uninstall(at int) {
 	ld.rememberLicense(x)
 	ld.serials.remove(x)
 	ld.licenses = slices.Delete(slices.Clone(ld.licenses), at, at+1)
-	ld.licensesChanged(x.Tenant)
+	ld.licensesChanged(x.Tenant, nil)
 }
 
 // findLicense finds the installed license that has the same tenant, vendor and ID as the given one.

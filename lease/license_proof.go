@@ -101,7 +101,7 @@ func (ld *Ledger) backing(pool poolSlot, seats []uint32, pin *Pin) Backing {
 		x.Sources = nil
 	}
 	if x.LeftOver || ld.lapsed(pool) {
-		for _, i := range ld.renewalsOf(pool) {
+		for _, i := range ld.continuing(pool, ld.poolIndex.ofFeature(p.feature())) { // the server alone decides which products cover a seat
 			x.Renewals = append(x.Renewals, Backing{Feature: p.Feature, Version: ld.pools.At(i).Version, Sources: ld.poolIndex.sources(i)})
 		}
 	}

@@ -129,7 +129,7 @@ func (l *Loader) Draw(slot uint32, d DrawRecord) {
 		l.fail("license token allocation %d is too large (seat allocations: %d, tokens: %d)", slot, len(d.Charges), len(d.Seats))
 		return
 	}
-	*to = drawRow{Pool: poolSlot(d.Pool), Seats: d.Seats, Charges: convertSlots[chargeSlot](d.Charges), excess: keepRank(d.Excess)}
+	*to = drawRow{Pool: poolSlot(d.Pool), Seats: d.Seats, Charges: convertSlots[chargeSlot](d.Charges), excess: keepRank(d.Excess), overdraft: d.Overdraft}
 }
 
 // Pool adds a pool at the given slot. Call Seat afterward to add its seats.

@@ -187,7 +187,7 @@ func (ld *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
 		ld.compilePolicy(ld.policies[at])
 	}
 	if u.resized || u.renamed {
-		ld.licensesChanged(tenant)
+		ld.licensesChanged(tenant, nil)
 		return
 	}
 	var pools []poolSlot
@@ -426,3 +426,6 @@ func (ld *Ledger) checkExternal() (err error) {
 	}
 	return nil
 }
+
+// hasExternalPools reports whether a mirror reports seats of a feature.
+func (ld *Ledger) hasExternalPools(k featureKey) bool { return len(ld.external.ofFeature[k]) > 0 }

@@ -17,6 +17,14 @@ func (ld *Ledger) setProfile(slot leaseSlot, pool poolSlot, who matched) {
 	}
 }
 
+// keepProfile keeps the TTL and grace period of a lease that has moved to another pool.
+func (ld *Ledger) keepProfile(slot leaseSlot, p Profile) {
+	if ld.profileOf(slot) != p {
+		*ld.profiles.Edit(ld.gen, slot) = p
+		ld.noteGrace(ld.poolAt(slot), p.Grace)
+	}
+}
+
 func (ld *Ledger) indexProfiles() {
 	ld.profiles.All(func(slot leaseSlot, p *Profile) bool {
 		if p.Lifespan > 0 {

@@ -230,6 +230,7 @@ func (ld *Ledger) takeSeats(seats []uint32, pool poolSlot, n int, g seatGroup) [
 	}
 	p.Charged += uint32(n)
 	ld.resizeExcess(g, n)
+	ld.recordOverdraft(pool, g, seats[len(seats)-n:])
 	return seats
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// This file finds the dates on which seats expire without a renewal.
+// This file infers which license lines renew which, and finds the dates on which seats expire without a renewal.
 
 const (
 	// RenewalOverlapDays decides which license lines count as renewals, because license files do not say which line
@@ -15,7 +15,7 @@ const (
 	// maxEnds bounds the expiry dates that are reported for one pool. Later dates appear as earlier ones pass.
 	maxEnds = 8
 	// maxRenewalCandidates bounds the license lines that are compared with each expiring line, so that the cost is not
-	// quadratic. If a family has more, an expiry may be reported although a line renews it.
+	// quadratic. If an edition has more, a line may count as not renewed although another renews it.
 	maxRenewalCandidates = 256
 )
 
@@ -36,6 +36,9 @@ type term struct {
 	end, graceEnd Date // 0 means never
 	zone          int
 	standing      Standing
+	pkg           string // the package or suite that the lines are components of, if any
+	// superseding is the lines' entitlement if that supersedes others, and nil otherwise.
+	superseding *Entitlement
 }
 
 func (t *term) begins() Date { return cmp.Or(t.start, t.issued) }
@@ -54,19 +57,37 @@ func (t *termSeats) renews(old *termSeats) bool {
 	return t.start <= old.graceEnd && endsLater && t.serves(old)
 }
 
+// termSeatsOf returns the seats of one line of a license. The first argument holds the dates of the line's entitlement.
+func (ld *Ledger) termSeatsOf(t term, x *License, line *Entitlement, pkg string) termSeats {
+	t.pool = ld.findPool(x.poolKey(line))
+	t.pkg = pkg
+	seats := min(line.Count, MaxSeats)
+	if line.Uncounted {
+		seats = MaxSeats
+	}
+	return termSeats{t, &ld.pools.At(t.pool).PoolKey, seats, seats}
+}
+
+// serves reports whether these license lines can take over from the old lines. Another product can do so only if it
+// supersedes them.
 func (t *termSeats) serves(old *termSeats) bool {
-	return t.key.Continues(old.key)
+	sameProduct := t.pkg == old.pkg && t.key.Draw.Of == old.key.Draw.Of
+	return (sameProduct || t.supersedes(old)) && t.key.Continues(old.key)
+}
+
+func (t *termSeats) supersedes(old *termSeats) bool {
+	return t.superseding != nil && t.issued > old.issued && slices.Contains(t.superseding.Supersedes, cmp.Or(old.pkg, old.key.Feature))
 }
 
 func (t *termSeats) newerThan(old *termSeats) bool {
-	return t.start > old.start || t.issued > old.issued || !old.serves(t)
+	return t.start > old.start || t.issued > old.issued || !old.key.covers(t.key.Version)
 }
 
 // countEnds computes the dates on which a tenant's seats expire without a renewal. All license expiry warnings are
 // based on these dates. The lines argument holds the dates and seat count of each license line, in the order of the
 // licenses.
 func (ld *Ledger) countEnds(lines []termSeats) {
-	byFamily := map[familyKey][]*termSeats{}
+	byEdition := map[editionKey][]*termSeats{}
 	known := map[term]*termSeats{}
 	for i := range lines {
 		line := &lines[i]
@@ -78,35 +99,46 @@ func (ld *Ledger) countEnds(lines []termSeats) {
 			sum.seats = min(sum.seats+line.seats, MaxSeats)
 			sum.spare = sum.seats
 		} else {
-			k := line.key.family()
+			k := line.key.edition()
 			known[line.term] = line
-			byFamily[k] = append(byFamily[k], line)
+			byEdition[k] = append(byEdition[k], line)
 		}
 	}
-	for _, terms := range byFamily { // no two families share a pool, so the map order does not matter
-		slices.SortStableFunc(terms, func(x, y *termSeats) int {
-			return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
-		})
+	for _, terms := range byEdition { // no two editions share a pool, so the map order does not matter
+		sortByStart(terms)
 		uncounted := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return !t.key.Uncounted })
 		begun := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.standing == NotYet || t.standing == Superseded })
 		slices.Reverse(begun) // the newest line is the most likely match
-		ending := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.end == 0 })
-		slices.SortStableFunc(ending, func(x, y *termSeats) int {
-			return cmp.Or(cmp.Compare(x.end, y.end), CompareVersions(y.key.Version, x.key.Version))
+		matchRenewals(terms, func(old *termSeats, left int) {
+			if left > 0 && !replacedByUncounted(old, firstCandidates(uncounted)) && shouldReport(old, firstCandidates(begun)) {
+				ld.poolIndex.states[old.pool].addEnd(old, left)
+			}
 		})
-		for _, old := range ending {
-			// The expiring lines are sorted by date. A new line that starts too early to renew this expiring line is
-			// also too early for all later ones.
-			for len(terms) > 0 && (terms[0].spare == 0 || terms[0].begins() < old.end-RenewalOverlapDays*msPerDay) {
-				terms = terms[1:]
-			}
-			// Match renewals even to lines that have already expired. Otherwise the renewal of an expired line would be
-			// mistaken for the renewal of another line.
-			seats := takeRenewals(old, firstCandidates(terms))
-			if seats > 0 && !replacedByUncounted(old, firstCandidates(uncounted)) && shouldReport(old, firstCandidates(begun)) {
-				ld.poolIndex.states[old.pool].addEnd(old, seats)
-			}
+	}
+}
+
+func sortByStart(terms []*termSeats) {
+	slices.SortStableFunc(terms, func(x, y *termSeats) int {
+		return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
+	})
+}
+
+// matchRenewals visits the lines of one edition that expire, earliest first, with the number of their seats that are not
+// renewed. The lines must be sorted by their start.
+func matchRenewals(terms []*termSeats, visit func(old *termSeats, left int)) {
+	ending := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.end == 0 })
+	slices.SortStableFunc(ending, func(x, y *termSeats) int {
+		return cmp.Or(cmp.Compare(x.end, y.end), CompareVersions(y.key.Version, x.key.Version), cmp.Compare(x.graceEnd, y.graceEnd))
+	})
+	for _, old := range ending {
+		// The expiring lines are sorted by date. A new line that starts too early to renew this expiring line is
+		// also too early for all later ones.
+		for len(terms) > 0 && (terms[0].spare == 0 || terms[0].begins() < old.end-RenewalOverlapDays*msPerDay) {
+			terms = terms[1:]
 		}
+		// Match renewals even to lines that have already expired. Otherwise the renewal of an expired line would be
+		// mistaken for the renewal of another line.
+		visit(old, takeRenewals(old, firstCandidates(terms)))
 	}
 }
 
@@ -114,15 +146,17 @@ func firstCandidates(lines []*termSeats) []*termSeats {
 	return lines[:min(len(lines), maxRenewalCandidates)]
 }
 
-// takeRenewals pairs expiring seats with seats of newer license lines, using each new seat only once. The result is how
-// many of the expiring seats are not renewed.
+// takeRenewals pairs expiring seats with seats of newer license lines, using each counted seat only once. The result is
+// how many of the expiring seats are not renewed.
 func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	left = old.seats
 	for _, t := range recent {
 		if t.spare > 0 && t.renews(old) && t.newerThan(old) {
 			n := min(left, t.spare)
 			left -= n
-			t.spare -= n
+			if !t.key.Uncounted {
+				t.spare -= n
+			}
 			if left == 0 {
 				break
 			}
@@ -131,21 +165,19 @@ func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	return left
 }
 
-// replacedByUncounted reports whether a license line with unlimited seats takes over from the expiring lines without
-// costing additional license tokens or suite seats. The unlimited line may be older than the expiring lines.
+// replacedByUncounted reports whether a license line with unlimited seats takes over from the expiring lines. The
+// unlimited line may be older than the expiring lines.
 func replacedByUncounted(old *termSeats, uncounted []*termSeats) bool {
-	return slices.ContainsFunc(uncounted, func(t *termSeats) bool {
-		return t.renews(old) && (t.key.Draw.Of == "" || t.key.Draw.Of == old.key.Draw.Of)
-	})
+	return slices.ContainsFunc(uncounted, func(t *termSeats) bool { return t.renews(old) })
 }
 
 // shouldReport reports whether the expiry of some license lines deserves a warning. A future expiry is always reported.
-// A past expiry is reported only if no later license line has replaced the expired lines.
+// A past expiry is reported only if no later license line, of any product, provides the feature.
 func shouldReport(old *termSeats, begun []*termSeats) bool {
 	if old.standing != Expired {
 		return old.standing != Superseded
 	}
-	return !slices.ContainsFunc(begun, func(t *termSeats) bool { return (t.standing != Expired || t.end > old.end) && t.serves(old) })
+	return !slices.ContainsFunc(begun, func(t *termSeats) bool { return (t.standing != Expired || t.end > old.end) && t.key.Continues(old.key) })
 }
 
 func (st *poolState) addEnd(t *termSeats, seats int) {
@@ -171,6 +203,9 @@ func (st *poolState) addEnd(t *termSeats, seats int) {
 // pool field of the result is 0.
 func termOf(x *License, e *Entitlement, s Standing, superseding supersessions) term {
 	t := term{start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(), zone: e.Zone, standing: s}
+	if len(e.Supersedes) > 0 {
+		t.superseding = e
+	}
 	if s := superseding.after(x, e); s != nil && (t.end == 0 || s.begins <= t.end) {
 		t.end = s.begins
 		t.graceEnd = s.begins

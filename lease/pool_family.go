@@ -5,26 +5,37 @@ import (
 	"slices"
 )
 
-// A family is the pools that hold the seats of one thing that a vendor sells: one feature in one variant. A renewal
-// puts its seats in another pool of the family if it has a different version or different terms. Leases stay in the old
-// pool until they are released. For each seat that is in use beyond a pool's total, the other pools of the family hold
-// back one seat, so that the family never grants more seats than are licensed. The seats that are held back are derived
-// from the seats in use and the licensed totals, so snapshots omit them.
+// A family is the pools that hold the seats of one product: the separate seats of a feature in one variant, a suite, or
+// license tokens. The pools of a feature that one suite or one kind of license tokens pays for are a family of their own.
+//
+// A renewal puts its seats in another pool of the family if it has a different version or different terms. The seats in
+// use move there as far as they fit (license_move.go). For each seat that remains in use beyond a pool's total, the other
+// pools of the family hold back one seat, so that the family never grants more seats than are licensed. The seats that are
+// held back are derived from the seats in use and the licensed totals, so snapshots omit them.
 
-// familyKey identifies a family.
-type familyKey struct {
+// editionKey identifies one variant of a vendor's feature or suite, however its seats are paid for.
+type editionKey struct {
 	tenant, vendor, feature, variant string
 	suite                            bool
 }
 
-func (k *PoolKey) family() familyKey {
-	return familyKey{k.Tenant, k.Vendor, k.Feature, k.Variant, k.Suite}
+func (k *PoolKey) edition() editionKey {
+	return editionKey{k.Tenant, k.Vendor, k.Feature, k.Variant, k.Suite}
 }
+
+// familyKey identifies a family.
+type familyKey struct {
+	editionKey
+	payer       string
+	paidBySuite bool
+}
+
+func (k *PoolKey) family() familyKey { return familyKey{k.edition(), k.Draw.Of, k.Draw.Suite} }
 
 // Continues reports whether the seats of a pool can take over from those of another pool. The two must be the same
 // feature and variant from the same vendor, and the new seats must cover the old version.
 func (k *PoolKey) Continues(old *PoolKey) bool {
-	return k.family() == old.family() && k.covers(old.Version)
+	return k.edition() == old.edition() && k.covers(old.Version)
 }
 
 // family lists the pools of a family, lowest version first. A family with only one pool has no such list, and neither
@@ -34,82 +45,16 @@ type family struct {
 	over  int // the sum of poolState.over
 }
 
-// familyKeyOf returns the family of a pool at the ledger's log version.
+// familyKeyOf returns the family of a pool. The pool of a replaced variant belongs to the family of its successor.
 func (ld *Ledger) familyKeyOf(p *PoolRecord) familyKey {
 	k := p.family()
-	if !ld.applies(variantsAreSeparate) {
-		k.variant = ""
+	if !ld.applies(seatsFollowTheirProduct) {
+		k = ld.familyKeyV6(p)
 	}
 	if p.ReplacedBy != nil {
 		k.variant = *p.ReplacedBy
 	}
 	return k
-}
-
-// poolsBesideSeatsInUse returns the pools of a tenant's features that have seats in use. Only those can take part in
-// replaceVariants.
-func (ld *Ledger) poolsBesideSeatsInUse(tenant string) (pools []poolSlot) {
-	inUse := map[string]bool{}
-	for _, i := range ld.poolsOf(tenant) {
-		if p := ld.pools.At(i); p.ReplacedBy != nil || p.Charged > 0 && len(ld.poolIndex.ofFeature(p.feature())) > 1 {
-			inUse[p.Feature] = true
-		}
-	}
-	for _, i := range ld.poolsOf(tenant) {
-		if inUse[ld.pools.At(i).Feature] {
-			pools = append(pools, i)
-		}
-	}
-	return pools
-}
-
-// validFamilies returns the families in which one of some pools has a valid license.
-func (ld *Ledger) validFamilies(pools []poolSlot) map[familyKey]bool {
-	valid := map[familyKey]bool{}
-	for _, i := range pools {
-		if p := ld.pools.At(i); ld.poolIndex.valid(i) && !p.mirrored() {
-			valid[p.family()] = true
-		}
-	}
-	return valid
-}
-
-// replaceVariants handles a renewal that changes the variant, as a FlexNet license with a new VENDOR_STRING does. If a
-// variant has seats in use but no valid license, its pools join the family of a variant that has just become valid.
-// Variants that were valid before are other products, and hold back nothing.
-func (ld *Ledger) replaceVariants(tenant string, pools []poolSlot, before map[familyKey]bool) {
-	valid := ld.validFamilies(pools)
-	withVariant := func(p *PoolRecord, variant string) familyKey {
-		k := p.family()
-		k.variant = variant
-		return k
-	}
-	added := map[familyKey]*string{}
-	for _, i := range pools {
-		p := ld.pools.At(i)
-		if valid[p.family()] && !before[p.family()] && added[withVariant(p, "")] == nil {
-			variant := p.Variant
-			added[withVariant(p, "")] = &variant
-		}
-	}
-	changed := false
-	for _, i := range pools {
-		p := ld.pools.At(i)
-		by := p.ReplacedBy
-		switch {
-		case p.Charged == 0 || p.mirrored() || valid[p.family()]:
-			by = nil
-		case by == nil || !valid[withVariant(p, *by)]:
-			by = added[withVariant(p, "")]
-		}
-		if by != p.ReplacedBy {
-			ld.pools.Edit(ld.gen, i).ReplacedBy = by
-			changed = true
-		}
-	}
-	if changed {
-		ld.groupFamilies(tenant)
-	}
 }
 
 // familyOf returns the pools of a pool's family, lowest version first. The caller must not change the slice.
@@ -123,12 +68,20 @@ func (ld *Ledger) familyOf(pool poolSlot) []poolSlot {
 // hasSiblings reports whether a pool's family has other pools.
 func (x *poolIndex) hasSiblings(pool poolSlot) bool { return x.states[pool].family != nil }
 
-// renewalsOf returns the other pools whose valid licenses continue a pool.
-func (ld *Ledger) renewalsOf(pool poolSlot) (list []poolSlot) {
-	if !ld.poolIndex.hasSiblings(pool) || !ld.applies(renewalsCoverLeases) {
+// renewalsOf returns the other pools of a pool's family whose valid licenses continue it.
+func (ld *Ledger) renewalsOf(pool poolSlot) []poolSlot {
+	if !ld.poolIndex.hasSiblings(pool) {
 		return nil
 	}
-	for _, i := range ld.familyOf(pool) {
+	return ld.continuing(pool, ld.familyOf(pool))
+}
+
+// continuing returns those of some pools whose valid licenses continue another pool.
+func (ld *Ledger) continuing(pool poolSlot, among []poolSlot) (list []poolSlot) {
+	if !ld.applies(renewalsCoverLeases) {
+		return nil
+	}
+	for _, i := range among {
 		if i != pool && ld.poolIndex.valid(i) && ld.pools.At(i).Continues(&ld.pools.At(pool).PoolKey) {
 			list = append(list, i)
 		}
@@ -192,17 +145,25 @@ type holding struct {
 	family *family
 	// over is the pool's shortage, and heldBack is how many seats it holds back for the shortage of other pools.
 	over, heldBack int
-	// owes is what the seats that the pool holds back cost in license tokens. owed is the sum of those costs in the
-	// pool of license tokens, which holds them back too.
+	// owes and owed are 0 except in log version 6; see holdBackTokensV6.
 	owes, owed int
 }
 
 // heldBack returns how many seats the pool withholds because other pools have too many in use.
 func (x *poolIndex) heldBack(pool poolSlot) int { return x.states[pool].heldBack + x.states[pool].owed }
 
-// overUse returns how many seats of a pool are in use beyond its total and its allowed overdraft.
+// ownSeats returns how many seats a pool's own license lines and the policy allow. It ignores whether enough license tokens
+// or suite seats exist to pay for them, because the paying pool's family counts those.
+func (ld *Ledger) ownSeats(pool poolSlot) int {
+	if ld.pools.At(pool).Draw.Of == "" || !ld.applies(seatsFollowTheirProduct) {
+		return ld.seatsOf(pool)
+	}
+	return min(ld.poolIndex.states[pool].signed+ld.policyOverdraft(pool), MaxSeatNumber)
+}
+
+// overUse returns how many seats of a pool are in use beyond its own seats.
 func (ld *Ledger) overUse(pool poolSlot) int {
-	return max(0, int(ld.pools.At(pool).Charged)-ld.seatsOf(pool))
+	return max(0, int(ld.pools.At(pool).Charged)-ld.ownSeats(pool))
 }
 
 // familyOverused reports whether any pool of a pool's family has too few seats.
@@ -215,7 +176,7 @@ func (ld *Ledger) familyOverused(pool poolSlot) bool {
 
 // balance returns the seats of a pool that are neither in use nor owed. It is negative if the pool has too few.
 func (ld *Ledger) balance(pool poolSlot) int {
-	return ld.seatsOf(pool) - int(ld.pools.At(pool).Charged) - ld.poolIndex.states[pool].owed
+	return ld.ownSeats(pool) - int(ld.pools.At(pool).Charged) - ld.poolIndex.states[pool].owed
 }
 
 func (ld *Ledger) shortage(pool poolSlot) int { return max(0, -ld.balance(pool)) }
@@ -278,38 +239,7 @@ func (ld *Ledger) holdBack(f *family) {
 			ld.markForService(i)
 		}
 	}
-	if ld.applies(heldBackSeatsCostTokens) {
-		ld.holdBackTokens(f)
-	}
-}
-
-// holdBackTokens holds back the license tokens that the held-back seats of a family cost. Without this, leases from
-// before a change to license tokens would run for free, while other features spent the same tokens.
-func (ld *Ledger) holdBackTokens(f *family) {
-	for _, i := range f.pools {
-		p := ld.pools.At(i)
-		st := &ld.poolIndex.states[i]
-		if !p.Draw.costsTokens() || st.heldBack == 0 && st.owes == 0 {
-			continue
-		}
-		unpaid := 0
-		for _, other := range f.pools {
-			if ld.pools.At(other).Draw.Of != p.Draw.Of {
-				unpaid += ld.poolIndex.states[other].over
-			}
-		}
-		more := p.Draw.cost(min(st.heldBack, unpaid)) - st.owes
-		if more == 0 {
-			continue
-		}
-		payer := ld.payers(p)[0] // the pool has seats, so it has a payer
-		st.owes += more
-		ld.poolIndex.states[payer].owed += more
-		ld.updateHeldBack(payer)
-		if more < 0 {
-			ld.markForService(payer)
-		}
-	}
+	ld.holdBackTokensV6(f)
 }
 
 // checkHeldBack verifies that the pools of each family hold back the right number of seats.
@@ -346,24 +276,31 @@ func (ld *Ledger) checkHeldBack() (err error) {
 	return err
 }
 
-// oversoldAlarms returns the alarm messages for a pool that has more seats in use than are licensed. If other pools
-// withhold seats to offset the excess, those seats get a separate message. The map argument counts the withheld seats
-// that earlier calls have reported, so that no seat is reported twice.
-func (ld *Ledger) oversoldAlarms(pool poolSlot, p *PoolRecord, reported map[*family]int) (list []string) {
+// oversoldAlarms returns the alarm messages for a pool that has more seats in use than are licensed. Seats for which a
+// renewal holds back its own are licensed. If only lower versions or other variants hold back seats, those get a separate
+// message. The map argument counts the held-back seats that earlier calls have used, so that none is used twice.
+func (ld *Ledger) oversoldAlarms(pool poolSlot, p *PoolRecord, used map[poolSlot]int) (list []string) {
 	st := &ld.poolIndex.states[pool]
 	over := int(p.Charged) - st.total
-	heldBack := 0
 	if over > 0 && st.mirrored != nil && p.mirrored() { // the mirror's alarm covers the seats that were granted to jobs
 		over = ld.listedSeats(pool) - st.total
 	}
-	if st.family != nil {
-		for _, i := range st.family.pools {
-			heldBack += ld.poolIndex.states[i].heldBack
+	short := st.over
+	offset := func(pools []poolSlot) (seats int) {
+		for _, i := range pools {
+			n := min(short, ld.poolIndex.states[i].heldBack-used[i])
+			used[i] += n
+			short -= n
+			seats += n
 		}
-		heldBack = min(st.over, heldBack-reported[st.family])
-		reported[st.family] += heldBack
+		return seats
 	}
-	over -= heldBack
+	heldBack := 0
+	if short > 0 {
+		over -= offset(ld.renewalsOf(pool))
+		heldBack = offset(ld.familyOf(pool))
+		over -= heldBack
+	}
 	if over > 0 {
 		list = append(list, fmt.Sprintf("feature %s: %s %s in use beyond the licensed count", p.Feature, seatsText(over), isOrAre(over)))
 	}

@@ -84,7 +84,7 @@ func (ld *Ledger) Pools(tenant string) []PoolStatus {
 				Terms:             p.Terms,
 				Share:             p.Share,
 				Uncounted:         ld.uncounted(p),
-				OverUse:           ld.overUse(i),
+				OverUse:           max(0, int(p.Charged)-ld.seatsOf(i)),
 				HeldBack:          st.heldBack + min(st.owed, max(0, ld.seatsOf(i)-int(p.Charged))),
 				Drawn:             drawn[i],
 				InGrace:           st.inGrace,
@@ -179,13 +179,13 @@ func (ld *Ledger) freeForAnybody(pool poolSlot, scan *claimScan) int {
 
 // poolAlarms returns the alarms about a vendor's pools. An empty vendor means all vendors.
 func (ld *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
-	reported := map[*family]int{}
+	used := map[poolSlot]int{}
 	for _, i := range ld.slotsOfPools(tenant) {
 		p := ld.pools.At(i)
 		if vendor != "" && p.Vendor != vendor {
 			continue
 		}
-		for _, text := range ld.oversoldAlarms(i, p, reported) {
+		for _, text := range ld.oversoldAlarms(i, p, used) {
 			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
 		}
 		if st := &ld.poolIndex.states[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= ld.Header.Calendar { // no alarm if the seats have been renewed

@@ -29,6 +29,9 @@ type poolState struct {
 	ends      []End
 	license   string // ID of the first license with a line for this pool, valid or not
 	allLines  int    // number of license lines for this pool, valid or not
+	// supersededLines is how many of those lines are superseded.
+	supersededLines int
+	listing         listing
 	// signed is the total count of the valid license lines, even if the license tokens or suite seats cannot pay for
 	// that many seats. expiring lists the dates on which the valid license lines expire.
 	signed   int
@@ -90,8 +93,10 @@ func (ld *Ledger) countTotals(tenant string) {
 	}
 	superseding := supersessionsIn(licenses, announced)
 	terms := make([]termSeats, 0, countLines(licenses...))
-	for _, x := range licenses {
+	renewed := ld.renewedInGrace(licenses, c.superseded, superseding)
+	for position, x := range licenses {
 		provenance := x.Provenance()
+		var entries entryCounter
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			for _, date := range [...]Date{e.Start, e.Expiry, e.GraceEnd()} {
@@ -105,24 +110,27 @@ func (ld *Ledger) countTotals(tenant string) {
 			stands := standing(x, e, c.superseded, now) // the components of a package have the same status
 			end := endOfLine(x, e, superseding)
 			t := termOf(x, e, stands, superseding)
+			grace := renewed[e]
 			e.eachLine(func(line *Entitlement, pkg string) {
-				t.pool = ld.findPool(x.poolKey(line))
-				seats := min(line.Count, MaxSeats)
-				if line.Uncounted {
-					seats = MaxSeats
-				}
-				terms = append(terms, termSeats{t, &ld.pools.At(t.pool).PoolKey, seats, seats})
-				st := &ld.poolIndex.states[t.pool]
+				terms = append(terms, ld.termSeatsOf(t, x, line, pkg))
+				pool := terms[len(terms)-1].pool
+				st := &ld.poolIndex.states[pool]
 				st.license = cmp.Or(st.license, x.ID)
 				st.allLines++
 				if !slices.Contains(st.provenances, provenance) {
 					st.provenances = append(st.provenances, provenance)
 				}
-				st.add(line, pkg, stands)
-				st.addSource(x, line, stands)
-				if stands == Valid || stands == InGrace {
-					st.lines = append(st.lines, e)
-					st.addTerm(line, end)
+				st.addSource(x, line, stands) // programs verify seats from before the renewal against the whole line
+				line, provides := grace.next(line, stands)
+				st.add(line, pkg, provides)
+				if provides != Valid && provides != InGrace {
+					return
+				}
+				st.lines = append(st.lines, e)
+				st.addTerm(line, end)
+				st.listing.license = cmp.Or(st.listing.license, int32(position+1))
+				if len(ld.poolIndex.ofFeature(featureKey{tenant, line.Feature})) > 1 {
+					st.listing.entry = max(st.listing.entry, entries.numberOf(line))
 				}
 			})
 		}
@@ -156,6 +164,7 @@ func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 		st.early = true
 		return
 	case Superseded:
+		st.supersededLines++
 		return
 	}
 	if !st.valid || expiresLater {
@@ -310,6 +319,14 @@ func (x *poolIndex) lineCount(pool poolSlot) int { return x.states[pool].allLine
 // provenances returns who signed the pool's licenses, and whether they are bound.
 func (x *poolIndex) provenances(pool poolSlot) []Provenance { return x.states[pool].provenances }
 
+// sold sums up the pool's license lines.
+func (x *poolIndex) sold(pool poolSlot) sold {
+	return sold{x.states[pool].signed, x.states[pool].supersededLines}
+}
+
+// listing returns where the pool's valid licenses list it.
+func (x *poolIndex) listing(pool poolSlot) listing { return x.states[pool].listing }
+
 // expiryDates appends the dates on which the pool's valid license lines expire.
 func (x *poolIndex) expiryDates(dates []Date, pool poolSlot) []Date {
 	for _, line := range x.states[pool].expiring {
@@ -369,9 +386,9 @@ func (x *poolIndex) lastEnd(pool poolSlot) Date {
 	return st.expiring[len(st.expiring)-1].end
 }
 
-// overdrawn reports whether one of the seats is beyond the licensed count. The lowest free seat is always
-// granted first, so it is enough to compare seat numbers.
-func (x *poolIndex) overdrawn(pool poolSlot, seats []uint32) bool {
+// beyondCount reports whether one of the seats has a number above the licensed count. The lowest free seat is always
+// granted first, so a new seat has such a number only if all licensed seats are in use.
+func (x *poolIndex) beyondCount(pool poolSlot, seats []uint32) bool {
 	st := &x.states[pool]
 	return st.total > 0 && slices.Max(seats) > uint32(st.total)
 }

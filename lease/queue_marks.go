@@ -43,6 +43,13 @@ func (ld *Ledger) markForService(pool poolSlot) {
 	}
 }
 
+// markPoolForReview is like markForService, but each waiter also checks again whether it should keep its claims.
+func (ld *Ledger) markPoolForReview(pool poolSlot) {
+	if pool != 0 && !ld.queue.empty() {
+		ld.markFeature(ld.pools.At(pool).feature(), true)
+	}
+}
+
 // markAfterReturn schedules a retry after a seat of a pool was released. The pool may be 0.
 func (ld *Ledger) markAfterReturn(pool poolSlot) {
 	if pool != 0 && !ld.queue.empty() {

@@ -114,7 +114,7 @@ func (f featureWaitlists) serve(ld *Ledger, index uint64) {
 		}
 		ld.serveTenant(index, t, marks, work)
 	}
-	ld.freeIdleExcess()
+	ld.settleExcess()
 	f.deferMarked(ld)
 }
 

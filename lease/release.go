@@ -302,7 +302,7 @@ func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Relea
 	e := ld.usageEvent(slot, ld.drawOf(ld.leases.At(slot).Charge))
 	e.Release = why
 	e.Licence = ld.poolIndex.licenseID(ld.poolAt(slot))
-	e.Overdraft = ld.poolIndex.overdrawn(ld.poolAt(slot), ld.seats(ld.leases.At(slot).Charge)[:e.Count])
+	e.Overdraft = ld.isOverdraft(seatGroup(e.Charge), ld.seats(chargeSlot(e.Charge))[:e.Count])
 	ld.events = append(ld.events, e)
 	ld.detachCheckouts(slot)
 	ld.postMirrored(ld.poolAt(slot), e.Principal, -e.Count)

@@ -11,7 +11,7 @@ import (
 // switch at the same point in the log.
 
 // LatestLogVersion is the highest log version that this package implements. A new ledger uses it.
-const LatestLogVersion = 6
+const LatestLogVersion = 7
 
 // ruleChange names one change of the rules. Its value is the first log version that has the change.
 type ruleChange uint32
@@ -248,6 +248,19 @@ const (
 
 	// pricesHaveDates keeps the earlier values of a price. Before log version 6, a new price replaced the old one.
 	pricesHaveDates ruleChange = 6
+
+	// Log version 7: seats are counted as the contract states.
+
+	// seatsFollowTheirProduct keeps separate seats, suites and license tokens in different families, and moves seats to the
+	// pool that renews or replaces their own. Before log version 7, a seat never left its pool.
+	seatsFollowTheirProduct ruleChange = 7
+	// renewalsEndGraceDays leaves an entry in its grace days only the seats that have not been renewed.
+	renewalsEndGraceDays ruleChange = 7
+	// poolsAreOrderedByCost tries the cheapest seats first, and overdraft last. Before log version 7, the version came first.
+	poolsAreOrderedByCost ruleChange = 7
+	// overdraftIsRecorded stores whether a seat was granted as overdraft. Before log version 7, every seat with a number
+	// above the licensed count was overdraft, even after a reduction.
+	overdraftIsRecorded ruleChange = 7
 )
 
 // mechanisms holds the parts of the ledger that a log version has replaced as a whole.
@@ -323,7 +336,11 @@ func (ld *Ledger) SetLogVersion(v uint32) error {
 	if begins(mirrorsHaveRecords) {
 		ld.migrateMirrors()
 	}
-	ld.chooseAllExcess()
+	if begins(seatsFollowTheirProduct) {
+		ld.migrateSeatsV6()
+	} else {
+		ld.chooseAllExcess()
+	}
 	ld.rebook() // older rules may have left bookings in pools without a license
 	for _, tenant := range slices.Sorted(maps.Keys(ld.queue.ofTenant)) {
 		ld.reviewQueueOf(tenant)

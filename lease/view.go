@@ -139,7 +139,7 @@ func (v *View) Overdrawn() []Overdrawn { return v.t.overdrawn }
 func (v *View) Draws(yield func(slot uint32, d *DrawRecord) bool) {
 	var x DrawRecord
 	v.t.eachDraw(func(slot drawSlot, d *drawRow) bool {
-		x = DrawRecord{Pool: uint32(d.Pool), Seats: d.Seats, Charges: convertSlots[uint32](d.Charges), Excess: uint8(d.excess)}
+		x = DrawRecord{Pool: uint32(d.Pool), Seats: d.Seats, Charges: convertSlots[uint32](d.Charges), Excess: uint8(d.excess), Overdraft: d.overdraft}
 		return yield(uint32(slot), &x)
 	})
 }

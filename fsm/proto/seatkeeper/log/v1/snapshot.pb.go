@@ -2010,7 +2010,9 @@ type GroupRecord struct {
 	Members []uint32               `protobuf:"varint,4,rep,packed,name=members,proto3" json:"members,omitempty"`
 	Shared  bool                   `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
 	// Added in log version 6.
-	Excess        uint32 `protobuf:"varint,6,opt,name=excess,proto3" json:"excess,omitempty"`
+	Excess uint32 `protobuf:"varint,6,opt,name=excess,proto3" json:"excess,omitempty"`
+	// Added in log version 7.
+	Overdraft     bool `protobuf:"varint,7,opt,name=overdraft,proto3" json:"overdraft,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2085,6 +2087,13 @@ func (x *GroupRecord) GetExcess() uint32 {
 		return x.Excess
 	}
 	return 0
+}
+
+func (x *GroupRecord) GetOverdraft() bool {
+	if x != nil {
+		return x.Overdraft
+	}
+	return false
 }
 
 type LeaseRecord struct {
@@ -2534,7 +2543,9 @@ type DrawRecord struct {
 	Seats   []uint32               `protobuf:"varint,3,rep,packed,name=seats,proto3" json:"seats,omitempty"`
 	Charges []uint32               `protobuf:"varint,4,rep,packed,name=charges,proto3" json:"charges,omitempty"`
 	// Added in log version 6.
-	Excess        uint32 `protobuf:"varint,5,opt,name=excess,proto3" json:"excess,omitempty"`
+	Excess uint32 `protobuf:"varint,5,opt,name=excess,proto3" json:"excess,omitempty"`
+	// Added in log version 7.
+	Overdraft     bool `protobuf:"varint,6,opt,name=overdraft,proto3" json:"overdraft,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2602,6 +2613,13 @@ func (x *DrawRecord) GetExcess() uint32 {
 		return x.Excess
 	}
 	return 0
+}
+
+func (x *DrawRecord) GetOverdraft() bool {
+	if x != nil {
+		return x.Overdraft
+	}
+	return false
 }
 
 // RefusedRecord is an item that a partial checkout did not get.
@@ -3934,14 +3952,15 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x04lost\x18\x13 \x03(\v2\x1d.seatkeeper.log.v1.LostRecordR\x04lost\x12\x12\n" +
 	"\x04told\x18\x14 \x01(\x03R\x04told\x12#\n" +
 	"\ruser_verified\x18\x15 \x01(\bR\fuserVerified\x12\x16\n" +
-	"\x06exempt\x18\x16 \x01(\bR\x06exempt\"\x95\x01\n" +
+	"\x06exempt\x18\x16 \x01(\bR\x06exempt\"\xb3\x01\n" +
 	"\vGroupRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x14\n" +
 	"\x05seats\x18\x03 \x03(\rR\x05seats\x12\x18\n" +
 	"\amembers\x18\x04 \x03(\rR\amembers\x12\x16\n" +
 	"\x06shared\x18\x05 \x01(\bR\x06shared\x12\x16\n" +
-	"\x06excess\x18\x06 \x01(\rR\x06excess\"\xbf\x03\n" +
+	"\x06excess\x18\x06 \x01(\rR\x06excess\x12\x1c\n" +
+	"\toverdraft\x18\a \x01(\bR\toverdraft\"\xbf\x03\n" +
 	"\vLeaseRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x14\n" +
@@ -3983,14 +4002,15 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x03end\x18\x06 \x01(\x03R\x03end\x12\x14\n" +
 	"\x05until\x18\a \x01(\x03R\x05until\x12:\n" +
 	"\tprincipal\x18\b \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\tprincipal\x12\x0e\n" +
-	"\x02by\x18\t \x01(\tR\x02by\"|\n" +
+	"\x02by\x18\t \x01(\tR\x02by\"\x9a\x01\n" +
 	"\n" +
 	"DrawRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x14\n" +
 	"\x05seats\x18\x03 \x03(\rR\x05seats\x12\x18\n" +
 	"\acharges\x18\x04 \x03(\rR\acharges\x12\x16\n" +
-	"\x06excess\x18\x05 \x01(\rR\x06excess\"r\n" +
+	"\x06excess\x18\x05 \x01(\rR\x06excess\x12\x1c\n" +
+	"\toverdraft\x18\x06 \x01(\bR\toverdraft\"r\n" +
 	"\rRefusedRecord\x12+\n" +
 	"\x04item\x18\x01 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x124\n" +
 	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xaf\x04\n" +

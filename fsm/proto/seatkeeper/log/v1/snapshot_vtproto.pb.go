@@ -2416,6 +2416,16 @@ func (m *GroupRecord) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Overdraft {
+		i--
+		if m.Overdraft {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.Excess != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Excess))
 		i--
@@ -2864,6 +2874,16 @@ func (m *DrawRecord) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Overdraft {
+		i--
+		if m.Overdraft {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x30
 	}
 	if m.Excess != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Excess))
@@ -5089,6 +5109,9 @@ func (m *GroupRecord) SizeVT() (n int) {
 	if m.Excess != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Excess))
 	}
+	if m.Overdraft {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -5281,6 +5304,9 @@ func (m *DrawRecord) SizeVT() (n int) {
 	}
 	if m.Excess != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Excess))
+	}
+	if m.Overdraft {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -10996,6 +11022,26 @@ func (m *GroupRecord) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Overdraft", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Overdraft = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -12313,6 +12359,26 @@ func (m *DrawRecord) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Overdraft", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Overdraft = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -1,0 +1,32 @@
+package lease
+
+// A vendor may bill overdraft, so a seat counts as overdraft only if it was granted as such. Its number alone cannot
+// tell, because a reduced license also leaves seats with numbers above its count.
+
+// isOverdraft reports whether some seats of a charge or draw were granted as overdraft, and are still beyond the licensed count.
+func (ld *Ledger) isOverdraft(g seatGroup, seats []uint32) bool {
+	granted := ld.grantedAsOverdraft(g) || !ld.applies(overdraftIsRecorded)
+	return granted && ld.poolIndex.beyondCount(ld.poolOfGroup(g), seats)
+}
+
+// recordOverdraft runs after a charge or draw has taken more seats.
+func (ld *Ledger) recordOverdraft(pool poolSlot, g seatGroup, taken []uint32) {
+	if ld.overdraft(pool) > 0 && ld.poolIndex.beyondCount(pool, taken) && ld.applies(overdraftIsRecorded) {
+		ld.setGrantedAsOverdraft(g, true)
+	}
+}
+
+func (ld *Ledger) grantedAsOverdraft(g seatGroup) bool {
+	if draw := g.draw(); draw != 0 {
+		return ld.draws.At(draw).overdraft
+	}
+	return ld.charges.At(g.charge()).overdraft
+}
+
+func (ld *Ledger) setGrantedAsOverdraft(g seatGroup, overdraft bool) {
+	if draw := g.draw(); draw != 0 {
+		ld.draws.Edit(ld.gen, draw).overdraft = overdraft
+	} else {
+		ld.charges.Edit(ld.gen, g.charge()).overdraft = overdraft
+	}
+}
