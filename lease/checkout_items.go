@@ -53,3 +53,10 @@ func (ld *Ledger) refuseRepeatedItems(req *request) *Refusal {
 	}
 	return nil
 }
+
+// needsHigherVersion reports whether a request also lists the feature of an item with a higher version.
+func needsHigherVersion(items []Item, it Item) bool {
+	return slices.ContainsFunc(items, func(other Item) bool {
+		return other.Feature == it.Feature && CompareVersions(other.Version, it.Version) > 0
+	})
+}

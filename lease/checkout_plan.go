@@ -182,6 +182,9 @@ func (ld *Ledger) choosePool(req *request, it Item, earlier []plan) plan {
 // request's booking come first. Next come the pools in which the user already has seats, so that a second program costs
 // no second seat. Otherwise the pools keep the order of fittingPools.
 func (ld *Ledger) orderPools(pools []poolSlot, it Item, req *request, earlier []plan) {
+	if len(req.Items) > 1 && needsHigherVersion(req.Items, it) && ld.applies(poolsAreOrderedByCost) { // each item needs a pool of its own
+		slices.SortStableFunc(pools, func(i, j poolSlot) int { return CompareVersions(ld.pools.At(i).Version, ld.pools.At(j).Version) })
+	}
 	switch {
 	case len(pools) < 2 || req.books != nil:
 	case ld.applies(sharedSeatsComeFirst):

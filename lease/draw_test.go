@@ -185,7 +185,7 @@ func TestSmallerLicenseDoesNotRevokeTokensInUse(t *testing.T) {
 	first := w.must(checkout(1, "cad", 3)).Leases[0]
 	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("units", 8), tokens("cad", 4, "units"))})
 	w.equal("renewed", len(w.must(lease.Renew{Session: session(1)}).Leases), 1)
-	w.equal("units", w.pool("units").OverUse, 7)
+	w.equal("units, at the new price", w.pool("units").OverUse, 4)
 	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
 	w.equal("units", w.pool("units").OverUse, 0)

@@ -18,14 +18,15 @@ func replace(ents ...lease.Entitlement) lease.InstallLicense {
 	return lease.InstallLicense{Licence: license("L-1", ents...), Replace: true}
 }
 
-// A replacement license may put its seats in other pools. Leases in the old pools then remain valid, are shown as overuse,
-// and count against the new pools until they are checked in.
+// A replacement license may put its seats in other pools. Leases remain valid, and count against the new pools until they are
+// checked in. Those that the new license does not cover stay in their pool, and are shown as overuse.
 func TestLeasesOfAReplacedLicenseCountAgainstThePoolsOfTheReplacement(t *testing.T) {
 	changed := func(change func(e *lease.Entitlement)) []lease.Entitlement {
 		e := feature("cad", 3)
 		change(&e)
 		return []lease.Entitlement{e}
 	}
+	uncovered := map[string]int{"an older version": 3, "a vendor string": 3, "split into two versions": 1}
 	for name, ents := range map[string][]lease.Entitlement{
 		"a newer version":                 changed(func(e *lease.Entitlement) { e.Version = "2027.0" }),
 		"an older version":                changed(func(e *lease.Entitlement) { e.Version = "2025.0" }),
@@ -53,15 +54,14 @@ func TestLeasesOfAReplacedLicenseCountAgainstThePoolsOfTheReplacement(t *testing
 					held, over = held+p.HeldBack, over+p.OverUse
 				}
 			}
-			w.equal("over", over, 3)
-			w.equal("held back", held, 3)
-			r := w.do(checkout(9, "cad", 1))
-			if r.Refusal == nil || r.Refusal.Reason != lease.NoSeats || !strings.Contains(r.Refusal.Message, "3 held back for seats still in use under an earlier license") {
-				t.Fatalf("%+v", r.Refusal)
-			}
-			if a := strings.Join(w.Alarms(""), "; "); !strings.Contains(a, "feature cad: 3 seats of version 2026.0 are in use beyond the licensed count, so the feature's other pools hold back the same number") {
-				t.Errorf("alarms %q", a)
-			}
+			w.equal("over", over, uncovered[name])
+			w.equal("held back", held, uncovered[name])
+			w.mustRefuse(lease.NoSeats, checkout(9, "cad", 1))
+			message := w.do(checkout(9, "cad", 1)).Refusal.Message
+			w.equal("the denial names the held-back seats", strings.Contains(message, "held back for seats still in use under an earlier license"), over > 0)
+			alarms := strings.Join(w.Alarms(""), "; ")
+			w.equal("an alarm is raised", alarms != "", over > 0)
+			w.equal("it names the other pools", strings.Contains(alarms, "beyond the licensed count, so the feature's other pools hold back the same number"), over > 0)
 			for n := byte(1); n <= 3; n++ {
 				w.must(lease.CheckIn{Session: session(n)})
 				w.must(checkout(10+n, "cad", 1))
@@ -126,8 +126,7 @@ func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 // withheld. Seats of the overused version are withheld first, then those of higher versions, then those of lower versions.
 func TestOveruseOfOneVersionWithholdsFreeSeatsOfOtherVersions(t *testing.T) {
 	w := newWorld(t, inVersion(feature("cad", 6), "3.0"))
-	w.must(checkout(1, "cad", 5))
-	w.must(checkout(7, "cad", 1))
+	w.must(checkout(1, "cad", 6)) // no pool will have room for all of these seats, so they cannot move
 	other := license("L-9", inVersion(feature("cad", 4), "3.5"))
 	other.Vendor = "other"
 	w.must(lease.InstallLicense{Licence: other})
@@ -153,8 +152,6 @@ func TestOveruseOfOneVersionWithholdsFreeSeatsOfOtherVersions(t *testing.T) {
 	w.must(checkout(2, "cad", 4)) // gets the four seats of the second vendor, which are not withheld
 	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
-	is(0, 0, 1, 0, 0)
-	w.must(lease.CheckIn{Session: session(7)})
 	is(0, 0, 0, 0, 0)
 }
 

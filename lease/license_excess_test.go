@@ -231,7 +231,7 @@ func TestCheckoutFreesALingeringSeatOfAReplacedLicenseBeforeItIsDenied(t *testin
 	w.must(checkoutBy(1, "ann", "cad", 1))
 	w.must(checkoutBy(2, "ann", "cad", 1))
 	w.must(lease.CheckIn{Session: session(2)})
-	w.replaceLicense(inVersion(shared("cad", 1, 2), "2027.0"))
+	w.replaceLicense(inVersion(shared("cad", 1, 2), "2025.0"))
 	w.wait(10 * time.Minute)
 	w.must(checkoutBy(3, "bob", "cad", 1))
 }

@@ -9,39 +9,53 @@ import "slices"
 // maxUnmovable limits how many seats that cannot move are examined in one pool, because each release looks again.
 const maxUnmovable = 256
 
-// moveToRenewals moves the kept seats of a family that their own pools do not provide, and then the idle seats for which
-// room remains. Higher versions come first, because fewer pools continue them.
+// moveToRenewals moves the seats of a family that their own pools do not provide. A move of several seats can leave room
+// in their old pool, so it continues until no more seats can move.
 func (ld *Ledger) moveToRenewals(family []poolSlot) {
-	if len(family) < 2 || !ld.familyOverused(family[0]) {
-		return
+	for len(family) > 1 && ld.familyOverused(family[0]) && (ld.moveKeptSeats(family) || ld.moveIdleSeats(family)) {
+		ld.keepWhatFits(family)
 	}
+}
+
+// moveKeptSeats moves kept seats, and reports whether there were any. Higher versions come first, because fewer pools
+// continue them.
+func (ld *Ledger) moveKeptSeats(family []poolSlot) (moved bool) {
 	kept := func(g seatGroup) bool { return ld.storedRank(g) == rankKept }
 	for _, pool := range slices.Backward(family) {
 		surplus := func() int { return ld.keptSeats(pool) - ld.ownSeats(pool) }
 		if surplus() <= 0 {
 			continue
 		}
-		if renewals := ld.renewalsWithRoom(pool); len(renewals) > 0 {
-			for _, g := range ld.groupsAbove(pool, ld.ownSeats(pool), surplus()+maxUnmovable, kept) {
-				if surplus() > 0 {
-					ld.moveGroup(g, renewals)
-				}
+		renewals := ld.renewalsWithRoom(pool)
+		if len(renewals) == 0 {
+			continue
+		}
+		for _, g := range ld.groupsAbove(pool, ld.ownSeats(pool), surplus()+maxUnmovable, kept) {
+			if surplus() > 0 && ld.moveGroup(g, renewals) {
+				moved = true
 			}
 		}
 	}
+	return moved
+}
+
+// moveIdleSeats moves the idle seats for which the kept ones leave room, and reports whether there were any.
+func (ld *Ledger) moveIdleSeats(family []poolSlot) (moved bool) {
 	for _, pool := range slices.Backward(family) {
 		if ld.shortage(pool) == 0 || !ld.excess.hasIdle(pool) {
 			continue
 		}
-		if renewals := ld.renewalsWithRoom(pool); len(renewals) > 0 {
-			for _, g := range ld.idleGroups(pool) {
-				if ld.shortage(pool) > 0 && len(ld.seatsAt(g)) <= ld.roomOf(pool) {
-					ld.moveGroup(g, renewals)
-				}
+		renewals := ld.renewalsWithRoom(pool)
+		if len(renewals) == 0 {
+			continue
+		}
+		for _, g := range ld.idleGroups(pool) {
+			if ld.shortage(pool) > 0 && len(ld.seatsAt(g)) <= ld.roomOf(pool) && ld.moveGroup(g, renewals) {
+				moved = true
 			}
 		}
 	}
-	ld.keepWhatFits(family)
+	return moved
 }
 
 // renewalsWithRoom returns the pools to which seats of a pool can move now, lowest version first.
@@ -100,7 +114,7 @@ func (ld *Ledger) chargesOf(g seatGroup) []chargeSlot {
 }
 
 // moveGroup moves a charge or draw to the first of some pools that can hold it. It prefers paid seats to overdraft.
-func (ld *Ledger) moveGroup(g seatGroup, renewals []poolSlot) {
+func (ld *Ledger) moveGroup(g seatGroup, renewals []poolSlot) (moved bool) {
 	for _, overdraft := range [...]bool{false, true} {
 		for _, pool := range renewals {
 			room := ld.spare(pool)
@@ -112,10 +126,11 @@ func (ld *Ledger) moveGroup(g seatGroup, renewals []poolSlot) {
 			}
 			if m, ok := ld.planMove(g, pool, room); ok {
 				ld.move(m)
-				return
+				return true
 			}
 		}
 	}
+	return false
 }
 
 // planMove decides whether a charge or draw can move to a pool that has some room.

@@ -278,6 +278,7 @@ func (m *model) reclaim(c lease.Checkout) bool {
 	}
 	if first != nil {
 		m.release(first, lease.ReleasedMissedHeartbeat)
+		m.moveSeats()
 	}
 	return first != nil
 }
@@ -307,6 +308,7 @@ func (m *model) install(c lease.InstallLicense) *expected {
 		}
 	}
 	m.chooseExcess()
+	m.moveSeats()
 	m.dropPools()
 	return &expected{}
 }
@@ -317,6 +319,7 @@ func (m *model) remove(c lease.RemoveLicense) *expected {
 	}
 	delete(m.licenses, c.Tenant+"/"+c.ID)
 	m.chooseExcess()
+	m.moveSeats()
 	m.dropPools()
 	return &expected{}
 }

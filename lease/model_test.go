@@ -77,6 +77,7 @@ func newModel() *model {
 func expectRefusal(r lease.Reason) *expected { return &expected{reason: r} }
 
 func (m *model) apply(index uint64, cmd lease.Command) *expected {
+	defer m.moveSeats()
 	switch c := cmd.(type) {
 	case lease.Checkout:
 		return m.checkout(index, c)
@@ -399,17 +400,6 @@ func (m *model) planItem(s *modelSession, tenant string, who lease.Principal, it
 		}
 		if r == lease.SessionsExceeded {
 			reason = r
-		}
-	}
-	// The user may still have a seat to share in the pool of an old license that has since been renewed.
-	for _, old := range m.family(fit[0]) {
-		renews := func(p *modelPool) bool {
-			return versionNumber(p.ent.Version) >= versionNumber(old.ent.Version) && p.ent.Share == old.ent.Share
-		}
-		if versionNumber(old.ent.Version) >= versionNumber(it.Version) && slices.ContainsFunc(fit, renews) {
-			if w, r := m.planIn(old, who, it.Count); r == "" {
-				return w, ""
-			}
 		}
 	}
 	return modelPlan{}, reason

@@ -29,7 +29,7 @@ func (g *graceSeats) next(line *Entitlement, s Standing) (*Entitlement, Standing
 }
 
 // renewedInGrace returns the remaining seats of the entitlements that are in their grace days.
-func (ld *Ledger) renewedInGrace(licenses []*License, superseded map[vendorFeature]Date, superseding supersessions) map[*Entitlement]graceSeats {
+func (ld *Ledger) renewedInGrace(licenses []*License, superseded map[vendorFeature]Date) map[*Entitlement]graceSeats {
 	if !ld.applies(renewalsEndGraceDays) {
 		return nil
 	}
@@ -43,10 +43,11 @@ func (ld *Ledger) renewedInGrace(licenses []*License, superseded map[vendorFeatu
 	for _, x := range licenses {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
-			if !names[e.Feature] || e.Start > now {
+			stands := standing(x, e, superseded, now)
+			if !names[e.Feature] || stands == NotYet || stands == Superseded {
 				continue
 			}
-			t := termOf(x, e, standing(x, e, superseded, now), superseding)
+			t := termOf(x, e, stands, nil)
 			e.eachLine(func(line *Entitlement, pkg string) {
 				if line.Draw.Suite {
 					return

@@ -93,7 +93,7 @@ func (ld *Ledger) countTotals(tenant string) {
 	}
 	superseding := supersessionsIn(licenses, announced)
 	terms := make([]termSeats, 0, countLines(licenses...))
-	renewed := ld.renewedInGrace(licenses, c.superseded, superseding)
+	renewed := ld.renewedInGrace(licenses, c.superseded)
 	for position, x := range licenses {
 		provenance := x.Provenance()
 		var entries entryCounter

@@ -30,6 +30,8 @@ func TestPoolListsUpcomingExpiriesExceptForRenewedSeats(t *testing.T) {
 	packaged := func(e *lease.Entitlement) {
 		e.Feature, e.Package.Components = "office", []lease.Component{component("cad", 2)}
 	}
+	suite := func(e *lease.Entitlement) { e.Package.Suite = true }
+	priced := func(e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 5, Per: 1} }
 	for _, c := range []struct {
 		name  string
 		lines lines
@@ -46,7 +48,11 @@ func TestPoolListsUpcomingExpiriesExceptForRenewedSeats(t *testing.T) {
 		{"renewed after a gap", lines{cad("1", 5, 0, 3), cad("1", 5, 4, 0)}, "1:5@3"},
 		{"renewed by a higher version", lines{cad("1", 5, 0, 3), cad("2", 5, -5, 368)}, "2:5@368"},
 		{"followed by a lower version", lines{cad("2", 5, 0, 3), cad("1", 5, 3, 0)}, "2:5@3"},
-		{"renewed by a package", lines{cad("1", 5, 0, 3), cad("1", 2, 3, 0, packaged)}, "1:1@3"},
+		{"followed by a package", lines{cad("1", 5, 0, 3), cad("1", 2, 3, 0, packaged)}, "1:5@3"},
+		{"to be superseded by a package", lines{cad("1", 5, 0, 3), cad("1", 2, 3, 0, packaged, fresh, supersedes)}, "1:1@3"},
+		{"a package renewed by the same package", lines{cad("1", 3, 0, 3, packaged), cad("1", 2, 3, 0, packaged)}, "1:2@3"},
+		{"a price in license tokens is issued again", lines{cad("1", 10, 0, 5), cad("1", 0, 0, 0, fresh, priced)}, "1:10@5"},
+		{"in grace beside a new suite", lines{cad("1", 3, 0, -3, grace), cad("1", 3, -1, 0, packaged, suite)}, "1:3@-3 grace"},
 		{"one renewal for two lines", lines{cad("1", 5, 0, -10), cad("1", 5, 0, 20), cad("1", 5, -10, 0)}, "1:5@20"},
 		{"an uncounted line stays", lines{cad("1", 5, 0, 3), cad("1", 0, 0, 0)}, ""},
 		{"expired", lines{cad("1", 9, 0, -300), cad("1", 5, 0, -3)}, "1:5@-3"},

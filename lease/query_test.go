@@ -98,7 +98,7 @@ func TestPoolsAreListedInOrder(t *testing.T) {
 	}
 	w.equal("other tenant", len(w.Pools("other")), 0)
 	w.wait(lease.DefaultProfile.Lifespan)
-	w.equal("expiring", w.Pools("default")[0].Expiring, 1)
+	w.equal("expiring, in the version that has taken over", w.Pools("default")[1].Expiring, 1)
 }
 
 func TestVerifyRequiresTheCurrentFencingToken(t *testing.T) {

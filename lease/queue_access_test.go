@@ -21,8 +21,8 @@ func TestWaiterDoesNotBlockSeatsOfAPoolThatThePolicyForbidsItToUse(t *testing.T)
 		for name, waiter := range waiters {
 			t.Run(kind+"/"+name, func(t *testing.T) {
 				w := newWorld(t, feature("cad", 1), inVersion(feature("cad", 1), "2027.0"))
-				w.policy(r)
 				w.must(checkoutBy(1, "carl", "cad", 1))
+				w.policy(r)
 				w.mustRefuse(lease.InQueue, waiter)
 				w.equal("free seats", w.Pools("")[1].Free, 1)
 				w.equal("version", w.must(checkoutBy(3, "bob", "cad", 1)).Leases[0].Version, "2027.0")
@@ -73,8 +73,8 @@ func TestWaiterAtItsSessionLimitDoesNotBlockFreeSeats(t *testing.T) {
 func TestWaiterDoesNotBlockLicenseTokensThatItMayNotSpend(t *testing.T) {
 	const newer = "units:VERSION=2027.0"
 	w := newWorld(t, feature("units", 2), inVersion(feature("units", 2), "2027.0"), tokenPriced("draft", 2))
-	w.policy(rule(lease.RuleExclude, newer, user("ann"), 0))
 	w.must(checkoutBy(1, "carl", "draft", 1))
+	w.policy(rule(lease.RuleExclude, newer, user("ann"), 0))
 	w.wantQueuedAt(1, waiting(checkoutBy(2, "ann", "draft", 1)))
 	w.must(checkoutBy(3, "bob", "draft", 1))
 }
@@ -102,8 +102,8 @@ func TestWaiterBlocksNoSeatsIfNoPermittedPoolCanServeItBeforeItsDeadline(t *test
 		lingering := feature("cad", 1)
 		lingering.LingerMin = day
 		w := newWorld(t, lingering, inVersion(feature("cad", 1), "2027.0"), feature("mesh", 1))
-		w.policy(rule(kind, "cad:VERSION=2027.0", user("ann"), 0))
 		w.must(checkoutBy(1, "carl", "cad", 1))
+		w.policy(rule(kind, "cad:VERSION=2027.0", user("ann"), 0))
 		w.must(lease.CheckIn{Session: session(1)})
 		w.wantQueuedAt(1, waiting(withItem(checkoutBy(2, "ann", "cad", 1), "mesh", 1)))
 		w.must(checkoutBy(3, "bob", "mesh", 1))

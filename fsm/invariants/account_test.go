@@ -158,6 +158,7 @@ func (a *account) usage(f family, leases []*holding) (total int) {
 func (a *account) record(s result, ledger *lease.Ledger) {
 	a.updateEra(s)
 	a.forgotten = slices.DeleteFunc(a.forgotten, func(h *holding) bool { return h.usableUntil <= a.now })
+	a.followMoves(s, ledger)
 	before := slices.Clone(a.held)
 	if s.ok() && !s.Replayed {
 		a.recordCommand(s)
@@ -198,6 +199,30 @@ func (a *account) record(s result, ledger *lease.Ledger) {
 		}
 	}
 	a.checkHeartbeat(s)
+}
+
+// followMoves notes the leases that have moved to the pool of a renewal, which no event reports. A lease must never move to a
+// lower version or to another edition.
+func (a *account) followMoves(s result, ledger *lease.Ledger) {
+	moved := func(h *holding, version, variant string) {
+		require(h.mirrored || variant == h.variant && versionNumber(version) >= versionNumber(h.version),
+			"lease %v moved from version %s of %v to version %s of the variant %q", h.ID, h.version, h.family, version, variant)
+		a.run.Note("seat moves to a renewal", version != h.version)
+		h.version = version
+	}
+	for _, e := range s.events {
+		if h := a.find(e.Lease.ID); h != nil && e.Kind == lease.Ended {
+			moved(h, e.Version, e.Variant)
+			h.drawn.Version = e.Payment.Version
+		}
+	}
+	listed, _ := ledger.Leases(lease.Filter{}, 0, 10_000)
+	for _, l := range listed {
+		if h := a.find(l.ID); h != nil {
+			moved(h, l.Version, l.Origin.Variant)
+			h.drawn.Version = drawnBy(l).Version
+		}
+	}
 }
 
 // newHolding builds the record of the lease that a Granted event describes. listing is the result of looking that lease up, and
@@ -370,6 +395,7 @@ func (a *account) restored(listed []lease.Lease) {
 		h := a.find(l.ID)
 		require(h != nil, "a restore revived lease %v or changed its id", l.ID)
 		h.drawn = drawnBy(l)
+		h.version = l.Version
 		charges[l.Ref] = int(l.Charge)
 	}
 	for _, h := range a.borrowed() {

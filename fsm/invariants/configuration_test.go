@@ -195,13 +195,62 @@ func (c *configuration) valid(l *line, date lease.Date) bool {
 	return l.Start <= date && (l.Expiry == 0 || date < l.lastDate()) && !c.superseded(l, date)
 }
 
+// provided returns how many seats a license entry provides at a date, and how many more it allows as overdraft.
+func (c *configuration) provided(l *line, date lease.Date) (count, overdraft int) {
+	if !c.valid(l, date) {
+		return 0, 0
+	}
+	if l.Expiry == 0 || date < l.Expiry {
+		return l.seats(), l.Overdraft
+	}
+	if left := c.notRenewed(l, date); left < l.seats() {
+		return left, 0
+	}
+	return l.seats(), l.Overdraft
+}
+
+// notRenewed returns how many seats of an expired license entry are not renewed by entries that have started.
+func (c *configuration) notRenewed(expired *line, date lease.Date) int {
+	var lines []*line
+	for l := range c.lines(expired.family()) {
+		if l.entry == expired.entry && l.Draw.Of == expired.Draw.Of && l.Start <= date && !c.superseded(l, date) {
+			lines = append(lines, l)
+		}
+	}
+	begins := func(l *line) lease.Date { return cmp.Or(l.Start, l.Issued) }
+	slices.SortStableFunc(lines, func(x, y *line) int {
+		return cmp.Or(cmp.Compare(begins(x), begins(y)), cmp.Compare(versionNumber(x.Version), versionNumber(y.Version)), cmp.Compare(x.file.ID, y.file.ID))
+	})
+	byExpiry := slices.DeleteFunc(slices.Clone(lines), func(l *line) bool { return l.Expiry == 0 })
+	slices.SortStableFunc(byExpiry, func(x, y *line) int {
+		return cmp.Or(cmp.Compare(x.Expiry, y.Expiry), cmp.Compare(versionNumber(y.Version), versionNumber(x.Version)), cmp.Compare(x.GraceDays, y.GraceDays))
+	})
+	used := map[*line]int{}
+	left := 0
+	for _, old := range byExpiry[:slices.Index(byExpiry, expired)+1] {
+		left = old.seats()
+		for _, l := range lines {
+			newer := l.Start > old.Start || l.Issued > old.Issued || versionNumber(l.Version) > versionNumber(old.Version)
+			inTime := l.Start <= old.lastDate() && begins(l) >= old.Expiry-60*lease.Date(day.Milliseconds())
+			if !newer || !inTime || l.Expiry != 0 && l.Expiry <= old.Expiry || versionNumber(l.Version) < versionNumber(old.Version) {
+				continue
+			}
+			n := min(left, l.seats()-used[l])
+			left -= n
+			if !l.Uncounted {
+				used[l] += n
+			}
+		}
+	}
+	return left
+}
+
 // licensed returns how many seats of a feature variant are licensed at a date, and how many more are allowed as overdraft.
 func (c *configuration) licensed(f family, date lease.Date) (count, overdraft int) {
 	for l := range c.lines(f) {
-		if c.valid(l, date) {
-			count += l.seats()
-			overdraft += l.Overdraft
-		}
+		seats, more := c.provided(l, date)
+		count += seats
+		overdraft += more
 	}
 	return count, overdraft
 }

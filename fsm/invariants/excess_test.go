@@ -85,7 +85,6 @@ func (a *account) checkHeartbeat(s result) {
 	for _, l := range s.Leases {
 		if h := a.find(l.ID); l.State == lease.Active && a.endsAtExpiry(h) {
 			a.checkCovered(h)
-			a.run.Note("lease continues under a renewal", a.capacity(h.family)[versionNumber(h.version)] == 0)
 		}
 	}
 }
@@ -125,9 +124,8 @@ type seatsByVersion map[float64]int
 func (a *account) capacity(f family) seatsByVersion {
 	seats := seatsByVersion{}
 	for l := range a.lines(f) {
-		if a.valid(l, generator.DateAt(a.now)) {
-			seats[versionNumber(l.Version)] += l.seats() + l.Overdraft
-		}
+		count, overdraft := a.provided(l, generator.DateAt(a.now))
+		seats[versionNumber(l.Version)] += count + overdraft
 	}
 	return seats
 }

@@ -30,7 +30,7 @@ var generatedCases = []string{
 var mixtureCases = slices.Concat(generatedCases, []string{
 	"shared seat", "lingering seat reused", "restore with bookings", "restore with borrowed seats", "restore forgets a lease",
 	"second signature", "revocation", "InstallLicense forbidden", "seat of an accepted key", "seat of a bound license",
-	"lease ends with its license", "lease continues under a renewal", "UpdateMirror ok", "denial names a rule",
+	"lease ends with its license", "seat moves to a renewal", "UpdateMirror ok", "denial names a rule",
 })
 
 // mixture is a property test that runs random commands in two tenants. After each command, it checks the response, the events and
@@ -64,16 +64,28 @@ func listings(r *run) {
 	checkNothingLeaks(c)
 }
 
-// purchases is like listings, but each program concentrates on a customer who has made several purchases from one vendor.
+var purchaseCases = slices.Concat(generatedCases, []string{"last seat of a product", "seat is traded in"})
+
+// purchases is like listings, but each program concentrates on a customer who has made several purchases from one vendor. It
+// also compares each grant with what the licenses sell.
 func purchases(r *run) {
 	c := r.newClusterWith(consistencyChecks | listingChecks)
-	c.observe = r.noteResult
-	subject := pick(r, generator.GraceRenewals, generator.SeparateSeats, generator.Overdrafts, generator.LaterVersions, generator.SeveralEditions)
-	g := generator.New(r.Run, c, subject|generator.LateExpiry|generator.Editions|generator.Lifecycle, generator.Tenants...)
+	products := &productChecker{cluster: c, before: c.listings.last}
+	c.observe = func(s result) {
+		r.noteResult(s)
+		products.check(s)
+	}
+	scope := pick(r, purchaseSubjects...) | generator.LateExpiry | generator.Editions | generator.Lifecycle
+	scope |= pick(r, 0, generator.ChangingTerms|generator.AllRules)
+	g := generator.New(r.Run, c, scope, generator.Tenants...)
 	for range r.Steps(200) {
 		g.Step()
 	}
 	checkNothingLeaks(c)
+}
+
+var purchaseSubjects = []generator.Scope{
+	generator.GraceRenewals, generator.SeparateSeats, generator.SeparateSeats, generator.Overdrafts, generator.LaterVersions, generator.SeveralEditions,
 }
 
 var replicaCases = slices.Concat(generatedCases, []string{"RaiseVersion ok", "Restore ok", "UpdateMirror ok"})
@@ -88,6 +100,9 @@ func replicas(r *run) {
 	scope := generator.Everything
 	if r.OneIn(2) {
 		scope &^= generator.Malformed
+	}
+	if r.OneIn(3) {
+		scope |= pick(r, purchaseSubjects...)
 	}
 	c := r.newClusterAt(version, consistencyChecks|interferenceChecks)
 	c.observe = r.noteResult

@@ -3,6 +3,7 @@ package invariants
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 var licenseChangeCases = []string{
 	"Checkout ok", "Checkout no_seats", "Checkout queued", "Borrow ok", "InstallLicense ok", "RemoveLicense ok", "seats held back",
 	"another variant is overused", "replaced variant in use",
-	"shared seat", "lease ends with its license", "lease continues under a renewal",
+	"shared seat", "lease ends with its license", "seat moves to a renewal",
 }
 
 // licenseChanges is a property test that renews, reduces and removes licenses while their seats are in use. If a pool is then
@@ -114,29 +115,53 @@ func changedLines(c *cluster, terms lease.Entitlement, variants []string, moves 
 	return lines
 }
 
-// editions tracks which of at most two variants of "cad" are licensed.
+// editions tracks which of at most two variants of "cad" has replaced the other.
 type editions struct {
 	*cluster
 	variants []string
-	valid    []string
-	// replacedBy maps a variant that has no valid license to the variant that has become licensed in its place.
+	// seats and superseded hold each variant's licensed seats and number of superseded entries, and files the installed licenses.
+	seats, superseded map[string]int
+	files             map[[2]string]*licenseFile
+	// replacedBy maps a variant that has no valid license to the variant that has taken its place.
 	replacedBy map[string]string
 }
 
+// update applies the rule that a variant is replaced if a file replaces or supersedes its last seats and adds seats to another.
 func (e *editions) update() {
-	before := e.valid
-	e.valid = slices.DeleteFunc(slices.Clone(e.variants), func(variant string) bool {
-		seats, _ := e.licensed(family{acme("cad").product, variant}, e.clock.Date())
-		return seats == 0
-	})
-	if !slices.Equal(e.valid, before) {
-		clear(e.replacedBy)
-	}
-	if len(e.valid) == 1 && !slices.Contains(before, e.valid[0]) {
-		for _, variant := range e.variants {
-			e.replacedBy[variant] = e.valid[0]
+	today := e.clock.Date()
+	seats, superseded := map[string]int{}, map[string]int{}
+	lost, replacing := map[string]bool{}, map[*licenseFile]bool{}
+	for id, file := range e.licenses {
+		replacing[file] = slices.ContainsFunc(file.lines, func(l line) bool { return len(l.Supersedes) > 0 })
+		if old := e.files[id]; old != nil && old != file {
+			replacing[file] = true
+			for _, l := range old.lines {
+				lost[l.Variant] = true
+			}
 		}
 	}
+	successor := ""
+	for _, variant := range e.variants {
+		f := family{acme("cad").product, variant}
+		seats[variant], _ = e.licensed(f, today)
+		for l := range e.lines(f) {
+			if e.configuration.superseded(l, today) {
+				superseded[variant]++
+			}
+			if replacing[l.file] && e.valid(l, today) && seats[variant] > e.seats[variant] {
+				successor = variant
+			}
+		}
+	}
+	for _, variant := range e.variants {
+		switch {
+		case seats[variant] > 0:
+			delete(e.replacedBy, variant)
+		case successor != "" && (lost[variant] || superseded[variant] > e.superseded[variant]):
+			e.replacedBy[variant] = successor
+		}
+	}
+	e.seats, e.superseded, e.files = seats, superseded, maps.Clone(e.licenses)
 }
 
 // poolSums adds up the seat counts of one variant's pools, and of the pools of any variant that it has replaced.

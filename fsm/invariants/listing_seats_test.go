@@ -143,6 +143,7 @@ func newSeatChecker() seatChecker {
 
 func (k seatChecker) check(c *change) {
 	k.followRenames(c)
+	k.followMoves(c)
 	k.updateBeliefs(c)
 	for _, e := range c.events {
 		l := c.after.byID[e.Lease.ID]
@@ -185,6 +186,25 @@ func (k seatChecker) followRenames(c *change) {
 				b.pool = l.pool
 				k.beliefs[ref] = b
 			}
+		}
+	}
+}
+
+// followMoves updates the checker's records for the leases that have moved to the pool of a renewal. Their holders then have
+// the new seats instead of the old ones, and later leases on those seats need higher fencing tokens.
+func (k seatChecker) followMoves(c *change) {
+	for _, old := range c.before.leases {
+		l := c.after.byID[old.ID]
+		if l == nil || l.pool == old.pool || l.pool.Source.Mirror != "" {
+			continue
+		}
+		if b, known := k.beliefs[l.Ref]; known {
+			b.pool = l.pool
+			b.seats = l.Seats
+			k.beliefs[l.Ref] = b
+		}
+		for _, n := range l.Seats {
+			k.tokens[seat{l.pool, n}] = max(k.tokens[seat{l.pool, n}], l.Token)
 		}
 	}
 }

@@ -30,7 +30,7 @@ var properties = []property{
 	{name: "tenants", program: tenantIsolation, seeds: 30, cases: tenantCases, weight: 2, failsAt: 4},
 	{name: "listings", program: listings, seeds: 40, cases: listingCases, weight: 6},
 	{name: "replicas", program: replicas, seeds: 150, cases: replicaCases, weight: 6},
-	{name: "purchases", program: purchases, seeds: 40, cases: generatedCases, weight: 3},
+	{name: "purchases", program: purchases, seeds: 60, cases: purchaseCases, weight: 6, failsAt: 6},
 
 	// These properties generate their own, more limited command sequences, so they can predict the results more precisely.
 	{name: "allocation", program: allocation, seeds: 400, cases: allocationCases, failsAt: 4},

@@ -49,6 +49,9 @@ var (
 // purchase returns a license line that has no dates and no overdraft.
 func (g *Generator) purchase(t *tenant, feature string, version, most int) lease.Entitlement {
 	e := t.terms[feature]
+	if g.sometimes(ChangingTerms, 3) {
+		e = g.terms()
+	}
 	e.Feature = feature
 	e.Version = strconv.Itoa(version)
 	e.Count = g.r.Between(1, most)

@@ -1,0 +1,116 @@
+package invariants
+
+import (
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// A productChecker verifies that no grant takes more seats of a product than the licenses sell. Unlike the account, it allows
+// one feature to be sold as separate seats, in suites and for license tokens at once. Unlike package fsm/contract, it also sees
+// grants from the queue and from bookings.
+type productChecker struct {
+	*cluster
+	before *listing
+}
+
+// A soldProduct is the seats of a feature that one suite or one kind of license tokens pays for, or else its separate seats.
+type soldProduct struct {
+	family
+	payer string
+}
+
+// A holder is a charge or a draw.
+type holder struct {
+	soldProduct
+	charge, draw uint32
+}
+
+// holdersOf returns the seats of a lease and the payment for them, each with its size.
+func holdersOf(l *listedLease) map[holder]int {
+	own := family{product{l.Tenant, l.Vendor, l.Feature}, l.pool.Variant}
+	holders := map[holder]int{{soldProduct: soldProduct{own, l.pool.Draw.Of}, charge: l.Charge}: l.Count}
+	if l.Drawn == nil {
+		return holders
+	}
+	payer := family{product: product{l.Tenant, l.Vendor, l.Drawn.Feature}}
+	if l.pool.Draw.Suite {
+		payer.variant = own.variant
+		clear(holders) // only the suite's seats limit a component
+	}
+	holders[holder{soldProduct: soldProduct{family: payer}, draw: l.Drawn.ID}] = l.Drawn.Seats
+	return holders
+}
+
+func (k *productChecker) check(s result) {
+	if s.ok() && !s.Replayed {
+		k.recordConfiguration(s.cmd)
+	}
+	before, after := k.before, k.listings.last
+	k.before = after
+	if s.restored() { // a restore adds the leases that were borrowed since the backup
+		return
+	}
+	inUse := map[holder]int{}
+	older := map[holder]int{} // the part that is not due to this command's grants
+	for _, l := range after.leases {
+		old := before.byID[l.ID]
+		k.run.Note("seat is traded in", old != nil && old.pool.Draw.Of != l.pool.Draw.Of)
+		for h, seats := range holdersOf(l) {
+			inUse[h] = max(inUse[h], seats)
+			if old != nil {
+				older[h] = max(older[h], seats)
+			}
+		}
+	}
+	total := map[soldProduct]int{}
+	for h, seats := range inUse {
+		total[h.soldProduct] += seats
+	}
+	for h, seats := range inUse {
+		if seats > older[h] && !k.reuses(s, before, h) {
+			sold := k.sold(h.soldProduct)
+			require(total[h.soldProduct] <= sold, "%d seats of %v are in use after a grant, but the licenses sell %d", total[h.soldProduct], h.soldProduct, sold)
+			k.run.Note("last seat of a product", total[h.soldProduct] == sold)
+		}
+	}
+}
+
+// reuses reports whether a holder took over from a lease that the command has ended, as when a lingering seat is reused.
+func (k *productChecker) reuses(s result, before *listing, h holder) bool {
+	for _, e := range s.events {
+		old := before.byID[e.Lease.ID]
+		if e.Kind != lease.Ended || old == nil || e.Release != lease.ReleasedLingerOver {
+			continue
+		}
+		for ended := range holdersOf(old) {
+			if ended.soldProduct == h.soldProduct {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// sold returns the seats of a product that the licenses provide today, including their overdraft.
+func (k *productChecker) sold(p soldProduct) (seats int) {
+	for l := range k.lines(p.family) {
+		if l.Draw.Of == p.payer {
+			count, overdraft := k.provided(l, generator.DateAt(k.now))
+			seats += count + overdraft
+		}
+	}
+	return seats
+}
+
+func (k *productChecker) recordConfiguration(cmd lease.Command) {
+	switch c := cmd.(type) {
+	case lease.InstallLicense:
+		k.install(c.Licence)
+	case lease.RemoveLicense:
+		delete(k.licenses, [2]string{c.Tenant, c.ID})
+	case fsm.Restore:
+		saved := k.run.backups[c.Sum]
+		k.configuration = saved.clone()
+	}
+}
