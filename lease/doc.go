@@ -30,8 +30,8 @@
 //   - A tenant installs licenses. Each license has entitlements, which the manual calls license entries. The ledger
 //     expands them into license lines, one for each feature that they provide. The lines add up to pools of numbered
 //     seats.
-//   - A family is the pools of one feature in one variant from one vendor. If a family has more seats in use than its
-//     licenses cover, the ledger chooses the excess seats.
+//   - A family is the pools of one product, such as the separate seats of a feature in one variant from one vendor. Seats
+//     move between the pools of a family. If it has more in use than its licenses cover, the ledger chooses the excess seats.
 //   - A session is one run of a client process. Its principal is the user, host and project for which it runs.
 //   - A checkout gives a session a lease, which carries a fencing token. Each heartbeat of the session extends
 //     the lease by one TTL. If the TTL passes, the seats stay in use for a grace period and are then reclaimed.
@@ -63,7 +63,7 @@
 //	time, belief       cluster time, and how long a client may rely on a lease
 //	calendar*          the date that decides whether licenses are valid, and how it copes with wrong clocks
 //	session*           sessions, duplicate requests, heartbeats and lost leases
-//	lease, handle      leases, and the short numbers by which people refer to them
+//	lease*, handle     leases, their moves between pools, and the short numbers by which people refer to them
 //	charge, draw       the seats that leases hold, and the license tokens or suite seats that pay for them
 //	checkout*, admit   planning, admitting, granting and denying a checkout, and issuing fencing tokens
 //	release, expiry    check-ins and kills, and reclaiming what has expired
@@ -82,7 +82,7 @@
 //	note, price        replicated data that has no effect on licensing
 //	product            what the customer bought, for reports
 //	log_import         the periods that imported debug logs cover
-//	versions, v[45]_*  the table of rule changes by log version, and the rules that versions 5 and 6 replaced
+//	versions, v*_*     the table of rule changes by log version, and the rules that later versions replaced
 //	deprecated         the names of earlier releases
 //
 // A test file is named after the file or subject that it tests. The world_* test files hold the shared test helpers, and

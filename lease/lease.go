@@ -177,7 +177,7 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 	x := Lease{
 		Ref: Ref{l.id(slot), l.Token}, Handle: ld.handleOf(slot),
 		Tenant: p.Tenant, Feature: p.Feature, Version: p.Version, Count: int(l.Count),
-		Seats: make([]int, l.Count), State: Active,
+		Seats: ld.seatsOfLease(l), State: Active,
 		Remaining: max(0, end.Sub(ld.Now())), Grace: grace,
 		Since: l.Since, Session: s.ID, Principal: ld.holderOf(slot), InstanceID: ld.owner(l.Session).instance(),
 		Rev: s.Rev, Deadline: end, Vendor: p.Vendor, Charge: uint32(l.Charge), Sharers: len(ld.members(l.Charge)) - 1,
@@ -185,9 +185,6 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 	}
 	if ld.jobOwnerOf(slot).User != "" {
 		x.reportedUser = new(ld.principalOf(l.Session).User)
-	}
-	for i, n := range ld.seats(l.Charge)[:l.Count] {
-		x.Seats[i] = int(n)
 	}
 	x.Origin = ld.originOf(ld.poolAt(slot), x.Seats)
 	if p.Draw.Of != "" {
@@ -212,6 +209,14 @@ func (ld *Ledger) showLease(slot leaseSlot) Lease {
 		ld.showExternalLease(slot, &x)
 	}
 	return x
+}
+
+func (ld *Ledger) seatsOfLease(l *leaseRow) []int {
+	seats := make([]int, l.Count)
+	for i, n := range ld.seats(l.Charge)[:l.Count] {
+		seats[i] = int(n)
+	}
+	return seats
 }
 
 func (ld *Ledger) stateOf(slot leaseSlot) State {

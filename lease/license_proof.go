@@ -49,6 +49,9 @@ type Source struct {
 type Backing struct {
 	Feature, Version string
 	Sources          []Source
+	// Seats lists the lease's current seat numbers. They differ from those in an earlier response if the lease has moved to
+	// another pool. The field is not set for license tokens and suite seats.
+	Seats []int
 	// Highest is the highest seat number that the lease uses.
 	Highest int
 	// LeftOver is true if the lease's highest seat number exceeds the number of licensed seats. The lease was then
@@ -79,6 +82,7 @@ func (ld *Ledger) Backings(ref Ref) []Backing {
 	}
 	l := ld.leases.At(slot)
 	list := []Backing{ld.backing(ld.poolAt(slot), ld.seats(l.Charge)[:l.Count], ld.pinAt(slot))}
+	list[0].Seats = ld.seatsOfLease(l)
 	if draw := ld.drawOf(l.Charge); draw != 0 {
 		d := ld.draws.At(draw)
 		list = append(list, ld.backing(d.Pool, d.Seats, ld.pinAt(slot)))

@@ -11,11 +11,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A featurePools identifies all pools of one variant of a vendor's feature. The suite field is needed because a suite can have
-// the same name as a feature.
+// A featurePools identifies the pools of one variant of a vendor's feature that are paid for in the same way. The suite field
+// is needed because a suite can have the same name as a feature.
 type featurePools struct {
 	family
 	suite bool
+	payer string
 }
 
 type seatCount struct{ inUse, allowed int }
@@ -27,28 +28,54 @@ func (v *listing) seatCounts() map[featurePools]seatCount {
 		if p.External != nil && p.External.Mirror == generator.MirrorName {
 			continue
 		}
-		key := featurePools{family{product{p.Tenant, p.Vendor, p.Feature}, p.Variant}, p.Suite}
+		key := featurePools{family{product{p.Tenant, p.Vendor, p.Feature}, p.Variant}, p.Suite, p.Draw.Of}
 		counts[key] = seatCount{counts[key].inUse + p.InUse, counts[key].allowed + p.Total + p.OverdraftAllowed}
 	}
 	return counts
 }
 
 // checkCapacity verifies that no command raises the seats in use above the total plus the allowed overdraft. The limit applies to
-// each pool, and to the sum over all pools of a feature's variant.
+// each pool, and to the sum over all pools of a product.
 func (c *change) checkCapacity() {
 	before := c.before.seatCounts()
+	arrived := c.arrivals()
 	for key, n := range c.after.seatCounts() {
-		require(n.inUse <= max(n.allowed, before[key].inUse), "%d seats of %v are in use; %d are allowed, and %d were in use before",
+		require(n.inUse <= max(n.allowed, before[key].inUse+arrived[key.product]), "%d seats of %v are in use; %d are allowed, and %d were in use before",
 			n.inUse, key.family, n.allowed, before[key].inUse)
 	}
 	for _, p := range c.after.pools {
 		if allowed := p.Total + p.OverdraftAllowed; p.InUse > allowed {
-			inUseBefore := slices.ContainsFunc(c.before.pools, func(old lease.PoolStatus) bool {
+			p.InUse -= arrived[product{p.Tenant, p.Vendor, p.Feature}]
+			inUseBefore := p.InUse <= 0 || slices.ContainsFunc(c.before.pools, func(old lease.PoolStatus) bool {
 				return old.Tenant == p.Tenant && old.Feature == p.Feature && old.Version == p.Version && old.InUse >= p.InUse
 			})
 			require(inUseBefore, "the seats in use in a pool of %s:%s rose to %d, but %d are allowed", p.Feature, p.Version, p.InUse, allowed)
 		}
 	}
+}
+
+// arrivals counts the seats that may have moved to a pool without room. Those are the seats of a trade-in and their new
+// payment, and seats that follow their price to a pool whose license tokens were reduced. A seat can also move when the date changes,
+// and the command that follows can reduce its new pool.
+func (c *change) arrivals() map[product]int {
+	_, installs := c.cmd.(lease.InstallLicense)
+	_, removes := c.cmd.(lease.RemoveLicense)
+	twoChanges := (installs || removes) && c.before.now != c.after.now
+	arrived := map[product]int{}
+	for _, l := range c.after.leases {
+		old := c.before.byID[l.ID]
+		if old == nil || old.pool == l.pool && drawnBy(old.Lease).Version == drawnBy(l.Lease).Version {
+			continue
+		}
+		traded := old.pool.Draw.Of != l.pool.Draw.Of
+		if traded || twoChanges || l.Drawn != nil {
+			arrived[product{l.Tenant, l.Vendor, l.Feature}] += l.Count
+		}
+		if (traded || twoChanges) && l.Drawn != nil {
+			arrived[product{l.Tenant, l.Vendor, l.Drawn.Feature}] += l.Drawn.Seats
+		}
+	}
+	return arrived
 }
 
 type seat struct {

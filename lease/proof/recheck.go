@@ -22,6 +22,11 @@ func (v *Verifier) Recheck(s *Statement, seat Seat, now time.Time) (Seat, error)
 	own, covered := c.current(&l.Pools[0], func(p *Pool, sum *licensed) bool {
 		return poolKey(p.Feature, p.Version, sum.terms.Variant).Continues(held)
 	})
+	if pool, _ := c.add(&l.Pools[0]); pool.seats > 0 { // a renewal or a trade-in may have moved the lease to another pool
+		seat.Seats = l.Seats
+		seat.payer = pool.terms.Draw.Of
+		seat.paidEnd = 0
+	}
 	if own.seats > 0 {
 		seat.Origin = own.originOf(seat.Seats)
 		seat.ownEnd = own.end()

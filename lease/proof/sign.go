@@ -116,6 +116,9 @@ func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proo
 			st.Host = l.Principal.Host
 		}
 		st.Leases[i] = Lease{ID: l.ID, Token: l.Token, Vendor: l.Vendor, Seats: l.Seats, End: e.date + lease.Date((l.Remaining + l.Grace).Milliseconds())}
+		if len(e.backings[i]) > 0 { // the lease may have moved since the response was made
+			st.Leases[i].Seats = e.backings[i][0].Seats
+		}
 		for _, b := range e.backings[i] {
 			st.Leases[i].Pools = append(st.Leases[i].Pools, named.pool(b))
 		}
