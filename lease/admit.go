@@ -181,7 +181,7 @@ func (ld *Ledger) serving(k featureKey) []poolSlot {
 
 // freeSeats returns how many seats of the pool are unused, excluding seats withheld to offset overuse in other pools.
 func (ld *Ledger) freeSeats(i poolSlot) int {
-	seats := ld.seatsOf(i)
+	seats := max(ld.seatsOf(i), ld.seatsOfSuiteHolders(i))
 	if heldBack := ld.poolIndex.heldBack(i); heldBack > 0 {
 		seats = min(seats, ld.ownSeats(i)-heldBack)
 	}

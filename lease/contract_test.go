@@ -152,6 +152,13 @@ var correctedInVersion7 = []contractCase{
 		c.install("paint", feature("paint", 1))
 		return c.start("ann", seatOf("paint"))
 	}, true},
+	{"a suite is reduced while its excess seat uses a component", func(c *customer) any {
+		c.install("suite", studio(2))
+		c.start("ann", seatOf("sculpt"))
+		c.start("bob", seatOf("paint"))
+		c.install("suite", studio(1))
+		return [2]bool{c.start("ann", seatOf("paint")), c.start("bob", seatOf("sculpt"))}
+	}, [2]bool{true, false}},
 	{"separate seats are traded for a suite", func(c *customer) any {
 		c.install("a", feature("paint", 3))
 		c.startMany(3, "paint")

@@ -98,6 +98,21 @@ func (ld *Ledger) payers(p *PoolRecord) (pools []poolSlot) {
 	return pools
 }
 
+// seatsOfSuiteHolders returns how many seats of a suite's component the suite seats in use could have. That exceeds the
+// component's total if the suite was reduced, and the excess seats must not keep the others from using a component.
+func (ld *Ledger) seatsOfSuiteHolders(pool poolSlot) (seats int) {
+	p := ld.pools.At(pool)
+	if !p.Draw.Suite || !ld.poolIndex.valid(pool) || !ld.applies(seatsFollowTheirProduct) {
+		return 0
+	}
+	for _, i := range ld.poolIndex.ofFeature(featureKey{p.Tenant, p.Draw.Of}) {
+		if suite := ld.pools.At(i); ld.overUse(i) > 0 && p.paidBy(suite) {
+			seats += int(suite.Charged) * p.Draw.Per
+		}
+	}
+	return min(seats, MaxSeatNumber)
+}
+
 // paidBy reports whether the pool q can pay for seats of the pool p. A component can be paid for only by the suite that
 // it belongs to. The pool keys of a suite and its component are equal, except for the fields that Entitlement.part
 // changes.

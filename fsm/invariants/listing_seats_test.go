@@ -11,12 +11,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A featurePools identifies the pools of one variant of a vendor's feature that are paid for in the same way. The suite field
-// is needed because a suite can have the same name as a feature.
+// A featurePools identifies all pools of one variant of a vendor's separate seats, suite or license tokens. The suite field is
+// needed because a suite can have the same name as a feature.
 type featurePools struct {
 	family
 	suite bool
-	payer string
 }
 
 type seatCount struct{ inUse, allowed int }
@@ -28,7 +27,10 @@ func (v *listing) seatCounts() map[featurePools]seatCount {
 		if p.External != nil && p.External.Mirror == generator.MirrorName {
 			continue
 		}
-		key := featurePools{family{product{p.Tenant, p.Vendor, p.Feature}, p.Variant}, p.Suite, p.Draw.Of}
+		if p.Draw.Of != "" { // the suite or the license tokens are summed instead
+			continue
+		}
+		key := featurePools{family{product{p.Tenant, p.Vendor, p.Feature}, p.Variant}, p.Suite}
 		counts[key] = seatCount{counts[key].inUse + p.InUse, counts[key].allowed + p.Total + p.OverdraftAllowed}
 	}
 	return counts
@@ -44,7 +46,8 @@ func (c *change) checkCapacity() {
 			n.inUse, key.family, n.allowed, before[key].inUse)
 	}
 	for _, p := range c.after.pools {
-		if allowed := p.Total + p.OverdraftAllowed; p.InUse > allowed {
+		// A holder of a suite seat may start another component even if excess suite seats use up that component's total.
+		if allowed := p.Total + p.OverdraftAllowed; p.InUse > allowed && !p.Draw.Suite {
 			p.InUse -= arrived[product{p.Tenant, p.Vendor, p.Feature}]
 			inUseBefore := p.InUse <= 0 || slices.ContainsFunc(c.before.pools, func(old lease.PoolStatus) bool {
 				return old.Tenant == p.Tenant && old.Feature == p.Feature && old.Version == p.Version && old.InUse >= p.InUse
