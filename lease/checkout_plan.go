@@ -253,13 +253,16 @@ func (ld *Ledger) planSeats(p *plan, req *request, earlier []plan) denial {
 	return d
 }
 
-// mayPayAlone reports whether an item that was planned on shared seats costs license tokens, and could take seats of its
-// own instead.
+// mayPayAlone reports whether an item that was planned on shared or lingering seats costs license tokens, and could take
+// seats of its own instead. A lingering seat must be reused if the license limits the user's sessions.
 func (ld *Ledger) mayPayAlone(p *plan) bool {
 	x := ld.pools.At(p.pool)
-	joinsCharge := p.charge != 0 && p.lingers == 0
+	reuses := p.charge != 0
+	if p.lingers != 0 {
+		reuses = x.Share.Total == 0 && ld.applies(lingeringSeatsAreOptional)
+	}
 	paysTokens := p.draw.pool != 0 && !x.Draw.Suite
-	return joinsCharge && paysTokens && !ld.mustReplace(p)
+	return reuses && paysTokens && !ld.mustReplace(p)
 }
 
 // mustReplace reports whether an item has to replace a silent session, because the license limits the user's sessions.

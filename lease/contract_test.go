@@ -223,6 +223,21 @@ var correctedInVersion7 = []contractCase{
 		c.startMany(2, "cad")
 		return c.overdraftLeases()
 	}, 0},
+	{"a grant is overdraft if the paid seats are held back", func(c *customer) any {
+		c.install("a", next(feature("cad", 1)))
+		c.startMany(1, "cad")
+		c.install("a", withOverdraft(feature("cad", 1), 1))
+		c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 1})
+		return [2]int{c.startMany(2, "cad"), c.overdraftLeases()}
+	}, [2]int{1, 1}},
+	{"a lingering seat does not hide other license tokens", func(c *customer) any {
+		cad := tokens("cad", 2, "units")
+		cad.LingerMin = time.Hour
+		c.install("a", cad, feature("units", 3), next(feature("units", 4)))
+		c.start("ann", seatOf("cad"))
+		c.exit(1)
+		return c.start("ann", lease.Item{Feature: "cad", Count: 2})
+	}, true},
 	{"seats beyond a reduced license are not overdraft", func(c *customer) any {
 		c.install("a", withOverdraft(feature("cad", 5), 1))
 		c.startMany(5, "cad")

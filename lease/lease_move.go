@@ -7,14 +7,14 @@ import "slices"
 
 // seatMove describes a move within a family.
 type seatMove struct {
-	charges []chargeMove
-	draw    drawSlot // the draw that pays for the charges, or 0
-	payer   poolSlot // the draw's pool after the move
+	charges []chargeInPool // the charges that move, each with its new pool
+	draw    drawSlot       // the draw that pays for the charges, or 0
+	payer   poolSlot       // the draw's pool after the move
 }
 
-type chargeMove struct {
+type chargeInPool struct {
 	charge chargeSlot
-	to     poolSlot
+	pool   poolSlot
 }
 
 // move carries out a move. Each charge and draw keeps its rank.
@@ -38,10 +38,10 @@ func (ld *Ledger) move(m seatMove) {
 	ld.whileMoving(leases, func() {
 		for _, x := range m.charges {
 			ld.liftCharge(x.charge)
-			if !ld.fitsBooking(x.charge, x.to) {
+			if !ld.fitsBooking(x.charge, x.pool) {
 				ld.leaveBooking(x.charge)
 			}
-			ld.placeCharge(x.charge, x.to)
+			ld.placeCharge(x.charge, x.pool)
 		}
 		if m.draw != 0 {
 			ld.moveDraw(m.draw, m.payer)

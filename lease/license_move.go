@@ -30,9 +30,14 @@ func (ld *Ledger) moveKeptSeats(family []poolSlot) (moved bool) {
 		if len(renewals) == 0 {
 			continue
 		}
-		for _, g := range ld.groupsAbove(pool, ld.ownSeats(pool), surplus()+maxUnmovable, kept) {
-			if surplus() > 0 && ld.moveGroup(g, renewals) {
-				moved = true
+		for _, above := range slices.Compact([]int{ld.ownSeats(pool), 0}) { // seats with numbers beyond the count come first
+			if surplus() <= 0 {
+				break
+			}
+			for _, g := range ld.groupsAbove(pool, above, surplus()+maxUnmovable, kept) {
+				if surplus() > 0 && ld.moveGroup(g, renewals) {
+					moved = true
+				}
 			}
 		}
 	}
@@ -105,7 +110,7 @@ func (ld *Ledger) groupsAbove(pool poolSlot, number, limit int, selected func(se
 	return groups
 }
 
-// chargesOf returns a charge, or the charges that a draw pays for. A move does not change the result.
+// chargesOf returns a charge, or the charges that a draw pays for.
 func (ld *Ledger) chargesOf(g seatGroup) []chargeSlot {
 	if draw := g.draw(); draw != 0 {
 		return ld.draws.At(draw).Charges
@@ -148,7 +153,7 @@ func (ld *Ledger) planMove(g seatGroup, to poolSlot, room int) (m seatMove, ok b
 // planChargeMove plans to move a charge whose payment, if it has one, stays in its pool.
 func (ld *Ledger) planChargeMove(charge chargeSlot, to poolSlot, room int) (m seatMove, ok bool) {
 	seats := len(ld.seats(charge))
-	m = seatMove{charges: []chargeMove{{charge, to}}, draw: ld.drawOf(charge), payer: ld.payerOf(charge)}
+	m = seatMove{charges: []chargeInPool{{charge, to}}, draw: ld.drawOf(charge), payer: ld.payerOf(charge)}
 	if m.draw != 0 {
 		p := ld.pools.At(to)
 		more := p.Draw.cost(seats) - len(ld.draws.At(m.draw).Seats)
@@ -167,14 +172,14 @@ func (ld *Ledger) planSuiteMove(draw drawSlot, to poolSlot, room int) (m seatMov
 		from := ld.charges.At(charge).Pool
 		pools := ld.renewalsOf(from)
 		at := slices.IndexFunc(pools, func(i poolSlot) bool {
-			taken := slices.ContainsFunc(m.charges, func(x chargeMove) bool { return x.to == i && ld.charges.At(x.charge).Pool != from })
+			taken := slices.ContainsFunc(m.charges, func(x chargeInPool) bool { return x.pool == i && ld.charges.At(x.charge).Pool != from })
 			p := ld.pools.At(i)
 			return !taken && p.paidBy(suite) && p.Draw.cost(len(ld.seats(charge))) <= room && ld.canHold(charge, i)
 		})
 		if at < 0 {
 			return m, false
 		}
-		m.charges = append(m.charges, chargeMove{charge, pools[at]})
+		m.charges = append(m.charges, chargeInPool{charge, pools[at]})
 	}
 	return m, ld.isOneHolder(draw, to)
 }

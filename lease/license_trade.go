@@ -1,6 +1,9 @@
 package lease
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // A trade-in is a file that replaces or supersedes license lines of one product, and adds seats to another. The seats that
 // the old product no longer covers move to the new one, even if they are excess seats there. The ledger therefore need not
@@ -129,25 +132,48 @@ func (ld *Ledger) replaceVariants(tenant string, trade tradeIn) {
 	}
 }
 
+// tradedPool lists the holders of a pool that lacks seats, in the order in which they move to another product.
+type tradedPool struct {
+	lacking int
+	holders []tradedHolder
+}
+
+// tradedHolder is a charge, or the charges of a draw, each with the pool that it leaves.
+type tradedHolder struct {
+	seats   int
+	charges []chargeInPool
+}
+
 // moveTradedSeats moves the seats that their own family does not cover to the products that replace it. It reports whether
 // there were any. The excess seats must have been chosen.
 func (ld *Ledger) moveTradedSeats(trade tradeIn) (moved bool) {
+	if len(trade.lost) == 0 || len(trade.gained) == 0 {
+		return false
+	}
+	var pools []tradedPool // a pool can both lose and gain holders, so list all of them first
 	successors := map[poolSlot][]destination{}
 	for _, pool := range trade.pools {
-		if !trade.lost[ld.pools.At(pool).family()] || ld.shortage(pool) == 0 {
-			continue
+		p := ld.pools.At(pool)
+		if p.Charged > 0 {
+			successors[pool] = ld.successorsOf(pool, trade)
 		}
-		for _, g := range ld.groupsAbove(pool, 0, MaxSeatNumber, func(seatGroup) bool { return true }) {
-			if ld.poolOfGroup(g) != pool || !ld.uncovered(pool, g) {
+		if lacking := ld.uncoveredSeats(pool); lacking > 0 && trade.lost[p.family()] {
+			pools = append(pools, tradedPool{lacking, ld.holdersToTrade(pool)})
+		}
+	}
+	hasLeft := func(x chargeInPool) bool { return ld.charges.At(x.charge).Pool != x.pool }
+	mustStay := func(x chargeInPool) bool {
+		return !hasLeft(x) && ld.chooseSuccessor(x.charge, successors[x.pool]).pool == 0
+	}
+	for _, pool := range pools {
+		for _, holder := range pool.holders {
+			if pool.lacking <= 0 || slices.ContainsFunc(holder.charges, mustStay) {
 				continue
 			}
-			for _, charge := range ld.chargesOf(g) {
-				from := ld.charges.At(charge).Pool
-				if _, known := successors[from]; !known {
-					successors[from] = ld.successorsOf(from, trade)
-				}
-				if to, ok := ld.chooseSuccessor(charge, successors[from]); ok {
-					ld.tradeCharge(charge, to)
+			pool.lacking -= holder.seats
+			for _, x := range holder.charges {
+				if to := ld.chooseSuccessor(x.charge, successors[x.pool]); !hasLeft(x) && to.pool != 0 {
+					ld.tradeCharge(x.charge, to)
 					moved = true
 				}
 			}
@@ -156,15 +182,33 @@ func (ld *Ledger) moveTradedSeats(trade tradeIn) (moved bool) {
 	return moved
 }
 
-// uncovered reports whether the family of a charge or draw has no seats for it.
-func (ld *Ledger) uncovered(pool poolSlot, g seatGroup) bool {
-	switch ld.storedRank(g) {
-	case rankKept: // a borrowed seat is kept even without room
-		return ld.keptSeats(pool) > ld.capacity(pool) && ld.roomOf(pool) < 0
-	case rankIdle:
-		return !ld.hasRoomForIdle(pool)
+// uncoveredSeats returns how many seats of a pool are in use although neither it nor its renewals provide them.
+func (ld *Ledger) uncoveredSeats(pool poolSlot) int {
+	seats := ld.shortage(pool)
+	if seats == 0 {
+		return 0
 	}
-	return true
+	for _, i := range ld.renewalsOf(pool) {
+		seats -= ld.spare(i)
+	}
+	return seats
+}
+
+// holdersToTrade lists the holders of a pool. Those with excess or idle seats come first, and then the highest seat numbers.
+func (ld *Ledger) holdersToTrade(pool poolSlot) (holders []tradedHolder) {
+	groups := ld.groupsAbove(pool, 0, MaxSeatNumber, func(seatGroup) bool { return true })
+	slices.Reverse(groups)
+	slices.SortStableFunc(groups, func(g, h seatGroup) int {
+		return compareBool(ld.storedRank(g) == rankKept, ld.storedRank(h) == rankKept)
+	})
+	for _, g := range groups {
+		holder := tradedHolder{seats: len(ld.seatsAt(g))}
+		for _, charge := range ld.chargesOf(g) {
+			holder.charges = append(holder.charges, chargeInPool{charge, ld.charges.At(charge).Pool})
+		}
+		holders = append(holders, holder)
+	}
+	return holders
 }
 
 // destination is a pool with one of the pools that can pay for it. The payer is 0 if the seats cost nothing.
@@ -191,8 +235,9 @@ func (ld *Ledger) successorsOf(from poolSlot, trade tradeIn) (list []destination
 	return list
 }
 
-// chooseSuccessor returns the first destination that has room for a charge, or else the first one that can hold it.
-func (ld *Ledger) chooseSuccessor(charge chargeSlot, list []destination) (first destination, ok bool) {
+// chooseSuccessor returns the first destination that has room for a charge, or else the first one that can hold it. The result
+// is zero if there is none.
+func (ld *Ledger) chooseSuccessor(charge chargeSlot, list []destination) (first destination) {
 	seats := len(ld.seats(charge))
 	for _, to := range list {
 		if ld.alreadyHolds(charge, to.pool) {
@@ -200,13 +245,11 @@ func (ld *Ledger) chooseSuccessor(charge chargeSlot, list []destination) (first 
 		}
 		paid := to.payer == 0 || ld.spare(to.payer) >= ld.pools.At(to.pool).Draw.cost(seats) || ld.suiteSeatFor(ld.members(charge), to) != 0
 		if paid && ld.spare(to.pool) >= seats {
-			return to, true
+			return to
 		}
-		if !ok {
-			first, ok = to, true
-		}
+		first = cmp.Or(first, to)
 	}
-	return first, ok
+	return first
 }
 
 // tradeCharge moves the leases of a charge to another product. They share seats there as far as its rule allows.

@@ -21,21 +21,33 @@ func (m *model) moveSeats() {
 func (m *model) moveKept(family []*modelPool) (moved bool) {
 	for _, p := range slices.Backward(family) {
 		total, _, _ := m.total(p)
-		firstBeyond := func(charge string) int {
-			return slices.Min(append(slices.DeleteFunc(slices.Clone(p.charges[charge]), func(n int) bool { return n <= total }), noSeat))
-		}
-		for _, charge := range slices.SortedFunc(maps.Keys(p.charges), func(x, y string) int { return firstBeyond(x) - firstBeyond(y) }) {
-			_, excess := p.excess[charge]
-			if m.unused(p) < 0 && firstBeyond(charge) != noSeat && !excess && !m.idle(p, charge) && m.moveCharge(p, charge) {
-				moved = true
+		for _, above := range []int{total, 0} {
+			for _, charge := range p.chargesAbove(above) {
+				_, excess := p.excess[charge]
+				if m.unused(p) < 0 && !excess && !m.idle(p, charge) && m.moveCharge(p, charge) {
+					moved = true
+				}
 			}
 		}
 	}
 	return moved
 }
 
-// noSeat is higher than every seat number.
-const noSeat = 1 << 30
+// chargesAbove returns the groups of shared seats that have a seat above a number, in the order of those seats.
+func (p *modelPool) chargesAbove(number int) (list []string) {
+	owners := map[int]string{}
+	for charge, seats := range p.charges {
+		for _, n := range seats {
+			owners[n] = charge
+		}
+	}
+	for _, n := range slices.Sorted(maps.Keys(owners)) {
+		if n > number && !slices.Contains(list, owners[n]) {
+			list = append(list, owners[n])
+		}
+	}
+	return list
+}
 
 func (m *model) moveIdle(family []*modelPool) (moved bool) {
 	for _, p := range slices.Backward(family) {

@@ -54,7 +54,7 @@ type termSeats struct {
 // renews reports whether these license lines continue the old lines, and take over without a gap when those expire.
 func (t *termSeats) renews(old *termSeats) bool {
 	endsLater := t.end == 0 || t.end > old.end
-	return t.start <= old.graceEnd && endsLater && t.serves(old)
+	return t.begins() <= old.graceEnd && endsLater && t.serves(old)
 }
 
 // termSeatsOf returns the seats of one line of a license. The first argument holds the dates of the line's entitlement.

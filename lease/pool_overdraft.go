@@ -5,13 +5,16 @@ package lease
 
 // isOverdraft reports whether some seats of a charge or draw were granted as overdraft, and are still beyond the licensed count.
 func (ld *Ledger) isOverdraft(g seatGroup, seats []uint32) bool {
-	granted := ld.grantedAsOverdraft(g) || !ld.applies(overdraftIsRecorded)
-	return granted && ld.poolIndex.beyondCount(ld.poolOfGroup(g), seats)
+	pool := ld.poolOfGroup(g)
+	if !ld.applies(overdraftIsRecorded) {
+		return ld.poolIndex.beyondCount(pool, seats, 0)
+	}
+	return ld.grantedAsOverdraft(g) && ld.poolIndex.beyondCount(pool, seats, ld.poolIndex.heldBack(pool))
 }
 
 // recordOverdraft runs after a charge or draw has taken more seats.
 func (ld *Ledger) recordOverdraft(pool poolSlot, g seatGroup, taken []uint32) {
-	if ld.overdraft(pool) > 0 && ld.poolIndex.beyondCount(pool, taken) && ld.applies(overdraftIsRecorded) {
+	if ld.overdraft(pool) > 0 && ld.poolIndex.beyondCount(pool, taken, ld.poolIndex.heldBack(pool)) && ld.applies(overdraftIsRecorded) {
 		ld.setGrantedAsOverdraft(g, true)
 	}
 }

@@ -386,9 +386,9 @@ func (x *poolIndex) lastEnd(pool poolSlot) Date {
 	return st.expiring[len(st.expiring)-1].end
 }
 
-// beyondCount reports whether one of the seats has a number above the licensed count. The lowest free seat is always
-// granted first, so a new seat has such a number only if all licensed seats are in use.
-func (x *poolIndex) beyondCount(pool poolSlot, seats []uint32) bool {
+// beyondCount reports whether one of the seats has a number above the licensed seats that are not held back. The lowest free
+// seat is always granted first, so a new seat has such a number only if all of those are in use.
+func (x *poolIndex) beyondCount(pool poolSlot, seats []uint32, heldBack int) bool {
 	st := &x.states[pool]
-	return st.total > 0 && slices.Max(seats) > uint32(st.total)
+	return st.total > 0 && int(slices.Max(seats)) > st.total-heldBack
 }

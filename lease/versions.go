@@ -258,6 +258,8 @@ const (
 	renewalsEndGraceDays ruleChange = 7
 	// poolsAreOrderedByCost tries the cheapest seats first, and overdraft last. Before log version 7, the version came first.
 	poolsAreOrderedByCost ruleChange = 7
+	// lingeringSeatsAreOptional lets a request leave its user's lingering seat if only other license tokens can pay for it.
+	lingeringSeatsAreOptional ruleChange = 7
 	// overdraftIsRecorded stores whether a seat was granted as overdraft. Before log version 7, every seat with a number
 	// above the licensed count was overdraft, even after a reduction.
 	overdraftIsRecorded ruleChange = 7

@@ -231,7 +231,7 @@ func (c *configuration) notRenewed(expired *line, date lease.Date) int {
 		left = old.seats()
 		for _, l := range lines {
 			newer := l.Start > old.Start || l.Issued > old.Issued || versionNumber(l.Version) > versionNumber(old.Version)
-			inTime := l.Start <= old.lastDate() && begins(l) >= old.Expiry-60*lease.Date(day.Milliseconds())
+			inTime := begins(l) <= old.lastDate() && begins(l) >= old.Expiry-60*lease.Date(day.Milliseconds())
 			if !newer || !inTime || l.Expiry != 0 && l.Expiry <= old.Expiry || versionNumber(l.Version) < versionNumber(old.Version) {
 				continue
 			}

@@ -157,16 +157,15 @@ func checkDeadlines(before, after *listing) {
 }
 
 // checkBorrowedLeasesSurvive verifies that a restore keeps borrowed seats in use for as long as their holders may
-// use them. The seats may move to a pool of the backup that covers them.
+// use them. The backup's licenses decide which pool has those seats.
 func (c *change) checkBorrowedLeasesSurvive() {
 	for _, old := range c.before.leases {
 		if !old.lent() || old.end <= c.at {
 			continue
 		}
 		kept := slices.ContainsFunc(c.after.leases, func(l *listedLease) bool {
-			sameProduct := l.Tenant == old.Tenant && l.Vendor == old.Vendor && l.Feature == old.Feature && l.pool.Variant == old.pool.Variant
-			covers := sameProduct && l.pool.Draw.Of == old.pool.Draw.Of && versionNumber(l.Version) >= versionNumber(old.Version)
-			return l.lent() && covers && l.Principal == old.Principal && l.Count >= old.Count && l.end >= old.end
+			sameEdition := l.Tenant == old.Tenant && l.Vendor == old.Vendor && l.Feature == old.Feature && l.pool.Variant == old.pool.Variant
+			return l.lent() && sameEdition && l.Principal == old.Principal && l.Count >= old.Count && l.end >= old.end
 		})
 		require(kept, "a restore forgot lease %v, which is borrowed for %v more", old.ID, old.end.Sub(c.at))
 	}

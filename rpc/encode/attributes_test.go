@@ -109,8 +109,9 @@ func TestLicenseFilesRaftEntriesAndTheAPIKeepEveryEntitlementField(t *testing.T)
 			}
 			other := plain
 			other.Serial = "2"
-			if !maps.Equal(seatsUsedByCheckout(t, "cad", e, other), seatsUsedByCheckout(t, "cad", other, e)) {
-				t.Error("the chosen pool depends on the order of the entries, so replicas would diverge: see compareTerms and PoolKey.compare in lease")
+			ordered := name == "Terms.Variant" // the license decides the order of its editions
+			if maps.Equal(seatsUsedByCheckout(t, "cad", e, other), seatsUsedByCheckout(t, "cad", other, e)) == ordered {
+				t.Error("the order of the entries must decide between editions, and only between those: see compareTerms and PoolKey.compare in lease")
 			}
 			// The rest of the test turns the entitlement into a suite. Skip entitlements that cost license tokens (Draw) or are
 			// uncounted, because a suite cannot cost license tokens and its components are always uncounted.

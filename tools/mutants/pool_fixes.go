@@ -5,7 +5,7 @@ package main
 var poolFixes = []mutant{
 	{
 		name: "editions-mixed", what: "a renewal is counted against another edition",
-		edits: []edit{{"lease/pool_family.go", "if !ld.applies(variantsAreSeparate) {", "if true {"}},
+		edits: []edit{{"lease/pool_family.go", "if p.ReplacedBy != nil {", "if k.variant = \"\"; false {"}},
 		tests: []test{invariant("license-changes")},
 	},
 	{

@@ -166,7 +166,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "payer-overdraft-flag", what: "a lease does not show its payer's overdraft",
-		edits: []edit{{"lease/lease.go", "x.Overdraft || ld.poolIndex.overdrawn(d.Pool, d.Seats)", "x.Overdraft || d == nil"}},
+		edits: []edit{{"lease/lease.go", "x.Overdraft || ld.isOverdraft(groupOfDraw(draw), ld.draws.At(draw).Seats)", "x.Overdraft || false"}},
 		tests: []test{invariant("allocation")},
 	},
 	{

@@ -58,7 +58,7 @@ var single = []mutant{
 	},
 	{
 		name: "capacity", what: "a pool grants one seat more than it has",
-		edits: []edit{{"lease/admit.go", "ld.seatsOf(i)-int(ld.pools.At(i).Charged)", "ld.seatsOf(i)+1-int(ld.pools.At(i).Charged)"}},
+		edits: []edit{{"lease/admit.go", "seats-int(ld.pools.At(i).Charged)", "seats+1-int(ld.pools.At(i).Charged)"}},
 		tests: []test{model, policies, simulator("L1", "")},
 	},
 	{
@@ -108,7 +108,7 @@ var single = []mutant{
 	},
 	{
 		name: "carry", what: "seats in use under a replaced license do not count against the new one",
-		edits: []edit{{"lease/admit.go", "-ld.poolIndex.heldBack(i))", ")"}},
+		edits: []edit{{"lease/admit.go", "ld.ownSeats(i)-heldBack)", "ld.ownSeats(i))"}},
 		tests: []test{licenseChanges},
 	},
 	{
