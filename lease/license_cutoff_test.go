@@ -14,11 +14,13 @@ func TestInstallReportsMistakesInFilesThatSupersedeOrRevokeLicenses(t *testing.T
 	office.Package.Components = []lease.Component{{Feature: "write", Count: 1}}
 	w.replace(issuedOn(1, license("old", feature("cad", 10), office)))
 	warnings := func(day int, supersedes ...string) int {
-		e := feature("cad", 1)
+		e := feature("cad", 10)
 		e.Supersedes = supersedes
 		return len(w.Freeze().InstallWarnings(new(issuedOn(day, license("new", e)))))
 	}
-	w.equal("warnings", fmt.Sprint(warnings(2, "cad"), warnings(1, "cad"), warnings(2, "write"), warnings(2, "write", "office")), "0 1 1 0")
+	w.equal("warnings", fmt.Sprint(warnings(2, "cad"), warnings(1, "cad"), warnings(2, "write"), warnings(2, "write", "office")), "0 1 1 1")
+	w.equal("a superseded package", w.Freeze().InstallWarnings(new(issuedOn(2, license("new", supersedingName("office", feature("cad", 1))))))[0],
+		"this file reduces write from 1 to 0 seats; check that this is what you ordered")
 	revocation := issuedOn(2, license("Old"))
 	revocation.Revoked, revocation.Final = true, true
 	w.equal("warnings about an unknown ID", len(w.Freeze().InstallWarnings(&revocation)), 1)

@@ -21,7 +21,8 @@ func (v *View) InstallWarnings(x *License) (list []string) {
 	if _, found := v.t.findLicense(x); x.Revoked && !found && v.t.findCutoff(x, Revocation) == nil {
 		list = append(list, fmt.Sprintf("no license %s of %s is installed, so this revocation removes no seats; check the license ID", x.ID, x.Vendor))
 	}
-	return slices.Concat(list, x.Warnings(v.t.licensesOf(x.Tenant), v.t.Calendar), v.notSuperseded(x), v.revived(x.Tenant, func(old *License) bool { return compareLicenses(old, x) == 0 }, x))
+	revived := v.revived(x.Tenant, func(old *License) bool { return compareLicenses(old, x) == 0 }, x)
+	return slices.Concat(list, v.effectWarnings(x), x.Warnings(v.t.licensesOf(x.Tenant), v.t.Calendar), v.notSuperseded(x), revived)
 }
 
 // notSuperseded names the licenses that keep providing a feature although x probably means to supersede them.
@@ -88,6 +89,9 @@ func (x *License) Warnings(others []*License, now Date) (list []string) {
 			supersedes[name] = max(supersedes[name], x.issued(&x.Entitlements[i]))
 		}
 	}
+	history := tables{Header: Header{Calendar: now}}
+	cutoffs := history.superseded(x.Tenant, others)
+	replacesFile := false
 	var replaced []*License
 	var superseded, kept []licenseLine
 	for _, old := range others {
@@ -95,6 +99,7 @@ func (x *License) Warnings(others []*License, now Date) (list []string) {
 			continue
 		}
 		if old.ID == x.ID {
+			replacesFile = true
 			if old.document() == x.document() { // the cluster keeps all signatures of one document
 				continue
 			}
@@ -106,7 +111,7 @@ func (x *License) Warnings(others []*License, now Date) (list []string) {
 			case e.StandingAt(now) == Expired:
 			case old.ID == x.ID, old.issued(e) < supersedes[e.Feature]:
 				superseded = append(superseded, licenseLine{old, e})
-			default:
+			case standing(old, e, cutoffs, now) != Superseded:
 				kept = append(kept, licenseLine{old, e})
 			}
 		}
@@ -114,7 +119,7 @@ func (x *License) Warnings(others []*License, now Date) (list []string) {
 			replaced = append(replaced, old)
 		}
 	}
-	return slices.Concat(x.lockedOutPrograms(replaced), x.lostEditions(superseded), x.mixedAttributes(kept))
+	return slices.Concat(x.lockedOutPrograms(replaced), x.lostEditions(superseded), x.mixedAttributes(kept), x.separateTokens(kept, now, replacesFile))
 }
 
 // licenseLine is an entitlement with its license.

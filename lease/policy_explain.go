@@ -144,6 +144,11 @@ type explainer struct {
 	held    map[ruleFeature]int // seats held by matching users; for a per-user or per-host rule, the most that one holds
 }
 
+// newExplainer returns an explainer that can tell which seats the rules of a valid policy apply to. It counts no leases.
+func newExplainer(ld *Ledger, p *Policy) *explainer {
+	return &explainer{ld: ld, p: p, t: ld.compileTenant(p), reached: map[reachKey]reachList{}}
+}
+
 // ruleFeature is a rule and one feature that it applies to. The feature is "" for a rule that applies to all
 // features.
 type ruleFeature struct {
@@ -269,6 +274,27 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 	return list, licensed
 }
 
+// reachesSeats reports whether a rule that names a feature applies to a pool that has seats.
+func (e *explainer) reachesSeats(rule int) bool {
+	list, _ := e.reachOf(rule)
+	return slices.ContainsFunc(list, func(x reach) bool { return len(x.valid) > 0 })
+}
+
+// whyUnmatched explains why a rule that names a feature applies to no licensed pool. It returns "" if the rule applies to one.
+func (e *explainer) whyUnmatched(rule int) string {
+	list, licensed := e.reachOf(rule)
+	s := e.t.selectors[rule]
+	switch {
+	case !licensed:
+		return fmt.Sprintf("no license of tenant %s has the feature %s", e.p.Tenant, s.name)
+	case len(list) > 0:
+		return ""
+	case s.keyed:
+		return fmt.Sprintf("no license of tenant %s has %s with %s %s", e.p.Tenant, s.name, s.key, s.value)
+	}
+	return fmt.Sprintf("no valid license of tenant %s has %s%s", e.p.Tenant, s.name, e.p.Rules[rule].ofVendor())
+}
+
 func (e *explainer) evaluateRule(i int) (Severity, string) {
 	r := &e.p.Rules[i]
 	if e.t == nil {
@@ -280,16 +306,11 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 		}
 		return FindingOK, ""
 	}
-	list, licensed := e.reachOf(i)
-	s := e.t.selectors[i]
-	switch {
-	case !licensed:
-		return FindingWarning, fmt.Sprintf("no license of tenant %s has the feature %s", e.p.Tenant, s.name)
-	case len(list) == 0 && s.keyed:
-		return FindingWarning, fmt.Sprintf("no license of tenant %s has %s with %s %s", e.p.Tenant, s.name, s.key, s.value)
-	case len(list) == 0:
-		return FindingWarning, fmt.Sprintf("no valid license of tenant %s has %s%s", e.p.Tenant, s.name, r.ofVendor())
+	if why := e.whyUnmatched(i); why != "" {
+		return FindingWarning, why
 	}
+	list, _ := e.reachOf(i)
+	s := e.t.selectors[i]
 	worst := FindingOK
 	text := ""
 	for n, x := range list {

@@ -151,6 +151,14 @@ func nameOf(who Principal) string {
 	return who.User + "@" + who.Host
 }
 
+// editionText names a feature with its variant, if it has one.
+func editionText(feature, variant string) string {
+	if variant == "" {
+		return feature
+	}
+	return fmt.Sprintf("%s (variant %q)", feature, variant)
+}
+
 func seatsText(n int) string { return countText(n, "seat") }
 
 // countText formats a count with a noun whose plural ends in "s".

@@ -124,6 +124,10 @@ func testConsoleLicense(t *testing.T, p *page, s *testCluster) {
 	p.dropFile(file)
 	p.waitForText("#apply button", "Replace license")
 	p.press("Cancel")
+	p.dropFile(s.cadLicense(t, "short", "default", "expiry: never\nvariant: pro"))
+	p.waitForText("#apply .notes", "reduces cad from 20 to 10 seats")
+	p.checkAccessibility("dialog-licence-warnings")
+	p.press("Cancel")
 	p.open("overview")
 	p.waitForText(".findings", "cad 1.0: 10 of 20 seats expire in")
 

@@ -48,13 +48,15 @@ async function review(app, file) {
   const later = features.filter((l) => l.state === 'not_started')
     .map((l) => `${l.feature} ${l.version} (${l.count ? plural(l.count, 'seat') : 'uncounted'}) on ${dayIn(Date.parse(l.start), l.lineage?.tz)}`);
   const replace = Boolean(check.replaces);
+  const danger = check.warnings.length > 0 || changes.some((c) => c.will.total < c.was.total);
   async function run() {
     await post('/v1/licenses', { file, replace });
     return `Applied license ${id} from ${vendor} for tenant ${tenant}`;
   }
-  confirm(app, { id: 'apply', title: `Apply license ${id}?`, yes: replace ? 'Replace license' : 'Apply', danger: changes.some((c) => c.will.total < c.was.total), run },
+  confirm(app, { id: 'apply', title: `Apply license ${id}?`, yes: replace ? 'Replace license' : 'Apply', danger, run },
     facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Starts later': later.join('; '),
       Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` }),
+    h('ul', { class: 'notes' }, check.warnings.map((text) => h('li', { 'data-level': 'warn', text: `Warning: ${text}` }))),
     table.el, !changes.length && h('p', { text: 'The current seat counts and expiry dates do not change.' }),
     changes.some((c) => c.used > c.will.total) && h('p', { text: 'Leases above the new seat count remain valid until they are released.' }));
 }

@@ -102,8 +102,8 @@ license whichever of the keys they have.
 
 For a renewal or an additional order, name the customer's earlier files with
 --previous. The command then warns if the new file replaces a license but drops
-one of its keys, its variants or its cluster binding, or if it gives one pool
-different attributes.
+one of its keys, its variants or its cluster binding, if it gives one pool
+different attributes, or if its license tokens do not add up with earlier ones.
 
 ` + exampleDocument,
 		Example: `  seatkeeper license sign acme.txt --key acme.signer.key --out acme.lic

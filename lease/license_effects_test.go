@@ -1,0 +1,185 @@
+package lease_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// validBetween limits an entry to the days from start up to expiry, counted from the start of the test. 0 means no limit.
+func validBetween(start, expiry int, e lease.Entitlement) lease.Entitlement {
+	if start != 0 {
+		e.Start = startDate + lease.Date(start)*24*3600*1000
+	}
+	if expiry != 0 {
+		e.Expiry = startDate + lease.Date(expiry)*24*3600*1000
+	}
+	return e
+}
+
+func supersedingName(name string, e lease.Entitlement) lease.Entitlement {
+	e.Supersedes = []string{name}
+	return e
+}
+
+func withTwoGraceWeeks(e lease.Entitlement) lease.Entitlement {
+	e.GraceDays = 14
+	return e
+}
+
+func oldOrder(id string, ents ...lease.Entitlement) lease.License {
+	return signedBy(issuedOn(1, license(id, ents...)), 1)
+}
+
+func newOrder(id string, ents ...lease.Entitlement) lease.License {
+	return signedBy(issuedOn(100, license(id, ents...)), 1)
+}
+
+type warningCase struct {
+	installed []lease.License
+	next      lease.License
+	want      string // all warnings, one on each line
+}
+
+func checkWarnings(t *testing.T, cases map[string]warningCase, rules ...lease.Rule) {
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			for _, x := range c.installed {
+				w.replace(x)
+			}
+			if len(rules) > 0 {
+				w.policy(rules...)
+			}
+			w.equal("warnings", strings.Join(w.Freeze().InstallWarnings(&c.next), "\n"), c.want)
+		})
+	}
+}
+
+func TestInstallNamesTheSeatsThatAreLost(t *testing.T) {
+	cad := func(count int) lease.Entitlement { return feature("cad", count) }
+	only := func(ents ...lease.Entitlement) []lease.License { return []lease.License{oldOrder("base", ents...)} }
+	twoOrders := []lease.License{oldOrder("base", validBetween(0, 5, cad(10))), oldOrder("extra", validBetween(0, 200, cad(4)))}
+	inGrace := only(withTwoGraceWeeks(validBetween(0, -1, cad(10))))
+	paintOnly := studioSuite(3)
+	paintOnly.Package.Components = paintOnly.Package.Components[:1]
+	unlimited := cad(0)
+	unlimited.Uncounted = true
+	revocation := newOrder("base")
+	revocation.Revoked = true
+	const check = "; check that this is what you ordered"
+
+	checkWarnings(t, map[string]warningCase{
+		"a superseded order": {twoOrders, newOrder("next", supersedingName("cad", cad(10))), "this file reduces cad from 14 to 10 seats" + check},
+		"a renewal in advance that drops an order": {twoOrders, newOrder("next", supersedingName("cad", validBetween(4, 370, cad(10)))),
+			"on 2026-03-05, this file reduces cad from 14 to 10 seats" + check},
+		"a renewal on time that drops an order": {twoOrders, newOrder("next", supersedingName("cad", validBetween(5, 370, cad(10)))),
+			"on 2026-03-06, this file reduces cad from 14 to 10 seats" + check},
+		"a smaller edition": {only(editions(cad(5), "2026.0")...), newOrder("base", editions(cad(5), "2027.0")[0], editions(cad(1), "2027.0")[1]),
+			`this file reduces cad (variant "pro") from 5 to 1 seat` + check},
+		"a revocation":         {only(cad(5)), revocation, "this file reduces cad from 5 to 0 seats" + check},
+		"a count for the site": {only(unlimited), newOrder("base", cad(5)), "this file reduces cad from unlimited to 5 seats" + check},
+		"a smaller suite":      {only(studioSuite(3)), newOrder("base", studioSuite(2)), "this file reduces the suite studio from 3 to 2 seats" + check},
+		"a dropped component":  {only(studioSuite(3)), newOrder("base", paintOnly), "this file removes post from the suite studio" + check},
+		"fewer license tokens": {only(feature("units", 90), tokenPriced("fea", 40)), newOrder("base", feature("units", 60), tokenPriced("fea", 40)),
+			"this file reduces units from 90 to 60 license tokens" + check},
+		"a trade-in for a suite": {only(feature("paint", 3)), newOrder("suite", supersedingName("paint", studioSuite(3))),
+			"this file is a trade-in: it reduces paint from 3 to 0 seats, and running programs move to the suite studio"},
+		"a trade-in of a suite": {only(studioSuite(3)), newOrder("base", feature("paint", 3)),
+			"this file is a trade-in: it reduces the suite studio from 3 to 0 seats, and running programs move to separate seats of paint"},
+		"a trade-in for license tokens": {only(feature("fea", 2)), newOrder("base", feature("units", 90), tokenPriced("fea", 40)),
+			"this file is a trade-in: it reduces fea from 2 to 0 seats, and running programs move to license tokens from units"},
+		"a suite of a lower version": {only(inVersion(feature("paint", 3), "2027.0")), newOrder("base", studioSuite(3)),
+			"this file reduces paint from 3 to 0 seats" + check},
+		"a top-up during the grace days": {inGrace, newOrder("more", cad(2)),
+			"this file renews 2 of the 10 seats of cad that are in their grace days, and does not add to them; the total becomes 10"},
+
+		"a late renewal":           {inGrace, newOrder("next", cad(10)), ""},
+		"a renewal in advance":     {twoOrders, newOrder("next", validBetween(5, 370, cad(10))), ""},
+		"a superseding renewal":    {only(validBetween(0, 5, cad(10))), newOrder("next", supersedingName("cad", validBetween(5, 370, cad(10)))), ""},
+		"a renewal of both orders": {twoOrders, newOrder("next", supersedingName("cad", validBetween(5, 370, cad(14)))), ""},
+		"an upgrade":               {only(cad(10), studioSuite(3)), newOrder("base", inVersion(cad(10), "2027.0"), inVersion(studioSuite(3), "2027.0")), ""},
+		"a top-up":                 {twoOrders, newOrder("more", cad(2)), ""},
+		"a first license":          {nil, newOrder("base", cad(2)), ""},
+	})
+}
+
+func TestInstallNamesThePolicyRulesThatStopApplying(t *testing.T) {
+	installed := []lease.License{oldOrder("base", withTwoGraceWeeks(validBetween(0, 5, feature("cad", 3))))}
+	upgraded := inVersion(feature("cad", 3), "2027.0")
+	const subject = `the policy rule "user ann may use cad where VERSION is 2026.0; anyone not included is denied" `
+	const later = subject + "does not apply to the seats of this file, so it stops applying when the installed seats end; update the policy"
+
+	checkWarnings(t, map[string]warningCase{
+		"a replacement": {installed, newOrder("base", upgraded),
+			subject + "stops applying, because no license of tenant default has cad with VERSION 2026.0; update the policy"},
+		"a renewal in advance":          {installed, newOrder("next", validBetween(5, 370, upgraded)), later},
+		"a supersession in advance":     {installed, newOrder("next", supersedingName("cad", validBetween(3, 370, upgraded))), later},
+		"a renewal of the same version": {installed, newOrder("next", validBetween(5, 370, feature("cad", 3))), ""},
+		"another feature":               {installed, newOrder("next", feature("mesh", 3)), ""},
+		"a second purchase":             {[]lease.License{oldOrder("base", feature("cad", 3))}, newOrder("next", upgraded), ""},
+	}, rule(lease.RuleInclude, "cad:VERSION=2026.0", user("ann"), 0), rule(lease.RuleMax, "cad", user("bob"), 1), rule(lease.RuleMax, "absent", user("bob"), 1))
+}
+
+func TestInstallAndSigningWarnOfLicenseTokensThatDoNotAddUp(t *testing.T) {
+	units := func(version string) lease.Entitlement { return inVersion(feature("units", 30), version) }
+	until := func(expiry int) []lease.License {
+		return []lease.License{oldOrder("base", validBetween(0, expiry, units("2026.0")), tokenPriced("fea", 20))}
+	}
+	borrowed := units("2026.0")
+	borrowed.BorrowHours = 24
+	warning := func(differ string) string {
+		return "the license tokens units of this file do not add up with those of license base, because their " + differ +
+			" differ; one request cannot combine them, so ask the vendor for matching entries"
+	}
+	superseded := append(until(200), signedBy(issuedOn(50, license("upgrade", supersedingName("units", units("2026.1")))), 1))
+
+	cases := map[string]warningCase{
+		"another version":          {until(200), newOrder("more", units("2026.1")), warning("versions")},
+		"other terms":              {until(200), newOrder("more", borrowed), warning("terms")},
+		"another key":              {until(200), signedBy(newOrder("more", units("2026.0")), 2), warning("signatures or cluster bindings")},
+		"a top-up near the expiry": {until(20), newOrder("more", validBetween(0, 20, units("2026.1"))), warning("versions")},
+		"the same terms":           {until(200), newOrder("more", units("2026.0")), ""},
+		"a renewal in advance":     {until(200), newOrder("next", validBetween(200, 565, units("2027.0"))), ""},
+		"an early renewal":         {until(20), newOrder("next", validBetween(0, 385, units("2027.0"))), ""},
+		"a supersession":           {until(200), newOrder("next", supersedingName("units", units("2027.0"))), ""},
+		"superseded tokens":        {superseded, newOrder("more", units("2026.1")), ""},
+		"seats that pay nothing":   {[]lease.License{oldOrder("base", units("2026.0"))}, newOrder("more", units("2026.1")), ""},
+	}
+	checkWarnings(t, cases)
+	for name, c := range cases {
+		var previous []*lease.License
+		for i := range c.installed {
+			previous = append(previous, &c.installed[i])
+		}
+		if got := strings.Join(c.next.Warnings(previous, startDate), "\n"); got != c.want {
+			t.Errorf("%s: signing warns %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// BenchmarkInstallWarnings supersedes a third of a tenant's maximum of license lines, each on a date of its own.
+func BenchmarkInstallWarnings(b *testing.B) {
+	for _, size := range []int{lease.MaxLicenseLines / 10, lease.MaxLicenseLines} {
+		b.Run(fmt.Sprint(3*size, " lines"), func(b *testing.B) {
+			ledger := ledgerAtStartDate()
+			var next []lease.Entitlement
+			for n := range 3 * size / 1000 {
+				lines := features(fmt.Sprint("f", n, "-"), 1000)
+				apply(b, ledger, install("default", fmt.Sprint("L", n), lines...))
+				for _, e := range lines[:min(1000, size-len(next))] {
+					e.Count = 1
+					next = append(next, supersedingName(e.Feature, validBetween(1+len(next), 0, e)))
+				}
+			}
+			apply(b, ledger, policyFor("default", rulesPerUser(lease.RuleMax, next[0].Feature, 4000)...))
+			x := newOrder("next", next...)
+			view := ledger.Freeze()
+			for b.Loop() {
+				view.InstallWarnings(&x)
+			}
+		})
+	}
+}

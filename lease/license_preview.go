@@ -1,0 +1,257 @@
+package lease
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// This file compares what a tenant has with and without a license, for the warnings of InstallWarnings.
+
+const (
+	// maxPreviewDates bounds the future dates that a preview compares, because all license lines are counted for each.
+	maxPreviewDates = 4
+	// maxWarningsOfAKind bounds the products, and the policy rules, that the warnings about one license name.
+	maxWarningsOfAKind = 10
+)
+
+// preview holds a license, and the state of its tenant before and after its installation.
+type preview struct {
+	license       *License
+	before, after tables
+	// links connects the names whose seats depend on each other: a feature with its license tokens, a package with its
+	// components, and an entitlement with what it supersedes.
+	links map[string][]string
+}
+
+// effectWarnings lists the seats and the policy rules that a tenant loses if it installs a license.
+func (v *View) effectWarnings(x *License) []string {
+	installed := v.t.licensesOf(x.Tenant)
+	cutoffs, refusal := v.t.cutoffsAfter(x)
+	if len(installed) == 0 || refusal != nil {
+		return nil
+	}
+	licenses := slices.DeleteFunc(slices.Clone(installed), func(old *License) bool { return compareLicenses(old, x) == 0 })
+	at, _ := slices.BinarySearchFunc(licenses, x, compareLicenses)
+	whole := preview{
+		license: x,
+		before:  tables{Header: v.t.Header, licenses: installed, cutoffs: v.t.cutoffs},
+		after:   tables{Header: v.t.Header, licenses: slices.Insert(licenses, at, x), cutoffs: cutoffs},
+		links:   linksIn(slices.Concat(installed, []*License{x})),
+	}
+	changed := x.Entitlements
+	if at, found := v.t.findLicense(x); found {
+		changed = slices.Concat(changed, v.t.licenses[at].Entitlements)
+	}
+	names := map[string]bool{}
+	for i := range changed {
+		names[changed[i].Feature] = true
+	}
+	p := whole.narrowedTo(names)
+	before, after := p.count(&p.before, v.t.Calendar), p.count(&p.after, v.t.Calendar)
+	list := p.seatWarnings(before, after)
+	if at, found := v.t.findPolicy(x.Tenant); found {
+		list = append(list, p.ruleWarnings(v.t.policies[at], before, after)...)
+	}
+	return list
+}
+
+func linksIn(licenses []*License) map[string][]string {
+	links := map[string][]string{}
+	link := func(x, y string) {
+		if y != "" && x != y {
+			links[x] = append(links[x], y)
+			links[y] = append(links[y], x)
+		}
+	}
+	for _, x := range licenses {
+		for i := range x.Entitlements {
+			e := &x.Entitlements[i]
+			link(e.Feature, e.Draw.Of)
+			for _, c := range e.Package.Components {
+				link(e.Feature, c.Feature)
+			}
+			for _, name := range e.Supersedes {
+				link(e.Feature, name)
+			}
+		}
+	}
+	return links
+}
+
+// narrowedTo returns a preview that has only the entitlements that are linked to some names, and so is faster to count.
+func (p preview) narrowedTo(names map[string]bool) *preview {
+	linked := maps.Clone(names)
+	pending := slices.Collect(maps.Keys(names)) // the order does not affect the result
+	for i := 0; i < len(pending); i++ {
+		for _, name := range p.links[pending[i]] {
+			if !linked[name] {
+				linked[name] = true
+				pending = append(pending, name)
+			}
+		}
+	}
+	p.before.licenses = withOnly(linked, p.before.licenses)
+	p.after.licenses = withOnly(linked, p.after.licenses)
+	return &p
+}
+
+// withOnly returns copies of the licenses that have only the entitlements with some names.
+func withOnly(names map[string]bool, licenses []*License) (list []*License) {
+	for _, x := range licenses {
+		part := *x
+		part.Entitlements = nil
+		for i := range x.Entitlements {
+			if names[x.Entitlements[i].Feature] {
+				part.Entitlements = append(part.Entitlements, x.Entitlements[i])
+			}
+		}
+		if len(part.Entitlements) > 0 {
+			list = append(list, &part)
+		}
+	}
+	return list
+}
+
+// count returns a ledger that has only the licenses of one side of the preview, with their totals on a date.
+func (p *preview) count(side *tables, date Date) *Ledger {
+	ld := NewLedger()
+	ld.Header = side.Header
+	ld.Header.Calendar = date
+	ld.chooseMechanisms()
+	ld.licenses = side.licenses
+	ld.cutoffs = side.cutoffs
+	for _, x := range ld.licenses {
+		x.eachLine(func(e *Entitlement, _ string) { ld.ensurePool(x.poolKey(e)) })
+	}
+	if ld.poolIndex.hasPools(p.license.Tenant) {
+		ld.countTotals(p.license.Tenant)
+	}
+	return ld
+}
+
+// laterSupersessions returns one entitlement for each future date on which the license supersedes others, earliest first.
+func (p *preview) laterSupersessions() (list []*Entitlement) {
+	for i := range p.license.Entitlements {
+		if e := &p.license.Entitlements[i]; len(e.Supersedes) > 0 && e.Start > p.before.Calendar {
+			list = append(list, e)
+		}
+	}
+	slices.SortStableFunc(list, func(x, y *Entitlement) int { return cmp.Compare(x.Start, y.Start) })
+	return slices.CompactFunc(list, func(x, y *Entitlement) bool { return x.Start == y.Start })
+}
+
+// supersededOn returns the names that the license supersedes on a date, and the components of those that are packages.
+func (p *preview) supersededOn(date Date) map[string]bool {
+	names := map[string]bool{}
+	for i := range p.license.Entitlements {
+		if e := &p.license.Entitlements[i]; e.Start == date {
+			for _, name := range e.Supersedes {
+				names[name] = true
+			}
+		}
+	}
+	for _, x := range p.before.licenses {
+		x.eachLine(func(line *Entitlement, pkg string) {
+			if names[pkg] && !line.Draw.Suite {
+				names[line.Feature] = true
+			}
+		})
+	}
+	return names
+}
+
+// seatWarnings describes the seats that are lost today, or when a superseding entitlement starts. The arguments are today's counts.
+func (p *preview) seatWarnings(before, after *Ledger) []string {
+	reported := map[familyKey]int{}
+	list := p.compareSeats(before, after, nil).warnings(reported)
+	later := p.laterSupersessions()
+	for _, e := range later[:min(len(later), maxPreviewDates)] {
+		q := p.narrowedTo(p.supersededOn(e.Start))
+		change := q.compareSeats(q.count(&q.before, e.Start), q.count(&q.after, e.Start), q.count(&q.before, e.Start-1))
+		for _, text := range change.warnings(reported) {
+			list = append(list, "on "+e.startText()+", "+text)
+		}
+	}
+	list = firstWarnings(list, "this file also reduces %s; compare the seats before and after the change", "other product")
+	if len(later) > maxPreviewDates {
+		list = append(list, fmt.Sprintf("this file supersedes entries on %d dates, and those from %s on were not checked for lost seats",
+			len(later), later[maxPreviewDates].startText()))
+	}
+	return list
+}
+
+// startText returns the entitlement's first day, as the vendor wrote it.
+func (e *Entitlement) startText() string {
+	return dayText(e.Start + Date(e.Zone)*Date(time.Minute.Milliseconds()))
+}
+
+// ruleWarnings describes the rules that apply to seats today, but not after the installation, or not after the seats that
+// the license renews have ended. The last two arguments are today's counts.
+func (p *preview) ruleWarnings(policy *Policy, before, after *Ledger) (list []string) {
+	date := p.takeoverDate()
+	was, now := newExplainer(before, policy), newExplainer(after, policy)
+	later := now
+	if date > after.Calendar() {
+		later = newExplainer(p.count(&p.after, date), policy)
+	}
+	provided := map[string]bool{}
+	p.license.eachLine(func(line *Entitlement, pkg string) {
+		if line.StandingAt(date) == Valid {
+			provided[line.Feature] = true
+			provided[pkg] = true
+		}
+	})
+	for i := range policy.Rules {
+		r := &policy.Rules[i]
+		if r.Feature == "" || !was.reachesSeats(i) {
+			continue
+		}
+		sameVendor := r.Vendor == "" || r.Vendor == p.license.Vendor
+		if why := now.whyUnmatched(i); why != "" {
+			list = append(list, fmt.Sprintf("the policy rule %q stops applying, because %s; update the policy", r.Explain(), why))
+		} else if sameVendor && provided[was.t.selectors[i].name] && !later.reachesSeats(i) {
+			list = append(list, fmt.Sprintf("the policy rule %q does not apply to the seats of this file, so it stops applying when the installed seats end; update the policy", r.Explain()))
+		}
+	}
+	return firstWarnings(list, "this file also affects %s; check the policy", "other policy rule")
+}
+
+// takeoverDate returns when all lines have ended that the license supersedes or may renew. That is today at the earliest.
+func (p *preview) takeoverDate() Date {
+	x := p.license
+	date := p.before.Calendar
+	for _, e := range p.laterSupersessions() {
+		date = max(date, e.Start)
+	}
+	byName := map[string]*Entitlement{}
+	for i := range x.Entitlements {
+		byName[x.Entitlements[i].Feature] = &x.Entitlements[i]
+	}
+	for _, other := range p.after.licenses {
+		for i := range other.Entitlements {
+			old := &other.Entitlements[i]
+			if e := byName[old.Feature]; e != nil && other.ID != x.ID && other.Vendor == x.Vendor && (licenseLine{x, e}).follows(old) {
+				date = max(date, old.GraceEnd())
+			}
+		}
+	}
+	return date
+}
+
+// follows reports whether a line starts late enough and lasts long enough to renew an old one.
+func (l licenseLine) follows(old *Entitlement) bool {
+	begins := cmp.Or(l.Start, l.license.issued(l.Entitlement))
+	endsLater := l.Expiry == 0 || l.Expiry > old.Expiry
+	return old.Expiry != 0 && endsLater && begins >= old.Expiry-RenewalOverlapDays*msPerDay
+}
+
+// firstWarnings shortens a long list. The format describes the rest, given their number and the noun.
+func firstWarnings(list []string, format, noun string) []string {
+	if len(list) <= maxWarningsOfAKind {
+		return list
+	}
+	return append(list[:maxWarningsOfAKind], fmt.Sprintf(format, countText(len(list)-maxWarningsOfAKind, noun)))
+}
