@@ -21,9 +21,6 @@ func (m *importer) write() error {
 	var vendors []string
 	by := map[string][]*flexFeature{}
 	for _, f := range m.features {
-		if f.gone {
-			continue
-		}
 		if by[f.vendor] == nil {
 			vendors = append(vendors, f.vendor)
 		}
@@ -41,6 +38,9 @@ func (m *importer) write() error {
 		documents := m.documents(header, by[v])
 		if documents == nil {
 			return failf(TooLarge, "the lines of vendor %s do not fit in %d licenses of %d bytes: import fewer files at once", v, maxParts, MaxFileBytes)
+		}
+		if len(documents) > 1 {
+			noteSplitOrder(by[v])
 		}
 		for _, d := range documents {
 			if _, err := Parse(d.Text); err != nil {

@@ -171,10 +171,11 @@ func (l *flexAttributes) take(w flexWord) error {
 	if !keyed && !flag || checkName(key) != nil {
 		return l.bareWord(w)
 	}
+	if n, err := strconv.Atoi(value); key == "SORT" && err == nil {
+		l.feature.rank = n
+		l.feature.ranked = true
+	}
 	if keyed && name == strings.ToLower(name) && name != key && !slices.Contains(flexRestricting, key) {
-		if n, err := strconv.Atoi(value); name == "sort" && err == nil {
-			l.feature.rank = n
-		}
 		l.feature.keep(key, value)
 		return nil
 	}
@@ -236,6 +237,7 @@ func (l *flexAttributes) set(key, value string, keyed bool, w flexWord) (err err
 		e.Share, l.feature.site, err = flexShare(value)
 		if err == nil && e.Share.By != 0 {
 			l.account.note(w, "at most %d sessions share one seat; further sessions take another seat", lease.MaxShareSessions)
+			noteVendorValue(l.account, e.Share, w)
 		}
 	case "SUITE_DUP_GROUP":
 		l.feature.suite, err = suiteShare(l.account, value, w)
@@ -256,6 +258,13 @@ func (l *flexAttributes) set(key, value string, keyed bool, w flexWord) (err err
 		return l.other(key, value, keyed, w)
 	}
 	return err
+}
+
+// noteVendorValue adds a note if a share rule depends on a value that the program must set.
+func noteVendorValue(a *LineAccount, rule lease.ShareRule, w flexWord) {
+	if rule.By&lease.MaskVendor != 0 {
+		a.note(w, "because of V, sessions share a seat only if the program sets a vendor value")
+	}
 }
 
 // other handles the keys that do not change how many seats there are.
@@ -342,6 +351,9 @@ func (l *flexAttributes) finish(o ImportOptions) {
 	if e.Uncounted && e.Overdraft > 0 {
 		l.account.note(l.account.start(), "OVERDRAFT has no effect on an uncounted feature")
 		e.Overdraft = 0
+	}
+	if e.Overdraft > 0 {
+		l.account.note(l.account.start(), "OVERDRAFT takes effect only if a policy allows it with a max_overdraft rule")
 	}
 	slices.Sort(l.variant)
 	e.Variant = fit(strings.Join(l.variant, " "))

@@ -115,6 +115,8 @@ func ImportFlexNet(sources []Source, o ImportOptions) (Import, error) {
 	m.open()
 	m.leaveUnusedPackages()
 	m.keepSelectedApart()
+	m.sortLines()
+	m.noteLostOrder()
 	err := m.write()
 	for _, a := range m.accounts {
 		m.out.Account = append(m.out.Account, *a)
@@ -141,6 +143,7 @@ type flexFeature struct {
 	first            bool             // true for a FEATURE line, as opposed to INCREMENT or UPGRADE
 	source           int              // index of the file that contains the line
 	rank             int              // value of sort=
+	ranked           bool             // the line has sort=
 	suite            *lease.ShareRule // SUITE_DUP_GROUP
 	from             string
 	issued           lease.Date // the ISSUED date, the START date if there is no ISSUED, or 0

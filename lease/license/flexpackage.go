@@ -83,6 +83,7 @@ func suiteShare(a *LineAccount, value string, w flexWord) (*lease.ShareRule, err
 	if site {
 		a.note(w, "SUITE_DUP_GROUP=SITE is treated as NONE")
 	}
+	noteVendorValue(a, rule, w)
 	return &rule, err
 }
 
