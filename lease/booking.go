@@ -143,6 +143,7 @@ type BookedItem struct {
 	Item
 	Used             int // seats that the job has currently checked out
 	RequestedVersion string
+	Variant          string // the variant of the pool
 }
 
 func (t *tables) bookingAt(slot bookingSlot) *BookingRecord {
@@ -382,7 +383,7 @@ func (ld *Ledger) showBooking(slot bookingSlot) Booking {
 	for _, l := range r.Lines {
 		it := l.Item
 		it.Version = ld.pools.At(l.pool()).Version
-		x.Lines = append(x.Lines, BookedItem{it, l.Used, l.Item.Version})
+		x.Lines = append(x.Lines, BookedItem{it, l.Used, l.Item.Version, ld.pools.At(l.pool()).Variant})
 	}
 	return x
 }

@@ -116,7 +116,7 @@ func (c denialCounts) largest() []*pb.DenialCount {
 func denialPB(d *hv1.Denial) *pb.Denial {
 	p, h := d.Pool, d.Holder
 	x := &pb.Denial{
-		Time: formatDate(d.Date), Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Count: d.Count, PaidBy: p.PaidBy,
+		Time: formatDate(d.Date), Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Variant: p.Variant, Count: d.Count, PaidBy: p.PaidBy,
 		User: h.User, Host: h.Host, Display: h.Display, Project: h.Project, Groups: h.Groups,
 		SessionId: sessionText(d.Session), InstanceId: d.InstanceId, WaitMs: uint64(d.Wait),
 		Reason: d.Reason, Final: d.Final, Flexnet: int32(lease.Reason(d.Reason).FlexNetNumber()), Served: formatDate(d.Served), Retry: d.Retry,

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -196,4 +197,20 @@ func TestCommandsSelectSeatsByVariantAndVendor(t *testing.T) {
 	s.expect(t, 0, "run cad=3 --variant basic -- true")
 	s.expect(t, cli.ExitError1, "run cad --vendor zeta -- true", "no license from the vendor zeta")
 	s.expect(t, cli.ExitUsage, "run cad --vendor a+b+c -- true", "--vendor")
+}
+
+func TestDenialsAndListsNameTheVariant(t *testing.T) {
+	t.Parallel()
+	s := startProvingNode(t, withFeatures(borrowableFeature("other")))
+	s.applyLicense(t, "editions", unsharedEntry("cad", 1, "variant: basic"))
+	s.expect(t, 0, "booking create job cad --for 1h")
+	s.waitForReportRows(t, "booking list", "JOB VARIANT", "job|basic")
+	s.expect(t, cli.ExitNoSeat, "run cad --variant basic -- true", `cad (variant "basic"): no free seat`)
+	s.waitForReportRows(t, "denials", "FEATURE VARIANT", "cad|basic")
+
+	var waiter sync.WaitGroup
+	waiter.Go(func() { s.cli(t, "run", "cad", "--variant", "basic", "--wait", "1m", "--", "true") })
+	defer waiter.Wait()
+	s.waitForReportRows(t, "queue", "WANTS VARIANT", "cad|basic")
+	s.expect(t, 0, "booking cancel job")
 }

@@ -137,7 +137,7 @@ export function denials(app) {
   const list = reader(app, { call: 'GET /v1/denials', what: 'denials', ask, draw }, rankings, table.el, pager);
   const csv = exportButton(app, {
     name: 'denials',
-    fields: ['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served', 'vendor', 'retry', 'rule'],
+    fields: ['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served', 'vendor', 'retry', 'rule', 'variant'],
     filter: () => ({ ...filter(), to: filter().to || instant(now() + 1000) }), // a fixed end, so that new denials cannot prolong the export
     page: (asked, token, signal) => get('/v1/denials', { ...asked, oldest_first: true, page_token: token }, signal).then((page) => ({ ...page, items: page.denials })),
   });

@@ -36,7 +36,7 @@ export const featureColumn = (app) => ({
   name: 'Feature',
   text: (/** @type {Feature} */ item) => item.feature,
   link: (/** @type {Feature} */ item) => featurePage(app.status, item),
-  detail: (/** @type {Feature & {version?: string}} */ item) => [item.version, rivalVendor(app.status, item)].filter(Boolean).join(' · '),
+  detail: (/** @type {Feature & {version?: string, variant?: string}} */ item) => [item.version, item.variant, rivalVendor(app.status, item)].filter(Boolean).join(' · '),
 });
 
 export const userColumn = { name: 'User', kind: 'name', text: (/** @type {{user: string}} */ item) => item.user, link: (/** @type {{tenant: string, user: string}} */ item) => userPage(item) };

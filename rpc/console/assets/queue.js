@@ -1,6 +1,6 @@
 // The Queue section shows the wait queue and the seats booked for jobs.
 import { h, card, facts } from './dom.js';
-import { UNKNOWN, number, span, unlessZero, when } from './format.js';
+import { UNKNOWN, joined, number, span, unlessZero, when } from './format.js';
 import { call, get } from './api.js';
 import { multiTenant, serverName, tenantColumn } from './pools.js';
 import { featurePage, userColumn } from './pages.js';
@@ -12,18 +12,26 @@ import { confirm } from './dialog.js';
 
 const MAX_ROWS = 200; // per list; nobody reads more rows than this
 
-/** @param {{items: {feature: string, version: string, count?: number}[]}} asked */
-const items = (asked) => asked.items.map(({ feature, version, count = 1 }) => `${count > 1 ? `${count} × ` : ''}${feature} ${version}`.trim()).join(', ');
+/** @typedef {{feature: string, version: string, count?: number, variant?: string, accept?: Api.Accept | null}} Item */
+
+/** @param {Item} item */
+function itemText({ feature, version, count = 1, variant, accept }) {
+  const name = `${count > 1 ? `${count} × ` : ''}${feature} ${version}`.trim();
+  return joined(name, variant || accept?.variant);
+}
+
+/** @param {{items: Item[]}} asked */
+const items = (asked) => asked.items.map(itemText).join(', ');
 
 /** itemsColumn shows the features of a request, each with a link to its page. @param {App} app */
 const itemsColumn = (app) => ({
   name: 'Feature',
   make() {
     const el = h('span');
-    /** @param {{tenant: string, items: {feature: string, version: string, count?: number}[]}} asked */
+    /** @param {{tenant: string, items: Item[]}} asked */
     function update({ tenant, items: list }) {
       if (el.textContent === items({ items: list })) return;
-      el.replaceChildren(...list.flatMap((x, i) => [i ? ', ' : '', h('a', { text: items({ items: [x] }), href: featurePage(app.status, { tenant, feature: x.feature }) })]));
+      el.replaceChildren(...list.flatMap((x, i) => [i ? ', ' : '', h('a', { text: itemText(x), href: featurePage(app.status, { tenant, feature: x.feature }) })]));
     }
     return { el, update };
   },

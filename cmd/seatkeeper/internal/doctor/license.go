@@ -95,9 +95,9 @@ func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 		ends = []*pb.PoolEnd{{Seats: p.Total, At: p.Expiry, Tz: p.Tz, GraceEnd: p.GraceEnd}}
 	}
 	for _, e := range ends {
-		seats := fmt.Sprintf("%d of %d seats of %s", e.Seats, max(p.Total, e.Seats), pool)
+		seats := fmt.Sprintf("%d of %d seats of %s", e.Seats, max(p.Total, e.Seats), view.EditionName(p))
 		if p.Uncounted {
-			seats = "all seats of " + pool
+			seats = "all seats of " + view.EditionName(p)
 		}
 		at, err := time.Parse(time.RFC3339, e.At)
 		graceEnd, _ := time.Parse(time.RFC3339, e.GraceEnd)
@@ -108,24 +108,24 @@ func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 		case graceEnd.After(d.Now()):
 			d.warn("licence", pool, fmt.Sprintf("the license for %s has expired and is in its grace period until %s", seats, view.ExpiryOf(e.GraceEnd, e.Tz)), advice)
 		default:
-			d.Fail("licence", pool, fmt.Sprintf("the license for %s has expired (%s)", pool, last), advice)
+			d.Fail("licence", pool, fmt.Sprintf("the license for %s has expired (%s)", view.EditionName(p), last), advice)
 		}
 	}
 }
 
 func (d *Doctor) checkPool(p *pb.PoolStatus) {
-	what := view.PoolName(p)
+	pool, what := view.PoolName(p), view.EditionName(p)
 	switch {
 	case p.Uncounted:
 	case p.External.GetStale(): // the numbers are out of date, and the mirror has one alarm for all its pools
 	case p.OverUse > 0:
-		d.warn("pool", what, fmt.Sprintf("%s: usage exceeds the license by %s", what, cli.Plural(int(p.OverUse), "seat")), d.fullPoolAdvice(p.Feature)+"; the excess leases remain valid until they are released")
+		d.warn("pool", pool, fmt.Sprintf("%s: usage exceeds the license by %s", what, cli.Plural(int(p.OverUse), "seat")), d.fullPoolAdvice(p.Feature)+"; the excess leases remain valid until they are released")
 	case p.Total > 0 && p.InUse+p.Reserved+p.HeldBack >= p.Total:
 		taken := fmt.Sprintf("%d in use, %d reserved", p.InUse, p.Reserved)
 		if p.HeldBack > 0 {
 			taken += fmt.Sprintf(", %d held back for seats of other versions", p.HeldBack)
 		}
-		d.warn("pool", what, fmt.Sprintf("%s: no seats available (%d licensed, %s, %d queued)", what, p.Total, taken, p.Queued), d.fullPoolAdvice(p.Feature))
+		d.warn("pool", pool, fmt.Sprintf("%s: no seats available (%d licensed, %s, %d queued)", what, p.Total, taken, p.Queued), d.fullPoolAdvice(p.Feature))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -93,7 +94,14 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 		}
 		return a.Print(answer, func(t *cli.Table) {
 			t.Secondary("SINCE", "PRIORITY", "HOST")
-			t.Row("POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE", "HANDLE")
+			hasVariants := slices.ContainsFunc(answer.Places, func(p *pb.QueuePlace) bool { return view.VariantsText(p.Items) != "" })
+			row := func(variant string, cells ...any) {
+				if hasVariants {
+					cells = append(cells, variant)
+				}
+				t.Row(cells...)
+			}
+			row("VARIANT", "POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE", "HANDLE")
 			for _, p := range answer.Places {
 				var notes []string
 				var givesUp any = cli.Millis(p.RemainingMs)
@@ -106,20 +114,20 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 				if p.Aside {
 					notes = append(notes, "blocked by a cap, or by seats that will not be free in time")
 				}
-				t.Row(p.Position, view.ItemsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
+				row(view.VariantsText(p.Items), p.Position, view.ItemsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
 			}
-			drawExternalQueues(t, answer.External)
+			drawExternalQueues(row, answer.External)
 		})
 	})
 }
 
 // drawExternalQueues adds a row for each request that waits on a third-party server. The position is that in the
 // server's own queue.
-func drawExternalQueues(t *cli.Table, queues []*pb.ExternalQueue) {
+func drawExternalQueues(row func(variant string, cells ...any), queues []*pb.ExternalQueue) {
 	for _, q := range queues {
 		for i, w := range q.Waiters {
 			wants := view.ItemsText([]*pb.Item{{Feature: q.Key.GetFeature(), Version: w.Version, Count: w.Count}})
-			t.Row(i+1, wants, cmp.Or(w.User, view.Unknown), cmp.Or(w.Host, view.Unknown), "", view.Unknown, "", "queued on "+view.ServerName(q.Mirror, q.Key.GetServer()), "")
+			row("", i+1, wants, cmp.Or(w.User, view.Unknown), cmp.Or(w.Host, view.Unknown), "", view.Unknown, "", "queued on "+view.ServerName(q.Mirror, q.Key.GetServer()), "")
 		}
 	}
 }

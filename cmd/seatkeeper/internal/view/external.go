@@ -2,6 +2,7 @@ package view
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -36,6 +37,14 @@ func PoolName(p *pb.PoolStatus) string {
 		name += " on " + PoolServer(p)
 	}
 	return name
+}
+
+// EditionName is like PoolName, but also names the pool's variant.
+func EditionName(p *pb.PoolStatus) string {
+	if variant := p.GetTerms().GetVariant(); variant != "" {
+		return fmt.Sprintf("%s (variant %q)", PoolName(p), variant)
+	}
+	return PoolName(p)
 }
 
 // LeaseServer returns the third-party server on which a lease was checked out, or "" if this cluster granted it.

@@ -14,9 +14,15 @@ import (
 // DrawBookings fills a table with one row for each booked feature.
 func DrawBookings(t *cli.Table, list []*pb.Booking) {
 	labeled := slices.ContainsFunc(list, func(b *pb.Booking) bool { return b.Label != "" })
-	row := func(label string, cells ...any) {
-		if labeled {
+	hasVariants := slices.ContainsFunc(list, func(b *pb.Booking) bool {
+		return slices.ContainsFunc(b.Items, func(it *pb.BookedItem) bool { return bookedVariant(it) != "" })
+	})
+	row := func(label, variant string, cells ...any) {
+		if labeled || hasVariants { // a script must not find a variant in the label's position
 			cells = append(cells, label)
+		}
+		if hasVariants {
+			cells = append(cells, variant)
 		}
 		t.Row(cells...)
 	}
@@ -24,14 +30,29 @@ func DrawBookings(t *cli.Table, list []*pb.Booking) {
 	if !slices.ContainsFunc(list, func(b *pb.Booking) bool { return b.Label == "" }) {
 		t.Secondary("SINCE", "VERSION", "JOB") // a narrow terminal keeps the label instead of a long generated ID
 	}
-	row("LABEL", "JOB", "FEATURE", "VERSION", "BOOKED", "USED", "FOR", "SINCE", "ENDS IN")
+	row("LABEL", "VARIANT", "JOB", "FEATURE", "VERSION", "BOOKED", "USED", "FOR", "SINCE", "ENDS IN")
 	for _, b := range list {
 		who := []string{cmp.Or(b.User, b.Job.GetUser()), cmp.Or(b.Host, b.Job.GetHost()), cmp.Or(b.Project, b.Job.GetProject())}
 		who = slices.DeleteFunc(who, func(s string) bool { return s == "" })
 		for _, it := range b.Items {
-			row(b.Label, b.Id, it.Feature, it.Version, it.Count, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
+			row(b.Label, bookedVariant(it), b.Id, it.Feature, it.Version, it.Count, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
 		}
 	}
+}
+
+// bookedVariant returns the variant of booked seats. A server of an earlier release reports only the requested one.
+func bookedVariant(it *pb.BookedItem) string { return cmp.Or(it.Variant, it.Accept.GetVariant()) }
+
+// VariantsText lists the variants that items request, with a dash for an item that accepts any. It returns "" if all do.
+func VariantsText(items []*pb.Item) string {
+	if !slices.ContainsFunc(items, func(it *pb.Item) bool { return it.Accept.GetVariant() != "" }) {
+		return ""
+	}
+	var parts []string
+	for _, it := range items {
+		parts = append(parts, cmp.Or(it.Accept.GetVariant(), "-"))
+	}
+	return strings.Join(parts, ", ")
 }
 
 func ItemsText(items []*pb.Item) string {

@@ -1232,7 +1232,9 @@ type BookedItem struct {
 	// The lowest version that the booking requested, if any.
 	RequestedVersion string `protobuf:"bytes,5,opt,name=requested_version,json=requestedVersion,proto3" json:"requested_version,omitempty"`
 	// The vendors and the variant that the booking requested, if any.
-	Accept        *Accept `protobuf:"bytes,6,opt,name=accept,proto3" json:"accept,omitempty"`
+	Accept *Accept `protobuf:"bytes,6,opt,name=accept,proto3" json:"accept,omitempty"`
+	// The variant of the booked seats, if they have one.
+	Variant       string `protobuf:"bytes,7,opt,name=variant,proto3" json:"variant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1307,6 +1309,13 @@ func (x *BookedItem) GetAccept() *Accept {
 		return x.Accept
 	}
 	return nil
+}
+
+func (x *BookedItem) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
 }
 
 // BookingListRequest is the request for `Queue.BookingList`.
@@ -1918,7 +1927,7 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x06tenant\x18\t \x01(\tR\x06tenant\x12,\n" +
 	"\x03job\x18\n" +
 	" \x01(\v2\x1a.seatkeeper.v1.JobIdentityR\x03job\x12\x14\n" +
-	"\x05label\x18\v \x01(\tR\x05label\"\xc6\x01\n" +
+	"\x05label\x18\v \x01(\tR\x05label\"\xe0\x01\n" +
 	"\n" +
 	"BookedItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
@@ -1926,7 +1935,8 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x01(\x05R\x05count\x12\x12\n" +
 	"\x04used\x18\x04 \x01(\x05R\x04used\x12+\n" +
 	"\x11requested_version\x18\x05 \x01(\tR\x10requestedVersion\x12-\n" +
-	"\x06accept\x18\x06 \x01(\v2\x15.seatkeeper.v1.AcceptR\x06accept\"\xa9\x01\n" +
+	"\x06accept\x18\x06 \x01(\v2\x15.seatkeeper.v1.AcceptR\x06accept\x12\x18\n" +
+	"\avariant\x18\a \x01(\tR\avariant\"\xa9\x01\n" +
 	"\x12BookingListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05stale\x18\x02 \x01(\bR\x05stale\x12\x14\n" +

@@ -501,7 +501,9 @@ type Denial struct {
 	// The feature whose license tokens or suite seats were lacking, if any.
 	PaidBy string `protobuf:"bytes,20,opt,name=paid_by,json=paidBy,proto3" json:"paid_by,omitempty"`
 	// The policy rule that caused the denial, in words. Omitted if no rule did, or before log version 6.
-	Rule          *string `protobuf:"bytes,21,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
+	Rule *string `protobuf:"bytes,21,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
+	// The variant that the client requested, if any.
+	Variant       string `protobuf:"bytes,22,opt,name=variant,proto3" json:"variant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -679,6 +681,13 @@ func (x *Denial) GetPaidBy() string {
 func (x *Denial) GetRule() string {
 	if x != nil && x.Rule != nil {
 		return *x.Rule
+	}
+	return ""
+}
+
+func (x *Denial) GetVariant() string {
+	if x != nil {
+		return x.Variant
 	}
 	return ""
 }
@@ -3175,7 +3184,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\tonly_true\x18\f \x01(\bR\bonlyTrue\x12\x16\n" +
 	"\x06totals\x18\r \x01(\bR\x06totals\x12\x16\n" +
 	"\x06vendor\x18\x0e \x01(\tR\x06vendor\x12!\n" +
-	"\foldest_first\x18\x0f \x01(\bR\voldestFirst\"\x94\x04\n" +
+	"\foldest_first\x18\x0f \x01(\bR\voldestFirst\"\xae\x04\n" +
 	"\x06Denial\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
@@ -3200,7 +3209,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\await_ms\x18\x12 \x01(\x04R\x06waitMs\x12\x16\n" +
 	"\x06groups\x18\x13 \x03(\tR\x06groups\x12\x17\n" +
 	"\apaid_by\x18\x14 \x01(\tR\x06paidBy\x12\x17\n" +
-	"\x04rule\x18\x15 \x01(\tH\x00R\x04rule\x88\x01\x01B\a\n" +
+	"\x04rule\x18\x15 \x01(\tH\x00R\x04rule\x88\x01\x01\x12\x18\n" +
+	"\avariant\x18\x16 \x01(\tR\avariantB\a\n" +
 	"\x05_rule\"\xa5\x02\n" +
 	"\x0fDenialsResponse\x12/\n" +
 	"\adenials\x18\x01 \x03(\v2\x15.seatkeeper.v1.DenialR\adenials\x12\x1c\n" +

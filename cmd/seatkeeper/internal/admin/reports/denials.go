@@ -148,9 +148,9 @@ func listDenials(ctx context.Context, r *report, f *denialFlags) error {
 			row := []any{r.formatTime(d.Time), d.Feature, d.Version, d.Count, d.User, d.Host, d.Project, d.Reason, d.Flexnet,
 				cli.YesNo(d.Final), r.formatTime(d.Served), retry}
 			if r.isTable() {
-				return append(row, d.GetRule())
+				return append(row, d.GetRule(), d.Variant)
 			}
-			return append(row, d.Tenant, d.Vendor, d.PaidBy, strings.Join(d.Groups, ","), d.InstanceId, seconds(float64(d.WaitMs)/1000), d.Display, d.SessionId, d.GetRule())
+			return append(row, d.Tenant, d.Vendor, d.PaidBy, strings.Join(d.Groups, ","), d.InstanceId, seconds(float64(d.WaitMs)/1000), d.Display, d.SessionId, d.GetRule(), d.Variant)
 		},
 		summary: func(coverage *pb.Coverage, truncated bool) *pb.DenialsResponse {
 			return &pb.DenialsResponse{Coverage: coverage, Truncated: truncated, OldestFirst: true}
@@ -159,6 +159,6 @@ func listDenials(ctx context.Context, r *report, f *denialFlags) error {
 	if !r.isTable() {
 		l.header = append(l.header, "TENANT", "VENDOR", "PAID_BY", "GROUPS", "INSTANCE_ID", "WAIT_SECONDS", "DISPLAY", "SESSION")
 	}
-	l.header = append(l.header, "RULE")
+	l.header = append(l.header, "RULE", "VARIANT")
 	return l.run(ctx)
 }

@@ -30,7 +30,7 @@ func statusWarnings(s *pb.StatusResponse) (list []string) {
 				seats = "all seats"
 			}
 			list = append(list, fmt.Sprintf("the license for %s of %s expires in %s (valid through %s)",
-				seats, cli.Printable(view.PoolName(p)), cli.Plural(int(left.Hours()/24), "day"), view.ExpiryOf(e.At, e.Tz)))
+				seats, cli.Printable(view.EditionName(p)), cli.Plural(int(left.Hours()/24), "day"), view.ExpiryOf(e.At, e.Tz)))
 		}
 	}
 	return list
