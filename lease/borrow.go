@@ -315,6 +315,16 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 	return ld.causedBy(lowWater, ld.refuseBorrowWithin(req, u, pools, lowWater.Seats))
 }
 
+// laterRenewalText returns the part of a refusal message that says why an installed renewal does not help a borrower.
+func (ld *Ledger) laterRenewalText(pool poolSlot) string {
+	for _, i := range ld.familyOf(pool) {
+		if _, early := ld.poolIndex.invalidLines(i); early && ld.pools.At(i).Continues(&ld.pools.At(pool).PoolKey) {
+			return ", and its renewal cannot be borrowed before it starts"
+		}
+	}
+	return ""
+}
+
 // refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during the
 // requested borrow period. The online argument is how many seats must stay available to users who do not borrow.
 func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []poolSlot, online int) *Refusal {
@@ -345,7 +355,8 @@ func (ld *Ledger) refuseBorrowWithin(req *request, u usage, pools []poolSlot, on
 		switch limit := max(0, licensed-online); {
 		case borrowed+more <= limit:
 		case licensed == 0:
-			return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", feature, ld.poolIndex.lastEnd(u.pool).Time().Format(time.DateTime))
+			return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end%s; borrow for a shorter time",
+				feature, ld.poolIndex.lastEnd(u.pool).Time().Format(time.DateTime), ld.laterRenewalText(u.pool))
 		case date == now || !ld.poolIndex.someExpireBy(pools, date):
 			return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, and the limit is %d); try again when one is returned", feature, borrowed, limit)
 		default:

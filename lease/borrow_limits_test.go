@@ -198,3 +198,13 @@ func TestBorrowLimitCountsTheSeatsOfAllVersions(t *testing.T) {
 	w.must(borrow(2, "cad", time.Hour))
 	w.mustRefuse(lease.BorrowNoneLeft, borrow(3, "cad", time.Hour))
 }
+
+func TestRefusalToBorrowPastTheExpiryMentionsAnInstalledRenewal(t *testing.T) {
+	cad := borrowable("cad", 1, 720)
+	w := newBorrowWorld(t, validBetween(0, 2, cad))
+	const expires = "feature cad: its license expires on 2026-03-03 12:00:00, before the borrow period would end"
+	w.equal("without a renewal", w.do(borrow(1, "cad", 5*day)).Refusal.Message, expires+"; borrow for a shorter time")
+	w.replace(license("renewal", validBetween(2, 367, inVersion(cad, "2027.0"))))
+	w.equal("with a renewal", w.do(borrow(1, "cad", 5*day)).Refusal.Message,
+		expires+", and its renewal cannot be borrowed before it starts; borrow for a shorter time")
+}

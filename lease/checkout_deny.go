@@ -2,6 +2,8 @@ package lease
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 )
 
 // Refused is an item that a partial checkout did not get, together with the reason.
@@ -106,7 +108,7 @@ func preferTemporary(old, next *Refusal) *Refusal {
 }
 
 // usageText returns the part of a refusal message that says how many seats and license tokens are in use.
-func (ld *Ledger) usageText(req *request, pools []poolSlot) string {
+func (ld *Ledger) usageText(req *request, count int, pools []poolSlot) string {
 	used := 0
 	total := 0
 	booked := 0
@@ -121,7 +123,7 @@ func (ld *Ledger) usageText(req *request, pools []poolSlot) string {
 		claimed += ld.heldForWaiters(i, req)
 		waiting = max(waiting, ld.waiting(i))
 		if p.Draw.Of != "" && paid == "" {
-			paid = ld.paymentText(req, p)
+			paid = ld.paymentText(req, count, p)
 		}
 	}
 	text := fmt.Sprintf("%d of %d in use", used, total) + ld.heldBackText(pools)
@@ -139,20 +141,76 @@ func (ld *Ledger) usageText(req *request, pools []poolSlot) string {
 
 // paymentText returns the part of a refusal message that says what a seat costs and how many license tokens or suite
 // seats are free.
-func (ld *Ledger) paymentText(req *request, p *PoolRecord) string {
+func (ld *Ledger) paymentText(req *request, count int, p *PoolRecord) string {
 	total := 0
 	free := 0
+	most := 0
 	claimed := 0
 	for _, i := range ld.payers(p) {
 		total += ld.poolIndex.total(i)
 		free += ld.freeSeats(i)
+		most = max(most, ld.freeSeats(i))
 		claimed += ld.heldForWaiters(i, req)
 	}
 	text := fmt.Sprintf("; %s, which has %d of %d free", p.Draw.costText(), free, total)
 	if claimed > 0 {
 		text += fmt.Sprintf(", with %d held for earlier requests", claimed)
 	}
+	if cost := p.Draw.cost(count); most < cost && cost <= free {
+		text += onePoolText(most)
+	}
 	return text
+}
+
+func onePoolText(most int) string {
+	return fmt.Sprintf(", but at most %d in one pool, and a request cannot combine pools", most)
+}
+
+// licensedTokens returns how many license tokens can pay for a pool, in total and in their largest pool.
+func (ld *Ledger) licensedTokens(p *PoolRecord) (total, most int) {
+	for _, i := range ld.payers(p) {
+		total += ld.poolIndex.total(i)
+		most = max(most, ld.poolIndex.total(i))
+	}
+	return total, most
+}
+
+// unpaidText explains why the license tokens or the suite of a valid pool cannot pay for a single seat.
+func (ld *Ledger) unpaidText(p *PoolRecord) string {
+	price := fmt.Sprintf("feature %s: %s", p.Feature, p.Draw.costText())
+	switch total, most := ld.licensedTokens(p); {
+	case total == 0:
+		return fmt.Sprintf("%s, which has no valid license; install a license for %s", price, p.Draw.Of)
+	case total < p.Draw.Cost:
+		return fmt.Sprintf("%s, which has only %d; install a license with more license tokens", price, total)
+	default:
+		return fmt.Sprintf("%s, which has %d%s; ask the vendor for license tokens with the same version and terms", price, total, onePoolText(most))
+	}
+}
+
+// splitTokensText returns the part of a refusal message that says that the license tokens would pay for some seats if they
+// were in one pool.
+func (ld *Ledger) splitTokensText(pools []poolSlot, count int) string {
+	at := slices.IndexFunc(pools, func(i poolSlot) bool { return ld.pools.At(i).Draw.costsTokens() })
+	if at < 0 {
+		return ""
+	}
+	p := ld.pools.At(pools[at])
+	if total, most := ld.licensedTokens(p); most < p.Draw.cost(count) && p.Draw.cost(count) <= total {
+		return ", because a request cannot combine the pools of " + p.Draw.Of
+	}
+	return ""
+}
+
+// nameVariant adds the variant that an item requests to the subject of its refusal, which may be nil. Otherwise the
+// message would seem to contradict the free seats of other variants.
+func (r *Refusal) nameVariant(it Item) {
+	if r == nil || it.Accept.Variant == "" {
+		return
+	}
+	if rest, ok := strings.CutPrefix(r.Message, "feature "+it.Feature+":"); ok {
+		r.Message = "feature " + editionText(it.Feature, it.Accept.Variant) + ":" + rest
+	}
 }
 
 // heldForWaiters returns how many free seats of a pool a request cannot have because earlier requests are waiting for
@@ -219,10 +277,10 @@ func (ld *Ledger) refuseItem(req *request, it Item, pools []poolSlot, met *obsta
 	case req.quiet:
 		return notFree
 	case req.books != nil:
-		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, pools))
+		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, it.Count, pools))
 	case met.most > 0:
 		return refuse(NoSeats, "feature %s: requested %s, but only %d %s available (%s); request fewer, or try again later",
-			it.Feature, seatsText(it.Count), met.most, isOrAre(met.most), ld.usageText(req, pools))
+			it.Feature, seatsText(it.Count), met.most, isOrAre(met.most), ld.usageText(req, it.Count, pools))
 	}
-	return refuse(NoSeats, "feature %s: no free seat (%s); try again later", it.Feature, ld.usageText(req, pools))
+	return refuse(NoSeats, "feature %s: no free seat (%s); try again later", it.Feature, ld.usageText(req, it.Count, pools))
 }

@@ -94,6 +94,7 @@ func (ld *Ledger) planItem(req *request, it Item, earlier []plan) plan {
 	if p.refusal == nil && plannedIn(earlier, p.pool) {
 		return plan{item: it, refusal: listedTwice(it.Feature)}
 	}
+	p.refusal.nameVariant(it)
 	return p
 }
 

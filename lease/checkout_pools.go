@@ -14,6 +14,7 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 	all := ld.poolIndex.ofFeature(featureKey{tenant, it.Feature})
 	var fit, unaccepted []poolSlot
 	var expired, early bool
+	var unpaid poolSlot // a valid pool that has no seats, because its license tokens or suite cannot pay for one
 	highest := ""
 	largest := 0
 	for _, i := range all {
@@ -33,24 +34,32 @@ func (ld *Ledger) fittingPools(tenant string, it Item) ([]poolSlot, *Refusal) {
 		if ld.hasSeats(i) {
 			fit = append(fit, i)
 			largest = max(largest, ld.largestCheckout(i))
+		} else if ld.poolIndex.valid(i) && ld.pools.At(i).Draw.Of != "" {
+			unpaid = cmp.Or(unpaid, i)
 		}
 	}
+	var r *Refusal
 	switch {
 	case len(fit) > 0 && it.Count > largest && ld.headroomOf(fit[0]) > 0:
 		return nil, refuse(TooManyRequested, "feature %s: requested %s, but jobs can get at most %d, because the mirror leaves the rest as headroom", it.Feature, seatsText(it.Count), largest)
 	case len(fit) > 0 && it.Count > largest:
-		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d", it.Feature, seatsText(it.Count), largest)
+		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d%s", it.Feature, seatsText(it.Count), largest, ld.splitTokensText(fit, it.Count))
 	case len(fit) > 0:
 		ld.preferPools(fit, it.Accept)
 		return fit, nil
 	case early:
-		return nil, refuse(NotStarted, "feature %s: its license is not valid yet (the cluster's date is %s)", it.Feature, dayText(ld.Calendar()))
+		r = refuse(NotStarted, "feature %s: its license is not valid yet (the cluster's date is %s)", it.Feature, dayText(ld.Calendar()))
 	case expired:
-		return nil, refuse(LicenseExpired, "feature %s: its license has expired (the cluster's date is %s); install a new one", it.Feature, dayText(ld.Calendar()))
+		r = refuse(LicenseExpired, "feature %s: its license has expired (the cluster's date is %s); install a new one", it.Feature, dayText(ld.Calendar()))
 	case highest != "":
-		return nil, refuse(BadVersion, "feature %s: requested version %s, but it is licensed only up to version %s", it.Feature, it.Version, highest)
+		r = refuse(BadVersion, "feature %s: requested version %s, but it is licensed only up to version %s", it.Feature, it.Version, highest)
+	default:
+		r = ld.refuseKnownName(tenant, it, all)
 	}
-	if r := ld.refuseKnownName(tenant, it, all); r != nil {
+	if r != nil && unpaid != 0 && len(ld.payers(ld.pools.At(unpaid))) > 0 { // the other pools decide only the reason code
+		r.Message = ld.unpaidText(ld.pools.At(unpaid))
+	}
+	if r != nil {
 		return nil, r
 	}
 	if len(unaccepted) > 0 {
@@ -84,7 +93,7 @@ func (ld *Ledger) licenseFit(pool poolSlot, it Item) poolFit {
 }
 
 // refuseKnownName explains why a name that appears in a license cannot be checked out. The name may be that of a
-// package or suite, or the feature may cost license tokens that have no valid license. refuseKnownName returns nil in
+// package or suite, or the feature may cost more license tokens than any pool has. refuseKnownName returns nil in
 // all other cases.
 func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []poolSlot) *Refusal {
 	feature := it.Feature
@@ -97,7 +106,7 @@ func (ld *Ledger) refuseKnownName(tenant string, it Item, pools []poolSlot) *Ref
 	}
 	for _, i := range pools {
 		if p := ld.pools.At(i); ld.poolIndex.valid(i) && p.Draw.Of != "" && ld.accepts(it.Accept, i) {
-			return refuse(NoFeature, "feature %s: %s, which has no valid license; install a license for %s", feature, p.Draw.costText(), p.Draw.Of)
+			return refuse(NoFeature, "%s", ld.unpaidText(p))
 		}
 	}
 	return nil

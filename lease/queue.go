@@ -277,6 +277,7 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 	if why.cap != 0 {
 		r = refuse(InQueue, "feature %s: a seat limit in the policy has been reached; waiting at position %d", it.Feature, shown.Position)
 	}
+	r.nameVariant(it)
 	return Reply{Refusal: r, Session: info, Place: &shown}
 }
 

@@ -60,3 +60,37 @@ func TestPolicyCheckExplainsWhyARuleHasNoEffect(t *testing.T) {
 		w.equal("finding", list[len(list)-1].Now, want)
 	}
 }
+
+func TestRefusalGivesTheTrueReasonIfLicenseTokensDoNotSuffice(t *testing.T) {
+	w := newWorld(t, feature("units", 60), tokenPriced("fea", 40), tokenPriced("cfd", 80))
+	message := func(c lease.Checkout) string { return w.do(c).Refusal.Message }
+	w.equal("too few", message(checkout(1, "cfd", 1)),
+		"feature cfd: a seat costs 80 license tokens from units, which has only 60; install a license with more license tokens")
+
+	w.replace(license("top-up", inVersion(feature("units", 30), "2026.1")))
+	const split = "feature cfd: a seat costs 80 license tokens from units, which has 90, but at most 60 in one pool, and a request cannot combine pools; " +
+		"ask the vendor for license tokens with the same version and terms"
+	w.equal("two pools", message(checkout(1, "cfd", 1)), split)
+	w.equal("two seats", message(checkout(1, "fea", 2)),
+		"feature fea: requested 2 seats, but the license allows at most 1, because a request cannot combine the pools of units")
+	w.must(checkout(1, "fea", 1))
+	w.equal("free in two pools", message(checkout(2, "fea", 1)),
+		"feature fea: no free seat (1 of 1 in use; a seat costs 40 license tokens from units, which has 50 of 90 free, "+
+			"but at most 30 in one pool, and a request cannot combine pools); try again later")
+
+	w.replace(license("last-year", validBetween(0, -1, tokenPriced("cfd", 80))))
+	w.equal("beside an expired price", message(checkout(2, "cfd", 1)), split)
+}
+
+func TestRefusalNamesTheRequestedVariant(t *testing.T) {
+	w := newWorld(t, editions(feature("cad", 1), "2026.0")...)
+	w.must(edition(1, "basic"))
+	w.equal("full", w.do(edition(2, "basic")).Refusal.Message, `feature cad (variant "basic"): no free seat (1 of 1 in use); try again later`)
+	w.equal("booking", w.do(booking("job", editionSeats("basic", 2))).Refusal.Message,
+		`feature cad (variant "basic"): requested 2 seats, but the license allows at most 1`)
+	waiting := edition(2, "basic")
+	waiting.Wait = time.Minute
+	w.equal("queued", w.do(waiting).Refusal.Message, `feature cad (variant "basic"): no free seat; waiting at position 1`)
+	w.policy(rule(lease.RuleExclude, "cad:VARIANT=pro", user("eve"), 0))
+	w.equal("excluded", w.do(asUser(edition(3, "pro"), "eve", "ws")).Refusal.Message, `feature cad (variant "pro"): the policy excludes eve@ws`)
+}

@@ -221,7 +221,7 @@ func (ld *Ledger) planBookingV4(req *request) (lines []BookedLine, refusal *Refu
 			return lines, denied
 		}
 		if !ok {
-			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, pools))
+			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, ld.usageText(req, it.Count, pools))
 		}
 		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.pool() == line.pool() }) {
 			return lines, listedTwice(it.Feature)
