@@ -327,7 +327,7 @@ func (l *Lease) Version() string {
 // Count returns the number of seats that were granted.
 func (l *Lease) Count() int { return readLease(l, func(h *leaseRecord) int { return h.count }) }
 
-// Seats returns the seat numbers that were granted.
+// Seats returns the lease's seat numbers. They can change if the license is renewed or replaced.
 func (l *Lease) Seats() []int {
 	return readLease(l, func(h *leaseRecord) []int { return slices.Clone(h.seats) })
 }

@@ -74,15 +74,21 @@ type proven struct {
 
 type reportedLicense struct {
 	License
-	end string
+	end, version string
+	seats        []int32
 }
 
-// noteLicense requests a new proof if the cluster names another license than it did with the last one. The details that a
-// verified lease shows are only ever taken from a proof.
+func (r *reportedLicense) matches(l *pb.Lease) bool {
+	return r.License == licenseOfLease(l) && r.end == l.LicenseEnd && r.version == l.Version && slices.Equal(r.seats, l.Seats)
+}
+
+// noteLicense requests a new proof if the cluster names another license than it did with the last one, or if the lease has
+// moved to other seats. The details that a verified lease shows are only ever taken from a proof.
 func (p *proven) noteLicense(sent Instant, l *pb.Lease) {
-	if now := (reportedLicense{licenseOfLease(l), l.LicenseEnd}); p.reported == nil {
-		p.reported = new(now)
-	} else if *p.reported != now {
+	switch {
+	case p.reported == nil:
+		p.reported = &reportedLicense{licenseOfLease(l), l.LicenseEnd, l.Version, slices.Clone(l.Seats)}
+	case !p.reported.matches(l):
 		p.due = min(p.due, sent)
 		p.changed = true
 	}

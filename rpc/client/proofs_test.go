@@ -128,6 +128,25 @@ func TestLicenseProofsAreRequestedHourlyAndOnlyIfTheClientHasVendorKeys(t *testi
 	})
 }
 
+// The new license has the same ID and expiry as the old one, so only the lease's version and seat number show that it has moved.
+func TestVerifiedLeaseShowsItsNewSeatNumberAfterItHasMoved(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 2, "version: 1")
+		first := mustCheckoutCAD(t, c.Option())
+		second := mustCheckoutCAD(t, c.Option())
+		if err := first.Close(); err != nil {
+			t.Fatal(err)
+		}
+		c.License("cad", 1, "version: 2")
+		if err := second.Session().Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if !second.Valid() || !slices.Equal(second.Seats(), []int{1}) {
+			t.Errorf("the lease is %s with the seats %v, want seat 1", second.State(), second.Seats())
+		}
+	})
+}
+
 func TestClientTrustsOnlyTheSignedDetailsOfALease(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		c.License("cad", 1)
