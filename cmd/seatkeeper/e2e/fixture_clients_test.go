@@ -187,12 +187,9 @@ func (s *testCluster) expect(t *testing.T, want int, command string, words ...st
 	return out
 }
 
-// newSDKSession creates an SDK client with the client's token, and opens a session for a user on the host "USER-ws". If dial
-// is nil, the client connects directly over TCP.
-func (s *testCluster) newSDKSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error), cfg client.SessionConfig) (*client.Client, *client.Session) {
+// newSDKClient creates an SDK client that is closed when the test ends.
+func newSDKClient(t *testing.T, settings client.Config) *client.Client {
 	t.Helper()
-	settings := s.sdkConfig()
-	settings.Dial = dial
 	c, err := client.New(settings)
 	if err != nil {
 		t.Fatal(err)
@@ -202,6 +199,16 @@ func (s *testCluster) newSDKSession(t *testing.T, user string, dial func(context
 		cancel()
 		_ = c.Close(ended)
 	})
+	return c
+}
+
+// newSDKSession creates an SDK client with the client's token, and opens a session for a user on the host "USER-ws". If dial
+// is nil, the client connects directly over TCP.
+func (s *testCluster) newSDKSession(t *testing.T, user string, dial func(context.Context, string) (net.Conn, error), cfg client.SessionConfig) (*client.Client, *client.Session) {
+	t.Helper()
+	settings := s.sdkConfig()
+	settings.Dial = dial
+	c := newSDKClient(t, settings)
 	if cfg.Principal.User == "" {
 		cfg.Principal = lease.Principal{User: user, Host: user + "-ws"}
 	}

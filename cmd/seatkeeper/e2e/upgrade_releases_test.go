@@ -19,7 +19,8 @@ const (
 	firstRelease    = "d9d2096626b90fcce831feaf1a9ffd819c680610" // log version 1
 	version4Release = "0cf3ca9d417dd584b947f5d3483467eed705d94d"
 	version5Release = "1526bf820668ca23c4b666708eb107a81da94235"
-	latestRelease   = "e89d3bf1c88bd546c8eae0d0c24c2e36dc4593ac"
+	version6Release = "e89d3bf1c88bd546c8eae0d0c24c2e36dc4593ac"
+	latestRelease   = version6Release
 
 	latestReleaseLogVersion = 6
 )
