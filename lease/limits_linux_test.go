@@ -238,6 +238,15 @@ func (m *lockTimer) mirroredEditions() func(round int) {
 	}
 }
 
+// runningPrograms installs a license, and starts programs of different users that each take a seat of cad.
+func (m *lockTimer) runningPrograms(n int, lines ...lease.Entitlement) {
+	m.setUp(install("default", "L", lines...))
+	for i := range n {
+		m.setUp(request("default", i, fmt.Sprint("u", i), seatOf("cad")))
+		m.ledger.TakeEvents()
+	}
+}
+
 // A limitCase is a case of BenchmarkLimits. It prepares a ledger and returns a function that runs the measured operation once.
 type limitCase struct {
 	name    string
@@ -327,6 +336,33 @@ var otherLimitCases = []limitCase{
 			m.setUp(install("default", fmt.Sprint("L", i), lines...))
 		}
 		return func(round int) { m.apply(install("default", "U", feature("paint", 1+round))) }
+	}},
+	{"beside-entries-in-grace", func(m *lockTimer) func(int) {
+		for i := range lease.MaxTenantLines/1000 - 1 {
+			lines := make([]lease.Entitlement, 1000)
+			for k := range lines {
+				lines[k] = during(feature("cad", 1), -366+i%2*365, -1+i%2*365)
+				lines[k].Serial = fmt.Sprint("cad-", i, "-", k)
+			}
+			m.setUp(install("default", fmt.Sprint("L", i), lines...))
+		}
+		return func(round int) { m.apply(install("default", "U", feature("cad", 1+round))) }
+	}},
+	{"renew-20000-leases", func(m *lockTimer) func(int) {
+		cad := feature("cad", 20_000)
+		m.runningPrograms(cad.Count, cad)
+		return func(round int) { m.apply(install("default", "L", inVersion(cad, fmt.Sprint(2027+round)))) }
+	}},
+	{"trade-in-20000-leases", func(m *lockTimer) func(int) {
+		m.runningPrograms(20_000, feature("cad", 20_000))
+		return func(round int) {
+			m.apply(install("default", "L", bundle(fmt.Sprint("suite", round), 20_000, true, component("cad", 1))))
+		}
+	}},
+	{"check-in-after-reduced-renewal", func(m *lockTimer) func(int) {
+		m.runningPrograms(20_000, feature("cad", 20_000))
+		m.setUp(install("default", "L", next(feature("cad", 10_000))))
+		return func(round int) { m.apply(lease.CheckIn{Session: nthSession(19_999 - round), Close: true}) }
 	}},
 	{"200-pools-mirror-report", (*lockTimer).mirroredEditions},
 	{"oversized-at-version-4", func(m *lockTimer) func(int) {

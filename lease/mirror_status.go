@@ -89,7 +89,7 @@ func (ld *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int)
 			x.Missing = ld.Now().Sub(p.LastListed.At)
 		}
 		page = append(page, x)
-		limit = limit - 1 - len(x.Checkouts) - len(x.Reservations) - len(x.Queue)
+		limit -= 1 + len(x.Checkouts) + len(x.Reservations) + len(x.Queue)
 		return true
 	})
 	return page, next

@@ -129,8 +129,8 @@ func (ld *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usa
 func (ld *Ledger) outsideReservations(req *request, x *poolRules, uses []usage) int {
 	n, counted := 0, 0
 	for _, u := range uses {
-		n = n + u.seats + u.reused
-		counted = counted + u.booked + u.reused
+		n += u.seats + u.reused
+		counted += u.booked + u.reused
 	}
 	if n == 0 || len(x.reserve) == 0 || req.probe {
 		return n

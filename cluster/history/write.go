@@ -41,7 +41,7 @@ func (s *Store) enqueue(e entry) {
 		return
 	}
 	b.entries = append(b.entries, e)
-	b.events = b.events + len(e.events) + 1
+	b.events += len(e.events) + 1
 	switch {
 	case b.events >= writeAt:
 		wake(s.writeDue)

@@ -189,8 +189,8 @@ func (x *measurement) observe(p *replay, e *lease.Event) {
 	}
 }
 
-func idleReservations(b *lease.Ledger) (seats int) {
-	for _, p := range b.Pools(lease.DefaultTenant) {
+func idleReservations(ld *lease.Ledger) (seats int) {
+	for _, p := range ld.Pools(lease.DefaultTenant) {
 		seats += p.Reserved
 	}
 	return seats

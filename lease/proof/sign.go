@@ -33,18 +33,18 @@ type Evidence struct {
 }
 
 // Gather collects the data needed to sign a proof for the given leases, which must belong to one session.
-func Gather(b *lease.Ledger, leases []lease.Lease) Evidence {
-	e := Evidence{date: b.Calendar(), leases: leases, backings: make([][]lease.Backing, len(leases))}
-	e.seed, _ = b.ClusterSeed()
+func Gather(ld *lease.Ledger, leases []lease.Lease) Evidence {
+	e := Evidence{date: ld.Calendar(), leases: leases, backings: make([][]lease.Backing, len(leases))}
+	e.seed, _ = ld.ClusterSeed()
 	for i := range leases {
-		e.backings[i] = b.Backings(leases[i].Ref)
+		e.backings[i] = ld.Backings(leases[i].Ref)
 	}
 	return e
 }
 
 // KeyOf returns the cluster's public key in the format of license.KeyName, or "" if the cluster has no key yet.
-func KeyOf(b *lease.Ledger) string {
-	if seed, ok := b.ClusterSeed(); ok {
+func KeyOf(ld *lease.Ledger) string {
+	if seed, ok := ld.ClusterSeed(); ok {
 		return newKey(seed).name
 	}
 	return ""

@@ -30,7 +30,7 @@ func (s *Sums[K]) Add(key K, n int) {
 func (s *Sums[K]) After(key K) (sum int) {
 	for n := s.root; n != nil; {
 		if n.key > key {
-			sum = sum + n.amount + n.right.total()
+			sum += n.amount + n.right.total()
 			n = n.left
 		} else {
 			n = n.right

@@ -339,7 +339,7 @@ func (d *daemon) adopt(open []*checkout) (same bool) {
 			c.SharedSeat = 0
 			c.Count = int32(min(int64(c.Count), lacking))
 			starts[c.StartMs] = true
-			lacking = lacking - int64(c.Count)
+			lacking -= int64(c.Count)
 			same = false
 			d.hold(c)
 		}

@@ -294,8 +294,8 @@ func (f *follower) logEnd() {
 	denials := 0
 	for _, d := range f.r.daemons {
 		to = max(to, d.upload.reached())
-		checkouts = checkouts + d.Checkouts
-		denials = denials + d.Denials
+		checkouts += d.Checkouts
+		denials += d.Denials
 	}
 	format := func(at millis) string { return time.UnixMilli(at).In(f.r.Zone).Format(time.DateTime) }
 	f.importing = false

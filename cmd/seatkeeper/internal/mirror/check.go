@@ -132,8 +132,8 @@ func sumByFeature(pools []report.Pool) map[string]*featureSum {
 		}
 		f := sums[p.Feature]
 		f.Total += p.Total // only a list can have NoTotal, and it has one pool for each feature
-		f.InUse = f.InUse + p.InUse()
-		f.Reserved = f.Reserved + p.Reserved()
+		f.InUse += p.InUse()
+		f.Reserved += p.Reserved()
 		f.Holders = append(f.Holders, p.Holders...)
 	}
 	return sums
