@@ -93,7 +93,7 @@ func auditEvents(ld *lease.Ledger, events []lease.Event, r *lease.Reply) (list [
 		return nil
 	}
 	for _, e := range events {
-		if e.Kind == lease.Denied || e.Kind == lease.BookingChanged || e.Kind == lease.BookingEnded {
+		if e.Kind == lease.Denied || e.Kind == lease.BookingChanged || e.Kind == lease.BookingEnded || e.Kind == lease.Moved {
 			continue
 		}
 		x := AuditEvent{Kind: e.Kind.String(), ID: uint64(e.Lease.ID), Token: uint64(e.Lease.Token), Ticket: e.Ticket, Session: e.Session.String(),

@@ -247,6 +247,38 @@ var correctedInVersion7 = []contractCase{
 		c.exit(3)
 		return [2]any{listed, c.TakeEvents()[0].Overdraft}
 	}, [2]any{0, false}},
+	{"a reduced pool shows its excess beside its overdraft", func(c *customer) any {
+		c.install("a", withOverdraft(feature("cad", 4), 2))
+		c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 2})
+		c.startMany(4, "cad")
+		c.install("a", withOverdraft(feature("cad", 3), 2))
+		c.startMany(1, "cad")
+		return [2]int{c.Pools("")[0].OverUse, c.overdraftLeases()}
+	}, [2]int{1, 1}},
+	{"paid seats are held back before overdraft", func(c *customer) any {
+		c.install("old", inVersion(feature("cad", 3), "2025.0"))
+		c.start("ann", lease.Item{Feature: "cad", Count: 3})
+		c.install("new", withOverdraft(feature("cad", 1), 1), shared("cad", 2, 4))
+		c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 1})
+		c.must(lease.RemoveLicense{Tenant: "default", ID: "old"})
+		return [2]int{c.startMany(2, "cad"), c.overdraftLeases()}
+	}, [2]int{1, 1}},
+	{"a lower price frees the license tokens for a higher one", func(c *customer) any {
+		c.install("units", feature("units", 4))
+		c.install("old", tokens("sculpt", 3, "units"), tokens("paint", 1, "units"))
+		c.startMany(1, "sculpt")
+		c.startMany(1, "paint")
+		c.install("new", tokens("sculpt", 1, "units"), tokens("paint", 2, "units"))
+		c.must(lease.RemoveLicense{Tenant: "default", ID: "old"})
+		return c.used("units")
+	}, 3},
+	{"a seat that was not renewed shows its own license", func(c *customer) any {
+		c.install("old", during(feature("cad", 2), -366, -1))
+		c.startMany(2, "cad")
+		c.install("new", during(next(feature("cad", 1)), -1, 364))
+		leases, _ := c.Leases(lease.Filter{}, 0, 2)
+		return [2]string{leases[0].Origin.Licence, leases[1].Origin.Licence}
+	}, [2]string{"old", "new"}},
 	{"separate seats of a later version come before a suite", func(c *customer) any {
 		c.install("a", studio(2), next(feature("paint", 3)))
 		c.startMany(2, "paint")

@@ -26,6 +26,8 @@ const (
 	// lease, so it has no Granted and no Ended event.
 	BookingChanged
 	BookingEnded
+	// Moved describes a lease as it was until it moved to another pool or payment. It exists only for the usage history.
+	Moved
 )
 
 func (k EventKind) String() string {
@@ -44,6 +46,8 @@ func (k EventKind) String() string {
 		return "booking_changed"
 	case BookingEnded:
 		return "booking_ended"
+	case Moved:
+		return "moved"
 	}
 	return "unknown"
 }
@@ -216,6 +220,17 @@ func (ld *Ledger) usageEvent(slot leaseSlot, draw drawSlot) Event {
 			e.Payment.Draw = uint32(draw)
 		}
 	}
+	return e
+}
+
+// recordUsage emits an event that describes a live lease as it was until now.
+func (ld *Ledger) recordUsage(kind EventKind, slot leaseSlot, why Release) Event {
+	e := ld.usageEvent(slot, ld.drawOf(ld.leases.At(slot).Charge))
+	e.Kind = kind
+	e.Release = why
+	e.Licence = ld.poolIndex.licenseID(ld.poolAt(slot))
+	e.Overdraft = ld.isOverdraft(seatGroup(e.Charge), ld.seats(chargeSlot(e.Charge))[:e.Count])
+	ld.events = append(ld.events, e)
 	return e
 }
 

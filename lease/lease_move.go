@@ -68,6 +68,9 @@ func (ld *Ledger) whileMoving(leases []leaseSlot, change func()) {
 		pin     *Pin
 		profile Profile
 	}
+	for _, slot := range leases {
+		ld.recordUsage(Moved, slot, 0)
+	}
 	before := make([]kept, len(leases))
 	for i, slot := range leases {
 		before[i] = kept{ld.pinAt(slot), ld.profileOf(slot)}

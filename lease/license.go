@@ -453,6 +453,9 @@ func digits(s string) bool {
 // CompareVersions compares two valid versions as decimal numbers, so 1.10 equals 1.1 and is lower than 1.9. The
 // empty version is the lowest.
 func CompareVersions(a, b string) int {
+	if a == b {
+		return 0
+	}
 	aw, af, _ := strings.Cut(a, ".")
 	bw, bf, _ := strings.Cut(b, ".")
 	aw = strings.TrimLeft(aw, "0")

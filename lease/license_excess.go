@@ -208,8 +208,10 @@ func (ld *Ledger) chooseExcess(tenant string) {
 	for _, family := range families {
 		ld.chooseInFamily(family)
 	}
-	for _, family := range slices.Backward(families) { // a seat can follow a new price only after its payment has moved
-		ld.moveToRenewals(family)
+	for range 2 { // a lower price can free the license tokens for a higher one
+		for _, family := range slices.Backward(families) { // a seat can follow a new price only after its payment has moved
+			ld.moveToRenewals(family)
+		}
 	}
 }
 

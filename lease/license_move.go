@@ -120,13 +120,10 @@ func (ld *Ledger) chargesOf(g seatGroup) []chargeSlot {
 
 // moveGroup moves a charge or draw to the first of some pools that can hold it. It prefers paid seats to overdraft.
 func (ld *Ledger) moveGroup(g seatGroup, renewals []poolSlot) (moved bool) {
-	for _, overdraft := range [...]bool{false, true} {
+	for _, spare := range [...]func(poolSlot) int{ld.sparePaid, ld.spare} {
 		for _, pool := range renewals {
-			room := ld.spare(pool)
-			if !overdraft {
-				room -= ld.policyOverdraft(pool)
-			}
-			if room <= 0 {
+			room := spare(pool)
+			if room == 0 {
 				continue
 			}
 			if m, ok := ld.planMove(g, pool, room); ok {

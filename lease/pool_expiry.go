@@ -37,8 +37,6 @@ type term struct {
 	zone          int
 	standing      Standing
 	pkg           string // the package or suite that the lines are components of, if any
-	// superseding is the lines' entitlement if that supersedes others, and nil otherwise.
-	superseding *Entitlement
 }
 
 func (t *term) begins() Date { return cmp.Or(t.start, t.issued) }
@@ -48,6 +46,7 @@ func (t *term) begins() Date { return cmp.Or(t.start, t.issued) }
 type termSeats struct {
 	term
 	key          *PoolKey
+	entry        *Entitlement // the entitlement of the first line; those of the others supersede the same features
 	seats, spare int
 }
 
@@ -57,15 +56,15 @@ func (t *termSeats) renews(old *termSeats) bool {
 	return t.begins() <= old.graceEnd && endsLater && t.serves(old)
 }
 
-// termSeatsOf returns the seats of one line of a license. The first argument holds the dates of the line's entitlement.
-func (ld *Ledger) termSeatsOf(t term, x *License, line *Entitlement, pkg string) termSeats {
+// termSeatsOf returns the seats of one line of a license. The first argument holds the dates of the line's entitlement e.
+func (ld *Ledger) termSeatsOf(t term, x *License, e, line *Entitlement, pkg string) termSeats {
 	t.pool = ld.findPool(x.poolKey(line))
 	t.pkg = pkg
 	seats := min(line.Count, MaxSeats)
 	if line.Uncounted {
 		seats = MaxSeats
 	}
-	return termSeats{t, &ld.pools.At(t.pool).PoolKey, seats, seats}
+	return termSeats{t, &ld.pools.At(t.pool).PoolKey, e, seats, seats}
 }
 
 // serves reports whether these license lines can take over from the old lines. Another product can do so only if it
@@ -76,7 +75,7 @@ func (t *termSeats) serves(old *termSeats) bool {
 }
 
 func (t *termSeats) supersedes(old *termSeats) bool {
-	return t.superseding != nil && t.issued > old.issued && slices.Contains(t.superseding.Supersedes, cmp.Or(old.pkg, old.key.Feature))
+	return t.issued > old.issued && slices.Contains(t.entry.Supersedes, cmp.Or(old.pkg, old.key.Feature))
 }
 
 func (t *termSeats) newerThan(old *termSeats) bool {
@@ -95,7 +94,7 @@ func (ld *Ledger) countEnds(lines []termSeats) {
 			if line.end != 0 && line.standing != Superseded {
 				st.addEnd(line, line.seats)
 			}
-		} else if sum := known[line.term]; sum != nil {
+		} else if sum := known[line.term]; sum != nil && slices.Equal(sum.entry.Supersedes, line.entry.Supersedes) {
 			sum.seats = min(sum.seats+line.seats, MaxSeats)
 			sum.spare = sum.seats
 		} else {
@@ -203,9 +202,6 @@ func (st *poolState) addEnd(t *termSeats, seats int) {
 // pool field of the result is 0.
 func termOf(x *License, e *Entitlement, s Standing, superseding supersessions) term {
 	t := term{start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(), zone: e.Zone, standing: s}
-	if len(e.Supersedes) > 0 {
-		t.superseding = e
-	}
 	if s := superseding.after(x, e); s != nil && (t.end == 0 || s.begins <= t.end) {
 		t.end = s.begins
 		t.graceEnd = s.begins

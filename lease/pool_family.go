@@ -183,6 +183,11 @@ func (ld *Ledger) shortage(pool poolSlot) int { return max(0, -ld.balance(pool))
 
 func (ld *Ledger) spare(pool poolSlot) int { return max(0, ld.balance(pool)) }
 
+// sparePaid is like spare, but leaves out the overdraft.
+func (ld *Ledger) sparePaid(pool poolSlot) int {
+	return max(0, ld.balance(pool)-ld.policyOverdraft(pool))
+}
+
 // updateHeldBack runs after a grant or release, and recomputes how many seats the pools of the family hold back.
 func (ld *Ledger) updateHeldBack(pool poolSlot) {
 	st := &ld.poolIndex.states[pool]
@@ -213,24 +218,30 @@ func (ld *Ledger) eachVersion(pools []poolSlot, visit func(from, to int)) {
 }
 
 // holdBack decides which pools of a family hold back seats for a pool that has too few. Pools of the same version come
-// first. Higher versions come next, because they continue that pool, and lower versions come last. If a pool holds back
-// fewer seats than before, its waiting requests are retried.
+// first. Higher versions come next, because they continue that pool, then lower versions, and overdraft comes last. If a pool
+// holds back fewer seats than before, its waiting requests are retried.
 func (ld *Ledger) holdBack(f *family) {
 	share := make([]int, len(f.pools))
 	debt := 0
+	paid := ld.sparePaid
+	if !ld.applies(overdraftIsRecorded) {
+		paid = ld.spare
+	}
 	ld.eachVersion(f.pools, func(from, to int) {
 		for _, i := range f.pools[from:to] {
 			debt += ld.poolIndex.states[i].over
 		}
 		for at := from; at < to; at++ {
-			share[at] = min(debt, ld.spare(f.pools[at]))
+			share[at] = min(debt, paid(f.pools[at]))
 			debt -= share[at]
 		}
 	})
-	for at := len(f.pools) - 1; at >= 0 && debt > 0; at-- {
-		more := min(debt, ld.spare(f.pools[at])-share[at])
-		share[at] += more
-		debt -= more
+	for _, spare := range [...]func(poolSlot) int{paid, ld.spare} {
+		for at := len(f.pools) - 1; at >= 0 && debt > 0; at-- {
+			more := min(debt, spare(f.pools[at])-share[at])
+			share[at] += more
+			debt -= more
+		}
 	}
 	for at, i := range f.pools {
 		less := share[at] < ld.poolIndex.states[i].heldBack

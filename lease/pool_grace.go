@@ -52,7 +52,7 @@ func (ld *Ledger) renewedInGrace(licenses []*License, superseded map[vendorFeatu
 				if line.Draw.Suite {
 					return
 				}
-				seats := new(ld.termSeatsOf(t, x, line, pkg))
+				seats := new(ld.termSeatsOf(t, x, e, line, pkg))
 				byEdition[seats.key.edition()] = append(byEdition[seats.key.edition()], seats)
 				if t.standing == InGrace {
 					inGrace[e] = append(inGrace[e], seats)

@@ -8,8 +8,22 @@ import (
 
 // This file decides in which order requests and reservations take the pools of a feature.
 
-// preference holds what decides the order of a vendor's pools, most important first. Lower values come first.
-type preference [10]int32
+// preference holds what decides the order of a vendor's pools. Lower values come first. Each request sorts its pools, so the
+// criteria are packed into two words, with the most important one in the highest bits.
+type preference struct {
+	major, minor uint64
+	pool         poolSlot
+}
+
+// rankBits is enough for the number of pools, entries and licenses of a tenant.
+const rankBits = 20
+
+func comparePreferences(x, y preference) int {
+	if x.major != y.major {
+		return cmp.Compare(x.major, y.major)
+	}
+	return cmp.Compare(x.minor, y.minor)
+}
 
 // preferPools sorts each vendor's pools by what a seat costs. The pools must be in the order of PoolKey.compare.
 //
@@ -22,26 +36,30 @@ func (ld *Ledger) preferPools(pools []poolSlot, a Accept) {
 		ld.preferPoolsV6(pools, a)
 		return
 	}
-	type candidate struct {
-		preference
-		pool poolSlot
-	}
-	byVendor := map[string][]candidate{}
+	sorted := make([]preference, len(pools))
+	vendor := ld.pools.At(pools[0]).Vendor
+	oneVendor := true
 	ld.eachVersion(pools, func(from, to int) {
 		for at := from; at < to; at++ {
-			vendor := ld.pools.At(pools[at]).Vendor
-			if byVendor[vendor] == nil {
-				byVendor[vendor] = make([]candidate, 0, len(pools)-at)
-			}
-			byVendor[vendor] = append(byVendor[vendor], candidate{ld.preferenceOf(pools[at], a, from, at), pools[at]})
+			sorted[at] = ld.preferenceOf(pools[at], a, from, at)
+			oneVendor = oneVendor && ld.pools.At(pools[at]).Vendor == vendor
 		}
 	})
-	for _, list := range byVendor { // the lists are independent, so the map order does not matter
-		slices.SortFunc(list, func(x, y candidate) int { return slices.Compare(x.preference[:], y.preference[:]) })
+	slices.SortFunc(sorted, comparePreferences)
+	if oneVendor {
+		for at, x := range sorted {
+			pools[at] = x.pool
+		}
+		return
+	}
+	byVendor := map[string][]poolSlot{}
+	for _, x := range sorted {
+		vendor := ld.pools.At(x.pool).Vendor
+		byVendor[vendor] = append(byVendor[vendor], x.pool)
 	}
 	for at, pool := range pools {
 		vendor := ld.pools.At(pool).Vendor
-		pools[at] = byVendor[vendor][0].pool
+		pools[at] = byVendor[vendor][0]
 		byVendor[vendor] = byVendor[vendor][1:]
 	}
 }
@@ -51,26 +69,22 @@ func (ld *Ledger) preferenceOf(pool poolSlot, a Accept, version, position int) p
 	p := ld.pools.At(pool)
 	paid := p.Draw.Of != ""
 	listed := ld.poolIndex.listing(pool)
-	var signatures, older int32
+	major := oneIf(!ld.isBound(pool)) // a customer who has paid must not get a seat of a leftover trial
+	major = major<<1 | oneIf(paid)
+	major = major<<2 | ld.rulesOf(pool).openness()
+	major = major<<rankBits | uint64(version)
+	major <<= 40
 	if a.Keys != "" { // the program takes the seats that the fewest other programs can use
-		signatures = int32(ld.signatures(pool))
-		older = -int32(p.Partition)
+		major |= uint64(ld.signatures(pool))<<32 | uint64(^uint32(p.Partition))
 	}
-	return preference{
-		oneIf(!ld.isBound(pool)), // a customer who has paid must not get a seat of a leftover trial
-		oneIf(paid),
-		ld.rulesOf(pool).openness(),
-		int32(version),
-		signatures,
-		older,
-		oneIf(paid || !p.Uncounted),
-		listed.entry,
-		listed.license,
-		int32(position),
-	}
+	minor := oneIf(paid || !p.Uncounted)
+	minor = minor<<rankBits | uint64(listed.entry)
+	minor = minor<<rankBits | uint64(listed.license)
+	minor = minor<<rankBits | uint64(position)
+	return preference{major, minor, pool}
 }
 
-func oneIf(condition bool) int32 {
+func oneIf(condition bool) uint64 {
 	if condition {
 		return 1
 	}
@@ -78,7 +92,7 @@ func oneIf(condition bool) int32 {
 }
 
 // openness is lower if fewer users may have the seats of a pool. The receiver may be nil.
-func (x *poolRules) openness() int32 {
+func (x *poolRules) openness() uint64 {
 	switch {
 	case x != nil && len(x.rules[RuleInclude]) > 0:
 		return 0

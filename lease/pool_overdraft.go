@@ -12,6 +12,20 @@ func (ld *Ledger) isOverdraft(g seatGroup, seats []uint32) bool {
 	return ld.grantedAsOverdraft(g) && ld.poolIndex.beyondCount(pool, seats, ld.poolIndex.heldBack(pool))
 }
 
+// overdraftInUse returns how many seats of a pool are overdraft, up to the number that the policy allows.
+func (ld *Ledger) overdraftInUse(pool poolSlot) (seats int) {
+	p := ld.pools.At(pool)
+	if ld.overdraft(pool) == 0 || int(p.Charged) <= ld.poolIndex.total(pool) {
+		return 0
+	}
+	for number, seat := range p.EachSeat {
+		if g := seat.group(); g != 0 && ld.isOverdraft(g, []uint32{number}) {
+			seats++
+		}
+	}
+	return min(seats, ld.overdraft(pool))
+}
+
 // recordOverdraft runs after a charge or draw has taken more seats.
 func (ld *Ledger) recordOverdraft(pool poolSlot, g seatGroup, taken []uint32) {
 	if ld.overdraft(pool) > 0 && ld.poolIndex.beyondCount(pool, taken, ld.poolIndex.heldBack(pool)) && ld.applies(overdraftIsRecorded) {

@@ -39,9 +39,13 @@ func (x *poolIndex) licenseID(pool poolSlot) string {
 	return cmp.Or(st.origin.Licence, st.license)
 }
 
-// lapsed reports whether all of a pool's license lines have been removed or have passed their expiry date.
+// lapsed reports whether the seats of a pool depend on a renewal, because all of its license lines have been removed or have
+// passed their expiry date. Seats that the grace days provide have not been renewed.
 func (ld *Ledger) lapsed(pool poolSlot) bool {
 	st := &ld.poolIndex.states[pool]
+	if st.valid && ld.overUse(pool) == 0 && ld.applies(renewalsEndGraceDays) {
+		return false
+	}
 	return !st.valid || st.expiry != 0 && st.expiry <= ld.Calendar()
 }
 

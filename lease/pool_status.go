@@ -36,8 +36,8 @@ type PoolStatus struct {
 	// Uncounted is true if the feature has unlimited seats, and so does any feature that pays for it. Total is
 	// then only the ledger's technical limit.
 	Uncounted bool
-	// OverUse is how many seats are in use beyond Total plus the allowed overdraft. The leases on these extra seats
-	// stay valid until they are released.
+	// OverUse is how many seats are in use beyond Total, except for those that were granted as overdraft and are still
+	// allowed. The leases on these extra seats stay valid until they are released.
 	OverUse int
 	// HeldBack is how many seats this pool withholds because other pools of the feature have too many seats in use.
 	// Seats are withheld after a license is replaced while its seats are in use.
@@ -84,7 +84,7 @@ func (ld *Ledger) Pools(tenant string) []PoolStatus {
 				Terms:             p.Terms,
 				Share:             p.Share,
 				Uncounted:         ld.uncounted(p),
-				OverUse:           max(0, int(p.Charged)-ld.seatsOf(i)),
+				OverUse:           max(0, int(p.Charged)-st.total-ld.overdraftInUse(i)),
 				HeldBack:          st.heldBack + min(st.owed, max(0, ld.seatsOf(i)-int(p.Charged))),
 				Drawn:             drawn[i],
 				InGrace:           st.inGrace,

@@ -112,7 +112,7 @@ func (ld *Ledger) countTotals(tenant string) {
 			t := termOf(x, e, stands, superseding)
 			grace := renewed[e]
 			e.eachLine(func(line *Entitlement, pkg string) {
-				terms = append(terms, ld.termSeatsOf(t, x, line, pkg))
+				terms = append(terms, ld.termSeatsOf(t, x, e, line, pkg))
 				pool := terms[len(terms)-1].pool
 				st := &ld.poolIndex.states[pool]
 				st.license = cmp.Or(st.license, x.ID)

@@ -299,11 +299,7 @@ func (ld *Ledger) release(slot leaseSlot, why Release) Released {
 
 // releaseMatched is like release, but the caller passes in the policy rules that match the lease's holder.
 func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Released {
-	e := ld.usageEvent(slot, ld.drawOf(ld.leases.At(slot).Charge))
-	e.Release = why
-	e.Licence = ld.poolIndex.licenseID(ld.poolAt(slot))
-	e.Overdraft = ld.isOverdraft(seatGroup(e.Charge), ld.seats(chargeSlot(e.Charge))[:e.Count])
-	ld.events = append(ld.events, e)
+	e := ld.recordUsage(Ended, slot, why)
 	ld.detachCheckouts(slot)
 	ld.postMirrored(ld.poolAt(slot), e.Principal, -e.Count)
 	l := ld.leases.Edit(ld.gen, slot)

@@ -26,30 +26,30 @@ func requesterOf(e *lease.Event) (session []byte, instance string) {
 	return sum[:len(e.Session)], bookingPrefix + e.Booking
 }
 
-// eachEnd visits the events of an entry that end a lease or a booking, or a part of a booking.
+// eachEnd visits the events of an entry that end a lease or a booking, or a part of one.
 //
-// An entry has room for one record of each ID, and the first one is kept. If a booking changes and ends in the same entry,
-// its first event therefore stands for the end, because that event describes the time before the entry.
+// An entry has room for one record of each ID, and the first one is kept. If a booking or lease changes and ends in the same
+// entry, its first event therefore stands for the end, because that event describes the time before the entry.
 func eachEnd(events []lease.Event, visit func(*lease.Event, hv1.Ending) error) error {
-	var released map[lease.ID]lease.Release
+	var released map[lease.ID]lease.Release // the ends that follow a change
 	for i := range events {
-		if e := &events[i]; e.Kind == lease.BookingEnded {
-			if released == nil {
-				released = map[lease.ID]lease.Release{}
-			}
+		switch e := &events[i]; {
+		case changes(e) && released == nil:
+			released = map[lease.ID]lease.Release{}
+		case ends(e) && released != nil:
 			released[e.Lease.ID] = e.Release
 		}
 	}
 	for i := range events {
 		var err error
 		switch e := &events[i]; {
-		case e.Kind == lease.Ended, e.Kind == lease.BookingEnded:
+		case ends(e):
 			err = visit(e, ended)
-		case e.Kind == lease.BookingChanged && released[e.Lease.ID] != 0:
+		case changes(e) && released[e.Lease.ID] != 0:
 			last := *e
 			last.Release = released[e.Lease.ID]
 			err = visit(&last, ended)
-		case e.Kind == lease.BookingChanged:
+		case changes(e):
 			err = visit(e, cut)
 		}
 		if err != nil {
@@ -58,6 +58,10 @@ func eachEnd(events []lease.Event, visit func(*lease.Event, hv1.Ending) error) e
 	}
 	return nil
 }
+
+func ends(e *lease.Event) bool { return e.Kind == lease.Ended || e.Kind == lease.BookingEnded }
+
+func changes(e *lease.Event) bool { return e.Kind == lease.Moved || e.Kind == lease.BookingChanged }
 
 func hasDeduction(l *hv1.Lease) bool { return l.Deducted != 0 || l.DeductedDrawn != 0 }
 

@@ -252,8 +252,8 @@ func (m *migration) update(change func(*update) error) error {
 // addFetchedLease stores a lease from a peer or a backup. If the lease ended in a gap of migrated files, the days before
 // that gap lack its midnight records, and are summarized again.
 func (u *update) addFetchedLease(l *hv1.Lease) error {
-	if l.Booking && l.Ending == cut {
-		// If the last entry before a backup changed a booking, its record replaces the backup's own cut, which arrives first.
+	if l.Ending == cut {
+		// If the last entry before a backup cut a booking or lease, that record replaces the backup's own cut, which arrives first.
 		return errors.Join(u.deleteLease(l), u.addLease(l))
 	}
 	if l.Ending != ended || lease.Date(l.Date) > u.Migrated {

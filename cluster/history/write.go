@@ -252,7 +252,7 @@ func (u *update) addUsageOf(e *entry, convert *converter) error {
 		}
 		return u.addLease(convert.lease(&l, x, e.covers.Through, ending, e.policies))
 	}
-	// The events come first, because they describe a booking as it was before the entry changed it.
+	// The events come first, because they describe a booking or lease as it was before the entry changed it.
 	err := eachEnd(e.events, func(x *lease.Event, ending hv1.Ending) error { return add(x, ending, true) })
 	if err != nil || e.live == nil {
 		return err

@@ -3,6 +3,7 @@ package invariants
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -58,6 +59,8 @@ func (k usageChecker) checkLeaseEvents(c *change) {
 		case lease.Granted:
 			require(!open && !k.ended[id], "lease %v was granted twice", id)
 			k.open[id] = e
+		case lease.Moved:
+			require(open, "lease %v moved but was not held", id)
 		case lease.Ended:
 			require(open, "lease %v ended but was not held", id)
 			require(e.Release != 0 && e.Start <= e.At, "the end of a lease has no reason or precedes its start: %+v", e)
@@ -70,6 +73,10 @@ func (k usageChecker) checkLeaseEvents(c *change) {
 	}
 	for id := range k.open {
 		require(c.after.byID[id] != nil, "lease %v disappeared without an event", id)
+		if old := c.before.byID[id]; old != nil && old.External == nil && old.Version != c.after.byID[id].Version {
+			at := slices.IndexFunc(c.events, func(e lease.Event) bool { return e.Kind == lease.Moved && e.Lease.ID == id })
+			require(at >= 0 && c.events[at].Version == old.Version, "lease %v left version %s without an event", id, old.Version)
+		}
 	}
 	require(len(k.open) == len(c.after.leases), "%d leases are listed, but only %d were granted and have not ended", len(c.after.leases), len(k.open))
 }

@@ -34,10 +34,25 @@ func TestRunningProgramAcceptsItsSeatAfterItHasMoved(t *testing.T) {
 			if len(held) != 1 {
 				t.Fatal("the server ended the lease")
 			}
-			if _, err := s.verifier.Recheck(s.statement(held), seat, launch); err != nil {
+			moved, err := s.verifier.Recheck(s.statement(held), seat, launch)
+			if err != nil {
 				t.Error("the running program rejects its seat: ", err)
+			}
+			if moved.Version != held[0].Version {
+				t.Errorf("the seat has version %s, want %s", moved.Version, held[0].Version)
 			}
 			s.want("a second window on the only seat", s.take("ann"), genuine)
 		})
+	}
+}
+
+func TestLaterStatementAddsNoSeatsToALease(t *testing.T) {
+	s := newSite(t)
+	s.install(vendor, "order", "feature: cad; count: 3; expiry: never")
+	held := s.take("ann")
+	seat := s.want("the program", held, genuine)
+	held[0].Seats = []int{1, 2, 3}
+	if later, _ := s.verifier.Recheck(s.statement(held), seat, launch); len(later.Seats) > 1 {
+		t.Errorf("the lease has the seats %v", later.Seats)
 	}
 }

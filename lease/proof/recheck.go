@@ -19,10 +19,13 @@ func (v *Verifier) Recheck(s *Statement, seat Seat, now time.Time) (Seat, error)
 	l, _ := s.find(seat.Ref)
 	c := chain{v, s, seat.Vendor, lease.DateOf(now.Add(-ClockLeeway)), 0}
 	held := poolKey(seat.Feature, seat.Version, seat.Variant)
-	own, covered := c.current(&l.Pools[0], func(p *Pool, sum *licensed) bool {
+	continues := func(p *Pool, sum *licensed) bool {
 		return poolKey(p.Feature, p.Version, sum.terms.Variant).Continues(held)
-	})
-	if pool, _ := c.add(&l.Pools[0]); pool.seats > 0 { // a renewal or a trade-in may have moved the lease to another pool
+	}
+	own, covered := c.current(&l.Pools[0], continues)
+	// A renewal or a trade-in may have moved the lease to another pool.
+	if pool, _ := c.add(&l.Pools[0]); pool.seats > 0 && continues(&l.Pools[0], &pool) && len(l.Seats) == len(seat.Seats) {
+		seat.Version = l.Pools[0].Version
 		seat.Seats = l.Seats
 		seat.payer = pool.terms.Draw.Of
 		seat.paidEnd = 0

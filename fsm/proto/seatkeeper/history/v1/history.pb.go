@@ -84,7 +84,7 @@ const (
 	Ending_ENDING_UNSPECIFIED Ending = 0
 	// The day ended and the lease continued. The record's date is the last millisecond of the day.
 	Ending_ENDING_MIDNIGHT Ending = 1
-	// The lease continued, but its holder's groups changed or a backup was taken. A booking is also cut when it changes.
+	// The lease continued, but its holder's groups changed, it moved to another pool, or a backup was taken. A booking is also cut when it changes.
 	Ending_ENDING_CUT Ending = 2
 )
 
