@@ -1,0 +1,93 @@
+package contract
+
+import (
+	"flag"
+	"slices"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/internal/proptest"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+var avoidable = flag.Int("avoidable", 0, "print the share of avoidable denials in this many histories")
+
+func TestProperties(t *testing.T) {
+	proptest.Test(t, "go test ./fsm/contract", []proptest.Property{
+		{Name: "TheLedgerGrantsWhatWasSold", Run: setup{logVersion: lease.LatestLogVersion}.run, Seeds: 3000},
+	})
+}
+
+// play runs the history of a seed, and fails the test if the history stops early.
+func play(t *testing.T, u setup, seed int) {
+	t.Helper()
+	if failure := (proptest.Property{Run: u.run}).Try(uint64(seed)); failure != nil {
+		t.Fatalf("seed %d: %s", seed, failure)
+	}
+}
+
+func TestCheckerFindsFaults(t *testing.T) {
+	for name, test := range map[string]struct {
+		setup  setup
+		broken []rule
+	}{
+		"log version 6":     {setup{logVersion: 6}, []rule{grantsFit, noNeedlessDeny, overdraftIsLast, seatsMove}},
+		"one seat too many": {setup{logVersion: lease.LatestLogVersion, extraSeats: 1}, []rule{grantsFit}},
+		"one seat too few":  {setup{logVersion: lease.LatestLogVersion, extraSeats: -1}, []rule{noNeedlessDeny, coveredContinue}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			missing := test.broken
+			test.setup.onFault = func(broken rule) {
+				missing = slices.DeleteFunc(missing, func(r rule) bool { return r == broken })
+			}
+			for seed := 1; seed <= 1000 && len(missing) > 0; seed++ {
+				play(t, test.setup, seed)
+			}
+			if len(missing) > 0 {
+				t.Errorf("no history broke these rules: %q", missing)
+			}
+		})
+	}
+}
+
+func TestHistoriesHaveEveryKindOfEvent(t *testing.T) {
+	missing := slices.Clone(events)
+	for _, s := range sales {
+		missing = append(missing, s.name)
+	}
+	u := setup{logVersion: lease.LatestLogVersion, onFault: func(rule) {}}
+	u.onEvent = func(event string) {
+		missing = slices.DeleteFunc(missing, func(name string) bool { return name == event })
+	}
+	for seed := 1; seed <= 300 && len(missing) > 0; seed++ {
+		play(t, u, seed)
+	}
+	if len(missing) > 0 {
+		t.Errorf("no history had these events: %q", missing)
+	}
+}
+
+func TestAvoidableDenials(t *testing.T) {
+	if *avoidable == 0 {
+		t.Skip("this statistic needs the flag -avoidable")
+	}
+	for version := uint32(6); version <= lease.LatestLogVersion; version++ {
+		var denials, avoided, faulty int
+		var failed bool
+		u := setup{logVersion: version, onFault: func(rule) { failed = true }}
+		u.onDenial = func(c *checker, q request) {
+			denials++
+			if c.avoidable(q) {
+				avoided++
+			}
+		}
+		for seed := 1; seed <= *avoidable; seed++ {
+			failed = false
+			play(t, u, seed)
+			if failed {
+				faulty++
+			}
+		}
+		t.Logf("log version %d: another assignment avoids %d of %d denials (%.1f%%); %d of %d histories break a rule",
+			version, avoided, denials, 100*float64(avoided)/float64(denials), faulty, *avoidable)
+	}
+}

@@ -1,0 +1,248 @@
+package contract
+
+import (
+	"iter"
+	"slices"
+	"strconv"
+)
+
+// A lease lists its product and version, but not the terms of its pool, so a move can be invisible. The judge
+// therefore keeps guesses, each of which explains everything so far. It reports a fault only if no guess is left.
+type judge struct {
+	*checker // the first guess
+	guesses  []*checker
+	steps    []step
+	// width limits the number of guesses. If the limit has dropped a guess and the others fail, the judge repeats
+	// all steps with a higher limit.
+	width   int
+	dropped bool
+	// faulty is true once a fault has been reported. The judge then keeps only one guess.
+	faulty bool
+}
+
+// A step is one command's effect on the contract, if any, and the check of its results.
+type step struct {
+	update func(*contract)
+	check  func(*checker)
+}
+
+func newJudge(width int, note func(string, bool)) judge {
+	c := &checker{contract: &contract{maxOverdraft: map[string]int{}}, note: note}
+	return judge{checker: c, guesses: []*checker{c}, width: width}
+}
+
+// evaluate returns the faults of a step, in the most likely guess.
+func (j *judge) evaluate(s step) []fault {
+	j.advance(s)
+	for j.faults != nil && j.dropped && !j.faulty {
+		steps := j.steps
+		*j = newJudge(8*j.width, j.note)
+		for _, s := range steps {
+			j.advance(s)
+			if j.faults != nil && len(j.steps) < len(steps) {
+				j.steps = steps // a wider search can drop other guesses, so it must be widened again
+				break
+			}
+		}
+	}
+	if j.faults != nil {
+		j.faulty = true
+		j.width = 1
+	}
+	return j.faults
+}
+
+func (j *judge) advance(s step) {
+	j.steps = append(j.steps, s)
+	if s.update != nil {
+		s.update(j.contract)
+	}
+	var passed []*checker
+	var closest *checker
+	seen := map[string]bool{}
+	for c := range j.outcomes(s.check) {
+		if len(passed) == j.width {
+			j.dropped = true
+			break
+		}
+		if c.faults != nil {
+			if closest == nil || c.distance() < closest.distance() {
+				closest = c
+			}
+			continue
+		}
+		if key := c.key(); !seen[key] {
+			seen[key] = true
+			passed = append(passed, c)
+		}
+	}
+	j.guesses = passed
+	if passed == nil {
+		j.guesses = []*checker{closest}
+	}
+	j.checker = j.guesses[0]
+	j.count()
+}
+
+// outcomes runs a check on a copy of every guess, with every choice that the check can make.
+func (j *judge) outcomes(check func(*checker)) iter.Seq[*checker] {
+	return func(yield func(*checker) bool) {
+		for _, guess := range j.guesses {
+			for next, more := (choices{}), true; more; {
+				c := guess.clone()
+				c.choices = next
+				check(c)
+				if !yield(c) {
+					return
+				}
+				next, more = c.choices.next()
+			}
+		}
+	}
+}
+
+// locate chooses the pool of a program among those that match its listing. The other arguments are the programs
+// that have been located already, and the whole list.
+func (c *checker) locate(p *program, located []*program, list []listing) bool {
+	p.tokens = nil
+	for _, in := range c.pools {
+		if in.version == p.listed.payerVersion && in.product == (product{account: account{p.tenant, p.listed.vendor}, name: p.listed.payer}) {
+			p.tokens = in
+		}
+	}
+	candidates := c.candidates(p, located, list)
+	if candidates == nil || (candidates[0].price > 0) != (p.tokens != nil) {
+		c.require(false, grantsFit, "%s has a seat that no document sells", p.request)
+		return false
+	}
+	chosen := candidates[c.choices.choose(len(candidates))]
+	p.moved = p.pool != nil && p.pool.product == chosen.product && p.pool != chosen
+	p.pool = chosen
+	return true
+}
+
+func (c *checker) candidates(p *program, located []*program, list []listing) (pools []*pool) {
+	l := p.listed
+	for _, other := range located {
+		shares := other.listed.charge == l.charge || other.pool.product.suite && other.listed.draw == l.draw
+		if shares && p.matches(l, other.pool) {
+			return []*pool{other.pool}
+		}
+	}
+	mayStay := p.pool != nil && p.matches(l, p.pool)
+	if mayStay {
+		pools = append(pools, p.pool)
+	}
+	for _, in := range c.pools {
+		switch {
+		case in == p.pool, in.seats == 0, !p.matches(l, in):
+		case p.pool == nil && !p.borrow && l.grace != in.leaseGrace():
+		case mayStay && (!c.sold && c.touched == nil || p.pool.over() == 0 || p.seats > in.mostRoom(located, list)):
+		default:
+			pools = append(pools, in)
+		}
+	}
+	if mayStay && p.pool.seats == 0 {
+		slices.Reverse(pools) // a move is the better guess
+	}
+	return pools
+}
+
+func (p *program) matches(l listing, in *pool) bool {
+	payer := in.product.tokens
+	if in.product.suite {
+		payer = in.product.name
+	}
+	sameProduct := payer == l.payer && in.product.account == account{p.tenant, l.vendor} && in.product.edition == l.edition
+	return sameProduct && in.version == l.version && in.provides(p.feature)
+}
+
+// mostRoom returns an upper bound for the seats that can have moved into a pool. It only shortens the search.
+func (p *pool) mostRoom(located []*program, list []listing) int {
+	room := p.seats + p.overdraft
+	var arrived []uint32
+	for _, user := range located {
+		number := user.listed.charge
+		if p.product.suite {
+			number = user.listed.draw
+		}
+		if user.pool == p && user.moved && !slices.Contains(arrived, number) {
+			arrived = append(arrived, number)
+			room -= user.seats
+		}
+	}
+	for _, h := range p.holders {
+		staying := 0
+		for _, user := range h.programs {
+			if slices.ContainsFunc(list, func(l listing) bool { return l.id == user.listed.id && user.matches(l, p) }) {
+				staying = max(staying, user.seats)
+			}
+		}
+		if p.over() == 0 || staying == 1 {
+			room -= staying
+		}
+	}
+	return room
+}
+
+func (c *checker) clone() *checker {
+	clone := &checker{contract: c.contract, note: c.note}
+	programs := make([]program, len(c.programs))
+	for i, p := range c.programs {
+		programs[i] = *p
+		programs[i].mayCountIn = slices.Clip(p.mayCountIn)
+		clone.programs = append(clone.programs, &programs[i])
+	}
+	clone.count()
+	return clone
+}
+
+// distance ranks the guesses that have faults. A guess that contradicts the prices or the sharing that the leases
+// list is the least likely one.
+func (c *checker) distance() (distance int) {
+	for _, f := range c.faults {
+		distance++
+		if f.broken == listIsTrue || f.broken == sharingIsLawful {
+			distance += 100
+		}
+	}
+	return distance
+}
+
+// key is the same for equal guesses.
+func (c *checker) key() string {
+	var key []byte
+	for _, p := range c.programs {
+		key = append(key, byte(slices.Index(c.pools, p.pool)), byte(len(p.mayCountIn)), byte(len(p.mustCountIn.name)))
+		key = strconv.AppendBool(key, p.endAtExpiry)
+		key = strconv.AppendBool(key, p.anyVersion)
+	}
+	return string(key)
+}
+
+// choices enumerates all ways through a function that calls choose, by running the function once for each.
+type choices struct {
+	made []choice
+	used int
+}
+
+type choice struct{ taken, of int }
+
+// choose returns a number from 0 to n-1.
+func (c *choices) choose(n int) int {
+	if c.used == len(c.made) {
+		c.made = append(c.made, choice{0, n})
+	}
+	c.used++
+	return c.made[c.used-1].taken
+}
+
+// next returns the choices for the next run.
+func (c *choices) next() (next choices, more bool) {
+	for i, last := range slices.Backward(c.made) {
+		if last.taken+1 < last.of {
+			return choices{made: append(c.made[:i:i], choice{last.taken + 1, last.of})}, true
+		}
+	}
+	return choices{}, false
+}
