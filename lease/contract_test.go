@@ -272,6 +272,24 @@ var correctedInVersion7 = []contractCase{
 		c.must(lease.RemoveLicense{Tenant: "default", ID: "old"})
 		return c.used("units")
 	}, 3},
+	{"a lingering seat gives way to a higher price", func(c *customer) any {
+		c.install("a", feature("units", 3), tokens("paint", 1, "units"), tokens("cad", 1, "units"))
+		c.policy(lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: time.Hour})
+		c.startMany(1, "paint")
+		c.startMany(1, "cad")
+		c.startMany(1, "paint")
+		c.exit(2)
+		c.install("a", feature("units", 3), tokens("paint", 2, "units"), tokens("cad", 2, "units"))
+		return [2]int{c.used("cad"), c.used("units")}
+	}, [2]int{0, 3}},
+	{"paid seats do not move to overdraft", func(c *customer) any {
+		c.install("old", feature("cad", 3))
+		c.start("ann", lease.Item{Feature: "cad", Count: 3})
+		c.install("new", withOverdraft(next(feature("cad", 2)), 1))
+		c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 1})
+		c.install("old", feature("cad", 2))
+		return [2]int{c.startMany(3, "cad"), c.overdraftLeases()}
+	}, [2]int{2, 1}},
 	{"a seat that was not renewed shows its own license", func(c *customer) any {
 		c.install("old", during(feature("cad", 2), -366, -1))
 		c.startMany(2, "cad")
@@ -417,4 +435,17 @@ func TestRaisingTheLogVersionCountsTradedSeatsAndKeepsOverdraft(t *testing.T) {
 	c.equal("error from raising the log version", c.SetLogVersion(7), error(nil))
 	c.equal("free suite seats", c.startMany(3, "sculpt"), 1)
 	c.equal("overdraft", c.overdraftLeases(), 1)
+}
+
+func TestSeatAtANewPriceIsNotOverdraftBesideOneThatCannotMove(t *testing.T) {
+	c := &customer{world: newWorld(t)}
+	cad := tokens("cad", 1, "units")
+	cad.Share = lease.DefaultShareRule
+	c.install("a", withOverdraft(feature("units", 3), 1), cad)
+	c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "units", Seats: 1})
+	c.start("ann", seatOf("cad"))
+	c.start("ann", seatOf("cad"))
+	c.install("a", withOverdraft(feature("units", 3), 1), tokens("cad", 2, "units"))
+	c.equal("granted seats", c.startMany(1, "cad"), 1)
+	c.equal("overdraft leases", c.overdraftLeases(), 0)
 }

@@ -99,6 +99,10 @@ func (ld *Ledger) fitSeats(tenant string, trade tradeIn) {
 		ld.chooseExcess(tenant)
 	}
 	ld.settleExcess()
+	if ld.applies(seatsFollowTheirProduct) { // lower prices and freed seats may have left license tokens for higher prices
+		ld.moveInFamilies(ld.familiesToChooseIn(tenant))
+		ld.settleExcess()
+	}
 }
 
 // recountTenant recomputes a tenant's seat totals and the parts of its compiled policy that depend on them.

@@ -208,11 +208,7 @@ func (ld *Ledger) chooseExcess(tenant string) {
 	for _, family := range families {
 		ld.chooseInFamily(family)
 	}
-	for range 2 { // a lower price can free the license tokens for a higher one
-		for _, family := range slices.Backward(families) { // a seat can follow a new price only after its payment has moved
-			ld.moveToRenewals(family)
-		}
-	}
+	ld.moveInFamilies(families)
 }
 
 // familiesToChooseIn returns the families of a tenant that need a choice. Features that cost license tokens or suite seats

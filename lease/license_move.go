@@ -9,6 +9,13 @@ import "slices"
 // maxUnmovable limits how many seats that cannot move are examined in one pool, because each release looks again.
 const maxUnmovable = 256
 
+// moveInFamilies moves the seats of the families that familiesToChooseIn returns.
+func (ld *Ledger) moveInFamilies(families [][]poolSlot) {
+	for _, family := range slices.Backward(families) { // a seat can follow a new price only after its payment has moved
+		ld.moveToRenewals(family)
+	}
+}
+
 // moveToRenewals moves the seats of a family that their own pools do not provide. A move of several seats can leave room
 // in their old pool, so it continues until no more seats can move.
 func (ld *Ledger) moveToRenewals(family []poolSlot) {
@@ -118,18 +125,21 @@ func (ld *Ledger) chargesOf(g seatGroup) []chargeSlot {
 	return []chargeSlot{g.charge()}
 }
 
-// moveGroup moves a charge or draw to the first of some pools that can hold it. It prefers paid seats to overdraft.
+// moveGroup moves a charge or draw to the first of some pools that can hold it. Only overdraft moves to overdraft, because
+// other seats would use it without being reported.
 func (ld *Ledger) moveGroup(g seatGroup, renewals []poolSlot) (moved bool) {
-	for _, spare := range [...]func(poolSlot) int{ld.sparePaid, ld.spare} {
-		for _, pool := range renewals {
-			room := spare(pool)
-			if room == 0 {
-				continue
-			}
-			if m, ok := ld.planMove(g, pool, room); ok {
-				ld.move(m)
-				return true
-			}
+	return ld.moveWithin(ld.sparePaid, g, renewals) || ld.grantedAsOverdraft(g) && ld.moveWithin(ld.spare, g, renewals)
+}
+
+func (ld *Ledger) moveWithin(roomIn func(poolSlot) int, g seatGroup, renewals []poolSlot) (moved bool) {
+	for _, pool := range renewals {
+		room := roomIn(pool)
+		if room == 0 {
+			continue
+		}
+		if m, ok := ld.planMove(g, pool, room); ok {
+			ld.move(m)
+			return true
 		}
 	}
 	return false

@@ -390,5 +390,9 @@ func (x *poolIndex) lastEnd(pool poolSlot) Date {
 // seat is always granted first, so a new seat has such a number only if all of those are in use.
 func (x *poolIndex) beyondCount(pool poolSlot, seats []uint32, heldBack int) bool {
 	st := &x.states[pool]
-	return st.total > 0 && int(slices.Max(seats)) > st.total-heldBack
+	count := st.total
+	if heldBack > 0 { // they reduce the pool's own count, and not what its license tokens can pay for
+		count = min(count, st.signed-heldBack)
+	}
+	return st.total > 0 && int(slices.Max(seats)) > count
 }

@@ -148,7 +148,14 @@ func (c *checker) hasRoomFor(q request, p *pool) bool {
 	if !c.hasRoom(p.product, q.seats, func(other *pool) bool { return q.accepts(other) && other.price <= p.price }) {
 		return false
 	}
-	return p.price == 0 || c.hasRoom(p.product.payment(), q.seats*p.price, func(*pool) bool { return true })
+	if p.price == 0 {
+		return true
+	}
+	payable := 0 // the license tokens of different pools do not add up for one seat
+	for _, tokens := range c.poolsOf(p.product.payment()) {
+		payable += tokens.seats / p.price
+	}
+	return p.used+q.seats <= payable && c.hasRoom(p.product.payment(), q.seats*p.price, func(*pool) bool { return true })
 }
 
 // hasRoom reports whether one acceptable pool has the seats, wherever the holders without a seat are counted.

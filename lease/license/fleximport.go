@@ -397,6 +397,9 @@ func (m *importer) upgrade() {
 			if take == 0 {
 				continue
 			}
+			if up.e.Start > old.Start || up.e.Expiry != 0 && (old.Expiry == 0 || up.e.Expiry < old.Expiry) {
+				up.account.note(up.account.start(), "its dates are narrower than those of %s, so the upgraded seats are missing on the other days; add entries for them", f.account.place())
+			}
 			found += take
 			old.Count -= take
 			if old.Count == 0 {

@@ -64,3 +64,12 @@ func TestImportReportNamesKeywordsThatNeedMoreToTakeEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestImportReportNamesAnUpgradeThatShortensSeats(t *testing.T) {
+	for dates, want := range map[string]bool{"permanent 2": false, "31-dec-2099 2": true, "permanent 2 START=01-feb-2099": true} {
+		_, report := importLines(t, "INCREMENT cad acme 1.0 permanent 3", "UPGRADE cad acme 1.0 2.0 "+dates)
+		if strings.Contains(report, "narrower than those of a.lic:1") != want {
+			t.Errorf("the report on an upgrade with %q is:\n%s", dates, report)
+		}
+	}
+}

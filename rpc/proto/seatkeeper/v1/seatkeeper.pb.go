@@ -912,7 +912,7 @@ type PoolStatus struct {
 	OverdraftAllowed int32 `protobuf:"varint,51,opt,name=overdraft_allowed,json=overdraftAllowed,proto3" json:"overdraft_allowed,omitempty"`
 	// True if the feature has no seat limit. `total` is then only an internal maximum.
 	Uncounted bool `protobuf:"varint,40,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
-	// The number of seats in use beyond `total` and the allowed overdraft, for example after a license was reduced. They
+	// The number of seats in use beyond `total` that are not allowed overdraft, for example after a license was reduced. They
 	// remain in use until they are released.
 	OverUse int32 `protobuf:"varint,41,opt,name=over_use,json=overUse,proto3" json:"over_use,omitempty"`
 	// The number of seats in `total` whose license has expired but is still within its grace days.
