@@ -282,14 +282,15 @@ var correctedInVersion7 = []contractCase{
 		c.install("a", feature("units", 3), tokens("paint", 2, "units"), tokens("cad", 2, "units"))
 		return [2]int{c.used("cad"), c.used("units")}
 	}, [2]int{0, 3}},
-	{"paid seats do not move to overdraft", func(c *customer) any {
-		c.install("old", feature("cad", 3))
-		c.start("ann", lease.Item{Feature: "cad", Count: 3})
-		c.install("new", withOverdraft(next(feature("cad", 2)), 1))
-		c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 1})
-		c.install("old", feature("cad", 2))
-		return [2]int{c.startMany(3, "cad"), c.overdraftLeases()}
-	}, [2]int{2, 1}},
+	{"a third window beside a seat whose license tokens are in excess", func(c *customer) any {
+		cad := tokens("cad", 2, "units")
+		cad.Share = lease.DefaultShareRule
+		c.install("cad", cad)
+		c.install("units", next(feature("units", 2)))
+		c.start("ann", seatOf("cad"))
+		c.install("units", feature("units", 4))
+		return [2]bool{c.start("ann", seatOf("cad")), c.start("ann", seatOf("cad"))}
+	}, [2]bool{true, true}},
 	{"a seat that was not renewed shows its own license", func(c *customer) any {
 		c.install("old", during(feature("cad", 2), -366, -1))
 		c.startMany(2, "cad")
@@ -448,4 +449,15 @@ func TestSeatAtANewPriceIsNotOverdraftBesideOneThatCannotMove(t *testing.T) {
 	c.install("a", withOverdraft(feature("units", 3), 1), tokens("cad", 2, "units"))
 	c.equal("granted seats", c.startMany(1, "cad"), 1)
 	c.equal("overdraft leases", c.overdraftLeases(), 0)
+}
+
+func TestPaidSeatsDoNotMoveToOverdraft(t *testing.T) {
+	c := &customer{world: newWorld(t)}
+	c.install("old", feature("cad", 3))
+	c.start("ann", lease.Item{Feature: "cad", Count: 3})
+	c.install("new", withOverdraft(next(feature("cad", 2)), 1))
+	c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 1})
+	c.install("old", feature("cad", 2))
+	c.equal("granted seats", c.startMany(3, "cad"), 2)
+	c.equal("overdraft leases", c.overdraftLeases(), 1)
 }

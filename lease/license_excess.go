@@ -79,6 +79,15 @@ func (ld *Ledger) isExcess(g seatGroup) bool {
 	return rank != rankKept && rank != rankIdle
 }
 
+// paidInExcess reports whether the license tokens that pay for a charge are excess seats.
+func (ld *Ledger) paidInExcess(g seatGroup) bool {
+	if len(ld.excess.byPool) == 0 || g.draw() != 0 || !ld.applies(seatsFollowTheirProduct) {
+		return false
+	}
+	draw := ld.drawOf(g.charge())
+	return draw != 0 && ld.isExcess(groupOfDraw(draw))
+}
+
 // stillCovered reports whether the license covers a program that uses some of the seats of a charge or draw. Programs
 // that share seats can need different numbers of them, so a small one may fit where a large one does not. Several
 // small programs can count on the same room, but only until the large ones have ended at their next heartbeats.

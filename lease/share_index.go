@@ -204,8 +204,12 @@ func (ld *Ledger) reindexGroup(g seatGroup) {
 	} else if d := ld.draws.At(slot); d.Pool != 0 {
 		pool = d.Pool
 		charge = d.Charges[0]
+		if !ld.pools.At(pool).Suite { // sessions share the charge that license tokens pay for
+			pool = ld.charges.At(charge).Pool
+			g = seatGroup(charge)
+		}
 	}
-	if pool == 0 {
+	if pool == 0 || len(ld.seatsAt(g)) == 0 {
 		return
 	}
 	c := ld.shareIndex.heaps[ld.shareKeyOfLease(pool, ld.members(charge)[0])]

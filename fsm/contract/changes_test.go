@@ -59,11 +59,7 @@ func (c *contract) trades() (trades []trade) {
 					continue
 				}
 				possible, certain := c.adds(file, to)
-				// A file can also add seats for a holder by giving existing seats its version or its feature.
-				for feature := range strings.SplitSeq(old.key.features, " ") {
-					unfit := func(other *line) bool { return other.key.version < old.key.version || !other.key.provides(feature) }
-					possible = possible || seatsOf(without(c.lines, unfit), to, file) > seatsOf(without(c.before, unfit), to, file)
-				}
+				possible = possible || c.widens(file, old.key.product, to)
 				if to.tokens != "" {
 					tokensPossible, tokensCertain := c.adds(file, to.payment())
 					possible = possible || tokensPossible
@@ -76,6 +72,23 @@ func (c *contract) trades() (trades []trade) {
 		}
 	}
 	return trades
+}
+
+// widens reports whether a file adds seats for the holders of one product by giving the existing seats of another their
+// version or their feature.
+func (c *contract) widens(file *document, from, to product) bool {
+	for _, p := range c.pools {
+		if p.product != from && p.product.payment() != from {
+			continue
+		}
+		for feature := range strings.SplitSeq(p.features, " ") {
+			unfit := func(l *line) bool { return l.key.version < p.version || !l.key.provides(feature) }
+			if seatsOf(without(c.lines, unfit), to, file) > seatsOf(without(c.before, unfit), to, file) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // successors returns the files that have just replaced or superseded a line.
@@ -145,6 +158,18 @@ func (p *pool) covers(h *holder, from *pool) bool {
 	return p.version >= from.version && !slices.ContainsFunc(h.programs, lacks)
 }
 
+// hasSessionOf reports whether one of a holder's sessions has a lease in a pool.
+func (p *pool) hasSessionOf(h *holder) bool {
+	for _, other := range p.holders {
+		for _, user := range other.programs {
+			if slices.ContainsFunc(h.programs, func(own *program) bool { return own.session == user.session }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // keepsTogether reports whether a pool's sharing rule lets a holder's sessions keep sharing.
 func (p *pool) keepsTogether(h *holder) bool {
 	var requests []request
@@ -175,7 +200,7 @@ func (c *checker) stuckSeats(from *pool, heldBack int) (stuck int) {
 	for _, h := range from.holders {
 		paysOnly := h.programs[0].tokens == from
 		canMove := func(to *pool) bool {
-			fits := to.free()-heldBack >= h.seats && to.covers(h, from)
+			fits := to.free()-heldBack >= h.seats && to.covers(h, from) && (paysOnly || !to.hasSessionOf(h))
 			return fits && (paysOnly || to.keepsTogether(h) && c.canPay(h, to))
 		}
 		if !slices.ContainsFunc(pools, canMove) {

@@ -34,6 +34,7 @@ type poolKey struct {
 	product  product
 	version  int
 	price    int
+	counted  bool
 	features string // separated by spaces
 	terms
 }
@@ -180,7 +181,7 @@ func (d *document) lines() (lines []*line) {
 		e := &d.entries[i]
 		add := func(name, features string, count int) {
 			p := product{account: d.account, name: name, edition: e.edition, suite: e.kind == "suite", tokens: e.tokens}
-			key := poolKey{product: p, version: e.version, price: e.price, features: features, terms: e.terms}
+			key := poolKey{product: p, version: e.version, price: e.price, counted: count != uncounted, features: features, terms: e.terms}
 			lines = append(lines, &line{key: key, doc: d, entry: e, count: count})
 		}
 		switch e.kind {
