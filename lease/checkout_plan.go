@@ -242,16 +242,34 @@ func (ld *Ledger) planSeats(p *plan, req *request, earlier []plan) denial {
 		}
 	}
 	d := ld.admitPlan(p, req, line, earlier)
-	// Enlarging a shared charge can fail because its pool of license tokens is exhausted. Try unshared seats instead,
-	// because another pool of license tokens may be able to pay for them. Also try them if the seat cannot be reused.
-	if d.Refusal != nil && ld.mayPayAlone(p) || d.Refusal == notReusable && !ld.mustReplace(p) {
-		alone := plan{item: p.item, pool: p.pool}
-		if ld.admitPlan(&alone, req, line, earlier).Refusal == nil {
-			*p = alone
-			return denial{}
+	if d.Refusal == nil && !p.overdraft {
+		return d
+	}
+	improve := func(other plan) {
+		if ld.admitPlan(&other, req, line, earlier).Refusal == nil && (d.Refusal != nil || !other.overdraft) {
+			*p = other
+			d = denial{}
 		}
 	}
+	if ld.mayShareInstead(p, req) {
+		shared := plan{item: p.item, pool: p.pool}
+		if ld.planSharing(&shared, req, line.Seats > 0) == nil && shared.charge != 0 && shared.charge != p.charge {
+			improve(shared)
+		}
+	}
+	// Enlarging a shared charge can fail because its pool of license tokens is exhausted. Try unshared seats instead,
+	// because another pool of license tokens may be able to pay for them. Also try them if the seat cannot be reused.
+	if (d.Refusal != nil || p.overdraft) && ld.mayPayAlone(p) || d.Refusal == notReusable && !ld.mustReplace(p) {
+		improve(plan{item: p.item, pool: p.pool})
+	}
 	return d
+}
+
+// mayShareInstead reports whether an item that was planned on lingering seats could share other seats of its user. A user
+// has both after a move.
+func (ld *Ledger) mayShareInstead(p *plan, req *request) bool {
+	x := ld.pools.At(p.pool)
+	return p.lingers != 0 && !x.Draw.Suite && ld.shares(x.Share.By, req.who.Principal) && ld.applies(lingeringSeatsAreOptional)
 }
 
 // mayPayAlone reports whether an item that was planned on shared or lingering seats costs license tokens, and could take

@@ -291,6 +291,28 @@ var correctedInVersion7 = []contractCase{
 		c.install("units", feature("units", 4))
 		return [2]bool{c.start("ann", seatOf("cad")), c.start("ann", seatOf("cad"))}
 	}, [2]bool{true, true}},
+	{"a running seat is shared beside a smaller lingering one", func(c *customer) any {
+		old := shared("cad", 1, 4)
+		old.LingerMin = time.Hour
+		renewal := next(old)
+		renewal.Count = 2
+		c.install("old", old)
+		c.install("new", renewal)
+		c.start("ann", seatOf("cad"))
+		c.start("ann", lease.Item{Feature: "cad", Version: "2027.0", Count: 2})
+		c.exit(1)
+		c.install("old", next(old))
+		return [2]any{c.start("ann", lease.Item{Feature: "cad", Count: 2}), len(c.Pools(""))}
+	}, [2]any{true, 1}},
+	{"a shared seat does not grow by overdraft beside paid license tokens", func(c *customer) any {
+		cad := tokens("cad", 1, "units")
+		cad.Share = lease.DefaultShareRule
+		c.install("a", cad, withOverdraft(feature("units", 1), 1), next(feature("units", 2)))
+		c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "units", Seats: 1})
+		c.start("ann", seatOf("cad"))
+		c.start("ann", lease.Item{Feature: "cad", Count: 2})
+		return c.overdraftLeases()
+	}, 0},
 	{"a seat that was not renewed shows its own license", func(c *customer) any {
 		c.install("old", during(feature("cad", 2), -366, -1))
 		c.startMany(2, "cad")
@@ -460,4 +482,25 @@ func TestPaidSeatsDoNotMoveToOverdraft(t *testing.T) {
 	c.install("old", feature("cad", 2))
 	c.equal("granted seats", c.startMany(3, "cad"), 2)
 	c.equal("overdraft leases", c.overdraftLeases(), 1)
+}
+
+func TestHigherPriceIsNotPaidWithOverdraft(t *testing.T) {
+	c := &customer{world: newWorld(t)}
+	units := withOverdraft(feature("units", 3), 1)
+	c.install("a", units, tokens("cad", 1, "units"))
+	c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "units", Seats: 1})
+	c.startMany(2, "cad")
+	c.install("a", units, tokens("cad", 2, "units"))
+	c.equal("license tokens in use", c.used("units"), 3)
+}
+
+func TestGraceSeatsThatReturnAreNoTradeIn(t *testing.T) {
+	c := &customer{world: newWorld(t)}
+	c.install("paint", feature("paint", 2))
+	c.startMany(2, "paint")
+	c.install("old", during(studio(2), -366, -1))
+	c.install("new", during(next(studio(2)), -1, 364), feature("paint", 1))
+	c.startMany(1, "paint")
+	c.install("new", during(next(studio(1)), -1, 364))
+	c.equal("suite seats in use", c.used("studio"), 0)
 }

@@ -79,13 +79,13 @@ func (ld *Ledger) isExcess(g seatGroup) bool {
 	return rank != rankKept && rank != rankIdle
 }
 
-// paidInExcess reports whether the license tokens that pay for a charge are excess seats.
-func (ld *Ledger) paidInExcess(g seatGroup) bool {
+// mayNotBeReusable reports whether a charge, or the license tokens that pay for it, are not kept.
+func (ld *Ledger) mayNotBeReusable(g seatGroup) bool {
 	if len(ld.excess.byPool) == 0 || g.draw() != 0 || !ld.applies(seatsFollowTheirProduct) {
 		return false
 	}
 	draw := ld.drawOf(g.charge())
-	return draw != 0 && ld.isExcess(groupOfDraw(draw))
+	return ld.storedRank(g) != rankKept || draw != 0 && ld.storedRank(groupOfDraw(draw)) != rankKept
 }
 
 // stillCovered reports whether the license covers a program that uses some of the seats of a charge or draw. Programs

@@ -164,7 +164,7 @@ func (ld *Ledger) planChargeMove(charge chargeSlot, to poolSlot, room int) (m se
 	if m.draw != 0 {
 		p := ld.pools.At(to)
 		more := p.Draw.cost(seats) - len(ld.draws.At(m.draw).Seats)
-		if !p.paidBy(ld.pools.At(m.payer)) || more > ld.freeSeats(m.payer) {
+		if !p.paidBy(ld.pools.At(m.payer)) || more > max(0, ld.freeSeats(m.payer)-ld.overdraft(m.payer)) {
 			return m, false
 		}
 	}

@@ -59,7 +59,11 @@ func (ld *Ledger) soldIn(pools []poolSlot) map[familyKey]sold {
 	for _, i := range pools {
 		k := ld.pools.At(i).family()
 		own := ld.poolIndex.sold(i)
-		sums[k] = sold{sums[k].seats + own.seats, sums[k].supersededLines + own.supersededLines}
+		seats := sums[k].seats + own.seats
+		if k.paidBySuite { // a component has no count of its own, so only its first valid pool adds seats
+			seats = min(seats, 1)
+		}
+		sums[k] = sold{seats, sums[k].supersededLines + own.supersededLines}
 	}
 	return sums
 }

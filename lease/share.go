@@ -168,7 +168,7 @@ func (ld *Ledger) openFrom(pool poolSlot, g seatGroup) (from Time, replaces leas
 		return 0, 0 // the license may cover some of the seats, but other groups come first
 	case ld.isExcess(g):
 		return Never, 0
-	case len(list) < most && ld.paidInExcess(g):
+	case len(list) < most && ld.mayNotBeReusable(g):
 		return 0, 0
 	case len(list) < most:
 		return Time(-len(ld.seatsAt(g))), 0

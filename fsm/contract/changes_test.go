@@ -22,6 +22,7 @@ func (c *checker) changed(list []listing) {
 	}
 	for _, p := range c.programs {
 		p.anyVersion = p.anyVersion || p.pool.over() > 0
+		p.traded = false
 		c.note("a pool with too few seats", p.pool.over() > 0)
 	}
 	c.sold = true
@@ -137,6 +138,7 @@ func (c *checker) checkMove(old, p *program, trades []trade) (entered []*pool) {
 	if p.pool.product != old.pool.product {
 		c.note("a seat that is traded in", true)
 		p.anyVersion = true
+		p.traded = true
 		traded := slices.ContainsFunc(trades, func(t trade) bool { return t.takes(old) && t.to.product == p.pool.product })
 		c.require(traded, seatsStay, "%s moved from %s to %s without a trade-in", p.request, old.pool, p.pool)
 		return nil
@@ -248,7 +250,7 @@ func (c *checker) checkTradeInsAreDone(from *pool, trades []trade) {
 		}
 	}
 	for _, h := range from.holders {
-		if !h.mustBeTraded(from, trades) {
+		if h.programs[0].traded || !h.mustBeTraded(from, trades) { // holders that do not fit their new product are in excess there
 			uncovered -= h.seats
 		}
 	}

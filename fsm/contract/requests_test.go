@@ -52,7 +52,8 @@ func (c *checker) mayCover(h *holder, in *pool) bool {
 			seats += p.seats + p.overdraft
 		}
 	}
-	return in.seats > 0 || seats >= h.seats
+	borrowed := slices.ContainsFunc(h.programs, func(p *program) bool { return p.listed.state == "borrowed" })
+	return in.seats > 0 || seats >= h.seats || borrowed
 }
 
 // mayBeInExcess reports whether the ledger can have chosen a holder of this pool as excess.
