@@ -504,3 +504,28 @@ func TestGraceSeatsThatReturnAreNoTradeIn(t *testing.T) {
 	c.install("new", during(next(studio(1)), -1, 364))
 	c.equal("suite seats in use", c.used("studio"), 0)
 }
+
+func TestGrantBesideAnExcessSeatIsOverdraftWhateverItsNumber(t *testing.T) {
+	c := &customer{world: newWorld(t)}
+	c.install("a", withOverdraft(feature("cad", 4), 2))
+	c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 2})
+	c.startMany(4, "cad")
+	c.install("a", withOverdraft(feature("cad", 3), 2))
+	for _, s := range sessionsUpTo(2) {
+		c.exit(s)
+		c.equal("granted seats", c.startMany(1, "cad"), 1)
+		c.equal("overdraft leases", c.overdraftLeases(), 1)
+		c.equal("excess seats", c.Pools("")[0].OverUse, 0)
+	}
+}
+
+func TestLingeringComponentDoesNotPreventATradeIn(t *testing.T) {
+	c := &customer{world: newWorld(t)}
+	c.install("a", studio(1))
+	c.policy(lease.Rule{Kind: lease.RuleLinger, Time: time.Hour})
+	c.start("ann", seatOf("paint"))
+	c.start("ann", seatOf("sculpt"))
+	c.exit(2)
+	c.install("a", feature("paint", 1))
+	c.equal("granted seats", c.startMany(1, "paint"), 0)
+}

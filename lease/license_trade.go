@@ -167,7 +167,7 @@ func (ld *Ledger) moveTradedSeats(trade tradeIn) (moved bool) {
 	}
 	hasLeft := func(x chargeInPool) bool { return ld.charges.At(x.charge).Pool != x.pool }
 	mustStay := func(x chargeInPool) bool {
-		return !hasLeft(x) && ld.chooseSuccessor(x.charge, successors[x.pool]).pool == 0
+		return !hasLeft(x) && ld.rankOf(seatGroup(x.charge)) != rankIdle && ld.chooseSuccessor(x.charge, successors[x.pool]).pool == 0
 	}
 	for _, pool := range pools {
 		for _, holder := range pool.holders {

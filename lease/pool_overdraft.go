@@ -1,21 +1,36 @@
 package lease
 
+import "slices"
+
 // A vendor may bill overdraft, so a seat counts as overdraft only if it was granted as such. Its number alone cannot
 // tell, because a reduced license also leaves seats with numbers above its count.
 
-// isOverdraft reports whether some seats of a charge or draw were granted as overdraft, and are still beyond the licensed count.
+// isOverdraft reports whether some seats of a charge or draw were granted as overdraft, and the licensed seats do not yet make
+// up for them.
 func (ld *Ledger) isOverdraft(g seatGroup, seats []uint32) bool {
 	pool := ld.poolOfGroup(g)
 	if !ld.applies(overdraftIsRecorded) {
-		return ld.poolIndex.beyondCount(pool, seats, 0)
+		return ld.poolIndex.total(pool) > 0 && int(slices.Max(seats)) > ld.poolIndex.total(pool)
 	}
-	return ld.grantedAsOverdraft(g) && ld.poolIndex.beyondCount(pool, seats, ld.poolIndex.heldBack(pool))
+	if !ld.grantedAsOverdraft(g) || ld.poolIndex.total(pool) == 0 {
+		return false
+	}
+	return int(max(slices.Max(seats), ld.pools.At(pool).Charged)) > ld.paidSeats(pool)
+}
+
+// paidSeats returns the licensed seats of a pool that are not held back.
+func (ld *Ledger) paidSeats(pool poolSlot) int {
+	st := &ld.poolIndex.states[pool]
+	if heldBack := ld.poolIndex.heldBack(pool); heldBack > 0 { // they reduce the own count, and not what license tokens can pay for
+		return min(st.total, st.signed-heldBack)
+	}
+	return st.total
 }
 
 // overdraftInUse returns how many seats of a pool are overdraft, up to the number that the policy allows.
 func (ld *Ledger) overdraftInUse(pool poolSlot) (seats int) {
 	p := ld.pools.At(pool)
-	if ld.overdraft(pool) == 0 || int(p.Charged) <= ld.poolIndex.total(pool) {
+	if ld.overdraft(pool) == 0 || int(p.Charged) <= ld.paidSeats(pool) {
 		return 0
 	}
 	for number, seat := range p.EachSeat {
@@ -26,9 +41,14 @@ func (ld *Ledger) overdraftInUse(pool poolSlot) (seats int) {
 	return min(seats, ld.overdraft(pool))
 }
 
-// recordOverdraft runs after a charge or draw has taken more seats.
+// recordOverdraft runs after a charge or draw has taken more seats. The lowest free seat is granted first, so a number above
+// the paid seats shows that those are all in use. A lower number is overdraft only if an excess seat has left it free.
 func (ld *Ledger) recordOverdraft(pool poolSlot, g seatGroup, taken []uint32) {
-	if ld.overdraft(pool) > 0 && ld.poolIndex.beyondCount(pool, taken, ld.poolIndex.heldBack(pool)) && ld.applies(overdraftIsRecorded) {
+	if ld.overdraft(pool) == 0 || ld.poolIndex.total(pool) == 0 || !ld.applies(overdraftIsRecorded) {
+		return
+	}
+	paid := ld.paidSeats(pool)
+	if int(slices.Max(taken)) > paid || int(ld.pools.At(pool).Charged)-ld.overdraftInUse(pool) > paid {
 		ld.setGrantedAsOverdraft(g, true)
 	}
 }

@@ -385,14 +385,3 @@ func (x *poolIndex) lastEnd(pool poolSlot) Date {
 	}
 	return st.expiring[len(st.expiring)-1].end
 }
-
-// beyondCount reports whether one of the seats has a number above the licensed seats that are not held back. The lowest free
-// seat is always granted first, so a new seat has such a number only if all of those are in use.
-func (x *poolIndex) beyondCount(pool poolSlot, seats []uint32, heldBack int) bool {
-	st := &x.states[pool]
-	count := st.total
-	if heldBack > 0 { // they reduce the pool's own count, and not what its license tokens can pay for
-		count = min(count, st.signed-heldBack)
-	}
-	return st.total > 0 && int(slices.Max(seats)) > count
-}

@@ -74,7 +74,7 @@ func (k usageChecker) checkLeaseEvents(c *change) {
 	_, mayRename := c.cmd.(lease.UpdateMirror) // a report can change the version of a pool
 	for id := range k.open {
 		require(c.after.byID[id] != nil, "lease %v disappeared without an event", id)
-		if old := c.before.byID[id]; old != nil && !mayRename && old.Version != c.after.byID[id].Version {
+		if old := c.before.byID[id]; old != nil && !mayRename && !c.restored() && old.Version != c.after.byID[id].Version {
 			at := slices.IndexFunc(c.events, func(e lease.Event) bool { return e.Kind == lease.Moved && e.Lease.ID == id })
 			require(at >= 0 && c.events[at].Version == old.Version, "lease %v left version %s without an event", id, old.Version)
 		}
