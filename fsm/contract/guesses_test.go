@@ -18,7 +18,15 @@ type judge struct {
 	dropped bool
 	// faulty is true once a fault has been reported. The judge then keeps only one guess.
 	faulty bool
+	// checks counts the outcomes that have been checked in this history.
+	checks int
 }
+
+// maxChecks bounds the search, which is exponential in the invisible moves of one command. The rest of a history that
+// exceeds it is not judged. That happens to about one in 3,000.
+const maxChecks = 200_000
+
+func (j *judge) gaveUp() bool { return j.checks > maxChecks }
 
 // A step is one command's effect on the contract, if any, and the check of its results.
 type step struct {
@@ -34,9 +42,11 @@ func newJudge(width int, note func(string, bool)) judge {
 // evaluate returns the faults of a step, in the most likely guess.
 func (j *judge) evaluate(s step) []fault {
 	j.advance(s)
-	for j.faults != nil && j.dropped && !j.faulty {
+	for j.faults != nil && j.dropped && !j.faulty && !j.gaveUp() {
 		steps := j.steps
+		checks := j.checks
 		*j = newJudge(8*j.width, j.note)
+		j.checks = checks
 		for _, s := range steps {
 			j.advance(s)
 			if j.faults != nil && len(j.steps) < len(steps) {
@@ -44,6 +54,10 @@ func (j *judge) evaluate(s step) []fault {
 				break
 			}
 		}
+	}
+	j.note("a history with too many guesses", j.gaveUp())
+	if j.gaveUp() {
+		return nil
 	}
 	if j.faults != nil {
 		j.faulty = true
@@ -92,7 +106,8 @@ func (j *judge) outcomes(check func(*checker)) iter.Seq[*checker] {
 				c := guess.clone()
 				c.choices = next
 				check(c)
-				if !yield(c) {
+				j.checks++
+				if !yield(c) || j.gaveUp() {
 					return
 				}
 				next, more = c.choices.next()

@@ -23,7 +23,7 @@ func (c *checker) granted(q request, id uint64, list []listing) {
 	}
 	for _, p := range granted.pools() {
 		granted.endAtExpiry = granted.endAtExpiry || p.endAtExpiry
-		if p.used <= used[p] {
+		if p.used-p.arrivedBeside(granted) <= used[p] {
 			c.note("a shared or reused seat", true)
 			c.require(c.mayCover(p.holderOf(granted), p), grantsFit, "%s joined a seat of %s, which is in excess", q, p)
 			continue
@@ -42,6 +42,16 @@ func (c *checker) granted(q request, id uint64, list []listing) {
 	c.note("several seats", q.seats > 1)
 	c.note("a named edition", q.edition != "")
 	c.note("a borrowed seat", q.borrow)
+}
+
+// arrivedBeside returns the seats that other holders have moved into a pool during a grant.
+func (p *pool) arrivedBeside(granted *program) (seats int) {
+	for _, h := range p.holders {
+		if h != p.holderOf(granted) && h.programs[0].moved && h.programs[0].pool == p {
+			seats += h.seats
+		}
+	}
+	return seats
 }
 
 // mayCover reports whether a holder can be outside the excess, which the ledger chooses among all holders of a product.

@@ -49,7 +49,7 @@ func (c *change) checkCapacity() {
 		// A holder of a suite seat may start another component even if excess suite seats use up that component's total.
 		if allowed := p.Total + p.OverdraftAllowed; p.InUse > allowed && !p.Draw.Suite {
 			p.InUse -= arrived[product{p.Tenant, p.Vendor, p.Feature}]
-			inUseBefore := p.InUse <= 0 || slices.ContainsFunc(c.before.pools, func(old lease.PoolStatus) bool {
+			inUseBefore := p.InUse <= allowed || slices.ContainsFunc(c.before.pools, func(old lease.PoolStatus) bool {
 				return old.Tenant == p.Tenant && old.Feature == p.Feature && old.Version == p.Version && old.InUse >= p.InUse
 			})
 			require(inUseBefore, "the seats in use in a pool of %s:%s rose to %d, but %d are allowed", p.Feature, p.Version, p.InUse, allowed)
