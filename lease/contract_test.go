@@ -526,8 +526,9 @@ func TestLingeringComponentDoesNotPreventATradeIn(t *testing.T) {
 	c.start("ann", seatOf("paint"))
 	c.start("ann", seatOf("sculpt"))
 	c.exit(2)
-	c.equal("lingering seats", c.used("sculpt"), 1)
+	c.install("b", next(studio(1)))
+	c.start("bob", seatOf("paint"))
 	c.install("a", feature("paint", 1))
-	c.equal("suite seats in use", c.used("studio"), 0)
+	c.equal("suite seats in use", c.used("studio"), 1)
 	c.equal("granted seats", c.startMany(1, "paint"), 0)
 }
