@@ -23,7 +23,7 @@ func (c *checker) granted(q request, id uint64, list []listing) {
 	}
 	for _, p := range granted.pools() {
 		granted.endAtExpiry = granted.endAtExpiry || p.endAtExpiry
-		if p.used-p.arrivedBeside(granted) <= used[p] {
+		if p.used-p.arrived() <= used[p] {
 			c.note("a shared or reused seat", true)
 			c.require(c.mayCover(p.holderOf(granted), p), grantsFit, "%s joined a seat of %s, which is in excess", q, p)
 			continue
@@ -44,12 +44,16 @@ func (c *checker) granted(q request, id uint64, list []listing) {
 	c.note("a borrowed seat", q.borrow)
 }
 
-// arrivedBeside returns the seats that other holders have moved into a pool during a grant.
-func (p *pool) arrivedBeside(granted *program) (seats int) {
+// arrived returns the seats that the last command has moved into a pool.
+func (p *pool) arrived() (seats int) {
 	for _, h := range p.holders {
-		if h != p.holderOf(granted) && h.programs[0].moved && h.programs[0].pool == p {
-			seats += h.seats
+		most := 0
+		for _, user := range h.programs {
+			if user.moved && user.pool == p {
+				most = max(most, user.seats)
+			}
 		}
+		seats += most
 	}
 	return seats
 }
