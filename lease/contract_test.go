@@ -532,3 +532,16 @@ func TestLingeringComponentDoesNotPreventATradeIn(t *testing.T) {
 	c.equal("suite seats in use", c.used("studio"), 1)
 	c.equal("granted seats", c.startMany(1, "paint"), 0)
 }
+
+func TestGrantIsOverdraftWhileAnExcessSeatCountsAgainstOverdraft(t *testing.T) {
+	c := &customer{world: newWorld(t)}
+	c.install("old", inVersion(feature("cad", 1), "2028.0"))
+	c.startMany(1, "cad")
+	c.install("new", withOverdraft(feature("cad", 2), 1), withOverdraft(next(feature("cad", 1)), 1))
+	c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 2})
+	c.startMany(4, "cad")
+	c.must(lease.RemoveLicense{Tenant: "default", ID: "old"})
+	c.exit(2)
+	c.equal("granted seats", c.startMany(2, "cad"), 1)
+	c.equal("overdraft leases", c.overdraftLeases(), 2)
+}

@@ -48,9 +48,16 @@ func (ld *Ledger) recordOverdraft(pool poolSlot, g seatGroup, taken []uint32) {
 		return
 	}
 	paid := ld.paidSeats(pool)
-	if int(slices.Max(taken)) > paid || int(ld.pools.At(pool).Charged)-ld.overdraftInUse(pool) > paid {
-		ld.setGrantedAsOverdraft(g, true)
+	inUse := int(ld.pools.At(pool).Charged)
+	holdsBackOverdraft := func(i poolSlot) bool { return i != pool && ld.poolIndex.heldBack(i) > ld.sparePaid(i) }
+	switch {
+	case int(slices.Max(taken)) > paid:
+	case inUse <= paid:
+		return
+	case inUse-ld.overdraftInUse(pool) <= paid && !slices.ContainsFunc(ld.familyOf(pool), holdsBackOverdraft):
+		return // earlier grants account for the overdraft
 	}
+	ld.setGrantedAsOverdraft(g, true)
 }
 
 func (ld *Ledger) grantedAsOverdraft(g seatGroup) bool {
