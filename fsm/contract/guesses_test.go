@@ -23,7 +23,7 @@ type judge struct {
 }
 
 // maxChecks bounds the search, which is exponential in the invisible moves of one command. The rest of a history that
-// exceeds it is not judged. That happens to about one in 3,000.
+// exceeds it is not judged. That happens to about one in 5,000.
 const maxChecks = 200_000
 
 func (j *judge) gaveUp() bool { return j.checks > maxChecks }

@@ -199,7 +199,15 @@ func (s *site) elapse(d time.Duration) {
 	}
 }
 
+// sendHeartbeats repeats the heartbeats until no lease ends, because an end can move other leases to new terms.
 func (s *site) sendHeartbeats() {
+	for again := true; again; {
+		again = s.sendOneHeartbeatEach()
+	}
+	s.show(nil, (*checker).renewed)
+}
+
+func (s *site) sendOneHeartbeatEach() (ended bool) {
 	for _, p := range s.programs {
 		if !p.runs() {
 			continue
@@ -212,10 +220,11 @@ func (s *site) sendHeartbeats() {
 			}
 		}
 		if lost != nil {
+			ended = true
 			s.show(nil, func(c *checker, list []listing) { c.ended(lost, list) })
 		}
 	}
-	s.show(nil, (*checker).renewed)
+	return ended
 }
 
 // show gives the checker the current list of leases, after an update of the contract that may be nil.
