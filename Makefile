@@ -113,7 +113,7 @@ precompile: ## fill the build cache for test-e2e, test-race and test
 .PHONY: test-properties
 test-properties: ## run the property-based tests on fresh seeds for MINUTES=30 minutes
 	@SEATKEEPER_PROGRAMS_FOR=$(MINUTES)m tools/gotest -count=1 -p 3 -v -timeout $$(($(MINUTES) + 20))m \
-	  -run '^(TestProperties|TestLedgerAgreesWithANaiveModel)$$' ./fsm/invariants ./fsm/contract ./lease
+	  -run '^(TestProperties|TestLedgerAgreesWithANaiveModel)$$' ./fsm/contract ./fsm/invariants ./lease
 
 .PHONY: sim
 sim: ## simulate clusters with faults on virtual time; SEEDS=n sets the number of runs
