@@ -6,27 +6,27 @@ import (
 	"strconv"
 )
 
-// A lease lists its product and version, but not the terms of its pool, so a move can be invisible. The judge
+// A lease lists its product and version, but not the terms of its pool, so a move can be invisible. The evaluator
 // therefore keeps guesses, each of which explains everything so far. It reports a fault only if no guess is left.
-type judge struct {
+type evaluator struct {
 	*checker // the first guess
 	guesses  []*checker
 	steps    []step
-	// width limits the number of guesses. If the limit has dropped a guess and the others fail, the judge repeats
+	// width limits the number of guesses. If the limit has dropped a guess and the others fail, the evaluator repeats
 	// all steps with a higher limit.
 	width   int
 	dropped bool
-	// faulty is true once a fault has been reported. The judge then keeps only one guess.
+	// faulty is true once a fault has been reported. The evaluator then keeps only one guess.
 	faulty bool
 	// checks counts the outcomes that have been checked in this history.
 	checks int
 }
 
 // maxChecks bounds the search, which is exponential in the invisible moves of one command. The rest of a history that
-// exceeds it is not judged. That happens to about one in 5,000.
+// exceeds it is not checked. That happens to about one in 5,000.
 const maxChecks = 200_000
 
-func (j *judge) gaveUp() bool { return j.checks > maxChecks }
+func (e *evaluator) gaveUp() bool { return e.checks > maxChecks }
 
 // A step is one command's effect on the contract, if any, and the check of its results.
 type step struct {
@@ -34,49 +34,49 @@ type step struct {
 	check  func(*checker)
 }
 
-func newJudge(width int, note func(string, bool)) judge {
+func newEvaluator(width int, note func(string, bool)) evaluator {
 	c := &checker{contract: &contract{maxOverdraft: map[string]int{}}, note: note}
-	return judge{checker: c, guesses: []*checker{c}, width: width}
+	return evaluator{checker: c, guesses: []*checker{c}, width: width}
 }
 
 // evaluate returns the faults of a step, in the most likely guess.
-func (j *judge) evaluate(s step) []fault {
-	j.advance(s)
-	for j.faults != nil && j.dropped && !j.faulty && !j.gaveUp() {
-		steps := j.steps
-		checks := j.checks
-		*j = newJudge(8*j.width, j.note)
-		j.checks = checks
+func (e *evaluator) evaluate(s step) []fault {
+	e.advance(s)
+	for e.faults != nil && e.dropped && !e.faulty && !e.gaveUp() {
+		steps := e.steps
+		checks := e.checks
+		*e = newEvaluator(8*e.width, e.note)
+		e.checks = checks
 		for _, s := range steps {
-			j.advance(s)
-			if j.faults != nil && len(j.steps) < len(steps) {
-				j.steps = steps // a wider search can drop other guesses, so it must be widened again
+			e.advance(s)
+			if e.faults != nil && len(e.steps) < len(steps) {
+				e.steps = steps // a wider search can drop other guesses, so it must be widened again
 				break
 			}
 		}
 	}
-	j.note("a history with too many guesses", j.gaveUp())
-	if j.gaveUp() {
+	e.note("a history with too many guesses", e.gaveUp())
+	if e.gaveUp() {
 		return nil
 	}
-	if j.faults != nil {
-		j.faulty = true
-		j.width = 1
+	if e.faults != nil {
+		e.faulty = true
+		e.width = 1
 	}
-	return j.faults
+	return e.faults
 }
 
-func (j *judge) advance(s step) {
-	j.steps = append(j.steps, s)
+func (e *evaluator) advance(s step) {
+	e.steps = append(e.steps, s)
 	if s.update != nil {
-		s.update(j.contract)
+		s.update(e.contract)
 	}
 	var passed []*checker
 	var closest *checker
 	seen := map[string]bool{}
-	for c := range j.outcomes(s.check) {
-		if len(passed) == j.width {
-			j.dropped = true
+	for c := range e.outcomes(s.check) {
+		if len(passed) == e.width {
+			e.dropped = true
 			break
 		}
 		if c.faults != nil {
@@ -90,24 +90,24 @@ func (j *judge) advance(s step) {
 			passed = append(passed, c)
 		}
 	}
-	j.guesses = passed
+	e.guesses = passed
 	if passed == nil {
-		j.guesses = []*checker{closest}
+		e.guesses = []*checker{closest}
 	}
-	j.checker = j.guesses[0]
-	j.count()
+	e.checker = e.guesses[0]
+	e.count()
 }
 
 // outcomes runs a check on a copy of every guess, with every choice that the check can make.
-func (j *judge) outcomes(check func(*checker)) iter.Seq[*checker] {
+func (e *evaluator) outcomes(check func(*checker)) iter.Seq[*checker] {
 	return func(yield func(*checker) bool) {
-		for _, guess := range j.guesses {
+		for _, guess := range e.guesses {
 			for next, more := (choices{}), true; more; {
 				c := guess.clone()
 				c.choices = next
 				check(c)
-				j.checks++
-				if !yield(c) || j.gaveUp() {
+				e.checks++
+				if !yield(c) || e.gaveUp() {
 					return
 				}
 				next, more = c.choices.next()

@@ -30,7 +30,7 @@ type setup struct {
 // A site sends commands to a ledger, and shows the results to the checker.
 type site struct {
 	setup
-	judge
+	evaluator
 	ledger *lease.Ledger
 	index  uint64
 	now    lease.Time
@@ -41,7 +41,7 @@ type site struct {
 
 func (u setup) run(r *proptest.Run) {
 	s := &site{setup: u, ledger: lease.NewLedger(), wall: day(0).time(), refs: map[uint64]lease.Ref{}}
-	s.judge = newJudge(1, func(event string, occurred bool) {
+	s.evaluator = newEvaluator(1, func(event string, occurred bool) {
 		if occurred && u.onEvent != nil {
 			u.onEvent(event)
 		}
