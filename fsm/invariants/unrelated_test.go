@@ -40,10 +40,15 @@ func unrelatedAdditions(r *run) {
 	}
 	unrelated := func() lease.Entitlement { return pick(r, edition("cad", ""), edition("mesh", "basic")) }
 	bound := r.OneIn(2)
+	hasBasic := map[int]bool{}
 	order := func(id int) {
 		lines := []lease.Entitlement{edition("mesh", "pro")}
-		if r.OneIn(2) {
+		switch {
+		case hasBasic[id]: // a file that drops one edition and adds seats to another is a trade-in, which relates the two
+			lines = append(lines, edition("mesh", "basic"))
+		case r.OneIn(2):
 			lines = append(lines, unrelated())
+			hasBasic[id] = lines[1].Variant == "basic"
 		}
 		same(signed(install(tenant, "acme", fmt.Sprint("order-", id), lines...), 1, bound))
 	}
