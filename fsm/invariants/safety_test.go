@@ -18,13 +18,23 @@ func (a *account) checkCapacity(h *holding, before []*holding) {
 		if a.usage(p, a.held) <= a.usage(p, before) {
 			continue
 		}
-		limit, overdraft := a.licensed(p, generator.DateAt(a.now))
-		if slices.ContainsFunc(a.rules[p.tenant], func(r lease.Rule) bool { return r.Kind == lease.RuleMaxOverdraft }) {
-			limit += overdraft
+		limit := a.allowed(p)
+		if draw := a.terms[p.product].Draw; draw.Suite { // excess suite seats do not take a component from the other holders
+			suite := a.payers(p)[1]
+			limit += draw.Per * max(0, a.usage(suite, slices.Concat(before, a.forgotten))-a.allowed(suite))
 		}
 		used := a.usage(p, slices.Concat(a.held, a.forgotten))
 		require(used <= limit, "clients may use %d seats of %v, but the licenses allow %d", used, p, limit)
 	}
+}
+
+// allowed returns the licensed seats of a feature, including the overdraft if a policy may allow it.
+func (a *account) allowed(f family) int {
+	limit, overdraft := a.licensed(f, generator.DateAt(a.now))
+	if slices.ContainsFunc(a.rules[f.tenant], func(r lease.Rule) bool { return r.Kind == lease.RuleMaxOverdraft }) {
+		limit += overdraft
+	}
+	return limit
 }
 
 // checkAccepted verifies that a granted seat comes from a license that meets the request's requirements, such as its version,
