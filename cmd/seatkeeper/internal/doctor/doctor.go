@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -257,30 +256,6 @@ func (d *Doctor) report() *Report {
 	}
 	r.Reached = len(answered)
 	return r
-}
-
-// The addresses method returns the addresses that doctor contacts first. The list combines the addresses in the client
-// settings with those of the local node.
-func (d *Doctor) addresses() []string {
-	list := config.SplitList(d.client.Addr)
-	if d.Server == nil {
-		return list
-	}
-	if d.Server.TLS.APICert != "" && d.client.CACert == "" {
-		return list // the system's CAs can verify the node only by the name in its API certificate
-	}
-	own := config.Advertised(d.Server.API.Bind, d.Server.API.Advertise)
-	bound := d.Server.API.Bind
-	if host, port, err := net.SplitHostPort(bound); err == nil && config.IsWildcard(host) {
-		bound = net.JoinHostPort("127.0.0.1", port)
-	}
-	if d.Server.Origin["client.addr"] == "" {
-		list = nil // use the local node's address instead of the default client address
-	}
-	if d.Server.TLS.Enabled() {
-		own, bound = "https://"+own, "https://"+bound
-	}
-	return append(list, own, bound)
 }
 
 // membersFound returns the API addresses of all members that the examined nodes know. The second result maps each

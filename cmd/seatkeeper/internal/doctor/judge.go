@@ -207,8 +207,6 @@ func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to t
 	return left
 }
 
-const getToken = "ask the cluster's administrator for a connection string, or for an access token to set as SEATKEEPER_TOKEN; with the role operator, doctor can also examine the nodes"
-
 // checkResponse reports how a node responded. The chain argument is false if a problem with the node's certificate
 // has already been reported.
 func (d *Doctor) checkResponse(v *Visit, chain bool) {
