@@ -36,6 +36,18 @@ func (n *Node) Raised() (out []lease.Alarm) {
 		n.faults.alarms(), n.faults.settingsAlarms(), nameAlarms(n.gossiped()))
 }
 
+// CheckAuditLog raises or clears the alarm about this node's audit log. It blocks if the log's disk hangs.
+func (n *Node) CheckAuditLog() {
+	if n.recorder != nil {
+		n.SetFault(FaultAudit, n.recorder.AuditError())
+	}
+}
+
+// DeniedRecently reports whether a request for a feature was denied in the hour before the given date.
+func (n *Node) DeniedRecently(tenant, feature string, today lease.Date) bool {
+	return n.recorder != nil && n.recorder.DeniedRecently(tenant, feature, today)
+}
+
 // nodeAlarm returns an alarm about one node.
 func nodeAlarm(kind, id, text string) lease.Alarm {
 	return lease.Alarm{Kind: kind, Subject: id, Text: "node " + id + ": " + text}

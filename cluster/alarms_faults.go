@@ -30,6 +30,7 @@ const (
 	FaultRetired      = "retired"
 	FaultHeldBack     = "held_back"
 	FaultOverwritten  = "overwritten"
+	FaultAudit        = "audit"
 )
 
 var faultTexts = map[string]string{
@@ -39,6 +40,7 @@ var faultTexts = map[string]string{
 	FaultBootstrap:    "it has bootstrap_expect: 1, so it would bootstrap a second cluster if it lost its data",
 	FaultDataDir:      "its data directory is missing, so it will lose all its data when it restarts",
 	FaultMTU:          "large packets from it do not reach another node (MTU mismatch)",
+	FaultAudit:        "it is not writing its audit log",
 	FaultNotify:       "it cannot deliver notifications",
 	FaultHistory:      "it cannot write its usage history, or found it damaged or incomplete",
 	FaultHistorySpace: "it has deleted usage history early for lack of space",
@@ -47,6 +49,9 @@ var faultTexts = map[string]string{
 	FaultHeldBack:     "it lacks committed log entries and is waiting for a node that has them to become the leader",
 	FaultOverwritten:  "it has committed log entries that other nodes lack, probably because those nodes were reverted to VM snapshots; it keeps its data and stays out of the cluster",
 }
+
+// IsFault reports whether a kind of alarm is a fault.
+func IsFault(kind string) bool { return faultTexts[kind] != "" }
 
 // faults holds the faults of this node and the faults that the other members last reported.
 type faults struct {
@@ -58,6 +63,8 @@ type faults struct {
 	said map[string]transport.Answer // by server ID
 	// settings has the fingerprints of the shared settings. The map is replaced, never modified.
 	settings map[string]string
+	// certificates is as in transport.Answer. The map is replaced, never modified.
+	certificates map[string][]int64
 }
 
 // SetFault raises this node's alarm of the given kind, or clears it if err is nil.

@@ -154,8 +154,12 @@ func (u *upgrades) checkLeaderUnderstands(cmd lease.Command) error {
 	return nil
 }
 
-// alarms returns an alarm for each node that blocks an upgrade.
+// alarms returns an alarm for each node that blocks an upgrade. Without a leader it returns none, because this node may
+// not have replayed the entry that raised the log version.
 func (u *upgrades) alarms() (out []lease.Alarm) {
+	if _, led := u.node.Leader(); !led {
+		return nil
+	}
 	at := u.node.fsm.LogVersion()
 	for _, b := range u.membersBehind(u.node.fsm.Understands()) {
 		text := fmt.Sprintf("the cluster stays at log version %d until all members are upgraded; waiting for %s", at, b)

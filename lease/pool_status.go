@@ -60,6 +60,21 @@ type PoolStatus struct {
 	External *ExternalStatus
 }
 
+// IdleHeadroom returns how many seats of a mirrored pool are kept from jobs, and are free for direct users of its server.
+func (p *PoolStatus) IdleHeadroom() int {
+	if p.External == nil || p.External.Stale {
+		return 0
+	}
+	idle := p.Reserved - p.Booked
+	for _, w := range p.External.Queue {
+		idle -= w.Count
+	}
+	for _, r := range p.External.Reservations {
+		idle -= r.Seats
+	}
+	return max(0, min(p.External.Headroom, idle, p.Total-p.InUse))
+}
+
 // Pools returns the pools of a tenant, sorted by tenant, feature and version. An empty tenant means all
 // tenants.
 func (ld *Ledger) Pools(tenant string) []PoolStatus {

@@ -9,6 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/manage"
 )
 
@@ -77,12 +78,10 @@ func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Ledger)) (
 	return s.cfg.Node.Read(ctx, fn)
 }
 
-// nodeAlarms returns the node's alarms about disks, clocks and versions, which are not part of the replicated state.
-func nodeAlarms(n Node) []lease.Alarm {
-	if n, ok := n.(interface{ Raised() []lease.Alarm }); ok {
-		return n.Raised()
-	}
-	return nil
+// alarmSource returns the source of the facts that are not part of the replicated state.
+func alarmSource(cfg Config) alarms.Source {
+	node, _ := cfg.Node.(alarms.Node) // only test doubles lack this interface
+	return alarms.Source{Node: node, Backups: cfg.Diagnosis.Backups}
 }
 
 // replicate proposes a command and waits for its result. If the state machine refuses the command, the refusal is

@@ -17,7 +17,6 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
-	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
@@ -77,7 +76,7 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cfg.Registerer.Register(metrics.NewLedger(cfg.Node.ReadStale, func() []lease.Alarm { return nodeAlarms(cfg.Node) })); err != nil {
+	if err := cfg.Registerer.Register(metrics.NewLedger(cfg.Node.ReadStale, alarmSource(cfg))); err != nil {
 		return nil, err
 	}
 	if err := cfg.Registerer.Register(metrics.NewMirrors(cfg.Node.ReadStale)); err != nil {
@@ -175,7 +174,7 @@ func (s *Server) newManagement() *manage.Services {
 		Read:           s.read,
 		CallLeader:     s.forwardOnce,
 		StatusOfPeers:  s.statusOfPeers,
-		NodeAlarms:     func() []lease.Alarm { return nodeAlarms(s.cfg.Node) },
+		Alarms:         alarmSource(s.cfg),
 		TrustedKeys:    func() []string { return *s.trustedKeys.Load() },
 		Certificates:   s.cfg.Diagnosis.Certificates,
 		Admission:      s.admission,
@@ -187,7 +186,7 @@ func (s *Server) newDiagnosis() *diagnosis.Service {
 	node, _ := s.cfg.Node.(diagnosis.Node) // only test doubles lack this interface
 	return diagnosis.New(node, s.cfg.Diagnosis, diagnosis.API{
 		Version: s.cfg.Version, Connections: s.cfg.Connections, TLS: s.cfg.TLS != nil, TokensRequired: s.cfg.TokensRequired,
-		TrustedKeys: func() []string { return *s.trustedKeys.Load() }, Gatherer: s.cfg.Gatherer,
+		TrustedKeys: func() []string { return *s.trustedKeys.Load() }, Gatherer: s.cfg.Gatherer, Alarms: alarmSource(s.cfg),
 		Dial: s.peers.dial, Peer: s.peers.to, Within: s.operator.within, Recheck: s.auth.Recheck, Status: s.errorStatus, Stopping: s.stopping,
 	})
 }

@@ -32,6 +32,7 @@ type auditLog struct {
 	out  *spool[[]byte]
 
 	reopening atomic.Bool
+	health    auditHealth
 
 	// Only the write method uses the following fields.
 	run    map[string]string // fields of the run line
@@ -47,6 +48,7 @@ func openAuditLog(path, id, version string, log hclog.Logger) (*auditLog, error)
 	}
 	a := &auditLog{file: f, disk: f, log: log, last: last,
 		run: map[string]string{"node": id, "version": version, "started": time.Now().UTC().Format(time.RFC3339Nano)}}
+	a.health.opened(f)
 	a.out = startSpool(auditBuffer, 0, a.write) // no delay, so that a killed process loses little
 	a.addLine(a.runLine())
 	return a, nil
@@ -95,6 +97,7 @@ func (a *auditLog) followRotation() {
 	a.run["after"] = hex.EncodeToString(a.last[:])
 	a.file = f
 	a.disk = f
+	a.health.opened(f)
 	a.last = last
 	a.store(append(a.runLine(), '\n'))
 	a.log.Info("audit log reopened", "file", path)
@@ -143,6 +146,7 @@ func (a *auditLog) write(b batch[[]byte]) {
 		}
 	}
 	if b.dropped > 0 {
+		a.health.overflowed()
 		lines = fmt.Appendf(lines, droppedLine, b.dropped)
 	}
 	a.store(lines)
@@ -163,6 +167,7 @@ func (a *auditLog) store(lines []byte) {
 		a.log.Warn("writing to the audit log has resumed", "file", a.file.Name())
 	}
 	a.failed = err != nil
+	a.health.wrote(err)
 }
 
 // writeChained writes lines with their chain hashes, and returns the lines that were not written completely. If a line

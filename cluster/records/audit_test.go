@@ -186,3 +186,31 @@ func TestAuditLogRotationLosesNoLinesAndContinuesTheHashChain(t *testing.T) {
 		t.Errorf("the new file: %+v, %v\n%s", r, err, text)
 	}
 }
+
+func TestAuditLogReportsAFullDiskUntilItHasSpaceAgain(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.jsonl")
+	a, err := openAuditLog(path, "n", "v", hclog.NewNullLogger())
+	must(t, err)
+	defer a.close()
+	a.out.flush(false)
+	must(t, a.check())
+
+	disk := &smallDisk{File: a.file}
+	a.disk = disk
+	a.addLine([]byte(auditEntry(1, "aa")))
+	a.out.flush(false)
+	if a.check() == nil {
+		t.Error("a dropped line is not reported")
+	}
+	a.out.flush(false)
+
+	disk.freeBytes = 1000
+	_ = a.check() // the writer tries again, although no entry is applied
+	a.out.flush(false)
+	must(t, a.check())
+
+	must(t, os.Remove(path))
+	if a.check() == nil {
+		t.Error("a deleted file is not reported")
+	}
+}

@@ -29,6 +29,7 @@ type Recorder struct {
 	History *history.Store
 	audit   *auditLog // nil if disabled
 	debug   *debugLog // nil if disabled
+	denials recentDenials
 }
 
 // HistoryDir returns the directory of the usage history within a data directory.
@@ -55,6 +56,7 @@ func Open(cfg Config) (r *Recorder, err error) {
 func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease.Ledger, events []lease.Event) {
 	if !o.Stale {
 		r.History.Observe(history.Entry{Cluster: fsm.OriginalID(o.ClusterID), Index: l.Index, Events: events, Recounted: ld.TakeRecounted()}, ld)
+		r.denials.observe(events)
 	}
 	if r.audit != nil {
 		r.audit.addObject(fsm.Audit(l, e, o, ld, events))
@@ -88,6 +90,14 @@ func (r *Recorder) ReopenAudit() {
 	if r.audit != nil {
 		r.audit.reopen()
 	}
+}
+
+// AuditError returns why the audit log is not being written, or nil. It blocks if the log's disk hangs.
+func (r *Recorder) AuditError() error {
+	if r.audit == nil {
+		return nil
+	}
+	return r.audit.check()
 }
 
 // Close writes the queued records and closes the files. Close stops waiting if the disk is hung.

@@ -76,6 +76,8 @@ type Answer struct {
 	// Settings has a fingerprint of each enabled config section that all voters should share. It is nil in the response
 	// of an older build.
 	Settings map[string]string `json:"settings,omitzero"`
+	// Certificates has the expiry times of the responder's certificates, in Unix seconds, by their use.
+	Certificates map[string][]int64 `json:"certificates,omitempty"`
 	// History is the revision of the responder's usage history. It is 0 if the responder does not share its history.
 	History uint32 `json:"usage,omitempty"`
 	// AskerRetired is true if the sender of the query is locked out because it was retired.

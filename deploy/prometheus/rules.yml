@@ -1,6 +1,9 @@
 # Prometheus alert rules for Seatkeeper. docs/reference/alarms.md explains each alert, and docs/reference/metrics.md lists the metrics.
 # The tests in this directory check the rules with promtool.
 #
+# The server decides which conditions raise an alarm. The rules below pass those alarms on, and add what a node cannot
+# report itself: rates, and nodes that are unreachable.
+#
 # All nodes report the same pool metrics, although a follower may lag, so the rules take the maximum over the nodes.
 # The labels job, namespace and cluster tell clusters apart. With a scrape interval of one minute, the samples of two
 # nodes can be up to a minute apart. The "for" and "offset" durations allow for that.
@@ -87,18 +90,18 @@ groups:
           summary: "The data disk of {{ $labels.instance }} is nearly full"
           action: "Free some space. If the disks of all nodes are nearly full, new checkouts are refused. See docs/operate/troubleshooting.md#a-disk-is-full-slow-or-failing"
       - alert: SeatkeeperPoolFull
-        expr: max by (job, namespace, cluster, tenant, feature, version) (seatkeeper_pool_seats_in_use + seatkeeper_pool_seats_reserved >= seatkeeper_pool_seats and seatkeeper_pool_seats > 0)
+        expr: max by (job, namespace, cluster, tenant, feature, version) (label_replace(seatkeeper_alarms_active{kind="pool_full"}, "version", "$1", "subject", "[^/]*/[^/]*/([^/]*).*"))
         for: 15m
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.feature }} {{ $labels.version }} ({{ $labels.tenant }}) has had no free seat for 15 minutes"
           action: "Run seatkeeper leases --feature {{ $labels.feature }} to see who holds the seats. See docs/operate/troubleshooting.md#all-seats-are-in-use"
       - alert: SeatkeeperPoolOverused
-        expr: max by (job, namespace, cluster, tenant, feature, version) (seatkeeper_pool_seats_in_use > seatkeeper_pool_seats)
+        expr: max by (job, namespace, cluster, tenant, feature) (seatkeeper_alarms_active{kind=~"over_use|overdraft"})
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.feature }} {{ $labels.version }} ({{ $labels.tenant }}) has more seats in use than are currently licensed"
+          summary: "{{ $labels.feature }} ({{ $labels.tenant }}) has more seats in use than are currently licensed"
           action: "Check whether a license shrank or expired, or whether overdraft seats are in use. Wait for seats to be released, or apply a new license. See docs/operate/troubleshooting.md#a-license-must-be-replaced"
       - alert: SeatkeeperRequestsWait
         expr: max by (job, namespace, cluster, tenant, feature, version) (seatkeeper_pool_queued) > 0
@@ -108,19 +111,20 @@ groups:
           summary: "The wait queue for {{ $labels.feature }} ({{ $labels.tenant }}) has not been empty for 30 minutes"
           action: "Run seatkeeper queue to list the waiting requests. Consider more seats, a cap per user or a shorter linger time. See docs/operate/troubleshooting.md#all-seats-are-in-use"
       - alert: SeatkeeperLicenceEndsSoon
-        expr: max by (job, namespace, cluster, tenant, feature, version) (seatkeeper_pool_seats_ending and seatkeeper_pool_expiry_timestamp_seconds - time() < 14 * 86400)
+        expr: max by (job, namespace, cluster, tenant, feature, subject) (seatkeeper_alarms_active{kind=~"licence_ends|licence_expired"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} seats of {{ $labels.feature }} {{ $labels.version }} ({{ $labels.tenant }}) expire in less than 14 days"
+          summary: "A license expires within 30 days or has expired: {{ $labels.subject }}"
           action: "Ask the vendor for a new license file, and install it with seatkeeper license apply. No restart is needed. See docs/operate/troubleshooting.md#a-license-must-be-replaced"
       - alert: SeatkeeperCertificateEndsSoon
-        expr: min by (job, namespace, cluster, instance, use) (seatkeeper_tls_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        expr: |
+          max by (job, namespace, cluster, use) (label_replace(seatkeeper_alarms_active{kind=~"certificate_ends|certificate_expired"}, "use", "$1", "subject", "([a-z]+)/.*"))
         labels: {severity: warning}
         annotations:
-          summary: "A certificate of {{ $labels.instance }} ({{ $labels.use }}) expires in less than 14 days"
-          action: "Install a new certificate and reload the node. Clients are not interrupted. See docs/deploy/tls.md#rotate-certificates"
+          summary: "A certificate ({{ $labels.use }}) expires within 30 days or has expired"
+          action: "Run seatkeeper status to see which nodes use it. Install a new certificate and reload those nodes. Clients are not interrupted. See docs/deploy/tls.md#rotate-certificates"
       - alert: SeatkeeperUpgradeUnfinished
-        expr: max by (job, namespace, cluster) (seatkeeper_cluster_log_version_understood) > min by (job, namespace, cluster) (seatkeeper_cluster_log_version_understood)
+        expr: max by (job, namespace, cluster) (seatkeeper_alarms_raised{kind="version"})
         for: 1d
         labels: {severity: info}
         annotations:
@@ -134,23 +138,28 @@ groups:
           summary: "Requests of class {{ $labels.class }} are being refused because of overload (limit: {{ $labels.limit }})"
           action: "Look for a client that sends too many requests, or raise the limits in the configuration. See docs/operate/troubleshooting.md#the-cluster-is-overloaded"
       - alert: SeatkeeperBackupFails
-        expr: increase(seatkeeper_backup_failures_total[30m]) > 1
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} cannot write its backups"
-          action: "Read the node's log for the cause. Check that backups.dir exists, has free space and is writable. See docs/operate/backups.md#back-up-the-cluster"
-      - alert: SeatkeeperBackupOld
-        expr: time() - max by (job, namespace, cluster) (seatkeeper_backup_last_timestamp_seconds > 0) > 86400
+        expr: max by (job, namespace, cluster) (seatkeeper_alarms_raised{kind="backup"})
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The newest backup is more than a day old"
+          summary: "A node cannot write its backups"
+          action: "Run seatkeeper doctor -q to see the node and the cause. Check that backups.dir exists, has free space and is writable. See docs/operate/backups.md#back-up-the-cluster"
+      - alert: SeatkeeperBackupOld
+        expr: max by (job, namespace, cluster) (seatkeeper_alarms_active{kind="backup_overdue"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An automatic backup is overdue"
           action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/operate/backups.md#back-up-the-cluster"
       - alert: SeatkeeperAlarm
         expr: |
-          max by (job, namespace, cluster, kind) (seatkeeper_alarms_raised)
-          # Older releases do not report alarms by kind.
-          or on (job, namespace, cluster) max by (job, namespace, cluster) (seatkeeper_alarms) > 0
+          # The kinds that are left out have alerts of their own.
+          max by (job, namespace, cluster, kind) (
+            seatkeeper_alarms_active{kind!~"no_leader|node_lost|ledger|disk|version|backup(_overdue)?|(certificate|licence)_(ends|expired)|pool_full|over_use|overdraft"}
+            # Older releases have fewer metrics for alarms.
+            or seatkeeper_alarms_raised{kind!~"ledger|disk|version|backup"} unless on (job, namespace, cluster) seatkeeper_alarms_active
+            or seatkeeper_alarms > 0 unless on (job, namespace, cluster) seatkeeper_alarms_raised
+          )
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -6,20 +6,20 @@ tests:
   - name: an expiring certificate, an unfinished upgrade and an old backup
     interval: 5m
     input_series:
-      - {series: 'seatkeeper_tls_certificate_expiry_timestamp_seconds{instance="n1", use="node"}', values: '1000000x400'}
-      - {series: 'seatkeeper_tls_certificate_expiry_timestamp_seconds{instance="n1", use="ca"}', values: '100000000x400'}
-      - {series: 'seatkeeper_cluster_log_version_understood{instance="n1"}', values: '4x400'}
-      - {series: 'seatkeeper_cluster_log_version_understood{instance="n2"}', values: '3x400'}
-      - {series: 'seatkeeper_backup_last_timestamp_seconds{instance="n1"}', values: '600x400'}
-      - {series: 'seatkeeper_backup_last_timestamp_seconds{instance="n2"}', values: '0x400'}
+      - {series: 'seatkeeper_alarms_active{instance="n1", kind="certificate_ends", subject="node/2027-01-31/30d"}', values: '1x400'}
+      - {series: 'seatkeeper_alarms_active{instance="n1", kind="version"}', values: '1x400'}
+      - {series: 'seatkeeper_alarms_raised{instance="n1", kind="version"}', values: '1x400'}
+      - {series: 'seatkeeper_alarms{instance="n1"}', values: '1x400'}
+      - {series: 'seatkeeper_alarms_active{instance="n1", kind="backup_overdue"}', values: '_x280 1x120'}
     alert_rule_test:
       - {eval_time: 23h, alertname: SeatkeeperUpgradeUnfinished}
       - {eval_time: 23h, alertname: SeatkeeperBackupOld}
+      - {eval_time: 25h, alertname: SeatkeeperAlarm}
       - eval_time: 25h
         alertname: SeatkeeperCertificateEndsSoon
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, use: node}
-            exp_annotations: {summary: "A certificate of n1 (node) expires in less than 14 days", action: "Install a new certificate and reload the node. Clients are not interrupted. See docs/deploy/tls.md#rotate-certificates"}
+          - exp_labels: {severity: warning, use: node}
+            exp_annotations: {summary: "A certificate (node) expires within 30 days or has expired", action: "Run seatkeeper status to see which nodes use it. Install a new certificate and reload those nodes. Clients are not interrupted. See docs/deploy/tls.md#rotate-certificates"}
       - eval_time: 25h
         alertname: SeatkeeperUpgradeUnfinished
         exp_alerts:
@@ -29,4 +29,4 @@ tests:
         alertname: SeatkeeperBackupOld
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The newest backup is more than a day old", action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/operate/backups.md#back-up-the-cluster"}
+            exp_annotations: {summary: "An automatic backup is overdue", action: "Read the leader's log for the cause, and take a backup with seatkeeper snapshot save FILE. See docs/operate/backups.md#back-up-the-cluster"}

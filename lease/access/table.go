@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/subtle"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -189,6 +190,20 @@ func (t *Table) List() []Token {
 		return cmp.Or(cmp.Compare(a.Created, b.Created), strings.Compare(a.ID, b.ID))
 	})
 	return list
+}
+
+// Expiring returns the tokens that have an expiry date, in no particular order.
+func (t *Table) Expiring() iter.Seq[Token] {
+	return func(yield func(Token) bool) {
+		if t == nil {
+			return
+		}
+		for _, x := range t.tokens {
+			if x.Expires != 0 && !yield(*x) {
+				return
+			}
+		}
+	}
 }
 
 // Load builds a table from the tokens in a snapshot.

@@ -81,6 +81,13 @@ type Token struct {
 // Expired reports whether the token has expired.
 func (t *Token) Expired(now lease.Date) bool { return t.Expires != 0 && now >= t.Expires }
 
+// SignInDescription is the description of the access tokens that single sign-on creates. The text is stored with each
+// token, so it must never change.
+const SignInDescription = "signed in by OpenID Connect"
+
+// FromSignIn reports whether single sign-on has created the token.
+func (t *Token) FromSignIn() bool { return t.Description == SignInDescription }
+
 // These constants define the format of a token's text.
 const (
 	// IDBytes and SecretBytes are how many random bytes go into a token.

@@ -96,6 +96,10 @@ func (c Caller) redactForClient(response any) {
 			}
 		}
 	case *pb.StatusResponse:
+		for _, a := range r.ActiveAlarms {
+			a.Advice = "" // it is for administrators
+			a.Page = ""
+		}
 		for _, p := range r.Pools {
 			if p.External != nil && !c.ShowHolders {
 				p.External.Queue = nil

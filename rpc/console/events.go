@@ -11,6 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -180,7 +183,7 @@ func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, refused *
 	if status.code != http.StatusOK {
 		return nil, &status
 	}
-	f.Status = bytes.TrimSpace(status.body)
+	f.Status = withAlarms(bytes.TrimSpace(status.body))
 	if peers := h.call(ctx, r, "/v1/status/peers", nil); peers.code == http.StatusOK {
 		f.Peers = bytes.TrimSpace(peers.body)
 	}
@@ -192,6 +195,23 @@ func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, refused *
 		return nil, &answer{http.StatusInternalServerError, []byte(err.Error())}
 	}
 	return data, nil
+}
+
+// withAlarms adds the list of alarms to the status from a leader that is too old to send it.
+func withAlarms(status []byte) []byte {
+	var sent struct {
+		ListsAlarms bool `json:"lists_alarms"`
+	}
+	st := &pb.StatusResponse{}
+	if json.Unmarshal(status, &sent) != nil || sent.ListsAlarms || protojson.Unmarshal(status, st) != nil {
+		return status
+	}
+	st.ActiveAlarms = alarms.OfStatus(st)
+	completed, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(st)
+	if err != nil {
+		return status
+	}
+	return completed
 }
 
 // withoutTime removes the server time from a health response. With the time included, every update would differ from

@@ -18,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -54,9 +55,9 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 		d.process.CheckFiles()
 	}
 	node := d.node
-	var alarms []lease.Alarm
-	st := node.ReadStale(func(ld *lease.Ledger) { alarms = ld.Raised("") })
-	alarms = append(alarms, node.Raised()...)
+	var reading alarms.Reading
+	st := node.ReadStale(func(ld *lease.Ledger) { reading = alarms.ReadFaults(ld) })
+	facts := d.api.Alarms.Facts(reading)
 	f := d.node.Facts()
 	_, mono := d.node.Clocks()
 	answer := &pb.ExamineResponse{
@@ -78,10 +79,11 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 		},
 		Limits: processLimits(d.api.Connections), Certificates: certificatesPB(d.process.Certificates),
 		GossipKeyId: f.GossipKeyID, GossipMembers: f.GossipMembers, HistoryTrouble: f.HistoryTrouble,
-		Alarms: lease.AlarmTexts(alarms), Raised: AlarmMessages(alarms), Faults: f.Faults, TrustedKeys: d.api.TrustedKeys(),
+		ActiveAlarms: alarms.Messages(facts.List()), ListsAlarms: true, Faults: f.Faults, TrustedKeys: d.api.TrustedKeys(),
 		UptimeMs: uint64(mono.Milliseconds()), Tls: d.api.TLS, TokensRequired: d.api.TokensRequired,
-		LogVersion: st.LogVersion, LogVersionUnderstood: node.Understands(), TokensEnding: expiringTokens(node.Access()),
+		LogVersion: st.LogVersion, LogVersionUnderstood: node.Understands(), TokensEnding: expiringTokens(facts),
 	}
+	answer.Alarms, answer.Raised = alarms.LegacyMessages(facts.Raised)
 	answer.WantedVoters = uint32(f.WantedVoters)
 	if d.process.Backups != nil {
 		answer.Backups = d.process.Backups()
@@ -226,32 +228,15 @@ func certificatesPB(read func() map[string][]*x509.Certificate) (list []*pb.Cert
 	return list
 }
 
-// These constants select the expiring access tokens that Examine reports. expiryLookahead gives admins time to
-// distribute new tokens, and maxExpiringTokens keeps the list readable.
-const (
-	expiryLookahead   = 30 * 24 * time.Hour
-	expiryLookback    = 7 * 24 * time.Hour
-	maxExpiringTokens = 20
-)
+// maxExpiringTokens keeps the list of expiring access tokens readable.
+const maxExpiringTokens = 20
 
-// expiringTokens lists the access tokens that expire soon or have expired recently. Expired tokens are included because
-// clients may still be trying to use them.
-func expiringTokens(table *access.Table, today lease.Date) (list []*pb.TokenEnd) {
-	near := slices.DeleteFunc(table.List(), func(x access.Token) bool {
-		left := x.Expires.Time().Sub(today.Time())
-		return x.Expires == 0 || x.Role == access.Join || left > expiryLookahead || left < -expiryLookback
-	})
+// expiringTokens lists the access tokens that raise an alarm.
+func expiringTokens(facts *alarms.Facts) (list []*pb.TokenEnd) {
+	near := slices.DeleteFunc(slices.Clone(facts.Tokens), func(x access.Token) bool { return !alarms.TokenNeedsAttention(&x, facts.Today) })
 	slices.SortFunc(near, func(a, b access.Token) int { return cmp.Compare(a.Expires, b.Expires) })
 	for _, x := range near[:min(len(near), maxExpiringTokens)] {
 		list = append(list, &pb.TokenEnd{Id: x.ID, Role: x.Role.String(), Expires: x.Expires.Time().Format(time.RFC3339)})
-	}
-	return list
-}
-
-// AlarmMessages converts alarms to their API messages.
-func AlarmMessages(alarms []lease.Alarm) (list []*pb.Alarm) {
-	for _, a := range alarms {
-		list = append(list, &pb.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text})
 	}
 	return list
 }

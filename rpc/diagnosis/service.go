@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -26,9 +26,7 @@ type Node interface {
 	Name() string
 	Peers() []cluster.Peer
 	ReadStale(func(*lease.Ledger)) fsm.Status
-	Access() (*access.Table, lease.Date)
 	Understands() uint32
-	Raised() []lease.Alarm
 	Facts() cluster.Facts
 	RaftStats() map[string]string
 	Clocks() (wall time.Time, mono time.Duration)
@@ -68,6 +66,7 @@ type API struct {
 	TLS, TokensRequired bool
 	TrustedKeys         func() []string
 	Gatherer            prometheus.Gatherer
+	Alarms              alarms.Source
 	// Dial opens a new connection to another node's API. Peer returns the cached connection to another node's API.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	Peer func(address string) (*grpc.ClientConn, error)

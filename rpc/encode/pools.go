@@ -30,6 +30,9 @@ func Pools(pools []lease.PoolStatus) []*pb.PoolStatus {
 			Tenant:           p.Tenant,
 			External:         externalPool(p.External),
 		}, &pools[i])
+		if p.External != nil {
+			out[i].External.IdleHeadroom = int32(p.IdleHeadroom())
+		}
 		for _, e := range p.Ends {
 			out[i].Ends = append(out[i].Ends, &pb.PoolEnd{Seats: int32(e.Seats), At: Date(e.At), Tz: license.FormatZone(e.Zone), GraceEnd: Date(e.GraceEnd)})
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/reports"
@@ -63,8 +64,8 @@ type Config struct {
 	CallLeader func(ctx context.Context, method string, req any) (any, error)
 	// StatusOfPeers asks the other members for their status, and returns the responses by node ID.
 	StatusOfPeers func(ctx context.Context, peers []cluster.Peer) map[string]*pb.NodeStatus
-	// NodeAlarms returns the alarms that are not part of the replicated state.
-	NodeAlarms func() []lease.Alarm
+	// Alarms gathers the facts for the list of alarms.
+	Alarms alarms.Source
 	// TrustedKeys returns the vendors' public keys from the node's current configuration.
 	TrustedKeys func() []string
 	// Certificates returns the node's certificates by their use, as in diagnosis.Process. It may be nil.

@@ -10,8 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
-	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -29,36 +29,36 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		// Another node is collecting the status of all members, so report only this node.
 		return &pb.StatusResponse{ClusterId: st.ClusterID, Nodes: []*pb.NodeStatus{h.self(st)}}, nil
 	}
-	var pools []lease.PoolStatus
-	var alarms []lease.Alarm
+	var reading alarms.Reading
 	var sessions, leases int
 	var key string
-	vendor := auth.CallerOf(ctx).Vendor()
+	caller := auth.CallerOf(ctx)
+	vendor := caller.Vendor()
 	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(ld *lease.Ledger) {
-		pools = ld.Pools(r.GetTenant()) // auth.Caller.Redact removes the pools of other vendors
+		reading = alarms.Read(ld, alarms.Scope{Tenant: r.GetTenant(), Vendor: vendor, Reader: caller.Token})
 		key = proof.KeyOf(ld)
 		if vendor != "" {
-			alarms = ld.RaisedFor(r.GetTenant(), vendor)
 			leases = ld.LeasesOfVendor(r.GetTenant(), vendor)
 			return
 		}
-		alarms = ld.Raised(r.GetTenant())
 		sessions, leases = ld.CountsOf(r.GetTenant())
 	})
 	if err != nil {
 		return nil, err
 	}
-	alarms = auth.CallerOf(ctx).Alarms(append(alarms, h.s.cfg.NodeAlarms()...))
+	facts := h.s.cfg.Alarms.Facts(reading)
+	facts.Raised = caller.Alarms(facts.Raised)
 	answer := &pb.StatusResponse{
 		ClusterId:     st.ClusterID,
 		ClusterKey:    key,
 		Epoch:         st.Epoch.Index,
 		Nodes:         h.nodes(ctx, st),
-		Pools:         encode.Pools(pools),
+		Pools:         facts.Pools,
 		ClusterTimeMs: uint64(max(int64(st.Now)/1e6, 0)),
 		Calendar:      encode.Date(st.Calendar),
-		Alarms:        lease.AlarmTexts(alarms),
-		Raised:        diagnosis.AlarmMessages(alarms),
+		ActiveAlarms:  alarms.Messages(facts.List()),
+		ListsAlarms:   true,
+		WantedVoters:  uint32(facts.WantedVoters),
 		RaftIndex:     st.AppliedIndex,
 		Term:          st.AppliedTerm,
 		Sessions:      uint32(sessions),
@@ -66,9 +66,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		LogVersion:    st.LogVersion,
 		Vendor:        vendor,
 	}
-	if n, ok := h.s.cfg.Node.(interface{ WantedVoters() int }); ok {
-		answer.WantedVoters = uint32(n.WantedVoters())
-	}
+	answer.Alarms, answer.Raised = alarms.LegacyMessages(facts.Raised)
 	if epoch, ok := h.s.cfg.Node.Leader(); ok {
 		answer.Leader = epoch.Node
 		answer.Epoch = max(answer.Epoch, epoch.Index) // 0 until the leader's first entry is applied

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 // maxPoolSeries limits how many pools are exported individually in /metrics. Each pool has about ten time series, and
@@ -19,19 +20,23 @@ const maxPoolSeries = 1000
 // maxMirroredSeries is a separate limit for mirrored pools, because one third-party server can have thousands of features.
 const maxMirroredSeries = 10_000
 
+// maxAlarmSeries limits how many alarms of one kind are exported.
+const maxAlarmSeries = 1000
+
 // poolMetrics exports metrics from this node's copy of the replicated state. All nodes export the same values, although
 // followers can lag. A graph should therefore take the maximum over the nodes, not the sum.
 type poolMetrics struct {
 	read                                   func(func(*lease.Ledger)) fsm.Status
-	nodeAlarms                             func() []lease.Alarm
+	source                                 alarms.Source
 	total, inUse, reserved, booked, queued *prometheus.Desc
 	expiring, expiry, ending               *prometheus.Desc
 	sessions, leases, alarms, unlisted     *prometheus.Desc
 	unleased, applied, raised, info        *prometheus.Desc
+	active                                 *prometheus.Desc
 }
 
 // NewLedger returns a collector that reads pools, sessions and alarms at each scrape.
-func NewLedger(read func(func(*lease.Ledger)) fsm.Status, nodeAlarms func() []lease.Alarm) prometheus.Collector {
+func NewLedger(read func(func(*lease.Ledger)) fsm.Status, source alarms.Source) prometheus.Collector {
 	pool := func(name, help string) *prometheus.Desc {
 		return prometheus.NewDesc("seatkeeper_pool_"+name, help, []string{"tenant", "vendor", "feature", "version"}, nil)
 	}
@@ -39,7 +44,7 @@ func NewLedger(read func(func(*lease.Ledger)) fsm.Status, nodeAlarms func() []le
 		return prometheus.NewDesc("seatkeeper_"+name, help, nil, nil)
 	}
 	return &poolMetrics{
-		read: read, nodeAlarms: nodeAlarms,
+		read: read, source: source,
 		total:    pool("seats", "Seats that are currently licensed in the pool."),
 		inUse:    pool("seats_in_use", "Seats that are currently in use in the pool."),
 		reserved: pool("seats_reserved", "Unused seats that are withheld for reservations and bookings."),
@@ -51,32 +56,32 @@ func NewLedger(read func(func(*lease.Ledger)) fsm.Status, nodeAlarms func() []le
 		sessions: whole("sessions", "Open sessions."),
 		unleased: whole("sessions_unleased", "Sessions that have never had a lease, because their requests were denied or are still queued, including recently closed ones. All tenants without a license share one limit on such sessions."),
 		leases:   whole("leases", "Current leases."),
-		alarms:   whole("alarms", "Active alarms, as shown by `seatkeeper status`."),
+		alarms:   whole("alarms", "Active alarms that have a legacy kind."),
 		unlisted: whole("pools_unlisted", "Pools that have no series because the limit of 1,000 pools, or of 10,000 mirrored pools, was reached."),
-		raised:   prometheus.NewDesc("seatkeeper_alarms_raised", "Active alarms, by kind.", []string{"kind"}, nil),
-		info:     prometheus.NewDesc("seatkeeper_cluster_info", "Always 1. The label gives the ID of this node's cluster.", []string{"cluster_id"}, nil),
-		applied:  whole("applied_index", "Index of the last log entry that this node has applied."),
+		raised:   prometheus.NewDesc("seatkeeper_alarms_raised", "Active alarms that have a legacy kind, by kind.", []string{"kind"}, nil),
+		active: prometheus.NewDesc("seatkeeper_alarms_active", "1 for each active alarm of any kind, up to the 1,000 most urgent ones of each kind. Only the leader knows all alarms.",
+			[]string{"kind", "severity", "subject", "tenant", "feature"}, nil),
+		info:    prometheus.NewDesc("seatkeeper_cluster_info", "Always 1. The label gives the ID of this node's cluster.", []string{"cluster_id"}, nil),
+		applied: whole("applied_index", "Index of the last log entry that this node has applied."),
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (m *poolMetrics) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{m.total, m.inUse, m.reserved, m.booked, m.queued, m.expiring, m.expiry, m.ending,
-		m.raised, m.info, m.sessions, m.unleased, m.leases, m.alarms, m.unlisted, m.applied} {
+		m.raised, m.active, m.info, m.sessions, m.unleased, m.leases, m.alarms, m.unlisted, m.applied} {
 		to <- d
 	}
 }
 
 // Collect implements prometheus.Collector. It reads the node's local state, so a scrape does not involve the leader.
 func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
-	var pools []lease.PoolStatus
+	var reading alarms.Reading
 	var sessions, unleased, leases int
-	var alarms []lease.Alarm
 	status := m.read(func(ld *lease.Ledger) {
-		pools = ld.Pools("")
+		reading = alarms.Read(ld, alarms.Scope{})
 		sessions, leases = ld.Counts()
 		unleased, _ = ld.Unleased()
-		alarms = ld.Raised("")
 	})
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
@@ -85,20 +90,12 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 	gauge(m.sessions, float64(sessions))
 	gauge(m.unleased, float64(unleased))
 	gauge(m.leases, float64(leases))
-	alarms = append(alarms, m.nodeAlarms()...)
-	gauge(m.alarms, float64(len(alarms)))
-	byKind := map[string]float64{}
-	for _, a := range alarms {
-		byKind[a.Kind]++
-	}
-	for kind, n := range byKind {
-		gauge(m.raised, n, kind)
-	}
+	m.collectAlarms(m.source.Facts(reading), gauge)
 	if status.ClusterID != "" {
 		gauge(m.info, 1, status.ClusterID)
 	}
-	all := len(pools)
-	pools = withinLimits(pools)
+	all := len(reading.Pools)
+	pools := withinLimits(reading.Pools)
 	gauge(m.unlisted, float64(all-len(pools)))
 	// Pools that have the same labels are summed, because Prometheus rejects duplicate series.
 	type key struct{ tenant, vendor, feature, version string }
@@ -133,6 +130,25 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 		if at, seats := firstEnd(p.Ends); seats > 0 {
 			gauge(m.ending, float64(seats), labels...)
 			gauge(m.expiry, float64(at)/float64(time.Second/time.Millisecond), labels...)
+		}
+	}
+}
+
+func (m *poolMetrics) collectAlarms(facts *alarms.Facts, gauge func(*prometheus.Desc, float64, ...string)) {
+	legacy := alarms.Legacy(facts.Raised)
+	gauge(m.alarms, float64(len(legacy)))
+	byKind := map[string]float64{}
+	for _, a := range legacy {
+		byKind[a.Kind]++
+	}
+	for kind, n := range byKind {
+		gauge(m.raised, n, kind)
+	}
+	series := map[string]int{}
+	for _, a := range facts.List() {
+		series[a.Kind]++
+		if series[a.Kind] <= maxAlarmSeries {
+			gauge(m.active, 1, a.Kind, a.Severity, a.Subject, a.Tenant, a.Feature)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 func TestPoolExpiryMetricsDescribeTheSeatsThatExpireFirst(t *testing.T) {
@@ -20,7 +21,7 @@ func TestPoolExpiryMetricsDescribeTheSeatsThatExpireFirst(t *testing.T) {
 	b.Apply(1, lease.InstallLicense{Licence: lease.License{ID: "L", Vendor: "acme", Tenant: "t", Entitlements: []lease.Entitlement{
 		line("1", "a", 1, late), line("2", "b", 2, soon), line("3", "b", 4, late), line("4", "c", 8, soon), line("5", "d", 16, 0)}}})
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(NewLedger(func(read func(*lease.Ledger)) fsm.Status { read(b); return fsm.Status{} }, func() []lease.Alarm { return nil }))
+	registry.MustRegister(NewLedger(func(read func(*lease.Ledger)) fsm.Status { read(b); return fsm.Status{} }, alarms.Source{}))
 	families, err := registry.Gather()
 	got := map[string]float64{}
 	for _, f := range families {
@@ -44,7 +45,7 @@ func TestMetricsIncludeThePoolsOfThirdPartyLicenseServers(t *testing.T) {
 	claim := b.Apply(1, lease.ClaimMirror{Tenant: "t", Name: "old", Process: "p", StaleAfter: time.Minute}).Claim
 	b.Apply(2, lease.UpdateMirror{Tenant: "t", Name: "old", Claim: claim, Pools: pools, Complete: true})
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(NewLedger(func(read func(*lease.Ledger)) fsm.Status { read(b); return fsm.Status{} }, func() []lease.Alarm { return nil }))
+	registry.MustRegister(NewLedger(func(read func(*lease.Ledger)) fsm.Status { read(b); return fsm.Status{} }, alarms.Source{}))
 	families, err := registry.Gather() // fails if two series have the same labels
 	if err != nil {
 		t.Fatal(err)

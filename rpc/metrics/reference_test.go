@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/internal/doctest"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 )
@@ -11,7 +12,7 @@ import (
 func TestTheMetricsReferenceIsCurrent(t *testing.T) {
 	const page = "../../docs/reference/metrics.md"
 	var pools, api doctest.Metrics
-	pools.MustRegister(metrics.NewLedger(nil, nil), metrics.NewMirrors(nil))
+	pools.MustRegister(metrics.NewLedger(nil, alarms.Source{}), metrics.NewMirrors(nil))
 	pools.Table(t, page, "pools")
 
 	if _, err := metrics.NewAPI(&api); err != nil {

@@ -21,10 +21,6 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// description is the text that identifies an access token as the result of an SSO sign-in. The text is stored with each
-// token, so it must never change.
-const description = "signed in by OpenID Connect"
-
 const (
 	// maxPerPerson limits how many SSO sign-ins one user can have at once. The limit allows a user to sign in to each
 	// node from a few browsers. If a user exceeds the limit, the user's oldest access token is revoked.
@@ -115,7 +111,7 @@ func (s *Service) failure(ctx context.Context, err error) error {
 // issue creates the access token for a signed-in user, and revokes a few tokens that are no longer needed.
 func (s *Service) issue(ctx context.Context, token access.Token, by string) (secret string, err error) {
 	table, now := s.node.Access()
-	signedIn := slices.DeleteFunc(table.List(), func(t access.Token) bool { return t.Description != description })
+	signedIn := slices.DeleteFunc(table.List(), func(t access.Token) bool { return !t.FromSignIn() })
 	var settled lease.Date // a token that has expired only because of wrong clocks becomes valid again
 	if _, err := s.node.Read(ctx, func(ld *lease.Ledger) { settled = ld.SettledDate() }); err != nil {
 		return "", err
@@ -131,7 +127,7 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 		}
 	}
 	secret = auth.Mint(&token)
-	token.Description = description
+	token.Description = access.SignInDescription
 	token.Expires = now + lease.Date(s.provider.ValidFor.Milliseconds())
 	return secret, s.replicate(ctx, fsm.CreateToken{Token: token, By: by})
 }
@@ -153,7 +149,7 @@ func tokensToRevoke(signedIn []access.Token, next access.Token, now lease.Date) 
 }
 
 func (s *Service) SignOut(ctx context.Context, _ *pb.SignOutRequest) (*pb.SignOutResponse, error) {
-	if who := s.callerOf(ctx); who.Token != nil && who.Token.Description == description {
+	if who := s.callerOf(ctx); who.Token != nil && who.Token.FromSignIn() {
 		if err := s.replicate(ctx, fsm.RevokeToken{ID: who.Token.ID, By: who.Name}); err != nil {
 			return nil, err
 		}

@@ -50,7 +50,7 @@ func TestDashboardPerformsAdministrativeTasks(t *testing.T) {
 			p.checkLightAndDark(section)
 		}
 	})
-	p.run("an alert is silenced", func(*testing.T) { testConsoleSilenceAlert(p) })
+	p.run("an alarm is silenced", func(*testing.T) { testConsoleSilenceAlarm(p) })
 	p.run("denials", func(t *testing.T) { testConsoleDenials(t, p) })
 	p.run("all seats of a user", func(*testing.T) { testConsoleRevokeAllOfUser(p) })
 	p.run("usage", func(t *testing.T) { testConsoleUsage(t, p) })
@@ -129,7 +129,7 @@ func testConsoleLicense(t *testing.T, p *page, s *testCluster) {
 	p.checkAccessibility("dialog-licence-warnings")
 	p.press("Cancel")
 	p.open("overview")
-	p.waitForText(".findings", "cad 1.0: 10 of 20 seats expire in")
+	p.waitForText(".findings", "10 of 20 seats of cad 1.0")
 
 	p.dropFile(s.cadLicense(t, "renewal", "default", "expiry: never\nstart: "+last.AddDate(0, 0, 1).Format(time.DateOnly)))
 	p.waitForText("#apply", "Starts later")
@@ -160,9 +160,9 @@ func testConsolePolicy(p *page) {
 	p.waitForText("tbody tr", "group design")
 }
 
-func testConsoleSilenceAlert(p *page) {
+func testConsoleSilenceAlarm(p *page) {
 	p.open("overview")
-	p.press("Silence… mesh: no seats available")
+	p.press("Silence… mesh 1.0 of tenant default has no free seat")
 	p.fill("note", "<b>ordered</b>")
 	p.confirmDialog("aside")
 	p.do(chromedp.Reload())
@@ -170,7 +170,7 @@ func testConsoleSilenceAlert(p *page) {
 	p.waitForText("#put-aside", "<b>ordered</b>")
 	p.checkAccessibility("put-aside")
 	p.press("Unsilence")
-	p.waitForText(".card > .findings", "mesh: no seats available")
+	p.waitForText(".card > .findings", "mesh 1.0 of tenant default has no free seat")
 }
 
 func testConsoleDenials(t *testing.T, p *page) {

@@ -173,7 +173,7 @@ func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
 	p.waitForText("tbody tr", "ann") // without a leader, the lease is shown from the node's local state
 	p.screenshot("no-leader")
 	p.do(chromedp.Navigate(ui + "#overview"))
-	p.waitForText(".findings", "No leader")
+	p.waitForText(".findings", "cannot find a leader")
 	p.waitForText(".tile .value", "No leader")
 	p.screenshot("no-leader-overview")
 

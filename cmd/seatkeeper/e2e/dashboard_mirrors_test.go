@@ -157,7 +157,7 @@ func TestDashboardExplainsWhyAClusterHasNoLicensePools(t *testing.T) {
 		name, path string
 		answer     proto.Message
 		want       string
-		alerts     int
+		warnings   int
 		rows       []string
 	}{
 		{"nothing", "/v1/mirrors", &pb.MirrorListResponse{}, unlicensed, 1, nil},
@@ -171,7 +171,7 @@ func TestDashboardExplainsWhyAClusterHasNoLicensePools(t *testing.T) {
 			p.do(chromedp.Navigate(serveDashboard(t, map[string]proto.Message{
 				"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/licenses": &pb.LicenseListResponse{}, c.path: c.answer})))
 			p.waitForText(".tile", c.want)
-			p.waitForCount(".findings li", unlicensed, c.alerts)
+			p.waitForCount(".tile .value", "No license", c.warnings)
 			p.open("licenses")
 			p.waitForText(".empty", c.want)
 			p.open("mirrors")

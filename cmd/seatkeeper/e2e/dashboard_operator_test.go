@@ -65,7 +65,7 @@ func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 		p.waitForText(".chips", s.leader(t).Name+" leader")
 		p.waitForText(".tile .value", "0 of 3")
 		p.waitForText("#link", "Live")
-		p.waitForText(".tile .value", "No alerts")
+		p.waitForText(".tile .value", "No alarms")
 		for _, section := range sections {
 			p.open(section)
 			p.waitForCount(".empty.error", "", 0)

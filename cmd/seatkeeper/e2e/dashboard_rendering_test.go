@@ -94,7 +94,6 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 				{Tenant: "acme", Feature: "cad", Version: "1.0", Total: 1, InUse: 1, Queued: 1, Ends: []*pb.PoolEnd{{Seats: 1, At: "2027-01-01T08:00:00Z", Tz: "-08:00"}}},
 				{Tenant: "default", Feature: "cad", Version: "1.0", Total: 1, InUse: 1, Queued: 1},
 				{Tenant: "default", Feature: "mesh", Version: "1.0", Total: 2, Reserved: 2, Queued: 1},
-				{Tenant: "default", Feature: "solver", Version: "1.0", Total: 2, Reserved: 2, Queued: 1, ReservedFor: []*pb.PoolReservation{{WhoType: "user", Who: "ann", Seats: 2}}},
 			}},
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{mine, theirs}},
 	})
@@ -103,11 +102,10 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 
 	p.do(chromedp.Navigate(ui))
 	for text, to := range map[string]string{
-		"cad of tenant acme: no seats available":                                        "#feature?name=cad&tenant=acme",
-		"cad of tenant default: no seats available":                                     "#feature?name=cad",
-		"cad 1.0 of tenant acme: license expires in 11 days (valid through 2026-12-31)": "#licenses",
-		"mesh of tenant default: all seats are reserved":                                "#queue",
-		"solver of tenant default: all seats are reserved":                              "#policy",
+		"cad 1.0 of tenant acme has no free seat":                                "#feature?name=cad&tenant=acme",
+		"cad 1.0 of tenant default has no free seat":                             "#feature?name=cad",
+		"for tenant acme expires within 13 days (last valid day 2026-12-31)":     "#licenses",
+		"mesh 1.0 of tenant default has no free seat: 0 of 2 in use, 2 reserved": "#feature?name=mesh",
 	} {
 		p.waitForText(`.findings a[href="`+to+`"]`, text)
 	}
@@ -142,24 +140,24 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 			{Feature: "renewed", Version: "1.0", Total: 1, Expiry: "2027-01-01T00:00:00Z", Free: proto.Int32(1)}}},
 		"/v1/policy": &pb.PolicyGetResponse{Policy: &pb.Policy{}},
 	}, func() {
-		p.waitForText(".findings", "cad 1.0: license expires in")
+		p.waitForText(".findings", "expires within 12 days")
 		p.waitForCount(".findings li", "", 2)
 		p.open("policy")
 		p.press("Edit…")
 		p.waitForText("#said", "older release")
 	})
-	with("an unreachable non-voter is only a warning", map[string]proto.Message{
+	with("the server decides how severe an unreachable node is", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
-			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}}},
-		"/v1/status/peers": &pb.StatusPeersResponse{Peers: []*pb.Peer{{Id: "n1", Voter: true}, {Id: "n2", Voter: true}, {Id: "n3", Voter: true}, {Id: "n4"}}},
-	}, func() { p.waitForText(".findings [data-level=warn]", "Node n4 is unreachable") })
+			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}},
+			ListsAlarms: true, ActiveAlarms: []*pb.Alarm{{Kind: "node_lost", Subject: "n4", Severity: "warning", Text: "node n4 is unreachable"}}},
+	}, func() { p.waitForText(".findings [data-level=warn]", "node n4 is unreachable") })
 
 	with("a retired node says so instead of reporting a lost quorum", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Raised: []*pb.Alarm{{Kind: "retired", Subject: "n3", Text: "node n3: an administrator has retired it"}}},
 	}, func() {
 		p.waitForText(".findings [data-level=bad]", "an administrator has retired it")
-		p.waitForCount(".findings li", "No leader", 0)
-		p.waitForCount(`.findings a[href^="docs/reference/alarms.md"]`, "", 1)
+		p.waitForCount(".findings li", "find a leader", 0)
+		p.waitForCount(`.findings a[href^="docs/operate/membership.md"]`, "", 1)
 		p.waitForText("p.value", "Node retired")
 	})
 
@@ -177,12 +175,13 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 	outsider.External = &pb.ExternalLease{Mirror: "old", Server: "27000@lic1", StartUnknown: true}
 	with("a mirrored pool and a queued booking", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
-			{Feature: "cad", Total: 2, Reserved: 2, Queued: 1, External: &pb.ExternalPool{Mirror: "old", Server: "27000@lic1", ExpiryUnknown: true, Headroom: 2}}}},
+			{Feature: "cad", Total: 2, Reserved: 2, Queued: 1, External: &pb.ExternalPool{Mirror: "old", Server: "27000@lic1", ExpiryUnknown: true, Headroom: 2, IdleHeadroom: 2}}}},
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{outsider}},
 		"/v1/queue": &pb.QueueListResponse{Places: []*pb.QueuePlace{{Books: "job-1", RemainingMs: 29_000}}, External: []*pb.ExternalQueue{
 			{Mirror: "old", Key: &pb.ExternalKey{Server: "27000@lic1", Feature: "cad"}, Waiters: []*pb.ExternalWaiter{{User: "eve", Count: 1}}}}},
 	}, func() {
-		p.waitForText(".findings", "cad: all seats are reserved on 27000@lic1 or kept as headroom")
+		p.waitForText(".tile .value", "0 of 1") // people can use the headroom, so the feature is not at capacity
+		p.waitForText(".tile .value", "No alarms")
 		p.waitForText(`td[data-label="Expires"]`, "unknown")
 		p.open("queue")
 		p.waitForText("tbody tr:nth-child(2)", "27000@lic1")
@@ -200,10 +199,9 @@ func officeResponses() map[string]proto.Message {
 		return []*pb.PoolEnd{{Seats: seats, At: day + "T00:00:00Z"}}
 	}
 	raised := []*pb.Alarm{
-		{Kind: lease.AlarmGrace, Subject: "default/mesh", Text: "feature mesh is in grace"},
-		{Kind: lease.AlarmOverUse, Subject: "default/fluids", Text: "feature fluids is overdrawn"}}
+		{Kind: lease.AlarmGrace, Subject: "default/mesh", Text: "feature mesh is in grace"}}
 	status := &pb.StatusResponse{ClusterId: "office", Leader: "node-1", Calendar: "2026-12-21T19:09:00Z", ClusterTimeMs: 1e10, Leases: 50,
-		Raised: raised, Alarms: []string{raised[0].Text, raised[1].Text},
+		Raised: raised, Alarms: []string{raised[0].Text},
 		Nodes: []*pb.NodeStatus{{Id: "node-1", Role: "leader"}, {Id: "node-2", Role: "follower", Address: "127.0.0.1:1"}, {Id: "node-3", Role: "unreachable"}},
 		Pools: []*pb.PoolStatus{
 			{Feature: "Schematic_Editor_for_Mixed_Signal_XL", Version: "6.1", Total: 4, InUse: 1, Ends: ends(4, "2026-12-22")},
@@ -276,15 +274,6 @@ func TestDashboardRendersAClusterWithUsageHistoryAndSeveralProblems(t *testing.T
 		p.waitForText(".notes", "from 2026-11-21 08:00 to 2026-12-21 08:00")
 		p.checkLightAndDark("office-usage")
 	})
-	p.run("a full pool raises an alert unless a higher version is free", func(t *testing.T) {
-		defer p.leave()
-		p.do(chromedp.Navigate(serveDashboard(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
-			{Feature: "cad", Version: "1.0", Total: 1, InUse: 1}, {Feature: "cad", Version: "2.0", Total: 8},
-			{Feature: "mesh", Version: "1.0", Total: 8}, {Feature: "mesh", Version: "2.0", Total: 1, InUse: 1}}},
-			"/v1/denials": &pb.DenialsResponse{Totals: &pb.DenialTotals{ByFeature: []*pb.DenialCount{{Key: "cad", Denials: 1}, {Key: "mesh", Denials: 1}}}}})))
-		p.waitForText(".findings", "mesh 2.0: no seats available")
-		p.waitForCount(".findings li", "", 1)
-	})
 }
 
 // checkLightAndDark checks a page's accessibility in light mode on a desktop and in dark mode on a phone. The page must
@@ -307,21 +296,21 @@ func (p *page) checkLightAndDark(name string) {
 
 func testOfficeFindings(p *page) {
 	p.run("an unreachable node ranks above expiring licenses", func(*testing.T) {
-		p.waitForText(".tile", "Node node-3 is unreachable: one more node failure")
+		p.waitForText(".tile", "node node-3 is unreachable")
 		p.press("3 licenses expiring or expired, 2 critical")
 	})
-	p.run("some of a pool's seats expire", func(*testing.T) { p.waitForText(".findings", "maths 24.2: 5 of 10 seats expire in 3 days") })
-	p.run("each problem raises only one alert", func(*testing.T) {
-		p.waitForText(".findings [data-level=warn]", "mesh 1.0: license in grace period until 2027-01-03")
+	p.run("some of a pool's seats expire", func(*testing.T) { p.waitForText(".findings", "5 of 10 seats of maths 24.2") })
+	p.run("each problem raises only one alarm", func(*testing.T) {
+		p.waitForText(".findings [data-level=warn]", "feature mesh is in grace")
 		p.waitForText(".tile .value", "3 critical, 2 warnings")
 	})
-	p.run("the remaining overdraft is shown", func(*testing.T) { p.waitForText(".findings", "The overdraft allows 1 more seat.") })
+	p.run("the remaining overdraft is shown", func(*testing.T) { p.waitForText(".findings", "1 in use beyond the 20 licensed, 1 more allowed") })
 	p.checkLightAndDark("office-overview")
 	p.run("dates use the browser's time zone", func(*testing.T) {
 		p.setTimeZone("Pacific/Auckland")
 		defer p.setTimeZone("UTC")
 		p.script(`dispatchEvent(new Event('online'))`)
-		p.waitForText(".findings", "license expires today at 12:59")
+		p.waitForText("td.ends", "expires today at 12:59")
 	})
 }
 

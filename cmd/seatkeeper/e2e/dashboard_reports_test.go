@@ -64,14 +64,14 @@ func TestDashboardShowsUsageReportsAndLicenseRenewalAdvice(t *testing.T) {
 
 	p.run("only a full pool that is in demand raises a warning", func(t *testing.T) {
 		p.waitForCell("Seats by feature", "render", "Free", "0 limited by studio")
-		p.waitForText(".tile .value", "No alerts")
+		p.waitForText(".tile .value", "No alarms")
 		if got := eval[string](p, `[...document.querySelectorAll('td.first a')].map((a) => a.text).join(' ')`); got != "cad cam paint render studio units Unused/#1" {
 			t.Errorf("the features are in the order %s", got)
 		}
 		deny("paint", "eve")
 		deny("render", "zoe")
-		p.waitForText(".findings", "studio: no seats available (needed for paint, render), 2 attempts denied")
-		p.waitForCount(".findings li", "", 1)
+		p.waitForText(".findings", "has too few free seats for paint, render")
+		p.waitForCount(".findings li[data-level=warn]", "", 1)
 		p.checkLightAndDark("reports-overview")
 	})
 	if code, _, stderr := s.cli(t, "kill", "--user", oddName, "--yes"); code != 0 {

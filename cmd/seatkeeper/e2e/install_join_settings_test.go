@@ -62,7 +62,7 @@ acl:`, first.file("data/audit.log"), command, template, first.apiAddress(), firs
 	first.replaceInConfig("backups:", "backups:\n  every: 1m")
 	first.start()
 	first.waitForTolerance(0)
-	if _, _, stderr := run(t, nil, "status", "--config", first.file("admin.yaml")); !strings.Contains(stderr, "1 of 3 voters has joined") {
+	if _, stdout, stderr := run(t, nil, "status", "--config", first.file("admin.yaml")); !strings.Contains(stdout, "1 of 3 voters has joined") {
 		t.Errorf("status does not report the missing voters: %s", stderr)
 	}
 	for _, h := range hosts[1:] {

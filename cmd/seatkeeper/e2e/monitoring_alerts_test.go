@@ -20,8 +20,11 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 // scrapedSeries maps each metric name to its samples, including the target labels that Prometheus would add.
@@ -105,19 +108,29 @@ var alertTriggers = map[string]func(name string, s sample) string{
 		}
 		return ""
 	},
-	"SeatkeeperDiskLow":             overrideMetric("seatkeeper_cluster_disk_alarm", "1x400"),
-	"SeatkeeperLedgersDiffer":       overrideMetric("seatkeeper_cluster_ledgers_differing", "1x400"),
-	"SeatkeeperPoolOverused":        overrideMetric("seatkeeper_pool_seats_in_use", "99x400"),
-	"SeatkeeperBackupFails":         overrideMetric("seatkeeper_backup_failures_total", "0+1x400"),
-	"SeatkeeperBackupOld":           overrideMetric("seatkeeper_backup_last_timestamp_seconds", "1x400"),
-	"SeatkeeperBug":                 overrideMetric("seatkeeper_rpc_bugs_total", "0x45 1x75"),
-	"SeatkeeperCertificateEndsSoon": overrideMetric("seatkeeper_tls_certificate_expiry_timestamp_seconds", "86400x400"),
-	"SeatkeeperUpgradeUnfinished": func(name string, s sample) string {
-		if name == "seatkeeper_cluster_log_version_understood" && s.labels["instance"] == "node-1" {
-			return "99x400"
-		}
-		return ""
-	},
+	"SeatkeeperDiskLow":       overrideMetric("seatkeeper_cluster_disk_alarm", "1x400"),
+	"SeatkeeperLedgersDiffer": overrideMetric("seatkeeper_cluster_ledgers_differing", "1x400"),
+	"SeatkeeperBug":           overrideMetric("seatkeeper_rpc_bugs_total", "0x45 1x75"),
+}
+
+// alertAlarms maps an alert to an alarm that makes it fire, for the alarms that this test does not cause.
+var alertAlarms = map[string]string{
+	"SeatkeeperPoolOverused":        lease.AlarmOverUse,
+	"SeatkeeperBackupFails":         cluster.FaultBackup,
+	"SeatkeeperBackupOld":           alarms.BackupOverdue,
+	"SeatkeeperCertificateEndsSoon": alarms.CertificateEnds,
+	"SeatkeeperUpgradeUnfinished":   cluster.AlarmVersion,
+}
+
+// withAlarm returns the series of a scrape that are about alarms, with the kind of each alarm replaced.
+func (all scrapedSeries) withAlarm(kind string) scrapedSeries {
+	changed := scrapedSeries{}
+	for _, name := range []string{"seatkeeper_alarms_active", "seatkeeper_alarms_raised"} {
+		labels := maps.Clone(all[name][0].labels)
+		labels["kind"] = kind
+		changed[name] = []sample{{labels, 1}}
+	}
+	return changed
 }
 
 func overrideMetric(name, values string) func(string, sample) string {
@@ -197,6 +210,8 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 		change := alertTriggers[r.Alert]
 		switch {
 		case slices.Contains(alertsWithoutSeries, r.Alert):
+		case alertAlarms[r.Alert] != "":
+			*tests = append(*tests, promCase("ill", ill.withAlarm(alertAlarms[r.Alert]), r, true, nil))
 		case !real[r.Alert] && change == nil:
 			t.Errorf("%s: the test has no case in which this alert fires", r.Alert)
 		default:
@@ -272,6 +287,9 @@ func checkRuleLabels(t *testing.T, rules []alertRule, scrapes ...scrapedSeries) 
 		}
 		if seen == 0 {
 			t.Errorf("%s names no metric: the pattern misses them", r.Alert)
+		}
+		for _, m := range regexp.MustCompile(`"([a-z]+)", "\$1"`).FindAllStringSubmatch(r.Expr, -1) { // label_replace adds the label
+			there[m[1]] = true
 		}
 		text := r.Expr + r.Annotations["summary"] + r.Annotations["action"]
 		for _, m := range regexp.MustCompile(`\$labels\.([a-z_]+)|by \(([a-z_, ]+)\)|\{([a-z_]+)=`).FindAllStringSubmatch(text, -1) {

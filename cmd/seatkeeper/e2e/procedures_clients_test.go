@@ -75,7 +75,7 @@ func TestProcedureClientsLoseTheirSeats(t *testing.T) {
 	checkout := p.command("seatkeeper checkout") + " brief --user eve --host laptop"
 	p.sh(asClient(checkout + ";" + checkout))
 	p.waitForCount(p.command("seatkeeper usage"), "missed_heartbeat", 2)
-	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor -q")+clientFlags, 4), "WARN  clients", "eve@laptop (2)")
+	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor")+clientFlags, 4), "clients", "eve@laptop (2)")
 	p.waitForOutput(p.command("seatkeeper monitor"), "leading")
 
 	block, unblock := blockPort(7801, 1, 2)

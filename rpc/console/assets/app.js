@@ -8,9 +8,8 @@ import { Stream } from './stream.js';
 import { Link } from './link.js';
 import { History } from './history.js';
 import { Notes } from './notes.js';
-import { Denied } from './denied.js';
 import { urlOf } from './pages.js';
-import { evaluate } from './verdict.js';
+import { isProblem } from './alarms.js';
 import { setOptions } from './filters.js';
 import { closeDialogs } from './dialog.js';
 import { copyRows } from './table.js';
@@ -78,7 +77,6 @@ export class App {
   #section = 'overview';
   #timer = 0;
   #visit = new AbortController();
-  #denied = new Denied();
   /** @type {boolean | undefined} whether the site has a mirror or a debug log; undefined until that is known */
   #otherServers;
   #links = Object.fromEntries(Object.entries(SECTIONS).map(([name, { title }]) => [name, h('a', { href: `#${name}`, text: title })]));
@@ -91,8 +89,6 @@ export class App {
   past = new History();
   /** @type {Notes} */
   notes = new Notes(this);
-  /** @type {import('./verdict.js').Finding[]} */
-  findings = [];
   #stream = new Stream(this.tenant, {
     frame: (frame) => this.#take(frame),
     state: (state, why) => this.#setState(state, why),
@@ -123,6 +119,11 @@ export class App {
 
   get status() { return this.frame.status; }
 
+  get alarms() { return this.#frame?.status.active_alarms ?? []; }
+
+  // problems has the alarms that are neither silenced nor only for information.
+  get problems() { return this.alarms.filter((a) => isProblem(a) && !this.notes.of(a)); }
+
   // leaving is aborted when the user leaves the current page.
   get leaving() { return this.#visit.signal; }
 
@@ -140,7 +141,7 @@ export class App {
 
   // mirrored is true if the site uses third-party license servers, so that it needs no license of its own.
   get mirrored() {
-    return this.status.pools.some((p) => p.external) || this.status.raised.some((a) => a.kind === 'mirror') || Boolean(this.#otherServers);
+    return this.status.pools.some((p) => p.external) || this.alarms.some((a) => a.kind === 'mirror') || Boolean(this.#otherServers);
   }
 
   // empty is true if the site is known to have no pools, mirrors or debug logs.
@@ -149,7 +150,7 @@ export class App {
   // checkServers finds out whether a site without pools has a mirror or a debug log.
   async checkServers() {
     this.#otherServers = !this.status.pools.length && await usesOtherServers(this);
-    this.assess();
+    this.redraw();
   }
 
   // noLicense explains why the site has no licenses or pools, and how the user can change that.
@@ -180,15 +181,9 @@ export class App {
 
   refresh() { return this.#view?.load?.(); }
 
-  // assess updates the alerts and draws the page.
-  assess() {
-    this.findings = evaluate(this.frame, this.#denied.attempts, this.empty);
-    this.redraw();
-  }
-
   redraw() {
     this.#view?.update?.();
-    const wrong = this.findings.filter((f) => f.level !== 'note' && !this.notes.of(f)).length;
+    const wrong = this.problems.length;
     const count = wrong ? `(${wrong}) ` : '';
     const prefix = { live: count, opening: count, paused: '', lost: 'Disconnected: ' }[this.link.state];
     setText(byId('title'), `${prefix}${this.#view?.title ?? SECTIONS[this.#section].title} · Seatkeeper`);
@@ -214,7 +209,7 @@ export class App {
     this.link.heard = now();
     if (resumed) this.past.resume();
     this.past.add(frame.status.pools);
-    this.assess();
+    this.redraw();
     if (first) this.#route();
     if (resumed || licensed) this.#offerTenants();
     if (resumed || licensed) this.checkServers();
@@ -230,7 +225,6 @@ export class App {
     this.link.set(state, this.#frame, why?.message);
     if (changed) this.redraw();
     if (!this.#frame) return;
-    if (state === 'live') this.#denied.load(this);
     const { self, who, status } = this.#frame;
     const tenant = this.tenant || who.tenant;
     const whose = joined(`cluster ${status.cluster_id || '–'}`, tenant && `tenant ${tenant}`);

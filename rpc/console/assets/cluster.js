@@ -1,5 +1,5 @@
-// The Cluster section shows each member's own status, its health according to gossip, and the cluster's alarms.
-import { h, setText, setMessage, Rows, card } from './dom.js';
+// The Cluster section shows each member's own status, and its health according to gossip.
+import { h, setText, Rows, card } from './dom.js';
 import { number, nodeName } from './format.js';
 import { Table } from './table.js';
 import { pageOf } from './link.js';
@@ -28,24 +28,16 @@ function columns(app) {
 /** @param {App} app @returns {View} */
 export function cluster(app) {
   const members = new Table('Members', columns(app), { key: (n) => n.id });
-  const list = h('ul', { class: 'alarms' });
-  const alarms = new Rows(list, (/** @type {string} */ text) => text, () => {
-    const el = h('li');
-    return { el, update: (text) => setMessage(el, text) };
-  });
-  const none = h('p', { class: 'empty', text: 'No active alarms.' });
   const figures = h('dl', { class: 'facts' });
   const facts = new Rows(figures, (/** @type {[string, string]} */ [name]) => name, ([name]) => {
     const dd = h('dd');
     return { el: h('div', null, h('dt', { text: name }), dd), update: ([, text]) => setText(dd, text) };
   });
   return {
-    parts: [card('Members', null, members.el), card('Alarms', null, list, none), card('Cluster', null, figures)],
+    parts: [card('Members', null, members.el), card('Cluster', null, figures)],
     update() {
       const st = app.status;
       members.set(st.nodes);
-      alarms.set(st.alarms);
-      none.hidden = st.alarms.length > 0;
       facts.set(Object.entries({
         Cluster: st.cluster_id,
         Leader: (!app.frame.stale && st.leader) || 'none',

@@ -2,7 +2,7 @@
 import { h, setText, card, facts } from './dom.js';
 import { byName, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
 import { get, post } from './api.js';
-import { ending, endsOf, multiTenant, sum, tenantColumn, today } from './pools.js';
+import { ending, multiTenant, sum, tenantColumn, today } from './pools.js';
 import { featurePage } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, matches, searchField } from './filters.js';
@@ -18,13 +18,13 @@ const SHOWN = 500;
 const NAMED = 10; // the number of features that the removal dialog names
 
 /**
- * levelOf returns the severity of a license entry's expiry. An entry is highlighted only if the overview has an alert
+ * levelOf returns the severity of a license entry's expiry. An entry is highlighted only if the overview has an alarm
  * for that expiry, so a renewed entry is not.
  * @param {Api.StatusResponse} status @param {string} tenant @param {Api.LicenseFeature} line
  */
 function levelOf(status, tenant, line) {
   for (const p of status.pools) {
-    const end = p.tenant === tenant && (p.feature === line.feature || p.packages.includes(line.feature)) && endsOf(p).find((e) => e.at === line.expiry);
+    const end = p.tenant === tenant && (p.feature === line.feature || p.packages.includes(line.feature)) && p.ends.find((e) => e.at === line.expiry);
     if (end) return ending(status, p, end).level;
   }
   return '';
@@ -100,7 +100,7 @@ export function licenses(app) {
     show: (params) => filters.restore(params),
     update() {
       const before = ends;
-      ends = JSON.stringify(app.status.pools.map(endsOf));
+      ends = JSON.stringify(app.status.pools.map((p) => p.ends));
       if (before && before !== ends) list.load();
     },
   };

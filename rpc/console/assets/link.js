@@ -3,7 +3,7 @@ import { h, byId, setText, setAttr } from './dom.js';
 import { nodeName, minute, span } from './format.js';
 import { now } from './clock.js';
 import { token } from './api.js';
-import { isRetired } from './verdict.js';
+import { isRetired } from './pools.js';
 /** @import { Frame, State } from './stream.js' */
 
 const WORDS = { opening: 'Connecting', live: 'Live', paused: 'Paused', lost: 'Reconnecting' };

@@ -45,7 +45,7 @@ function mirrorList(app) {
   function draw(answer) {
     table.set(answer.mirrors);
     if (!answer.mirrors.length) return 'No third-party license server is mirrored. To add one, see docs/flexnet/mirror.md.';
-    return answer.mirrors.some((m) => m.stale) ? 'A mirror without a current report grants no seats. The alerts in Overview say why it has none.' : '';
+    return answer.mirrors.some((m) => m.stale) ? 'A mirror without a current report grants no seats. The alarms in Overview say why it has none.' : '';
   }
   return reader(app, { call: 'GET /v1/mirrors', what: 'mirrors', ask: (signal) => get('/v1/mirrors', { tenant: app.tenant }, signal), draw }, table.el);
 }

@@ -1,16 +1,15 @@
-// The Overview section has three summary tiles, the alerts, a table of pools and charts of the last 24 hours.
+// The Overview section has three summary tiles, the alarms, a table of pools and charts of the last 24 hours.
 import { h, setText, setAttr, card, legend, tile, Rows } from './dom.js';
 import { DAY, byName, instant, joined, nodeName, number, plural } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
-import { counted, free, grouped, multiTenant, productKey, versionKey } from './pools.js';
+import { counted, free, grouped, isRetired, multiTenant, productKey, versionKey } from './pools.js';
 import { featurePage, rivalVendor } from './pages.js';
 import { Filters, matches, searchField } from './filters.js';
 import { coverageNotice } from './coverage.js';
-import { findings } from './findings.js';
+import { alarmsCard, isAboutNodes, isProblem, textOf } from './alarms.js';
 import { fullness, poolTable } from './seats.js';
 import { plot } from './chart.js';
-import { isRetired } from './verdict.js';
 /** @import { App, View } from './app.js' */
 
 const SHOWN = 100; // the maximum number of pools in the table
@@ -31,7 +30,7 @@ function summaryTiles(app) {
   const chips = h('ul', { class: 'chips', 'aria-label': 'Nodes' });
   const nodes = new Rows(chips, (n) => n.id, nodeChip);
   const denied = h('a', { href: '#denials?days=1&only=true', hidden: true });
-  const [seats, state, health] = [tile('Features at capacity', denied), tile('Alert summary'), tile('Cluster', chips)];
+  const [seats, state, health] = [tile('Features at capacity', denied), tile('Alarm summary'), tile('Cluster', chips)];
 
   function drawHealth({ status, stale } = app.frame) {
     const [all, up] = [status.nodes.length, status.nodes.filter((n) => n.role !== 'unreachable').length];
@@ -39,29 +38,30 @@ function summaryTiles(app) {
     if (app.link.state === 'lost') health.set('Unknown', 'bad', '');
     else if (isRetired(status)) health.set('Node retired', 'bad', '');
     else if (stale || !status.leader) health.set('No leader', 'bad', online);
-    else if (app.findings.some((f) => f.about === 'cluster' && f.level !== 'note')) health.set('Degraded', 'warn', online);
+    else if (app.alarms.some(isAboutNodes)) health.set('Degraded', 'warn', online);
     else health.set('Healthy', 'ok', online);
     nodes.set(status.nodes);
   }
 
   function drawSeats() {
     const features = [...grouped(app.status.pools.filter(counted), productKey).values()];
-    const full = features.filter((pools) => !pools.some(free)).length;
+    const full = features.filter((pools) => !pools.some((p) => free(p) || p.external?.idle_headroom)).length;
     if (features.length) seats.set(`${number(full)} of ${number(features.length)}`, false, `${plural(app.status.leases, 'lease')} in total`);
     else seats.set('–', false, app.status.pools.length ? 'No valid license has counted seats.' : app.noLicense);
   }
 
   function drawState() {
-    const serious = app.findings.filter((f) => f.level !== 'note');
-    const open = serious.filter((f) => !app.notes.of(f));
-    const critical = open.filter((f) => f.level === 'bad').length;
+    const serious = app.alarms.filter(isProblem);
+    const open = app.problems;
+    const critical = open.filter((a) => a.severity === 'critical').length;
     const warnings = open.length - critical;
     const counts = [critical && `${number(critical)} critical`, warnings && plural(warnings, 'warning')].filter(Boolean).join(', ');
-    // A disconnected page must not claim that there are no alerts.
+    // A disconnected page must not claim that there are no alarms.
     if (app.link.state === 'lost') state.set('Unknown', 'bad', 'This node is unreachable. The data below is from its last update.');
-    else if (open.length) state.set(counts, critical ? 'bad' : 'warn', open[0].text);
-    else if (serious.length) state.set('None active', 'ok', `${plural(serious.length, 'alert is', 'alerts are')} silenced.`);
-    else state.set('No alerts', 'ok', 'Nodes are healthy, nobody is waiting for a seat, and licenses are valid.');
+    else if (open.length) state.set(counts, critical ? 'bad' : 'warn', textOf(app, open[0]));
+    else if (serious.length) state.set('None active', 'ok', `${plural(serious.length, 'alarm is', 'alarms are')} silenced.`);
+    else if (app.empty) state.set('No license', 'warn', 'No license is installed, so all checkouts are denied.');
+    else state.set('No alarms', 'ok', 'Nodes are healthy, and nothing expires soon.');
   }
 
   async function load() {
@@ -77,7 +77,7 @@ function summaryTiles(app) {
 /** @param {App} app @returns {View} */
 export function overview(app) {
   const top = summaryTiles(app);
-  const look = findings(app);
+  const look = alarmsCard(app);
   const search = searchField('filter', 'Filter features');
   const filters = new Filters({ 'Filter features': search }, changed);
   const { table, legend: colours } = poolTable(app, changed);

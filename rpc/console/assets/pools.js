@@ -1,9 +1,15 @@
 // Helpers that interpret the status of a pool.
 import { now } from './clock.js';
-import { DAY, howSoon, lastDay, number } from './format.js';
+import { howSoon, lastDay, number } from './format.js';
 
-const SOON = 30 * DAY; // a license that expires within this time raises an alert
-const URGENT = 7 * DAY;
+/** @type {Record<string, string>} */
+const LEVELS = { critical: 'bad', warning: 'warn', info: 'note' };
+
+/** levelOf returns the style of an alarm's severity, or '' if there is no alarm. @param {string} severity */
+export const levelOf = (severity) => LEVELS[severity] ?? '';
+
+/** isRetired reports whether the node that serves this page has been retired. Only that node raises the alarm. @param {Api.StatusResponse} status */
+export const isRetired = (status) => status.active_alarms.some((a) => a.kind === 'retired');
 
 /** @param {{tenant: string, feature: string}} p */
 export const featureKey = (p) => `${p.tenant}/${p.feature}`;
@@ -16,20 +22,10 @@ export const versionKey = (p) => `${productKey(p)} ${p.version}`;
 export const counted = (p) => p.total > 0 && !p.uncounted;
 
 /** @param {Api.PoolStatus} p */
-export const free = (p) => p.free ?? Math.max(0, p.total - p.in_use - p.reserved - p.held_back);
+export const free = (p) => p.free ?? 0;
 
 /** unpaid counts the idle seats of a pool for which too few license tokens or suite seats are left. @param {Api.PoolStatus} p */
 export const unpaid = (p) => (p.draw && counted(p) ? Math.max(0, p.total - p.in_use - p.reserved - p.held_back - free(p)) : 0);
-
-/**
- * endsOf returns the expiries of a pool's seats. A leader on an older release reports neither free seats nor
- * renewals, so in that case the result is derived from the pool's expiry date.
- * @param {Api.PoolStatus} p @returns {Api.PoolEnd[]}
- */
-export function endsOf(p) {
-  if (p.ends.length || p.free !== undefined || !p.expiry) return p.ends;
-  return [{ seats: p.total, at: p.expiry, tz: p.tz, grace_end: p.grace_end }];
-}
 
 /**
  * serverName names a third-party license server. It returns '' for seats that are not mirrored.
@@ -75,18 +71,17 @@ export const today = (status) => Date.parse(status.calendar) || now();
 /**
  * ending describes the expiry of seats that have not been renewed. The level is empty if the expiry is still far off.
  * @param {Api.StatusResponse} status @param {Api.PoolStatus} p @param {Api.PoolEnd} end
- * @returns {{level: 'bad' | 'warn' | '', text: string, date: string}}
+ * @returns {{level: string, text: string, date: string}}
  */
 export function ending(status, p, end) {
   const at = today(status);
   const date = lastDay(end.at, end.tz);
-  const left = Date.parse(end.at) - at;
-  const grace = Date.parse(end.grace_end) - at;
+  const level = levelOf(end.severity);
+  const expired = Date.parse(end.at) <= at;
   const part = counted(p) && end.seats < p.total;
   const what = part ? `${number(end.seats)} of ${number(p.total)} seats` : 'license';
-  if (left <= 0 && grace > 0) return { date, level: grace < URGENT ? 'bad' : 'warn', text: `${what} in grace period until ${lastDay(end.grace_end, end.tz)}` };
-  if (left <= 0) return { date, level: 'bad', text: 'license expired' };
-  const text = `${what} ${part && end.seats > 1 ? 'expire' : 'expires'} ${howSoon(end.at, end.tz, at)}`;
-  if (left >= SOON) return { date, level: '', text: part ? what : '' };
-  return { date, level: left < URGENT ? 'bad' : 'warn', text };
+  if (expired && Date.parse(end.grace_end) > at) return { date, level, text: `${what} in grace period until ${lastDay(end.grace_end, end.tz)}` };
+  if (expired) return { date, level, text: 'license expired' };
+  if (!level) return { date, level, text: part ? what : '' };
+  return { date, level, text: `${what} ${part && end.seats > 1 ? 'expire' : 'expires'} ${howSoon(end.at, end.tz, at)}` };
 }

@@ -32,7 +32,7 @@ const ENDED = {
   normal: ['released by the application'],
   client_exit: ['released when the application exited'],
   linger_over: ['released after its linger time'],
-  missed_heartbeat: ['the application stopped sending heartbeats', 'Check whether the application crashed, the computer slept, or the network or VPN was down.'],
+  missed_heartbeat: ['the application stopped sending heartbeats', 'Check whether the application crashed, the computer slept, the network or VPN was down, or the access token has expired.'],
   timeout: ['idle for too long, or the borrow period expired', 'Check out the seat again. An operator can change the idle timeout in the policy.'],
   removed_by_admin: ['revoked by an operator', 'Ask an operator for the reason. The audit log shows who revoked the lease.'],
   dequeued: ['granted from the queue, but never collected', 'Keep the application running while it waits for a seat.'],

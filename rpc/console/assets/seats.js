@@ -1,7 +1,7 @@
 // The table of pools and their current use, for the overview and for the page of a feature.
 import { h, setAttr, legend } from './dom.js';
 import { UNKNOWN, joined, lastDay, number, span, unlessZero } from './format.js';
-import { counted, ending, endsOf, free, multiTenant, poolVersion, serverName, unpaid, versionKey } from './pools.js';
+import { counted, ending, free, multiTenant, poolVersion, serverName, unpaid, versionKey } from './pools.js';
 import { featurePage } from './pages.js';
 import { Table } from './table.js';
 import { spark } from './chart.js';
@@ -57,7 +57,7 @@ function reservedFor({ reserved_for: owned, booked, external }) {
 /** @param {App} app @param {boolean} charted @returns {Column<Api.PoolStatus>[]} */
 function columns(app, charted) {
   /** @param {Api.PoolStatus} p */
-  const end = (p) => (endsOf(p).length ? ending(app.status, p, endsOf(p)[0])
+  const end = (p) => (p.ends.length ? ending(app.status, p, p.ends[0])
     : { level: '', date: lastValidDay(p), text: p.expiry && 'renewed' });
   const today = () => {
     const line = spark();

@@ -8,94 +8,138 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-const mtuAdvice = "use the same MTU on all interfaces, tunnels and switches between the nodes, or lower it on the nodes (ip link set DEV mtu 1400) and allow ICMP; test with ping -M do -s 1472 HOST"
-
-// alarmFindings maps each kind of alarm to the severity, check name and advice that doctor reports. By default, an
-// alarm is reported as a warning with the check name "alarm".
-var alarmFindings = map[string]Finding{
-	cluster.FaultCertificate:  {Level: LevelFail, Check: "tls/reload", Do: "do not restart the node yet; install a matching certificate and key that the server's user can read (chown seatkeeper: FILES), then run systemctl reload seatkeeper"},
-	cluster.FaultConfig:       {Level: LevelFail, Check: "config/reload", Do: "do not restart the node yet; fix the errors that seatkeeper config validate FILE reports, then run systemctl reload seatkeeper"},
-	cluster.FaultBackup:       {Level: LevelFail, Check: "backup", Do: "on every node, make sure that backups.dir exists, has free space and is writable by the server's user (with systemd, also add it to ReadWritePaths=); until then, back up with seatkeeper snapshot save FILE"},
-	cluster.FaultBootstrap:    {Level: LevelWarn, Check: "config/bootstrap", Do: "set bootstrap_expect to the number of voters, list the other nodes in join, and restart the node"},
-	cluster.FaultDataDir:      {Level: LevelFail, Check: "disk/gone", Do: "first run seatkeeper snapshot save FILE; if the data directory was moved, move it back; otherwise restart the node and replace its old ID (see docs/operate/membership.md)"},
-	cluster.FaultMTU:          {Level: LevelFail, Check: "reach/mtu", Do: mtuAdvice},
-	cluster.FaultNotify:       {Level: LevelFail, Check: "notify", Do: "fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"},
-	cluster.FaultUnreachable:  {Level: LevelFail, Check: "reach/raft", Do: "allow TCP connections from the other nodes to that address in the firewall; if the address is not the node's own, correct the advertise settings in its config and restart it (see docs/operate/troubleshooting.md)"},
-	cluster.FaultRetired:      {Level: LevelFail, Check: "cluster/retired", Do: "stop the node and disable its service; if it should be a member again, run seatkeeper operator raft admit-peer on the cluster (see docs/operate/membership.md)"},
-	cluster.FaultHistory:      {Level: LevelFail, Check: "history/store", Do: "check the node's disk; leases are not affected, and the node fetches lost records from the other nodes (see docs/reports/history.md)"},
-	cluster.FaultHistorySpace: {Level: LevelWarn, Check: "history/space", Do: "raise history.usage_mib or history.denials_mib, lower history.record_days, or free some disk space (see docs/reports/history.md)"},
-	cluster.FaultHeldBack:     {Level: LevelFail, Check: "cluster/held_back", Do: "start or reconnect the node that has the entries; if it is permanently lost, stop the waiting nodes and run seatkeeper operator recover on one of them (see docs/operate/disaster-recovery.md)"},
-	cluster.FaultOverwritten:  {Level: LevelFail, Check: "cluster/overwritten", Do: "read the copy and repeat the changes that were lost, then replace the node (see docs/operate/disaster-recovery.md)"},
-	cluster.AlarmRehearsal:    {Level: LevelWarn, Check: "cluster/rehearsal", Do: "delete this cluster when the test is over (see docs/operate/disaster-recovery.md)"},
-	cluster.AlarmTrustedKeys:  {Level: LevelFail, Check: "config/trusted_keys", Do: "run seatkeeper license trust KEY for each key that a node lacks, or set the same trusted_keys in every node's config and run systemctl reload seatkeeper"},
-	cluster.AlarmSettings:     {Level: LevelWarn, Check: "config/shared", Do: "compare the nodes with seatkeeper config show, and make these sections equal; reload a node after a change to access or notify, and restart it after any other change"},
-	cluster.AlarmName:         {Level: LevelFail, Check: "cluster/name", Do: "stop the newer node, remove it (seatkeeper operator raft remove-peer ID), and start it with a unique name and an empty data directory"},
-
-	cluster.AlarmJoin:        {Do: "if the node belongs to another cluster, separate the two clusters' gossip (see docs/operate/troubleshooting.md); otherwise replace the node (see docs/operate/membership.md)"},
-	cluster.AlarmDisk:        {Do: "check whether the disk is full, slow or failing (see docs/operate/troubleshooting.md)"},
-	cluster.AlarmVersion:     {Do: "run seatkeeper operator upgrade to see which node to upgrade next (see docs/operate/upgrades.md)"},
-	cluster.AlarmLedger:      {Do: "find the node whose state has diverged and replace it (see docs/operate/troubleshooting.md)"},
-	cluster.AlarmClock:       {Do: "check the clocks of the nodes (see docs/operate/troubleshooting.md)"},
-	lease.AlarmCalendar:      {Do: "correct the clocks of the nodes; if the alarm remains, run seatkeeper operator confirm-date (see docs/operate/troubleshooting.md)"},
-	lease.AlarmRestored:      {Do: "wait, because seats that were granted before may still be in use; each feature resumes when its own fence expires (to lift a fence early, see docs/operate/disaster-recovery.md)"},
-	lease.AlarmFenceLifted:   {Do: "make sure that the programs which got seats before the restore or recovery have stopped; the alarm clears when the fence would have expired"},
-	lease.AlarmReclaimed:     {Do: "stop the programs whose leases were revoked; the alarm clears at their next heartbeat, or when their leases would have expired"},
-	lease.AlarmSoftLimit:     {Do: "run seatkeeper leases to see who holds the seats (see docs/operate/troubleshooting.md)"},
-	lease.AlarmMirror:        {Do: "read the mirror's log, and run seatkeeper mirror check with the mirror's config file"},
-	lease.AlarmOverUse:       {Do: "wait until the excess seats are released, or revoke their leases (see docs/operate/troubleshooting.md)"},
-	lease.AlarmBookingUnused: {Do: "check why the jobs do not check out their seats, and cancel the jobs that cannot start (see docs/integrate/bookings.md)"},
-	lease.AlarmGrace:         {Do: renewAdvice},
-	lease.AlarmRevoked:       {Do: "wait for the borrow period to expire, or confirm that the borrower has stopped using the seat"},
+// alarmChecks has the check name of each kind of alarm. All other kinds have the check name "alarm".
+var alarmChecks = map[string]string{
+	cluster.FaultCertificate:  "tls/reload",
+	cluster.FaultConfig:       "config/reload",
+	cluster.FaultBackup:       "backup",
+	cluster.FaultBootstrap:    "config/bootstrap",
+	cluster.FaultDataDir:      "disk/gone",
+	cluster.FaultMTU:          "reach/mtu",
+	cluster.FaultNotify:       "notify",
+	cluster.FaultUnreachable:  "reach/raft",
+	cluster.FaultRetired:      "cluster/retired",
+	cluster.FaultHistory:      "history/store",
+	cluster.FaultHistorySpace: "history/space",
+	cluster.FaultHeldBack:     "cluster/held_back",
+	cluster.FaultOverwritten:  "cluster/overwritten",
+	cluster.FaultAudit:        "audit",
+	cluster.AlarmRehearsal:    "cluster/rehearsal",
+	cluster.AlarmTrustedKeys:  "config/trusted_keys",
+	cluster.AlarmSettings:     "config/shared",
+	cluster.AlarmName:         "cluster/name",
+	alarms.NoLeader:           "quorum",
+	alarms.NodeLost:           "quorum",
+	alarms.VotersMissing:      "quorum/missing",
+	alarms.BackupOverdue:      "backup",
+	alarms.CertificateEnds:    "tls/dates",
+	alarms.CertificateExpired: "tls/dates",
+	alarms.TokenEnds:          "token/dates",
+	alarms.LicenseEnds:        "licence",
+	alarms.LicenseExpired:     "licence",
+	alarms.RenewalDue:         "licence",
+	lease.AlarmGrace:          "licence",
+	alarms.PoolFull:           "pool",
+	alarms.Overdraft:          "pool",
+	lease.AlarmOverUse:        "pool",
 }
 
-// checkAlarms reports the nodes' alarms as findings. An alarm is reported only once, even if several nodes raise it.
+// These kinds of alarms are failures, and all others are warnings. Scripts depend on doctor's exit code, so a kind does
+// not become a failure because of its severity, and no kind may be added.
+var (
+	failingNodeAlarms = []string{cluster.FaultCertificate, cluster.FaultConfig, cluster.FaultBackup, cluster.FaultDataDir, cluster.FaultMTU,
+		cluster.FaultNotify, cluster.FaultUnreachable, cluster.FaultRetired, cluster.FaultHistory, cluster.FaultHeldBack,
+		cluster.FaultOverwritten, cluster.AlarmTrustedKeys, cluster.AlarmName, alarms.CertificateExpired}
+	failingTenantAlarms = []string{alarms.LicenseExpired}
+)
+
+type alarmKey struct{ kind, subject string }
+
+// findingOf converts an alarm to a warning. The result is false if the alarm has already been reported.
+func (d *Doctor) findingOf(a *pb.Alarm) (x Finding, isNew bool) {
+	key := alarmKey{a.Kind, a.Subject}
+	if d.reported[key] {
+		return x, false
+	}
+	if d.reported == nil {
+		d.reported = map[alarmKey]bool{}
+	}
+	d.reported[key] = true
+	x = Finding{Level: LevelWarn, Check: cmp.Or(alarmChecks[a.Kind], "alarm"), What: a.Text, Do: fmt.Sprintf("%s (see %s)", a.Advice, a.Page), Alarm: a.Kind}
+	return x, true
+}
+
+// hasReported reports whether an alarm of the given kind has been reported.
+func (d *Doctor) hasReported(kind string) bool {
+	return slices.ContainsFunc(d.List, func(x Finding) bool { return x.Alarm == kind })
+}
+
+// checkAlarms reports the nodes' alarms. The leader knows the most, so its version of an alarm is preferred.
 func (d *Doctor) checkAlarms(nodes []*Visit) {
-	type alarmKey struct{ kind, subject string }
-	reporter := map[alarmKey]*Visit{}
-	names := d.namesByID()
+	leader := d.leading()
+	nodes = slices.Clone(nodes)
+	if at := slices.IndexFunc(nodes, func(v *Visit) bool { return v.Who == leader }); at > 0 {
+		nodes[0], nodes[at] = nodes[at], nodes[0]
+	}
 	for _, v := range nodes {
-		for _, a := range alarmsOf(v.Who) {
-			if v.Who.Faults[cluster.FaultOverwritten] != "" && a.Subject != v.Who.Id {
-				continue // a node that stays out of the cluster does not know the cluster's state
-			}
-			m := alarmKey{a.Kind, a.Subject}
-			reporter[m] = cmp.Or(reporter[m], v)
-			if reporter[m] != v {
-				continue
-			}
-			x := alarmFindings[a.Kind]
-			x.Node, x.What = cmp.Or(names[a.Subject], v.Who.Name), strings.TrimSuffix(a.Text, "; see seatkeeper doctor")
-			switch about := d.node(a.Subject); {
-			case a.Kind == cluster.AlarmTrustedKeys:
-				x.Node, x.What = "", x.What+" ("+trustedKeys(nodes)+")"
-			case a.Kind == cluster.AlarmSettings:
-				x.Node = ""
-			case about == nil || x.Level == "" || a.Kind == cluster.AlarmName:
-			case a.Kind == cluster.FaultUnreachable && about.Faults[a.Kind] == "": // the leader raises it for a joining node
-			case a.Kind == cluster.FaultMTU || about.Faults[a.Kind] == "":
-				continue // the node's latest probes and status are more recent than the alarm
+		for _, a := range alarms.OfNode(v.Who, d.Now()) {
+			switch {
+			case v.Who.Faults[cluster.FaultOverwritten] != "" && a.Subject != v.Who.Id: // a node that stays out of the cluster does not know its state
+			case a.Kind == alarms.NoLeader && leader == nil: // checkQuorum gives the cause
 			default:
-				x.What += " (" + about.Faults[a.Kind] + ")"
+				d.reportNodeAlarm(a, v, nodes)
 			}
-			x.Level, x.Check = cmp.Or(x.Level, LevelWarn), cmp.Or(x.Check, "alarm")
-			x.Do = cmp.Or(x.Do, "the alarm clears when its cause is fixed; for details, run seatkeeper monitor --level warn and see docs/reference/alarms.md")
-			d.add(x)
 		}
 	}
 }
 
-// alarmsOf returns a node's alarms. Older releases send only the text of each alarm.
-func alarmsOf(w *pb.ExamineResponse) (list []*pb.Alarm) {
-	if len(w.Raised) > 0 {
-		return w.Raised
+// reportNodeAlarm reports an alarm, together with the underlying error if the affected node has sent one.
+func (d *Doctor) reportNodeAlarm(a *pb.Alarm, reporter *Visit, nodes []*Visit) {
+	x, isNew := d.findingOf(a)
+	if !isNew {
+		return
 	}
-	for _, text := range w.Alarms {
-		list = append(list, &pb.Alarm{Subject: text, Text: text})
+	x.Node = cmp.Or(d.namesByID()[a.Subject], reporter.Who.Name)
+	if slices.Contains(failingNodeAlarms, a.Kind) {
+		x.Level = LevelFail
 	}
-	return list
+	switch about := d.node(a.Subject); {
+	case a.Kind == cluster.AlarmTrustedKeys:
+		x.Node = ""
+		x.What += " (" + trustedKeys(nodes) + ")"
+	case a.Kind == cluster.AlarmSettings, a.Kind == alarms.VotersMissing, a.Kind == alarms.TokenEnds:
+		x.Node = ""
+	case about == nil || !cluster.IsFault(a.Kind):
+	case a.Kind == cluster.FaultUnreachable && about.Faults[a.Kind] == "": // the leader raises it for a joining node
+	case a.Kind == cluster.FaultMTU || about.Faults[a.Kind] == "":
+		return // the node's latest probes and status are more recent than the alarm
+	default:
+		x.What += " (" + about.Faults[a.Kind] + ")"
+	}
+	d.add(x)
+}
+
+// checkStatusAlarms reports the alarms in the leader's status that the nodes have not reported.
+func (d *Doctor) checkStatusAlarms(st *pb.StatusResponse) {
+	me := d.limitedCaller()
+	for _, a := range alarms.OfStatus(st) {
+		x, isNew := d.findingOf(a)
+		if !isNew || me == nil && cluster.IsFault(a.Kind) { // the nodes know their own faults better
+			continue
+		}
+		x.Node = a.Feature
+		if slices.Contains(failingTenantAlarms, a.Kind) {
+			x.Level = LevelFail
+		}
+		if me != nil {
+			x.Do = adviceFor(me, a)
+		}
+		d.add(x)
+	}
 }
 
 // trustedKeys describes which nodes trust which keys. Each public key is shown as its vendor's name and a short hash.

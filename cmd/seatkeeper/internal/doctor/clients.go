@@ -18,8 +18,8 @@ const (
 	maxUsagePages = 20
 	// maxClientsNamed keeps the list of clients short enough to read.
 	maxClientsNamed = 10
-	// repeatedLosses is how many times a client must lose its seats before doctor warns about that client. Losing seats
-	// once usually means only that a program crashed or a laptop was closed.
+	// repeatedLosses is how many times a mirror must lose its seats before doctor warns about it. Other clients cause no
+	// warning, because a laptop loses its seats whenever it sleeps.
 	repeatedLosses = 2
 )
 
@@ -69,9 +69,12 @@ func (d *Doctor) checkClients(ctx context.Context, api pb.ClusterClient) {
 		named = append(named, fmt.Sprintf("and %d more", more))
 	}
 	what := "clients that lost seats because of missed heartbeats in the last 24 hours: " + strings.Join(named, ", ")
-	if losses[clients[0]] < repeatedLosses && len(clients) <= maxClientsNamed {
+	failingMirror := func(client string) bool {
+		return strings.HasPrefix(client, lease.MirrorProjectPrefix) && losses[client] >= repeatedLosses
+	}
+	if !slices.ContainsFunc(clients, failingMirror) {
 		d.ok("clients", "", "%s", what)
 		return
 	}
-	d.warn("clients", "", what, "check whether their programs are killed, or their machines sleep or lose the network; seatkeeper usage --host HOST shows when it happened (see docs/operate/troubleshooting.md)")
+	d.warn("clients", "", what, "check whether the mirror's processes are killed, or their machines lose the network (see docs/operate/troubleshooting.md)")
 }

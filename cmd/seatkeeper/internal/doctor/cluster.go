@@ -56,7 +56,7 @@ func (d *Doctor) checkCluster() {
 	d.checkIdentity(nodes)
 	nodes = slices.DeleteFunc(nodes, func(v *Visit) bool { return v.Who.ClusterId != "" && v.Who.ClusterId != d.cluster() })
 	d.checkQuorum(nodes)
-	d.checkMissingVoters()
+	d.checkAlarms(nodes)
 	d.checkBackups(nodes)
 	d.checkVersions(nodes)
 	d.checkLogVersion(nodes)
@@ -67,7 +67,6 @@ func (d *Doctor) checkCluster() {
 	d.checkTimeouts(nodes)
 	d.checkReplication()
 	d.checkTieBreakers()
-	d.checkAlarms(nodes)
 	d.checkHistory(nodes)
 	for _, v := range nodes {
 		d.checkLag(v.Who)
@@ -75,6 +74,7 @@ func (d *Doctor) checkCluster() {
 			d.checkDisk(v.Who.Name, v.Who.Disk)
 		}
 		d.checkNode(v.Who)
+		d.leaveCertificatesToAlarms(v.Who)
 		d.checkProvider(v.Who.Name, v.Who.IdentityProvider)
 	}
 }

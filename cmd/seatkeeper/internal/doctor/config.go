@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -97,7 +98,7 @@ func (d *Doctor) checkCertificate() {
 		d.Fail("tls/files", d.Server.Name, err.Error(), "make sure that the certificate and key match and that this user can read them")
 		return
 	}
-	d.checkDates("tls/dates", d.Server.Name, "the certificate in "+t.Cert, pair.Leaf, renewCertAdvice("NAME"))
+	d.checkDates("tls/dates", d.Server.Name, "the certificate in "+t.Cert, pair.Leaf, alarms.RenewCertAdvice)
 	roots, err := certs.ReadRoots(t.CA)
 	if err != nil {
 		d.Fail("tls/files", d.Server.Name, err.Error(), "set tls.ca to the cluster's CA certificate")

@@ -54,8 +54,11 @@ type Finding struct {
 	Node string `json:"node,omitempty"`
 	What string `json:"what"`
 	Do   string `json:"do,omitempty"`
+	// Alarm is the kind of the alarm that the finding reports, if any.
+	Alarm string `json:"alarm,omitempty"`
 
-	first bool // list this finding before all others
+	first    bool   // list this finding before all others
+	expiring string // the fingerprint of the certificate whose expiry the finding reports
 }
 
 // Findings collects the results of doctor's checks, and is safe for concurrent use.
@@ -105,7 +108,7 @@ func (f *Findings) sorted() []Finding {
 // Findings of the same severity are listed in the order of these check names. A failure of an earlier check often
 // explains the failures of later ones.
 var checks = []string{"bind", "config", "address", "name", "api", "tls", "token", "cluster", "quorum", "reach", "gossip", "disk", "clock",
-	"lag", "backup", "notify", "sso", "licence", "pool", "clients", "version", "limits", "alarm", "history"}
+	"lag", "backup", "audit", "notify", "sso", "licence", "pool", "clients", "version", "limits", "alarm", "history"}
 
 func orderOf(check string) int {
 	first, _, _ := strings.Cut(check, "/")
@@ -131,6 +134,7 @@ type Doctor struct {
 	apart        time.Duration
 	visits       []*Visit
 	checkedCerts map[string]bool // fingerprints of the certificates whose dates have been checked
+	reported     map[alarmKey]bool
 
 	clusterKey string // fetched only when doctor checks a license that is bound to a cluster
 }

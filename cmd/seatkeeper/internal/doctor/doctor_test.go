@@ -148,6 +148,11 @@ var plantedFaults = []plantedFault{
 			w.usage = append(w.usage, &pb.UsageRecord{SessionId: user, User: user, Project: "mirror:old", Reason: "missed_heartbeat"})
 		}
 	}, level: doctor.LevelWarn, check: "clients", what: "mirror:old (2)", do: "lose the network"},
+	{name: "a laptop that sleeps", plant: func(w *doctorWorld) {
+		for _, night := range []string{"1", "2", "3"} {
+			w.usage = append(w.usage, &pb.UsageRecord{SessionId: night, User: "ann", Host: "laptop", Reason: "missed_heartbeat"})
+		}
+	}, level: doctor.LevelOK, check: "clients", what: "ann@laptop (3)"},
 	{name: "usage that cannot be read", plant: func(w *doctorWorld) {
 		w.usageError = clitest.ProblemError(codes.Internal, "internal", "input/output error")
 	},
@@ -265,9 +270,9 @@ var plantedFaults = []plantedFault{
 		w.nodes[2].closed = true
 	}, level: doctor.LevelWarn, check: "version/log", what: "the log stays at version 3 although all reachable nodes support 4; the cluster is waiting for node-3", do: "start the node", code: 1},
 	{name: "token that expires soon", plant: func(w *doctorWorld) { w.addExpiringToken(100 * time.Hour) },
-		level: doctor.LevelWarn, check: "token/dates", what: "access token ab12 (role client) expires in 4 days", do: "token create --role client"},
+		level: doctor.LevelWarn, check: "token/dates", what: "an access token expires within 5 days: ab12 (role client", do: "token list"},
 	{name: "expired token", plant: func(w *doctorWorld) { w.addExpiringToken(-time.Hour) },
-		level: doctor.LevelWarn, check: "token/dates", what: "access token ab12 (role client) expired on", do: "token revoke ab12"},
+		level: doctor.LevelWarn, check: "token/dates", what: "has expired, so its requests are rejected: ab12 (role client", do: "token revoke"},
 	{name: "one voter among three", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.response.RaftState.Members[1].Voter, n.response.RaftState.Members[2].Voter = false, false
@@ -334,15 +339,16 @@ var plantedFaults = []plantedFault{
 
 	// License faults.
 	{name: "expired license", plant: func(w *doctorWorld) { w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z"}} },
-		level: doctor.LevelFail, check: "licence", what: "the license for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
+		level: doctor.LevelFail, check: "licence", what: "has expired (last valid day 2020-01-01): 5 of 5 seats of cad 1", do: "--replace", code: 1},
 	{name: "expired license with a time zone, reported by older nodes", plant: func(w *doctorWorld) { w.pools[0].Expiry, w.pools[0].Tz = "2020-01-02T08:00:00Z", "-08:00" },
-		level: doctor.LevelFail, check: "licence", what: "the license for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
+		level: doctor.LevelFail, check: "licence", what: "has expired (last valid day 2020-01-01): 5 of 5 seats of cad 1", do: "--replace", code: 1},
 	{name: "seats that expire soon", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 2, At: time.Now().Add(100 * time.Hour).Format(time.RFC3339)}}
-	}, level: doctor.LevelWarn, check: "licence", what: "2 of 5 seats of cad 1 expires in 4 days", do: "--replace"},
+	}, level: doctor.LevelWarn, check: "licence", what: "expires within 5 days", do: "--replace"},
 	{name: "license in its grace period", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z", GraceEnd: "2090-01-02T00:00:00Z"}}
-	}, level: doctor.LevelWarn, check: "licence", what: "in its grace period until 2090-01-01", do: "--replace"},
+		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "grace", Subject: "default/cad", Text: "its grace period ends on 2090-01-02"}}
+	}, level: doctor.LevelWarn, check: "licence", what: "grace period ends on 2090-01-02", do: "--replace"},
 	{name: "license that is not valid yet", plant: func(w *doctorWorld) {
 		w.licenses[0].Features[0].State, w.licenses[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
 		w.pools[0].Total = 0
@@ -375,10 +381,11 @@ var plantedFaults = []plantedFault{
 	{name: "no license", plant: func(w *doctorWorld) { w.licenses = nil },
 		level: doctor.LevelWarn, check: "licence", what: "has no license", do: "license apply"},
 	{name: "all seats in use", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].Queued = 5, 2 },
-		level: doctor.LevelWarn, check: "pool", what: "cad 1: no seats available (5 licensed, 5 in use, 0 reserved, 2 queued)", do: "seatkeeper leases --feature cad"},
+		level: doctor.LevelWarn, check: "pool", what: "has no free seat: 5 of 5 in use, 0 reserved, 2 waiting", do: "seatkeeper leases --feature cad"},
 
-	{name: "more seats in use than licensed", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].OverUse = 7, 2 },
-		level: doctor.LevelWarn, check: "pool", what: "cad 1: usage exceeds the license by 2 seats", do: "seatkeeper leases --feature cad"},
+	{name: "more seats in use than licensed", plant: func(w *doctorWorld) {
+		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "over_use", Subject: "default/cad", Text: "2 seats in use beyond what is licensed"}}
+	}, level: doctor.LevelWarn, check: "pool", what: "2 seats in use beyond", do: "revoke their leases"},
 
 	// Faults in the config and files of the host on which doctor runs.
 	{name: "bound to loopback only", plant: func(w *doctorWorld) {

@@ -18,22 +18,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// expirySoon is how far in advance doctor warns that a license, certificate or access token will expire. The warning
-// comes early enough to arrange a renewal.
-const expirySoon = view.ExpirySoon
-
-const rotateCAAdvice = "create a new CA, and make all nodes and clients trust both CAs during the transition (see docs/deploy/tls.md)"
-
-func renewCertAdvice(name string) string {
-	return "run seatkeeper tls cert renew " + name + " in the CA's directory, install the new files (key first), and run systemctl reload seatkeeper"
-}
+const rotateCAAdvice = alarms.RotateCAAdvice + " (see docs/deploy/tls.md)"
 
 // checkVisits reports problems with connecting from this host to each address.
 func (d *Doctor) checkVisits() {
@@ -115,8 +108,7 @@ func (d *Doctor) checkHandshake(v *Visit) {
 func (d *Doctor) checkChain(v *Visit, host string) (good bool) {
 	leaf := v.tls.PeerCertificates[0]
 	good = true
-	until := d.checkDates("tls/dates", v.name(), "the certificate of "+v.address, leaf,
-		renewCertAdvice("NAME"))
+	until := d.checkDates("tls/dates", v.name(), "the certificate of "+v.address, leaf, alarms.RenewCertAdvice)
 	if until <= 0 {
 		good = false
 	}
@@ -171,7 +163,8 @@ func timeWithinValidity(c *x509.Certificate, now time.Time) time.Time {
 	return now
 }
 
-// checkDates checks a certificate's validity period and returns the time until it expires.
+// checkDates checks the validity period of a certificate that doctor has seen itself, and returns the time until it
+// expires. Each certificate is reported only once, even if several checks see it.
 func (d *Doctor) checkDates(check, node, what string, c *x509.Certificate, do string) time.Duration {
 	if now := d.Now(); certs.RenewsItself(c) {
 		if now.After(c.NotBefore) && now.Before(c.NotAfter) {
@@ -180,13 +173,8 @@ func (d *Doctor) checkDates(check, node, what string, c *x509.Certificate, do st
 		do = "correct the clock of that node or of this machine; the node renews its certificate by its own clock"
 	}
 	sum := sha256.Sum256(c.Raw)
-	return d.checkValidity(check, node, what, hex.EncodeToString(sum[:]), c.NotBefore, c.NotAfter, do)
-}
-
-// checkValidity checks a certificate's validity period and returns the time until the certificate expires. Each
-// certificate is reported only once, even if several checks see it.
-func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to time.Time, do string) time.Duration {
-	now := d.Now()
+	fingerprint := hex.EncodeToString(sum[:])
+	from, to, now := c.NotBefore, c.NotAfter, d.Now()
 	left := to.Sub(now)
 	d.mu.Lock()
 	if d.checkedCerts == nil {
@@ -201,10 +189,18 @@ func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to t
 		d.Fail(check, node, fmt.Sprintf("%s is not valid before %s", what, from.Format(time.RFC3339)), "check the clock of this machine; if it is correct, "+do)
 	case left <= 0:
 		d.Fail(check, node, fmt.Sprintf("%s expired on %s", what, to.Format(time.DateOnly)), do)
-	case left < expirySoon:
-		d.warn(check, node, fmt.Sprintf("%s expires in %s, on %s", what, days(left), to.Format(time.DateOnly)), do)
+	case left < alarms.Notice:
+		what = fmt.Sprintf("%s expires in %s, on %s", what, days(left), to.Format(time.DateOnly))
+		d.add(Finding{Level: LevelWarn, Check: check, Node: node, What: what, Do: do, expiring: fingerprint})
 	}
 	return left
+}
+
+// leaveCertificatesToAlarms removes the warnings about certificates that a node uses, because it has an alarm for them.
+func (d *Doctor) leaveCertificatesToAlarms(w *pb.ExamineResponse) {
+	for _, c := range w.Certificates {
+		d.List = slices.DeleteFunc(d.List, func(x Finding) bool { return x.expiring != "" && x.expiring == c.Fingerprint })
+	}
 }
 
 // checkResponse reports how a node responded. The chain argument is false if a problem with the node's certificate

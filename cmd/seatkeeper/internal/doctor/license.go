@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -29,10 +29,9 @@ func (d *Doctor) checkLicenses(ctx context.Context, api pb.ClusterClient) {
 		d.warn("licence", "", "cannot read the pools: "+cli.APIError(err).Error(), "make sure that the cluster has a leader first")
 		return
 	}
+	d.checkStatusAlarms(st)
 	served := map[string]bool{}
 	for _, p := range st.Pools {
-		d.checkPool(p)
-		d.checkExpiry(p)
 		for _, name := range append([]string{p.Feature}, p.Packages...) {
 			served[name] = served[name] || p.Total > 0
 		}
@@ -64,8 +63,6 @@ func (d *Doctor) askClusterKey(ctx context.Context) string {
 
 func (d *Doctor) anyExamined() bool { return len(d.nodes()) > 0 }
 
-const renewAdvice = "ask the vendor for a new license, then run seatkeeper license apply --replace FILE"
-
 // checkLicense checks one installed license. Doctor warns about a feature whose start date is in the future, unless the
 // feature already has seats. If the feature has seats, the future entry is probably a renewal.
 func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[string]bool) {
@@ -80,53 +77,6 @@ func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[str
 		}
 	}
 	d.ok("licence", l.Id, "license %s from %s is installed with %s", l.Id, l.Vendor, cli.Plural(len(l.Features), "feature"))
-}
-
-// checkExpiry reports seats that have expired, or that expire soon and have not been renewed.
-func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
-	ends := p.Ends
-	pool := view.PoolName(p)
-	advice := renewAdvice
-	if p.External != nil {
-		advice = "ask the vendor for a new license, and install it on " + view.PoolServer(p)
-	}
-	advice = d.advice(advice)
-	if len(ends) == 0 && p.Free == nil { // a leader on an older release sets neither Ends nor Free
-		ends = []*pb.PoolEnd{{Seats: p.Total, At: p.Expiry, Tz: p.Tz, GraceEnd: p.GraceEnd}}
-	}
-	for _, e := range ends {
-		seats := fmt.Sprintf("%d of %d seats of %s", e.Seats, max(p.Total, e.Seats), view.EditionName(p))
-		if p.Uncounted {
-			seats = "all seats of " + view.EditionName(p)
-		}
-		at, err := time.Parse(time.RFC3339, e.At)
-		graceEnd, _ := time.Parse(time.RFC3339, e.GraceEnd)
-		switch left, last := at.Sub(d.Now()), view.ExpiryOf(e.At, e.Tz); {
-		case err != nil || left >= expirySoon:
-		case left > 0:
-			d.warn("licence", pool, fmt.Sprintf("the license for %s expires in %s (valid through %s)", seats, days(left), last), advice)
-		case graceEnd.After(d.Now()):
-			d.warn("licence", pool, fmt.Sprintf("the license for %s has expired and is in its grace period until %s", seats, view.ExpiryOf(e.GraceEnd, e.Tz)), advice)
-		default:
-			d.Fail("licence", pool, fmt.Sprintf("the license for %s has expired (%s)", view.EditionName(p), last), advice)
-		}
-	}
-}
-
-func (d *Doctor) checkPool(p *pb.PoolStatus) {
-	pool, what := view.PoolName(p), view.EditionName(p)
-	switch {
-	case p.Uncounted:
-	case p.External.GetStale(): // the numbers are out of date, and the mirror has one alarm for all its pools
-	case p.OverUse > 0:
-		d.warn("pool", pool, fmt.Sprintf("%s: usage exceeds the license by %s", what, cli.Plural(int(p.OverUse), "seat")), d.fullPoolAdvice(p.Feature)+"; the excess leases remain valid until they are released")
-	case p.Total > 0 && p.InUse+p.Reserved+p.HeldBack >= p.Total:
-		taken := fmt.Sprintf("%d in use, %d reserved", p.InUse, p.Reserved)
-		if p.HeldBack > 0 {
-			taken += fmt.Sprintf(", %d held back for seats of other versions", p.HeldBack)
-		}
-		d.warn("pool", pool, fmt.Sprintf("%s: no seats available (%d licensed, %s, %d queued)", what, p.Total, taken, p.Queued), d.fullPoolAdvice(p.Feature))
-	}
 }
 
 // checkFile checks whether the cluster would accept a license file.
@@ -156,7 +106,7 @@ func (d *Doctor) checkFile(ctx context.Context, name string) {
 	case errors.As(err, &problem) && problem.Code == license.WrongCluster:
 		d.Fail("licence/file", name, fmt.Sprintf("%s is bound to cluster %s, but this is cluster %s", name, l.Cluster, ours), "ask the vendor for a license for this cluster (seatkeeper license request)")
 	default:
-		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), renewAdvice)
+		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), alarms.RenewLicenseAdvice)
 	}
 }
 

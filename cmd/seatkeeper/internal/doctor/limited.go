@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -17,7 +17,10 @@ import (
 
 // This file has the checks for a caller whose role does not allow it to examine the nodes.
 
-const tellAdministrator = "tell the cluster's administrator"
+const (
+	tellAdministrator = "tell the cluster's administrator"
+	askForToken       = "ask the cluster's administrator for a new access token"
+)
 
 // lacksPermission reports whether a node refused a call because of the caller's credentials.
 func lacksPermission(err error) bool {
@@ -60,12 +63,9 @@ func (d *Doctor) checkAs(ctx context.Context, c *cli.Conn, me *pb.WhoAmIResponse
 		return
 	}
 	d.checkStatus(st)
+	d.checkOwnToken(me, st)
 	if len(st.Pools) == 0 {
 		d.warn("licence", "", fmt.Sprintf("tenant %s has no license", d.client.Tenant), "select another tenant with --tenant, or "+tellAdministrator)
-	}
-	for _, p := range st.Pools {
-		d.checkPool(p)
-		d.checkExpiry(p)
 	}
 	if auth.MayCall(me, pb.Cluster_Usage_FullMethodName) {
 		d.checkClients(ctx, c.Cluster)
@@ -74,7 +74,7 @@ func (d *Doctor) checkAs(ctx context.Context, c *cli.Conn, me *pb.WhoAmIResponse
 	}
 }
 
-// checkCaller reports how the cluster sees the caller, and whether its access token expires soon.
+// checkCaller reports how the cluster sees the caller.
 func (d *Doctor) checkCaller(me *pb.WhoAmIResponse) {
 	what := "the access token has the role " + me.Role
 	if d.client.Token == "" {
@@ -87,36 +87,33 @@ func (d *Doctor) checkCaller(me *pb.WhoAmIResponse) {
 		what += ", for user " + me.User
 	}
 	d.ok("token", "", "%s", what)
-	if at, err := time.Parse(time.RFC3339, me.Expires); err == nil && at.Sub(d.Now()) < expirySoon {
-		d.warn("token/dates", "", fmt.Sprintf("the access token expires in %s, on %s", days(at.Sub(d.Now())), at.Format(time.DateOnly)), "ask the cluster's administrator for a new one")
+}
+
+// checkOwnToken reports the expiry of the caller's access token if the server is too old to raise an alarm for it.
+func (d *Doctor) checkOwnToken(me *pb.WhoAmIResponse, st *pb.StatusResponse) {
+	at, err := time.Parse(time.RFC3339, me.Expires)
+	if left := at.Sub(d.Now()); !st.ListsAlarms && err == nil && left < alarms.Notice {
+		d.warn("token/dates", "", fmt.Sprintf("the access token expires in %s, on %s", days(left), at.Format(time.DateOnly)), askForToken)
 	}
 }
 
-// checkStatus reports the nodes and alarms that the leader's status shows.
+// checkStatus reports the leader and the alarms that its status shows.
 func (d *Doctor) checkStatus(st *pb.StatusResponse) {
-	var missing []string
-	for _, n := range st.Nodes {
-		if n.Role == "unreachable" {
-			missing = append(missing, n.Id)
-		}
-	}
-	if len(missing) > 0 {
-		d.warn("quorum", "", fmt.Sprintf("%s is the leader, but it cannot reach %s", st.Leader, strings.Join(missing, ", ")), tellAdministrator)
-	} else {
+	d.checkStatusAlarms(st)
+	if !slices.ContainsFunc(st.Nodes, func(n *pb.NodeStatus) bool { return n.Role == "unreachable" }) {
 		d.ok("quorum", "", "%s is the leader, and it reaches all nodes (%d)", st.Leader, len(st.Nodes))
 	}
-	for _, text := range st.Alarms {
-		d.warn("alarm", "", strings.TrimSuffix(text, "; see seatkeeper doctor"), tellAdministrator)
-	}
 }
 
-// fullPoolAdvice says how the caller can find out why a feature has no free seat.
-func (d *Doctor) fullPoolAdvice(feature string) string {
-	switch me := d.limitedCaller(); {
-	case me == nil:
-		return fmt.Sprintf("run seatkeeper leases --feature %s to see who holds the seats, and seatkeeper denials to see who was denied", feature)
+// adviceFor says what a caller who cannot examine the nodes can do about an alarm.
+func adviceFor(me *pb.WhoAmIResponse, a *pb.Alarm) string {
+	switch {
+	case a.Kind == alarms.TokenEnds:
+		return askForToken
+	case a.Kind != alarms.PoolFull:
+		return tellAdministrator
 	case auth.SeesHolders(me):
-		return fmt.Sprintf("run seatkeeper leases --feature %s to see who holds the seats", feature)
+		return fmt.Sprintf("run seatkeeper leases --feature %s to see who holds the seats", a.Feature)
 	}
 	return "wait for a free seat, or " + tellAdministrator
 }

@@ -67,8 +67,7 @@ func sizeText(n uint64) string {
 	return fmt.Sprintf("%d KiB", n>>10)
 }
 
-// checkNode checks a node's open file limit and certificates, and whether the node receives gossip from the other
-// nodes.
+// checkNode checks a node's open file limit, and whether the node receives gossip from the other nodes.
 func (d *Doctor) checkNode(w *pb.ExamineResponse) {
 	if l := w.Limits; l.GetOpenFiles() > 0 {
 		const raise = "raise the limit on open files, for example with LimitNOFILE=524288 in the systemd unit"
@@ -81,22 +80,6 @@ func (d *Doctor) checkNode(w *pb.ExamineResponse) {
 		default:
 			d.ok("limits", w.Name, "%s can open %d files, enough for its limit of %s", w.Name, l.OpenFiles, connections)
 		}
-	}
-	for _, c := range w.Certificates {
-		from, err1 := time.Parse(time.RFC3339, c.NotBefore)
-		to, err2 := time.Parse(time.RFC3339, c.NotAfter)
-		if err1 != nil || err2 != nil {
-			continue
-		}
-		if c.Use == "ca" {
-			d.checkValidity("tls/dates", w.Name, fmt.Sprintf("the CA certificate %s on %s", c.Subject, w.Name), c.Fingerprint, from, to, rotateCAAdvice)
-			continue
-		}
-		advice := renewCertAdvice(w.Name)
-		if c.Use == "api" {
-			advice = "get a new certificate from its CA, and replace the files in tls.api_cert and tls.api_key"
-		}
-		d.checkValidity("tls/dates", w.Name, fmt.Sprintf("the certificate %s that %s uses", c.Subject, w.Name), c.Fingerprint, from, to, advice)
 	}
 	for _, m := range w.RaftState.GetMembers() {
 		if m.Health == "failed" && m.Id != w.Id {

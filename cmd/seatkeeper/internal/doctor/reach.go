@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -116,7 +117,7 @@ func (d *Doctor) checkCauses(nodes []*Visit, names map[string]string) (explained
 	for _, v := range nodes {
 		for _, p := range v.Who.Probes {
 			if p.DropsLargePackets {
-				d.Fail("reach/mtu", v.Who.Name, fmt.Sprintf("small packets from %s reach %s at %s, but large ones do not; the network path has a smaller MTU than the nodes", v.Who.Name, names[p.Id], p.Address), mtuAdvice)
+				d.Fail("reach/mtu", v.Who.Name, fmt.Sprintf("small packets from %s reach %s at %s, but large ones do not; the network path has a smaller MTU than the nodes", v.Who.Name, names[p.Id], p.Address), alarms.MTUAdvice)
 			}
 			if p.Error == "" {
 				continue

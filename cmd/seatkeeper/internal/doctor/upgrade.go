@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 // checkLogVersion reports the nodes that keep the cluster on an older Raft log format. The cluster rejects operations
@@ -16,8 +15,8 @@ func (d *Doctor) checkLogVersion(nodes []*Visit) {
 	for _, v := range nodes {
 		at, highest = max(at, v.Who.LogVersion), max(highest, v.Who.LogVersionUnderstood)
 	}
-	if highest == 0 {
-		return // no node reports a log version
+	if highest == 0 || len(d.leaders(nodes)) == 0 {
+		return // no node reports a log version, or the nodes may not have replayed their logs yet
 	}
 	held := false
 	for _, v := range nodes {
@@ -50,32 +49,10 @@ func (d *Doctor) silentMembers(nodes []*Visit) (ids []string) {
 	return ids
 }
 
-// checkTokens reports access tokens that have expired or expire soon. Each access token is reported only once, although
-// every node lists it.
+// checkTokens confirms that no access token is about to expire.
 func (d *Doctor) checkTokens(nodes []*Visit) {
-	var ends []*pb.TokenEnd
-	required := false
-	for _, v := range nodes {
-		required = required || v.Who.TokensRequired
-		for _, x := range v.Who.TokensEnding {
-			if !slices.ContainsFunc(ends, func(o *pb.TokenEnd) bool { return o.Id == x.Id }) {
-				ends = append(ends, x)
-			}
-		}
-	}
-	for _, x := range ends {
-		at, err := time.Parse(time.RFC3339, x.Expires)
-		if err != nil {
-			continue
-		}
-		do := fmt.Sprintf("find the token's purpose with seatkeeper token list, create a replacement with seatkeeper token create --role %s, then run seatkeeper token revoke %s", x.Role, x.Id)
-		if left := at.Sub(d.Now()); left > 0 {
-			d.warn("token/dates", x.Id, fmt.Sprintf("access token %s (role %s) expires in %s, on %s", x.Id, x.Role, days(left), at.Format(time.DateOnly)), do)
-		} else {
-			d.warn("token/dates", x.Id, fmt.Sprintf("access token %s (role %s) expired on %s, and requests that use it are rejected", x.Id, x.Role, at.Format(time.DateOnly)), do)
-		}
-	}
-	if required && len(ends) == 0 {
-		d.ok("token/dates", "", "no access token expires within %d days", int(expirySoon.Hours()/24))
+	required := slices.ContainsFunc(nodes, func(v *Visit) bool { return v.Who.TokensRequired })
+	if required && !d.hasReported(alarms.TokenEnds) {
+		d.ok("token/dates", "", "no access token expires within %s", days(alarms.Notice))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/internal/porttest"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 const examples = "../../../../deploy/helm/seatkeeper/webhooks/"
@@ -179,7 +180,7 @@ func TestAlertmanagerTemplateFiresAndResolvesAlerts(t *testing.T) {
 	if got := activeAfter(n.resolution(timestamp())); len(got) != 0 {
 		t.Errorf("active alerts after the resolution: %+v", got)
 	}
-	if got := activeAfter(Notice{Cluster: "prod", Kind: kindNoLeader, Time: timestamp()}); len(got) != 1 {
+	if got := activeAfter(Notice{Cluster: "prod", Kind: alarms.NoLeader, Time: timestamp()}); len(got) != 1 {
 		t.Errorf("active alerts after a problem without a subject: %+v", got)
 	}
 }

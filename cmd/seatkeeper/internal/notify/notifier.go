@@ -16,6 +16,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 const (
@@ -41,12 +43,8 @@ const (
 
 // Node is the subset of cluster.Node that a Notifier uses.
 type Node interface {
-	ID() string
+	alarms.Node
 	Leading() bool
-	Leader() (fsm.Epoch, bool)
-	Peers() []cluster.Peer
-	Autopilot() (cluster.Autopilot, error)
-	Raised() []lease.Alarm
 	SetFault(kind string, err error)
 	Read(context.Context, func(*lease.Ledger)) (fsm.Status, error)
 	ReadStale(func(*lease.Ledger)) fsm.Status
@@ -59,7 +57,7 @@ type record struct {
 	Notice
 	// Done is true once the notification has been delivered or abandoned.
 	Done bool `json:"done,omitempty"`
-	// Lapses is set for a license warning. See condition.
+	// Lapses is as in alarms.Alarm.
 	Lapses time.Time `json:"lapses,omitzero"`
 	// Resolved is set while the notification about the problem's resolution waits for delivery.
 	Resolved time.Time `json:"resolved,omitzero"`
@@ -78,7 +76,11 @@ func (r record) pending() bool { return !r.Done || !r.Resolved.IsZero() }
 
 // Notifier creates and delivers notifications while its node is the leader.
 type Notifier struct {
+	// Delay returns how long an alarm of a kind must last before a notification is sent.
+	Delay func(kind string) time.Duration
+
 	node    Node
+	source  alarms.Source
 	cluster string
 	hook    func() config.Notify
 	deliver func(context.Context, config.Notify, Notice) error
@@ -91,8 +93,10 @@ type Notifier struct {
 }
 
 // New returns a Notifier. The Notifier gets the current settings from the callback on every poll.
-func New(node Node, clusterName string, hook func() config.Notify, log hclog.Logger) *Notifier {
-	return &Notifier{node: node, cluster: clusterName, hook: hook, deliver: Deliver, log: log, tried: map[string]attempts{}}
+func New(node Node, backups func() *pb.BackupStatus, clusterName string, hook func() config.Notify, log hclog.Logger) *Notifier {
+	source := alarms.Source{Node: node, Backups: backups}
+	delay := func(kind string) time.Duration { return alarms.KindOf(kind).Delay }
+	return &Notifier{Delay: delay, node: node, source: source, cluster: clusterName, hook: hook, deliver: Deliver, log: log, tried: map[string]attempts{}}
 }
 
 // Run checks for problems and delivers notifications until ctx is canceled.
@@ -123,11 +127,11 @@ func (n *Notifier) poll(ctx context.Context, hook config.Notify) {
 }
 
 func (n *Notifier) lead(ctx context.Context, hook config.Notify) error {
-	conditions, records, st, err := n.observe(ctx)
+	active, records, st, err := n.observe(ctx)
 	if err != nil {
 		return err
 	}
-	if err := n.raise(ctx, conditions, records, st); err != nil {
+	if err := n.raise(ctx, active, records, st); err != nil {
 		return err
 	}
 	if err := n.resolve(ctx, hook, records, st); err != nil {
@@ -136,16 +140,14 @@ func (n *Notifier) lead(ctx context.Context, hook config.Notify) error {
 	return n.sendDue(ctx, hook, records)
 }
 
-// The observe method returns the current problems, and the stored notifications by their keys in the replicated state.
-func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record, fsm.Status, error) {
+// The observe method returns the active alarms, and the stored notifications by their keys in the replicated state.
+func (n *Notifier) observe(ctx context.Context) ([]alarms.Alarm, map[string]record, fsm.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	var pools []lease.PoolStatus
-	var alarms []lease.Alarm
+	var reading alarms.Reading
 	var notes []lease.NoteRecord
 	st, err := n.node.Read(ctx, func(ld *lease.Ledger) {
-		pools = ld.Pools("")
-		alarms = ld.Raised("")
+		reading = alarms.Read(ld, alarms.Scope{})
 		notes = ld.Notes("")
 	})
 	if err != nil {
@@ -158,28 +160,30 @@ func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record,
 			records[note.Key] = r
 		}
 	}
-	health, err := n.node.Autopilot()
-	return slices.Concat(lostNodes(health), alarmConditions(n.node.Raised()), alarmConditions(alarms), expiringSeats(pools, st.Calendar), fullPools(pools)), records, st, err
+	// A notification about failed deliveries could not arrive until deliveries work again. reportOutage sends the one
+	// about a missing leader.
+	active := slices.DeleteFunc(n.source.Facts(reading).List(), func(a alarms.Alarm) bool { return a.Kind == cluster.FaultNotify || a.Kind == alarms.NoLeader })
+	return active, records, st, nil
 }
 
 // The raise method stores a notification for each problem that has lasted long enough and has not been reported yet.
-func (n *Notifier) raise(ctx context.Context, conditions []condition, records map[string]record, st fsm.Status) error {
+func (n *Notifier) raise(ctx context.Context, active []alarms.Alarm, records map[string]record, st fsm.Status) error {
 	ofKind := map[string]int{}
 	for _, r := range records {
 		ofKind[r.Kind]++
 	}
-	keys := make([]string, len(conditions))
-	for i, c := range conditions {
+	keys := make([]string, len(active))
+	for i, c := range active {
 		keys[i] = notePrefix + digest(c.Kind, c.Subject)
 	}
 	n.since = firstSeen(n.since, keys)
-	for i, c := range conditions {
+	for i, c := range active {
 		key := keys[i]
-		if _, known := records[key]; known || time.Since(n.since[key]) < c.delay || ofKind[c.Kind] >= maxPerKind {
+		if _, known := records[key]; known || time.Since(n.since[key]) < n.Delay(c.Kind) || ofKind[c.Kind] >= maxPerKind {
 			continue
 		}
 		records[key] = record{Notice: Notice{ID: digest(st.ClusterID, key, time.Now().UnixNano()), Kind: c.Kind,
-			Subject: shorten(c.Subject, maxSubject), Text: shorten(c.Text, maxText), Time: timestamp()}, Lapses: c.lapses}
+			Subject: shorten(c.Subject, maxSubject), Text: shorten(c.Text, maxText), Time: timestamp()}, Lapses: c.Lapses}
 		if err := n.store(ctx, key, records[key], lease.MaxNoteTime); err != nil {
 			return err
 		}
@@ -196,7 +200,7 @@ func (n *Notifier) resolve(ctx context.Context, hook config.Notify, records map[
 	n.gone = firstSeen(n.gone, over)
 	for _, key := range over {
 		r := records[key]
-		lapsed := r.Kind == kindLicenseEnds && !st.Calendar.Time().Before(r.Lapses)
+		lapsed := (r.Kind == alarms.LicenseEnds || !r.Lapses.IsZero()) && !st.Calendar.Time().Before(r.Lapses)
 		var err error
 		switch {
 		case !r.Done, r.Resolved.IsZero() && time.Since(n.gone[key]) < resolveAfter:

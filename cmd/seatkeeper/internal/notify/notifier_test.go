@@ -16,18 +16,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+)
+
+const (
+	day           = 24 * time.Hour
+	lossDelay     = time.Minute
+	poolFullDelay = 10 * time.Minute
 )
 
 // world is the test environment: two nodes that share a real ledger and a mock webhook, running on virtual time.
 type world struct {
-	t         *testing.T
-	ledger    *lease.Ledger
-	index     uint64
-	notifiers []*Notifier
-	leader    string
-	alarms    []lease.Alarm
-	health    cluster.Autopilot
-	faults    map[string]error // the errors that the notifiers report, keyed by node name
+	t            *testing.T
+	ledger       *lease.Ledger
+	index        uint64
+	notifiers    []*Notifier
+	leader       string
+	alarms       []lease.Alarm
+	health       cluster.Autopilot
+	certificates []cluster.CertificateEnd
+	faults       map[string]error // the errors that the notifiers report, keyed by node name
 
 	hook                 config.Notify
 	hookErr              error
@@ -46,6 +54,11 @@ func (n node) Leader() (fsm.Epoch, bool)             { return fsm.Epoch{}, n.lea
 func (n node) Autopilot() (cluster.Autopilot, error) { return n.health, nil }
 func (n node) Raised() []lease.Alarm                 { return n.alarms }
 func (n node) SetFault(_ string, err error)          { n.faults[n.id] = err }
+
+func (node) Access() (*access.Table, lease.Date)            { return nil, 0 }
+func (node) WantedVoters() int                              { return 0 }
+func (n node) CertificateEnds() []cluster.CertificateEnd    { return n.certificates }
+func (node) DeniedRecently(string, string, lease.Date) bool { return false }
 
 func (n node) Peers() []cluster.Peer {
 	return []cluster.Peer{{ID: "a", Health: "alive"}, {ID: "b", Health: "alive"}}
@@ -81,7 +94,7 @@ func inWorld(t *testing.T, test func(*world)) {
 func (w *world) restart() {
 	w.notifiers = nil
 	for _, id := range []string{"a", "b"} {
-		n := New(node{w, id}, "prod", nil, hclog.NewNullLogger())
+		n := New(node{w, id}, nil, "prod", nil, hclog.NewNullLogger())
 		n.deliver = func(_ context.Context, _ config.Notify, notice Notice) error {
 			if w.attempted = append(w.attempted, notice); w.hookErr == nil {
 				w.delivered = append(w.delivered, notice)
@@ -191,7 +204,17 @@ func TestLicenseExpiryIsAnnouncedThirtyDaysSevenDaysAndOneDayAhead(t *testing.T)
 		w.leader = "b"
 		w.install(lease.Entitlement{Feature: "cad", Version: "2", Count: 5, Start: end})
 		w.expect(6*day, "within 7 days (last valid day 2000-02-09): 2 of 2 seats of mesh 1")
-		w.expect(9*day, "within a day")
+		w.expect(9*day, "within a day", "has expired")
+	})
+}
+
+func TestCertificateExpiryIsAnnouncedInStagesThatAreNotResolved(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.hook.Resolved = true
+		w.certificates = []cluster.CertificateEnd{{Node: "b", Use: "api", End: time.Now().Add(40 * day)}}
+		w.expect(41*day, "within 30 days", "within 7 days", "within a day", "expired on")
+		w.certificates = nil
+		w.expect(time.Hour, "resolved: the API certificate")
 	})
 }
 
@@ -206,7 +229,7 @@ func TestNotificationIsSentWhenNoVersionOfAFeatureHasAFreeSeatForTenMinutes(t *t
 		w.expect(3 * time.Minute)
 		take(2)
 		w.expect(poolFullDelay)
-		w.expect(time.Hour, "no free seat for 10 minutes", "no free seat for 10 minutes")
+		w.expect(time.Hour, "has no free seat", "has no free seat")
 	})
 }
 

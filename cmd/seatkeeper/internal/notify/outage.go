@@ -2,13 +2,13 @@ package notify
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 // An outage tracks the notification that the cluster has no leader. Without a leader, the notification cannot be stored
@@ -38,7 +38,7 @@ func (n *Notifier) reportOutage(ctx context.Context, hook config.Notify) (failin
 		o.notice, o.tried = Notice{}, attempts{}
 	case led && firing:
 		o.notice, o.tried = o.notice.resolution(timestamp()), attempts{}
-	case !led && !firing && time.Since(o.since) >= lossDelay && n.speaksForPeers():
+	case !led && !firing && time.Since(o.since) >= n.Delay(alarms.NoLeader) && n.speaksForPeers():
 		o.notice, o.tried = n.newOutageNotice(), attempts{}
 	}
 	if o.notice.ID != "" {
@@ -60,11 +60,11 @@ func (n *Notifier) newOutageNotice() Notice {
 	if o.epoch != st.Epoch.Index {
 		o.epoch, o.count = st.Epoch.Index, 0
 	}
-	id := digest(st.ClusterID, kindNoLeader, st.Epoch.Index)
+	id := digest(st.ClusterID, alarms.NoLeader, st.Epoch.Index)
 	o.count++
 	if o.count > 1 {
 		id = digest(id, o.count)
 	}
-	return Notice{ID: id, Kind: kindNoLeader, Time: o.since.UTC().Truncate(time.Second),
-		Text: fmt.Sprintf("node %s cannot find a leader; checkouts are failing unless only this node is disconnected; run `seatkeeper doctor`", n.node.ID())}
+	return Notice{ID: id, Kind: alarms.NoLeader, Time: o.since.UTC().Truncate(time.Second),
+		Text: alarms.WithoutLeader(n.node.ID(), n.node.Peers()).Text + "; run `seatkeeper doctor`"}
 }

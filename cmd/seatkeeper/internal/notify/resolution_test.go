@@ -44,7 +44,7 @@ func TestLicenseExpiryWarningIsResolvedOnlyByRenewingTheLicense(t *testing.T) {
 			w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 5, Expiry: end})
 			w.expect(5*day, "within 10 days", "within 7 days")
 			if !renewed {
-				w.expect(10*day, "within a day")
+				w.expect(10*day, "within a day", "has expired")
 				return
 			}
 			w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 5, Start: end})

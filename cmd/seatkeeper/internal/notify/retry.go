@@ -11,7 +11,7 @@ import (
 
 const (
 	// retryPeriod is how long a failed delivery is retried. The delay between attempts doubles up to maxBackoff.
-	retryPeriod = day
+	retryPeriod = 24 * time.Hour
 	maxBackoff  = 5 * time.Minute
 )
 

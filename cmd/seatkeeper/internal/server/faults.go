@@ -39,6 +39,7 @@ func watchFaults(ctx context.Context, node *cluster.Node, checkFiles func(), boo
 		}
 	}
 	go repeat(fileCheckInterval, checkFiles)
+	go repeat(fileCheckInterval, node.CheckAuditLog)
 	go repeat(mtuCheckInterval, func() { node.SetFault(cluster.FaultMTU, checkMTU(ctx, node)) })
 	if bootstrapExpect == 1 {
 		go repeat(fileCheckInterval, func() { node.SetFault(cluster.FaultBootstrap, checkAlone(node)) })
@@ -60,6 +61,7 @@ func fileChecker(node *cluster.Node, dataDir string, keys *certs.Files) func() {
 	check := func() (any, error) {
 		if keys != nil {
 			node.SetFault(cluster.FaultCertificate, keys.Check())
+			node.SetCertificates(keys.Shown())
 		}
 		node.SetFault(cluster.FaultDataDir, storage.CheckPresent(dataDir, node.ID()))
 		return nil, nil

@@ -140,6 +140,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		served.PeerTLS = keys.DialNode
 		served.PeerName = l.TLS.NodeName()
 		served.Diagnosis.Certificates = keys.Shown
+		node.SetCertificates(keys.Shown())
 		served.Enrollment = &enrollment{node, keys, running.Load}
 	}
 	var backups *backupScheduler
@@ -158,7 +159,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	node.SetTrustedKeys(l.TrustedKeys)
 	node.SetSharedSettings(l.SharedFingerprints())
 	watchFaults(watching, node, served.Diagnosis.CheckFiles, l.BootstrapExpect)
-	go notify.New(production{node}, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
+	go notify.New(production{node}, backups.status, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
 	if backups != nil {
 		go backups.run(watching)
 	}

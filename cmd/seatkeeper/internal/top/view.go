@@ -13,6 +13,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -193,8 +194,10 @@ func (m *Model) head() []string {
 	case m.frame.Stale:
 		lines = append(lines, m.wrapped(topBad, "no leader for "+age(m.leaderless)+"; showing one node's local state, which may be stale; checkouts will fail")...)
 	}
-	for _, alarm := range st.Alarms {
-		lines = append(lines, topWarn.Render("alarm: "+cli.Printable(alarm)))
+	for _, alarm := range alarms.OfStatus(st) {
+		if alarm.Severity != alarms.Info && alarm.Kind != alarms.NoLeader { // the table and the line above show these
+			lines = append(lines, topWarn.Render(cli.Printable(view.AlarmLine(alarm))))
+		}
 	}
 	return lines
 }

@@ -47,6 +47,3 @@ func ExpiryOf(instant, tz string) string {
 	}
 	return t.Format(time.DateOnly)
 }
-
-// ExpirySoon is how far in advance status and doctor warn of an expiry.
-const ExpirySoon = 30 * 24 * time.Hour

@@ -1,17 +1,19 @@
 package view
 
-import "fmt"
+import (
+	"fmt"
 
-// MissingVoters describes a cluster that has fewer members than it should have voters. Otherwise it returns "".
-func MissingVoters(members int, wanted uint32) string {
-	if members == 0 || members >= int(wanted) {
-		return ""
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// AlarmLine formats an alarm. Scripts treat a line that begins with "alarm:" as a fault, so an alarm that is only for
+// information has another prefix.
+func AlarmLine(a *pb.Alarm) string {
+	if a.Severity == alarms.Info {
+		return "info: " + a.Text
 	}
-	verb := "have"
-	if members == 1 {
-		verb = "has"
-	}
-	return fmt.Sprintf("only %d of %d voters %s joined the cluster", members, wanted, verb)
+	return "alarm: " + a.Text
 }
 
 // LogVersion formats the newest Raft log format that a node supports. An unreachable node has the version 0, which

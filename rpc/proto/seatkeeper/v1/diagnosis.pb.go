@@ -101,7 +101,7 @@ type ExamineResponse struct {
 	GossipKeyId string `protobuf:"bytes,14,opt,name=gossip_key_id,json=gossipKeyId,proto3" json:"gossip_key_id,omitempty"`
 	// The members that this node knows through gossip.
 	GossipMembers []string `protobuf:"bytes,15,rep,name=gossip_members,json=gossipMembers,proto3" json:"gossip_members,omitempty"`
-	// The messages of the active alarms.
+	// The messages of the active alarms that have a legacy kind. See `active_alarms`.
 	Alarms []string `protobuf:"bytes,16,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// A description of any gap or damage in the node's usage history. Empty if there is none.
 	HistoryTrouble string `protobuf:"bytes,17,opt,name=history_trouble,json=historyTrouble,proto3" json:"history_trouble,omitempty"`
@@ -115,7 +115,7 @@ type ExamineResponse struct {
 	LogVersion uint32 `protobuf:"varint,150,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// The highest log version that this node's build supports.
 	LogVersionUnderstood uint32 `protobuf:"varint,151,opt,name=log_version_understood,json=logVersionUnderstood,proto3" json:"log_version_understood,omitempty"`
-	// Up to 20 access tokens that expire within 30 days or expired within the last 7 days, earliest first.
+	// Up to 20 of the access tokens that raise the alarm `token_ends`, earliest first.
 	TokensEnding []*TokenEnd `protobuf:"bytes,152,rep,name=tokens_ending,json=tokensEnding,proto3" json:"tokens_ending,omitempty"`
 	// The same alarms as in `alarms`, with their kinds and subjects.
 	Raised []*Alarm `protobuf:"bytes,21,rep,name=raised,proto3" json:"raised,omitempty"`
@@ -128,7 +128,12 @@ type ExamineResponse struct {
 	// The node's automatic backups. Not set by older releases.
 	Backups *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
 	// The number of voters that the cluster should have.
-	WantedVoters  uint32 `protobuf:"varint,41,opt,name=wanted_voters,json=wantedVoters,proto3" json:"wanted_voters,omitempty"`
+	WantedVoters uint32 `protobuf:"varint,41,opt,name=wanted_voters,json=wantedVoters,proto3" json:"wanted_voters,omitempty"`
+	// The active alarms as this node sees them, the most urgent first. The alarms that follow from a tenant's pools and
+	// products are only in the response from `Cluster.Status`.
+	ActiveAlarms []*Alarm `protobuf:"bytes,42,rep,name=active_alarms,json=activeAlarms,proto3" json:"active_alarms,omitempty"`
+	// True if the server sends `active_alarms`.
+	ListsAlarms   bool `protobuf:"varint,43,opt,name=lists_alarms,json=listsAlarms,proto3" json:"lists_alarms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -366,6 +371,20 @@ func (x *ExamineResponse) GetWantedVoters() uint32 {
 	return 0
 }
 
+func (x *ExamineResponse) GetActiveAlarms() []*Alarm {
+	if x != nil {
+		return x.ActiveAlarms
+	}
+	return nil
+}
+
+func (x *ExamineResponse) GetListsAlarms() bool {
+	if x != nil {
+		return x.ListsAlarms
+	}
+	return false
+}
+
 // BackupStatus describes the automatic backups of one node.
 type BackupStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -517,11 +536,20 @@ type Alarm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The kind of alarm. See docs/reference/alarms.md for the list.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// What the alarm is about. It is a server ID, or a string that starts with TENANT/FEATURE (TENANT/MIRROR for a
-	// mirror). Empty means the whole cluster.
+	// What the alarm is about, such as a server ID or TENANT/FEATURE. Empty means the whole cluster.
 	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
 	// A message for people. Its wording may change.
-	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// "critical", "warning" or "info". This field and the following ones are set only in `active_alarms`.
+	Severity string `protobuf:"bytes,4,opt,name=severity,proto3" json:"severity,omitempty"`
+	// What to do. Empty for a caller with the role `client`.
+	Advice string `protobuf:"bytes,5,opt,name=advice,proto3" json:"advice,omitempty"`
+	// The page of the manual that has more details, such as "docs/reference/alarms.md#alarms".
+	Page string `protobuf:"bytes,6,opt,name=page,proto3" json:"page,omitempty"`
+	// The tenant that the alarm is about, if any.
+	Tenant string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The feature that the alarm is about, if it is about exactly one.
+	Feature       string `protobuf:"bytes,8,opt,name=feature,proto3" json:"feature,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -573,6 +601,41 @@ func (x *Alarm) GetSubject() string {
 func (x *Alarm) GetText() string {
 	if x != nil {
 		return x.Text
+	}
+	return ""
+}
+
+func (x *Alarm) GetSeverity() string {
+	if x != nil {
+		return x.Severity
+	}
+	return ""
+}
+
+func (x *Alarm) GetAdvice() string {
+	if x != nil {
+		return x.Advice
+	}
+	return ""
+}
+
+func (x *Alarm) GetPage() string {
+	if x != nil {
+		return x.Page
+	}
+	return ""
+}
+
+func (x *Alarm) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Alarm) GetFeature() string {
+	if x != nil {
+		return x.Feature
 	}
 	return ""
 }
@@ -1689,8 +1752,7 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\n" +
 	"\x1dseatkeeper/v1/diagnosis.proto\x12\rseatkeeper.v1\"&\n" +
 	"\x0eExamineRequest\x12\x14\n" +
-	"\x05probe\x18\x01 \x01(\bR\x05probe\"\xa8\n" +
-	"\n" +
+	"\x05probe\x18\x01 \x01(\bR\x05probe\"\x86\v\n" +
 	"\x0fExamineResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1724,7 +1786,9 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\ftrusted_keys\x18\x17 \x03(\tR\vtrustedKeys\x12I\n" +
 	"\x11identity_provider\x18\x18 \x01(\v2\x1c.seatkeeper.v1.ProviderProbeR\x10identityProvider\x125\n" +
 	"\abackups\x18( \x01(\v2\x1b.seatkeeper.v1.BackupStatusR\abackups\x12#\n" +
-	"\rwanted_voters\x18) \x01(\rR\fwantedVoters\x1a9\n" +
+	"\rwanted_voters\x18) \x01(\rR\fwantedVoters\x129\n" +
+	"\ractive_alarms\x18* \x03(\v2\x14.seatkeeper.v1.AlarmR\factiveAlarms\x12!\n" +
+	"\flists_alarms\x18+ \x01(\bR\vlistsAlarms\x1a9\n" +
 	"\vFaultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
@@ -1738,11 +1802,16 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
 	"\x0freported_issuer\x18\x03 \x01(\tR\x0ereportedIssuer\x12\x1c\n" +
 	"\tuntrusted\x18\x04 \x01(\bR\tuntrusted\x12 \n" +
-	"\vunreachable\x18\x05 \x01(\bR\vunreachable\"I\n" +
+	"\vunreachable\x18\x05 \x01(\bR\vunreachable\"\xc3\x01\n" +
 	"\x05Alarm\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text\"H\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x1a\n" +
+	"\bseverity\x18\x04 \x01(\tR\bseverity\x12\x16\n" +
+	"\x06advice\x18\x05 \x01(\tR\x06advice\x12\x12\n" +
+	"\x04page\x18\x06 \x01(\tR\x04page\x12\x16\n" +
+	"\x06tenant\x18\a \x01(\tR\x06tenant\x12\x18\n" +
+	"\afeature\x18\b \x01(\tR\afeature\"H\n" +
 	"\bTokenEnd\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x18\n" +
@@ -1893,20 +1962,21 @@ var file_seatkeeper_v1_diagnosis_proto_depIdxs = []int32{
 	19, // 10: seatkeeper.v1.ExamineResponse.faults:type_name -> seatkeeper.v1.ExamineResponse.FaultsEntry
 	3,  // 11: seatkeeper.v1.ExamineResponse.identity_provider:type_name -> seatkeeper.v1.ProviderProbe
 	2,  // 12: seatkeeper.v1.ExamineResponse.backups:type_name -> seatkeeper.v1.BackupStatus
-	8,  // 13: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
-	0,  // 14: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
-	13, // 15: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
-	15, // 16: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
-	17, // 17: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
-	1,  // 18: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
-	14, // 19: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
-	16, // 20: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
-	18, // 21: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
-	18, // [18:22] is the sub-list for method output_type
-	14, // [14:18] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	4,  // 13: seatkeeper.v1.ExamineResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
+	8,  // 14: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
+	0,  // 15: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
+	13, // 16: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
+	15, // 17: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
+	17, // 18: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
+	1,  // 19: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
+	14, // 20: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
+	16, // 21: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
+	18, // 22: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
+	19, // [19:23] is the sub-list for method output_type
+	15, // [15:19] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_diagnosis_proto_init() }

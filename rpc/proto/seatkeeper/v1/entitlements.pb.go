@@ -499,7 +499,9 @@ type PoolEnd struct {
 	// The UTC offset in which that day is defined, such as "+05:30". Empty means UTC.
 	Tz string `protobuf:"bytes,3,opt,name=tz,proto3" json:"tz,omitempty"`
 	// When the grace days after the expiry end (RFC 3339). Empty if there are none.
-	GraceEnd      string `protobuf:"bytes,4,opt,name=grace_end,json=graceEnd,proto3" json:"grace_end,omitempty"`
+	GraceEnd string `protobuf:"bytes,4,opt,name=grace_end,json=graceEnd,proto3" json:"grace_end,omitempty"`
+	// The severity of the alarm about this expiry. Empty if there is none. Set only in the response from `Cluster.Status`.
+	Severity      string `protobuf:"bytes,5,opt,name=severity,proto3" json:"severity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -558,6 +560,13 @@ func (x *PoolEnd) GetTz() string {
 func (x *PoolEnd) GetGraceEnd() string {
 	if x != nil {
 		return x.GraceEnd
+	}
+	return ""
+}
+
+func (x *PoolEnd) GetSeverity() string {
+	if x != nil {
+		return x.Severity
 	}
 	return ""
 }
@@ -679,12 +688,13 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"\rend_at_expiry\x18\b \x01(\bR\vendAtExpiry\x12\x1b\n" +
 	"\tsigned_by\x18\t \x03(\tR\bsignedBy\x12\x14\n" +
 	"\x05bound\x18\n" +
-	" \x01(\bR\x05bound\"\\\n" +
+	" \x01(\bR\x05bound\"x\n" +
 	"\aPoolEnd\x12\x14\n" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\tR\x02at\x12\x0e\n" +
 	"\x02tz\x18\x03 \x01(\tR\x02tz\x12\x1b\n" +
-	"\tgrace_end\x18\x04 \x01(\tR\bgraceEnd\"e\n" +
+	"\tgrace_end\x18\x04 \x01(\tR\bgraceEnd\x12\x1a\n" +
+	"\bseverity\x18\x05 \x01(\tR\bseverity\"e\n" +
 	"\tLeaseDraw\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +

@@ -1365,7 +1365,9 @@ type ExternalPool struct {
 	// The unused parts of the server's reservations.
 	Reservations []*ExternalReservation `protobuf:"bytes,8,rep,name=reservations,proto3" json:"reservations,omitempty"`
 	// The server's own queue.
-	Queue         []*ExternalWaiter `protobuf:"bytes,9,rep,name=queue,proto3" json:"queue,omitempty"`
+	Queue []*ExternalWaiter `protobuf:"bytes,9,rep,name=queue,proto3" json:"queue,omitempty"`
+	// The part of `headroom` that is not in use. Direct users of the server can get these seats, but jobs cannot.
+	IdleHeadroom  int32 `protobuf:"varint,10,opt,name=idle_headroom,json=idleHeadroom,proto3" json:"idle_headroom,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1461,6 +1463,13 @@ func (x *ExternalPool) GetQueue() []*ExternalWaiter {
 		return x.Queue
 	}
 	return nil
+}
+
+func (x *ExternalPool) GetIdleHeadroom() int32 {
+	if x != nil {
+		return x.IdleHeadroom
+	}
+	return 0
 }
 
 // ExternalLease describes the checkout on a third-party server that a lease stands for. Only that server can end it.
@@ -1722,7 +1731,7 @@ const file_seatkeeper_v1_mirrors_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"0\n" +
 	"\x14MirrorRemoveResponse\x12\x18\n" +
-	"\amirrors\x18\x01 \x03(\tR\amirrors\"\xe1\x02\n" +
+	"\amirrors\x18\x01 \x03(\tR\amirrors\"\x86\x03\n" +
 	"\fExternalPool\x12\x16\n" +
 	"\x06mirror\x18\x01 \x01(\tR\x06mirror\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\"\n" +
@@ -1732,7 +1741,9 @@ const file_seatkeeper_v1_mirrors_proto_rawDesc = "" +
 	"\x0eexpiry_unknown\x18\x06 \x01(\bR\rexpiryUnknown\x12\x1a\n" +
 	"\bheadroom\x18\a \x01(\x05R\bheadroom\x12F\n" +
 	"\freservations\x18\b \x03(\v2\".seatkeeper.v1.ExternalReservationR\freservations\x123\n" +
-	"\x05queue\x18\t \x03(\v2\x1d.seatkeeper.v1.ExternalWaiterR\x05queue\"\x92\x01\n" +
+	"\x05queue\x18\t \x03(\v2\x1d.seatkeeper.v1.ExternalWaiterR\x05queue\x12#\n" +
+	"\ridle_headroom\x18\n" +
+	" \x01(\x05R\fidleHeadroom\"\x92\x01\n" +
 	"\rExternalLease\x12\x16\n" +
 	"\x06mirror\x18\x01 \x01(\tR\x06mirror\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12#\n" +

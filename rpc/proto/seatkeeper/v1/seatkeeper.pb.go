@@ -606,7 +606,7 @@ type StatusResponse struct {
 	ClusterTimeMs uint64 `protobuf:"varint,6,opt,name=cluster_time_ms,json=clusterTimeMs,proto3" json:"cluster_time_ms,omitempty"`
 	// The date and time that the cluster checks license dates against (RFC 3339).
 	Calendar string `protobuf:"bytes,7,opt,name=calendar,proto3" json:"calendar,omitempty"`
-	// The messages of the active alarms.
+	// The messages of the active alarms that have a legacy kind. See `active_alarms`.
 	Alarms []string `protobuf:"bytes,8,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// The index of the Raft log entry that this response reflects.
 	RaftIndex uint64 `protobuf:"varint,9,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
@@ -626,7 +626,11 @@ type StatusResponse struct {
 	// The same alarms as in `alarms`, with their kinds and subjects.
 	Raised []*Alarm `protobuf:"bytes,190,rep,name=raised,proto3" json:"raised,omitempty"`
 	// The number of voters that the cluster should have.
-	WantedVoters  uint32 `protobuf:"varint,40,opt,name=wanted_voters,json=wantedVoters,proto3" json:"wanted_voters,omitempty"`
+	WantedVoters uint32 `protobuf:"varint,40,opt,name=wanted_voters,json=wantedVoters,proto3" json:"wanted_voters,omitempty"`
+	// All active alarms that the caller may see, the most urgent first.
+	ActiveAlarms []*Alarm `protobuf:"bytes,41,rep,name=active_alarms,json=activeAlarms,proto3" json:"active_alarms,omitempty"`
+	// True if the server sends `active_alarms`.
+	ListsAlarms   bool `protobuf:"varint,42,opt,name=lists_alarms,json=listsAlarms,proto3" json:"lists_alarms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -778,6 +782,20 @@ func (x *StatusResponse) GetWantedVoters() uint32 {
 		return x.WantedVoters
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetActiveAlarms() []*Alarm {
+	if x != nil {
+		return x.ActiveAlarms
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetListsAlarms() bool {
+	if x != nil {
+		return x.ListsAlarms
+	}
+	return false
 }
 
 // NodeStatus is the status that one member reports for itself.
@@ -4212,7 +4230,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\"=\n" +
 	"\rStatusRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05stale\x18\x02 \x01(\bR\x05stale\"\xb1\x04\n" +
+	"\x05stale\x18\x02 \x01(\bR\x05stale\"\x8f\x05\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -4235,7 +4253,9 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\vcluster_key\x18\r \x01(\tR\n" +
 	"clusterKey\x12-\n" +
 	"\x06raised\x18\xbe\x01 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\x12#\n" +
-	"\rwanted_voters\x18( \x01(\rR\fwantedVoters\"\xca\x01\n" +
+	"\rwanted_voters\x18( \x01(\rR\fwantedVoters\x129\n" +
+	"\ractive_alarms\x18) \x03(\v2\x14.seatkeeper.v1.AlarmR\factiveAlarms\x12!\n" +
+	"\flists_alarms\x18* \x01(\bR\vlistsAlarms\"\xca\x01\n" +
 	"\n" +
 	"NodeStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -4664,77 +4684,78 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	7,  // 4: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
 	8,  // 5: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
 	44, // 6: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
-	45, // 7: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	46, // 8: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	47, // 9: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	48, // 10: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
-	49, // 11: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
-	13, // 12: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	50, // 13: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
-	51, // 14: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
-	15, // 15: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
-	17, // 16: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
-	19, // 17: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	52, // 18: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	15, // 19: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	31, // 20: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	31, // 21: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	31, // 22: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
-	8,  // 23: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
-	8,  // 24: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	32, // 25: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	53, // 26: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	54, // 27: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	55, // 28: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	31, // 29: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	31, // 30: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
-	56, // 31: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	57, // 32: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	58, // 33: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	59, // 34: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	60, // 35: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 36: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 37: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 38: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	9,  // 39: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	11, // 40: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	14, // 41: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	18, // 42: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	21, // 43: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	23, // 44: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	25, // 45: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
-	27, // 46: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	29, // 47: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	33, // 48: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	35, // 49: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	37, // 50: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	39, // 51: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	61, // 52: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	62, // 53: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	63, // 54: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	64, // 55: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	65, // 56: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 57: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 58: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 59: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 60: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 61: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 62: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	20, // 63: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	22, // 64: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	24, // 65: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	26, // 66: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
-	28, // 67: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	30, // 68: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	34, // 69: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	36, // 70: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	38, // 71: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	40, // 72: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	52, // [52:73] is the sub-list for method output_type
-	31, // [31:52] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	44, // 7: seatkeeper.v1.StatusResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
+	45, // 8: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	46, // 9: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	47, // 10: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	48, // 11: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	49, // 12: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
+	13, // 13: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
+	50, // 14: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
+	51, // 15: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
+	15, // 16: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
+	17, // 17: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
+	19, // 18: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
+	52, // 19: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	15, // 20: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
+	31, // 21: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	31, // 22: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	31, // 23: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	8,  // 24: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
+	8,  // 25: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
+	32, // 26: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	53, // 27: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	54, // 28: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	55, // 29: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	31, // 30: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	31, // 31: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
+	56, // 32: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	57, // 33: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	58, // 34: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	59, // 35: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	60, // 36: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 37: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 38: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 39: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	9,  // 40: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	11, // 41: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	14, // 42: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	18, // 43: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	21, // 44: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	23, // 45: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	25, // 46: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
+	27, // 47: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	29, // 48: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	33, // 49: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	35, // 50: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	37, // 51: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	39, // 52: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	61, // 53: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	62, // 54: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	63, // 55: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	64, // 56: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	65, // 57: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 58: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 59: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 60: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 61: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 62: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 63: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	20, // 64: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	22, // 65: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	24, // 66: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	26, // 67: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
+	28, // 68: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	30, // 69: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	34, // 70: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	36, // 71: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	38, // 72: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	40, // 73: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	53, // [53:74] is the sub-list for method output_type
+	32, // [32:53] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }

@@ -3,6 +3,7 @@ package operator
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -50,7 +51,11 @@ detect that, compare the CHAIN column with a value that you recorded earlier.`,
 				for _, v := range verdicts {
 					t.Row(v.File, v.Lines, v.Entries, v.First, v.Last, v.Dropped, short(v.Hash), v.Chain)
 				}
-				t.Text("ok: nothing was changed, dropped or inserted")
+				if slices.ContainsFunc(verdicts, func(v auditVerdict) bool { return v.Dropped > 0 }) {
+					t.Text("ok: no line was changed, removed or inserted, but the lines in the column DROPPED were never written")
+				} else {
+					t.Text("ok: nothing was changed, dropped or inserted")
+				}
 			})
 		},
 	})

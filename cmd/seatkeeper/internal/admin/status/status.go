@@ -16,6 +16,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -156,11 +157,6 @@ func status(ctx context.Context, a *cli.App) error {
 	if err := a.Print(answer, func(t *cli.Table) { drawStatus(t, answer) }); err != nil {
 		return err
 	}
-	if a.Tabular() {
-		for _, warning := range statusWarnings(answer) {
-			a.Warnf("%s", warning)
-		}
-	}
 	return noLeader
 }
 
@@ -187,7 +183,7 @@ func drawStatus(t *cli.Table, s *pb.StatusResponse) {
 	t.Text("")
 	view.DrawPools(t, s.Pools)
 	view.DrawReserved(t, s.Pools)
-	for _, alarm := range s.Alarms {
-		t.Text("alarm: %s", alarm)
+	for _, alarm := range alarms.OfStatus(s) {
+		t.Text("%s", view.AlarmLine(alarm))
 	}
 }

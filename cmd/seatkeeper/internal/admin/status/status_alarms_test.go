@@ -20,7 +20,7 @@ func (expiringServer) Status(context.Context, *pb.StatusRequest) (*pb.StatusResp
 	return &pb.StatusResponse{Leader: "n1", Calendar: "2026-03-01T00:00:00Z", Pools: []*pb.PoolStatus{{Feature: "cad", Ends: ends}}}, nil
 }
 
-func TestStatusWarnsOfSeatsThatExpireSoon(t *testing.T) {
+func TestStatusFindsTheAlarmsOfAServerThatSendsNoList(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -30,8 +30,8 @@ func TestStatusWarnsOfSeatsThatExpireSoon(t *testing.T) {
 	go func() { _ = server.Serve(listener) }()
 	defer server.Stop()
 
-	code, _, stderr := clitest.Run(t, nil, "status", "--addr", listener.Addr().String())
-	if code != 0 || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "2 seats of cad") || !strings.Contains(stderr, "in 13 days") {
-		t.Errorf("exit code %d, stderr %q", code, stderr)
+	code, stdout, stderr := clitest.Run(t, nil, "status", "--addr", listener.Addr().String())
+	if code != 0 || strings.Count(stdout, "alarm: ") != 2 || !strings.Contains(stdout, "within 13 days (last valid day 2026-03-13): 2 of 2 seats of cad") {
+		t.Errorf("exit code %d:\n%s%s", code, stdout, stderr)
 	}
 }

@@ -1,0 +1,131 @@
+package alarms
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// Alarm is an active alarm.
+type Alarm struct {
+	*pb.Alarm
+	// Lapses is set if the alarm announces an expiry. At that time the alarm ends or the next one replaces it, although
+	// the problem is not resolved.
+	Lapses time.Time
+}
+
+// Facts are the inputs of the rules. A fact that is missing raises no alarm.
+type Facts struct {
+	// Today is the date that the cluster uses for licenses and access tokens. Now is the node's wall clock.
+	Today, Now time.Time
+	// Raised has the faults that the ledger and the node have detected.
+	Raised []lease.Alarm
+
+	Pools    []*pb.PoolStatus
+	Products []lease.Product
+	// Denied reports whether a request for a feature was denied recently. It may be nil.
+	Denied func(tenant, feature string) bool
+	Tokens []access.Token
+
+	Node         string // the ID of the node that reports
+	Leaderless   bool
+	Peers        []cluster.Peer
+	WantedVoters int
+	Certificates []cluster.CertificateEnd
+	// Only the leader knows the following facts. Leading is how long it has been the leader.
+	Health  cluster.Autopilot
+	Backups *pb.BackupStatus
+	Leading time.Duration
+}
+
+// List returns the active alarms, the most urgent first. No two of them have the same kind and subject. List
+// also sets the severity of each expiry in Pools.
+func (f *Facts) List() []Alarm {
+	if at := slices.IndexFunc(f.Raised, func(a lease.Alarm) bool { return a.Kind == cluster.FaultRetired }); at >= 0 {
+		return described(f.Raised[at : at+1]) // a retired node's view of the cluster is outdated
+	}
+	return ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(),
+		f.expiringCertificates(), f.expiringTokens(), f.expiringSeats(), f.dueRenewals(), f.overdrafts(), f.fullPools()))
+}
+
+// raised reports whether the ledger or the node has detected a fault.
+func (f *Facts) raised(kind, subject string) bool {
+	return slices.ContainsFunc(f.Raised, func(a lease.Alarm) bool { return a.Kind == kind && a.Subject == subject })
+}
+
+func newAlarm(kind, subject, text string) Alarm {
+	k := KindOf(kind)
+	return Alarm{Alarm: &pb.Alarm{Kind: kind, Subject: subject, Text: text, Severity: k.Severity, Advice: k.Advice, Page: "docs/" + k.Page}}
+}
+
+// described completes the alarms that the ledger and the node have raised.
+func described(raised []lease.Alarm) (list []Alarm) {
+	for _, x := range raised {
+		a := newAlarm(x.Kind, x.Subject, strings.TrimSuffix(x.Text, "; see seatkeeper doctor"))
+		tenant, rest, _ := strings.Cut(x.Subject, "/")
+		switch x.Kind {
+		case lease.AlarmGrace, lease.AlarmOverUse, lease.AlarmSoftLimit, lease.AlarmReclaimed, lease.AlarmRevoked:
+			a.Tenant = tenant
+			a.Feature, _, _ = strings.Cut(rest, "/")
+		case lease.AlarmMirror, lease.AlarmBookingUnused, lease.AlarmFenceLifted:
+			a.Tenant = tenant
+		}
+		list = append(list, a)
+	}
+	return list
+}
+
+// ordered merges the alarms that have the same kind and subject, and sorts the result.
+func ordered(all []Alarm) (list []Alarm) {
+	type key struct{ kind, subject string }
+	first := map[key]Alarm{}
+	for _, a := range all {
+		known, found := first[key{a.Kind, a.Subject}]
+		if !found {
+			first[key{a.Kind, a.Subject}] = a
+			list = append(list, a)
+			continue
+		}
+		if a.Text != "" {
+			known.Text += "; " + a.Text
+		}
+		if rank(a.Severity) < rank(known.Severity) {
+			known.Severity = a.Severity
+		}
+	}
+	slices.SortStableFunc(list, func(a, b Alarm) int {
+		if a.Severity != b.Severity {
+			return rank(a.Severity) - rank(b.Severity)
+		}
+		if a.Kind != b.Kind {
+			return positionOf(a.Kind) - positionOf(b.Kind)
+		}
+		return cmp.Or(a.Lapses.Compare(b.Lapses), strings.Compare(a.Subject, b.Subject))
+	})
+	return list
+}
+
+func rank(severity string) int { return slices.Index(severities, severity) }
+
+// Messages returns the API messages of alarms.
+func Messages(list []Alarm) (messages []*pb.Alarm) {
+	for _, a := range list {
+		messages = append(messages, a.Alarm)
+	}
+	return messages
+}
+
+// LegacyMessages returns the values of the API fields "alarms" and "raised".
+func LegacyMessages(raised []lease.Alarm) (texts []string, messages []*pb.Alarm) {
+	for _, a := range Legacy(raised) {
+		texts = append(texts, a.Text)
+		messages = append(messages, &pb.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text})
+	}
+	return texts, messages
+}

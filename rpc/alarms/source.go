@@ -1,0 +1,119 @@
+package alarms
+
+import (
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// Node is the part of a cluster.Node that a Source reads.
+type Node interface {
+	ID() string
+	Leader() (fsm.Epoch, bool)
+	Peers() []cluster.Peer
+	Access() (*access.Table, lease.Date)
+	Autopilot() (cluster.Autopilot, error)
+	Raised() []lease.Alarm
+	WantedVoters() int
+	CertificateEnds() []cluster.CertificateEnd
+	DeniedRecently(tenant, feature string, today lease.Date) bool
+}
+
+// Source gathers the facts on a running node.
+type Source struct {
+	// Node may be nil, which leaves only the facts from the ledger.
+	Node Node
+	// Backups describes the node's automatic backups. It may be nil.
+	Backups func() *pb.BackupStatus
+}
+
+// Scope selects the alarms that one reader sees. The zero value selects all alarms.
+type Scope struct {
+	// Tenant and Vendor limit the alarms about licenses and seats. An empty value means all.
+	Tenant, Vendor string
+	// Reader is the reader's access token. It may be nil.
+	Reader *access.Token
+}
+
+// readsState reports whether the reader may know about products, and about access tokens other than its own.
+func (s Scope) readsState() bool {
+	return s.Reader == nil || slices.Contains([]access.Role{access.Viewer, access.Operator, access.Admin}, s.Reader.Role)
+}
+
+// tokens returns the access tokens that the reader may hear about. Tokens without a tenant can serve every tenant, so a
+// reader who has no tenant hears about them whichever tenant it has selected.
+func (s Scope) tokens(table *access.Table) (list []access.Token) {
+	if !s.readsState() {
+		return []access.Token{*s.Reader}
+	}
+	wide := s.Reader == nil || s.Reader.Tenant == ""
+	for t := range table.Expiring() {
+		if t.Tenant == s.Tenant && t.Tenant != "" || wide && (t.Tenant == "" || s.Tenant == "") {
+			list = append(list, t)
+		}
+	}
+	return list
+}
+
+// Reading is what the rules need from the ledger.
+type Reading struct {
+	// Pools has the pools of the scope.
+	Pools    []lease.PoolStatus
+	scope    Scope
+	today    lease.Date
+	raised   []lease.Alarm
+	products []lease.Product
+}
+
+// Read copies the facts of a scope from the ledger. It is the only step that needs the state machine's lock.
+func Read(ld *lease.Ledger, scope Scope) Reading {
+	r := Reading{scope: scope, today: ld.Calendar(), Pools: ld.Pools(scope.Tenant)}
+	if scope.Vendor == "" {
+		r.raised = ld.Raised(scope.Tenant)
+	} else {
+		r.raised = ld.RaisedFor(scope.Tenant, scope.Vendor)
+		r.Pools = slices.DeleteFunc(r.Pools, func(p lease.PoolStatus) bool { return p.Vendor != scope.Vendor })
+	}
+	if scope.readsState() {
+		r.products = ld.Products(scope.Tenant)
+	}
+	return r
+}
+
+// ReadFaults is like Read for all tenants, but leaves out their pools and products.
+func ReadFaults(ld *lease.Ledger) Reading {
+	return Reading{today: ld.Calendar(), raised: ld.Raised("")}
+}
+
+// Facts adds what the node knows to a reading of its ledger.
+func (s Source) Facts(r Reading) *Facts {
+	f := &Facts{Today: r.today.Time(), Now: time.Now(), Raised: r.raised, Pools: encode.Pools(r.Pools), Products: r.products}
+	n := s.Node
+	if n == nil {
+		return f
+	}
+	table, _ := n.Access()
+	_, led := n.Leader()
+	f.Raised = slices.Concat(f.Raised, n.Raised())
+	f.Denied = func(tenant, feature string) bool { return n.DeniedRecently(tenant, feature, r.today) }
+	f.Tokens = r.scope.tokens(table)
+	f.Node = n.ID()
+	f.Leaderless = !led
+	f.Peers = n.Peers()
+	f.WantedVoters = n.WantedVoters()
+	f.Certificates = n.CertificateEnds()
+	f.Health, _ = n.Autopilot() // empty on a follower
+	for _, member := range f.Health.Servers {
+		if member.ID == f.Node && s.Backups != nil {
+			f.Backups = s.Backups()
+			f.Leading = time.Since(member.StableSince)
+		}
+	}
+	return f
+}
