@@ -20,6 +20,161 @@ tests:
       - {series: 'seatkeeper_applied_index{instance="n1"}', values: '100+50x40'}
       - {series: 'seatkeeper_applied_index{instance="n2"}', values: '90+50x40'}
       - {series: 'seatkeeper_cluster_ledgers_differing{instance="n1"}', values: '0x40'}
+      - {series: 'seatkeeper_pool_seats{tenant="t", vendor="v", feature="cad", version="1"}', values: '10x40'}
+      - {series: 'seatkeeper_pool_seats_in_use{tenant="t", vendor="v", feature="cad", version="1"}', values: '4x40'}
+      - {series: 'seatkeeper_pool_seats_reserved{tenant="t", vendor="v", feature="cad", version="1"}', values: '0x40'}
+      - {series: 'seatkeeper_pool_seats_ending{tenant="t", vendor="v", feature="cad", version="1"}', values: '5x60'}
+      - {series: 'seatkeeper_pool_expiry_timestamp_seconds{tenant="t", vendor="v", feature="cad", version="1"}', values: '10000000x40'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: SeatkeeperNodeDown}
+      - {eval_time: 9m, alertname: SeatkeeperQuorumAtRisk}
+      - {eval_time: 9m, alertname: SeatkeeperMemberUnhealthy}
+      - {eval_time: 9m, alertname: SeatkeeperNoLeader}
+      - {eval_time: 9m, alertname: SeatkeeperNodeBehind}
+      - {eval_time: 9m, alertname: SeatkeeperLedgersDiffer}
+      - {eval_time: 9m, alertname: SeatkeeperPoolFull}
+      - {eval_time: 9m, alertname: SeatkeeperPoolOverused}
+      - {eval_time: 9m, alertname: SeatkeeperLicenceEndsSoon}
+  - name: one of three nodes is down, so the quorum is at risk
+    interval: 15s
+    input_series:
+      - {series: 'up{job="seatkeeper", instance="n1"}', values: '1x40'}
+      - {series: 'up{job="seatkeeper", instance="n2"}', values: '1x40'}
+      - {series: 'up{job="seatkeeper", instance="n3"}', values: '1x4 0x36'}
+      - {series: 'seatkeeper_cluster_is_leader{instance="n1"}', values: '1x40'}
+      - {series: 'seatkeeper_cluster_is_leader{instance="n2"}', values: '0x40'}
+      - {series: 'seatkeeper_cluster_voters{instance="n1"}', values: '3x40'}
+      - {series: 'seatkeeper_cluster_voters{instance="n2"}', values: '0x40'}
+      - {series: 'seatkeeper_cluster_failure_tolerance{instance="n1"}', values: '1x4 0x36'}
+      - {series: 'seatkeeper_cluster_failure_tolerance{instance="n2"}', values: '0x40'}
+      - {series: 'seatkeeper_cluster_healthy{instance="n1"}', values: '1x4 0x36'}
+      - {series: 'seatkeeper_cluster_healthy{instance="n2"}', values: '0x40'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: SeatkeeperQuorumAtRisk}
+      - {eval_time: 5m, alertname: SeatkeeperMemberUnhealthy}
+      - eval_time: 3m
+        alertname: SeatkeeperNodeDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: seatkeeper, instance: n3}
+            exp_annotations: {summary: "n3 is unreachable", action: "Check the node's log. The cluster keeps serving while a quorum is running. See docs/operate/membership.md#a-node-is-down"}
+      - eval_time: 3m
+        alertname: SeatkeeperQuorumAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "The cluster will stop if one more voter fails", action: "Run seatkeeper operator autopilot state to find the failed node, and start or replace it now. See docs/operate/membership.md#a-node-is-down"}
+      - eval_time: 7m
+        alertname: SeatkeeperMemberUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "The leader reports an unhealthy member", action: "Run seatkeeper operator autopilot state to see which member is unreachable or lagging, and since when. See docs/operate/membership.md#a-node-is-down"}
+  - name: one of five nodes is down, and the quorum is not at risk
+    interval: 15s
+    input_series:
+      - {series: 'seatkeeper_cluster_is_leader{instance="n1"}', values: '1x40'}
+      - {series: 'seatkeeper_cluster_voters{instance="n1"}', values: '5x40'}
+      - {series: 'seatkeeper_cluster_failure_tolerance{instance="n1"}', values: '1x40'}
+      - {series: 'seatkeeper_cluster_failure_tolerance{instance="n2"}', values: '0x40'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: SeatkeeperQuorumAtRisk}
+  - name: a single-node cluster does not raise the quorum alert
+    interval: 15s
+    input_series:
+      - {series: 'seatkeeper_cluster_is_leader{instance="n1"}', values: '1x40'}
+      - {series: 'seatkeeper_cluster_voters{instance="n1"}', values: '1x40'}
+      - {series: 'seatkeeper_cluster_failure_tolerance{instance="n1"}', values: '0x40'}
+      - {series: 'seatkeeper_cluster_healthy{instance="n1"}', values: '1x40'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: SeatkeeperQuorumAtRisk}
+  - name: the cluster has no leader
+    interval: 5s
+    input_series:
+      - {series: 'seatkeeper_cluster_is_leader{instance="n1"}', values: '1x10 0x40'}
+      - {series: 'seatkeeper_cluster_is_leader{instance="n2"}', values: '0x50'}
+    alert_rule_test:
+      - {eval_time: 45s, alertname: SeatkeeperNoLeader}
+      - eval_time: 3m
+        alertname: SeatkeeperNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "The cluster has no leader, so all checkouts fail", action: "Run seatkeeper status to see which nodes are reachable. A quorum of the nodes must reach each other on the Raft port. See docs/operate/troubleshooting.md#no-leader"}
+  - name: the leader changes frequently
+    interval: 1m
+    input_series:
+      - {series: 'seatkeeper_cluster_leaderships_total{instance="n1"}', values: '0+1x20'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: SeatkeeperLeaderChanges
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "The leader changed more than three times in ten minutes", action: "Check the recent leaders for a slow disk, an overloaded CPU or packet loss. See docs/reference/alarms.md#alerts"}
+  - name: commits are slow, and the leader was unable to commit for a while
+    interval: 1m
+    input_series:
+      - {series: 'seatkeeper_cluster_commit_seconds_bucket{instance="n1", le="0.25"}', values: '0+50x20'}
+      - {series: 'seatkeeper_cluster_commit_seconds_bucket{instance="n1", le="0.5"}', values: '0+100x20'}
+      - {series: 'seatkeeper_cluster_commit_seconds_bucket{instance="n1", le="+Inf"}', values: '0+100x20'}
+      - {series: 'seatkeeper_cluster_lost_seconds{instance="n1"}', values: '12x20'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: SeatkeeperCommitSlow
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "More than 1% of log entries take longer than 0.25 s to commit", action: "Check the nodes' disks, because every commit waits for an fsync on a quorum of the nodes. See docs/operate/troubleshooting.md#a-disk-is-full-slow-or-failing"}
+      - eval_time: 15m
+        alertname: SeatkeeperTimeLost
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "The current leader was unable to commit for more than ten seconds in total", action: "Check the leader's disk and network. Leases were extended by that time, and none was lost. See docs/reference/alarms.md#alerts"}
+  - name: a node's state has diverged, and the node has exited
+    interval: 15s
+    input_series:
+      - {series: 'seatkeeper_cluster_ledgers_differing{instance="n1"}', values: '0x4 1x20'}
+      - {series: 'seatkeeper_cluster_ledgers_differing{instance="n3"}', values: '0x4 _x20'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: SeatkeeperLedgersDiffer}
+      - eval_time: 2m
+        alertname: SeatkeeperLedgersDiffer
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "A node's replicated state differs from that of the other nodes", action: "Run seatkeeper status to identify the node, and rebuild it. See docs/operate/troubleshooting.md#the-state-of-a-node-has-diverged"}
+  - name: a lagging node, a nearly full disk, an active alarm, a failed backup and a server bug
+    interval: 1m
+    input_series:
+      - {series: 'seatkeeper_applied_index{instance="n1"}', values: '50000x20'}
+      - {series: 'seatkeeper_applied_index{instance="n3"}', values: '100x20'}
+      - {series: 'seatkeeper_cluster_disk_alarm{instance="n2"}', values: '1x20'}
+      - {series: 'seatkeeper_alarms{instance="n1"}', values: '1x20'}
+      - {series: 'seatkeeper_rpc_bugs_total{instance="n1"}', values: '0x5 1x15'}
+      - {series: 'seatkeeper_alarms_raised{cluster="b", kind="backup"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: SeatkeeperNodeBehind
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "A node is more than 10,000 log entries behind", action: "Run seatkeeper status to identify the node. Unless it has just joined, its disk or network is too slow. See docs/reference/alarms.md#alerts"}
+      - eval_time: 8m
+        alertname: SeatkeeperDiskLow
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n2}
+            exp_annotations: {summary: "The data disk of n2 is nearly full", action: "Free some space. If the disks of all nodes are nearly full, new checkouts are refused. See docs/operate/troubleshooting.md#a-disk-is-full-slow-or-failing"}
+      - eval_time: 8m
+        alertname: SeatkeeperAlarm
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "The cluster has an active alarm", action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/reference/alarms.md#alarms"}
+      - eval_time: 8m
+        alertname: SeatkeeperBackupFails
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: b}
+            exp_annotations: {summary: "A node cannot write its backups", action: "Run seatkeeper doctor -q to see the node and the cause. Check that backups.dir exists, has free space and is writable. See docs/operate/backups.md#back-up-the-cluster"}
+      - eval_time: 8m
+        alertname: SeatkeeperBug
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations: {summary: "A request triggered a bug in the server on n1", action: "Find the panic and its stack trace in the node's log, and report it with the output file of seatkeeper debug bundle. See docs/reference/alarms.md#alerts"}
+  - name: a pool is full, is overused, has a wait queue and expires soon
+    interval: 1m
+    input_series:
       - {series: 'seatkeeper_alarms_active{kind="pool_full", tenant="t", feature="cad", subject="t/cad/1/27000@lic1"}', values: '1x60'}
       - {series: 'seatkeeper_alarms_active{kind="overdraft", tenant="t", feature="cad", subject="t/cad/1"}', values: '1x60'}
       - {series: 'seatkeeper_alarms_active{kind="licence_ends", tenant="t", feature="cad", subject="t/v/2027-01-31/7d"}', values: '1x60'}

@@ -1,6 +1,7 @@
 package alarms
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -148,8 +149,14 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 }
 
 func TestReadersHearOnlyAboutTheAccessTokensOfTheirScope(t *testing.T) {
-	own := token("own", "a", -day, day)
-	table, err := access.Load([]access.Token{own, token("colleague", "a", -day, day), token("other", "b", -day, day), token("shared", "", -day, day)})
+	var all []access.Token
+	for i, x := range [][2]string{{"own", "a"}, {"colleague", "a"}, {"other", "b"}, {"shared", ""}} {
+		all = append(all, token(fmt.Sprintf("%016x", i), x[1], -day, day))
+		all[i].Description = x[0]
+		all[i].Digest = access.Digest{1}
+	}
+	own := all[0]
+	table, err := access.Load(append(all, access.Token{ID: "ffffffffffffffff", Digest: access.Digest{1}, Role: access.Admin}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +171,7 @@ func TestReadersHearOnlyAboutTheAccessTokensOfTheirScope(t *testing.T) {
 	} {
 		var ids []string
 		for _, x := range c.scope.tokens(table) {
-			ids = append(ids, x.ID)
+			ids = append(ids, x.Description)
 		}
 		slices.Sort(ids)
 		if got := strings.Join(ids, " "); got != c.want {
