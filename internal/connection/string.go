@@ -80,9 +80,6 @@ func In(addresses ...string) bool {
 	})
 }
 
-// Redact hides the connection strings in a message.
-func Redact(message string) string { return pattern.ReplaceAllString(message, prefix+"(hidden)") }
-
 // Parse decodes a string that may have been split into several parts. It ignores surrounding quotes, and the white space
 // that terminals and mail programs add when they wrap a line. Errors do not quote the text.
 func Parse(parts ...string) (s String, err error) {

@@ -195,7 +195,7 @@ func (c Config) withoutString() (Config, error) {
 func (c Config) Validate() error {
 	c, stringErr := c.withoutString()
 	if stringErr != nil {
-		return stringErr
+		return connection.RedactError(stringErr)
 	}
 	_, err := c.endpoints()
 	_, proxyErr := c.chosenProxy()
@@ -226,7 +226,7 @@ func (c Config) Validate() error {
 		errs = append(errs, err)
 	}
 	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
-	return errors.Join(errs...)
+	return connection.RedactError(errors.Join(errs...))
 }
 
 // endpoints parses the addresses. Either all addresses or none must use https, so that an access token meant for an
@@ -291,5 +291,5 @@ func HostPort(address string) (hostPort string, secure bool, err error) {
 		address = s.Addresses[0]
 	}
 	e, err := route.ParseAddress(address)
-	return e.HostPort, e.Secure, err
+	return e.HostPort, e.Secure, connection.RedactError(err)
 }

@@ -124,7 +124,7 @@ func (e *Error) Error() string {
 	if e.Cause != nil && e.Cause.Error() != e.Message {
 		text += fmt.Sprintf(" (%v)", e.Cause)
 	}
-	return text
+	return connection.Redact(text)
 }
 
 // orUnknownOutcome returns the error unchanged, unless an earlier attempt of the request may have been applied. In that
@@ -212,6 +212,7 @@ func classify(err error, onWire bool) verdict {
 			e.Message = problem.Message
 		}
 	}
+	e.Message = connection.Redact(e.Message)
 	switch {
 	case elsewhere != nil:
 		e.Reason = NotLeader
@@ -271,6 +272,7 @@ func badConfig(err error) error {
 	if err == nil {
 		return nil
 	}
+	err = connection.RedactError(err)
 	return &Error{Reason: lease.Invalid, Message: err.Error(), Final: true, Cause: err}
 }
 

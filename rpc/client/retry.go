@@ -139,6 +139,7 @@ func (s *search) giveUp(cause error) (answer, error) {
 	if last.Reason == Unreachable {
 		e.Message = s.c.cfg.adviseUnreachable(e.Message, s.failure)
 	}
+	e.Message = connection.Redact(e.Message)
 	switch {
 	case s.c.ctx.Err() != nil:
 		e.Reason = Closed

@@ -64,6 +64,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestAccessTokensAreEnforcedAcrossLeaderKill", "An attacker reads access tokens from a log, a backup or a disk"},
 	{"TestCheckoutProducesOneTraceFromClientToStateMachine", "Traces leak secrets"},
 	{"TestSupportBundleRedactsSecrets", "A support bundle leaks secrets"},
+	{"TestErrorsFindingsLogsAndBundlesHideEveryKindOfSecret", "An error quotes a secret that was put in the wrong setting"},
 	{"TestSessionFileIsReadableOnlyByItsOwnerAndSurvivesReopeningTheStore", "A local user reads session secrets from the agent's state directory"},
 	{"TestNoAssetTurnsStringsIntoHTMLOrCode", "A user or host name injects HTML or a spreadsheet formula"},
 	{"TestCSVOutputPreventsSpreadsheetFormulaInjection", "A user or host name injects HTML or a spreadsheet formula"},

@@ -94,7 +94,7 @@ func (a *App) Report(err error) int {
 		return ExitConfig
 	}
 	if text := Message(err); text != "" {
-		fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", connection.Redact(a.Named(OneLine(text))))
+		fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", a.Named(OneLine(text)))
 	}
 	if exit, ok := errors.AsType[*ExitError](err); ok {
 		return exit.Code
@@ -102,8 +102,9 @@ func (a *App) Report(err error) int {
 	return ExitError1
 }
 
+// OneLine prepares a message for printing. It joins the lines and hides secrets.
 func OneLine(s string) string {
-	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
+	return strings.Join(strings.FieldsFunc(connection.Redact(s), func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
 }
 
 // Prepare checks the global flags and loads the settings before a command runs. Commands such as help and completion

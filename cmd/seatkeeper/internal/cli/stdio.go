@@ -11,6 +11,7 @@ import (
 	"github.com/charmbracelet/x/term"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
@@ -94,7 +95,7 @@ func (a *App) removeStdinCopy() {
 
 // Warnf prints a warning on stderr.
 func (a *App) Warnf(format string, args ...any) {
-	fmt.Fprintf(a.Stderr, "seatkeeper: warning: "+format+"\n", args...)
+	fmt.Fprintln(a.Stderr, "seatkeeper: warning:", connection.Redact(fmt.Sprintf(format, args...)))
 }
 
 // IsTerminal reports whether a stream is a terminal.

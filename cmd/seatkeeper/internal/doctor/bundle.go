@@ -16,6 +16,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
@@ -132,10 +133,9 @@ func (b *bundle) Write(w io.Writer, folder string, nodes []string, now time.Time
 
 func isProfile(name string) bool { return strings.HasSuffix(name, ".pb.gz") }
 
-// secretPatterns match Seatkeeper's access tokens and private keys, as well as common secrets such as passwords. The
+// secretPatterns match private keys, and common secrets such as passwords, which connection.Redact does not know. The
 // collected files should contain no secrets, so redaction is only a second line of defense.
 var secretPatterns = []*lazyregexp.Regexp{
-	lazyregexp.New(`skt_[0-9A-Za-z_-]{8,}`), // access tokens
 	lazyregexp.New(`(?i)bearer\s+[0-9A-Za-z._~+/=-]{8,}`),
 	lazyregexp.New(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----`),
 	lazyregexp.New(`PRIVATE\+KEY\+[^\s"]+`), // private signing keys
@@ -144,6 +144,7 @@ var secretPatterns = []*lazyregexp.Regexp{
 
 // scrub redacts anything that looks like a secret.
 func scrub(text []byte) []byte {
+	text = []byte(connection.Redact(string(text)))
 	for i, shape := range secretPatterns {
 		with := "(removed)"
 		if i == len(secretPatterns)-1 {

@@ -71,6 +71,7 @@ func (f *Findings) add(x Finding) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	x.What, x.Do = cli.Printable(cli.OneLine(x.What)), cli.Printable(cli.OneLine(x.Do)) // the text may quote untrusted responses
+	x.Node = cli.OneLine(x.Node)
 	f.List = append(f.List, x)
 }
 

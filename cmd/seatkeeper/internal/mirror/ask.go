@@ -14,13 +14,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 )
 
 // runReportCommand runs mirror.command, which lists the checkouts on the third-party license server, and returns its
-// output. The mirror's access token is removed from the command's environment.
+// output. The command's environment has no access token, join token or connection string.
 func runReportCommand(ctx context.Context, c *config.Mirror) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, c.Command[0], c.Command[1:]...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SEATKEEPER_TOKEN") })
+	for i, variable := range cmd.Env {
+		cmd.Env[i] = connection.Redact(variable) // a list such as LM_LICENSE_FILE keeps its other entries
+	}
 	out, stderr := &child.Head{Limit: report.MaxBytes + 1}, &child.Head{Limit: 160}
 	cmd.Stdout = out
 	cmd.Stderr = stderr
