@@ -23,6 +23,7 @@ import (
 type discovery struct {
 	node           *Node
 	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress
+	savedAddresses map[string]string                 // the API addresses in the data directory; only publishSelf changes it
 	founders       string                            // digest of the bootstrap configuration; only publishSelf uses it
 	foundersWarned string                            // last bootstrap warning; only publishSelf uses it
 }
@@ -184,27 +185,35 @@ func (d *discovery) loadAPIAddresses() {
 		saved = storage.ReadAPIAddresses(dir)
 	}
 	d.apiAddresses.Store(&saved)
+	d.savedAddresses = saved
 }
 
 // lastAPIAddress returns the last known API address of a server, or "".
 func (d *discovery) lastAPIAddress(id string) string { return (*d.apiAddresses.Load())[id] }
 
-// rememberAPIAddresses saves the API addresses of members and of nodes that may become members.
+// rememberAPIAddresses keeps the API addresses of members and of nodes that may become members. It saves only those of
+// members, because commands on this host send their access token to the saved addresses.
 func (d *discovery) rememberAPIAddresses() {
 	n := d.node
-	was := *d.apiAddresses.Load()
+	servers := n.servers()
 	now := map[string]string{}
-	for id := range n.servers() {
-		now[id] = was[id]
+	for id := range servers {
+		now[id] = d.lastAPIAddress(id)
 	}
 	for _, m := range n.gossiped() {
 		now[m.ID] = m.APIAddress
 	}
 	d.apiAddresses.Store(&now)
-	if n.cfg.DataDir != "" && !maps.Equal(was, now) {
-		if err := storage.WriteAPIAddresses(n.cfg.DataDir, now); err != nil {
-			n.log.Warn("failed to save the members' API addresses in the data directory", "error", err)
-		}
+	members := map[string]string{}
+	for id := range servers {
+		members[id] = now[id]
+	}
+	if n.cfg.DataDir == "" || maps.Equal(d.savedAddresses, members) {
+		return
+	}
+	d.savedAddresses = members
+	if err := storage.WriteAPIAddresses(n.cfg.DataDir, members); err != nil {
+		n.log.Warn("failed to save the members' API addresses in the data directory", "error", err)
 	}
 }
 
