@@ -51,6 +51,8 @@ type App struct {
 	status string
 	// giveUp cancels a Query command. It is nil for other commands.
 	giveUp context.CancelFunc
+	// administrative is true for a command that may use the files of a node on this host.
+	administrative bool
 	// service is true for a Service command.
 	service bool
 	// stdinUsed is true once a file named "-" has been opened. ReadFile sets stdinData, and InputPath sets stdinCopy

@@ -15,12 +15,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// adminConfig is the file in which "seatkeeper init" saves the first admin token.
-const adminConfig = "/etc/seatkeeper/admin.yaml"
-
 // FindConfigFile sets ConfigFile if --config was not given. An administrative command falls back to the node's admin.yaml,
 // unless an address is set or the user has saved a connection.
 func (a *App) FindConfigFile(administrative bool) {
+	a.administrative = administrative
 	if a.ConfigFile == "" {
 		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
 	}
@@ -28,8 +26,8 @@ func (a *App) FindConfigFile(administrative bool) {
 	if a.ConfigFile != "" || !administrative || addr != "" || a.Flags["client.addr"] != "" || readable(connection.UserFile(a.LookupEnv)) {
 		return
 	}
-	if readable(adminConfig) {
-		a.ConfigFile = adminConfig
+	if readable(config.AdminFile) {
+		a.ConfigFile = config.AdminFile
 	}
 }
 
@@ -47,6 +45,9 @@ func (a *App) LoadClientSettings(file string) (*config.Loaded, error) {
 	cfg.UseNodeTLS()
 	if err := cfg.UseSavedConnection(connection.UserFile(a.LookupEnv), connection.MachineFile(a.LookupEnv)); err != nil {
 		return nil, err
+	}
+	if a.administrative {
+		cfg.UseLocalNode(config.NodeFile)
 	}
 	if c := &cfg.Client; c.CACert != "" || c.ClientCert != "" {
 		c.Addr = config.SecureAddresses(c.Addr)
@@ -85,11 +86,31 @@ func (a *App) nameSettings(err error) {
 		refused.Message += "; no cluster is configured, so run `seatkeeper connect STRING` with the connection string from your administrator"
 	case reason == client.Unreachable && readable(cmp.Or(a.Cfg.SavedConnection, connection.UserFile(a.LookupEnv))):
 		name("address", "client.addr")
-	case reason == client.Unauthenticated:
-		name("access token", "client.token")
 	case reason == lease.NoFeature, refused.Detail == wire.DetailOtherTenant:
 		name("tenant", "client.tenant")
+	case reason == client.Unauthenticated && refused.Detail != wire.DetailNoTokensYet, reason == lease.Forbidden && a.Cfg.Client.Token != "":
+		refused.Message += a.TokenHint()
 	}
+}
+
+// TokenHint returns a clause for the end of a refusal, or "". It says where the access token came from. If there is none
+// and this host is a node, it says how root gets one.
+func (a *App) TokenHint() string {
+	if a.Cfg.Client.Token == "" {
+		if a.Cfg.Node == nil {
+			return ""
+		}
+		return "; root can create an admin token on the leader's host with `seatkeeper acl bootstrap --reset --config " + a.Cfg.Node.File + "`"
+	}
+	origin, isVariable := strings.CutPrefix(a.Cfg.Origin["client.token"], "env ")
+	if origin == "" || origin == "flag" {
+		return ""
+	}
+	if isVariable && origin == client.EnvTokenFile {
+		file, _ := a.LookupEnv(origin)
+		origin += "=" + file
+	}
+	return "; the access token is from " + origin
 }
 
 // BorrowFolder returns the directory for borrow tokens. The command-line flag takes precedence over

@@ -13,7 +13,6 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
-	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/internal/strictyaml"
@@ -30,6 +29,10 @@ type Loaded struct {
 	Origin map[string]string
 	// SavedConnection is the file that the address came from, if "seatkeeper connect" has saved it.
 	SavedConnection string
+	// Node is the node on this host, if UseLocalNode has found that the settings lead to it.
+	Node *LocalNode
+	// defaultAddress is true if the config file has the default address or none, and nothing overrides it.
+	defaultAddress bool
 	// The places map holds the position of each key's value in the config file, for error messages.
 	places map[string]*token.Token
 }
@@ -75,24 +78,10 @@ func Load(file string, lookupEnv func(string) (string, bool), flags map[string]s
 		return nil, err
 	}
 	if l.Client.MembersFrom != "" && !l.overridden("client.addr") {
-		l.Client.addSavedMembers()
+		l.Client.addAddresses(savedMembers(l.Client.MembersFrom))
 	}
+	l.defaultAddress = l.Client.Addr == Default().Client.Addr && !l.overridden("client.addr")
 	return l, nil
-}
-
-// addSavedMembers appends the addresses that the node in MembersFrom has saved. They use TLS if Addr does.
-func (c *Client) addSavedMembers() {
-	var scheme string
-	if strings.Contains(c.Addr, "https://") {
-		scheme = "https://"
-	}
-	list := SplitList(c.Addr)
-	for _, address := range slices.Sorted(maps.Values(storage.ReadAPIAddresses(c.MembersFrom))) {
-		if address != "" && !slices.Contains(list, scheme+address) {
-			list = append(list, scheme+address)
-		}
-	}
-	c.Addr = strings.Join(list, ",")
 }
 
 // OnlyForClients reports whether the config file has a client section, and no settings of a server.

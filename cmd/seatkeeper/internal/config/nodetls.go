@@ -23,7 +23,7 @@ func (l *Loaded) UseNodeTLS() {
 		}
 	}
 	addr := c.Addr
-	if addr == Default().Client.Addr && !l.overridden("client.addr") { // "config init" writes this default into the file
+	if l.defaultAddress { // "config init" writes the default into the file
 		addr = Advertised(l.API.Bind, l.API.Advertise)
 	}
 	derive("client.addr", &c.Addr, SecureAddresses(addr))

@@ -152,9 +152,23 @@ func (d *Doctor) checkName(ctx context.Context, key, address string, own bool) {
 	case err != nil:
 		d.Fail("name", d.Server.Name, fmt.Sprintf("%s: the name %s does not resolve on this host", key, host), "add the name to DNS or /etc/hosts on all nodes, or use an IP address")
 	case own && !slices.ContainsFunc(found, isOwnAddress):
-		d.warn("name", d.Server.Name, fmt.Sprintf("%s: %s resolves to %s, which is not an address of this host", key, host, strings.Join(found, ", ")), "use an address of this host, unless the node is behind NAT or a load balancer")
+		d.foreignAddresses = append(d.foreignAddresses, Finding{Level: LevelWarn, Check: "name", Node: d.Server.Name,
+			What: fmt.Sprintf("%s: %s resolves to %s, which is not an address of this host", key, host, strings.Join(found, ", ")),
+			Do:   "use an address of this host, unless the node is behind NAT or a load balancer"})
 	case net.ParseIP(host) == nil:
 		d.ok("name", d.Server.Name, "%s: %s resolves to %s", key, host, strings.Join(found, ", "))
+	}
+}
+
+// reportForeignAddresses reports the advertised addresses that do not belong to this host. They probably cause the other
+// findings, and therefore come first, unless the node works at its advertised address, as it does behind NAT.
+func (d *Doctor) reportForeignAddresses() {
+	works := func(v *Visit) bool {
+		return v.address == d.advertisedAPI() && v.health != nil && v.health.Leader != ""
+	}
+	for _, x := range d.foreignAddresses {
+		x.first = !slices.ContainsFunc(d.visits, works)
+		d.add(x)
 	}
 }
 

@@ -125,6 +125,12 @@ type Doctor struct {
 	defaultTenant bool
 	// Server is the config of the node on this host, or nil if none was given.
 	Server *config.Loaded
+	// savedMembers holds the addresses in client.Addr that the node on this host has saved.
+	savedMembers []string
+	// tokenHint ends the findings about a missing or refused access token.
+	tokenHint string
+	// foreignAddresses holds a finding for each advertised address that does not belong to this host.
+	foreignAddresses []Finding
 	// The files field names license files that the user wants to check before installing them.
 	files    []string
 	readFile func(name string, limit int64) ([]byte, error)
@@ -166,9 +172,13 @@ func (d *Doctor) Examine(ctx context.Context) *Report {
 	}
 	d.visitAll(ctx, d.addresses(), nil)
 	addresses, members := d.membersFound()
+	if len(addresses) == 0 {
+		addresses = d.savedMembers
+	}
 	d.visitAll(ctx, addresses, members)
 	d.visitThroughOthers(ctx)
 	local.Wait()
+	d.reportForeignAddresses()
 	d.checkOwnDisk(ctx)
 	d.checkVisits()
 	d.checkCluster()

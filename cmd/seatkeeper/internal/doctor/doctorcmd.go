@@ -86,6 +86,10 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 		return nil, cli.Usagef("%w", err)
 	}
 	d.client = cfg.Client
+	if cfg.Node != nil {
+		d.savedMembers = cfg.Node.Members
+	}
+	d.tokenHint = a.TokenHint()
 	d.defaultTenant = a.TenantIsDefault()
 	return d, nil
 }

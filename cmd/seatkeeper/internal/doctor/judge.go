@@ -42,7 +42,7 @@ func (d *Doctor) checkVisits() {
 			d.Fail("name", v.address, fmt.Sprintf("the name %s does not resolve on this host", host), "add the name to DNS or /etc/hosts, or use another address")
 			continue
 		case v.dialErr != nil:
-			what, do := explainDialError(v)
+			what, do := explainDialError(v, d.isLocalNode(v))
 			if d.raftReachable(v.address) {
 				what += "; the other nodes can reach its Raft port, so the process is running"
 			}
@@ -234,13 +234,13 @@ func (d *Doctor) checkResponse(v *Visit, chain bool) {
 	case a.Detail == wire.DetailNoTokensYet:
 		d.Fail("token", v.address, target+" requires an access token, but the cluster has none yet", "create the first one with seatkeeper acl bootstrap")
 	case lease.Reason(a.Reason) == client.Unauthenticated && d.client.Token == "":
-		d.Fail("token", v.address, target+" requires an access token, but none was given", getToken)
+		d.Fail("token", v.address, target+" requires an access token, but none was given", getToken+d.tokenHint)
 	case lease.Reason(a.Reason) == client.Unauthenticated:
-		d.Fail("token", v.address, fmt.Sprintf("%s rejected the access token: %s", target, a.Message), getToken)
+		d.Fail("token", v.address, fmt.Sprintf("%s rejected the access token: %s", target, a.Message), getToken+d.tokenHint)
 	case lease.Reason(a.Reason) == client.NotLeader && d.client.Token != "": // a follower leaves an unknown token to the leader
-		d.Fail("token", v.address, target+" does not know the access token", getToken)
+		d.Fail("token", v.address, target+" does not know the access token", getToken+d.tokenHint)
 	case lease.Reason(a.Reason) == lease.Forbidden:
-		d.Fail("token", v.address, fmt.Sprintf("the access token is not authorized to examine %s: %s", target, a.Message), getToken)
+		d.Fail("token", v.address, fmt.Sprintf("the access token is not authorized to examine %s: %s", target, a.Message), getToken+d.tokenHint)
 	case a.Failure.NotGRPC:
 		d.Fail("api", v.address, v.address+" responds, but not with gRPC", passGRPC)
 	case a.TooOld:

@@ -325,16 +325,21 @@ func viaProxy(err error) bool {
 
 func plainError(err error) string { return cli.StatusOf(err).Message }
 
-// explainDialError describes why the connection to an address failed and suggests a fix.
-func explainDialError(v *Visit) (what, do string) {
+// explainDialError describes why the connection to an address failed and suggests a fix. The local argument is true if
+// doctor is already checking the config file of the node at that address.
+func explainDialError(v *Visit, local bool) (what, do string) {
 	host, port, _ := net.SplitHostPort(v.address)
 	var timeout net.Error
 	switch err := v.dialErr; {
 	case viaProxy(err):
 		return err.Error(), "check the proxy settings (see docs/use/proxies.md)"
 	case connection.Classify(err.Error()).Refused:
+		do = "on that host, run systemctl status seatkeeper and then seatkeeper doctor --config FILE"
+		if local {
+			do = "run systemctl status seatkeeper, and read the node's log with journalctl -u seatkeeper"
+		}
 		return fmt.Sprintf("nothing is listening on %s (connection refused)", v.address),
-			fmt.Sprintf("on that host, run systemctl status seatkeeper and then seatkeeper doctor --config FILE; if the node is running, api.bind is probably 127.0.0.1 or uses a port other than %s", port)
+			do + "; if the node is running, api.bind is probably 127.0.0.1 or uses a port other than " + port
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return fmt.Sprintf("no response from %s within %s", v.address, connectTimeout),
 			fmt.Sprintf("check that host %s is up and that no firewall drops TCP port %s", host, port)

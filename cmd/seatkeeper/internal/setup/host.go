@@ -20,7 +20,7 @@ import (
 )
 
 // serviceConfig is the config file that the packaged systemd unit uses.
-const serviceConfig = "/etc/seatkeeper/seatkeeper.yaml"
+const serviceConfig = config.NodeFile
 
 // A new node keeps its backups in the data directory, which is the only location that is known to be writable.
 const (

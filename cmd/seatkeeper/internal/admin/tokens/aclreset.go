@@ -13,6 +13,9 @@ import (
 
 // resetAdmin creates a new admin token after the existing ones have been lost.
 func resetAdmin(a *cli.App, cmd *cobra.Command, dir, description string) error {
+	if dir == "" && a.Cfg.Node != nil {
+		dir = a.Cfg.Node.DataDir
+	}
 	if dir == "" && a.Cfg.File != "" {
 		dir = a.Cfg.DataDir
 	}
