@@ -180,7 +180,12 @@ type alarmSurfaces struct {
 }
 
 func startAlarmSurfaces(t *testing.T) *alarmSurfaces {
-	node, err := cluster.Start(cluster.Config{Name: "n1", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1})
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	node, err := cluster.Start(cluster.Config{Name: "n1", DataDir: t.TempDir(), RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
+		APIAddress: listener.Addr().String(), BootstrapExpect: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,10 +193,6 @@ func startAlarmSurfaces(t *testing.T) *alarmSurfaces {
 	eventually(t, "the node to lead at the latest log version", func() error { return node.CheckVersion("the test", fsm.LatestVersion) })
 	s := &alarmSurfaces{node: &troubledNode{Node: node, t: t}, metrics: prometheus.NewRegistry()}
 	api, err := rpc.New(rpc.Config{Node: s.node, Registerer: s.metrics, Gatherer: s.metrics, Diagnosis: diagnosis.Process{Backups: s.node.backupStatus}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -307,7 +308,7 @@ func TestProblemsOfAFollowerAndOfAccessTokensReachTheRightReaders(t *testing.T) 
 	leader := s.waitForVoters(t)
 	follower := s.follower(t)
 	hourly := s.envWithToken(s.newToken(t, "--role", "client", "--expires-in", "1h"))
-	s.mustSucceed(t, "token", "create", "--role", "join", "--expires-in", "48h")
+	s.mustSucceed(t, "token", "create", "--role", "join", "--expires-in", "24h")
 	eventually(t, "a healthy cluster to have no alarm", func() error {
 		if active := s.status(t).ActiveAlarms; len(active) > 0 {
 			return fmt.Errorf("%v", active)
