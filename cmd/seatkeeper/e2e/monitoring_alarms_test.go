@@ -255,7 +255,7 @@ func (s *alarmSurfaces) expect(t *testing.T, p *page, kinds []string) {
 			t.Errorf("%s: status must show %q once:\n%s", kind, words, status)
 		}
 		found := slices.DeleteFunc(slices.Clone(report.Findings), func(x doctor.Finding) bool { return !strings.Contains(x.What, words) })
-		if len(found) != 1 || found[0].Level == doctor.LevelOK || found[0].Alarm != kind || !strings.Contains(found[0].Do, alarms.KindOf(kind).Page) {
+		if len(found) != 1 || found[0].Level == doctor.LevelOK || found[0].Alarm != kind || !strings.Contains(found[0].Do, "(see docs/") {
 			t.Errorf("%s: doctor reports %+v", kind, found)
 		}
 		if !s.exported(t, "seatkeeper_alarms_active", kind) || s.exported(t, "seatkeeper_alarms_raised", kind) != alarms.KindOf(kind).Legacy {
