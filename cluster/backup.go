@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -52,6 +53,7 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 	defer cancel()
 	b := n.fsm.Backup(n.id, n.cfg.Version, n.clocks.Wall())
 	b.Header.CAs = strings.Join(n.caFingerprints(), " ")
+	b.Header.Settings = strings.Join(slices.Sorted(maps.Keys(n.faults.sharedSettings())), " ")
 	if err := e.verifier.verify(ctx); err != nil {
 		if errors.Is(err, errEpochOver) {
 			err = n.notLeader()
@@ -80,6 +82,12 @@ func (n *Node) lacksCAsOf(backup fsm.BackupHeader) bool {
 	return len(recorded) > 0 && !slices.ContainsFunc(n.caFingerprints(), isRecorded)
 }
 
+// missingSettingsOf returns the shared config sections that a backup records, and that this node does not use.
+func (n *Node) missingSettingsOf(backup fsm.BackupHeader) []string {
+	own := n.faults.sharedSettings()
+	return slices.DeleteFunc(strings.Fields(backup.Settings), func(section string) bool { return own[section] != "" })
+}
+
 // RestoreOptions are the options of Restore.
 type RestoreOptions struct {
 	// TakeClusterID allows restoring a backup of another cluster. This cluster then adopts the cluster ID that is
@@ -99,6 +107,8 @@ type Restored struct {
 	Fence time.Duration
 	// CADiffers is true if the backup was made by a cluster with another CA.
 	CADiffers bool
+	// MissingSettings names the shared config sections that the backup's cluster had, and that this node lacks.
+	MissingSettings []string
 }
 
 // Restore replaces the cluster's state with a backup. Restore first reads and validates the whole backup, then
@@ -126,7 +136,7 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	if err != nil {
 		return Restored{}, err
 	}
-	r := Restored{Backup: b.Header, Sum: b.Sum, CADiffers: n.lacksCAsOf(b.Header)}
+	r := Restored{Backup: b.Header, Sum: b.Sum, CADiffers: n.lacksCAsOf(b.Header), MissingSettings: n.missingSettingsOf(b.Header)}
 	if err := n.stageBackup(ctx, e, file, b.Sum); err != nil {
 		n.discardStaged(e)
 		return r, err

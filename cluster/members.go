@@ -37,7 +37,7 @@ func memberOf(cfg Config, id string, o storage.Origin) Member {
 
 // self returns the current description of this node.
 func (n *Node) self() Member {
-	m := memberOf(n.cfg, n.id, n.origin())
+	m := memberOf(n.cfg, n.id, n.Origin())
 	disk := n.space.own()
 	m.RaftAddress = n.raftAddress
 	m.DiskLow = disk != hasSpace

@@ -245,7 +245,7 @@ func (ms *membership) askWhetherRetired(ctx context.Context) (witness string, kn
 	}
 	asking.Wait()
 	close(answers)
-	own := n.origin().ClusterID
+	own := n.Origin().ClusterID
 	for a := range answers {
 		if a.AskerRetired && (own == "" || a.ClusterID == own) {
 			return a.ID, true

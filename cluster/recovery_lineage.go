@@ -24,9 +24,9 @@ const (
 	formerInterval = time.Second
 )
 
-// origin identifies the cluster that this node belongs to. The result comes from the state machine, or from the data
+// Origin identifies the cluster that this node belongs to. The result comes from the state machine, or from the data
 // directory if no entry has been applied yet.
-func (n *Node) origin() storage.Origin {
+func (n *Node) Origin() storage.Origin {
 	if s := n.fsm.Status(); s.ClusterID != "" {
 		return storage.Origin{ClusterID: s.ClusterID, Recoveries: s.Recoveries, Lineage: s.Lineage}
 	}
@@ -34,7 +34,7 @@ func (n *Node) origin() storage.Origin {
 }
 
 // Rehearsal reports whether this node belongs to a copy of a cluster that was made to rehearse a recovery or a restore.
-func (n *Node) Rehearsal() bool { return fsm.IsRehearsal(n.origin().ClusterID) }
+func (n *Node) Rehearsal() bool { return fsm.IsRehearsal(n.Origin().ClusterID) }
 
 // isolateRehearsal keeps the node of a rehearsed recovery out of the gossip of the original cluster, whose configuration it
 // has.

@@ -46,7 +46,7 @@ func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore)
 			n.keepTrailing(log, newestSnapshot(snapshots).Size)
 		}
 		enough := int64(float64(log.Bytes) / late)
-		now := n.origin()
+		now := n.Origin()
 		newLineage := now.Recoveries != saved.Recoveries || now.Lineage != saved.Lineage
 		// newestSnapshot reads the disk, so it is checked last.
 		tooEarly := func() bool {

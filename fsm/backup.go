@@ -48,6 +48,9 @@ type BackupHeader struct {
 	// CAs has the fingerprints of the cluster's certificate authorities, separated by spaces. It is empty if the cluster
 	// had no TLS, or if an older build made the backup.
 	CAs string `json:"cas,omitempty"`
+	// Settings has the names of the shared config sections that the cluster used, separated by spaces. It is empty if an
+	// older build made the backup.
+	Settings string `json:"settings,omitempty"`
 	// LogVersion is the log version that a build must support to restore the backup. The field is omitted for log
 	// version 1.
 	LogVersion uint32 `json:"log_version,omitempty"`
@@ -139,6 +142,16 @@ func CheckBackup(r io.Reader) (*Backup, error) {
 		b.LogVersion = max(b.Header.LogVersion, FirstVersion)
 		return nil
 	})
+}
+
+// ReadBackupLineage returns Status.Lineage of the cluster that made a backup. It reads only the start of the backup, and
+// does not verify the checksum.
+func ReadBackupLineage(r io.Reader) (string, error) {
+	if _, err := readBackupHeader(r, &Backup{}, LatestVersion); err != nil {
+		return "", err
+	}
+	st, err := ReadStatus(r)
+	return st.Lineage, err
 }
 
 func readBackup(r io.Reader, understands uint32, state func(io.Reader, *Backup) error) (*Backup, error) {

@@ -276,7 +276,7 @@ func (o *operatorService) restore(ctx context.Context, upload io.Reader, options
 	}
 	response := &pb.SnapshotRestoreResponse{RaftIndex: r.Index, BackupRaftIndex: r.Backup.Index, ClusterId: r.Backup.ClusterID,
 		Sessions: uint32(r.Backup.Sessions), Leases: uint32(r.Backup.Leases), CheckoutsWaitMs: apierror.MillisUp(r.Fence),
-		TrustedKeysAdded: o.s.keysTrustedSince(trusted), CaDiffers: r.CADiffers}
+		TrustedKeysAdded: o.s.keysTrustedSince(trusted), CaDiffers: r.CADiffers, MissingSettings: r.MissingSettings}
 	if err := o.importHistory(ctx, file); err != nil {
 		response.HistoryError = strings.ToValidUTF8(strings.TrimPrefix(err.Error(), cluster.ErrNotApplied.Error()+": "), "?")
 	} else {

@@ -47,7 +47,7 @@ func TestOpenExplainsWhyADataDirectoryIsUnusable(t *testing.T) {
 		{"parent missing", nil, "no/such/dir", "parent directory does not exist"},
 		{"a file", func(t *testing.T, dir string) { write(t, dir, "") }, "file", "is not a directory"},
 		{"below a file", func(t *testing.T, dir string) { write(t, filepath.Dir(dir), "") }, "plain/data", "cannot be created"},
-		{"garbage for an id", func(t *testing.T, dir string) { write(t, filepath.Join(dir, idFile), "hello") }, "garbage", "8 hexadecimal digits"},
+		{"garbage for an id", func(t *testing.T, dir string) { write(t, filepath.Join(dir, idFile), "hello") }, "garbage", "8 hexadecimal digits: write the last 8 characters of this node's ID"},
 		{"log without an id", func(t *testing.T, dir string) { write(t, filepath.Join(dir, logFile), "x") }, "noid", "is missing although"},
 		{"log is not a database", func(t *testing.T, dir string) {
 			write(t, filepath.Join(dir, idFile), "0123abcd\n")

@@ -18,6 +18,9 @@ import (
 
 var incarnationForm = lazyregexp.New(`^[0-9a-f]{8}$`)
 
+// idAdvice says how to repair the node-id file, which no backup contains.
+const idAdvice = "write the last 8 characters of this node's ID into the file (the log and `seatkeeper operator raft list-peers` show the ID), or start with an empty data directory"
+
 // SplitID splits a server ID into the node name and its random suffix, the
 // incarnation.
 func SplitID(id string) (name, incarnation string, ok bool) {
@@ -43,7 +46,7 @@ func ensureIncarnation(dir string) (string, error) {
 	case err == nil:
 		st, err := inspectLog(dir, "", 0)
 		if err != nil || !st.unused || !incarnationForm.MatchString(st.incarnation) {
-			return "", fmt.Errorf("%s is missing although %s exists: restore the file from a backup, or start with an empty data directory", idPath, logFile)
+			return "", fmt.Errorf("%s is missing although %s exists: %s", idPath, logFile, idAdvice)
 		}
 		incarnation = st.incarnation
 	case !errors.Is(err, fs.ErrNotExist):
@@ -83,7 +86,7 @@ func readIncarnation(path string) (string, error) {
 	}
 	id := strings.TrimSpace(string(b))
 	if !incarnationForm.MatchString(id) {
-		return "", fmt.Errorf("%s must contain 8 hexadecimal digits: restore the file from a backup, or start with an empty data directory", path)
+		return "", fmt.Errorf("%s must contain 8 hexadecimal digits: %s", path, idAdvice)
 	}
 	return id, nil
 }

@@ -15,5 +15,9 @@ tls:
   ca: /run/secrets/ca.pem
 acl:
   required: true
+backups:
+  dir: /var/lib/seatkeeper/backups
+  keep: 0
+  max_mib: 2048
 log:
   format: json

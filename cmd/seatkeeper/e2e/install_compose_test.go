@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -196,6 +197,14 @@ func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 		t.Errorf("the last block of commands printed\n%s", out)
 	}
 	page.run("seatkeeper checkout cad --user ann --host ws1")
+	eventually(t, "an automatic backup", func() error {
+		for _, n := range nodes {
+			if strings.Contains(n.stderr.String(), "backup written") {
+				return nil
+			}
+		}
+		return errors.New("no node has logged one")
+	})
 	for i, n := range nodes {
 		n.signal(syscall.SIGTERM)
 		if code := n.exitCode(); code != 0 {

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/backups"
 )
 
 // shownSettings returns the output of "config show" for the node's config.
@@ -36,7 +39,12 @@ func TestNewClusterWritesBackupsByDefault(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	h := newHosts(t, 1)[0]
-	h.mustRun(h.setupArgs("init")...)
+	if out := h.mustRun(h.setupArgs("init")...); !strings.Contains(out, "keep a copy of the directory "+filepath.Dir(h.file("admin.yaml"))+" ") {
+		t.Errorf("init does not say to copy the configuration directory:\n%s", out)
+	}
+	if text := string(readAll(t, h.file("seatkeeper.yaml"))); !strings.Contains(text, "  keep: 0\n") {
+		t.Errorf("a new cluster does not thin its backups:\n%s", text)
+	}
 	h.start()
 	h.waitForTolerance(0)
 	if _, report, _ := run(t, nil, "doctor", "--config", h.file("admin.yaml")); !strings.Contains(report, "1 of 3 voters has joined") {
@@ -119,6 +127,46 @@ func TestRestoreWarnsIfBackupHasDifferentCA(t *testing.T) {
 	lost.kill()
 	if !warns(replacement, "--force-cluster-id") {
 		t.Error("a restore does not warn of another CA")
+	}
+}
+
+func TestRestoreDescribesTheBackupAndNamesMissingSettings(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	hosts := newHosts(t, 2)
+	lost, replacement := hosts[0], hosts[1]
+	for _, h := range hosts {
+		h.mustRun(h.setupArgs("init")...)
+	}
+	const secret = "a-secret-argument"
+	lost.replaceInConfig("backups:", "access: {networks: [10.20.0.0/16=default]}\nnotify: {command: [echo, "+secret+"]}\nbackups:")
+	for _, h := range hosts {
+		h.start()
+		h.waitForTolerance(0)
+	}
+	file := lost.file("backup")
+	var saved backups.SnapshotInfo
+	if err := json.Unmarshal([]byte(lost.runAsAdmin("snapshot", "save", file, "--no-history", "-o", "json")), &saved); err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(string(readAll(t, file)), secret) {
+		t.Error("the backup contains the value of a setting")
+	}
+	restore := func(h *nodeHost) string {
+		t.Helper()
+		code, stdout, stderr := run(t, nil, "snapshot", "restore", file, "--yes", "--force-cluster-id", "--config", h.file("admin.yaml"))
+		if code != 0 || !strings.HasPrefix(stdout, "restored ") {
+			t.Fatalf("exit code %d: %s%s", code, stdout, stderr)
+		}
+		return stderr
+	}
+	description := []string{"cluster " + saved.ClusterID, saved.MadeAt.Format(time.RFC3339), "0 licenses", "warning: the backup has no licenses"}
+	if stderr := restore(lost); !containsAll(stderr, description) || strings.Contains(stderr, "settings") {
+		t.Errorf("want %q and no warning about settings, got:\n%s", description, stderr)
+	}
+	lost.kill()
+	if stderr := restore(replacement); !strings.Contains(stderr, "settings that this cluster lacks (access, notify)") {
+		t.Errorf("the restore does not name the missing settings:\n%s", stderr)
 	}
 }
 

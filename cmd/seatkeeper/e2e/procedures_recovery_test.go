@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -155,6 +156,73 @@ func TestProcedureRestoreIntoNewCluster(t *testing.T) {
 	p.waitUntilHealthy(3)
 	p.sh(withConfirmation(p.command("seatkeeper license untrust", "ID", keyID)))
 	p.fails("seatkeeper license apply floating.lic --replace", "trust")
+}
+
+// asWorkstation makes a script that runs commands without an access token.
+func asWorkstation(script string) string { return "(unset SEATKEEPER_CONFIG; " + script + "\n)" }
+
+// waitForBackups waits until a node has written a number of backups since it started.
+func (s *site) waitForBackups(machine, count int) {
+	s.t.Helper()
+	for n := 1; n <= count; n++ {
+		s.waitForOutput(onMachines(fmt.Sprintf("test $(grep -c 'backup written' /var/log/journal) -ge %d && echo reached", n), machine), "reached")
+	}
+}
+
+func TestProcedureRebuildLostClusterBesideItsBackups(t *testing.T) {
+	p := startProcedure(t, "Restore into a new cluster")
+	const backupDir = "/var/lib/seatkeeper/backups"
+	// These settings admit the test's shell by its network, and make the nodes delete backups soon.
+	const settings = `/^  keep:/d; s|^backups:|access: {networks: [10.9.0.254/32=default]}\n&\n  keep: 2\n  every: 1m|`
+	for machine := 1; machine <= 3; machine++ {
+		p.sh(onMachines(editConfig(settings)+"; rm -f "+backupDir+"/*.snap"+restartNode, machine))
+		p.waitUntilHealthy(3)
+	}
+	p.makeLeader(1)
+	p.sh(asWorkstation("seatkeeper run cad --user early -- true"))
+	p.waitForBackups(1, 2)
+	p.sh(onMachines(powerCut, 1, 2, 3))
+	p.sh(onMachines("cp -a "+backupDir+" /etc/seatkeeper /root; cd /root/backups; sha256sum *.snap >/root/sums", 1))
+	p.sh(onMachines("rm -r /var/lib/seatkeeper /etc/seatkeeper/*", 1, 2, 3))
+	checkOldBackups := func() {
+		t.Helper()
+		p.waitForCount(onMachines("cd "+backupDir+"; sha256sum -c /root/sums", 1), ": OK", 2)
+	}
+
+	p.sh(onMachines("mkdir /var/lib/seatkeeper; cp -a /root/backups "+backupDir+"; cp /root/seatkeeper/ca*.pem /etc/seatkeeper", 1))
+	token := joinTokenText.FindString(p.sh(onMachines("seatkeeper init", 1)))
+	p.sh(onMachines(editConfig(settings+"; s/timeout: .*/timeout: 1s/")+restartNode, 1))
+	p.waitForCount(onMachines("seatkeeper join "+token, 2, 3), "has joined the cluster", 2)
+	p.sh("cp /mnt/node-1/etc/admin.yaml .")
+	p.makeLeader(1)
+	p.waitForBackups(1, 3)
+	checkOldBackups()
+
+	// The newest file is now a backup of the new cluster, and the command shows that before it asks for confirmation.
+	p.fails(onMachines("seatkeeper snapshot restore $(ls "+backupDir+"/*.snap | tail -1) --force-cluster-id </dev/null", 1), "the backup has no licenses")
+	newest := strings.TrimSpace(p.sh(onMachines("cd /root/backups; ls *.snap | tail -1", 1)))
+	restored := p.sh(onMachines(withConfirmation(p.command("seatkeeper snapshot restore", "FILE", backupDir+"/"+newest)), 1))
+	if !strings.Contains(restored, "1 license") || strings.Contains(restored, "this cluster lacks") {
+		t.Fatalf("want one license and no missing settings, got:\n%s", restored)
+	}
+	p.waitForBackups(1, 6)
+	checkOldBackups()
+	p.sh("seatkeeper operator lift-fence --feature cad --yes")
+	p.sh(asWorkstation("seatkeeper run cad --user late --timeout 1m -- true"))
+}
+
+func TestProcedureReinstallNodeWhoseDataSurvived(t *testing.T) {
+	p := startProcedure(t, "Reinstall a node whose data survived")
+	member := p.memberID(1)
+	// On the new system, the user seatkeeper has another ID than the owner of the saved files.
+	p.sh(onMachines(powerCut+"; cp -a /etc/seatkeeper /root/copy; rm /etc/seatkeeper/* /var/enabled; chown -R 77:77 /root/copy /var/lib/seatkeeper", 1))
+	p.fails(onMachines("seatkeeper init", 1), "disaster-recovery.md#reinstall-a-node-whose-data-survived")
+	p.sh(onMachines(strings.Join([]string{p.command("cp", "COPY", "/root/copy"), p.command("chown -R root"), p.command("chown -R seatkeeper"), p.command("chmod"), p.command("systemctl enable")}, ";"), 1))
+	p.waitForCount(p.command("seatkeeper status"), " follower ", 2)
+	p.checkServing(3)
+	if got := p.memberID(1); got != member {
+		t.Errorf("the node is now the member %s, want %s", got, member)
+	}
 }
 
 func TestProcedureCheckoutsAreRefusedForALimitedTimeAfterRestore(t *testing.T) {

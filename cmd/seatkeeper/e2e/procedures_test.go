@@ -36,7 +36,7 @@ var commandsNotRun = map[string]string{
 var (
 	headingLine = regexp.MustCompile(`(?m)^##+ .*$`)
 	codeSpan    = regexp.MustCompile("(?s)```.*?```|`[^`]*`")
-	commandText = regexp.MustCompile(`^(seatkeeper|systemctl|systemd-run|export|mv|cp|rm|du|jq) \S|^dmesg|^0 3 `)
+	commandText = regexp.MustCompile(`^(seatkeeper|systemctl|systemd-run|export|mv|cp|chown|chmod|rm|du|jq) \S|^dmesg|^0 3 `)
 )
 
 // manualCommands returns the commands of the testedPages by the title of their section or subsection.

@@ -15,7 +15,7 @@ type Backups struct {
 	Dir string `yaml:"dir"`
 	// Every is the interval between backups.
 	Every string `yaml:"every"`
-	// Keep is the number of backups to keep in Dir. Older backups are deleted.
+	// Keep is the number of backups to keep in Dir. Older backups are deleted. Zero means that they are thinned instead.
 	Keep int `yaml:"keep"`
 	// MaxMiB limits the space that the backups and their usage history take up in Dir. Zero means no limit.
 	MaxMiB int `yaml:"max_mib"`

@@ -321,8 +321,8 @@ func (c *Config) Validate() []Problem {
 	if _, err := c.Backups.Interval(); err != nil {
 		bad("backups.every", "%v", err)
 	}
-	if n := c.Backups.Keep; n < 1 || n > maxBackupKeep {
-		bad("backups.keep", "%d is out of range: use 1 to %d", n, maxBackupKeep)
+	if n := c.Backups.Keep; n < 0 || n > maxBackupKeep {
+		bad("backups.keep", "%d is out of range: use 1 to %d, or 0 to keep hourly, daily and weekly backups", n, maxBackupKeep)
 	}
 	if n := c.Backups.MaxMiB; n < 0 || n > maxBackupMiB {
 		bad("backups.max_mib", "%d is out of range: use 1 to %d, or 0 for no limit", n, maxBackupMiB)

@@ -21,7 +21,7 @@ func (d *Doctor) checkBackups(nodes []*Visit) {
 		return
 	}
 	switch newest := nodeWithNewestBackup(nodes); {
-	case d.hasReported(alarms.BackupOverdue), leader.Faults[cluster.FaultBackup] != "":
+	case d.hasReported(alarms.BackupOverdue), d.hasReported(cluster.AlarmRehearsal), leader.Faults[cluster.FaultBackup] != "":
 	case newest == nil:
 		d.ok("backup", leader.Name, "%s is about to write the first backup to %s", leader.Name, leader.Backups.Dir)
 	default:

@@ -7,9 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
 	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -41,6 +43,7 @@ const abandonedAfter = time.Hour
 // backupSource is the subset of cluster.Node that a backupScheduler uses.
 type backupSource interface {
 	Leading() bool
+	Origin() storage.Origin
 	DiskNearlyFull() bool
 	SetFault(kind string, err error)
 	Backup(ctx context.Context) (*fsm.Backup, error)
@@ -52,7 +55,7 @@ type backupScheduler struct {
 	node      backupSource
 	dir       string
 	every     time.Duration
-	keep      int
+	keep      int   // 0 means that old backups are thinned
 	budget    int64 // in bytes; 0 means no limit
 	inDataDir bool
 	log       hclog.Logger
@@ -62,9 +65,11 @@ type backupScheduler struct {
 
 	newest atomic.Pointer[time.Time] // the time of the newest backup at the last look; nil if there was none
 
+	origins map[fileVersion]storage.Origin // the clusters that made the backups at the last look
+
 	writtenAt     int64     // the value of the written gauge
 	lastErr       error     // the error of the last backup attempt
-	incomplete    error     // why the last backup lacks usage history or exceeds the budget
+	incomplete    error     // why the last backup lacks usage history, exceeds the budget or left unused files
 	retry         time.Time // the earliest time for the next attempt after a failure
 	dirWritableAt time.Time // when the directory last passed the write check; zero if the check failed
 }
@@ -156,12 +161,15 @@ func (k *backupScheduler) backUp(ctx context.Context) (name string, err error) {
 	if last, found := k.newestOf(list); found && now.Sub(last) < k.every {
 		return "", nil
 	}
-	keep := k.keep
+	limit := math.MaxInt
 	if k.inDataDir && k.node.DiskNearlyFull() { // the remaining space is reserved for the Raft log
-		keep = min(keep, max(len(list), 1))
+		limit = max(len(list), 1)
 	}
 	name = filepath.Join(k.dir, backupPrefix+now.Format(backupTime)+backupSuffix)
 	historyErr, err := k.write(ctx, name)
+	if errors.Is(err, fs.ErrExist) { // another cluster has taken this second's name, so the next look uses another
+		return "", nil
+	}
 	if err != nil {
 		return "", err
 	}
@@ -169,7 +177,7 @@ func (k *backupScheduler) backUp(ctx context.Context) (name string, err error) {
 	if historyErr != nil {
 		k.incomplete = fmt.Errorf("the last backup has the whole state, but not all of the usage history: %w", historyErr)
 	}
-	return name, cmp.Or(k.prune(keep), k.pruneDays())
+	return name, cmp.Or(k.prune(limit), k.pruneDays())
 }
 
 // newestOf returns the time of the last backup in a result of list, unless that backup is dated in the future.
@@ -203,29 +211,6 @@ func (k *backupScheduler) status() *pb.BackupStatus {
 	return s
 }
 
-// The list method returns the names of the backups in the directory, oldest first. Files that are not backups are
-// ignored. Backups that are dated in the future come first, because they were written before the clock was set back.
-func (k *backupScheduler) list() (names []string, err error) {
-	entries, err := os.ReadDir(k.dir)
-	if err != nil {
-		return nil, config.PlainPath(err)
-	}
-	for _, e := range entries {
-		if _, ok := backupTimeOf(e.Name()); ok && e.Type().IsRegular() {
-			names = append(names, e.Name())
-		}
-	}
-	slices.Sort(names)
-	future := slices.IndexFunc(names, func(name string) bool {
-		made, _ := backupTimeOf(name)
-		return made.After(k.now())
-	})
-	if future < 0 {
-		return names, nil
-	}
-	return slices.Concat(names[future:], names[:future]), nil
-}
-
 func backupTimeOf(name string) (time.Time, bool) {
 	stamp, ok := strings.CutPrefix(name, backupPrefix)
 	stamp, also := strings.CutSuffix(stamp, backupSuffix)
@@ -245,10 +230,28 @@ func (k *backupScheduler) write(ctx context.Context, name string) (historyErr, e
 	}
 	source := backupfile.New(ctx, b, k.node.History())
 	days := source.SplitDays()
+	if err := reserve(name); err != nil {
+		return nil, config.PlainPath(err)
+	}
 	if err := writeVerified(ctx, name, source); err != nil {
 		return nil, err
 	}
 	return cmp.Or(source.HistoryError(), k.writeDays(ctx, days)), nil
+}
+
+// reserve claims the name of a backup by creating its temporary file. It returns fs.ErrExist if another cluster is writing
+// a backup with that name, or has written one. A hard link would be simpler, but some file systems have none.
+func reserve(name string) error {
+	f, err := os.OpenFile(name+".tmp", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	f.Close()
+	if _, err := os.Lstat(name); err == nil {
+		os.Remove(f.Name())
+		return fs.ErrExist
+	}
+	return nil
 }
 
 // writeVerified creates a backup file atomically. The file is written under a temporary name and verified before it gets
@@ -283,60 +286,4 @@ func writeVerified(ctx context.Context, name string, source *backupfile.Source) 
 	}
 	_ = atomicfile.SyncDir(filepath.Dir(name)) // best effort: some file systems cannot sync a directory
 	return nil
-}
-
-// The prune method deletes the oldest backups until at most keep remain and they fit the budget. It never deletes the
-// newest backup. The method also deletes temporary files that a killed process left behind.
-func (k *backupScheduler) prune(keep int) error {
-	names, err := k.list()
-	if err != nil || len(names) == 0 {
-		return err
-	}
-	fitting := k.countWithinBudget(names)
-	if fitting == 0 {
-		k.incomplete = fmt.Errorf("the newest backup alone exceeds backups.max_mib (%d), so no earlier backups are kept: raise the limit", k.budget>>20)
-	}
-	keep = min(keep, max(fitting, 1))
-	for len(names) > keep {
-		if err := os.Remove(filepath.Join(k.dir, names[0])); err != nil {
-			return config.PlainPath(err)
-		}
-		names = names[1:]
-	}
-	left, _ := filepath.Glob(filepath.Join(k.dir, backupPrefix+"*"+backupSuffix+".tmp"))
-	for _, name := range left {
-		if info, err := os.Stat(name); err == nil && k.now().Sub(info.ModTime()).Abs() > abandonedAfter {
-			_ = os.Remove(name)
-		}
-	}
-	return nil
-}
-
-// countWithinBudget returns how many of the newest backups fit the budget, together with the day files that they need.
-func (k *backupScheduler) countWithinBudget(names []string) (count int) {
-	if k.budget == 0 {
-		return len(names)
-	}
-	var total int64
-	counted := map[string]bool{}
-	for _, name := range slices.Backward(names) {
-		paths := []string{filepath.Join(k.dir, name)}
-		days, _ := dayFilesOf(paths[0]) // pruneDays reports a backup that cannot be read
-		for _, day := range days {
-			if !counted[day] {
-				counted[day] = true
-				paths = append(paths, filepath.Join(k.dir, backupfile.DayFileDir, day))
-			}
-		}
-		for _, path := range paths {
-			if info, err := os.Stat(path); err == nil {
-				total += info.Size()
-			}
-		}
-		if total > k.budget {
-			break
-		}
-		count++
-	}
-	return count
 }

@@ -37,6 +37,7 @@ func (k *backupScheduler) writeDays(ctx context.Context, days []backupfile.DayFi
 }
 
 // pruneDays deletes the day files that no backup in the directory names, including backups that an operator has renamed.
+// It keeps the day files with another cluster's ID, because their backups may not have been copied back yet.
 func (k *backupScheduler) pruneDays() error {
 	dir := filepath.Join(k.dir, backupfile.DayFileDir)
 	days, err := os.ReadDir(dir)
@@ -52,11 +53,12 @@ func (k *backupScheduler) pruneDays() error {
 		if !e.Type().IsRegular() {
 			continue
 		}
-		names, err := dayFilesOf(filepath.Join(k.dir, e.Name()))
-		if _, ours := backupTimeOf(e.Name()); err != nil && ours {
-			return fmt.Errorf("cannot tell which history files %s needs: %w", e.Name(), config.PlainPath(err))
+		backup, err := describeFile(filepath.Join(k.dir, e.Name()))
+		if _, named := backupTimeOf(e.Name()); err != nil && named {
+			k.incomplete = fmt.Errorf("old history files are not deleted, because %s may need them but cannot be read: %w: make it readable or move it away", e.Name(), config.PlainPath(err))
+			return nil
 		}
-		for _, name := range names {
+		for _, name := range backup.DayFiles {
 			needed[name] = true
 		}
 	}
@@ -66,19 +68,24 @@ func (k *backupScheduler) pruneDays() error {
 		if err != nil || needed[e.Name()] || !strings.Contains(e.Name(), backupfile.DayFileSuffix) || k.now().Sub(info.ModTime()).Abs() < abandonedAfter {
 			continue
 		}
-		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
+		path := filepath.Join(dir, e.Name())
+		if day, _ := describeFile(path); day.Header.ClusterID != k.node.Origin().ClusterID && !strings.HasSuffix(path, ".tmp") {
+			continue
+		}
+		if err := os.Remove(path); err != nil {
 			return config.PlainPath(err)
 		}
 	}
 	return nil
 }
 
-func dayFilesOf(path string) ([]string, error) {
+// describeFile reads the header and the manifest of a backup or a day file.
+func describeFile(path string) (backupfile.File, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return backupfile.File{}, err
 	}
 	defer f.Close()
 	backup, err := backupfile.Open(f)
-	return backup.DayFiles, err
+	return backup.File, err
 }

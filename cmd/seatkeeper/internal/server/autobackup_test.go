@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
@@ -22,6 +23,7 @@ import (
 // fakeLeader is a mock leader node that makes backups of an empty state machine.
 type fakeLeader struct {
 	machine *fsm.FSM
+	cluster string // the cluster ID
 	mu      sync.Mutex
 	fails   error
 	full    bool
@@ -35,7 +37,13 @@ func (l *fakeLeader) Leading() bool                { return true }
 func (l *fakeLeader) Backup(context.Context) (*fsm.Backup, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.machine.Backup("n1-00000000", "test", time.Unix(1, 0)), l.fails
+	b := l.machine.Backup("n1-00000000", "test", time.Unix(1, 0))
+	b.Header.ClusterID = l.cluster
+	return b, l.fails
+}
+
+func (l *fakeLeader) Origin() storage.Origin {
+	return storage.Origin{ClusterID: l.cluster, Lineage: l.machine.Status().Lineage}
 }
 
 func (l *fakeLeader) fail(err error) {
@@ -46,7 +54,7 @@ func (l *fakeLeader) fail(err error) {
 
 func newTestScheduler(t *testing.T, b config.Backups) (*backupScheduler, *fakeLeader, *time.Time) {
 	t.Helper()
-	leader := &fakeLeader{machine: fsm.New(fsm.Options{})}
+	leader := &fakeLeader{machine: fsm.New(fsm.Options{}), cluster: "first"}
 	k, err := newBackupScheduler(&config.Config{DataDir: t.TempDir(), Backups: b}, leader, hclog.NewNullLogger(), prometheus.NewRegistry())
 	if err != nil {
 		t.Fatal(err)

@@ -89,6 +89,7 @@ func (h *host) settings(address string) (*config.Config, error) {
 		return nil, err
 	}
 	c.Backups.Dir = filepath.Join(c.DataDir, defaultBackupDir)
+	c.Backups.Keep = 0
 	c.Backups.MaxMiB = defaultBackupMiB
 	c.API.Bind, c.API.Advertise = endpoint(0)
 	c.Raft.Bind, c.Raft.Advertise = endpoint(1)
@@ -173,5 +174,5 @@ func exists(path string) bool {
 func hasNodeData(dir string) bool { return exists(filepath.Join(dir, "node-id")) }
 
 func errHasData(dir string) error {
-	return fmt.Errorf("%s contains the data of a node: move it away if that node is no longer needed, or choose another directory with --data-dir", dir)
+	return fmt.Errorf("%s contains the data of a node: to bring that node back, see docs/operate/disaster-recovery.md#reinstall-a-node-whose-data-survived; otherwise move the data away, or choose another directory with --data-dir", dir)
 }

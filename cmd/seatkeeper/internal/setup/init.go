@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -120,7 +121,7 @@ func (h *host) printInit(t *cli.Table, r result) {
 	if r.Backups != "" {
 		t.Text("The leader writes backups to %s. Copy them to another machine regularly.", r.Backups)
 	}
-	t.Text("No backup contains the CA, so keep a copy of %s and %s in a safe place.\n", r.CA, h.caKeyFile())
+	t.Text("No backup contains the CA or the settings, so keep a copy of the directory %s in a safe place.\n", filepath.Dir(r.Config))
 	t.Text("To connect a workstation, print its string with:\n\n    seatkeeper connection-string --new-token --config %s", shellWord(r.AdminConfig))
 }
 

@@ -212,9 +212,11 @@ type SnapshotRestoreResponse struct {
 	// The IDs of the vendor keys that the cluster trusts since the restore. Only another cluster's backup adds keys.
 	TrustedKeysAdded []string `protobuf:"bytes,9,rep,name=trusted_keys_added,json=trustedKeysAdded,proto3" json:"trusted_keys_added,omitempty"`
 	// True if the backup records the CAs of its cluster, and this cluster has none of them.
-	CaDiffers     bool `protobuf:"varint,10,opt,name=ca_differs,json=caDiffers,proto3" json:"ca_differs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CaDiffers bool `protobuf:"varint,10,opt,name=ca_differs,json=caDiffers,proto3" json:"ca_differs,omitempty"`
+	// The shared config sections, such as "access", that were set when the backup was made and that the leader now lacks.
+	MissingSettings []string `protobuf:"bytes,11,rep,name=missing_settings,json=missingSettings,proto3" json:"missing_settings,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SnapshotRestoreResponse) Reset() {
@@ -315,6 +317,13 @@ func (x *SnapshotRestoreResponse) GetCaDiffers() bool {
 		return x.CaDiffers
 	}
 	return false
+}
+
+func (x *SnapshotRestoreResponse) GetMissingSettings() []string {
+	if x != nil {
+		return x.MissingSettings
+	}
+	return nil
 }
 
 // HistorySaveRequest is the request for `Operator.HistorySave`.
@@ -422,7 +431,7 @@ const file_seatkeeper_v1_operator_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12(\n" +
 	"\x10force_cluster_id\x18\x02 \x01(\bR\x0eforceClusterId\x12!\n" +
 	"\fhistory_only\x18\x03 \x01(\bR\vhistoryOnly\x12\x1c\n" +
-	"\trehearsal\x18\x04 \x01(\bR\trehearsal\"\xed\x02\n" +
+	"\trehearsal\x18\x04 \x01(\bR\trehearsal\"\x98\x03\n" +
 	"\x17SnapshotRestoreResponse\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12*\n" +
@@ -437,7 +446,8 @@ const file_seatkeeper_v1_operator_proto_rawDesc = "" +
 	"\x12trusted_keys_added\x18\t \x03(\tR\x10trustedKeysAdded\x12\x1d\n" +
 	"\n" +
 	"ca_differs\x18\n" +
-	" \x01(\bR\tcaDiffers\"(\n" +
+	" \x01(\bR\tcaDiffers\x12)\n" +
+	"\x10missing_settings\x18\v \x03(\tR\x0fmissingSettings\"(\n" +
 	"\x12HistorySaveRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\")\n" +
 	"\x13HistorySaveResponse\x12\x12\n" +

@@ -3,12 +3,11 @@ package backups
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestRestoreConfirmationWarnsThatLicensesAndPoliciesAreReplaced(t *testing.T) {
 	const want = "will replace the state of all tenants, including their licenses and policies"
-	if got := restorePrompt(time.Now()); !strings.Contains(got, want) {
+	if got := restorePrompt; !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to contain %q", got, want)
 	}
 }

@@ -2,6 +2,7 @@ package backups
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -232,7 +233,7 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 					{"cluster time", time.Duration(info.ClusterTime).Round(time.Millisecond)},
 					{"made", info.MadeAt.Format(time.RFC3339) + " by " + info.MadeBy + ", version " + info.Version},
 					{"licences", info.Licenses}, {"sessions", info.Sessions}, {"leases", info.Leases}, {"seats in use", info.SeatsInUse},
-					{"usage history", describeHistory(info.History)},
+					{"usage history", describeHistory(info.History)}, {"settings", cmp.Or(info.Settings, "none recorded")},
 				} {
 					t.Row(row[0], row[1])
 				}
@@ -253,6 +254,10 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 		Long: `Verifies the backup, sends it to the leader, and replaces the state of all nodes
 with it. Sessions in the backup remain valid and get a full TTL. Fencing tokens
 and cluster time never go backward.
+
+The command first shows on stderr which cluster made the backup, when, and how
+many licenses it holds. A backup does not contain the nodes' configuration, so
+the command warns if this cluster lacks settings that the backup's cluster had.
 
 Sessions and leases that were created after the backup are lost. Their holders
 may still be using the seats, so each feature is fenced: it grants no seats
@@ -289,7 +294,8 @@ See docs/operate/disaster-recovery.md.`,
 			case !info.hasState:
 				return cli.Exitf(cli.ExitError1, "%s has only usage history: add --history-only", a.Named(path))
 			}
-			if err := confirmRestore(a, info, yes); err != nil {
+			describeBackup(a, info)
+			if err := confirmRestore(a, yes); err != nil {
 				return err
 			}
 			return restoreSnapshot(cmd.Context(), a, info, days, forceID, rehearsal)
@@ -303,23 +309,29 @@ See docs/operate/disaster-recovery.md.`,
 	return cmd
 }
 
+// describeBackup lets the user notice a wrong file, such as a backup of the empty cluster that replaces a lost one.
+func describeBackup(a *cli.App, info SnapshotInfo) {
+	fmt.Fprintf(a.Stderr, "The backup was made by cluster %s at %s (%s ago), and holds %s.\n", cli.Printable(info.ClusterID),
+		info.MadeAt.Format(time.RFC3339), time.Since(info.MadeAt).Round(time.Second), cli.Plural(info.Licenses, "license"))
+	if info.Licenses == 0 {
+		a.Warnf("the backup has no licenses: if you are replacing a lost cluster, choose a backup from before the loss")
+	}
+}
+
 // confirmRestore asks for confirmation. If stdin is not a terminal, the user must pass --yes instead.
-func confirmRestore(a *cli.App, info SnapshotInfo, yes bool) error {
+func confirmRestore(a *cli.App, yes bool) error {
 	if yes {
 		return nil
 	}
 	if !a.Interactive() {
 		return cli.Usagef("a restore discards all changes made since the backup, including changes to licenses and policies: add --yes to confirm")
 	}
-	fmt.Fprint(a.Stderr, restorePrompt(info.MadeAt))
+	fmt.Fprint(a.Stderr, restorePrompt)
 	return a.Confirm()
 }
 
-func restorePrompt(madeAt time.Time) string {
-	return fmt.Sprintf("The backup from %s (%s ago) will replace the state of all tenants, including their licenses and policies.\n"+
-		"Sessions, leases, license changes and policy changes since then will be lost.\n",
-		madeAt.Local().Format("2006-01-02 15:04:05"), time.Since(madeAt).Round(time.Second))
-}
+const restorePrompt = "It will replace the state of all tenants, including their licenses and policies.\n" +
+	"Sessions, leases, license changes and policy changes since then will be lost.\n"
 
 func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []string, forceID, rehearsal bool) error {
 	f, err := os.Open(info.File)
@@ -347,6 +359,9 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, days []
 		}
 		if r.CaDiffers {
 			a.Warnf("the backup was made by a cluster with another CA, so clients that trust only that CA cannot connect: give them this cluster's CA certificate, or switch the nodes to the old CA (see docs/deploy/tls.md)")
+		}
+		if len(r.MissingSettings) > 0 {
+			a.Warnf("the cluster that made the backup had settings that this cluster lacks (%s): a backup does not contain them, so copy them from the old seatkeeper.yaml to every node, and restart the nodes one at a time", cli.Printable(strings.Join(r.MissingSettings, ", ")))
 		}
 		if len(r.TrustedKeysAdded) > 0 {
 			a.Warnf("the cluster now also trusts these vendor keys from the backup: %s; remove any that you no longer trust with `seatkeeper license untrust ID`", strings.Join(r.TrustedKeysAdded, ", "))
