@@ -2,6 +2,8 @@ module github.com/seatkeeper/seatkeeper
 
 go 1.26.0
 
+toolchain go1.26.8
+
 // These versions are known to build and run race-clean together. Do not run "go get -u":
 // raft 1.8 and memberlist 0.7 need go-metrics 0.7, which dropped the compat package that
 // raft-boltdb imports, and a replace directive would break "go install module@version".

@@ -8,11 +8,12 @@ shift 3
 
 # Ask in the module's directory, because go.mod can select another toolchain.
 { read -r version; read -r root; } < <(go -C "$(dirname "$0")" env GOVERSION GOROOT)
+patched=$(sed -n 's/^toolchain //p' "$(dirname "$0")/go.work")
 symbols=$("${NM:-nm}" --print-size "$archive")
 
 fail() {
   echo "cannot build libseatkeeper with $version, because $1." >&2
-  echo "Use a tested version of Go ($tested), for example by setting GOTOOLCHAIN=${tested##* }.0, or adapt sdk/c/src to the new runtime." >&2
+  echo "Use a tested version of Go ($tested), for example by setting GOTOOLCHAIN=$patched, or adapt sdk/c/src to the new runtime." >&2
   exit 1
 }
 # has_symbol PATTERN PROBLEM

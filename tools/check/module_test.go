@@ -1,6 +1,7 @@
 package check_test
 
 import (
+	"cmp"
 	"io"
 	"io/fs"
 	"os"
@@ -41,6 +42,23 @@ func TestGoToolsAcceptEveryFileOfTheModule(t *testing.T) {
 	}
 	if len(checked.Valid) < 500 {
 		t.Errorf("%d files of %d belong to the module", len(checked.Valid), len(files))
+	}
+}
+
+// Without a toolchain line, an older Go downloads the release in the go line, which lacks all security fixes.
+func TestBuildsUseAPatchedToolchain(t *testing.T) {
+	var first string
+	for _, file := range []string{"go.mod", "sdk/c/go.work", "sdk/conformance/go.work"} {
+		data, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, rest, _ := strings.Cut(string(data), "\ntoolchain ")
+		toolchain, _, _ := strings.Cut(rest, "\n")
+		first = cmp.Or(first, toolchain)
+		if toolchain == "" || strings.HasSuffix(toolchain, ".0") || toolchain != first {
+			t.Errorf("%s has the toolchain %q, want the same patch release in all files", file, toolchain)
+		}
 	}
 }
 
