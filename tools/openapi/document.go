@@ -38,6 +38,7 @@ type operation struct {
 	Responses   map[string]*response `json:"responses"`
 
 	AuthRule    string   `json:"x-auth-rule,omitempty"` // the key in auth.Rules; it is not published
+	OwnRecords  bool     `json:"-"`                     // some clients may call it too, although Roles does not list them
 	Roles       []string `json:"x-roles,omitempty"`
 	ClusterWide bool     `json:"x-cluster-wide,omitempty"`
 	Internal    bool     `json:"x-internal,omitempty"`

@@ -21,7 +21,8 @@ This page lists every route of the HTTP API with its parameters and fields. Ever
 - A response always has every field, except those whose type is marked *optional*.
 - The types ` + "`uint64` and `int64`" + ` are decimal strings in JSON. The type ` + "`bytes`" + ` is a base64 string.
 - The Roles column lists the [roles](../deploy/authentication.md#roles) that can make a request. A dash means that it needs no access token. A † means
-  that the request concerns the whole cluster, so the access token must not be scoped to a tenant.
+  that the request concerns the whole cluster, so the access token must not be scoped to a tenant. A ‡ means that a client can read
+  [only some records](../deploy/authentication.md#what-clients-can-see).
 
 The [error responses](#error-responses) and the [objects](#objects) that several routes share follow the routes.
 `
@@ -83,6 +84,8 @@ func (p *page) index() {
 				roles = "nodes only"
 			case r.Roles == nil:
 				roles = "–"
+			case r.OwnRecords:
+				roles = "client ‡, " + roles
 			case r.ClusterWide:
 				roles += " †"
 			}

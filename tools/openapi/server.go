@@ -50,6 +50,7 @@ func (op *operation) describeAccess() error {
 		}
 		text := "Roles: " + strings.Join(op.Roles, ", ") + "."
 		if rule.Clients != 0 {
+			op.OwnRecords = true
 			text += " A client's access token that is scoped to a user can read that user's records."
 		}
 		if rule.Clients == auth.Holders {
