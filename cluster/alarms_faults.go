@@ -63,6 +63,7 @@ type faults struct {
 	said map[string]transport.Answer // by server ID
 	// settings has the fingerprints of the shared settings. The map is replaced, never modified.
 	settings map[string]string
+	proxies  string // as in transport.Answer
 	// certificates is as in transport.Answer. The map is replaced, never modified.
 	certificates map[string][]int64
 }

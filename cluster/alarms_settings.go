@@ -12,38 +12,46 @@ import (
 )
 
 // SetSharedSettings records a fingerprint of each config section that all voters should share, so that a difference
-// raises an alarm. Sections that are disabled are left out. The caller must not modify the map afterward.
-func (n *Node) SetSharedSettings(bySection map[string]string) { n.faults.setSharedSettings(bySection) }
+// raises an alarm. Sections that are disabled are left out. The caller must not modify the map afterward. The
+// fingerprint of trusted_proxies is empty if the setting need not be compared.
+func (n *Node) SetSharedSettings(bySection map[string]string, proxies string) {
+	n.faults.setSharedSettings(bySection, proxies)
+}
 
-func (f *faults) setSharedSettings(bySection map[string]string) {
+func (f *faults) setSharedSettings(bySection map[string]string, proxies string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.settings = bySection
+	f.proxies = proxies
 }
 
-func (f *faults) sharedSettings() map[string]string {
+func (f *faults) sharedSettings() (bySection map[string]string, proxies string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.settings
+	return f.settings, f.proxies
 }
 
 // settingsAlarms returns an alarm if the voters differ in their shared settings. Older builds are not compared.
 func (f *faults) settingsAlarms() []lease.Alarm {
 	servers := f.node.configuration().Servers
 	byVoter := map[string]map[string]string{}
+	proxiesByVoter := map[string]map[string]string{}
 	f.mu.Lock()
 	for _, s := range servers {
 		id := string(s.ID)
-		settings := f.said[id].Settings
+		settings, proxies := f.said[id].Settings, f.said[id].Proxies
 		if id == f.node.id {
-			settings = f.settings
+			settings, proxies = f.settings, f.proxies
 		}
 		if s.Suffrage == raft.Voter && settings != nil {
 			byVoter[id] = settings
 		}
+		if s.Suffrage == raft.Voter && proxies != "" {
+			proxiesByVoter[id] = map[string]string{"trusted_proxies": proxies}
+		}
 	}
 	f.mu.Unlock()
-	differences := settingsDifferences(byVoter)
+	differences := append(settingsDifferences(byVoter), settingsDifferences(proxiesByVoter)...)
 	if len(differences) == 0 {
 		return nil
 	}

@@ -114,7 +114,7 @@ func (n *Node) Answer(q transport.Question) transport.Answer {
 	a.Stepped = n.dates.stepped()
 	a.Faults = slices.Sorted(maps.Keys(n.faults.ofSelf()))
 	a.KeysID, a.UnstoredKeysID = n.faults.keysIDs()
-	a.Settings = n.faults.sharedSettings()
+	a.Settings, a.Proxies = n.faults.sharedSettings()
 	a.Certificates = n.faults.ownCertificates()
 	if store := n.History(); store != nil {
 		a.History = store.Revision()

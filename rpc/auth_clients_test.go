@@ -99,7 +99,7 @@ func (o *testOffice) setClientSettings(t *testing.T, showHolders bool, networks 
 		t.Fatal(err)
 	}
 	for _, a := range []*api{o.leader, o.follower} {
-		a.SetClientSettings(auth.ClientSettings{Networks: list, ShowHolders: showHolders})
+		a.SetClientSettings(auth.ClientSettings{Networks: list, Proxies: a.cfg.Clients.Proxies, ShowHolders: showHolders})
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
-	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	"github.com/seatkeeper/seatkeeper/rpc/manage"
 	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
@@ -85,8 +84,6 @@ type Config struct {
 	// LeaderlessAfter is how long the node may be without a leader before it gracefully closes its clients'
 	// connections.
 	LeaderlessAfter time.Duration
-	// TrustedProxies may report a client's address with X-Forwarded-For or the PROXY protocol.
-	TrustedProxies listener.Proxies
 
 	// TLS configures client connections and must offer "h2" and "http/1.1". If it is nil, the server uses plain text.
 	// PeerTLS is called for each new connection to another node. PeerName is a DNS name. A certificate that is valid

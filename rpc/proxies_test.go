@@ -120,7 +120,7 @@ func excludeNetwork(t *testing.T, a *api) {
 }
 
 func trustLoopback(c *Config) {
-	c.TrustedProxies, _ = listener.ParseProxies([]string{"127.0.0.1", "192.0.2.0/24"})
+	c.Clients.Proxies, _ = listener.ParseProxies([]string{"127.0.0.1", "192.0.2.0/24"})
 }
 
 func TestIPAddressRulesUseTheAddressOfTheClientBehindATrustedProxy(t *testing.T) {
@@ -173,6 +173,30 @@ func TestPROXYProtocolIsAcceptedOnlyFromTrustedProxies(t *testing.T) {
 	if got := callWith(t, httpsClient(t, p.client()), http.MethodGet, "https://"+trusting.addr+"/livez", ""); got.status != http.StatusOK {
 		t.Errorf("a health check without a PROXY header: %d", got.status)
 	}
+}
+
+func TestChangeOfTrustedProxiesAppliesToNewAndOpenConnections(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	excludeNetwork(t, a)
+	var trusting Config
+	trustLoopback(&trusting)
+	a.SetClientSettings(trusting.Clients)
+	web := &http.Client{Transport: &http.Transport{MaxConnsPerHost: 1, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := new(net.Dialer).DialContext(ctx, network, address)
+		if err == nil {
+			_, err = proxyproto.HeaderProxyFromAddrs(2, &net.TCPAddr{IP: net.IPv4(10, 1, 0, 1), Port: 5432}, c.RemoteAddr()).WriteTo(c)
+		}
+		return c, err
+	}}}
+	defer web.CloseIdleConnections()
+	checkout := func() httpResponse {
+		return callWith(t, web, http.MethodPost, "http://"+a.addr+"/v1/checkout", `{"feature":"cad"}`)
+	}
+	if got := checkout(); got.status != http.StatusOK {
+		t.Fatalf("through a proxy that was added: %d %s", got.status, got.text)
+	}
+	a.SetClientSettings(auth.ClientSettings{})
+	wantRefusal(t, checkout(), http.StatusForbidden, lease.Forbidden, "address is unknown")
 }
 
 func TestCallForwardedByAnUnrecognizedNodeCannotBypassAnIPAddressRule(t *testing.T) {

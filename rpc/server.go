@@ -96,7 +96,6 @@ func New(cfg Config) (*Server, error) {
 			TokensRequired: cfg.TokensRequired,
 			BindUser:       cfg.BindUser,
 			PeerName:       cfg.PeerName,
-			Proxies:        cfg.TrustedProxies,
 		},
 		knownTenants:     knownTenants{node: cfg.Node},
 		peers:            newPeerConns(cfg.PeerTLS),
@@ -258,7 +257,7 @@ func (s *Server) readBuffer() int {
 // may be called only once.
 func (s *Server) Serve(l net.Listener) error {
 	capped := listener.New(l, listener.Config{Connections: s.cfg.Connections, TLS: s.cfg.TLS, PeerName: s.cfg.PeerName,
-		TrustedProxies: s.cfg.TrustedProxies, Metrics: s.metrics})
+		TrustedProxies: func() listener.Proxies { return s.auth.ClientSettings().Proxies }, Metrics: s.metrics})
 	s.mu.Lock()
 	if s.listener != nil {
 		s.mu.Unlock()

@@ -76,6 +76,9 @@ type Answer struct {
 	// Settings has a fingerprint of each enabled config section that all voters should share. It is nil in the response
 	// of an older build.
 	Settings map[string]string `json:"settings,omitzero"`
+	// Proxies is a fingerprint of trusted_proxies. It is empty without access.networks, and from an older build. It is not
+	// part of Settings, because an older build would raise an alarm about a section that it lacks.
+	Proxies string `json:"proxies,omitempty"`
 	// Certificates has the expiry times of the responder's certificates, in Unix seconds, by their use.
 	Certificates map[string][]int64 `json:"certificates,omitempty"`
 	// History is the revision of the responder's usage history. It is 0 if the responder does not share its history.

@@ -117,7 +117,7 @@ var Kinds = []Kind{
 	legacy(cluster.AlarmTrustedKeys, Warning, referencePage,
 		"run seatkeeper license trust KEY for each key that a node lacks, or set the same trusted_keys in every node's config and run systemctl reload seatkeeper"),
 	legacy(cluster.AlarmSettings, Warning, referencePage,
-		"compare the nodes with seatkeeper config show, and make these sections equal; reload a node after a change to access or notify, and restart it after any other change"),
+		"compare the nodes with seatkeeper config show, and make these sections equal; reload a node after a change to access, trusted_proxies or notify, and restart it after any other change"),
 	legacy(cluster.FaultBackup, Warning, backupPage,
 		"on every node, make sure that backups.dir exists, has free space and is writable by the server's user (with systemd, also add it to ReadWritePaths=); until then, back up with seatkeeper snapshot save FILE"),
 	{Name: BackupOverdue, Severity: Warning, Page: backupPage, Delay: faultDelay,

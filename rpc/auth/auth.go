@@ -43,7 +43,6 @@ type Authenticator struct {
 	TokensRequired bool
 	BindUser       bool
 	PeerName       string
-	Proxies        listener.Proxies
 
 	clients atomic.Pointer[ClientSettings]
 }
@@ -221,7 +220,7 @@ func (a *Authenticator) CallerAt(ctx context.Context) Caller {
 	if conn == nil {
 		return Caller{Name: "anonymous@"}
 	}
-	ip := a.Proxies.ClientIP(conn.IP, func() []string { return metadata.ValueFromIncomingContext(ctx, ForwardedForKey) })
+	ip := a.ClientSettings().Proxies.ClientIP(conn, func() []string { return metadata.ValueFromIncomingContext(ctx, ForwardedForKey) })
 	who := Caller{IP: ip, Name: "anonymous@" + cmp.Or(ip, conn.IP), relayed: ip != conn.IP}
 	if conn.Cert != nil {
 		who.Name = "cert:" + conn.Cert.Subject.CommonName

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -14,6 +15,8 @@ import (
 // ClientSettings says what a site allows its clients.
 type ClientSettings struct {
 	Networks Networks
+	// Proxies may report a client's address with X-Forwarded-For or the PROXY protocol.
+	Proxies listener.Proxies
 	// ShowHolders lets clients list the leases and queue entries of other users.
 	ShowHolders bool
 }

@@ -41,8 +41,8 @@ type Config struct {
 	// TLS is nil for plain text. PeerName is the server name that other nodes ask for in their TLS handshake.
 	TLS      *tls.Config
 	PeerName string
-	// TrustedProxies may announce a client's address with the PROXY protocol.
-	TrustedProxies Proxies
+	// TrustedProxies returns the proxies that may currently announce a client's address with the PROXY protocol. It may be nil.
+	TrustedProxies func() Proxies
 	Metrics        *metrics.API
 }
 

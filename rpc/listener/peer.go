@@ -26,6 +26,7 @@ type Peer struct {
 	Cert    *x509.Certificate // the verified client certificate, or nil
 
 	conn         *trackedConn
+	announcedBy  string       // the address of the proxy whose PROXY header gave IP, or empty
 	node         atomic.Bool  // see MarkNode; set only while Listener.mu is held
 	seats        atomic.Bool  // see MarkUsedForSeats
 	calls        atomic.Int64 // requests and streams of any kind

@@ -58,12 +58,17 @@ func (p Proxies) trusts(ip string) bool {
 	return err == nil && slices.ContainsFunc(p, func(network netip.Prefix) bool { return network.Contains(a) })
 }
 
-// ClientIP returns the address of the client behind a connection from ip. forwardedFor returns the request's
+// ClientIP returns the address of the client behind a connection. forwardedFor returns the request's
 // X-Forwarded-For headers. Each proxy appends to that header, so ClientIP reads it from the right and stops at the first
 // address that is not a trusted proxy. The client may have written anything to the left of that address.
 //
-// The result is empty if a trusted proxy did not say who its client is.
-func (p Proxies) ClientIP(ip string, forwardedFor func() []string) string {
+// The result is empty if a trusted proxy did not say who its client is, or if the proxy that opened the connection is no
+// longer trusted.
+func (p Proxies) ClientIP(conn *Peer, forwardedFor func() []string) string {
+	if conn.announcedBy != "" && !p.trusts(conn.announcedBy) {
+		return ""
+	}
+	ip := conn.IP
 	if !p.trusts(ip) {
 		return ip
 	}
@@ -96,6 +101,7 @@ func (c *trackedConn) readProxyHeader() error {
 	c.socket.unread = bytes.Clone(rest)
 	if err == nil && header.Command.IsProxy() { // a proxy's own health checks use the command LOCAL
 		if source, _, ok := header.TCPAddrs(); ok {
+			c.addr.announcedBy = c.addr.IP
 			c.addr.IP = ipOf(source)
 		}
 	}

@@ -5,7 +5,9 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -13,6 +15,8 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/backups"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
 // shownSettings returns the output of "config show" for the node's config.
@@ -99,6 +103,95 @@ acl:`, first.file("data/audit.log"), command, template, first.apiAddress(), firs
 	first.kill()
 	second.waitForBackup()
 	first.waitForFinding("the newest backup is") // doctor must work although admin.yaml names only the node that is down
+}
+
+func TestTrustedProxiesAreReloadedCopiedAndCompared(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	hosts := newHosts(t, 3)
+	first, third := hosts[0], hosts[2]
+	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
+	first.start()
+	first.waitForTolerance(0)
+
+	first.replaceInConfig("acl:", "trusted_proxies: [127.0.0.0/8]\naccess: {networks: [127.0.0.0/8=default, 192.0.2.0/24=default]}\nacl:")
+	first.server.signal(syscall.SIGHUP)
+	settings, err := cli.ClientTLS(config.Client{CACert: first.file("ca.pem")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: settings, DisableKeepAlives: true}}
+	statusFor := func(client string) int {
+		request, _ := http.NewRequest(http.MethodGet, "https://"+first.apiAddress()+"/v1/whoami", nil)
+		request.Header.Set("X-Forwarded-For", client)
+		response, err := web.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		return response.StatusCode
+	}
+	eventually(t, "a listed network is admitted", func() error {
+		if statusFor("192.0.2.7") != http.StatusOK {
+			return errNotYet
+		}
+		return nil
+	})
+	if got := statusFor("198.51.100.7"); got != http.StatusUnauthorized {
+		t.Fatalf("a caller from another network behind the proxy got status %d", got)
+	}
+
+	for _, h := range hosts[1:] {
+		h.mustRun(h.setupArgs("join", token)...)
+		h.start()
+	}
+	first.waitForTolerance(1)
+	third.replaceInConfig(`trusted_proxies: ["127.0.0.0/8"]`, "")
+	third.server.signal(syscall.SIGHUP)
+	first.waitForStdout("(trusted_proxies differs on node-3", "status", "--config", first.file("admin.yaml"))
+}
+
+func TestNodesOfLogVersion6RaiseNoAlarmAboutTrustedProxies(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	released := releasedBuild(t, version6Release)
+	setUp := func(h *nodeHost, args ...string) string {
+		out, err := exec.Command(released, h.setupArgs(args...)...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return string(out)
+	}
+	startReleased := func(h *nodeHost) {
+		h.server = startProcess(t, nil, exec.Command(released, "server", "--config", h.file("seatkeeper.yaml")))
+	}
+	hosts := newHosts(t, 3)
+	first, upgraded := hosts[0], hosts[2]
+	token := joinTokenText.FindString(setUp(first, "init"))
+	first.replaceInConfig("acl:", "trusted_proxies: [192.0.2.1]\naccess: {networks: [10.20.0.0/16=default]}\nacl:")
+	startReleased(first)
+	first.waitForTolerance(0)
+	setUp(hosts[1], "join", token)
+	startReleased(hosts[1])
+	setUp(upgraded, "join", token)
+	// The alarm about this difference shows when a leader has compared the nodes.
+	upgraded.replaceInConfig("acl:", "notify: {command: cat}\nacl:")
+	upgraded.start()
+	first.waitForTolerance(1)
+
+	for _, leader := range []string{"node-1", "node-3"} {
+		eventually(t, leader+" is the leader", func() error {
+			run(t, nil, "operator", "raft", "transfer-leader", leader, "--config", first.file("admin.yaml"))
+			if _, state, _ := run(t, nil, "operator", "autopilot", "state", "--config", first.file("admin.yaml")); !strings.Contains(state, "Leader: "+leader) {
+				return errNotYet
+			}
+			return nil
+		})
+		first.waitForStdout("notify is not set on node-1", "status", "--config", first.file("admin.yaml"))
+		if status := first.runAsAdmin("status"); strings.Contains(status, "trusted_proxies") || strings.Contains(status, "access ") {
+			t.Errorf("with the leader %s:\n%s", leader, status)
+		}
+	}
 }
 
 func TestRestoreWarnsIfBackupHasDifferentCA(t *testing.T) {

@@ -1,6 +1,14 @@
 package config
 
-import "github.com/seatkeeper/seatkeeper/rpc/auth"
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
+)
 
 // Access says what the site allows callers with the role client.
 type Access struct {
@@ -10,10 +18,22 @@ type Access struct {
 	ShowHolders bool `yaml:"show_holders"`
 }
 
-// Settings returns the settings for the API. The config must be valid.
-func (a Access) Settings() auth.ClientSettings {
-	networks, _ := auth.ParseNetworks(a.Networks)
-	return auth.ClientSettings{Networks: networks, ShowHolders: a.ShowHolders}
+// ClientSettings returns the section access and the trusted proxies for the API. The config must be valid.
+func (c *Config) ClientSettings() auth.ClientSettings {
+	networks, _ := auth.ParseNetworks(c.Access.Networks)
+	proxies, _ := listener.ParseProxies(c.TrustedProxies)
+	return auth.ClientSettings{Networks: networks, Proxies: proxies, ShowHolders: c.Access.ShowHolders}
+}
+
+// ProxiesFingerprint returns a short hash of trusted_proxies, or "" if no network is admitted by its address.
+func (c *Config) ProxiesFingerprint() string {
+	if len(c.Access.Networks) == 0 {
+		return ""
+	}
+	proxies := c.ClientSettings().Proxies
+	slices.SortFunc(proxies, netip.Prefix.Compare)
+	sum := sha256.Sum256(fmt.Append(nil, slices.Compact(proxies)))
+	return fmt.Sprintf("%x", sum[:4])
 }
 
 func (a Access) validate(bad func(key, format string, args ...any)) {

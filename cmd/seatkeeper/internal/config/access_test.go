@@ -36,3 +36,19 @@ func TestSettingsForAllowedNetworksAndMinimumTLSVersionAreValidated(t *testing.T
 		}
 	}
 }
+
+func TestProxiesAreComparedOnlyIfNetworksAreAdmitted(t *testing.T) {
+	fingerprint := func(networks []string, proxies ...string) string {
+		return (&Config{Access: Access{Networks: networks}, TrustedProxies: proxies}).ProxiesFingerprint()
+	}
+	office := []string{"10.20.0.0/16=default"}
+	if got := fingerprint(nil, "10.0.0.5"); got != "" {
+		t.Errorf("without networks, the fingerprint is %q", got)
+	}
+	if none := fingerprint(office); none == "" || none == fingerprint(office, "10.0.0.5") {
+		t.Errorf("an empty list has the fingerprint %q", none)
+	}
+	if fingerprint(office, "10.0.0.5", "10.0.1.0/28") != fingerprint(office, "10.0.1.1/28", "10.0.0.5/32", "10.0.0.5") {
+		t.Error("the fingerprint depends on how the list is written")
+	}
+}

@@ -43,9 +43,9 @@ func ServerCommand(a *cli.App) *cobra.Command {
 transfers leadership before it stops. Servers are supported on Linux only.
 
 SIGHUP reloads the config file and the certificates, and reopens the audit log.
-Changes to log.level, trusted_keys, limits.in_flight*, access, disk, notify, the
-gossip keys and the TLS files take effect immediately. Other changes need a
-restart, and the node logs which ones are pending.
+Changes to log.level, trusted_keys, trusted_proxies, limits.in_flight*, access,
+disk, notify, the gossip keys and the TLS files take effect immediately. Other
+changes need a restart, and the node logs which ones are pending.
 
 At startup, the node waits until its data disk is mounted, its network addresses
 are available, its DNS name resolves, and its certificate is valid according to
@@ -131,9 +131,8 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs, ProbeProvider: signIn.Probe},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
-	served.Clients = l.Access.Settings()
+	served.Clients = l.ClientSettings()
 	served.LeaderlessAfter = rpc.LeaderlessTimeouts * settings.HeartbeatTimeout
-	served.TrustedProxies, _ = apilistener.ParseProxies(l.TrustedProxies) // Validate has already checked the list
 	served.Diagnosis.CheckFiles = fileChecker(node, l.DataDir, keys)
 	if keys != nil {
 		served.TLS = keys.API()
@@ -157,7 +156,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
 	node.SetTrustedKeys(l.TrustedKeys)
-	node.SetSharedSettings(l.SharedFingerprints())
+	node.SetSharedSettings(l.SharedFingerprints(), l.ProxiesFingerprint())
 	watchFaults(watching, node, served.Diagnosis.CheckFiles, l.BootstrapExpect)
 	go notify.New(production{node}, backups.status, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
 	if backups != nil {
@@ -301,10 +300,10 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 		}
 	}
 	log.SetLevel(hclog.LevelFromString(next.Log.Level))
-	api.SetClientSettings(next.Access.Settings())
+	api.SetClientSettings(next.ClientSettings())
 	api.SetTrustedKeys(next.TrustedKeys)
 	node.SetTrustedKeys(next.TrustedKeys)
-	node.SetSharedSettings(next.SharedFingerprints())
+	node.SetSharedSettings(next.SharedFingerprints(), next.ProxiesFingerprint())
 	node.SetLowSpace(next.Disk.Low())
 	if err := api.SetLimits(inFlight(&next.Limits)); err != nil {
 		log.Error("failed to reload the limits; keeping the old ones", "error", err)
@@ -320,7 +319,7 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 	for i, f := range l.Fields() {
 		section, _, _ := strings.Cut(f.Key, ".")
 		switch f.Key {
-		case "log.level", "trusted_keys", "access.networks", "access.show_holders", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
+		case "log.level", "trusted_keys", "trusted_proxies", "access.networks", "access.show_holders", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
 			continue
 		case "tls.cert", "tls.key", "tls.ca", "tls.ca_key", "tls.hosts", "tls.cert_lifetime", "tls.api_cert", "tls.api_key":
 			if (l.TLS.CA == "") == (old.TLS.CA == "") { // enabling or disabling TLS on open ports needs a restart
