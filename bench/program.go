@@ -32,9 +32,10 @@ type TLSFiles struct {
 }
 
 // Config returns a configuration without a session cache, so that every connection needs a full handshake.
-func (f *TLSFiles) Config(protocol string) (*tls.Config, error) {
+func (f *TLSFiles) Config(protocol, address string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
-	f.Trust.Apply(c, protocol)
+	host, _, _ := net.SplitHostPort(address)
+	f.Trust.Apply(c, protocol, host)
 	if f.CACert != "" {
 		pem, err := os.ReadFile(f.CACert)
 		if err != nil {
@@ -88,7 +89,7 @@ func OpenPrograms(s ProgramSettings) (load.System, error) {
 	}
 	var err error
 	p.scheme = "https://"
-	transport.TLSClientConfig, err = s.TLS.Config("http/1.1")
+	transport.TLSClientConfig, err = s.TLS.Config("http/1.1", s.Addresses[0]) // the address matters only for a load balancer
 	return p, err
 }
 

@@ -26,7 +26,7 @@ func (t *Target) scrape(ctx context.Context, address string) (samples, error) {
 	defer cancel()
 	scheme, web := "http://", http.DefaultClient
 	if t.TLS != nil {
-		config, err := t.TLS.Config("http/1.1")
+		config, err := t.TLS.Config("http/1.1", address)
 		if err != nil {
 			return nil, err
 		}

@@ -96,7 +96,7 @@ func (w *Wire) to(address string, i int) (*grpc.ClientConn, error) {
 func (t *Target) connect(address string) (*grpc.ClientConn, error) {
 	creds := insecure.NewCredentials()
 	if t.TLS != nil {
-		config, err := t.TLS.Config("h2")
+		config, err := t.TLS.Config("h2", address)
 		if err != nil {
 			return nil, err
 		}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
@@ -39,7 +40,7 @@ func newPeerConns(tls func() *tls.Config) *peerConns {
 	tcp := &net.Dialer{Timeout: peerDialBound}
 	return &peerConns{tls: tls, conns: make(map[string]*grpc.ClientConn),
 		reach: func(ctx context.Context, address string) (net.Conn, error) {
-			return tcp.DialContext(ctx, "tcp", address)
+			return dns.Dial(ctx, tcp, address)
 		}}
 }
 

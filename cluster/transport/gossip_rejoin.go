@@ -74,10 +74,14 @@ func (g *Gossip) listen(cfg GossipConfig) error {
 // followOwnName restarts gossip whenever the advertised host name resolves to a new address. The restart is needed
 // because a node often starts before its DNS record has been updated.
 func (g *Gossip) followOwnName(ctx context.Context, cfg GossipConfig) {
+	host, _, err := net.SplitHostPort(cfg.Advertise)
+	if err != nil || net.ParseIP(host) != nil {
+		return
+	}
 	for sleep.For(ctx, resolveInterval) == nil {
 		current := g.list.Load()
 		ip, _, _ := net.SplitHostPort(current.address)
-		found, _ := lookup(ctx, cfg.Advertise) // empty for an IP address, or while DNS is unavailable
+		found, _ := net.DefaultResolver.LookupHost(ctx, host) // never a remembered address, because gossip needs DNS to restart
 		if len(found) == 0 || slices.Contains(found, ip) && !current.retired.Load() {
 			continue
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 )
 
 // Limits of connectivity probes.
@@ -21,6 +23,8 @@ const (
 	// refusalWait is how long to wait for a Raft peer to reject a greeting by closing the connection. A peer that
 	// accepts the greeting sends nothing.
 	refusalWait = 600 * time.Millisecond
+	// joinLookupTimeout limits the lookups that tell which join addresses belong to members.
+	joinLookupTimeout = 900 * time.Millisecond
 	// pings is how many UDP pings are tried in sequence, to allow for packet loss and busy machines.
 	pings = 4
 	// maxReached limits the number of concurrent probes. Each of the other nodes takes three probes, so a five-node
@@ -50,6 +54,7 @@ type Reached struct {
 // Reach probes the Raft and gossip ports of every other member, and every join address. The probes run in parallel
 // and take at most three seconds.
 func (d Dialer) Reach(ctx context.Context, servers []raft.Server, g *Gossip, join []string) []Reached {
+	others := g.others(ctx, join)
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout+refusalWait)
 	defer cancel()
 	var tries []Reached
@@ -58,7 +63,7 @@ func (d Dialer) Reach(ctx context.Context, servers []raft.Server, g *Gossip, joi
 			tries = append(tries, Reached{ID: string(s.ID), Address: string(s.Address), Port: PortRaft})
 		}
 	}
-	for _, m := range g.others(join) {
+	for _, m := range others {
 		tries = append(tries, Reached{ID: m.ID, Address: m.Address, Port: PortGossipTCP}, Reached{ID: m.ID, Address: m.Address, Port: PortGossipUDP})
 	}
 	tries = tries[:min(len(tries), maxReached)]
@@ -85,7 +90,9 @@ func (d Dialer) Reach(ctx context.Context, servers []raft.Server, g *Gossip, joi
 }
 
 // others returns the gossip addresses of the other members, plus any join addresses that belong to no member.
-func (g *Gossip) others(join []string) (list []Reached) {
+func (g *Gossip) others(ctx context.Context, join []string) (list []Reached) {
+	ctx, cancel := context.WithTimeout(ctx, joinLookupTimeout)
+	defer cancel()
 	known := []string{g.Address()}
 	for _, n := range g.neighbours() {
 		at := n.node.Address()
@@ -95,7 +102,7 @@ func (g *Gossip) others(join []string) (list []Reached) {
 		}
 	}
 	for _, a := range join {
-		resolved, err := net.ResolveTCPAddr("tcp", a)
+		resolved, err := resolveGossip(ctx, a)
 		if err == nil && slices.Contains(known, resolved.String()) || slices.Contains(known, a) {
 			continue
 		}
@@ -110,11 +117,25 @@ func lookup(ctx context.Context, address string) ([]string, error) {
 	if err != nil || net.ParseIP(host) != nil {
 		return nil, err
 	}
-	found, err := net.DefaultResolver.LookupHost(ctx, host)
+	found, err := dns.Lookup(ctx, host)
 	if err != nil {
 		return nil, fmt.Errorf("cannot resolve host name %s: %w", host, err)
 	}
 	return found, nil
+}
+
+// resolveGossip resolves a gossip address. Like an advertised name, it resolves to an IPv4 address if there is one.
+func resolveGossip(ctx context.Context, address string) (*net.UDPAddr, error) {
+	ips, err := lookup(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	if len(ips) > 0 {
+		firstIPv4 := slices.IndexFunc(ips, func(ip string) bool { return net.ParseIP(ip).To4() != nil })
+		_, port, _ := net.SplitHostPort(address)
+		address = net.JoinHostPort(ips[max(0, firstIPv4)], port)
+	}
+	return net.ResolveUDPAddr("udp", address)
 }
 
 // tryTCP connects to a gossip port and sends the cluster label, as a member would. Without the label, the other
@@ -124,7 +145,7 @@ func (g *Gossip) tryTCP(ctx context.Context, address string) ([]string, error) {
 	if err != nil {
 		return resolved, err
 	}
-	conn, err := (&net.Dialer{Timeout: reachTimeout}).DialContext(ctx, "tcp", address)
+	conn, err := dns.Dial(ctx, &net.Dialer{Timeout: reachTimeout}, address)
 	if err != nil {
 		return resolved, err
 	}
@@ -138,7 +159,7 @@ func (d Dialer) tryRaft(ctx context.Context, id, address string) (resolved []str
 		return resolved, 0, err
 	}
 	start := time.Now()
-	conn, err := net.DialTimeout("tcp", address, reachTimeout)
+	conn, err := dns.Dial(ctx, &net.Dialer{Timeout: reachTimeout}, address)
 	took = time.Since(start)
 	if err == nil {
 		conn, err = d.sendGreeting(conn, greeting+id+"\n", time.Now().Add(reachTimeout))
@@ -170,7 +191,7 @@ var errNoAck = errors.New("no response to UDP pings: check for a firewall, a dif
 // ping sends a gossip ping over UDP. For a join address, the name argument must be empty. The node at that address is
 // unknown, and a node ignores pings that carry the wrong name.
 func (g *Gossip) ping(ctx context.Context, name, address string) error {
-	addr, err := net.ResolveUDPAddr("udp", address)
+	addr, err := resolveGossip(ctx, address)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 )
 
 // Dialer connects to the Raft ports of other nodes.
@@ -25,7 +27,7 @@ func (d Dialer) connect(ctx context.Context, address string) (net.Conn, error) {
 	if d.Connect != nil {
 		return d.Connect(ctx, address)
 	}
-	return (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext(ctx, "tcp", address)
+	return dns.Dial(ctx, &net.Dialer{KeepAliveConfig: keepAlive}, address)
 }
 
 // client wraps an outgoing connection in TLS if TLS is configured, and returns the TLS settings that it used. The first

@@ -118,7 +118,7 @@ func TestTrustAcceptsOnlyServerCertificatesIssuedByATrustedCA(t *testing.T) {
 	}{
 		"a node":                                  {[]*x509.Certificate{node, ca}, nil},
 		"a proxy with the host's name":            {[]*x509.Certificate{proxy, ca}, nil},
-		"a client of the same CA":                 {[]*x509.Certificate{user, ca}, ErrForeign},
+		"a client of the same CA":                 {[]*x509.Certificate{user, ca}, x509.HostnameError{Certificate: user, Host: "licenses.example"}},
 		"a node of another CA":                    {[]*x509.Certificate{stranger, other}, ErrForeign},
 		"another CA's node with a copy of the CA": {[]*x509.Certificate{stranger, other, ca}, ErrForeign},
 	} {

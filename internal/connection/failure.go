@@ -104,7 +104,8 @@ func (f Failure) Plain() string {
 	says := func(phrase string) bool { return strings.Contains(message, phrase) }
 	switch {
 	case says(ErrForeign.Error()):
-		return ErrForeign.Error() + ": ask your administrator for a new connection string"
+		return ErrForeign.Error() + ": ask your administrator for a new connection string; " +
+			"if a load balancer terminates TLS, see docs/deploy/load-balancers.md"
 	case f.ClosedAtOnce:
 		return "the server closed the connection: if it uses TLS, add https:// to its address"
 	case f.NotGRPC:

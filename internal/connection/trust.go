@@ -35,7 +35,7 @@ type Trust struct {
 func (t Trust) Pinned() bool { return len(t.Fingerprints) > 0 }
 
 // Verify checks that a chain leads to one of the CAs at the given time, and belongs to a node or to the given host. The host
-// may be empty.
+// is a DNS name or an IP address, and may be empty.
 func (t Trust) Verify(chain []*x509.Certificate, host string, now time.Time) error {
 	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: now}
 	for _, c := range chain[1:] {
@@ -49,15 +49,18 @@ func (t Trust) Verify(chain []*x509.Certificate, host string, now time.Time) err
 	if invalid, _ := errors.AsType[x509.CertificateInvalidError](err); invalid.Reason == x509.Expired {
 		return err
 	}
-	if err != nil || chain[0].VerifyHostname(t.NodeName) != nil && chain[0].VerifyHostname(host) != nil {
+	if err != nil {
 		return ErrForeign
 	}
-	return nil
+	if chain[0].VerifyHostname(t.NodeName) == nil {
+		return nil
+	}
+	return chain[0].VerifyHostname(host)
 }
 
-// Apply makes a TLS configuration offer an application protocol, and accept only the cluster's nodes. It does nothing
-// unless t is pinned.
-func (t Trust) Apply(c *tls.Config, protocol string) {
+// Apply makes a TLS configuration offer an application protocol, and accept only the cluster's nodes or a load balancer
+// that has a certificate from their CA for the dialed host. It does nothing unless t is pinned.
+func (t Trust) Apply(c *tls.Config, protocol, host string) {
 	if !t.Pinned() {
 		return
 	}
@@ -65,7 +68,7 @@ func (t Trust) Apply(c *tls.Config, protocol string) {
 	c.InsecureSkipVerify = true // VerifyConnection replaces the default verification
 	further := c.VerifyConnection
 	c.VerifyConnection = func(s tls.ConnectionState) error {
-		err := t.Verify(s.PeerCertificates, s.ServerName, time.Now())
+		err := t.Verify(s.PeerCertificates, host, time.Now())
 		if err == nil && further != nil {
 			return further(s)
 		}

@@ -73,7 +73,7 @@ func New(cfg Config) (*Client, error) {
 		}
 		creds = secure
 	}
-	c := &Client{cfg: cfg, now: cfg.Clock, jitter: cfg.Jitter, links: newLinks(creds, cfg.Dialer()),
+	c := &Client{cfg: cfg, now: cfg.Clock, jitter: cfg.Jitter, links: newLinks(creds, cfg.linkDialer()),
 		tls: secure, names: names{lookup: cfg.nameResolver(), last: map[string]nameLookup{}},
 		established: established, membersNext: map[string]Instant{}, sessions: map[*Session]bool{}}
 	c.accept = cfg.accept()

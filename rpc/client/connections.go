@@ -24,7 +24,7 @@ import (
 
 const (
 	// connectTimeout limits the TCP handshake. handshakeTimeout limits the whole connection attempt, including
-	// the wait for a busy node's TLS handshake. Requests usually give up on it earlier; see retireSilent.
+	// the DNS lookup and a busy node's TLS handshake. Requests usually give up on it earlier; see retireSilent.
 	connectTimeout   = 3 * time.Second
 	handshakeTimeout = 30 * time.Second
 	// maxDoublings limits how often retireSilent doubles its patience with one address.
@@ -125,9 +125,7 @@ func refuseOversized(ctx context.Context, method string, req, reply any, cc *grp
 func (l *links) open(endpoint string) (*grpc.ClientConn, error) {
 	addr, _ := route.SplitEndpoint(endpoint)
 	dialer := grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(context.WithValue(ctx, chosenIP{}, endpoint), connectTimeout)
-		defer cancel()
-		return l.dial(ctx, addr)
+		return l.dial(context.WithValue(ctx, chosenIP{}, endpoint), addr)
 	})
 	return grpc.NewClient(passthrough+addr, append(slices.Clip(l.options), dialer)...)
 }

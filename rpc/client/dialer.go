@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proxy"
 )
 
@@ -22,8 +23,21 @@ func (c Config) Dialer() func(ctx context.Context, hostPort string) (net.Conn, e
 	c, _ = c.withoutString() // Validate reports an invalid string
 	tcp := &net.Dialer{Timeout: connectTimeout}
 	return c.dialerOver(func(ctx context.Context, hostPort string) (net.Conn, error) {
-		return tcp.DialContext(ctx, "tcp", dialTarget(ctx, hostPort))
+		return dns.Dial(ctx, tcp, dialTarget(ctx, hostPort))
 	})
+}
+
+// linkDialer is like Dialer, but also limits the whole attempt if a proxy or Config.Dial may make the connection.
+func (c Config) linkDialer() proxy.DialFunc {
+	dial := c.Dialer()
+	if c.Dial == nil && (strings.EqualFold(c.Proxy, ProxyNone) || c.Proxy == "" && c.found.httpsProxy == "") {
+		return dial
+	}
+	return func(ctx context.Context, hostPort string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+		defer cancel()
+		return dial(ctx, hostPort)
+	}
 }
 
 func (c Config) dialerOver(tcp proxy.DialFunc) proxy.DialFunc {

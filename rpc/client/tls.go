@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -25,6 +26,7 @@ const cachedSessions = 16
 type tlsCredentials struct {
 	credentials.TransportCredentials
 	caFile, certFile, keyFile string
+	trust                     connection.Trust
 	priority                  func() bool // reports whether to ask the node for priority
 
 	mu       sync.Mutex
@@ -37,12 +39,11 @@ type tlsCredentials struct {
 // newTLSCredentials uses Config.TLS or the certificate files. Without a CA file it uses the system's roots. A file
 // that cannot be read is reported only by ready, because a borrowed seat needs no connection.
 func newTLSCredentials(cfg Config, priority func() bool) (*tlsCredentials, error) {
-	t := &tlsCredentials{caFile: cfg.CACert, certFile: cfg.ClientCert, keyFile: cfg.ClientKey, priority: priority,
+	t := &tlsCredentials{caFile: cfg.CACert, certFile: cfg.ClientCert, keyFile: cfg.ClientKey, priority: priority, trust: cfg.trust,
 		settings: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if cfg.TLS != nil {
 		t.settings = cfg.TLS.Clone()
 	}
-	cfg.trust.Apply(t.settings, "h2")
 	// A resumed TLS session keeps the client certificate of its first handshake. An application that chooses
 	// certificates dynamically therefore gets no session cache by default.
 	if t.settings.ClientSessionCache == nil && t.settings.GetClientCertificate == nil {
@@ -111,7 +112,10 @@ func (t *tlsCredentials) ClientHandshake(ctx context.Context, authority string, 
 	if unread != nil {
 		return nil, nil, unread // never fall back to the system's roots
 	}
-	if host, _, err := net.SplitHostPort(authority); err == nil && mayResume(settings, cmp.Or(settings.ServerName, host)) {
+	host, _, _ := net.SplitHostPort(authority)
+	host = cmp.Or(settings.ServerName, host)
+	t.trust.Apply(settings, "h2", host)
+	if mayResume(settings, host) {
 		// A resumed session derives its keys from the earlier post-quantum key exchange as well, so the cheapest
 		// curve is enough. That halves the cost of a reconnect on both sides.
 		settings.CurvePreferences = []tls.CurveID{tls.CurveP256}

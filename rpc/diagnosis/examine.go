@@ -16,6 +16,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/alarms"
@@ -154,7 +155,7 @@ func (d *Service) tryAPI(ctx context.Context, p cluster.Peer) *pb.PeerProbe {
 			return err
 		}
 		if net.ParseIP(host) == nil {
-			if probe.Resolved, err = net.DefaultResolver.LookupHost(ctx, host); err != nil {
+			if probe.Resolved, err = dns.Lookup(ctx, host); err != nil {
 				return err
 			}
 		}

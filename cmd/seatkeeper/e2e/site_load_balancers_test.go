@@ -5,15 +5,18 @@ package e2e
 import (
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -23,6 +26,8 @@ const (
 	holdersPerBalancer = 3
 	// balancedClient is the address of the machine that can reach only the balancers.
 	balancedClient = "10.9.2.1"
+	// officeClient is the address of the only machine that is in access.networks.
+	officeClient = "10.9.2.2"
 	// nginxBodyLimit is nginx's default limit on the size of a request.
 	nginxBodyLimit = 1 << 20
 )
@@ -33,7 +38,8 @@ var balancedProfile = lease.Profile{Lifespan: 9 * time.Second, Grace: 9 * time.S
 // balancedSite is a cluster of three nodes with one machine for each example load balancer configuration, and a client machine.
 type balancedSite struct {
 	*site
-	examples []string // the names of the load balancer machines, which are their config file names without extensions
+	examples []string          // the names of the load balancer machines, which are their config file names without extensions
+	ips      map[string]string // by the name of the load balancer machine
 }
 
 // The test runs the HAProxy and nginx configurations in deploy/load-balancers unchanged. All of them run at once in front of one
@@ -50,6 +56,8 @@ func TestLoadBalancerExamplesServeRequestsAndSurviveFaults(t *testing.T) {
 			t.Errorf("want an error that says that the proxy does not pass gRPC, got %v:\n%s", err, out)
 		}
 	})
+	s.step("forged addresses", s.checkForgedAddresses)
+	s.step("connection strings", s.checkConnectionStrings)
 	s.step("faults", s.checkFaults)
 	s.step("backups", s.checkBackups)
 }
@@ -66,7 +74,7 @@ func newBalancedSite(t *testing.T) *balancedSite {
 			t.Skipf("needs %s: install the Debian package of that name", program)
 		}
 	}
-	s := &balancedSite{site: newSite(t)}
+	s := &balancedSite{site: newSite(t), ips: map[string]string{}}
 	files, err := os.ReadDir(balancerExamples)
 	if err != nil {
 		t.Fatal(err)
@@ -78,12 +86,17 @@ func newBalancedSite(t *testing.T) *balancedSite {
 		configs[name] = string(readAll(t, filepath.Join(balancerExamples, file.Name())))
 	}
 	configs["no-grpc"] = regexp.MustCompile(`(?s)location ~.*?}`).ReplaceAllString(configs["nginx"], "")
-	hosts := ""
-	for name := range configs {
+	subpath := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindStringSubmatch(sectionOf(t, "docs/deploy/load-balancers.md", "Behind a reverse proxy"))[1]
+	configs["no-grpc"] = strings.NewReplacer("\nhttp {", "\nhttp { upstream nodes { server node-1.example.com:7800; }",
+		"location / {", subpath+"location / {").Replace(configs["no-grpc"])
+	hosts, ips := "", ""
+	for i, name := range slices.Sorted(maps.Keys(configs)) {
+		s.ips[name] = fmt.Sprint("10.9.1.", i+1)
 		hosts += " --host " + name + ".example.com"
+		ips += " --host " + s.ips[name]
 	}
 
-	s.install("--host $node", "--host $node"+hosts, "acl: {", "trusted_proxies: [10.9.1.0/24]\nacl: {")
+	s.install("--host $node", "--host $node"+hosts, "acl: {", "trusted_proxies: [10.9.1.0/24]\naccess: {networks: ["+officeClient+"=default]}\nacl: {")
 	s.waitUntilHealthy(3)
 	s.applyLicense("L-2", "", unsharedFeature("quick", 100, balancedProfile), unsharedFeature("barred", 100, balancedProfile))
 	s.sh(`echo 'exclude: [{feature: barred, internet: ` + balancedClient + `/32}]' | seatkeeper policy apply -
@@ -91,7 +104,7 @@ echo "$SEATKEEPER_TOKEN" >admin.token
 seatkeeper token create --role client >client.token`)
 
 	certificate := shellBlocks(sectionOf(t, "docs/deploy/load-balancers.md", "Certificates"))[0]
-	s.sh(strings.Replace(certificate, " --host licenses.example.com", hosts, 1) + `
+	s.sh(strings.Replace(certificate, " --host licenses.example.com", hosts+ips, 1) + `
 mkdir /etc/haproxy /etc/nginx
 cat pki/balancer.pem pki/balancer-key.pem >/etc/haproxy/seatkeeper.pem
 cp pki/balancer.pem /etc/nginx/seatkeeper.pem
@@ -102,10 +115,8 @@ printf 'haproxy:x:901:901::/:/bin/false\nwww-data:x:902:902::/:/bin/false\n' >>/
 printf 'haproxy:x:901:\nwww-data:x:902:\n' >>/etc/group
 machine client ` + balancedClient)
 	s.sh(dropPackets("client", 1, 2, 3))
-	number := 0
 	for name, config := range configs {
-		number++
-		s.startBalancer(name, fmt.Sprint("10.9.1.", number), config)
+		s.startBalancer(name, s.ips[name], config)
 	}
 	for name := range configs {
 		s.waitForCount(s.viaBalancer(name, "curl -fsS $SEATKEEPER_ADDR/v1/sys/health?standbyok -o /dev/null -w '%{http_code}'"), "200", 1)
@@ -174,6 +185,58 @@ func (s *balancedSite) checkRequests(balancer string) {
 			}
 		}
 	}
+}
+
+// checkForgedAddresses checks that no example lets a caller claim an address in access.networks.
+func (s *balancedSite) checkForgedAddresses() {
+	// The neighbor is in the trusted network, so the nodes would look past its address if a proxy only appended it.
+	s.sh("machine office " + officeClient + "; machine neighbor 10.9.1.200")
+	for _, name := range append(slices.Clone(s.examples), "no-grpc") {
+		url := "https://" + name + ".example.com:7800"
+		if name == "no-grpc" {
+			url += "/licenses"
+		}
+		const forged = "-H X-Forwarded-For:" + officeClient
+		for _, c := range []struct{ machine, header, want string }{{"office", "", "200"}, {"client", forged, "401"}, {"neighbor", forged, "401"}} {
+			if c.machine == "neighbor" && (name == "haproxy-tcp" || name == "haproxy-leader") {
+				continue // these pass TLS through, so the neighbor is itself a trusted proxy
+			}
+			got := s.sh(fmt.Sprintf("ssh %s curl -sSL --cacert /mnt/admin/pki/ca.pem -o /dev/null -w %%{http_code} %s %s/v1/whoami", c.machine, c.header, url))
+			if got != c.want {
+				s.t.Errorf("%s from the machine %s: status %s, want %s", url, c.machine, got, c.want)
+			}
+		}
+	}
+}
+
+// checkConnectionStrings uses connection strings through the examples that terminate TLS.
+func (s *balancedSite) checkConnectionStrings() {
+	stringFor := func(flags string) string {
+		return strings.TrimSpace(s.sh("seatkeeper connection-string --new-token " + flags + " 2>/dev/null"))
+	}
+	// The cluster's CA acts as a public CA where a command has this setting.
+	const publicCA = "SSL_CERT_FILE=/mnt/admin/pki/ca.pem"
+	for _, name := range []string{"haproxy-http", "nginx"} {
+		for _, address := range []string{name + ".example.com", s.ips[name]} {
+			text := stringFor("--address " + address)
+			for _, command := range []string{"connect " + text, "run quick -- true", "health"} {
+				if _, err := s.try("ssh client HOME=/root seatkeeper " + command); err != nil {
+					s.t.Errorf("through %s: %v", address, err)
+				}
+			}
+			if out, _ := s.try("ssh client seatkeeper doctor --addr " + text); !strings.Contains(out, "presents a certificate for "+address) {
+				s.t.Errorf("doctor does not accept the certificate of %s:\n%s", address, out)
+			}
+		}
+	}
+	s.sh("rm -rf /mnt/client/root/.config; echo " + s.ips["nginx"] + " unlisted.example.com >>/etc/hosts")
+	unlisted := stringFor("--address unlisted.example.com")
+	s.fails("ssh client seatkeeper status --addr "+unlisted, "not valid for this address")
+	s.fails("ssh client seatkeeper doctor --addr "+unlisted, "FAIL  tls/name")
+
+	s.sh("ssh client " + publicCA + " seatkeeper token whoami --addr " + stringFor("--address nginx.example.com --system-ca"))
+	otherCA := connection.String{Addresses: []string{"https://nginx.example.com:7800"}, Trust: connection.Trust{Fingerprints: []connection.Fingerprint{{1}}, NodeName: "node.seatkeeper"}}
+	s.fails("ssh client "+publicCA+" seatkeeper token whoami --addr "+otherCA.Encode(), "not from the CA")
 }
 
 func (s *balancedSite) checkFaults() {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -32,7 +33,7 @@ type nodeLink struct {
 	token   string
 }
 
-// nodeLinkTimeout limits one connection attempt.
+// nodeLinkTimeout limits one connection attempt, apart from its DNS lookup.
 const nodeLinkTimeout = 3 * time.Second
 
 // LinkNode returns a connection to the node at address without sending anything.
@@ -43,14 +44,14 @@ func LinkNode(c config.Client, address string) (*nodeLink, error) {
 	}
 	creds := insecure.NewCredentials()
 	if secure {
-		settings, err := ClientTLS(c)
+		settings, err := ClientTLSFor(c, "h2", hostPort)
 		if err != nil {
 			return nil, err
 		}
 		creds = credentials.NewTLS(settings)
 	}
 	cc, err := grpc.NewClient("passthrough:///"+hostPort, grpc.WithTransportCredentials(creds), grpc.WithContextDialer(NodeDialer(c, address)), grpc.WithDisableServiceConfig(),
-		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: nodeLinkTimeout}))
+		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: dns.Patience + nodeLinkTimeout}))
 	if err != nil {
 		return nil, err
 	}
@@ -74,10 +75,14 @@ func (l *nodeLink) With(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+l.token)
 }
 
-// ClientTLS builds a TLS configuration from the client settings.
-func ClientTLS(c config.Client) (*tls.Config, error) {
+// ClientTLS builds a TLS configuration from the client settings. With a connection string, it accepts only nodes.
+func ClientTLS(c config.Client) (*tls.Config, error) { return ClientTLSFor(c, "h2", "") }
+
+// ClientTLSFor is like ClientTLS, but also accepts a load balancer at hostPort.
+func ClientTLSFor(c config.Client, protocol, hostPort string) (*tls.Config, error) {
+	host, _, _ := net.SplitHostPort(hostPort)
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
-	c.Trust().Apply(t, "h2")
+	c.Trust().Apply(t, protocol, host)
 	if c.CACert != "" {
 		roots, err := pemfile.File{Setting: "CA certificate", Path: c.CACert}.Pool()
 		if err != nil {
@@ -122,6 +127,7 @@ func (a *App) NodeNamed(ctx context.Context, name string) (string, error) {
 // firstReachable returns the first address where a node responds, even if the response is an error. If no node
 // responds, firstReachable returns the first address, so that the caller's request fails with the real cause.
 func firstReachable(ctx context.Context, c config.Client, addresses []string) string {
+	AwaitDNS(ctx, c)
 	for _, address := range addresses {
 		l, err := LinkNode(c, address)
 		if err != nil {

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -68,4 +70,30 @@ func probe(ctx context.Context, c config.Client) (reached, refused bool) {
 		}
 	}
 	return false, !errors.Is(ctx.Err(), context.DeadlineExceeded)
+}
+
+// ResolvesNames reports whether this host looks up the cluster's names. Otherwise a proxy does.
+func ResolvesNames(c config.Client) bool {
+	return c.Proxy == "" || strings.EqualFold(c.Proxy, client.ProxyNone)
+}
+
+// AwaitDNS waits until one of the configured addresses is resolved, or all lookups have failed. Call it before you start
+// a default timeout that is shorter than a slow lookup.
+func AwaitDNS(ctx context.Context, c config.Client) {
+	if !ResolvesNames(c) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, dns.Patience)
+	defer cancel()
+	var lookups sync.WaitGroup
+	for _, address := range config.SplitList(c.Addr) {
+		hostPort, _, _ := client.HostPort(address) // the request reports any error
+		host, _, _ := net.SplitHostPort(hostPort)
+		lookups.Go(func() {
+			if _, err := dns.Lookup(ctx, host); err == nil {
+				cancel()
+			}
+		})
+	}
+	lookups.Wait()
 }

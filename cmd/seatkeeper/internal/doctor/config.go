@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -46,6 +47,11 @@ func (d *Doctor) checkConfig(ctx context.Context) {
 	}
 	d.checkCertificate()
 	d.checkServerAccepts()
+	ctx, cancel := context.WithTimeout(ctx, dns.Patience)
+	defer cancel()
+	for _, address := range append([]string{l.API.Advertise, l.Raft.Advertise, l.Gossip.Advertise}, l.Join...) {
+		dns.Refresh(address) // slow lookups must not add up
+	}
 	for _, e := range []struct{ key, address string }{
 		{"api.advertise", l.API.Advertise}, {"raft.advertise", l.Raft.Advertise}, {"gossip.advertise", l.Gossip.Advertise}} {
 		if e.address != "" {
@@ -145,9 +151,7 @@ func (d *Doctor) checkName(ctx context.Context, key, address string, own bool) {
 	if err != nil || net.ParseIP(host) != nil && !own {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	found, err := net.DefaultResolver.LookupHost(ctx, host)
+	found, err := dns.Lookup(ctx, host)
 	switch {
 	case err != nil:
 		d.Fail("name", d.Server.Name, fmt.Sprintf("%s: the name %s does not resolve on this host", key, host), "add the name to DNS or /etc/hosts on all nodes, or use an IP address")

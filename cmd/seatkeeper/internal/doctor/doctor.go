@@ -19,7 +19,6 @@ import (
 // These limits apply to one run of doctor. Doctor contacts addresses in parallel, so the timeouts for different
 // addresses do not add up.
 const (
-	lookupTimeout  = 2 * time.Second
 	connectTimeout = 2 * time.Second
 	healthTimeout  = 2 * time.Second
 	examineTimeout = 6 * time.Second // includes the time that the node needs to probe its peers

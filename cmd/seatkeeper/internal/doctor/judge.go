@@ -112,7 +112,7 @@ func (d *Doctor) checkChain(v *Visit, host string) (good bool) {
 	if until <= 0 {
 		good = false
 	}
-	pinned := v.client.Trust().Pinned() // the certificate then need not have the host's name
+	pinned := v.client.Trust().Pinned() // a node's certificate then need not have the host's name
 	if v.untrusted {
 		do := "set SEATKEEPER_CACERT (--cacert) to this cluster's CA file; if it already is, the node's certificate was issued by another CA"
 		if pinned {
@@ -121,7 +121,7 @@ func (d *Doctor) checkChain(v *Visit, host string) (good bool) {
 		d.Fail("tls/chain", v.name(), fmt.Sprintf("the certificate of %s is signed by %q, which this client does not trust", v.address, leaf.Issuer.CommonName), do)
 		good = false
 	}
-	if err := leaf.VerifyHostname(host); err != nil && !pinned {
+	if err := leaf.VerifyHostname(host); err != nil && !pinned || v.wrongName {
 		d.Fail("tls/name", v.name(), fmt.Sprintf("the certificate of %s is not valid for %s; its names are: %s", v.address, host, certNames(leaf)),
 			fmt.Sprintf("create a new certificate with seatkeeper tls cert create NAME --host %s, or connect using one of the certificate's names", host))
 		good = false

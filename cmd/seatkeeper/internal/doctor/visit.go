@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -44,6 +45,7 @@ type Visit struct {
 	tls       *tls.ConnectionState
 	tlsErr    error // the TLS handshake failed
 	untrusted bool  // the certificate is not from a CA that this client trusts
+	wrongName bool  // the certificate is from the CA of the connection string, but for neither a node nor this host
 	settings  error // this client's TLS files could not be loaded
 	plainText bool  // TLS was requested, but the node serves plain HTTP
 	raftPort  bool
@@ -103,9 +105,9 @@ func (v *Visit) ownAddress() string {
 
 func (v *Visit) run(ctx context.Context) {
 	host, _, _ := net.SplitHostPort(v.address)
-	if net.ParseIP(host) == nil {
-		lookup, cancel := context.WithTimeout(ctx, lookupTimeout)
-		v.resolved, v.lookupErr = net.DefaultResolver.LookupHost(lookup, host)
+	if net.ParseIP(host) == nil && cli.ResolvesNames(v.client) {
+		lookup, cancel := context.WithTimeout(ctx, dns.Patience)
+		v.resolved, v.lookupErr = dns.Lookup(lookup, host)
 		cancel()
 	}
 	v.connect(ctx)
@@ -162,7 +164,8 @@ func (v *Visit) connect(ctx context.Context) {
 		if trust := v.client.Trust(); trust.Pinned() {
 			err = trust.Verify(state.PeerCertificates, settings.ServerName, timeWithinValidity(leaf, time.Now()))
 		}
-		v.untrusted = err != nil
+		_, v.wrongName = errors.AsType[x509.HostnameError](err)
+		v.untrusted = err != nil && !v.wrongName
 	}
 }
 

@@ -74,8 +74,19 @@ func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResp
 	return inScope(ctx, u, func() (*pb.StatusResponse, error) { return u.statusOf(ctx, u.tenant(), wait) })
 }
 
-func (u *lmutil) statusOf(ctx context.Context, tenant string, wait time.Duration) (*pb.StatusResponse, error) {
+// beginQuery waits for DNS, and returns the context for a query. The wait counts only toward a timeout that the user has set.
+func (u *lmutil) beginQuery(ctx context.Context) (context.Context, context.CancelFunc) {
+	if cmp.Or(u.timeout, u.Timeout) == 0 {
+		cli.AwaitDNS(ctx, u.settings)
+		return context.WithTimeout(ctx, cli.StatusTimeout)
+	}
 	ctx, cancel := context.WithTimeout(ctx, u.statusTimeout())
+	cli.AwaitDNS(ctx, u.settings)
+	return ctx, cancel
+}
+
+func (u *lmutil) statusOf(ctx context.Context, tenant string, wait time.Duration) (*pb.StatusResponse, error) {
+	ctx, cancel := u.beginQuery(ctx)
 	defer cancel()
 	return leaderOrAny(ctx, wait, func(ctx context.Context) (*pb.StatusResponse, error) {
 		return cli.LeaderStatus(ctx, u.conn, &pb.StatusRequest{Tenant: tenant}, u.statusTimeout())
@@ -100,7 +111,7 @@ func (u *lmutil) licenses(ctx context.Context) ([]lmLicense, error) {
 }
 
 func (u *lmutil) licensesOf(ctx context.Context, tenant string) ([]lmLicense, error) {
-	ctx, cancel := context.WithTimeout(ctx, u.statusTimeout())
+	ctx, cancel := u.beginQuery(ctx)
 	defer cancel()
 	answer, err := leaderOrAny(ctx, leaderWait, func(ctx context.Context) (*pb.LicenseListResponse, error) {
 		return u.conn.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: tenant})

@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -209,14 +210,13 @@ func whyUnreachable(ctx context.Context, addresses []string) *lmError {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", address)
-	var dns *net.DNSError
+	c, err := dns.Dial(ctx, new(net.Dialer), address)
+	var unresolved *net.DNSError
 	switch {
 	case err == nil:
 		c.Close() // the port is open, but the server did not respond as a cluster
 		return lmVendorGone
-	case errors.As(err, &dns):
+	case errors.As(err, &unresolved):
 		return lmHostDown
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return lmRefusedConn

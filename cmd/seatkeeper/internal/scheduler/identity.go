@@ -8,18 +8,18 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 const (
 	// lookupTimeout limits the DNS lookups of one command.
-	lookupTimeout = 3 * time.Second
+	lookupTimeout = dns.Patience
 	// maxIdentities is the most identities that one BookingFree request can have.
 	maxIdentities = 1000
 )
@@ -56,7 +56,7 @@ func (h host) ip(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", h.address)
-	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
+	if failure, ok := errors.AsType[*net.DNSError](err); ok && failure.IsNotFound {
 		return "", nil
 	}
 	// Many hosts map their own name to 127.0.1.1, which is not the address that the cluster sees.

@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 )
 
 // These constants configure a node's periodic checks of its files and network. Without the checks, some problems would
@@ -21,6 +22,7 @@ const (
 	fileCheckInterval = 2 * time.Second
 	fileCheckTimeout  = time.Second
 	mtuCheckInterval  = 10 * time.Second
+	nameCheckInterval = 5 * time.Second
 	// mtuCheckAttempts is how many consecutive probes must fail before the node reports an MTU problem. A single
 	// failure may be ordinary packet loss.
 	mtuCheckAttempts = 3
@@ -41,8 +43,17 @@ func watchFaults(ctx context.Context, node *cluster.Node, checkFiles func(), boo
 	go repeat(fileCheckInterval, checkFiles)
 	go repeat(fileCheckInterval, node.CheckAuditLog)
 	go repeat(mtuCheckInterval, func() { node.SetFault(cluster.FaultMTU, checkMTU(ctx, node)) })
+	go repeat(nameCheckInterval, func() { refreshNames(node) })
 	if bootstrapExpect == 1 {
 		go repeat(fileCheckInterval, func() { node.SetFault(cluster.FaultBootstrap, checkAlone(node)) })
+	}
+}
+
+// refreshNames looks up the names of all members, so that the node can reach any new leader while DNS is down.
+func refreshNames(node *cluster.Node) {
+	for _, p := range node.Peers() {
+		dns.Refresh(p.Address)
+		dns.Refresh(p.APIAddress)
 	}
 }
 

@@ -86,10 +86,9 @@ func askFirstAddress(ctx context.Context, c config.Client, path string, timeout 
 	transport := &http.Transport{DisableKeepAlives: true}
 	transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }
 	if secure {
-		if transport.TLSClientConfig, err = cli.ClientTLS(c); err != nil {
+		if transport.TLSClientConfig, err = cli.ClientTLSFor(c, "http/1.1", hostPort); err != nil {
 			return "", err
 		}
-		c.Trust().Apply(transport.TLSClientConfig, "http/1.1") // instead of the protocol for gRPC
 	}
 	return localnode.GetHealth(ctx, transport, hostPort, path, timeout)
 }

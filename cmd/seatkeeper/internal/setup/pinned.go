@@ -18,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -86,16 +87,22 @@ func callNode(ctx context.Context, address string, settings *tls.Config, token s
 		return nil, nil, cli.Usagef("%w", err)
 	}
 	// A separate connection tells which local address reaches the cluster, and yields errors that gRPC would hide.
-	probe, err := (&tls.Dialer{NetDialer: &net.Dialer{Timeout: attemptTimeout}, Config: settings}).DialContext(ctx, "tcp", hostPort)
+	probe, err := dns.Dial(ctx, &net.Dialer{Timeout: attemptTimeout}, hostPort)
 	if err != nil {
 		return nil, err, nil
 	}
-	probe.Close()
+	_ = probe.SetDeadline(time.Now().Add(attemptTimeout))
+	secure := tls.Client(probe, settings)
+	err = secure.HandshakeContext(ctx)
+	secure.Close()
+	if err != nil {
+		return nil, err, nil
+	}
 	r, err := request(probe.LocalAddr().(*net.TCPAddr).IP)
 	if err != nil {
 		return nil, nil, err
 	}
-	conn, err := grpc.NewClient("passthrough:///"+hostPort, grpc.WithTransportCredentials(credentials.NewTLS(settings)), grpc.WithNoProxy(), grpc.WithDisableServiceConfig())
+	conn, err := grpc.NewClient("passthrough:///"+probe.RemoteAddr().String(), grpc.WithTransportCredentials(credentials.NewTLS(settings)), grpc.WithNoProxy(), grpc.WithDisableServiceConfig())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"encoding/pem"
 	"net"
 	"os"
 	"path/filepath"
@@ -130,6 +131,9 @@ func issueCertificate(dir string, kind certs.Kind, days int) (m certInfo, certPE
 	}
 	m = certInfo{Name: kind.Name, Hosts: kind.Hosts, Expires: ends.UTC().Format(time.RFC3339)}
 	certPEM, keyPEM, err = certs.MintCert(ca, caKey, kind, time.Duration(days)*oneDay, now)
+	if !kind.Client { // a server must send the CA's certificate, because a connection string has only its fingerprint
+		certPEM = append(certPEM, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})...)
+	}
 	return m, certPEM, keyPEM, err
 }
 

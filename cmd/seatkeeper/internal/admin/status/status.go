@@ -127,6 +127,9 @@ func rowsOf(text string, width int) (rows int) {
 }
 
 func status(ctx context.Context, a *cli.App) error {
+	if a.Timeout == 0 {
+		cli.AwaitDNS(ctx, a.Cfg.Client)
+	}
 	timeout := cmp.Or(a.Timeout, cli.StatusTimeout)
 	c, err := cli.DialCluster(a.Cfg.Client, timeout)
 	if err != nil {
