@@ -53,7 +53,7 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 	defer cancel()
 	b := n.fsm.Backup(n.id, n.cfg.Version, n.clocks.Wall())
 	b.Header.CAs = strings.Join(n.caFingerprints(), " ")
-	b.Header.Settings = strings.Join(slices.Sorted(maps.Keys(n.faults.sharedSettings())), " ")
+	b.Header.Settings = strings.Join(slices.Sorted(maps.Keys(n.sectionsInUse())), " ")
 	if err := e.verifier.verify(ctx); err != nil {
 		if errors.Is(err, errEpochOver) {
 			err = n.notLeader()
@@ -82,9 +82,15 @@ func (n *Node) lacksCAsOf(backup fsm.BackupHeader) bool {
 	return len(recorded) > 0 && !slices.ContainsFunc(n.caFingerprints(), isRecorded)
 }
 
+// sectionsInUse returns the fingerprints of the shared config sections that this node uses.
+func (n *Node) sectionsInUse() map[string]string {
+	sections, _ := n.faults.sharedSettings()
+	return sections
+}
+
 // missingSettingsOf returns the shared config sections that a backup records, and that this node does not use.
 func (n *Node) missingSettingsOf(backup fsm.BackupHeader) []string {
-	own := n.faults.sharedSettings()
+	own := n.sectionsInUse()
 	return slices.DeleteFunc(strings.Fields(backup.Settings), func(section string) bool { return own[section] != "" })
 }
 

@@ -51,8 +51,9 @@ func TestLaterStatementAddsNoSeatsToALease(t *testing.T) {
 	s.install(vendor, "order", "feature: cad; count: 3; expiry: never")
 	held := s.take("ann")
 	seat := s.want("the program", held, genuine)
-	held[0].Seats = []int{1, 2, 3}
-	if later, _ := s.verifier.Recheck(s.statement(held), seat, launch); len(later.Seats) > 1 {
-		t.Errorf("the lease has the seats %v", later.Seats)
+	statement := s.statement(held)
+	statement.Leases[0].Seats = []int{1, 2, 3}
+	if later, err := s.verifier.Recheck(statement, seat, launch); err != nil || len(later.Seats) != 1 {
+		t.Errorf("the lease has the seats %v: %v", later.Seats, err)
 	}
 }

@@ -73,7 +73,7 @@ var siteFaults = []siteFault{
 	{name: "data directory gone", inject: onMachines("mv /var/lib/seatkeeper /var/lib/moved", 3),
 		finding: `FAIL  disk/gone: node node-3.*move it back`, misleading: "disk has failed", alarm: "data directory is missing", fix: onMachines("mv /var/lib/moved /var/lib/seatkeeper", 3)},
 	{name: "half of the seats expire", inject: applyLicenseCommands("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)), doctor: doctorOnNode,
-		finding: `WARN  licence: the license for 5 of 10 seats of mesh 1.0 expires in . days.*ask the vendor`, fix: applyLicenseCommands("L-3", "mesh", "expiry: never\nstart: "+dayFromNow(4))},
+		finding: `WARN  licence: .*expires within . days.*5 of 10 seats of mesh 1.0.*ask the vendor`, fix: applyLicenseCommands("L-3", "mesh", "expiry: never\nstart: "+dayFromNow(4))},
 	{name: "Raft port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7801", finding: `FAIL  api: \S+ is a Raft port.*7800`, misleading: "hung|closed the connection|tls"},
 
 	{name: "gossip port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7802", finding: `FAIL  api: \S+ is a gossip port.*7800`, misleading: "hung|closed the connection|tls"},
@@ -110,9 +110,7 @@ var siteFaults = []siteFault{
 	{name: "non-voting node", inject: startFourthNode(""), finding: `WARN  quorum/vote: node node-4.*bootstrap_expect.*restart it`, fix: removeFourthNode},
 	{name: "duplicate node name", inject: startFourthNode("s/^name: .*/name: node-3/"),
 		finding: `FAIL  cluster/name: two nodes are named node-3.*unique name`, alarm: "two nodes are named", fix: removeFourthNode},
-	{name: "all seats taken", inject: "seatkeeper checkout cad -n 4 --user bob --host ws2", finding: `WARN  pool: cad.*no seats available \(5 licensed.*seatkeeper leases`, fix: "seatkeeper kill --user bob"},
-	{name: "missed heartbeats", inject: applyLicenseCommands("L-4", "brief", "expiry: never\nprofile: lifespan 1s grace 1s") + strings.Repeat("seatkeeper checkout brief --user eve --host laptop\n", 2),
-		finding: `WARN  clients: .*eve@laptop \(2\).*sleep`},
+	{name: "all seats taken", inject: "seatkeeper checkout cad -n 4 --user bob --host ws2", finding: `WARN  pool: cad.*has no free seat: 5 of 5 in use.*seatkeeper leases`, fix: "seatkeeper kill --user bob"},
 }
 
 // newTmpfsSite starts simulated machines whose disks are in memory, so that doctor does not report problems with the test

@@ -36,7 +36,7 @@ func TestProcedureUserWasDeniedASeat(t *testing.T) {
 	p.waitForOutput(asClient(p.command("seatkeeper doctor -q")), "WARN  pool: cad", "skipped")
 
 	p = p.procedure("A user was denied a seat")
-	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor -q")+clientFlags, 4), "WARN  pool: cad", "no seats available (5 licensed", "do:")
+	p.waitForOutput(withToken("operator", p.command("seatkeeper doctor -q")+clientFlags, 4), "WARN  pool: cad", "has no free seat: 5 of 5", "do:")
 
 	p.sh(signLicenseScript("L-2", "cad", "expiry: never"))
 	p.waitForOutput(p.command("seatkeeper doctor FILE", "FILE", "L-2.lic"), "license L-2 from acme can be applied")
@@ -80,7 +80,7 @@ func TestProcedureClientsLoseTheirSeats(t *testing.T) {
 
 	block, unblock := blockPort(7801, 1, 2)
 	p.sh(block)
-	p.waitForOutput(p.command("seatkeeper doctor -q"), "FAIL  reach/raft: node-2 cannot reach node-1", "the reverse direction works")
+	p.waitForOutput(p.command("seatkeeper doctor"), "FAIL  reach/raft: node-2 cannot reach node-1", "the reverse direction works")
 	p.sh(unblock)
 
 	p.sh("echo 'profile: [{user: eve, profile: wan}]' >policy.yaml; seatkeeper policy apply policy.yaml")
