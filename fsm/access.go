@@ -74,6 +74,9 @@ func (f *FSM) storeTokens(table *access.Table, refusal *lease.Refusal) lease.Rep
 
 func toCreateToken(c CreateToken) *logv1.Command {
 	x := &logv1.CreateToken{Token: toToken(&c.Token), First: c.First, ResetAdmin: c.Reset, By: c.By}
+	if c.Token.Role == access.Manager { // earlier builds would refuse the role
+		return &logv1.Command{Kind: &logv1.Command_CreateTokenV7{CreateTokenV7: x}}
+	}
 	newRole := slices.Contains([]access.Role{access.Mirror, access.Scheduler, access.Join}, c.Token.Role)
 	if newRole || c.Token.Vendor != "" { // earlier builds would refuse the role, or ignore the vendor
 		return &logv1.Command{Kind: &logv1.Command_CreateTokenV5{CreateTokenV5: x}}

@@ -81,6 +81,7 @@ var since = map[protowire.Number]uint32{
 	210: 6, // set_prices_v6
 	211: 6, // set_products
 	212: 6, // apply_policy_with_text
+	230: 7, // create_token_v7
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

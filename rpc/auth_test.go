@@ -120,7 +120,7 @@ func TestEachRoleCanCallExactlyTheAPIMethodsThatItIsGranted(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
 	tokens := map[access.Role]string{access.Admin: node.createToken(t, access.Token{Role: access.Admin})}
-	for _, role := range []access.Role{access.Viewer, access.Operator, access.Vendor, access.Client, access.Mirror, access.Scheduler} {
+	for _, role := range []access.Role{access.Viewer, access.Operator, access.Vendor, access.Client, access.Mirror, access.Scheduler, access.Manager} {
 		tokens[role] = node.createToken(t, access.Token{Role: role})
 	}
 	conn := a.dial(t)

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"log"
@@ -175,6 +176,7 @@ func (s *Server) newManagement() *manage.Services {
 		StatusOfPeers:  s.statusOfPeers,
 		Alarms:         alarmSource(s.cfg),
 		TrustedKeys:    func() []string { return *s.trustedKeys.Load() },
+		TokenQuota:     func() int { return cmp.Or(s.auth.ClientSettings().TokensPerTenant, auth.DefaultTokensPerTenant) },
 		Certificates:   s.cfg.Diagnosis.Certificates,
 		Admission:      s.admission,
 		Reports:        s.reports,

@@ -50,6 +50,24 @@ type String struct {
 	Token, Tenant string
 }
 
+// To returns a string without a token for the nodes at the given addresses, which have the form host:port. It uses TLS if
+// there are fingerprints.
+func To(addresses []string, fingerprints [][]byte, nodeName string) (s String) {
+	s.NodeName = nodeName
+	for _, hash := range fingerprints {
+		var f Fingerprint
+		copy(f[:], hash)
+		s.Fingerprints = append(s.Fingerprints, f)
+	}
+	for _, address := range addresses {
+		if s.Pinned() {
+			address = "https://" + address
+		}
+		s.Addresses = append(s.Addresses, address)
+	}
+	return s
+}
+
 // Encode returns the text of the string.
 func (s String) Encode() string {
 	var data []byte

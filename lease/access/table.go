@@ -119,7 +119,7 @@ func (x *Token) check(now lease.Date) string {
 		return "an access token needs an ID and a digest"
 	}
 	if _, ok := roleNames[x.Role]; !ok {
-		return "an access token needs a role: viewer, operator, admin, vendor, client, mirror, scheduler or join"
+		return "an access token needs a role: viewer, operator, manager, admin, vendor, client, mirror, scheduler or join"
 	}
 	for _, field := range [...]struct{ name, text string }{{"tenant", x.Tenant}, {"user", x.User}, {"vendor", x.Vendor}, {"description", x.Description}} {
 		if len(field.text) > lease.MaxNameLen || strings.ContainsFunc(field.text, unicode.IsControl) {
@@ -146,7 +146,7 @@ func (x *Token) check(now lease.Date) string {
 // that would lock out all administrators.
 func (t *Table) Revoke(id string, now lease.Date) (*Table, *lease.Refusal) {
 	if t == nil || t.tokens[id] == nil {
-		return t, refuse(lease.Invalid, "no access token has the ID %.40q", id)
+		return t, UnknownToken(id)
 	}
 	if x := t.tokens[id]; x.isPermanentAdmin() {
 		left := 0
@@ -239,4 +239,9 @@ func (t *Table) After(backup *Table, same bool) *Table {
 
 func refuse(reason lease.Reason, format string, args ...any) *lease.Refusal {
 	return &lease.Refusal{Reason: reason, Message: fmt.Sprintf(format, args...), Final: true}
+}
+
+// UnknownToken returns the refusal for an ID that no access token has.
+func UnknownToken(id string) *lease.Refusal {
+	return refuse(lease.Invalid, "no access token has the ID %.40q", id)
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -29,6 +30,8 @@ const (
 	Scheduler Role = 7
 	// The Join role can only add a node to the cluster. Such a token always expires.
 	Join Role = 8
+	// The Manager role looks after licenses and seats, and gives users access. It has no power over the cluster.
+	Manager Role = 9
 )
 
 var roleNames = map[Role]string{
@@ -40,6 +43,7 @@ var roleNames = map[Role]string{
 	Mirror:    "mirror",
 	Scheduler: "scheduler",
 	Join:      "join",
+	Manager:   "manager",
 }
 
 func (r Role) String() string {
@@ -56,7 +60,7 @@ func ParseRole(name string) (Role, error) {
 			return r, nil
 		}
 	}
-	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, admin, vendor, client, mirror, scheduler or join", name)
+	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, manager, admin, vendor, client, mirror, scheduler or join", name)
 }
 
 // Digest is the SHA-256 of a token's text. The text itself is never stored.
@@ -80,6 +84,26 @@ type Token struct {
 
 // Expired reports whether the token has expired.
 func (t *Token) Expired(now lease.Date) bool { return t.Expires != 0 && now >= t.Expires }
+
+// ManagedRoles returns the roles of the access tokens that this token may create, list and revoke.
+func (t *Token) ManagedRoles() []Role {
+	switch {
+	case t.Role == Admin && t.Tenant == "":
+		return []Role{Client, Viewer, Scheduler, Manager, Operator, Vendor, Mirror, Admin, Join}
+	case t.Role == Manager && t.Tenant == "":
+		return []Role{Client, Viewer, Scheduler, Manager}
+	case t.Role == Manager:
+		return []Role{Client, Viewer, Scheduler}
+	}
+	return nil
+}
+
+// Manages reports whether this token may create, list and revoke another one. A manager manages only tokens that have a
+// tenant, so it can never copy itself or gain more rights.
+func (t *Token) Manages(other *Token) bool {
+	inScope := t.Role == Admin || other.Tenant != "" && (t.Tenant == "" || t.Tenant == other.Tenant)
+	return inScope && slices.Contains(t.ManagedRoles(), other.Role)
+}
 
 // SignInDescription is the description of the access tokens that single sign-on creates. The text is stored with each
 // token, so it must never change.

@@ -43,7 +43,7 @@ type Scope struct {
 
 // readsState reports whether the reader may know about products, and about access tokens other than its own.
 func (s Scope) readsState() bool {
-	return s.Reader == nil || slices.Contains([]access.Role{access.Viewer, access.Operator, access.Admin}, s.Reader.Role)
+	return s.Reader == nil || slices.Contains([]access.Role{access.Viewer, access.Operator, access.Manager, access.Admin}, s.Reader.Role)
 }
 
 // tokens returns the access tokens that the reader may hear about. Tokens without a tenant can serve every tenant, so a

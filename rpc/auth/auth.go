@@ -18,6 +18,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -257,7 +258,7 @@ func (r Rule) Authorize(t *access.Token, showHolders bool) error {
 	switch asClient, _ := r.clientReads(t, showHolders); {
 	case !r.Allows(t.Role) && !asClient:
 		return apierror.Forbidden(fmt.Sprintf("an access token with the role %s may not make this call; it needs %s", t.Role, r.needs()))
-	case r.Wide && t.Tenant != "":
+	case r.Wide && t.Tenant != "" && (!r.Delegated || t.Role != access.Manager):
 		return apierror.Forbidden("this call affects the whole cluster, so an access token that is scoped to a tenant may not make it")
 	case t.Vendor != "" && r.Vendor == AllVendors:
 		return apierror.Forbidden("this call concerns all vendors, so an access token that is bound to a vendor may not make it")
@@ -373,7 +374,19 @@ func bearer(ctx context.Context) (string, error) {
 	if !ok || !strings.EqualFold(scheme, "Bearer") {
 		return "", apierror.BadToken("the Authorization header is not of the form \"Bearer TOKEN\"")
 	}
-	return strings.TrimSpace(text), nil
+	text = strings.TrimSpace(text)
+	if !connection.In(text) {
+		return text, nil
+	}
+	// A user has only a connection string with which to sign in to the dashboard.
+	s, err := connection.Parse(text)
+	if err != nil {
+		return "", apierror.BadToken(err.Error())
+	}
+	if s.Token == "" {
+		return "", apierror.BadToken("this connection string contains no access token")
+	}
+	return s.Token, nil
 }
 
 // Header and metadata keys that control forwarding.

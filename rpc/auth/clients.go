@@ -19,7 +19,13 @@ type ClientSettings struct {
 	Proxies listener.Proxies
 	// ShowHolders lets clients list the leases and queue entries of other users.
 	ShowHolders bool
+	// TokensPerTenant is the number of access tokens up to which managers can create them for one tenant. 0 means
+	// DefaultTokensPerTenant.
+	TokensPerTenant int
 }
+
+// DefaultTokensPerTenant keeps a few tenants from using up the cluster's access tokens.
+const DefaultTokensPerTenant = 1000
 
 // SetClientSettings replaces the settings for future calls.
 func (a *Authenticator) SetClientSettings(s ClientSettings) { a.clients.Store(&s) }

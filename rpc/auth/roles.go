@@ -14,6 +14,9 @@ type Rule struct {
 	// Wide marks a call that affects the whole cluster. An access token that is scoped to a tenant may not make these
 	// calls.
 	Wide bool
+	// Delegated marks a Wide call that a manager may make even if it is scoped to a tenant, because the handler limits
+	// the call to what the manager may see and change.
+	Delegated bool
 	// Acts marks a call that is made on behalf of a user. If the caller's access token is scoped to a user, the request
 	// may name only that user.
 	Acts bool
@@ -31,16 +34,21 @@ type Rule struct {
 
 // These are the sets of roles that Rules uses. Admins may call every method, so they are not listed.
 var (
-	allRoles      = []access.Role{access.Client, access.Viewer, access.Operator, access.Vendor, access.Mirror, access.Scheduler}
-	reportReaders = []access.Role{access.Viewer, access.Operator, access.Vendor}
-	stateReaders  = []access.Role{access.Viewer, access.Operator}
-	seatUsers     = []access.Role{access.Client, access.Operator}
-	operators     = []access.Role{access.Operator}
-	mirrors       = []access.Role{access.Mirror, access.Operator}
-	schedulers    = []access.Role{access.Scheduler, access.Operator}
-	queueReaders  = []access.Role{access.Scheduler, access.Viewer, access.Operator}
-	vendors       = []access.Role{access.Vendor}
-	adminsOnly    []access.Role
+	allRoles           = []access.Role{access.Client, access.Viewer, access.Operator, access.Manager, access.Vendor, access.Mirror, access.Scheduler}
+	reportReaders      = []access.Role{access.Viewer, access.Operator, access.Manager, access.Vendor}
+	stateReaders       = []access.Role{access.Viewer, access.Operator, access.Manager}
+	seatUsers          = []access.Role{access.Client, access.Operator, access.Manager}
+	seatAdministrators = []access.Role{access.Operator, access.Manager}
+	schedulers         = []access.Role{access.Scheduler, access.Operator, access.Manager}
+	queueReaders       = []access.Role{access.Scheduler, access.Viewer, access.Operator, access.Manager}
+	mirrorReaders      = []access.Role{access.Mirror, access.Viewer, access.Operator, access.Manager}
+	vendors            = []access.Role{access.Vendor, access.Manager}
+	managers           = []access.Role{access.Manager}
+	// A manager can neither touch the cluster nor say what the usage was.
+	clusterReaders = []access.Role{access.Viewer, access.Operator}
+	operators      = []access.Role{access.Operator}
+	mirrors        = []access.Role{access.Mirror, access.Operator}
+	adminsOnly     []access.Role
 )
 
 // MetricsMethod is the key in Rules for GET /metrics.
@@ -62,7 +70,7 @@ var Rules = map[string]Rule{
 	pb.Cluster_StatusPeers_FullMethodName:        {Roles: allRoles, Vendor: NoVendorData},
 	pb.Cluster_Leases_FullMethodName:             {Roles: stateReaders, Clients: Holders},
 	pb.Cluster_Usage_FullMethodName:              {Roles: reportReaders, Vendor: VendorInRequest, Clients: OwnRecords},
-	pb.Cluster_Kill_FullMethodName:               {Roles: operators},
+	pb.Cluster_Kill_FullMethodName:               {Roles: seatAdministrators},
 	pb.Cluster_LiftFence_FullMethodName:          {Roles: adminsOnly},
 	pb.Cluster_ConfirmDate_FullMethodName:        {Roles: adminsOnly, Wide: true},
 	pb.Cluster_LicenseApply_FullMethodName:       {Roles: vendors, Vendor: VendorInHandler},
@@ -74,22 +82,22 @@ var Rules = map[string]Rule{
 
 	pb.Operator_SnapshotSave_FullMethodName:    {Roles: adminsOnly, Wide: true}, // backups contain token digests and keys
 	pb.Operator_SnapshotRestore_FullMethodName: {Roles: adminsOnly, Wide: true},
-	pb.Operator_HistorySave_FullMethodName:     {Roles: stateReaders, Wide: true},
+	pb.Operator_HistorySave_FullMethodName:     {Roles: clusterReaders, Wide: true},
 
 	pb.Borrowing_Borrow_FullMethodName:          {Roles: seatUsers, Acts: true},
 	pb.Borrowing_RenewBorrow_FullMethodName:     {Roles: seatUsers},
 	pb.Borrowing_ReturnBorrow_FullMethodName:    {Roles: seatUsers},
-	pb.Borrowing_RevokeBorrow_FullMethodName:    {Roles: operators},
+	pb.Borrowing_RevokeBorrow_FullMethodName:    {Roles: seatAdministrators},
 	pb.Borrowing_BorrowKeys_FullMethodName:      {Roles: allRoles, Vendor: NoVendorData}, // returns only public keys
 	pb.Borrowing_RotateBorrowKey_FullMethodName: {Roles: adminsOnly, Wide: true},
 
 	pb.Policies_PolicyGet_FullMethodName:   {Roles: stateReaders},
-	pb.Policies_PolicyApply_FullMethodName: {Roles: operators},
+	pb.Policies_PolicyApply_FullMethodName: {Roles: seatAdministrators},
 	pb.Policies_PolicyCheck_FullMethodName: {Roles: stateReaders},
 
 	pb.Policies_PolicyReserve_FullMethodName: {Roles: operators}, // called by mirrors of earlier releases
 
-	pb.Mirrors_MirrorList_FullMethodName:   {Roles: []access.Role{access.Mirror, access.Viewer, access.Operator}},
+	pb.Mirrors_MirrorList_FullMethodName:   {Roles: mirrorReaders},
 	pb.Mirrors_MirrorClaim_FullMethodName:  {Roles: mirrors},
 	pb.Mirrors_MirrorPools_FullMethodName:  {Roles: mirrors},
 	pb.Mirrors_MirrorUpdate_FullMethodName: {Roles: mirrors},
@@ -105,18 +113,18 @@ var Rules = map[string]Rule{
 	pb.DebugLogs_DebugLogState_FullMethodName:  {Roles: mirrors},
 	pb.DebugLogs_DebugLogAppend_FullMethodName: {Roles: mirrors},
 	pb.DebugLogs_DebugLogSync_FullMethodName:   {Roles: mirrors},
-	pb.DebugLogs_DebugLogList_FullMethodName:   {Roles: []access.Role{access.Mirror, access.Viewer, access.Operator}},
+	pb.DebugLogs_DebugLogList_FullMethodName:   {Roles: mirrorReaders},
 	pb.DebugLogs_DebugLogRemove_FullMethodName: {Roles: operators},
 
-	pb.Trust_TrustedKeyList_FullMethodName:   {Roles: stateReaders, Wide: true}, // the keys name the vendors of all tenants
+	pb.Trust_TrustedKeyList_FullMethodName:   {Roles: clusterReaders, Wide: true}, // the keys name the vendors of all tenants
 	pb.Trust_TrustedKeyAdd_FullMethodName:    {Roles: adminsOnly, Wide: true},
 	pb.Trust_TrustedKeyRemove_FullMethodName: {Roles: adminsOnly, Wide: true},
 
 	pb.Prices_PriceList_FullMethodName:     {Roles: stateReaders},
-	pb.Prices_PriceSet_FullMethodName:      {Roles: operators},
+	pb.Prices_PriceSet_FullMethodName:      {Roles: seatAdministrators},
 	pb.Prices_ProductList_FullMethodName:   {Roles: stateReaders},
-	pb.Prices_ProductSet_FullMethodName:    {Roles: operators},
-	pb.Prices_ProductRemove_FullMethodName: {Roles: operators},
+	pb.Prices_ProductSet_FullMethodName:    {Roles: seatAdministrators},
+	pb.Prices_ProductRemove_FullMethodName: {Roles: seatAdministrators},
 
 	pb.SignIn_SignInOptions_FullMethodName: {Open: true},
 	pb.SignIn_SignInStart_FullMethodName:   {Open: true},
@@ -125,7 +133,7 @@ var Rules = map[string]Rule{
 
 	pb.Queue_QueueList_FullMethodName:     {Roles: queueReaders, Clients: Holders},
 	pb.Queue_QueueLeave_FullMethodName:    {Roles: seatUsers, Keeps: true},
-	pb.Queue_QueueCancel_FullMethodName:   {Roles: operators},
+	pb.Queue_QueueCancel_FullMethodName:   {Roles: seatAdministrators},
 	pb.Queue_BookingCreate_FullMethodName: {Roles: schedulers},
 	pb.Queue_BookingHold_FullMethodName:   {Roles: schedulers},
 	pb.Queue_BookingList_FullMethodName:   {Roles: queueReaders},
@@ -133,16 +141,16 @@ var Rules = map[string]Rule{
 	pb.Queue_BookingCancel_FullMethodName: {Roles: schedulers},
 
 	pb.Access_AclBootstrap_FullMethodName: {Open: true}, // refused once an access token exists
-	pb.Access_TokenCreate_FullMethodName:  {Roles: adminsOnly, Wide: true},
-	pb.Access_TokenList_FullMethodName:    {Roles: adminsOnly, Wide: true},
-	pb.Access_TokenRevoke_FullMethodName:  {Roles: adminsOnly, Wide: true},
+	pb.Access_TokenCreate_FullMethodName:  {Roles: managers, Wide: true, Delegated: true},
+	pb.Access_TokenList_FullMethodName:    {Roles: managers, Wide: true, Delegated: true},
+	pb.Access_TokenRevoke_FullMethodName:  {Roles: managers, Wide: true, Delegated: true},
 	pb.Access_WhoAmI_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 
 	pb.Diagnosis_Examine_FullMethodName:           {Roles: operators, Wide: true},
-	pb.Diagnosis_Clock_FullMethodName:             {Roles: stateReaders, Wide: true},
+	pb.Diagnosis_Clock_FullMethodName:             {Roles: clusterReaders, Wide: true},
 	pb.Diagnosis_Monitor_FullMethodName:           {Roles: operators, Wide: true}, // the log names users and hosts of all tenants
 	pb.Diagnosis_Collect_FullMethodName:           {Roles: operators, Wide: true}, // also covers GET /debug/pprof/
-	pb.Membership_AutopilotState_FullMethodName:   {Roles: stateReaders, Wide: true},
+	pb.Membership_AutopilotState_FullMethodName:   {Roles: clusterReaders, Wide: true},
 	pb.Membership_AddPeer_FullMethodName:          {Roles: adminsOnly, Wide: true},
 	pb.Membership_ReplacePeer_FullMethodName:      {Roles: adminsOnly, Wide: true},
 	pb.Membership_RetirePeer_FullMethodName:       {Roles: adminsOnly, Wide: true},
@@ -154,9 +162,9 @@ var Rules = map[string]Rule{
 	pb.Tenants_TenantList_FullMethodName: {Roles: reportReaders}, // a token scoped to a tenant sees only that tenant
 
 	pb.Notes_NoteList_FullMethodName: {Roles: stateReaders},
-	pb.Notes_NoteSet_FullMethodName:  {Roles: operators},
+	pb.Notes_NoteSet_FullMethodName:  {Roles: seatAdministrators},
 
-	MetricsMethod: {Roles: stateReaders, Wide: true},
+	MetricsMethod: {Roles: clusterReaders, Wide: true},
 }
 
 // Allows reports whether a role may make the call.

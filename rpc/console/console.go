@@ -98,6 +98,12 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "events":
 		c.hub.serve(w, r)
 		return
+	case "price":
+		servePrice(w, r)
+		return
+	case "license-request":
+		serveLicenseRequest(w, r)
+		return
 	case "docs":
 		w.Header().Set("Location", "docs/") // relative, as in Redirect
 		w.WriteHeader(http.StatusFound)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
@@ -75,6 +76,9 @@ func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateReques
 		return nil, apierror.Invalid(err.Error())
 	}
 	x := access.Token{Role: role, Tenant: r.GetTenant(), User: r.GetUser(), Vendor: r.GetVendor(), Description: r.GetDescription()}
+	if err := checkNewToken(auth.CallerOf(ctx), &x); err != nil {
+		return nil, err
+	}
 	life := time.Duration(r.GetExpiresInS()) * time.Second
 	var target *pb.JoinTarget
 	if role == access.Join && h.s.cfg.Node.Leading() {
@@ -91,7 +95,15 @@ func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateReques
 	if err != nil {
 		return nil, err
 	}
-	return &pb.TokenCreateResponse{Token: token, Secret: secret, Join: target}, nil
+	answer := &pb.TokenCreateResponse{Token: token, Secret: secret, Join: target}
+	if role == access.Client && secret != "" {
+		cluster := h.s.connectionTarget()
+		s := connection.To(cluster.Addresses, cluster.CaSha256, cluster.PeerName)
+		s.Token = secret
+		s.Tenant = x.Tenant
+		answer.ConnectionString = s.Encode()
+	}
+	return answer, nil
 }
 
 // minted is a request that may carry the ID and digest of an access token that the caller generated.
@@ -127,6 +139,13 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 			return nil, "", refusal
 		}
 	}
+	if isManager(auth.CallerOf(ctx)) {
+		h.s.creatingToken.Lock()
+		defer h.s.creatingToken.Unlock()
+		if err := h.checkQuota(&x); err != nil {
+			return nil, "", err
+		}
+	}
 	ask.Token = x
 	ask.By = auth.CallerOf(ctx).Name
 	if _, err := h.s.cfg.Replicate(ctx, ask); err != nil {
@@ -148,26 +167,37 @@ func (h *accessService) redirectToLeader(ctx context.Context) error {
 	return err
 }
 
-func (h *accessService) TokenList(ctx context.Context, _ *pb.TokenListRequest) (*pb.TokenListResponse, error) {
-	// A linearizable read ensures that the token table is current.
-	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {}); err != nil {
+func (h *accessService) TokenList(ctx context.Context, r *pb.TokenListRequest) (*pb.TokenListResponse, error) {
+	tokens, today, err := h.currentTokens(ctx)
+	if err != nil {
 		return nil, err
 	}
-	table, today := h.s.cfg.Node.Access()
+	caller := auth.CallerOf(ctx)
 	answer := &pb.TokenListResponse{}
-	for _, x := range table.List() {
-		answer.Tokens = append(answer.Tokens, tokenPB(x, today))
+	for _, x := range tokens {
+		if manages(caller, &x) && (r.GetTenant() == "" || x.Tenant == r.GetTenant()) {
+			answer.Tokens = append(answer.Tokens, tokenPB(x, today))
+		}
 	}
 	return answer, nil
 }
 
 func (h *accessService) TokenRevoke(ctx context.Context, r *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
+	if r.GetUser() != "" && r.GetId() != "" {
+		return nil, apierror.Invalid("send id or user, not both")
+	}
+	if r.GetUser() != "" {
+		return h.revokeUser(ctx, r)
+	}
 	if r.GetId() == "" {
 		return nil, apierror.Invalid("id is missing; run `seatkeeper token list` to see the token IDs")
 	}
 	if len(r.GetId()) > 2*access.IDBytes {
 		// The caller may have sent the secret by mistake, and a secret must not reach the Raft log.
 		return nil, apierror.Invalid("id is too long; send the access token's short ID, not the token itself")
+	}
+	if err := h.checkRevocable(ctx, r.GetId(), r.GetTenant()); err != nil {
+		return nil, err
 	}
 	if _, err := h.s.cfg.Replicate(ctx, fsm.RevokeToken{ID: r.GetId(), By: auth.CallerOf(ctx).Name}); err != nil {
 		return nil, err
@@ -185,6 +215,9 @@ func (h *accessService) WhoAmI(ctx context.Context, _ *pb.WhoAmIRequest) (*pb.Wh
 		answer.Tenant = x.Tenant
 		answer.Vendor = x.Vendor
 		answer.Expires = x.Expires
+		for _, role := range who.Token.ManagedRoles() {
+			answer.ManagedRoles = append(answer.ManagedRoles, role.String())
+		}
 	}
 	if who.ShowHolders {
 		answer.ShowHolders = new(true)

@@ -9,6 +9,7 @@ package manage
 import (
 	"context"
 	"crypto/x509"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -68,6 +69,8 @@ type Config struct {
 	Alarms alarms.Source
 	// TrustedKeys returns the vendors' public keys from the node's current configuration.
 	TrustedKeys func() []string
+	// TokenQuota returns the current value of auth.ClientSettings.TokensPerTenant.
+	TokenQuota func() int
 	// Certificates returns the node's certificates by their use, as in diagnosis.Process. It may be nil.
 	Certificates func() map[string][]*x509.Certificate
 
@@ -78,6 +81,8 @@ type Config struct {
 // Services are the management services of one node.
 type Services struct {
 	cfg Config
+	// creatingToken is held while a manager creates an access token, so that concurrent calls cannot exceed the quota.
+	creatingToken sync.Mutex
 }
 
 // New creates the management services.

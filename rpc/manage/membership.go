@@ -282,10 +282,14 @@ func (s *Services) retired() fsm.Retired { return s.cfg.Node.ReadStale(func(*lea
 // ConnectionTarget implements pb.MembershipServer. Only the leader responds, because a node that is cut off or retired may
 // have outdated members and CAs.
 func (h *membershipService) ConnectionTarget(ctx context.Context, _ *pb.ConnectionTargetRequest) (*pb.ConnectionTargetResponse, error) {
-	cfg := &h.s.cfg
-	if _, err := cfg.Node.Read(ctx, func(*lease.Ledger) {}); err != nil {
+	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {}); err != nil {
 		return nil, err
 	}
+	return h.s.connectionTarget(), nil
+}
+
+func (s *Services) connectionTarget() *pb.ConnectionTargetResponse {
+	cfg := &s.cfg
 	target := &pb.ConnectionTargetResponse{PeerName: cfg.PeerName}
 	for _, p := range cfg.Node.Peers() {
 		if p.APIAddress != "" {
@@ -298,5 +302,5 @@ func (h *membershipService) ConnectionTarget(ctx context.Context, _ *pb.Connecti
 			target.CaSha256 = append(target.CaSha256, fingerprint[:])
 		}
 	}
-	return target, nil
+	return target
 }

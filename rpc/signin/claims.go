@@ -14,7 +14,7 @@ type Rules struct {
 	NameClaim, RolesClaim string
 	// Each list holds the values of RolesClaim that grant a role. If a user matches several lists, the user gets the
 	// role of the first one.
-	Admins, Operators, Viewers, Vendors []string
+	Admins, Operators, Managers, Viewers, Vendors []string
 	// TenantClaim optionally names the OpenID Connect claim that holds a user's tenant. The user may then act only for
 	// that tenant. A user is not restricted to one tenant if the user's RolesClaim has a value that is listed in
 	// AllTenants.
@@ -108,7 +108,7 @@ func (r *Rules) whyNoRole(c claims) string {
 	if more := len(values) - len(shown); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	return fmt.Sprintf("no value of the claim %s (%s) is listed in oidc.admins, oidc.operators, oidc.viewers or oidc.vendors; ask an admin for access",
+	return fmt.Sprintf("no value of the claim %s (%s) is listed in oidc.admins, oidc.operators, oidc.managers, oidc.viewers or oidc.vendors; ask an admin for access",
 		r.RolesClaim, list)
 }
 
@@ -140,6 +140,8 @@ func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 		t.Role = access.Admin
 	case isIn(r.Operators):
 		t.Role = access.Operator
+	case isIn(r.Managers):
+		t.Role = access.Manager
 	case isIn(r.Viewers):
 		t.Role = access.Viewer
 	case isIn(r.Vendors):

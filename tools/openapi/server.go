@@ -59,6 +59,9 @@ func (op *operation) describeAccess() error {
 		if op.ClusterWide = rule.Wide; rule.Wide {
 			text += " The access token must not be scoped to a tenant."
 		}
+		if rule.Delegated {
+			text += " A manager is exempt from that, and can reach only the access tokens that it may create."
+		}
 		if rule.Allows(access.Vendor) && rule.Vendor == auth.AllVendors {
 			text += " The access token must not be bound to a vendor."
 		}

@@ -247,8 +247,6 @@ func testConsoleTokens(p *page) {
 	secret := create("build farm", "client")
 	p.press("Sign out")
 	p.signIn(secret, "client")
-	for _, section := range []string{"leases", "queue", "denials", "usage", "renewal", "licenses", "mirrors", "policy", "tokens"} {
-		p.open(section)
-		p.waitForText(".empty:not(.error)", "The client role cannot view")
-	}
+	p.waitForMenu("Overview, Cluster")
+	p.waitForText("#said", "The client role cannot open Access tokens")
 }

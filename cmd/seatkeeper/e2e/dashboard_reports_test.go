@@ -153,7 +153,8 @@ func testRenewalPage(t *testing.T, p *page, s *testCluster) {
 	p.waitForText("#said", "The price was not saved")
 	setPrice("99")
 	p.waitForCell("Pools", "Unused/#1", "Annual cost", "4,950")
-	setPrice(kb.Delete)
+	p.press("Remove the price of Unused")
+	p.confirmDialog("remove")
 	p.waitForText(".tile", "No pool has a price")
 	setPrice("1200.50")
 	p.waitForCell("Pools", "Unused/#1", "Annual cost", "60,025")
@@ -191,7 +192,7 @@ func testReportRoles(t *testing.T, p *page, s *testCluster) {
 	p.press("Check")
 	p.waitForText(".verdict", "Yes")
 	p.script(`location.hash = 'feature?name=cad'`)
-	p.waitForText(".empty", "The client role cannot view the renewal report")
+	p.waitForText("#said", "The client role cannot open Renewal")
 	p.waitForReports()
 }
 

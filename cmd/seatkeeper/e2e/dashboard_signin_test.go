@@ -161,8 +161,8 @@ func TestDashboardSignInExplainsRejectedTokens(t *testing.T) {
 		p.do(typeInto("token", text), chromedp.Click(chromedp.CSS("#door button.main")))
 	}
 	for _, c := range []struct{ text, want, do string }{
-		{"letmein", "is not a valid access token", "Paste the complete token"},
-		{short, "has expired", "ask an administrator to create a new one"},
+		{"letmein", "is not a valid access token", "Paste the complete connection string"},
+		{short, "has expired", "ask an administrator for a new one"},
 	} {
 		enter(c.text)
 		p.waitForText("#door .error", c.want)
@@ -215,7 +215,7 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 	signIn(viewer)
 	p.waitForText("tbody tr", "ann")
 	p.waitForText("#source", "signed in as viewer")
-	p.waitForText(".card .empty", "requires the operator role. You are signed in as viewer")
+	p.waitForText(".card .empty", "requires the role operator or manager. You are signed in as viewer")
 	p.waitFor("the revoke buttons to be hidden", `![...document.querySelectorAll('button.kill')].some((e) => e.checkVisibility())`)
 	if n := eval[int](p, `document.querySelectorAll('tbody tr').length`); n != 1 {
 		t.Errorf("%d rows: the search in the URL was lost during sign-in", n)
@@ -229,7 +229,7 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 	p.waitFor("the page to be cleared", `!document.getElementById('main').checkVisibility() && !document.body.innerText.includes('ws1') && !document.getElementById('source').innerText`)
 
 	signIn(client)
-	p.waitForText(".empty", "The client role cannot view leases")
+	p.waitForText("#said", "The client role cannot open Leases")
 	signOut()
 	signIn(operator)
 	p.waitForText("tbody tr", "ann")

@@ -34,9 +34,10 @@ export function textOf(app, a) {
 
 /** @param {App} app @param {Api.Alarm} a */
 function detailsOf(app, a) {
-  if (a.kind === 'token_ends' && !app.may('GET /v1/tokens')) return '#overview';
   const mirrored = app.status.pools.some((p) => p.external && p.tenant === a.tenant && p.feature === a.feature);
-  return (!mirrored && SECTIONS[a.kind]) || featurePage(app.status, a) || '#cluster';
+  const section = SECTIONS[a.kind];
+  if (section && !mirrored && app.offers(section.slice(1))) return section;
+  return featurePage(app.status, a) || (section ? '#overview' : '#cluster');
 }
 
 /** @param {App} app @param {Api.Alarm} a */

@@ -114,3 +114,15 @@ export async function retried(send) {
     }
   }
 }
+
+/**
+ * convert asks the node to apply a rule or a format of the command line.
+ * @param {'price' | 'license-request'} name @param {Record<string, string>} params
+ * @returns {Promise<{price: number, request: string}>}
+ */
+export async function convert(name, params) {
+  const resp = await fetch(`${name}?${new URLSearchParams(params)}`, { cache: 'no-store', credentials: 'omit' }).catch(() => null);
+  if (!resp) throw new Problem(503, { message: 'this node is unreachable' });
+  if (!resp.ok) throw await toProblem(resp);
+  return resp.json();
+}

@@ -8,7 +8,7 @@ import { Stream } from './stream.js';
 import { Link } from './link.js';
 import { History } from './history.js';
 import { Notes } from './notes.js';
-import { urlOf } from './pages.js';
+import { limitUserPages, urlOf } from './pages.js';
 import { isProblem } from './alarms.js';
 import { setOptions } from './filters.js';
 import { closeDialogs } from './dialog.js';
@@ -42,23 +42,24 @@ import { signIn, signOut } from './signin.js';
  */
 
 /**
+ * A section is offered only to users who may make the call that it needs.
  * The view of a named section shows one feature or user. It is created anew for each URL.
- * @type {Record<string, {title: string, named?: boolean, make(app: App, params: URLSearchParams): View}>}
+ * @type {Record<string, {title: string, needs?: Api.Call, named?: boolean, make(app: App, params: URLSearchParams): View}>}
  */
 const SECTIONS = {
   overview: { title: 'Overview', make: overview },
-  leases: { title: 'Leases', make: leases },
-  queue: { title: 'Queue', make: queue },
-  denials: { title: 'Denials', make: denials },
-  usage: { title: 'Usage', make: usage },
-  renewal: { title: 'Renewal', make: renewal },
+  leases: { title: 'Leases', needs: 'GET /v1/leases', make: leases },
+  queue: { title: 'Queue', needs: 'GET /v1/queue', make: queue },
+  denials: { title: 'Denials', needs: 'GET /v1/denials', make: denials },
+  usage: { title: 'Usage', needs: 'GET /v1/usage/sums', make: usage },
+  renewal: { title: 'Renewal', needs: 'GET /v1/usage/renewal', make: renewal },
   feature: { title: 'Feature', named: true, make: feature },
-  user: { title: 'Users', named: true, make: user },
-  licenses: { title: 'Licenses', make: licenses },
-  mirrors: { title: 'Mirrors', make: mirrors },
-  policy: { title: 'Policy', make: policy },
+  user: { title: 'Users', needs: 'GET /v1/denials', named: true, make: user },
+  licenses: { title: 'Licenses', needs: 'GET /v1/licenses', make: licenses },
+  mirrors: { title: 'Mirrors', needs: 'GET /v1/mirrors', make: mirrors },
+  policy: { title: 'Policy', needs: 'GET /v1/policy', make: policy },
   cluster: { title: 'Cluster', make: cluster },
-  tokens: { title: 'Access tokens', make: tokens },
+  tokens: { title: 'Access tokens', needs: 'GET /v1/tokens', make: tokens },
 };
 
 /**
@@ -97,7 +98,8 @@ export class App {
 
   start() {
     byId('nav').append(...Object.values(this.#links).filter((a) => a !== this.#links.feature));
-    this.#links.tokens.hidden = true;
+    for (const [name, link] of Object.entries(this.#links)) link.hidden = Boolean(SECTIONS[name].needs);
+    limitUserPages((name) => this.offers('user') && (!this.isClient || name === this.frame.who.user));
     byId('main').append(h('p', { class: 'empty', text: LOADING }));
     document.body.append(this.#signInDialog.el);
     window.addEventListener('hashchange', () => this.#route());
@@ -133,6 +135,12 @@ export class App {
   /** may reports whether the user's role allows an API call. @param {Api.Call} call */
   may(call) { return this.frame.calls.includes(call); }
 
+  /** offers reports whether the user may open a section. @param {string} section */
+  offers(section) {
+    const { needs } = SECTIONS[section];
+    return !needs || this.may(needs);
+  }
+
   // onlyOwn is true if the user's listings omit the leases and requests of other users.
   get onlyOwn() { return this.isClient && !this.frame.who.show_holders; }
 
@@ -159,13 +167,6 @@ export class App {
     if (this.#otherServers === undefined) return '';
     const advice = this.may('POST /v1/licenses') ? 'Upload one on the Licenses page, or run: seatkeeper license apply FILE' : 'Ask an administrator to install one.';
     return `No license is installed. ${advice}`;
-  }
-
-  /** deniedMessage explains that the user's role may not view something. @param {string} what */
-  deniedMessage(what) {
-    const { role } = this.frame.who;
-    const better = this.may('GET /v1/policy') || this.#section === 'tokens' ? 'admin role for all tenants' : 'viewer or operator role';
-    return `The ${role} role cannot view ${what}. Sign in with an access token that has the ${better}.`;
   }
 
   /**
@@ -210,12 +211,12 @@ export class App {
     if (resumed) this.past.resume();
     this.past.add(frame.status.pools);
     this.redraw();
+    if (resumed) this.#offerSections();
     if (first) this.#route();
     if (resumed || licensed) this.#offerTenants();
     if (resumed || licensed) this.checkServers();
     if (!resumed) return;
     if (!first && this.#view?.every) this.refresh();
-    this.#links.tokens.hidden = !this.may('GET /v1/tokens');
     this.notes.load();
   }
 
@@ -233,13 +234,22 @@ export class App {
     setText(byId('printed'), joined(`${day(this.link.heard)} ${minute(this.link.heard)} ${zone()}`, whose));
   }
 
+  #offerSections() {
+    for (const [name, link] of Object.entries(this.#links)) link.hidden = !this.offers(name);
+    if (!this.isClient) return;
+    setText(this.#links.user, 'My page');
+    byId('nav').prepend(this.#links.user);
+  }
+
   // route shows the section named in the URL. The previous section keeps its state.
   #route() {
     if (!this.#frame || this.#stream.ended) return;
     const [asked, query] = location.hash.slice(1).split('?');
     const name = Object.hasOwn(ALIASES, asked) ? ALIASES[asked] : asked;
     if (name !== asked) history.replaceState(null, '', location.hash.replace(asked, name));
-    this.#section = Object.hasOwn(SECTIONS, name) ? name : 'overview';
+    const start = this.isClient && this.offers('user') ? 'user' : 'overview';
+    const exists = Object.hasOwn(SECTIONS, name);
+    this.#section = exists && this.offers(name) ? name : start;
     const { title, named, make } = SECTIONS[this.#section];
     const params = new URLSearchParams(query);
     this.#visit.abort();
@@ -256,7 +266,8 @@ export class App {
       if (inside) main.focus({ preventScroll: true }); // the focused link has just been removed
       window.scrollTo(0, 0);
     }
-    if (name && name !== this.#section) report(`The dashboard has no section “${name.slice(0, 40)}”, so it shows Overview.`);
+    if (name && !exists) report(`The dashboard has no section “${name.slice(0, 40)}”, so it shows ${this.#links[start].text}.`);
+    else if (name && name !== this.#section) report(`The ${this.frame.who.role} role cannot open ${SECTIONS[name].title}, so the dashboard shows ${this.#links[start].text}.`);
     const current = this.#links[this.#section];
     for (const a of Object.values(this.#links)) setAttr(a, 'aria-current', a === current && 'page');
     if (name === this.#section && !named) current.href = location.hash;

@@ -25,7 +25,12 @@ const field = (value) => (typeof value === 'number' ? String(value) : `"${asText
 export function download(name, rows) {
   const lines = rows.map((row) => `${row.map(field).join(',')}\r\n`);
   // Excel recognizes UTF-8 only if the file starts with a byte order mark.
-  const href = URL.createObjectURL(new Blob(['\ufeff', ...lines], { type: 'text/csv' }));
+  saveFile(name, new Blob(['\ufeff', ...lines], { type: 'text/csv' }));
+}
+
+/** @param {string} name @param {Blob} content */
+export function saveFile(name, content) {
+  const href = URL.createObjectURL(content);
   h('a', { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), KEEP);
 }

@@ -72,7 +72,7 @@ export function recentDenials(app, filter, action) {
     return more && `Showing the newest ${FEW} attempts.`;
   }
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: FEW }, signal);
-  return { count, ...reader(app, { call: 'GET /v1/denials', what: 'denials', ask, draw }, table.el) };
+  return { count, ...reader(app, { call: 'GET /v1/denials', ask, draw }, table.el) };
 }
 
 /**
@@ -134,7 +134,7 @@ export function denials(app) {
   let following = '';
   const filter = () => ({ tenant: app.tenant, search: search.value.trim(), feature: feature.value, reason: reason.value, only_true: Boolean(only.value), ...days.range() });
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: PAGE, page_token: pages.at(-1) }, signal);
-  const list = reader(app, { call: 'GET /v1/denials', what: 'denials', ask, draw }, rankings, table.el, pager);
+  const list = reader(app, { call: 'GET /v1/denials', ask, draw }, rankings, table.el, pager);
   const csv = exportButton(app, {
     name: 'denials',
     fields: ['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served', 'vendor', 'retry', 'rule', 'variant'],

@@ -32,7 +32,7 @@ function renewalFigures(app, filter) {
     table.set(answer.pools);
     return answer.pools.length ? [...warningsOf(answer.pools), ...answer.notes].join(' ') : 'The feature was neither licensed nor used in this period.';
   }
-  return reader(app, { call: 'GET /v1/usage/renewal', what: 'the renewal report', ask: (signal) => get('/v1/usage/renewal', filter(), signal), draw }, table.el);
+  return reader(app, { call: 'GET /v1/usage/renewal', ask: (signal) => get('/v1/usage/renewal', filter(), signal), draw }, table.el);
 }
 
 /** @param {App} app @param {URLSearchParams} params @returns {View} */

@@ -36,7 +36,7 @@ export function heatmap(app, filter) {
     return `${top ? `Highest on ${WEEKDAYS[top.weekday - 1]} at ${two(top.hour)}:00 (${number(most)}).` : 'None in this period.'} Time zone: ${ZONE}.`;
   }
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/usage/heatmap', { ...filter(), zone: ZONE }, signal);
-  const week = reader(app, { call: 'GET /v1/usage/heatmap', what: 'usage', ask, draw(answer) { cells = answer.cells; return shade(); } }, grid);
+  const week = reader(app, { call: 'GET /v1/usage/heatmap', ask, draw(answer) { cells = answer.cells; return shade(); } }, grid);
   measure.addEventListener('change', () => week.remark(shade()));
   return { el: card('Weekly pattern', measure, week.el), load: week.load };
 }

@@ -76,7 +76,7 @@ export function holders(app, subject, named) {
     return Number(totals?.leases) > FEW ? `Showing the ${FEW} oldest leases.` : '';
   }
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/leases', { ...subject, stale: app.frame.stale, sort: 'since', page_size: FEW, totals: true }, signal);
-  return { tools: [count, all], ...reader(app, { call: 'GET /v1/leases', what: 'leases', ask, draw }, table.el) };
+  return { tools: [count, all], ...reader(app, { call: 'GET /v1/leases', ask, draw }, table.el) };
 }
 
 /** @param {App} app @returns {View} */
@@ -92,7 +92,7 @@ export function leases(app) {
   const back = button('Previous', () => goToPage(page - 1, true));
   const next = button('Next', () => goToPage(page + 1, true));
   const pager = h('div', { class: 'pager', role: 'navigation', 'aria-label': 'Lease pages' }, back, next);
-  const list = reader(app, { call: 'GET /v1/leases', what: 'leases', ask, draw }, table.el, pager);
+  const list = reader(app, { call: 'GET /v1/leases', ask, draw }, table.el, pager);
   const csv = exportButton(app, {
     name: 'leases',
     fields: ['handle', 'tenant', 'vendor', 'feature', 'version', 'count', 'user', 'host', 'display', 'project', 'state', 'since', 'until'],
@@ -136,7 +136,7 @@ export function leases(app) {
     setText(count, totals?.leases ? range + summary(totals) : '');
     if (app.onlyOwn) return OWN;
     if (found.length && !totals) return 'The leader runs an older release. Until it is upgraded, only the first page is shown, and it is not sorted.';
-    if (found.length) return app.may('POST /v1/kill') ? '' : `Revoking a lease requires the operator role. You are signed in as ${app.frame.who.role}.`;
+    if (found.length) return app.may('POST /v1/kill') ? '' : `Revoking a lease requires the role operator or manager. You are signed in as ${app.frame.who.role}.`;
     if (!app.status.pools.length) return app.noLicense;
     return [search, feature, tenant, state].some((f) => f.value) ? 'No results.' : 'No seats are checked out.';
   }

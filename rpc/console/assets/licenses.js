@@ -1,7 +1,8 @@
 // The Licenses section lists the installed licenses and highlights those that expire soon.
-import { h, setText, card, facts } from './dom.js';
+import { h, setText, card, facts, button, report } from './dom.js';
 import { byName, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
-import { get, post } from './api.js';
+import { convert, get, post } from './api.js';
+import { saveFile } from './csv.js';
 import { ending, multiTenant, sum, tenantColumn, today } from './pools.js';
 import { featurePage } from './pages.js';
 import { Table, actionColumn } from './table.js';
@@ -50,6 +51,18 @@ function remove(app, license) {
     h('p', { class: 'muted', text: 'All entries of the license are removed, so new checkouts may be denied. To install the license again, you need its file.' }));
 }
 
+/** saveRequest saves the file with which a vendor binds a license to this cluster. @param {App} app */
+async function saveRequest(app) {
+  const { cluster_id: id, cluster_key: key } = app.status;
+  try {
+    const { request } = await convert('license-request', { cluster_id: id, cluster_key: key });
+    saveFile('request.txt', new Blob([request], { type: 'text/plain' }));
+    report('Saved request.txt. It contains nothing secret. Send it to the vendor.');
+  } catch (err) {
+    report(`Request failed: ${app.explain(err)}`);
+  }
+}
+
 /** @param {App} app @returns {Column<Line>[]} */
 const columns = (app) => [
   { name: 'Feature', text: (l) => l.feature, detail: (l) => l.version, link: (l) => featurePage(app.status, { ...l, vendor: l.license.vendor }) },
@@ -72,7 +85,8 @@ export function licenses(app) {
   const count = h('span', { class: 'muted' });
   const search = searchField('filter', 'Filter entries');
   const filters = new Filters({ 'Filter license entries': search }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/licenses', what: 'licenses', ask, draw }, table.el);
+  const list = reader(app, { call: 'GET /v1/licenses', ask, draw }, table.el);
+  const requestButton = button('Download license request', () => saveRequest(app));
   let ends = '';
 
   /** @param {AbortSignal} signal */
@@ -93,12 +107,13 @@ export function licenses(app) {
     return matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '';
   }
   return {
-    parts: [card('Licenses', app.may('GET /v1/licenses') && [count, app.may('POST /v1/trusted-keys') && trustButton(app), filters.el],
+    parts: [card('Licenses', [count, requestButton, app.may('POST /v1/trusted-keys') && trustButton(app), filters.el],
       app.may('POST /v1/licenses') && dropZone(app), list.el)],
     every: 15_000,
     load: list.load,
     show: (params) => filters.restore(params),
     update() {
+      requestButton.hidden = !app.status.cluster_key;
       const before = ends;
       ends = JSON.stringify(app.status.pools.map((p) => p.ends));
       if (before && before !== ends) list.load();

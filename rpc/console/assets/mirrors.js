@@ -47,7 +47,7 @@ function mirrorList(app) {
     if (!answer.mirrors.length) return 'No third-party license server is mirrored. To add one, see docs/flexnet/mirror.md.';
     return answer.mirrors.some((m) => m.stale) ? 'A mirror without a current report grants no seats. The alarms in Overview say why it has none.' : '';
   }
-  return reader(app, { call: 'GET /v1/mirrors', what: 'mirrors', ask: (signal) => get('/v1/mirrors', { tenant: app.tenant }, signal), draw }, table.el);
+  return reader(app, { call: 'GET /v1/mirrors', ask: (signal) => get('/v1/mirrors', { tenant: app.tenant }, signal), draw }, table.el);
 }
 
 /** @param {Period} p */
@@ -91,7 +91,7 @@ function logList(app) {
     if (periods.length > SHOWN) return `${number(periods.length - SHOWN)} more not shown. To see all, run: seatkeeper mirror list`;
     return periods.length ? '' : 'No debug log has been imported. Only a log shows the denials of a third-party server. To import one, run: seatkeeper usage import FILE';
   }
-  return reader(app, { call: 'GET /v1/debug-logs', what: 'debug logs', ask: (signal) => get('/v1/debug-logs', { tenant: app.tenant }, signal), draw }, table.el);
+  return reader(app, { call: 'GET /v1/debug-logs', ask: (signal) => get('/v1/debug-logs', { tenant: app.tenant }, signal), draw }, table.el);
 }
 
 /** @param {App} app @returns {View} */

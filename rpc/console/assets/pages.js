@@ -21,6 +21,12 @@ export function urlOf(section, params) {
   return `#${section}${query.size ? `?${query}` : ''}`;
 }
 
+/** @type {(user: string) => boolean} */
+let mayOpenUser = () => true;
+
+/** limitUserPages removes the links to the pages of users that the signed-in user may not read. @param {typeof mayOpenUser} may */
+export function limitUserPages(may) { mayOpenUser = may; }
+
 /** @param {string} tenant */
 const unlessDefault = (tenant) => (tenant === 'default' ? '' : tenant);
 
@@ -29,7 +35,7 @@ export const featurePage = (status, item, period) => item.feature
   && urlOf('feature', { name: item.feature, vendor: rivalVendor(status, item), tenant: unlessDefault(item.tenant), ...period });
 
 /** @param {{tenant: string, user: string}} item @param {Record<string, string>} [period] */
-export const userPage = ({ tenant, user }, period) => user && urlOf('user', { name: user, tenant: unlessDefault(tenant), ...period });
+export const userPage = ({ tenant, user }, period) => (user && mayOpenUser(user) ? urlOf('user', { name: user, tenant: unlessDefault(tenant), ...period }) : '');
 
 /** @param {{status: Api.StatusResponse}} app */
 export const featureColumn = (app) => ({

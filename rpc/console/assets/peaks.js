@@ -55,5 +55,5 @@ export function peaks(app, filter, period) {
       features.length > PLOTS && `Showing the ${PLOTS} most used features. Select a feature to see another.`,
     ].filter(Boolean).join(' ');
   }
-  return reader(app, { call: 'GET /v1/usage/concurrency', what: 'usage', ask, draw }, plots, key);
+  return reader(app, { call: 'GET /v1/usage/concurrency', ask, draw }, plots, key);
 }

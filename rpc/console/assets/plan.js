@@ -65,7 +65,7 @@ function result(feature, answer) {
 
 /** @param {App} app @param {() => Filter} filter */
 export function plan(app, filter) {
-  if (!app.may('POST /v1/plan')) return { el: card(TITLE, null, h('p', { class: 'empty', text: app.deniedMessage('capacity plans') })), update() {}, reset() {} };
+  if (!app.may('POST /v1/plan')) return { el: h('div', { hidden: true }), update() {}, reset() {} };
   const feature = choice('plan-feature', { '': 'Select a feature' });
   feature.required = true;
   const seats = h('input', { id: 'plan-seats', placeholder: 'e.g. 6..14', autocomplete: 'off' });

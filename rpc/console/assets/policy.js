@@ -32,7 +32,7 @@ export function policy(app) {
   groupCard.hidden = true;
   const whose = h('span', { class: 'muted' });
   const editor = new PolicyEditor(app);
-  const list = reader(app, { call: 'GET /v1/policy', what: 'the policy', ask: (signal) => get('/v1/policy', { tenant: app.oneTenant }, signal), draw }, rules.el);
+  const list = reader(app, { call: 'GET /v1/policy', ask: (signal) => get('/v1/policy', { tenant: app.oneTenant }, signal), draw }, rules.el);
 
   /** @param {Api.PolicyGetResponse} answer */
   function draw(answer) {

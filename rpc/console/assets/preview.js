@@ -61,8 +61,7 @@ export function preview(app, subject) {
     check();
   }
 
-  const el = allowed ? card(TITLE, null, form, h('div', { role: 'status' }, verdict, detail))
-    : card(TITLE, null, h('p', { class: 'empty', text: app.may('POST /v1/preview')
-      ? `Your access token can check only the requests of ${bound}.` : 'Your access token is bound to a vendor, so it cannot check requests.' }));
+  const el = card(TITLE, null, form, h('div', { role: 'status' }, verdict, detail));
+  el.hidden = !allowed;
   return { el, allowed, repeat, update: () => setOptions(feature, features()) };
 }

@@ -83,7 +83,7 @@ export function waiters(app, tenant, wanted) {
     return wanted ? 'No requests are waiting.' : 'The queue is empty.';
   }
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/queue', { tenant, limit: wanted ? 0 : MAX_ROWS, stale: app.frame.stale }, signal);
-  return reader(app, { call: 'GET /v1/queue', what: 'the queue', ask, draw }, table.el);
+  return reader(app, { call: 'GET /v1/queue', ask, draw }, table.el);
 }
 
 /**
@@ -132,7 +132,7 @@ export function bookings(app, subject) {
     return answer.bookings.length ? answer.next_page_token && 'There are more bookings. To see all, run: seatkeeper booking list' : 'No bookings.';
   }
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/bookings', { ...subject, limit: MAX_ROWS, stale: app.frame.stale }, signal);
-  return reader(app, { call: 'GET /v1/bookings', what: 'bookings', ask, draw }, table.el);
+  return reader(app, { call: 'GET /v1/bookings', ask, draw }, table.el);
 }
 
 /** @param {App} app @returns {View} */

@@ -1,5 +1,5 @@
-// Loads one part of the page from the API, and shows a message if the result is empty, incomplete, stale or not
-// allowed for the user's role.
+// Loads one part of the page from the API, and shows a message if the result is empty, incomplete or stale. If the
+// user may not read that part, its card is hidden.
 import { h, setMessage, setAttr, LOADING } from './dom.js';
 import { minute } from './format.js';
 import { now } from './clock.js';
@@ -11,10 +11,10 @@ import { coverageNotice } from './coverage.js';
  * renders the response and returns the message to show below it.
  * @template {object} T
  * @param {App} app
- * @param {{call: Api.Call, what: string, ask(signal: AbortSignal): Promise<T>, draw(answer: T): string}} source
+ * @param {{call: Api.Call, ask(signal: AbortSignal): Promise<T>, draw(answer: T): string}} source
  * @param {HTMLElement[]} parts the elements that draw fills in
  */
-export function reader(app, { call, what, ask, draw }, ...parts) {
+export function reader(app, { call, ask, draw }, ...parts) {
   const covered = coverageNotice();
   const body = h('div', { hidden: true }, covered.el, parts);
   const note = h('p', { class: 'empty', role: 'status', text: LOADING });
@@ -53,10 +53,7 @@ export function reader(app, { call, what, ask, draw }, ...parts) {
   }
 
   async function load() {
-    if (!app.may(call)) {
-      remark(app.deniedMessage(what));
-      return;
-    }
+    if (!app.may(call)) return;
     const address = location.hash;
     if (running?.address === address && !running.signal.aborted) {
       running.again = true;
@@ -69,5 +66,5 @@ export function reader(app, { call, what, ask, draw }, ...parts) {
     await read(address, run.signal).finally(() => { if (running === run) running = undefined; });
     if (run.again && !run.signal.aborted) await load();
   }
-  return { el: h('div', null, body, note), load, remark };
+  return { el: h('div', { 'data-forbidden': !app.may(call) }, body, note), load, remark };
 }

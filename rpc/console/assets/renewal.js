@@ -1,8 +1,8 @@
 // The Renewal section compares each licensed pool with its use, and shows what the pools cost.
-import { h, setText, setAttr, button, card, report, tile } from './dom.js';
+import { h, setText, button, card, tile } from './dom.js';
 import { UNKNOWN, ZONE, day, decimal, instant, joined, lastDay, money, number, plural, signedMoney } from './format.js';
-import { get, pause, post, retried } from './api.js';
-import { grouped, multiTenant, productKey, sum, versionKey } from './pools.js';
+import { get } from './api.js';
+import { multiTenant, sum, versionKey } from './pools.js';
 import { featurePage } from './pages.js';
 import { Table } from './table.js';
 import { Filters, choice, daysOf, period, searchField, setOptions, showField } from './filters.js';
@@ -10,12 +10,12 @@ import { reader } from './reader.js';
 import { save } from './export.js';
 import { renewalLines } from './renewal-csv.js';
 import { COST_BY, costs } from './costs.js';
+import { priceField } from './price-field.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
 /** @typedef {Api.RenewalPool} Pool */
 
 const SHOWN = 500;
-const RELOADS = 5;
 const MIN_DAYS = 21; // of data for a recommendation
 
 /** rowKey tells apart the rows of one feature on several servers, and its editions. @param {Pool} p */
@@ -76,76 +76,6 @@ export const AMOUNTS = [
   { name: 'Annual saving', kind: 'num strong', optional: true, by: 'saving', value: (p) => p.annual_saving ?? 0,
     text: (p) => (p.annual_saving === undefined ? '' : signedMoney(p.annual_saving)), level: (p) => Number(p.annual_saving) > 0 && 'ok' },
 ];
-
-/** productOf returns the product that a row stands for, if any. @param {Pool} pool */
-async function productOf({ tenant, vendor, feature, features, server }) {
-  if (!features.length) return undefined;
-  const named = (await get('/v1/products', { tenant })).products.filter((p) => p.vendor === vendor && p.name === feature);
-  return named.find((p) => p.server && server.includes(p.server)) ?? named.find((p) => !p.server) ?? named[0];
-}
-
-/**
- * setPrice stores the price of a row, or removes it. If a feature has only one licensed version or edition, the price is
- * stored for all of them, so that it still applies after an upgrade.
- * @param {Pool} pool @param {Pool[]} pools @param {number | undefined} price
- */
-async function setPrice(pool, pools, price) {
-  const { tenant, vendor, feature } = pool;
-  const product = await productOf(pool);
-  if (product?.price !== undefined && price === undefined) return `The price of ${feature} stays. To remove it, remove the product and import it again.`;
-  if (product && price !== undefined) {
-    await post('/v1/products', { tenant, products: [{ ...product, seats: undefined, price, seat_history: [], price_history: [] }] });
-    return `Set the price of ${feature} to ${money(price)}`;
-  }
-  const own = (await get('/v1/prices', { tenant })).prices.filter((p) => productKey(p) === productKey(pool));
-  const rows = grouped(pools, productKey).get(productKey(pool)) ?? [];
-  const specific = (/** @type {'version' | 'variant'} */ field) => {
-    const several = rows.some((p) => p[field] !== pool[field]);
-    return own.some((p) => p[field] === pool[field]) || (several && price !== undefined) ? pool[field] : '';
-  };
-  const [version, variant] = [specific('version'), specific('variant')];
-  await post('/v1/prices', { tenant, prices: [{ tenant: '', vendor, feature, version, variant, price, history: [] }] });
-  const name = [feature, version, variant].filter(Boolean).join(' ');
-  if (price === undefined) return `Removed the price of ${name}`;
-  const closedMonths = pool.price === undefined ? '' : '. Closed months keep the old price. To correct them, clear the field first.';
-  return `Set the price of ${name} to ${money(price)}${closedMonths}`;
-}
-
-/** priceField creates a cell in which an operator edits a price. @param {App} app @param {() => Pool[]} pools */
-function priceField(app, pools) {
-  const el = h('input', { class: 'price', type: 'number', min: 0, step: '0.01', inputmode: 'decimal' });
-  /** @type {Pool} */
-  let pool;
-  let edited = false; // a reload must not overwrite what the user is typing
-  el.addEventListener('input', () => { edited = true; });
-  el.addEventListener('change', async () => {
-    if (!el.validity.valid) {
-      report('The price was not saved. Enter a number that is not negative, with at most two decimal places.');
-      return;
-    }
-    const entered = el.value;
-    const price = entered ? Number(entered) : undefined;
-    try {
-      report(await retried(() => setPrice(pool, pools(), price)));
-      // The serving node computes the report from its own state, which can lag behind the leader for a moment.
-      for (let i = 0; i < RELOADS && pool.price !== price && el.value === entered; i++) {
-        await pause(i * 200);
-        if (el.isConnected) await app.refresh();
-      }
-    } catch (err) {
-      report(`Saving the price failed: ${app.explain(err)}`);
-    }
-    edited = el.value !== entered;
-    update(pool);
-  });
-  /** @param {Pool} p */
-  function update(p) {
-    pool = p;
-    setAttr(el, 'aria-label', `Annual price per seat of ${joined(p.feature, p.version, p.variant, p.vendor, p.server, multiTenant(app.status) && p.tenant)}`);
-    if (!edited) el.value = String(p.price ?? '');
-  }
-  return { el, update };
-}
 
 /** expiry returns the last valid day of a row. @param {App} app @param {Pool} p @param {string} unknown @param {string} removed */
 function expiry(app, p, unknown, removed) {
@@ -217,7 +147,7 @@ export function renewal(app) {
     save(`renewal-${daysOf(shown).join('-to-')}`, lines, shown.coverage);
   });
   const tools = h('span', { class: 'tools', hidden: true }, dates, csv, button('Print', () => print()));
-  const list = reader(app, { call: 'GET /v1/usage/renewal', what: 'the renewal report', ask, draw }, summary.el, table.el, notes, divided.el);
+  const list = reader(app, { call: 'GET /v1/usage/renewal', ask, draw }, summary.el, table.el, notes, divided.el);
 
   function remember() { app.address({ ...filters.params(), ...table.params() }); }
 
@@ -251,12 +181,12 @@ export function renewal(app) {
     return [
       answer.pools.length > SHOWN && `${number(answer.pools.length - SHOWN)} more pools are in the CSV file.`,
       answer.pools.every((p) => p.price === undefined)
-        && `${app.may('POST /v1/prices') ? 'Enter' : 'An operator can enter'} the annual price of a seat to see the saving and the cost by month.`,
+        && `${app.may('POST /v1/prices') ? 'Enter' : 'A manager or an operator can enter'} the annual price of a seat to see the saving and the cost by month.`,
     ].filter(Boolean).join(' ');
   }
 
   return {
-    parts: [card('Renewal', tools, app.may('GET /v1/usage/renewal') && filters.el, list.el)],
+    parts: [card('Renewal', tools, filters.el, list.el)],
     load: list.load,
     show(params) { filters.restore(params); table.restore(params); },
     update: offerVendors,

@@ -49,8 +49,8 @@ export async function signOut() {
  * @param {number} status
  */
 const advice = (message, status) => (status === 403
-  ? `This access token cannot view the dashboard: ${message}. Use one with the viewer or operator role. To check a token’s role, run: seatkeeper token whoami.`
-  : `The access token was rejected: ${message}. Paste the complete token (skt_…), or ask an administrator to create a new one with: seatkeeper token create --role viewer.`);
+  ? `This access token cannot view the dashboard: ${message}. Ask an administrator for another one. To check a token’s role, run: seatkeeper token whoami.`
+  : `The access token was rejected: ${message}. Paste the complete connection string (skc_…) or access token (skt_…), or ask an administrator for a new one.`);
 
 /**
  * signIn creates the dialog that is shown when the server requires an access token.
@@ -59,14 +59,14 @@ const advice = (message, status) => (status === 403
 export function signIn(enter) {
   const field = h('input', {
     type: 'password', id: 'token', autocomplete: 'current-password', required: true, spellcheck: 'false',
-    pattern: '\\s*[ -~]+\\s*', title: 'An access token starts with skt_', // an HTTP header can carry only ASCII
+    pattern: '\\s*[ -~]+\\s*', title: 'A connection string starts with skc_, and an access token with skt_', // an HTTP header can carry only ASCII
   });
   const wrong = h('p', { class: 'error', role: 'alert' });
   const submit = h('button', { type: 'submit', class: 'main', text: 'Sign in' });
   const asPerson = h('button', { type: 'button', id: 'provider', class: 'main' });
-  const offer = h('p', { class: 'muted', text: 'This cluster requires an access token. With a client’s access token, you see your own seats. The viewer role can read everything, and the operator role can also make changes.' });
+  const offer = h('p', { class: 'muted', text: 'To see your own seats, paste the connection string that you got from your administrator. To manage licenses, paste your access token.' });
   const form = h('form', { method: 'dialog' }, h('h2', { id: 'door-title', text: 'Sign in' }), offer,
-    h('input', { type: 'text', autocomplete: 'username', value: 'seatkeeper', hidden: true }), h('label', { for: 'token' }, h('span', { text: 'Access token' }), field), wrong,
+    h('input', { type: 'text', autocomplete: 'username', value: 'seatkeeper', hidden: true }), h('label', { for: 'token' }, h('span', { text: 'Connection string or access token' }), field), wrong,
     h('p', { class: 'muted', text: 'You will stay signed in on this browser. On a shared computer, sign out when you are done.' }),
     h('div', { class: 'buttons' }, submit));
   const el = h('dialog', { id: 'door', 'aria-labelledby': 'door-title' }, form);

@@ -97,6 +97,6 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
     // Sums across features leave out the time that a token pool paid for, which is wrong if that pool is selected.
     return get('/v1/usage/sums', { ...filter(), by: key, across_features: Boolean(all) && !filter().feature }, signal);
   }
-  const list = reader(app, { call: 'GET /v1/usage/sums', what: 'usage', ask, draw }, table.el);
+  const list = reader(app, { call: 'GET /v1/usage/sums', ask, draw }, table.el);
   return { table, tools: [total, csv], ...list, redraw() { if (loaded) list.remark(draw(loaded)); } };
 }

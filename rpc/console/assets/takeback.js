@@ -102,14 +102,15 @@ function summary(leases) {
 
 /**
  * revokeAll revokes only the leases that the dialog lists, not any that the user checks out in the meantime.
- * @param {App} app @param {Api.LeaseEntry} lease
+ * @param {App} app @param {{user: string, tenant: string}} holder
+ * @param {string} [removal] the result of removing the user, if that has just happened
  */
-async function revokeAll(app, { user, tenant }) {
+export async function revokeAll(app, { user, tenant }, removal = '') {
   const { killed: held } = await post('/v1/kill', { user, tenant, dry_run: true });
   const listed = held.filter((l) => !l.external);
   const external = held.length - listed.length;
   if (!listed.length) {
-    report(`${user} no longer holds any leases${external ? ' that can be revoked here' : ''}`);
+    if (!removal) report(`${user} no longer holds any leases${external ? ' that can be revoked here' : ''}`);
     return;
   }
   const rows = charges(listed);
@@ -127,10 +128,10 @@ async function revokeAll(app, { user, tenant }) {
     for (let i = 0; i < listed.length; i += BATCH) {
       taken.push(...(await post('/v1/kill', { tenant, lease_ids: listed.slice(i, i + BATCH).map((l) => l.id) })).killed);
     }
-    return `Revoked from ${user}: ${summary(taken)}`;
+    return `${removal} Revoked from ${user}: ${summary(taken)}`.trim();
   }
   const title = `Revoke all leases of ${user}${multiTenant(app.status, listed) ? ` in tenant ${tenant}` : ''}?`;
   confirm(app, { id: 'kill-all', title, yes: 'Revoke all', no: 'Cancel', danger: true, run },
-    table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }),
+    removal && h('p', { text: removal }), table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }),
     external > 0 && h('p', { class: 'muted', text: `This leaves ${plural(external, 'checkout')} that only a third-party license server can remove.` }));
 }

@@ -1,41 +1,43 @@
 // The Access tokens section lists, creates and revokes the tokens that grant access to the API.
 import { h, button, card, facts, labelled } from './dom.js';
-import { DAY, when } from './format.js';
-import { get, post, token } from './api.js';
+import { when } from './format.js';
+import { get, post } from './api.js';
 import { userPage } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, choice, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
-import { confirm, modal } from './dialog.js';
+import { confirm } from './dialog.js';
+import { colleagues } from './colleagues.js';
+import { lifetimeField, showOnce } from './token-form.js';
 /** @import { App, View } from './app.js' */
 
 const SHOWN = 200;
+// A join token is missing, because it is created and used on the command line.
 const ROLES = {
   viewer: 'viewer: read-only access',
   client: 'client: checks out seats',
+  scheduler: 'scheduler: books seats for jobs',
+  manager: 'manager: looks after licenses, seats and users',
   operator: 'operator: revokes leases, edits the policy',
   vendor: 'vendor: applies licenses',
+  mirror: 'mirror: reports a third-party server',
   admin: 'admin: full access',
 };
 
-/** @param {Api.AccessToken} t */
-const isOwn = (t) => token.get().startsWith(`skt_${t.id}_`);
-
-/** @param {string} secret */
-function showOnce(secret) {
-  const field = h('textarea', { id: 'secret', readonly: true, rows: 3, text: secret });
-  const dialog = modal('made', 'Copy your access token', labelled('It will not be shown again', field),
-    h('div', { class: 'buttons' }, button('Done', () => dialog.close(), 'main')));
-  field.select();
-}
+/** @param {App} app @param {Api.AccessToken} t */
+const isOwn = (app, t) => app.frame.who.name.startsWith(`token:${t.id}`);
 
 /** @param {number} bytes */
 const randomHex = (bytes) => Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (b) => b.toString(16).padStart(2, '0')).join('');
 
-// mint generates an access token in the browser, so that repeating a request with an unknown outcome cannot create a
-// second token. Browsers offer SHA-256 only over HTTPS and on loopback. Elsewhere, the server generates the token.
-async function mint() {
-  if (!isSecureContext) return {};
+/**
+ * mint generates an access token in the browser, so that repeating a request with an unknown outcome cannot create a
+ * second token. The server generates a client's token, because it has to put the token into a connection string. It also
+ * does so if the browser lacks SHA-256, which is available only over HTTPS and on loopback.
+ * @param {string} role
+ */
+async function mint(role) {
+  if (role === 'client' || !isSecureContext) return {};
   const id = randomHex(8);
   const secret = `skt_${id}_${randomHex(32)}`;
   const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(secret)));
@@ -45,28 +47,35 @@ async function mint() {
 /** @param {App} app */
 function create(app) {
   const description = h('input', { id: 'description', required: true, maxlength: 120, autocomplete: 'off' });
-  const role = choice('role', ROLES);
-  const [tenant, user, vendor] = [app.tenant, '', ''].map((value) => h('input', { value, placeholder: 'any', maxlength: 120, autocomplete: 'off' }));
+  const { who } = app.frame;
+  const role = choice('role', Object.fromEntries(Object.entries(ROLES).filter(([name]) => who.managed_roles.includes(name))));
+  const needsTenant = who.role === 'manager';
+  const [tenant, user, vendor] = [needsTenant ? app.oneTenant : app.tenant, '', ''].map((value) => h('input', { value, placeholder: 'any', maxlength: 120, autocomplete: 'off' }));
+  tenant.required = needsTenant;
+  if (needsTenant) tenant.placeholder = '';
   vendor.id = 'token-vendor';
   vendor.disabled = true;
-  role.addEventListener('change', () => { vendor.disabled = role.value !== 'vendor'; });
-  const days = choice('expires', { 1: 'After 1 day', 30: 'After 30 days', 90: 'After 90 days', 365: 'After 1 year', never: 'Never' }, '90');
+  role.addEventListener('change', () => {
+    vendor.disabled = role.value !== 'vendor';
+    user.disabled = role.value === 'manager';
+  });
+  const lifetime = lifetimeField();
   /** @type {Map<string, Awaited<ReturnType<typeof mint>>>} one token for each distinct request, because a retry keeps the first request's role */
   const minted = new Map();
   async function run() {
-    const asked = { description: description.value, role: role.value, tenant: tenant.value.trim(), user: user.value.trim(),
+    const asked = { description: description.value, role: role.value, tenant: tenant.value.trim(), user: user.disabled ? '' : user.value.trim(),
       ...(!vendor.disabled && vendor.value.trim() && { vendor: vendor.value.trim() }),
-      expires_in_s: days.value === 'never' ? 0 : (Number(days.value) * DAY) / 1000 };
-    const own = minted.get(JSON.stringify(asked)) ?? await mint();
+      expires_in_s: lifetime.seconds() };
+    const own = minted.get(JSON.stringify(asked)) ?? await mint(asked.role);
     minted.set(JSON.stringify(asked), own);
     const made = await post('/v1/tokens', { ...asked, ...own.proof });
     dialog.close();
-    showOnce(own.secret ?? made.secret);
+    showOnce({ ...made, secret: own.secret ?? made.secret });
     return `Created access token ${made.token?.id}`;
   }
   const dialog = confirm(app, { id: 'create', title: 'New access token', yes: 'Create', run }, labelled('Description', description), labelled('Role', role),
-    labelled('Restrict to tenant', tenant), labelled('Restrict to user', user), labelled('Restrict to vendor (vendor role only)', vendor),
-    labelled('Expires', days));
+    !who.tenant && labelled('Restrict to tenant', tenant), labelled('Restrict to user', user),
+    who.managed_roles.includes('vendor') && labelled('Restrict to vendor (vendor role only)', vendor), lifetime.el);
 }
 
 /** @param {App} app @param {Api.AccessToken} t */
@@ -77,7 +86,7 @@ function revoke(app, t) {
   }
   confirm(app, { id: 'revoke', title: 'Revoke this access token?', yes: 'Revoke', no: 'Cancel', danger: true, run },
     facts({ Description: t.description, ID: t.id, Role: t.role, Tenant: t.tenant, User: t.user, Vendor: t.vendor }),
-    h('p', { text: `${isOwn(t) ? 'You are signed in with this token. ' : ''}All requests that use it will be rejected, including heartbeats. This cannot be undone.` }));
+    h('p', { text: `${isOwn(app, t) ? 'You are signed in with this token. ' : ''}All requests that use it will be rejected, including heartbeats. This cannot be undone.` }));
 }
 
 /** @param {App} app @returns {View} */
@@ -87,7 +96,7 @@ export function tokens(app) {
   }
   /** @type {Table<Api.AccessToken>} */
   const table = new Table('Access tokens', [
-    { name: 'Description', text: (t) => t.description || 'no description', detail: (t) => (isOwn(t) ? '(current)' : '') },
+    { name: 'Description', text: (t) => t.description || 'no description', detail: (t) => (isOwn(app, t) ? '(current)' : '') },
     { name: 'ID', kind: 'mono', text: (t) => t.id },
     { name: 'Role', text: (t) => t.role, detail: (t) => (t.role === 'vendor' ? t.vendor || 'all vendors' : '') },
     { name: 'Tenant', text: (t) => t.tenant || 'any' },
@@ -96,19 +105,22 @@ export function tokens(app) {
     { name: 'Expires', text: (t) => when(t.expires) || 'never', detail: (t) => (t.expired ? 'expired' : '') },
     actionColumn('Revoke…', { shown: () => true, label: (t) => `Revoke token ${t.description || t.id}`, run: (t) => revoke(app, t) }),
   ], { key: (t) => t.id });
+  const people = colleagues(app);
   const search = searchField('filter', 'Filter tokens');
   const filters = new Filters({ 'Filter tokens': search }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/tokens', what: 'access tokens', ask: (signal) => get('/v1/tokens', {}, signal), draw }, table.el);
+  const list = reader(app, { call: 'GET /v1/tokens', ask: (signal) => get('/v1/tokens', {}, signal), draw }, table.el);
 
   /** @param {Api.TokenListResponse} answer */
   function draw(answer) {
-    const matching = answer.tokens.filter((t) => (!app.tenant || !t.tenant || t.tenant === app.tenant) && matches(search.value, t.description, t.id, t.role, t.tenant, t.user, t.vendor));
+    const ofTenant = answer.tokens.filter((t) => !app.tenant || !t.tenant || t.tenant === app.tenant);
+    people.set(ofTenant, search.value);
+    const matching = ofTenant.filter((t) => matches(search.value, t.description, t.id, t.role, t.tenant, t.user, t.vendor));
     table.set(matching.toReversed(), SHOWN);
     if (!matching.length) return 'No results.';
     return matching.length > SHOWN ? `Showing the newest ${SHOWN}. Use the filter to find others.` : '';
   }
   return {
-    parts: [card('Access tokens', app.may('GET /v1/tokens') && [filters.el, button('New token…', () => create(app), 'main')], list.el)],
+    parts: [people.card(filters.el), card('Access tokens', button('New token…', () => create(app)), list.el)],
     every: 15_000,
     load: list.load,
     show: (params) => filters.restore(params),

@@ -58,12 +58,12 @@ function endedLeases(app, filter, all) {
     filter,
     page: (asked, token, signal) => get('/v1/usage', { ...asked, oldest_first: true, page_token: token }, signal).then((page) => ({ ...page, items: page.records })),
   });
-  return { csv, ...reader(app, { call: 'GET /v1/usage', what: 'ended leases', ask, draw }, table.el) };
+  return { csv, ...reader(app, { call: 'GET /v1/usage', ask, draw }, table.el) };
 }
 
 /** @param {App} app @param {URLSearchParams} params @returns {View} */
 export function user(app, params) {
-  const [name, tenant] = [params.get('name') || app.frame.who.user, params.get('tenant') || app.oneTenant];
+  const [name, tenant] = [(!app.isClient && params.get('name')) || (app.isClient || !app.may('GET /v1/usage/sums') ? app.frame.who.user : ''), params.get('tenant') || app.oneTenant];
   if (!name) return users(app);
   const subject = { tenant, user: name };
   const days = period(30);

@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 )
@@ -207,6 +208,7 @@ func Default() Config {
 		ClusterName:     "seatkeeper",
 		DataDir:         "/var/lib/seatkeeper",
 		LogStore:        "bolt",
+		Access:          Access{TokensPerTenant: auth.DefaultTokensPerTenant},
 		API:             Endpoint{Bind: loopback(APIPort)},
 		Raft:            Raft{Bind: loopback(RaftPort), Timeout: cluster.DefaultRaftTimeout.String()},
 		Gossip:          Gossip{Bind: loopback(GossipPort)},

@@ -319,14 +319,14 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 	for i, f := range l.Fields() {
 		section, _, _ := strings.Cut(f.Key, ".")
 		switch f.Key {
-		case "log.level", "trusted_keys", "trusted_proxies", "access.networks", "access.show_holders", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
+		case "log.level", "trusted_keys", "trusted_proxies", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
 			continue
 		case "tls.cert", "tls.key", "tls.ca", "tls.ca_key", "tls.hosts", "tls.cert_lifetime", "tls.api_cert", "tls.api_key":
 			if (l.TLS.CA == "") == (old.TLS.CA == "") { // enabling or disabling TLS on open ports needs a restart
 				continue
 			}
 		}
-		if section == "notify" || section == "client" || section == "agent" || strings.HasPrefix(f.Key, "limits.in_flight") || f.Text() == before[i].Text() {
+		if section == "access" || section == "notify" || section == "client" || section == "agent" || strings.HasPrefix(f.Key, "limits.in_flight") || f.Text() == before[i].Text() {
 			continue // a server does not use the client and agent sections
 		}
 		f.Value.Set(before[i].Value)

@@ -275,7 +275,7 @@ func (x *AclBootstrapResponse) GetSecret() string {
 // TokenCreateRequest is the request for `Access.TokenCreate`.
 type TokenCreateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The token's role: "client", "viewer", "operator", "vendor", "mirror", "scheduler", "join" or "admin". Required.
+	// The token's role: "client", "viewer", "operator", "manager", "vendor", "mirror", "scheduler", "join" or "admin". Required.
 	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
 	// If set, the token may act only for this tenant.
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -391,9 +391,11 @@ type TokenCreateResponse struct {
 	// generated the token.
 	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// For the role "join", how a new node finds and authenticates the cluster.
-	Join          *JoinTarget `protobuf:"bytes,3,opt,name=join,proto3" json:"join,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Join *JoinTarget `protobuf:"bytes,3,opt,name=join,proto3" json:"join,omitempty"`
+	// For the role "client", a connection string that contains the token. Empty if the caller generated the token.
+	ConnectionString string `protobuf:"bytes,4,opt,name=connection_string,json=connectionString,proto3" json:"connection_string,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TokenCreateResponse) Reset() {
@@ -445,6 +447,13 @@ func (x *TokenCreateResponse) GetJoin() *JoinTarget {
 		return x.Join
 	}
 	return nil
+}
+
+func (x *TokenCreateResponse) GetConnectionString() string {
+	if x != nil {
+		return x.ConnectionString
+	}
+	return ""
 }
 
 // JoinTarget is the part of a join token that identifies the cluster.
@@ -522,7 +531,9 @@ func (x *JoinTarget) GetGossipKeyId() string {
 
 // TokenListRequest is the request for `Access.TokenList`.
 type TokenListRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If set, only the tokens that are scoped to this tenant are listed. A manager gets only the tokens that it may create.
+	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -555,6 +566,13 @@ func (x *TokenListRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use TokenListRequest.ProtoReflect.Descriptor instead.
 func (*TokenListRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TokenListRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
 }
 
 // TokenListResponse is the response from `Access.TokenList`.
@@ -606,8 +624,13 @@ func (x *TokenListResponse) GetTokens() []*AccessToken {
 // TokenRevokeRequest is the request for `Access.TokenRevoke`.
 type TokenRevokeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The public ID of the access token, not its secret text. Required.
-	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The public ID of the access token, not its secret text. Required unless `user` is set.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// If set, all tokens with which this user can act in the tenant are revoked, as far as the caller may revoke them.
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// With `user`, the tenant. Empty means the tenant that the caller is scoped to, or else "default". With `id`, the
+	// token must be scoped to this tenant, unless the field is empty.
+	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -649,9 +672,27 @@ func (x *TokenRevokeRequest) GetId() string {
 	return ""
 }
 
+func (x *TokenRevokeRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *TokenRevokeRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
 // TokenRevokeResponse is the response from `Access.TokenRevoke`.
 type TokenRevokeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With `user`, the tokens that were revoked.
+	Revoked []*AccessToken `protobuf:"bytes,1,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	// With `user`, the number of valid tokens that remain because only an admin can revoke them.
+	Remaining     uint32 `protobuf:"varint,2,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -684,6 +725,20 @@ func (x *TokenRevokeResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use TokenRevokeResponse.ProtoReflect.Descriptor instead.
 func (*TokenRevokeResponse) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TokenRevokeResponse) GetRevoked() []*AccessToken {
+	if x != nil {
+		return x.Revoked
+	}
+	return nil
+}
+
+func (x *TokenRevokeResponse) GetRemaining() uint32 {
+	if x != nil {
+		return x.Remaining
+	}
+	return 0
 }
 
 // WhoAmIRequest is the request for `Access.WhoAmI`.
@@ -742,7 +797,9 @@ type WhoAmIResponse struct {
 	// The vendor that the caller's access token is bound to. Empty means all vendors.
 	Vendor string `protobuf:"bytes,7,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	// True if the caller has the role client, and the site lets clients see who holds seats. Omitted otherwise.
-	ShowHolders   *bool `protobuf:"varint,8,opt,name=show_holders,json=showHolders,proto3,oneof" json:"show_holders,omitempty"`
+	ShowHolders *bool `protobuf:"varint,8,opt,name=show_holders,json=showHolders,proto3,oneof" json:"show_holders,omitempty"`
+	// The roles of the access tokens that the caller may create, list and revoke.
+	ManagedRoles  []string `protobuf:"bytes,9,rep,name=managed_roles,json=managedRoles,proto3" json:"managed_roles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -831,6 +888,13 @@ func (x *WhoAmIResponse) GetShowHolders() bool {
 		return *x.ShowHolders
 	}
 	return false
+}
+
+func (x *WhoAmIResponse) GetManagedRoles() []string {
+	if x != nil {
+		return x.ManagedRoles
+	}
+	return nil
 }
 
 // SignInOptionsRequest is the request for `SignIn.SignInOptions`.
@@ -1243,24 +1307,30 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"expiresInS\x12\x19\n" +
 	"\btoken_id\x18\x06 \x01(\tR\atokenId\x12!\n" +
 	"\ftoken_digest\x18\a \x01(\fR\vtokenDigest\x12\x16\n" +
-	"\x06vendor\x18\b \x01(\tR\x06vendor\"\x8e\x01\n" +
+	"\x06vendor\x18\b \x01(\tR\x06vendor\"\xbb\x01\n" +
 	"\x13TokenCreateResponse\x120\n" +
 	"\x05token\x18\x01 \x01(\v2\x1a.seatkeeper.v1.AccessTokenR\x05token\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12-\n" +
-	"\x04join\x18\x03 \x01(\v2\x19.seatkeeper.v1.JoinTargetR\x04join\"\x88\x01\n" +
+	"\x04join\x18\x03 \x01(\v2\x19.seatkeeper.v1.JoinTargetR\x04join\x12+\n" +
+	"\x11connection_string\x18\x04 \x01(\tR\x10connectionString\"\x88\x01\n" +
 	"\n" +
 	"JoinTarget\x12\x1b\n" +
 	"\tca_sha256\x18\x01 \x01(\fR\bcaSha256\x12\x1b\n" +
 	"\tpeer_name\x18\x02 \x01(\tR\bpeerName\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\"\n" +
-	"\rgossip_key_id\x18\x04 \x01(\tR\vgossipKeyId\"\x12\n" +
-	"\x10TokenListRequest\"G\n" +
+	"\rgossip_key_id\x18\x04 \x01(\tR\vgossipKeyId\"*\n" +
+	"\x10TokenListRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"G\n" +
 	"\x11TokenListResponse\x122\n" +
-	"\x06tokens\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\x06tokens\"$\n" +
+	"\x06tokens\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\x06tokens\"P\n" +
 	"\x12TokenRevokeRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x15\n" +
-	"\x13TokenRevokeResponse\"\x0f\n" +
-	"\rWhoAmIRequest\"\xeb\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"i\n" +
+	"\x13TokenRevokeResponse\x124\n" +
+	"\arevoked\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\arevoked\x12\x1c\n" +
+	"\tremaining\x18\x02 \x01(\rR\tremaining\"\x0f\n" +
+	"\rWhoAmIRequest\"\x90\x02\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
@@ -1269,7 +1339,8 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\benforced\x18\x05 \x01(\bR\benforced\x12\x18\n" +
 	"\aexpires\x18\x06 \x01(\tR\aexpires\x12\x16\n" +
 	"\x06vendor\x18\a \x01(\tR\x06vendor\x12&\n" +
-	"\fshow_holders\x18\b \x01(\bH\x00R\vshowHolders\x88\x01\x01B\x0f\n" +
+	"\fshow_holders\x18\b \x01(\bH\x00R\vshowHolders\x88\x01\x01\x12#\n" +
+	"\rmanaged_roles\x18\t \x03(\tR\fmanagedRolesB\x0f\n" +
 	"\r_show_holders\"\x16\n" +
 	"\x14SignInOptionsRequest\"3\n" +
 	"\x15SignInOptionsResponse\x12\x1a\n" +
@@ -1340,29 +1411,30 @@ var file_seatkeeper_v1_access_proto_depIdxs = []int32{
 	0,  // 1: seatkeeper.v1.TokenCreateResponse.token:type_name -> seatkeeper.v1.AccessToken
 	5,  // 2: seatkeeper.v1.TokenCreateResponse.join:type_name -> seatkeeper.v1.JoinTarget
 	0,  // 3: seatkeeper.v1.TokenListResponse.tokens:type_name -> seatkeeper.v1.AccessToken
-	1,  // 4: seatkeeper.v1.Access.AclBootstrap:input_type -> seatkeeper.v1.AclBootstrapRequest
-	3,  // 5: seatkeeper.v1.Access.TokenCreate:input_type -> seatkeeper.v1.TokenCreateRequest
-	6,  // 6: seatkeeper.v1.Access.TokenList:input_type -> seatkeeper.v1.TokenListRequest
-	8,  // 7: seatkeeper.v1.Access.TokenRevoke:input_type -> seatkeeper.v1.TokenRevokeRequest
-	10, // 8: seatkeeper.v1.Access.WhoAmI:input_type -> seatkeeper.v1.WhoAmIRequest
-	12, // 9: seatkeeper.v1.SignIn.SignInOptions:input_type -> seatkeeper.v1.SignInOptionsRequest
-	14, // 10: seatkeeper.v1.SignIn.SignInStart:input_type -> seatkeeper.v1.SignInStartRequest
-	16, // 11: seatkeeper.v1.SignIn.SignInFinish:input_type -> seatkeeper.v1.SignInFinishRequest
-	18, // 12: seatkeeper.v1.SignIn.SignOut:input_type -> seatkeeper.v1.SignOutRequest
-	2,  // 13: seatkeeper.v1.Access.AclBootstrap:output_type -> seatkeeper.v1.AclBootstrapResponse
-	4,  // 14: seatkeeper.v1.Access.TokenCreate:output_type -> seatkeeper.v1.TokenCreateResponse
-	7,  // 15: seatkeeper.v1.Access.TokenList:output_type -> seatkeeper.v1.TokenListResponse
-	9,  // 16: seatkeeper.v1.Access.TokenRevoke:output_type -> seatkeeper.v1.TokenRevokeResponse
-	11, // 17: seatkeeper.v1.Access.WhoAmI:output_type -> seatkeeper.v1.WhoAmIResponse
-	13, // 18: seatkeeper.v1.SignIn.SignInOptions:output_type -> seatkeeper.v1.SignInOptionsResponse
-	15, // 19: seatkeeper.v1.SignIn.SignInStart:output_type -> seatkeeper.v1.SignInStartResponse
-	17, // 20: seatkeeper.v1.SignIn.SignInFinish:output_type -> seatkeeper.v1.SignInFinishResponse
-	19, // 21: seatkeeper.v1.SignIn.SignOut:output_type -> seatkeeper.v1.SignOutResponse
-	13, // [13:22] is the sub-list for method output_type
-	4,  // [4:13] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	0,  // 4: seatkeeper.v1.TokenRevokeResponse.revoked:type_name -> seatkeeper.v1.AccessToken
+	1,  // 5: seatkeeper.v1.Access.AclBootstrap:input_type -> seatkeeper.v1.AclBootstrapRequest
+	3,  // 6: seatkeeper.v1.Access.TokenCreate:input_type -> seatkeeper.v1.TokenCreateRequest
+	6,  // 7: seatkeeper.v1.Access.TokenList:input_type -> seatkeeper.v1.TokenListRequest
+	8,  // 8: seatkeeper.v1.Access.TokenRevoke:input_type -> seatkeeper.v1.TokenRevokeRequest
+	10, // 9: seatkeeper.v1.Access.WhoAmI:input_type -> seatkeeper.v1.WhoAmIRequest
+	12, // 10: seatkeeper.v1.SignIn.SignInOptions:input_type -> seatkeeper.v1.SignInOptionsRequest
+	14, // 11: seatkeeper.v1.SignIn.SignInStart:input_type -> seatkeeper.v1.SignInStartRequest
+	16, // 12: seatkeeper.v1.SignIn.SignInFinish:input_type -> seatkeeper.v1.SignInFinishRequest
+	18, // 13: seatkeeper.v1.SignIn.SignOut:input_type -> seatkeeper.v1.SignOutRequest
+	2,  // 14: seatkeeper.v1.Access.AclBootstrap:output_type -> seatkeeper.v1.AclBootstrapResponse
+	4,  // 15: seatkeeper.v1.Access.TokenCreate:output_type -> seatkeeper.v1.TokenCreateResponse
+	7,  // 16: seatkeeper.v1.Access.TokenList:output_type -> seatkeeper.v1.TokenListResponse
+	9,  // 17: seatkeeper.v1.Access.TokenRevoke:output_type -> seatkeeper.v1.TokenRevokeResponse
+	11, // 18: seatkeeper.v1.Access.WhoAmI:output_type -> seatkeeper.v1.WhoAmIResponse
+	13, // 19: seatkeeper.v1.SignIn.SignInOptions:output_type -> seatkeeper.v1.SignInOptionsResponse
+	15, // 20: seatkeeper.v1.SignIn.SignInStart:output_type -> seatkeeper.v1.SignInStartResponse
+	17, // 21: seatkeeper.v1.SignIn.SignInFinish:output_type -> seatkeeper.v1.SignInFinishResponse
+	19, // 22: seatkeeper.v1.SignIn.SignOut:output_type -> seatkeeper.v1.SignOutResponse
+	14, // [14:23] is the sub-list for method output_type
+	5,  // [5:14] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_access_proto_init() }

@@ -5,15 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -52,9 +51,9 @@ func priceSetCommand(a *cli.App) *cobra.Command {
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			price, err := parsePrice(args[1])
+			price, err := decode.PriceText(args[1])
 			if err != nil {
-				return err
+				return cli.Usagef("%w", err)
 			}
 			if err := lease.CheckVersion(key.Version); err != nil {
 				return cli.Usagef("invalid --version %.80q: %v", key.Version, err)
@@ -90,20 +89,6 @@ func priceSetCommand(a *cli.App) *cobra.Command {
 	addServerFlag(cmd, &server)
 	addFromFlag(cmd, &from)
 	return cmd
-}
-
-// plainPrice has no separators, because "1,200" and "1.200" each mean different numbers in different countries.
-var plainPrice = lazyregexp.New(`^\d+(\.\d\d?)?$`)
-
-func parsePrice(text string) (float64, error) {
-	if !plainPrice.MatchString(text) {
-		return 0, cli.Usagef("invalid price %.80q: write a number such as 4000 or 1299.50, with a decimal point, at most two decimal places, no thousands separator and no currency", text)
-	}
-	price, err := strconv.ParseFloat(text, 64)
-	if err != nil || price > lease.MaxPrice {
-		return 0, cli.Usagef("the price %.80s is too high: the limit is %d", text, int64(lease.MaxPrice))
-	}
-	return price, nil
 }
 
 const closedMonthsNote = "closed months keep the old price; to correct them, repeat the command with --from DATE"

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 )
 
 func TestParsePeriodUsesCalendarBoundariesInTheGivenTimeZone(t *testing.T) {
@@ -33,12 +35,12 @@ func TestParsePeriodUsesCalendarBoundariesInTheGivenTimeZone(t *testing.T) {
 
 func TestParsePriceRejectsAmbiguousAndInvalidNumbers(t *testing.T) {
 	for text, want := range map[string]float64{"4000": 4000, "1299.5": 1299.5, "0.07": 0.07, "0": 0} {
-		if got, err := parsePrice(text); err != nil || got != want {
+		if got, err := decode.PriceText(text); err != nil || got != want {
 			t.Errorf("%s: %v, %v", text, got, err)
 		}
 	}
 	for _, text := range []string{"1,200", "1.200", "12,50", "1.200,50", "1,200.50", "1 200", "1'200", "1_200", "$5", "-1", "1e3", "NaN", "10000000001"} {
-		if got, err := parsePrice(text); err == nil {
+		if got, err := decode.PriceText(text); err == nil {
 			t.Errorf("%s is read as %v", text, got)
 		}
 	}

@@ -103,6 +103,7 @@ func printConnectionString(ctx context.Context, a *cli.App, o stringOptions) err
 			if err != nil {
 				return cli.APIError(err)
 			}
+			warnOfIgnoredTenant(a, made.GetToken())
 			s.Tenant = made.GetToken().GetTenant()
 			tokenID = r.TokenId
 			fmt.Fprintf(a.Stderr, "created access token %s: save the string now, because it is not shown again, and keep it as secret as the token\n", tokenID)
@@ -125,18 +126,14 @@ func (o stringOptions) stringFor(target *pb.ConnectionTargetResponse) (s connect
 	if o.systemCA && list == "" {
 		return s, cli.Usagef("--system-ca needs --address with a name that is in the certificate")
 	}
-	list = cmp.Or(list, strings.Join(target.Addresses, ","))
-	if len(target.CaSha256) > 0 || o.systemCA {
+	if !o.systemCA {
+		s = connection.To(target.Addresses, target.CaSha256, target.PeerName)
+	}
+	if list != "" && (s.Pinned() || o.systemCA) {
 		list = config.SecureAddresses(list)
 	}
-	s.Addresses = config.SplitList(list)
-	if !o.systemCA {
-		s.NodeName = target.PeerName
-		for _, hash := range target.CaSha256 {
-			var f connection.Fingerprint
-			copy(f[:], hash)
-			s.Fingerprints = append(s.Fingerprints, f)
-		}
+	if list != "" {
+		s.Addresses = config.SplitList(list)
 	}
 	if s.Pinned() && strings.Contains(strings.ToLower(list), "http://") {
 		return s, cli.Usagef("this cluster uses TLS: remove http:// from --address")

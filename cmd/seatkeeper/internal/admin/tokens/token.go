@@ -6,13 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -110,6 +113,8 @@ determines what it can do:
     viewer    read the state of the cluster, without changing it
     operator  like viewer, and also revoke leases, apply policies,
               check out seats and transfer leadership
+    manager   install licenses, apply policies, revoke leases, enter prices,
+              and give users access; no power over the cluster
     vendor    install and remove licenses, and read their usage
     admin     do everything
     join      add a node with "seatkeeper join"; expires after one hour,
@@ -153,6 +158,7 @@ the token can see the usage of all vendors and remove their licenses.`,
 				if role == access.Join {
 					return printJoinToken(a, made.GetToken(), jointoken.Token{Access: text, JoinTarget: made.GetJoin()})
 				}
+				warnOfIgnoredTenant(a, made.GetToken())
 				if role == access.Vendor && r.Vendor == "" {
 					a.Warnf("this access token can see the licenses and usage of all vendors, and can remove their licenses; to limit it to one vendor, use --vendor")
 				}
@@ -161,7 +167,7 @@ the token can see the usage of all vendors and remove their licenses.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor, client, mirror, scheduler or join")
+	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, manager, admin, vendor, client, mirror, scheduler or join")
 	f.StringVar(&r.Tenant, "only-tenant", "", "scope the access token to this tenant, like --tenant (default: all tenants)")
 	f.StringVar(&r.User, "user", "", "scope the access token to this user (default: all users)")
 	f.StringVar(&r.Vendor, "vendor", "", "bind an access token with the role vendor to this vendor (default: all vendors)")
@@ -170,8 +176,16 @@ the token can see the usage of all vendors and remove their licenses.`,
 	cli.FreeText.Mark(cmd, "description")
 	_ = cmd.MarkFlagRequired("role")
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(
-		[]string{"viewer", "operator", "admin", "vendor", "client", "mirror", "scheduler", "join"}, cobra.ShellCompDirectiveNoFileComp))
+		[]string{"viewer", "operator", "manager", "admin", "vendor", "client", "mirror", "scheduler", "join"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
+}
+
+// warnOfIgnoredTenant warns if the settings select a tenant, but the new access token is valid for all tenants.
+func warnOfIgnoredTenant(a *cli.App, made *pb.AccessToken) {
+	origin := strings.TrimPrefix(a.Cfg.Origin["client.tenant"], "env ")
+	if tenant := a.Cfg.Client.Tenant; made.GetTenant() == "" && origin != "" && (tenant != lease.DefaultTenant || origin == client.EnvTenant) {
+		a.Warnf("this access token is valid for all tenants, although %s selects tenant %s; if that is wrong, revoke it and create one with --tenant", origin, tenant)
+	}
 }
 
 func checkTokenLife(cmd *cobra.Command, life time.Duration) error {
@@ -220,26 +234,28 @@ func printJoinToken(a *cli.App, x *pb.AccessToken, token jointoken.Token) error 
 }
 
 func tokenListCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var user string
+	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the access tokens without their secrets; --tenant lists only those scoped to it",
 		Example: `  seatkeeper token list
-  seatkeeper token list --tenant lab`,
+  seatkeeper token list --tenant lab --user ann`,
 		Aliases:     []string{"ls"},
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithConn(func(c *cli.Conn) error {
-				r, err := c.Client.Access().TokenList(cmd.Context(), &pb.TokenListRequest{})
+				r, err := c.Client.Access().TokenList(cmd.Context(), &pb.TokenListRequest{Tenant: a.TenantFlag()})
 				if err != nil {
 					return cli.APIError(err)
 				}
-				if tenant := a.TenantFlag(); tenant != "" {
+				if tenant := a.TenantFlag(); tenant != "" { // an earlier release ignores the tenant in the request
 					r.Tokens = slices.DeleteFunc(r.Tokens, func(x *pb.AccessToken) bool { return x.GetTenant() != tenant })
 					if len(r.Tokens) == 0 {
 						a.WarnOfUnknownName(cmd.Context(), c, "")
 					}
 				}
+				r.Tokens = slices.DeleteFunc(r.Tokens, func(x *pb.AccessToken) bool { return user != "" && x.GetUser() != user })
 				return a.Print(r, func(t *cli.Table) {
 					t.Secondary("CREATED")
 					t.Row("ID", "ROLE", "TENANT", "USER", "CREATED", "EXPIRES", "DESCRIPTION", "VENDOR")
@@ -254,29 +270,8 @@ func tokenListCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-}
-
-func tokenRevokeCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:     "revoke ID",
-		Short:   "Revoke an access token immediately, using the ID from \"token list\"",
-		Example: `  seatkeeper token revoke 5f2c81d09ab34e67`,
-		Aliases: []string{"rm", "delete"},
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			_, notJoin := jointoken.Parse(args[0])
-			if _, _, ok := access.Parse(args[0]); ok || notJoin == nil {
-				return cli.Usagef("give the token's ID, not the token itself: other users on this host can see command-line arguments")
-			}
-			return a.WithConn(func(c *cli.Conn) error {
-				if _, err := c.Client.Access().TokenRevoke(cmd.Context(), &pb.TokenRevokeRequest{Id: args[0]}); err != nil {
-					return cli.APIError(err)
-				}
-				fmt.Fprintf(a.Stderr, "revoked access token %s\n", args[0])
-				return a.PrintIfStructured(map[string]string{"revoked": args[0]})
-			})
-		},
-	}
+	cmd.Flags().StringVar(&user, "user", "", "list only the access tokens that are scoped to this user")
+	return cmd
 }
 
 func whoAmICommand(a *cli.App) *cobra.Command {

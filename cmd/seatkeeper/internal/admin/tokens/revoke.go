@@ -1,0 +1,87 @@
+package tokens
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func tokenRevokeCommand(a *cli.App) *cobra.Command {
+	var user string
+	cmd := &cobra.Command{
+		Use:   "revoke ID",
+		Short: "Revoke an access token immediately, or all access tokens of a user",
+		Long: `Revokes the access token with an ID from "token list".
+
+With --user, it revokes all tokens with which that user can act in the tenant.
+It then says whether the user still holds seats, or has tokens that only an
+admin can revoke.`,
+		Example: `  seatkeeper token revoke 5f2c81d09ab34e67
+  seatkeeper token revoke --user ann`,
+		Aliases:     []string{"rm", "delete"},
+		Annotations: cli.Traits(cli.PerTenant),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if user == "" {
+				return cobra.ExactArgs(1)(cmd, args)
+			}
+			if len(args) > 0 {
+				return cli.Usagef("give an ID or --user, not both")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if user != "" {
+				return a.WithConn(func(c *cli.Conn) error { return revokeUser(cmd.Context(), a, c, user) })
+			}
+			_, notJoin := jointoken.Parse(args[0])
+			if _, _, ok := access.Parse(args[0]); ok || notJoin == nil {
+				return cli.Usagef("give the token's ID, not the token itself: other users on this host can see command-line arguments")
+			}
+			return a.WithConn(func(c *cli.Conn) error { return revokeByID(cmd.Context(), a, c, args[0]) })
+		},
+	}
+	cmd.Flags().StringVar(&user, "user", "", "revoke all access tokens of this user")
+	return cmd
+}
+
+func revokeByID(ctx context.Context, a *cli.App, c *cli.Conn, id string) error {
+	_, err := c.Client.Access().TokenRevoke(ctx, &pb.TokenRevokeRequest{Id: id})
+	if client.ReasonOf(err) == lease.Invalid {
+		return fmt.Errorf("%w; `seatkeeper token list` shows the IDs, and `seatkeeper token revoke --user NAME` revokes the tokens of a user", cli.APIError(err))
+	}
+	if err != nil {
+		return cli.APIError(err)
+	}
+	fmt.Fprintf(a.Stderr, "revoked access token %s\n", id)
+	return a.PrintIfStructured(map[string]string{"revoked": id})
+}
+
+func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, user string) error {
+	tenant := a.Cfg.Client.Tenant
+	answer, err := c.Client.Access().TokenRevoke(ctx, &pb.TokenRevokeRequest{User: user, Tenant: tenant})
+	if err != nil {
+		return cli.APIError(err)
+	}
+	name := cli.Printable(user)
+	if len(answer.Revoked) == 0 && answer.Remaining == 0 {
+		return cli.Exitf(cli.ExitError1, "%s has no access token for tenant %s: run `seatkeeper token list` to see the users", name, tenant)
+	}
+	fmt.Fprintf(a.Stderr, "revoked %s of %s\n", cli.Plural(len(answer.Revoked), "access token"), name)
+	if answer.Remaining > 0 {
+		a.Warnf("%s still has %s that only an admin can revoke", name, cli.Plural(int(answer.Remaining), "access token"))
+	}
+	// The hint is optional, so the command succeeds even if the leases cannot be read.
+	if held, _ := c.Cluster.Kill(ctx, &pb.KillRequest{Tenant: tenant, User: user, DryRun: true}); len(held.GetKilled()) > 0 {
+		fmt.Fprintf(a.Stderr, "%s still holds %s; to free the seats now, run `seatkeeper kill --user NAME` for the same tenant\n",
+			name, cli.Plural(len(held.Killed), "lease"))
+	}
+	return a.PrintIfStructured(answer)
+}

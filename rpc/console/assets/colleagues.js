@@ -1,0 +1,77 @@
+// The Colleagues card lists the users who have access tokens, and adds and removes them.
+import { h, button, card, facts, labelled, report } from './dom.js';
+import { byName, number, plural, when } from './format.js';
+import { post } from './api.js';
+import { userColumn } from './pages.js';
+import { grouped } from './pools.js';
+import { Table, actionColumn } from './table.js';
+import { matches } from './filters.js';
+import { confirm } from './dialog.js';
+import { revokeAll } from './takeback.js';
+import { lifetimeField, showOnce } from './token-form.js';
+/** @import { App } from './app.js' */
+
+/** @typedef {{tenant: string, user: string, tokens: Api.AccessToken[]}} Colleague */
+
+const SHOWN = 200;
+
+/** @param {App} app */
+function add(app) {
+  const name = h('input', { id: 'colleague', required: true, maxlength: 128, autocomplete: 'off', pattern: '.*\\S.*' });
+  const lifetime = lifetimeField();
+  async function run() {
+    const user = name.value.trim();
+    const made = await post('/v1/tokens', { role: 'client', tenant: app.oneTenant, user, description: 'connection string', expires_in_s: lifetime.seconds() });
+    dialog.close();
+    showOnce(made);
+    return `Added ${user}`;
+  }
+  const dialog = confirm(app, { id: 'add', title: `Add a colleague to tenant ${app.oneTenant}`, yes: 'Add', run },
+    labelled('Login name on their computer', name), lifetime.el);
+}
+
+/** @param {App} app @param {Colleague} colleague */
+function remove(app, { tenant, user, tokens }) {
+  async function run() {
+    const { revoked, remaining } = await post('/v1/tokens/revoke', { tenant, user });
+    const others = remaining ? `. ${user} still has ${plural(remaining, 'access token')} that only an admin can revoke` : '';
+    const outcome = `Revoked ${plural(revoked.length, 'access token')} of ${user}${others}`;
+    dialog.close();
+    revokeAll(app, { tenant, user }, `${outcome}.`).catch((err) => report(`${outcome}. The seats could not be listed: ${app.explain(err)}`));
+    return outcome;
+  }
+  const dialog = confirm(app, { id: 'remove', title: `Remove ${user}?`, yes: 'Remove', danger: true, run },
+    facts({ Tenant: tenant, 'Access tokens': tokens.map((t) => `${t.id} (${t.role})`).join(', ') }),
+    h('p', { text: 'These access tokens are revoked, and the user’s programs lose their seats. This cannot be undone. If the user holds seats, you can free them at once in the next step.' }));
+}
+
+/** expiryOf returns when a colleague's last access token expires. @param {Colleague} c */
+function expiryOf({ tokens }) {
+  if (tokens.every((t) => t.expired)) return 'expired';
+  return tokens.some((t) => !t.expires) ? 'never' : when(tokens.map((t) => t.expires).toSorted().at(-1) ?? '');
+}
+
+/** @param {App} app */
+export function colleagues(app) {
+  /** @type {Table<Colleague>} */
+  const table = new Table('Colleagues', [
+    userColumn,
+    { name: 'Tenant', kind: 'tenant', text: (c) => c.tenant, shown: (all) => all.some((c) => c.tenant !== app.oneTenant) },
+    { name: 'Roles', text: (c) => [...new Set(c.tokens.map((t) => t.role))].join(', ') },
+    { name: 'Access tokens', kind: 'num', text: (c) => number(c.tokens.length) },
+    { name: 'Access expires', text: expiryOf },
+    actionColumn('Remove…', { shown: () => true, label: (c) => `Remove colleague ${c.user}`, run: (c) => remove(app, c) }),
+  ], { key: (c) => `${c.tenant}/${c.user}` });
+  const note = h('p', { class: 'empty' });
+
+  /** @param {Api.AccessToken[]} tokens @param {string} query */
+  function set(tokens, query) {
+    const tenantOf = (/** @type {Api.AccessToken} */ t) => t.tenant || app.oneTenant;
+    const all = [...grouped(tokens.filter((t) => t.user), (t) => `${tenantOf(t)}/${t.user}`).values()].map((own) => ({ tenant: tenantOf(own[0]), user: own[0].user, tokens: own }));
+    const matching = all.filter((c) => matches(query, c.user, c.tenant)).toSorted((a, b) => byName(a.user, b.user));
+    table.set(matching, SHOWN);
+    if (!matching.length) note.textContent = all.length ? 'No results.' : 'Nobody has an access token of their own yet.';
+    else note.textContent = matching.length > SHOWN ? `Showing the first ${SHOWN}. Use the filter to find others.` : '';
+  }
+  return { set, card: (/** @type {HTMLElement} */ filters) => card('Colleagues', [filters, button('Add colleague…', () => add(app), 'main')], table.el, note) };
+}

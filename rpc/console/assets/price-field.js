@@ -1,0 +1,105 @@
+// The cell of the renewal report in which a price is entered or removed.
+import { h, setAttr, button, report } from './dom.js';
+import { joined, money } from './format.js';
+import { convert, get, pause, post, retried } from './api.js';
+import { grouped, multiTenant, productKey } from './pools.js';
+import { confirm } from './dialog.js';
+/** @import { App } from './app.js' */
+
+/** @typedef {Api.RenewalPool} Pool */
+
+const RELOADS = 5;
+
+/** productOf returns the product that a row stands for, if any. @param {Pool} pool */
+async function productOf({ tenant, vendor, feature, features, server }) {
+  if (!features.length) return undefined;
+  const named = (await get('/v1/products', { tenant })).products.filter((p) => p.vendor === vendor && p.name === feature);
+  return named.find((p) => p.server && server.includes(p.server)) ?? named.find((p) => !p.server) ?? named[0];
+}
+
+/**
+ * setPrice stores the price of a row, or removes it. If a feature has only one licensed version or edition, the price is
+ * stored for all of them, so that it still applies after an upgrade.
+ * @param {Pool} pool @param {Pool[]} pools @param {number | undefined} price
+ */
+async function setPrice(pool, pools, price) {
+  const { tenant, vendor, feature } = pool;
+  const product = await productOf(pool);
+  if (product?.price !== undefined && price === undefined) return `The price of ${feature} stays. To remove it, remove the product and import it again.`;
+  if (product && price !== undefined) {
+    await post('/v1/products', { tenant, products: [{ ...product, seats: undefined, price, seat_history: [], price_history: [] }] });
+    return `Set the price of ${feature} to ${money(price)}`;
+  }
+  const own = (await get('/v1/prices', { tenant })).prices.filter((p) => productKey(p) === productKey(pool));
+  const rows = grouped(pools, productKey).get(productKey(pool)) ?? [];
+  const specific = (/** @type {'version' | 'variant'} */ field) => {
+    const several = rows.some((p) => p[field] !== pool[field]);
+    return own.some((p) => p[field] === pool[field]) || (several && price !== undefined) ? pool[field] : '';
+  };
+  const [version, variant] = [specific('version'), specific('variant')];
+  await post('/v1/prices', { tenant, prices: [{ tenant: '', vendor, feature, version, variant, price, history: [] }] });
+  const name = [feature, version, variant].filter(Boolean).join(' ');
+  if (price === undefined) return `Removed the price of ${name}`;
+  const closedMonths = pool.price === undefined ? '' : '. Closed months keep the old price. To correct them, use seatkeeper price set with --from.';
+  return `Set the price of ${name} to ${money(price)}${closedMonths}`;
+}
+
+/** @param {App} app @param {() => Pool[]} pools */
+export function priceField(app, pools) {
+  const field = h('input', { class: 'price', type: 'text', inputmode: 'decimal', autocomplete: 'off', maxlength: 80 });
+  const remover = button('×', askToRemove, 'quiet');
+  /** @type {Pool} */
+  let pool;
+  let edited = false; // a reload must not overwrite what the user is typing
+  const name = () => joined(pool.feature, pool.version, pool.variant, pool.vendor, pool.server, multiTenant(app.status) && pool.tenant);
+
+  /**
+   * awaitPrice reloads the report until it has the price. The serving node computes the report from its own state, which
+   * can lag behind the leader for a moment.
+   * @param {number | undefined} price @param {() => boolean} wanted
+   */
+  async function awaitPrice(price, wanted) {
+    for (let i = 0; i < RELOADS && pool.price !== price && wanted(); i++) {
+      await pause(i * 200);
+      if (field.isConnected) await app.refresh();
+    }
+  }
+
+  function askToRemove() {
+    async function run() {
+      const outcome = await retried(() => setPrice(pool, pools(), undefined));
+      awaitPrice(undefined, () => !edited);
+      return outcome;
+    }
+    confirm(app, { id: 'remove', title: `Remove the price of ${name()}?`, yes: 'Remove price', danger: true, run },
+      h('p', { text: 'Its past and future prices are removed too, which changes the costs of closed months. To change the price from now on, type the new one instead.' }));
+  }
+
+  /** save stores the typed price. An empty field changes nothing, and text that is refused stays so that it can be corrected. */
+  async function save() {
+    const entered = field.value;
+    try {
+      if (entered.trim()) {
+        const { price } = await convert('price', { text: entered.trim() });
+        report(await retried(() => setPrice(pool, pools(), price)));
+        await awaitPrice(price, () => field.value === entered);
+      }
+      edited = field.value !== entered;
+      update(pool);
+    } catch (err) {
+      report(`The price was not saved: ${app.explain(err)}`);
+    }
+  }
+  field.addEventListener('input', () => { edited = true; });
+  field.addEventListener('change', save);
+
+  /** @param {Pool} p */
+  function update(p) {
+    pool = p;
+    setAttr(field, 'aria-label', `Annual price per seat of ${name()}`);
+    setAttr(remover, 'aria-label', `Remove the price of ${name()}`);
+    remover.style.visibility = p.price === undefined ? 'hidden' : '';
+    if (!edited) field.value = String(p.price ?? '');
+  }
+  return { el: h('span', { class: 'price-cell' }, field, remover), update };
+}

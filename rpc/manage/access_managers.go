@@ -1,0 +1,124 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// This file limits the calls about access tokens to the tokens that the caller manages.
+
+// manages reports whether the caller may create, list and revoke a token. Without authentication, everyone may.
+func manages(caller auth.Caller, x *access.Token) bool {
+	return caller.Token == nil || caller.Token.Manages(x)
+}
+
+func isManager(caller auth.Caller) bool {
+	return caller.Token != nil && caller.Token.Role == access.Manager
+}
+
+// checkNewToken returns an error unless the caller may create the token.
+func checkNewToken(caller auth.Caller, x *access.Token) error {
+	switch {
+	case x.Role == access.Manager && x.User != "":
+		return apierror.Invalid("an access token with the role manager cannot be scoped to a user, because it can create tokens for every user; name the person in the description")
+	case !isManager(caller):
+		return nil
+	case !slices.Contains(caller.Token.ManagedRoles(), x.Role):
+		return apierror.Forbidden(fmt.Sprintf("this manager cannot create an access token with the role %s; it can create the roles %v", x.Role, caller.Token.ManagedRoles()))
+	case !manages(caller, x):
+		return apierror.Forbidden("an access token that a manager creates needs a tenant; name one with --tenant or the field tenant")
+	case x.FromSignIn():
+		return apierror.Invalid("that description is reserved for single sign-on; choose another one")
+	}
+	return nil
+}
+
+// checkQuota returns an error if a manager may create no more access tokens for the new token's tenant.
+func (h *accessService) checkQuota(x *access.Token) error {
+	table, _ := h.s.cfg.Node.Access()
+	count := 0
+	for _, other := range table.List() {
+		if other.Tenant == x.Tenant && other.ID != x.ID && !other.FromSignIn() { // the same ID means a retry
+			count++
+		}
+	}
+	if quota := h.s.cfg.TokenQuota(); count >= quota {
+		return apierror.Forbidden(fmt.Sprintf("tenant %s has %d access tokens, and managers can create them only up to %d; "+
+			"revoke those that are unused or expired, or ask an admin to raise access.tokens_per_tenant", x.Tenant, count, quota))
+	}
+	return nil
+}
+
+// currentTokens returns all access tokens after a linearizable read, which ensures that the table is current.
+func (h *accessService) currentTokens(ctx context.Context) ([]access.Token, lease.Date, error) {
+	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {}); err != nil {
+		return nil, 0, err
+	}
+	table, today := h.s.cfg.Node.Access()
+	return table.List(), today, nil
+}
+
+// checkRevocable returns an error unless the caller may revoke the token with the given ID. A token that the caller may
+// not list gets the same refusal as one that does not exist.
+func (h *accessService) checkRevocable(ctx context.Context, id, tenant string) error {
+	caller := auth.CallerOf(ctx)
+	if !isManager(caller) && tenant == "" {
+		return nil
+	}
+	tokens, _, err := h.currentTokens(ctx)
+	if err != nil {
+		return err
+	}
+	found := func(x access.Token) bool {
+		return x.ID == id && manages(caller, &x) && (tenant == "" || x.Tenant == tenant)
+	}
+	if !slices.ContainsFunc(tokens, found) {
+		return access.UnknownToken(id)
+	}
+	return nil
+}
+
+// revokeUser revokes the access tokens with which a user can act in a tenant. That includes the user's tokens without a
+// tenant.
+func (h *accessService) revokeUser(ctx context.Context, r *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
+	tenant, err := decode.Tenant(r)
+	if err != nil {
+		return nil, err
+	}
+	tokens, today, err := h.currentTokens(ctx)
+	if err != nil {
+		return nil, err
+	}
+	caller := auth.CallerOf(ctx)
+	answer := &pb.TokenRevokeResponse{}
+	for _, x := range tokens {
+		if x.User != r.GetUser() || x.Tenant != tenant && x.Tenant != "" {
+			continue
+		}
+		if !manages(caller, &x) {
+			if !x.Expired(today) {
+				answer.Remaining++
+			}
+			continue
+		}
+		_, err := h.s.cfg.Replicate(ctx, fsm.RevokeToken{ID: x.ID, By: caller.Name})
+		if refusal, ok := errors.AsType[*lease.Refusal](err); ok && refusal.Reason == access.UnknownToken(x.ID).Reason {
+			continue // somebody else has just revoked it
+		}
+		if err != nil {
+			return nil, err
+		}
+		answer.Revoked = append(answer.Revoked, tokenPB(x, today))
+	}
+	return answer, nil
+}
