@@ -36,11 +36,11 @@ func TestManagerDoesTheWeeklyTasksInTheDashboard(t *testing.T) {
 		p.waitForText(".findings", "10 of 10 seats of cad 1.0")
 		p.open("licenses")
 		p.waitForCount("button", "Trust", 0)
-		p.press("Download license request")
-		if got, want := p.download(), s.mustSucceed(t, "license", "request"); got != want {
+		if got, want := p.downloadWith("Download license request"), s.mustSucceed(t, "license", "request"); got != want {
 			t.Errorf("the dashboard saves\n%s\nbut the command prints\n%s", got, want)
 		}
 		p.dropFile(s.cadLicense(t, "renewal", "default", "expiry: never\nstart: "+last.AddDate(0, 0, 1).Format(time.DateOnly)))
+		p.waitForText("#apply", "Starts later")
 		p.confirmDialog("apply")
 		p.open("overview")
 		p.waitForText(".tile .value", "No alarms")
@@ -58,6 +58,7 @@ func TestManagerDoesTheWeeklyTasksInTheDashboard(t *testing.T) {
 		p.fill("policy-text", "groups: [{name: design, members: [kim]}]\nreserve: [{feature: cad, group: design, seats: 3}]\n")
 		p.waitForText(".checked", "design")
 		p.press("Apply")
+		p.waitForText("#apply", "kim in group design")
 		p.confirmDialog("apply")
 		if reserved := s.pool(t, "cad").Reserved; reserved != 3 {
 			t.Errorf("%d seats are reserved, want 3", reserved)
@@ -87,7 +88,6 @@ func testManagerEntersPrices(t *testing.T, p *page, s *testCluster) {
 		t.Errorf("the earlier price is lost:\n%s", prices)
 	}
 	p.checkLightAndDark("manager-renewal")
-	p.press("Download CSV")
 	if csv := p.download(); !strings.Contains(csv, "9900") {
 		t.Errorf("the report lacks the price:\n%s", csv)
 	}
@@ -129,7 +129,7 @@ func testManagerAddsAndRemovesAColleague(t *testing.T, p *page, s *testCluster, 
 	p.waitForText("h2", "Why was I denied?")
 	p.waitForText("tbody tr", "mesh")
 	p.checkLightAndDark("client-own-page")
-	p.do(chromedp.Click(chromedp.CSS(`tbody a[href^="#feature"]`)))
+	p.press("mesh")
 	p.waitFor("only the cards that a client can read", `[...document.querySelectorAll('.card')].filter((e) => e.checkVisibility()).map((e) => e.ariaLabel).join(', ') === 'Seats, Current leases, Queue, Recent denials'`)
 	p.checkLightAndDark("client-feature")
 

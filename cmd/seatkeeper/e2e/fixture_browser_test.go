@@ -265,8 +265,14 @@ func (p *page) waitForCount(selector, text string, want int) {
 // download presses "Download CSV" and returns the file's contents instead of saving it.
 func (p *page) download() string {
 	p.t.Helper()
+	return p.downloadWith("Download CSV")
+}
+
+// downloadWith presses a button, and returns the file that it saves.
+func (p *page) downloadWith(button string) string {
+	p.t.Helper()
 	p.script(`window.saved = null; URL.createObjectURL = (blob) => { window.saved = blob; return null; }`)
-	p.press("Download CSV")
+	p.press(button)
 	p.waitFor("a file", `window.saved`)
 	return p.await(`window.saved.text()`)
 }
