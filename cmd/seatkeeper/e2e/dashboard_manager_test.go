@@ -122,8 +122,8 @@ func testManagerAddsAndRemovesAColleague(t *testing.T, p *page, s *testCluster, 
 	start(t, []string{"HOME=" + home, "XDG_CONFIG_HOME=" + home, "PATH=" + os.Getenv("PATH")}, "run", "mesh", "--", "sleep", "600")
 	s.waitInUse(t, "mesh", 1)
 
+	p.script(`history.replaceState(null, '', location.pathname)`)
 	p.press("Sign out")
-	p.do(chromedp.Navigate(s.url(s.Nodes[0]) + "/ui/"))
 	p.signIn(connectionString, "client")
 	p.waitForMenu("My page, Overview, Leases, Queue, Denials, Cluster")
 	p.waitForText("h2", "Why was I denied?")
