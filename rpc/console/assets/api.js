@@ -124,5 +124,7 @@ export async function convert(name, params) {
   const resp = await fetch(`${name}?${new URLSearchParams(params)}`, { cache: 'no-store', credentials: 'omit' }).catch(() => null);
   if (!resp) throw new Problem(503, { message: 'this node is unreachable' });
   if (!resp.ok) throw await toProblem(resp);
-  return resp.json();
+  const answer = await resp.json();
+  if (answer.refusal) throw new Problem(400, { message: answer.refusal });
+  return answer;
 }
