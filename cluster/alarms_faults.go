@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"sync/atomic"
 	"cmp"
 	"crypto/sha256"
 	"fmt"
@@ -56,6 +57,8 @@ func IsFault(kind string) bool { return faultTexts[kind] != "" }
 // faults holds the faults of this node and the faults that the other members last reported.
 type faults struct {
 	node *Node
+	inUse atomic.Pointer[[]string] // see SetSettingsInUse
+
 
 	mu   sync.Mutex
 	own  map[string]string           // errors by kind

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -53,7 +52,7 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 	defer cancel()
 	b := n.fsm.Backup(n.id, n.cfg.Version, n.clocks.Wall())
 	b.Header.CAs = strings.Join(n.caFingerprints(), " ")
-	b.Header.Settings = strings.Join(slices.Sorted(maps.Keys(n.sectionsInUse())), " ")
+	b.Header.Settings = strings.Join(n.settingsInUse(), " ")
 	if err := e.verifier.verify(ctx); err != nil {
 		if errors.Is(err, errEpochOver) {
 			err = n.notLeader()
@@ -82,16 +81,21 @@ func (n *Node) lacksCAsOf(backup fsm.BackupHeader) bool {
 	return len(recorded) > 0 && !slices.ContainsFunc(n.caFingerprints(), isRecorded)
 }
 
-// sectionsInUse returns the fingerprints of the shared config sections that this node uses.
-func (n *Node) sectionsInUse() map[string]string {
-	sections, _ := n.faults.sharedSettings()
-	return sections
+// SetSettingsInUse records the names of the settings that a cluster which restores this node's backups should have too.
+// The caller must not modify the list afterward.
+func (n *Node) SetSettingsInUse(names []string) { n.faults.inUse.Store(&names) }
+
+func (n *Node) settingsInUse() []string {
+	if names := n.faults.inUse.Load(); names != nil {
+		return *names
+	}
+	return nil
 }
 
 // missingSettingsOf returns the shared config sections that a backup records, and that this node does not use.
 func (n *Node) missingSettingsOf(backup fsm.BackupHeader) []string {
-	own := n.sectionsInUse()
-	return slices.DeleteFunc(strings.Fields(backup.Settings), func(section string) bool { return own[section] != "" })
+	own := n.settingsInUse()
+	return slices.DeleteFunc(strings.Fields(backup.Settings), func(section string) bool { return slices.Contains(own, section) })
 }
 
 // RestoreOptions are the options of Restore.

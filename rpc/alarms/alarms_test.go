@@ -1,6 +1,7 @@
 package alarms
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -128,6 +129,8 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 		{"only the license tokens of starved features have an alarm",
 			Facts{Denied: denied, Pools: []*pb.PoolStatus{with(pool("paint", "1", 2, 1), paidByStudio), with(pool("render", "1", 2, 0), paidByStudio), pool("studio", "1", 3, 2)}},
 			[]string{"warning pool_full t/studio/1|too few free seats for paint, render"}},
+		{"a fenced pool is not also full", Facts{Denied: denied, Raised: []lease.Alarm{{Kind: lease.AlarmRestored}},
+			Pools: []*pb.PoolStatus{with(pool("cad", "1", 4, 0), func(p *pb.PoolStatus) { p.Free = new(int32(0)) })}}, []string{"warning restored|"}},
 		{"overdraft that is left", Facts{Pools: []*pb.PoolStatus{with(pool("cad", "1", 2, 3), func(p *pb.PoolStatus) { p.OverdraftAllowed = 3 })}},
 			[]string{"warning overdraft t/cad/1|1 in use beyond the 2 licensed, 2 more allowed"}},
 		{"an overused pool is not also full", Facts{Pools: []*pb.PoolStatus{with(pool("cad", "1", 2, 3), func(p *pb.PoolStatus) { p.OverUse = 1 })},
@@ -166,12 +169,13 @@ func TestReadersHearOnlyAboutTheAccessTokensOfTheirScope(t *testing.T) {
 	}{
 		{Scope{}, "colleague other own shared"},
 		{Scope{Tenant: "a", Reader: &access.Token{Role: access.Admin}}, "colleague own shared"},
-		{Scope{Tenant: "a", Reader: &access.Token{Role: access.Admin, Tenant: "a"}}, "colleague own"},
+		{Scope{Tenant: "a", Reader: &access.Token{Role: access.Manager, Tenant: "a"}}, "colleague own"},
+		{Scope{Tenant: "a", Reader: &access.Token{Role: access.Viewer, Tenant: "a"}}, "unnamed unnamed"},
 		{Scope{Tenant: "a", Reader: &own}, "own"},
 	} {
 		var ids []string
 		for _, x := range c.scope.tokens(table) {
-			ids = append(ids, x.Description)
+			ids = append(ids, cmp.Or(x.Description, "unnamed"))
 		}
 		slices.Sort(ids)
 		if got := strings.Join(ids, " "); got != c.want {

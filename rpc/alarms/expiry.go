@@ -267,7 +267,11 @@ func (f *Facts) tokensEnd(tenant string, tokens []access.Token) Alarm {
 func tokensText(tokens []access.Token, tenant, ofOne, ofSeveral string) string {
 	var names []string
 	for _, t := range tokens {
-		names = append(names, fmt.Sprintf("%s (role %s, %s)", t.ID, t.Role, t.Expires.Time().Format(time.DateOnly)))
+		purpose := ""
+		if text := cmp.Or(t.User, t.Description); text != "" {
+			purpose = fmt.Sprintf(" for %.40q", text)
+		}
+		names = append(names, fmt.Sprintf("%s (role %s%s, %s)", t.ID, t.Role, purpose, t.Expires.Time().Format(time.DateOnly)))
 	}
 	if tenant != "" {
 		tenant = " of tenant " + tenant

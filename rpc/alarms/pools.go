@@ -110,12 +110,15 @@ func (f *Facts) features() (list []*feature) {
 // fullPools reports the pools that have no free seat. A full pool is good use of a license, so the alarm is a warning
 // only if requests are waiting or were denied recently.
 func (f *Facts) fullPools() (list []Alarm) {
+	fenced := f.raised(lease.AlarmRestored, "")
 	for _, x := range f.features() {
 		if x.payer != nil {
 			continue
 		}
 		for _, p := range x.full() {
-			list = append(list, x.fullAlarm(p))
+			if !fenced || p.InUse+p.Reserved >= p.Total { // the seats behind a fence are not free, but it has its own alarm
+				list = append(list, x.fullAlarm(p))
+			}
 		}
 	}
 	return list

@@ -47,16 +47,24 @@ func (s Scope) readsState() bool {
 }
 
 // tokens returns the access tokens that the reader may hear about. Tokens without a tenant can serve every tenant, so a
-// reader who has no tenant hears about them whichever tenant it has selected.
+// reader who has no tenant hears about them whichever tenant it has selected. Only a reader who may list a token learns
+// what it is for.
 func (s Scope) tokens(table *access.Table) (list []access.Token) {
 	if !s.readsState() {
 		return []access.Token{*s.Reader}
 	}
+	mayList := func(t *access.Token) bool { return s.Reader == nil || s.Reader.Manages(t) }
 	wide := s.Reader == nil || s.Reader.Tenant == ""
 	for t := range table.Expiring() {
-		if t.Tenant == s.Tenant && t.Tenant != "" || wide && (t.Tenant == "" || s.Tenant == "") {
-			list = append(list, t)
+		inScope := t.Tenant == s.Tenant && t.Tenant != "" || wide && (t.Tenant == "" || s.Tenant == "")
+		if !inScope || t.FromSignIn() {
+			continue
 		}
+		if !mayList(&t) {
+			t.User = ""
+			t.Description = ""
+		}
+		list = append(list, t)
 	}
 	return list
 }
@@ -86,9 +94,9 @@ func Read(ld *lease.Ledger, scope Scope) Reading {
 	return r
 }
 
-// ReadFaults is like Read for all tenants, but leaves out their pools and products.
-func ReadFaults(ld *lease.Ledger) Reading {
-	return Reading{today: ld.Calendar(), raised: ld.Raised("")}
+// ReadFaults is like Read for all tenants, but leaves out their pools and products. The reader's access token may be nil.
+func ReadFaults(ld *lease.Ledger, reader *access.Token) Reading {
+	return Reading{scope: Scope{Reader: reader}, today: ld.Calendar(), raised: ld.Raised("")}
 }
 
 // Facts adds what the node knows to a reading of its ledger.

@@ -57,7 +57,7 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 	}
 	node := d.node
 	var reading alarms.Reading
-	st := node.ReadStale(func(ld *lease.Ledger) { reading = alarms.ReadFaults(ld) })
+	st := node.ReadStale(func(ld *lease.Ledger) { reading = alarms.ReadFaults(ld, auth.CallerOf(ctx).Token) })
 	facts := d.api.Alarms.Facts(reading)
 	f := d.node.Facts()
 	_, mono := d.node.Clocks()

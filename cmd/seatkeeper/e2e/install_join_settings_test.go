@@ -232,7 +232,7 @@ func TestRestoreDescribesTheBackupAndNamesMissingSettings(t *testing.T) {
 		h.mustRun(h.setupArgs("init")...)
 	}
 	const secret = "a-secret-argument"
-	lost.replaceInConfig("backups:", "access: {networks: [10.20.0.0/16=default]}\nnotify: {command: [echo, "+secret+"]}\nbackups:")
+	lost.replaceInConfig("backups:", "trusted_proxies: [10.20.0.5]\naccess: {networks: [10.20.0.0/16=default]}\nnotify: {command: [echo, "+secret+"]}\nbackups:")
 	for _, h := range hosts {
 		h.start()
 		h.waitForTolerance(0)
@@ -258,7 +258,7 @@ func TestRestoreDescribesTheBackupAndNamesMissingSettings(t *testing.T) {
 		t.Errorf("want %q and no warning about settings, got:\n%s", description, stderr)
 	}
 	lost.kill()
-	if stderr := restore(replacement); !strings.Contains(stderr, "settings that this cluster lacks (access, notify)") {
+	if stderr := restore(replacement); !strings.Contains(stderr, "settings that this cluster lacks (access, notify, trusted_proxies)") {
 		t.Errorf("the restore does not name the missing settings:\n%s", stderr)
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -117,6 +118,18 @@ func (c *Config) SharedFingerprints() map[string]string {
 		}
 	}
 	return fingerprints
+}
+
+// SettingsInUse returns the names of the enabled settings that a restore should report if the new cluster lacks them.
+func (c *Config) SettingsInUse() []string {
+	names := slices.Sorted(maps.Keys(c.SharedFingerprints()))
+	if c.TLS.APICert != "" {
+		names = append(names, "tls.api_cert")
+	}
+	if len(c.TrustedProxies) > 0 { // without it, a load balancer in an admitted network admits everyone
+		names = append(names, "trusted_proxies")
+	}
+	return names
 }
 
 // comparable returns the part of a shared setting that must be equal on all voters. Paths and the disk budget may differ.

@@ -157,6 +157,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	defer stopWatching()
 	node.SetTrustedKeys(l.TrustedKeys)
 	node.SetSharedSettings(l.SharedFingerprints(), l.ProxiesFingerprint())
+	node.SetSettingsInUse(l.SettingsInUse())
 	watchFaults(watching, node, served.Diagnosis.CheckFiles, l.BootstrapExpect)
 	go notify.New(production{node}, backups.status, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
 	if backups != nil {
@@ -304,6 +305,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	api.SetTrustedKeys(next.TrustedKeys)
 	node.SetTrustedKeys(next.TrustedKeys)
 	node.SetSharedSettings(next.SharedFingerprints(), next.ProxiesFingerprint())
+	node.SetSettingsInUse(next.SettingsInUse())
 	node.SetLowSpace(next.Disk.Low())
 	if err := api.SetLimits(inFlight(&next.Limits)); err != nil {
 		log.Error("failed to reload the limits; keeping the old ones", "error", err)
