@@ -128,10 +128,16 @@ func tryDir(ctx context.Context, cfg Config, trying *singleflight.Group) DiskTri
 	}
 }
 
-// Reach tests whether this node can reach the other members' ports and the join addresses.
+// Reach tests whether this node can reach the other members' ports. It also tests the join addresses until the node
+// has found its cluster. After that, they may belong to hosts that have left.
 func (n *Node) Reach(ctx context.Context) []transport.Reached {
 	if n.gossip == nil {
 		return nil
 	}
-	return transport.Dialer{TLS: n.cfg.RaftTLS}.Reach(ctx, n.advertised(), n.gossip, n.cfg.Join)
+	servers := n.advertised()
+	join := n.cfg.Join
+	if n.isMember(n.id) && (len(servers) == 1 || len(n.gossip.Members()) > 1) {
+		join = nil
+	}
+	return transport.Dialer{TLS: n.cfg.RaftTLS}.Reach(ctx, servers, n.gossip, join)
 }

@@ -83,6 +83,20 @@ func TestReachabilityCheckProbesEveryPortOfEveryPeer(t *testing.T) {
 	}
 }
 
+func TestReachabilityCheckProbesJoinAddressesOnlyUntilTheNodeHasFoundItsCluster(t *testing.T) {
+	const stale = "127.0.0.1:1"
+	probesStale := func(n *Node) bool {
+		return slices.ContainsFunc(n.Reach(t.Context()), func(r transport.Reached) bool { return r.Address == stale })
+	}
+	if alone := start(t, testConfig(t, "alone", t.TempDir(), 0, stale)); !probesStale(alone) {
+		t.Error("a node without a cluster does not probe its join address")
+	}
+	nodes := startThreeWith(t, func(c *Config) { c.Join = append(c.Join, stale) })
+	if probesStale(nodes[1]) {
+		t.Error("a member probes a join address that belongs to no member")
+	}
+}
+
 func TestDiskCheckMeasuresSyncLatencyAndTimesOutIfTheDiskHangs(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a")
 	cfg := testConfig(t, "a", dir, 1)

@@ -245,11 +245,11 @@ func (n *Node) GossipAddresses() []string {
 	return slices.Sorted(maps.Values(n.discovery.gossipAddresses()))
 }
 
-// rememberGossipAddresses saves the addresses that are not in saved yet, and adds them to it. The config of a node that
-// was set up with a join token lists only the nodes that existed at that time.
+// rememberGossipAddresses saves the addresses that are not in saved yet, and adds them to it. The config lists only the
+// nodes that existed when this node was set up.
 func (d *discovery) rememberGossipAddresses(saved map[string]string) {
 	n := d.node
-	if n.cfg.Voters == 0 || n.cfg.DataDir == "" {
+	if n.cfg.DataDir == "" {
 		return
 	}
 	before := maps.Clone(saved)
@@ -262,13 +262,13 @@ func (d *discovery) rememberGossipAddresses(saved map[string]string) {
 	}
 }
 
-// joinAddresses returns the configured gossip addresses, and the saved ones of the other members. A node that is the
-// only member, as after a recovery, also looks for the former members, which may not know its address.
+// joinAddresses returns the configured gossip addresses, and the saved ones of the other members. If a node with the
+// voters setting is the only member, as after a recovery, it also looks for the former members, which may not know its address.
 func joinAddresses(cfg Config, self string, members []raft.Server) []string {
 	list := slices.Clone(cfg.Join)
 	for id, address := range storage.ReadGossipAddresses(cfg.DataDir) {
-		mayBeMember := hasServer(members, id) || len(members) == 1
-		if cfg.Voters > 0 && id != self && mayBeMember {
+		mayBeMember := hasServer(members, id) || cfg.Voters > 0 && len(members) == 1
+		if id != self && mayBeMember {
 			list = append(list, address)
 		}
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -141,22 +142,51 @@ func (ms *membership) refusedNodes() (list []WaitingServer) {
 // because the doctor command splits the text there.
 func (ms *membership) whyNoVote(h ServerHealth, a Autopilot) string {
 	n := ms.node
-	dead := slices.IndexFunc(a.Servers, func(s ServerHealth) bool { return s.Voter && !n.inContact(s.ID) })
-	switch want := ms.wantedVoters(n.gossiped()); {
+	want := ms.wantedVoters(n.gossiped())
+	switch {
 	case !n.inContact(h.ID):
 		return fmt.Sprintf("it is not responding at %s; start it, open that port, or remove it (seatkeeper operator raft remove-peer %s)", h.Address, h.ID)
 	case ms.promotesInPairs(want) && len(a.Servers) < 3:
-		return "a cluster with two voters would stop if either failed; add a third node, and both become voters"
+		return needsThirdNode
 	case len(a.Voters) < want:
 		return fmt.Sprintf("it is catching up (at log entry %d of %d) and will then be promoted", h.LastIndex, n.raft.LastIndex())
+	}
+	hasVotersSetting := slices.ContainsFunc(n.gossiped(), func(m Member) bool { return m.ID == h.ID && m.Voters > 0 })
+	return ms.whySpare(h.Peer, a, want, hasVotersSetting)
+}
+
+const needsThirdNode = "a cluster with two voters would stop if either failed; add a third node, and both become voters"
+
+// whySpare explains why a node does not vote in a cluster that has all its voters.
+func (ms *membership) whySpare(p Peer, a Autopilot, want int, hasVotersSetting bool) string {
+	dead := slices.IndexFunc(a.Servers, func(s ServerHealth) bool { return s.Voter && !ms.node.inContact(s.ID) })
+	switch {
+	case dead >= 0 && a.Servers[dead].Name != p.Name: // retiring a member also bans its name
+		return fmt.Sprintf("the unresponsive member %s still counts as a voter; if that member is permanently lost, retire it (seatkeeper operator raft retire-peer %[1]s)", a.Servers[dead].ID)
 	case dead >= 0:
 		return fmt.Sprintf("the unresponsive member %s still counts as a voter; if that member is permanently lost, replace it (seatkeeper operator raft replace-peer %[1]s %s)",
-			a.Servers[dead].ID, h.ID)
-	case slices.ContainsFunc(n.gossiped(), func(m Member) bool { return m.ID == h.ID && m.Voters > 0 }):
-		return fmt.Sprintf("it is a spare, because the cluster has its %d voters; to promote it, raise voters in its configuration and restart it", want)
+			a.Servers[dead].ID, cmp.Or(p.ID, p.Name))
+	case hasVotersSetting:
+		return fmt.Sprintf("it is a spare, because the cluster has its %d voters; to promote it, retire a voter (seatkeeper operator raft retire-peer NODE), or raise voters in its configuration and restart it", want)
 	default:
-		return fmt.Sprintf("it is a spare, because no member's bootstrap_expect is above %d; to promote it, set its bootstrap_expect to the desired number of voters and restart it", want)
+		return fmt.Sprintf("it is a spare, because no member's bootstrap_expect is above %d; to promote it, retire a voter (seatkeeper operator raft retire-peer NODE), or set its bootstrap_expect to the desired number of voters and restart it", want)
 	}
+}
+
+// WhyNewNodeWaits explains why a node that is about to join with a join token will not become a voter by itself. It
+// returns "" if the node will, or if this node is not the leader.
+func (n *Node) WhyNewNodeWaits(name string) string {
+	ms := &n.membership
+	a, err := ms.autopilot()
+	switch want := n.WantedVoters(); {
+	case err != nil:
+		return ""
+	case len(a.Servers) >= want:
+		return ms.whySpare(Peer{Name: name}, a, want, true)
+	case ms.promotesInPairs(want) && len(a.Servers) < 2:
+		return needsThirdNode
+	}
+	return ""
 }
 
 // healthOf evaluates a member's health from its responses to this leader and, if available, its gossip status.

@@ -80,3 +80,20 @@ func TestGossipFindsARestartedMemberWithoutJoinAddresses(t *testing.T) {
 		}
 	})
 }
+
+// These nodes have bootstrap_expect, as in a cluster that was installed by hand.
+func TestMembersFindEachOtherAfterARestartEvenIfAllJoinAddressesAreStale(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		nodes := startThree(t)
+		time.Sleep(2 * memberInterval)
+		for _, n := range nodes {
+			crash(t, n)
+		}
+		for i, n := range nodes {
+			cfg := n.cfg
+			cfg.RaftAddr, cfg.GossipAddr, cfg.Join = n.raftAddress, gossipAddr(n), []string{"127.0.1.9:7802"}
+			nodes[i] = start(t, cfg)
+		}
+		eventually(t, "gossip shows all members", func() bool { return len(nodes[0].gossip.Members()) == 3 })
+	})
+}

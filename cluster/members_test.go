@@ -120,7 +120,7 @@ func TestClusterGrowsWithoutRestartAndReportsWhyANodeIsNotAVoter(t *testing.T) {
 		}
 		says("no member's bootstrap_expect is above 5")
 		crash(t, nodes[0])
-		says("replace-peer " + nodes[0].ID() + " " + spare.ID())
+		says("retire-peer " + nodes[0].ID())
 		crash(t, spare)
 		says("it is not responding at " + spare.raftAddress)
 	})

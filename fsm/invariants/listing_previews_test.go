@@ -116,7 +116,24 @@ func (c *change) checkBookingIsUsable() {
 	refusedByPolicy := slices.ContainsFunc(p.Items, func(item lease.PreviewItem) bool {
 		return item.Refusal != nil && (item.Refusal.Reason == lease.NotIncluded || item.Refusal.Reason == lease.MaxReached)
 	})
-	require(p.Granted || refusedByPolicy || c.allowsByUnknownDetail(booking.Tenant), "a booking was accepted, but its job would get %s", describe(p))
+	// A booking opens no session, so the license's limit on a user's sessions applies only when the job checks out.
+	hasAllSessions := slices.ContainsFunc(p.Items, func(item lease.PreviewItem) bool {
+		return item.Refusal != nil && item.Refusal.Reason == lease.SessionsExceeded && c.after.atSessionLimit(booking.Tenant, item.Item.Feature, booking.Only)
+	})
+	require(p.Granted || refusedByPolicy || hasAllSessions || c.allowsByUnknownDetail(booking.Tenant), "a booking was accepted, but its job would get %s", describe(p))
+}
+
+// atSessionLimit reports whether a user has as many sessions of a feature as one of its pools allows.
+func (v *listing) atSessionLimit(tenant, feature string, who lease.Principal) bool {
+	sessions := map[lease.SessionID]bool{}
+	for _, l := range v.leases {
+		if l.Tenant == tenant && l.Feature == feature && mayShare(l.pool.Share, l.Principal, who) {
+			sessions[l.Session] = true
+		}
+	}
+	return slices.ContainsFunc(v.pools, func(p lease.PoolStatus) bool {
+		return p.Tenant == tenant && p.Feature == feature && p.Share.Total > 0 && len(sessions) >= p.Share.Total
+	})
 }
 
 // allowsByUnknownDetail reports whether a tenant's policy has an include rule for a project, network address or display. Such a

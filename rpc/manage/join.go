@@ -30,6 +30,8 @@ type Enrollment interface {
 	Target() (*pb.JoinTarget, error)
 	// Settings returns the cluster's keys, and the settings that all nodes share.
 	Settings() (*pb.JoinResponse, error)
+	// WhyNewNodeWaits explains why a new node will not become a voter by itself, or returns "".
+	WhyNewNodeWaits(name string) string
 }
 
 var errNoTLS = errors.New("TLS is disabled")
@@ -78,6 +80,7 @@ func (h *membershipService) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Jo
 	if settings.Replaces, err = replacedBy(r, h.s.cfg.Node.Peers()); err != nil {
 		return nil, err
 	}
+	settings.Waiting = h.s.cfg.Enrollment.WhyNewNodeWaits(r.GetName())
 	who := auth.CallerOf(ctx)
 	cmd := fsm.JoinNode{Name: r.GetName(), Address: r.GetAddress(), From: who.IP}
 	if who.Token != nil {

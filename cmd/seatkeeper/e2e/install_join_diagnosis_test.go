@@ -66,6 +66,7 @@ func TestJoinCommandOnAReinstalledHostExplainsHowToReplaceTheOldNode(t *testing.
 	second.mustRun(second.setupArgs("join", token)...)
 	second.start()
 	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
+	second.waitForStdout("add a third node", second.setupArgs("join", token)...)
 	second.server.signal(os.Interrupt)
 	second.server.exitCode()
 

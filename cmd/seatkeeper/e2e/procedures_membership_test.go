@@ -32,25 +32,46 @@ func TestProcedureNodeIsDown(t *testing.T) {
 	p.checkServing(3)
 }
 
-// replaceNode replaces a node that is down with node-4.
+// replaceNode replaces a node with node-4.
 func (s *site) replaceNode(machine int) {
+	s.t.Helper()
+	s.join(4, "")
+	s.retireNode(machine, 3)
+}
+
+// retireNode follows "Replace a node" from its second step, except that it leaves the old host alone.
+func (s *site) retireNode(machine, votersLeft int) {
 	s.t.Helper()
 	p := s.procedure("Replace a node")
 	old := fmt.Sprint("node-", machine)
-	p.join(4, "")
-	p.sh(p.command("seatkeeper operator raft replace-peer", "node-2", old))
-	p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1")
+	p.sh(p.command("seatkeeper operator raft retire-peer", "node-2", old))
+	healthy := fmt.Sprintf("Healthy: true\nFailure Tolerance: %d\n", (votersLeft-1)/2)
+	p.waitForOutput(p.command("seatkeeper operator autopilot state"), healthy, "retired: "+old)
+	p.sh(fmt.Sprintf(`SEATKEEPER_ADDR=$(echo $SEATKEEPER_ADDR | sed 's|https://10.9.0.%d:7800,\?||; s/,$//')`, machine))
 	p.waitForCount(listPeers, old, 0)
-	p.sh(fmt.Sprintf(`SEATKEEPER_ADDR=$(echo $SEATKEEPER_ADDR | sed 's|https://10.9.0.%d:7800,||')`, machine))
+}
+
+// decommission is like retireNode, and also stops the node.
+func (s *site) decommission(machine, votersLeft int) {
+	s.t.Helper()
+	s.retireNode(machine, votersLeft)
+	p := s.procedure("Replace a node")
+	p.sh(onMachines(p.command("systemctl disable"), machine))
 }
 
 func TestProcedureReplaceNode(t *testing.T) {
 	p := startProcedure(t, "Replace a node")
+	old := p.memberID(2)
 	p.sh(onMachines(powerCut, 2))
-	p.replaceNode(2)
-	p.sh(onMachines(editConfig(`/^join/s/.10.9.0.2:7802.,\\?//`)+restartNode, 1, 3, 4))
+	p.waitForOutput(autopilotState, " failed ")
+	p.succeeds(p.joinCommand(4, ""), "is not a voter", "seatkeeper operator raft retire-peer "+old)
+	p.retireNode(2, 3)
 	p.checkServing(3)
 	p.waitForOutput("seatkeeper doctor -q", nothingFound)
+
+	p.sh(onMachines(boot, 2))
+	p.waitForOutput(onMachines(printJournal, 2), "an administrator has retired it")
+	p.waitForCount(listPeers, old, 0)
 }
 
 // replaceOnSameMachine runs "replace-peer" for a node that has restarted with an empty data directory, so that the node replaces
@@ -83,8 +104,8 @@ func TestProcedureReplaceNodeOnSameMachine(t *testing.T) {
 func TestProcedureReplaceNodeThatHasTheOnlyCopyOfUsageHistory(t *testing.T) {
 	p := startProcedure(t, "If the old node has the last copy of some history")
 	const (
-		usage   = "seatkeeper usage --from 5d"
-		replace = "seatkeeper operator raft replace-peer "
+		usage  = "seatkeeper usage --from 5d"
+		retire = "seatkeeper operator raft retire-peer "
 	)
 	backup := pastDaysBackup(t, strings.TrimSpace(p.sh("seatkeeper status -o json | jq -r .cluster_id")), time.Now().Truncate(time.Second), 2)
 	restore := p.command("seatkeeper snapshot restore", "FILE", backup)
@@ -111,35 +132,23 @@ func TestProcedureReplaceNodeThatHasTheOnlyCopyOfUsageHistory(t *testing.T) {
 
 	leaveLastCopyOn(3, 1, 2)
 	p.join(4, "")
-	p.fails(replace+"node-3 node-4", "it has the last copy of usage history")
+	p.waitForOutput(retire+"node-3", "it has the last copy of usage history")
 	p.sh(onMachines("systemctl start seatkeeper", 3))
 	p.waitForCount(p.command("seatkeeper doctor")+" || true", "WARN  history", 0)
 	p.waitForCount(usage, "ann-ws", 2)
+	p.sh(retire + "node-3")
 	p.sh(onMachines("systemctl stop seatkeeper", 3))
-	p.sh(replace + "node-3 node-4")
 	p.sh(`SEATKEEPER_ADDR=https://10.9.0.1:7800,https://10.9.0.2:7800`)
+	p.waitUntilHealthy(3)
 
 	leaveLastCopyOn(4, 1, 2)
 	p.join(5, "")
-	p.fails(replace+"node-4 node-5", "it has the last copy of usage history")
-	p.sh(replace + "node-4 node-5 --discard-history")
+	p.waitForOutput(retire+"node-4", "it has the last copy of usage history")
+	p.sh(retire + "node-4 --discard-history")
 	p.waitForCount(usage, "ann-ws", 0)
 	p.sh(restore)
 	p.waitForCount(usage, "ann-ws", 2)
 	p.checkServing(3)
-}
-
-func TestProcedureReplacedNodeComesBack(t *testing.T) {
-	p := startProcedure(t, "If the replaced node comes back")
-	old := p.memberID(2)
-	p.sh(onMachines(powerCut, 2))
-	p.replaceNode(2)
-	p.sh(onMachines(boot, 2))
-	p.waitForOutput(listPeers+" | grep "+old, " no")
-	p.sh(onMachines(p.command("systemctl disable"), 2))
-	p.sh(p.command("seatkeeper operator raft remove-peer", "OLD-ID", old))
-	p.checkServing(3)
-	p.waitForCount(listPeers, old, 0)
 }
 
 func TestProcedureGossipPortIsBlocked(t *testing.T) {
@@ -170,22 +179,38 @@ func TestProcedureMoveToNewMachines(t *testing.T) {
 	p.sh(asClient("seatkeeper run cad --user early -- true"))
 	p.sh(p.command("seatkeeper snapshot save"))
 	for _, move := range [][2]int{{2, 4}, {3, 5}, {1, 6}} {
-		oldName, newName := fmt.Sprint("node-", move[0]), fmt.Sprint("node-", move[1])
-		p.join(move[1], "")
-		p.waitForOutput(p.command("seatkeeper members"), newName)
-		if strings.Contains(p.sh("seatkeeper operator autopilot state"), "Leader: "+oldName) {
-			p.sh(p.command("seatkeeper operator raft transfer-leader"))
-			p.checkSeatKept() // the old leader redirects the client that holds a seat to a new node
-		}
-		p.sh(onMachines(p.command("systemctl disable"), move[0]))
-		p.sh(p.command("seatkeeper operator raft replace-peer", "OLD-NAME", oldName, "NEW-NAME", newName))
-		p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true")
+		p.succeeds(p.joinCommand(move[1], ""), "it is a spare", "retire-peer")
+		p.retireNode(move[0], 3)
+		p.checkSeatKept() // the old leader redirects the client that holds a seat to a new node
+		p.sh(onMachines("systemctl disable --now seatkeeper", move[0]))
 	}
-	p.sh("SEATKEEPER_ADDR=https://10.9.0.4:7800,https://10.9.0.5:7800,https://10.9.0.6:7800")
-	p.sh(onMachines(editConfig(`s/^join:.*/join: [10.9.0.4:7802, 10.9.0.5:7802, 10.9.0.6:7802]/`)+restartNode, 4, 5, 6))
+	p.sh(onMachines(powerCut, 4, 5, 6) + "\n" + onMachines(boot, 4, 5, 6))
 	p.checkServing(3)
 	p.waitForOutput("seatkeeper usage", " early ")
 	p.waitForOutput("seatkeeper doctor -q", nothingFound)
+}
+
+func TestProcedureShrinkCluster(t *testing.T) {
+	p := startProcedure(t, "Shrink the cluster")
+	p.join(4, "--voters 5")
+	p.join(5, "--voters 5")
+	p.waitUntilHealthy(5)
+	shrinkTo := func(remaining ...int) {
+		t.Helper()
+		p.waitForOutput("seatkeeper doctor -q", "quorum/missing")
+		for _, machine := range remaining {
+			p.sh(onMachines(editConfig(fmt.Sprint("s/^voters:.*/voters: ", len(remaining), "/"))+";"+p.command("systemctl restart"), machine))
+			p.waitUntilHealthy(len(remaining))
+		}
+		p.checkServing(len(remaining))
+		p.waitForOutput("seatkeeper doctor -q", nothingFound)
+	}
+	p.decommission(1, 4)
+	p.decommission(2, 3)
+	shrinkTo(3, 4, 5)
+	p.decommission(3, 2)
+	p.decommission(4, 1)
+	shrinkTo(5)
 }
 
 func TestProcedureChangeNodeAddresses(t *testing.T) {

@@ -13,15 +13,14 @@ const autopilotState = "seatkeeper operator autopilot state"
 func TestProcedureRetireHostFromClusterAndAdmitItAgain(t *testing.T) {
 	p := startProcedure(t, "Retire a host")
 	p.join(4, "")
-	p.succeeds(p.command("seatkeeper operator raft retire-peer"), "is retired", "--untrusted")
-	p.waitForOutput(p.command("seatkeeper operator autopilot state"), "Healthy: true\nFailure Tolerance: 1", "retired: node-3-")
+	p.succeeds("seatkeeper operator raft retire-peer node-3", "is retired", "--untrusted")
+	p.waitForOutput(autopilotState, "Healthy: true\nFailure Tolerance: 1", "retired: node-3-")
 	report := p.waitForOutput("seatkeeper doctor -q --addr https://10.9.0.3:7800", "cluster/retired")
 	if strings.Contains(report, "Raft port") {
 		t.Errorf("the doctor blames the network:\n%s", report)
 	}
 	p.sh(`SEATKEEPER_ADDR=https://10.9.0.1:7800,https://10.9.0.2:7800,https://10.9.0.4:7800`)
-	p.sh(onMachines(editConfig(`/^join/s/, *.10.9.0.3:7802.//`)+restartNode, 4))
-	p.sh(onMachines(p.command("systemctl disable"), 3))
+	p.sh(onMachines("systemctl disable --now seatkeeper", 3))
 	p.checkServing(3)
 	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 
@@ -45,7 +44,7 @@ func TestProcedureRetireUntrustedHost(t *testing.T) {
 	p.sh(strings.Join(regexp.MustCompile(`seatkeeper token revoke \w+`).FindAllString(steps, -1), "\n"))
 	p.fails(onMachines("seatkeeper token list --addr https://10.9.0.2:7800 --config "+adminConfig, 1), "unauthenticated")
 	p.sh("seatkeeper operator gossip rotate-key >gossip.key")
-	p.sh(onMachines(editConfig(`s|^  key: .*|  key: $(cat /mnt/admin/gossip.key)|; s/^join:.*/join: [10.9.0.2:7802, 10.9.0.3:7802, 10.9.0.4:7802]/`)+restartNode, 2, 3, 4))
+	p.sh(onMachines(editConfig(`s|^  key: .*|  key: $(cat /mnt/admin/gossip.key)|`)+restartNode, 2, 3, 4))
 
 	install := func(from, to string) {
 		t.Helper()

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 var surfaceOf = flag.String("surface-of", "", "record the surface of this commit in the current set in testdata/released")
@@ -105,10 +106,13 @@ func publicSurface(t *testing.T, root, program string, goNames func(t *testing.T
 			collect(block[2], `(?m)^ +(\w[^=/\n]* = \d+)`, "field "+block[1]+" $1")
 		}
 	}
-	for _, text := range readSourceFiles(t, root+"/cmd/seatkeeper/internal/notify/conditions.go", root+"/cmd/seatkeeper/internal/notify/hook.go") {
+	for _, text := range readSourceFiles(t, root+"/cmd/seatkeeper/internal/notify/hook.go") {
 		collect(text, `kind\w+ += "(\w+)"`, "notification kind $1")
 		collect(text, `json:"(\w+)`, "notification field $1")
 		collect(text, `"(SEATKEEPER_NOTICE_\w+)=`, "notification variable $1")
+	}
+	for _, kind := range alarms.Kinds {
+		list = append(list, "notification kind "+kind.Name)
 	}
 	for _, text := range readSourceFiles(t, root+"/cmd/seatkeeper/internal/gate/*.go") {
 		collect(text, `"(seatkeeper\.dev/[\w-]+)"`, "annotation $1")

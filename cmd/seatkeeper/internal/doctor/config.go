@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
@@ -58,8 +59,10 @@ func (d *Doctor) checkConfig(ctx context.Context) {
 			d.checkName(ctx, e.key, e.address, true)
 		}
 	}
-	for _, j := range l.Join {
-		d.checkName(ctx, "join", j, false)
+	if len(storage.ReadAPIAddresses(l.DataDir)) == 0 { // a node that has saved its members no longer depends on join
+		for _, j := range l.Join {
+			d.checkName(ctx, "join", j, false)
+		}
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
@@ -528,6 +529,18 @@ func TestDoctorReportsEachInjectedFaultWithARemedy(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestDoctorIgnoresTheJoinNamesOfANodeThatKnowsItsMembers(t *testing.T) {
+	t.Parallel()
+	w := newDoctorWorld(t)
+	if err := storage.WriteAPIAddresses(w.dir, map[string]string{"node-1-00000001": w.nodes[0].address}); err != nil {
+		t.Fatal(err)
+	}
+	w.args = []string{"--config", w.config(func(c *config.Config) { c.BootstrapExpect, c.Join = 3, []string{"retired-host.invalid:7802"} })}
+	if _, r := w.examine(nil); !strings.Contains(r.String(), "config/mode") || strings.Contains(r.String(), "retired-host") {
+		t.Errorf("the report must check the config, but not the join name:\n%s", r)
 	}
 }
 

@@ -37,6 +37,9 @@ func (e *enrollment) Target() (*pb.JoinTarget, error) {
 	return target, nil
 }
 
+// WhyNewNodeWaits implements manage.Enrollment.
+func (e *enrollment) WhyNewNodeWaits(name string) string { return e.node.WhyNewNodeWaits(name) }
+
 func (e *enrollment) Settings() (*pb.JoinResponse, error) {
 	ca, err := e.keys.Authority()
 	if err != nil {

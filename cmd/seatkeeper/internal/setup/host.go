@@ -37,6 +37,8 @@ type host struct {
 	hosts                    []string
 	port, voters             int
 	tieBreaker               bool
+
+	waiting string // why the node that was just enrolled will not become a voter by itself
 }
 
 func (h *host) addFlags(cmd *cobra.Command, advertiseDefault string) {

@@ -34,6 +34,7 @@ type result struct {
 	AdminConfig string `json:"admin_config,omitempty"`
 	JoinToken   string `json:"join_token,omitempty"`
 	Replaces    string `json:"replaces,omitempty"`
+	Waiting     string `json:"waiting,omitempty"`
 }
 
 func (h *host) result(c *config.Config) result {

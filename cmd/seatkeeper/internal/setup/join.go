@@ -93,6 +93,7 @@ func (h *host) join(ctx context.Context, token jointoken.Token) error {
 		_, err := localnode.AskHealth(ctx, c, "/readyz", localnode.HealthTimeout)
 		r.Running = err == nil
 	}
+	r.Waiting = h.waiting
 	return h.app.Print(r, func(t *cli.Table) {
 		switch {
 		case !r.Running:
@@ -101,6 +102,9 @@ func (h *host) join(ctx context.Context, token jointoken.Token) error {
 			t.Text("Node %s has joined the cluster, and is running at %s.", r.Name, r.Address)
 		default:
 			t.Text("Node %s is running at %s.", r.Name, r.Address)
+		}
+		if r.Waiting != "" {
+			t.Text("The node is not a voter: %s.", r.Waiting)
 		}
 		if replaces != "" {
 			t.Text("The dead member %s has the same name or address. To replace it, run this command as an admin:\n\n    seatkeeper operator raft replace-peer %[1]s %s", replaces, r.Name)
@@ -145,6 +149,9 @@ func (h *host) enroll(ctx context.Context, token jointoken.Token) (c *config.Con
 	}
 	if h.voters != 0 && h.voters < int(given.Voters) {
 		return nil, cli.Usagef("--voters %d cannot lower the number of voters, which is %d: omit the flag", h.voters, given.Voters)
+	}
+	if given.Replaces == "" && h.voters <= int(given.Voters) {
+		h.waiting = given.Waiting
 	}
 	adopt(c, given, token.PeerName)
 	if err := h.adoptShared(ctx, c, given); err != nil {

@@ -62,7 +62,7 @@ The host still has the cluster's keys. If it was stolen or compromised, add
 }
 
 func (r retirement) draw(t *cli.Table) {
-	t.Text("%s is retired. Remove its address from join on the nodes, from admin.yaml, and from SEATKEEPER_ADDR or the connection string on the clients.", r.ID)
+	t.Text("%s is retired. Remove its address from admin.yaml, and from SEATKEEPER_ADDR or the connection string on the clients.", r.ID)
 	if len(r.Steps) == 0 {
 		t.Text("The host still has the cluster's keys. If you no longer trust it, run this command again with --untrusted.")
 		return
@@ -83,7 +83,7 @@ func stepsForUntrustedHost(ctx context.Context, c *cli.Conn) ([]string, error) {
 		return nil, err
 	}
 	return []string{
-		`Remove the host's address from admin.yaml, from SEATKEEPER_ADDR and from join.
+		`Remove the host's address from admin.yaml and from SEATKEEPER_ADDR.
 Otherwise your commands send their access token to the host.`,
 		accessTokenStep(list.Tokens),
 		`Replace the gossip key, and set the new one as gossip.key on the remaining nodes:
