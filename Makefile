@@ -44,6 +44,8 @@ OPENAPI := rpc/gateway/openapi.json
 API_REFERENCE := docs/reference/api-reference.md
 OPENAPI_TOOLS := $(CURDIR)/$(TOOLS)/openapi
 GO_FILES = $(shell git ls-files -co --exclude-standard -- '*.go')
+# The architectures of the packages and the images.
+ARCHITECTURES := amd64 arm64
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 # ROOT is 0 if make runs as root, and empty otherwise. Only root can run the tests that need a chroot.
 ROOT := $(filter 0,$(shell id -u))
@@ -175,7 +177,7 @@ packages: build third-party $(TOOLS)/nfpm ## build Debian and RPM packages for a
 	@bin/seatkeeper completion fish > bin/packages/completion/seatkeeper.fish
 	@SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) bin/seatkeeper man bin/packages/man && gzip -n9 bin/packages/man/*.1
 	@deploy/stage-manual.sh docs bin/packages/manual
-	@for arch in amd64 arm64; do \
+	@for arch in $(ARCHITECTURES); do \
 	  mkdir -p bin/packages/$$arch && \
 	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -ldflags '$(LDFLAGS)' -o bin/packages/$$arch/seatkeeper ./cmd/seatkeeper && \
 	  for kind in deb rpm; do \
@@ -191,7 +193,7 @@ packages-check: packages ## check that the packages are reproducible and have th
 	@go test -vet=off -count=1 -run 'TestPackagesHold' ./deploy
 
 .PHONY: cleanroot
-cleanroot: $(ROOT:0=bin/cleanroot.tar) ## build a minimal Debian root for install-check and test-runbook (needs root and debootstrap)
+cleanroot: $(ROOT:0=bin/cleanroot.tar) ## build a minimal Debian root for install-check (needs root and debootstrap)
 
 .PHONY: install-check
 install-check: packages cleanroot ## install, upgrade, remove and purge the packages on a minimal Debian (needs root and debootstrap)
@@ -199,8 +201,8 @@ install-check: packages cleanroot ## install, upgrade, remove and purge the pack
 	SEATKEEPER_CLEAN_ROOT=$(ROOT:0=$(CURDIR)/bin/cleanroot.tar) go test -vet=off -count=1 -timeout 10m -v -run 'Package' ./deploy
 
 .PHONY: test-runbook
-test-runbook: packages cleanroot ## run the documented operating procedures on the Debian package under client load (needs root and debootstrap)
-	@deploy/drill.sh bin/packages/seatkeeper_*_$$(dpkg --print-architecture).deb
+test-runbook: $(ROOT:0=bin/systemdroot.tar) packages image ## run the operating procedures on hosts with systemd, and the image under podman; ARCHITECTURES=amd64 builds less (needs root, debootstrap and systemd-container)
+	@arch=$$(dpkg --print-architecture) && deploy/drill.sh bin/systemdroot.tar bin/packages/seatkeeper_*_$$arch.deb bin/image/seatkeeper-*-linux-$$arch.tar
 
 .PHONY: test-procedures
 test-procedures: ## run every procedure of the troubleshooting, membership and recovery pages on clusters from init and join; RUN=name selects tests (needs root and jq)
@@ -209,6 +211,9 @@ test-procedures: ## run every procedure of the troubleshooting, membership and r
 
 bin/cleanroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@
+
+bin/systemdroot.tar: deploy/cleanroot.sh
+	@deploy/cleanroot.sh make $@ systemd,systemd-sysv,dbus,iproute2,procps,podman,crun,netavark
 
 .PHONY: test-slurm
 test-slurm: ## run JOBS=500 Slurm jobs that compete for five seats, test remote licenses, and compare policy rules with "seatkeeper run" (needs root, Slurm with slurmdbd, and MariaDB)
@@ -249,7 +254,7 @@ image-check: ## check that the container image is reproducible and runs (needs r
 .PHONY: image
 image: third-party $(TOOLS)/image ## build container images for amd64 and arm64 in bin/image (does not need Docker)
 	@rm -rf bin/image && mkdir -p bin/image
-	@for arch in amd64 arm64; do \
+	@for arch in $(ARCHITECTURES); do \
 	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -ldflags '$(LDFLAGS)' -o bin/image/seatkeeper-$$arch ./cmd/seatkeeper && \
 	  $(TOOLS)/image -binary bin/image/seatkeeper-$$arch -licences bin/third-party.txt -arch $$arch -version $(VERSION) -out bin/image/seatkeeper-$(VERSION)-linux-$$arch.tar || exit 1; \
 	done

@@ -1,29 +1,60 @@
 #!/usr/bin/env bash
-# Implements make test-runbook. Installs the package with dpkg on four clean Debian roots, and
-# runs the procedures of docs/operate/membership.md, docs/operate/disaster-recovery.md and docs/operate/upgrades.md on
-# them. Without root, the script only unpacks the package.
+# drill.sh ROOT.tar PACKAGE.deb IMAGE.tar implements make test-runbook. It prepares a private network, on which the tests
+# boot hosts with systemd-nspawn from copies of ROOT.tar.
 set -euo pipefail
-deb=$PWD/$1
-export SEATKEEPER_DRILL=1
-drill=(go test -vet=off -count=1 -v -timeout 10m -run 'TestRunbookDrill$' ./cmd/seatkeeper/e2e)
-rm -rf --one-file-system bin/drill
-trap 'rm -rf --one-file-system bin/drill' EXIT
-mkdir -p bin/drill
-
-if [ "$(id -u)" != 0 ]; then
-  echo 'not running as root: the package is unpacked but NOT installed'
-  dpkg-deb -x "$deb" bin/drill
-  SEATKEEPER_DRILL_BINARY=$PWD/bin/drill/usr/bin/seatkeeper "${drill[@]}"
-  exit
-fi
-for node in node-1 node-2 node-3 node-4; do # node-4 replaces one of the others during the test
-  root=bin/drill/$node
-  deploy/cleanroot.sh unpack bin/cleanroot.tar "$root"
-  cp "$deb" "$root/tmp/seatkeeper.deb"
-  chroot "$root" dpkg --install /tmp/seatkeeper.deb >bin/drill/dpkg.log || { cat bin/drill/dpkg.log; exit 1; }
-  chroot "$root" install -d -m 0700 -o seatkeeper -g seatkeeper /var/lib/seatkeeper # systemd would create this for the service
+umask 022
+[ "$(id -u)" = 0 ] || { echo 'the runbook tests need root' >&2; exit 1; }
+for need in systemd-nspawn:systemd-container ip:iproute2; do
+  command -v "${need%:*}" >/dev/null || { echo "${need%:*} is missing: apt-get install ${need#*:}" >&2; exit 1; }
 done
-export MACHINES=$PWD/bin/drill
-export SEATKEEPER_DRILL_MACHINES=$MACHINES SEATKEEPER_DRILL_PACKAGE=$deb SEATKEEPER_DRILL_BINARY=$PWD/deploy/onmachine.sh
-# The namespaces remove all mounts and processes when the test exits, even if it fails.
-unshare --mount-proc --propagation private --pid --fork --kill-child "${drill[@]}"
+
+# Each host gets a cgroup below these. A machine with both cgroup versions has two hierarchies that track processes.
+own_cgroup() { sed -n "s/^[0-9]*:$1://p" /proc/self/cgroup; }
+if [ -e /sys/fs/cgroup/cgroup.procs ]; then
+  cgroups=("/sys/fs/cgroup$(own_cgroup '')/runbook-$$")
+else
+  cgroups=("/sys/fs/cgroup/unified$(own_cgroup '')/runbook-$$" "/sys/fs/cgroup/systemd$(own_cgroup name=systemd)/runbook-$$")
+fi
+work=$PWD/bin/drill
+clean_up() {
+  jobs -pr | xargs -r kill -KILL
+  # A cgroup cannot be removed until its processes have exited.
+  for cgroup in "${cgroups[@]}"; do
+    for _ in $(seq 60); do
+      [ -d "$cgroup" ] || break
+      find "$cgroup" -depth -type d -delete 2>/dev/null || sleep 0.5
+    done
+  done
+  rm -rf --one-file-system "$work"
+}
+trap clean_up EXIT
+rm -rf --one-file-system "$work"
+mkdir -p "$work/admin"
+deploy/cleanroot.sh unpack "$1" "$work/root"
+cp "$2" "$work/admin/seatkeeper.deb"
+cp "$3" "$work/admin/image.tar"
+cp -r cmd/seatkeeper/e2e/testdata/systemd "$work/bin"
+go test -vet=off -c -o "$work/e2e.test" ./cmd/seatkeeper/e2e
+
+# The package of a simulated next release has a higher version, and a program that supports one more log command.
+dpkg-deb --raw-extract "$2" "$work/next"
+mv "$work/next/usr/bin/seatkeeper" "$work/bin"
+go build -tags hashicorpmetrics,nextversion -ldflags '-s -w -X main.version=next' -o "$work/next/usr/bin/seatkeeper" ./cmd/seatkeeper
+rm "$work/next/DEBIAN/md5sums"
+sed -i 's/^Version: .*/&+next/' "$work/next/DEBIAN/control"
+dpkg-deb -Znone --build "$work/next" "$work/admin/next.deb" >/dev/null
+
+echo "${cgroups[@]}" >"$work/cgroups"
+touch "$work/admin/exported"
+cd cmd/seatkeeper/e2e
+# The hosts, their mounts and their network disappear with these namespaces, even if the tests fail or are killed.
+# shellcheck disable=SC2016 # the inner shell expands it
+unshare --net --mount-proc --propagation private --pid --fork --kill-child bash -ec '
+  mount --bind "$1" /mnt
+  mount -t tmpfs -o mode=755 run /run
+  ip link set lo up
+  ip link add lan address 02:00:00:00:00:fe up type bridge
+  ip address add 10.9.0.254/16 dev lan
+  /mnt/e2e.test -test.v -test.timeout 20m -test.run "^TestRunbook" -runbook
+  exit # keeps this shell as the first process, which reaps orphans' bash "$work" &
+wait $! # unlike a command in the foreground, this lets a signal start the cleanup at once

@@ -72,11 +72,6 @@ func withNodes(count int) clusterOption {
 	return func(o *clusterOptions) { o.nodes = count }
 }
 
-// withBinary makes the nodes run another program than the one under test.
-func withBinary(path string) clusterOption {
-	return func(o *clusterOptions) { o.binary = path }
-}
-
 // withConfig changes the config of every node before its first start, including the nodes that are added later.
 func withConfig(change func(*config.Config)) clusterOption {
 	return func(o *clusterOptions) { o.changes = append(o.changes, change) }

@@ -3,21 +3,16 @@
 package e2e
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
+	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
@@ -26,32 +21,51 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// drillProfile has a grace period that outlasts the minute during which TestRunbookDrill's cluster is down.
-var drillProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 2 * time.Minute}
+var runRunbook = flag.Bool("runbook", false, "boot hosts with systemd on the network of deploy/drill.sh, as make test-runbook does")
+
+// drillProfile has a grace period that outlasts the time during which TestRunbookDrill's cluster is down.
+var drillProfile = lease.Profile{Lifespan: 6 * time.Second, Grace: 10 * time.Minute}
 
 // drillHolders is the number of clients that hold a seat throughout TestRunbookDrill.
 const drillHolders = 4
 
-// drill is a cluster with certificate files and access tokens on which the operating procedures are tested.
-type drill struct {
-	*testCluster
-	t *testing.T
+// A drill is a site whose hosts run Debian with systemd. The test itself runs on the site's network. testdata/systemd has the
+// commands that control the hosts.
+type drill struct{ *site }
+
+// startDrill boots new hosts, and installs the package on them.
+func startDrill(t *testing.T, hosts ...int) *drill {
+	t.Helper()
+	if !*runRunbook {
+		t.Skip("needs hosts with systemd: make test-runbook runs it")
+	}
+	d := &drill{&site{t: t, dir: "/mnt", pid: 1}}
+	for _, host := range hosts {
+		d.sh(fmt.Sprint("host install ", host))
+	}
+	return d
+}
+
+// shutDown turns the hosts off. If the test has failed, it first logs the end of their journals.
+func (d *drill) shutDown(hosts ...int) {
+	for _, host := range hosts {
+		if d.t.Failed() {
+			journal, _ := d.try(onMachines("journalctl --lines 30", host))
+			d.t.Logf("node-%d:\n%s", host, journal)
+		}
+		d.sh(fmt.Sprint("host power-cut ", host))
+	}
 }
 
 // This test runs the manual's operating procedures on one cluster under client load. It replaces a failed node, rotates
-// the certificates and the gossip key, takes a backup, destroys and restores the cluster, and upgrades the nodes one by
-// one to a build with an additional log command. Long-running clients must keep their leases, and no seat may have two
-// holders. The only errors that clients may see are that no seat is free or that they should retry later.
+// the certificates and the gossip key, crashes a server and all hosts, destroys and restores the cluster, and upgrades the
+// nodes one by one to a build with an additional log command. Long-running clients must keep their leases, and no seat may
+// have two holders. The only errors that clients may see are that no seat is free or that they should retry later.
 func TestRunbookDrill(t *testing.T) {
-	if os.Getenv("SEATKEEPER_DRILL") == "" {
-		t.Skip("takes a minute and a second build: make test-runbook")
-	}
-	next := buildNextVersion(t)
-	if drillMachinesDir != "" {
-		next = buildNextPackage(t, next)
-	}
-	d := startDrill(t)
-	d.installLicense(t, unsharedFeature("crowd", workloadSeats, drillProfile))
+	d := startDrill(t, 1, 2, 3, 4)
+	defer d.shutDown(1, 2, 3, 4)
+	d.initAndJoin(unsharedFeature("crowd", workloadSeats, drillProfile))
+	d.waitUntilHealthy(3)
 
 	held := &workload{t: t, stop: make(chan struct{}), seatHolders: map[int]string{}, held: map[string]*client.Lease{}}
 	var holders, passers sync.WaitGroup
@@ -69,24 +83,33 @@ func TestRunbookDrill(t *testing.T) {
 	}
 	passing.waitForOperations(t, 50)
 
-	d.loseAndReplace()
-	passing.waitForOperations(t, 50)
-	d.rotateCertificates()
-	d.rotateGossipKey()
-	passing.waitForOperations(t, 50)
+	hosts := []int{1, 3, 4}
+	underLoad := func(name string, do func()) {
+		d.step(name, do)
+		d.waitUntilHealthy(3)
+		passing.waitForOperations(t, 50)
+	}
+	underLoad("replace a node", func() {
+		d.sh("host power-cut 2")
+		d.replaceNode(2)
+	})
+	underLoad("rotate the certificates", func() { d.rotateCertificates(hosts) })
+	underLoad("rotate the gossip key", func() { d.rotateGossipKey(hosts) })
+	underLoad("restart after a crash", func() { d.crashServer(3) })
+	underLoad("no restart after a configuration error", func() { d.breakConfig(3) })
 
 	// Stop the clients that keep checking seats out and in, because the backup would miss their later checkouts.
 	stopPassers()
-	backup := filepath.Join(t.TempDir(), "cluster.snap")
-	d.mustSucceed(t, "snapshot", "save", backup)
-	d.destroyAndRestore(backup)
+	d.step("power failure", func() {
+		d.sh("host power-cut 1 3 4; host boot 1 3 4")
+		d.checkServing(3)
+	})
+	d.step("destroy and restore", d.destroyAndRestore)
 	d.waitForActiveLeases(held)
-	if code, _, stderr := run(t, d.adminEnv(), "checkout", "crowd", "--user", "early"); code != cli.ExitNoSeat || !strings.Contains(stderr, "restored from a backup") {
-		t.Errorf("a checkout during the restore fence: %d %s", code, stderr)
-	}
+	d.fails(asClient("seatkeeper checkout crowd --user early"), "restored from a backup")
 
-	for _, n := range slices.Clone(d.Nodes) {
-		d.upgrade(n, next)
+	for _, host := range hosts {
+		d.step(fmt.Sprint("upgrade node-", host), func() { d.upgrade(host) })
 		d.waitForActiveLeases(held)
 	}
 	eventually(t, "the log version to rise", func() error {
@@ -96,6 +119,7 @@ func TestRunbookDrill(t *testing.T) {
 		return nil
 	})
 	d.waitForActiveLeases(held)
+	d.checkSeatKept()
 	stopHolders()
 	for user, l := range held.held {
 		if !l.Valid() {
@@ -106,36 +130,16 @@ func TestRunbookDrill(t *testing.T) {
 		t.Errorf("%d seats in use, %d held, %v", inUse(st, "crowd"), len(held.held), err)
 	}
 	t.Logf("%d checkouts and check-ins by short-lived clients", passing.operations.Load())
-}
 
-// startDrill starts the cluster. If SEATKEEPER_DRILL_BINARY is set, the nodes run that program, for example one that
-// was installed from a package.
-func startDrill(t *testing.T) *drill {
-	t.Helper()
-	binary := cmp.Or(os.Getenv("SEATKEEPER_DRILL_BINARY"), programUnderTest(t))
-	d := &drill{startCluster(t, withManualTLS(), withBinary(binary), withoutWaiting()), t}
-	d.bootstrap()
-	return d
-}
-
-// bootstrap creates the first admin token of a cluster that has none.
-func (d *drill) bootstrap() {
-	d.t.Helper()
-	eventually(d.t, "a leader that requires access tokens", func() error {
-		if code, _, stderr := run(d.t, d.envWithToken(""), "leases"); code != cli.ExitNotAllowed || !strings.Contains(stderr, "acl bootstrap") {
-			return fmt.Errorf("%d %s", code, stderr)
-		}
-		return nil
-	})
-	d.bootstrapACL(d.t)
-	d.waitForVoters(d.t)
+	d.sh(onMachines("dpkg --remove seatkeeper; test -e /var/lib/seatkeeper/raft.db", 4))
+	d.fails(onMachines("systemctl is-active seatkeeper", 4), "inactive")
 }
 
 // status returns the cluster's status from the leader.
 func (d *drill) status() (*pb.StatusResponse, error) {
-	code, out, stderr := run(d.t, d.adminEnv(), "status", "-o", "json")
-	if code != cli.ExitOK {
-		return nil, errors.New(stderr)
+	out, err := d.try("seatkeeper status -o json 2>/dev/null")
+	if err != nil {
+		return nil, err
 	}
 	st := &pb.StatusResponse{}
 	mustJSON(d.t, out, st)
@@ -147,9 +151,9 @@ func (d *drill) status() (*pb.StatusResponse, error) {
 func (d *drill) waitForActiveLeases(c *workload) {
 	d.t.Helper()
 	eventually(d.t, "heartbeats from all holders", func() error {
-		code, out, stderr := run(d.t, d.adminEnv(), "leases", "-o", "json")
-		if code != cli.ExitOK {
-			return errors.New(stderr)
+		out, err := d.try("seatkeeper leases -o json")
+		if err != nil {
+			return err
 		}
 		var list pb.LeasesResponse
 		mustJSON(d.t, out, &list)
@@ -174,7 +178,9 @@ func (d *drill) waitForActiveLeases(c *workload) {
 // startClient creates a client with its own access token, and runs act in a goroutine.
 func (d *drill) startClient(wg *sync.WaitGroup, c *workload, user string, act func(string, *client.Session)) {
 	d.t.Helper()
-	cl, err := cli.NewClient(d.clientSettings(d.newToken(d.t, "--role", "client", "--description", user)), waitTimeout)
+	token := strings.TrimSpace(d.sh("seatkeeper token create --role client --description " + user + " 2>/dev/null"))
+	addresses := strings.TrimSpace(d.sh("echo $SEATKEEPER_ADDR"))
+	cl, err := cli.NewClient(config.Client{Addr: addresses, CACert: "/mnt/admin/ca.pem", Token: token}, waitTimeout)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -205,47 +211,30 @@ func (c *workload) cycleAsGuest(host *workload, user string, s *client.Session) 
 	})
 }
 
-// loseAndReplace follows "Replace a node" in docs/operate/membership.md.
-func (d *drill) loseAndReplace() {
+// reload changes a node's files with a script, and waits until the node has reloaded them.
+func (d *drill) reload(host int, script string) {
 	d.t.Helper()
-	leader := d.waitForVoters(d.t)
-	lost := d.Nodes[0]
-	if lost == leader {
-		lost = d.Nodes[1]
-	}
-	lost.Kill()
-	fresh := d.addNode(d.t, "node-4")
-	eventually(d.t, "the new node to be ready", func() error {
-		if !strings.Contains(d.logOf(fresh), "ready") {
-			return errors.New(fresh.LastLog())
-		}
-		return nil
-	})
-	d.mustSucceed(d.t, "operator", "raft", "replace-peer", lost.Name, fresh.Name)
-	d.Nodes = withoutNode(d.Nodes, lost)
-	for _, n := range d.Nodes { // update the join lists, so that a restarted node finds the current members
-		editNodeConfig(d.t, n, func(c *config.Config) {
-			c.Join = nil
-			for _, other := range withoutNode(d.Nodes, n) {
-				c.Join = append(c.Join, other.Gossip)
-			}
-		})
-	}
-	d.connect(d.t)
-	d.waitForVoters(d.t)
+	const reloaded = "config reloaded"
+	journal := onMachines("journalctl --unit seatkeeper", host)
+	before := strings.Count(d.sh(journal), reloaded)
+	d.sh(onMachines(script+"; systemctl reload seatkeeper", host))
+	d.waitForCount(journal, reloaded, before+1)
 }
 
-// rotateCertificates gives every node a new certificate.
-func (d *drill) rotateCertificates() {
+// rotateCertificates gives every node a certificate file, and then renews that certificate.
+func (d *drill) rotateCertificates(hosts []int) {
 	d.t.Helper()
-	for _, n := range d.Nodes {
-		before := d.certificateSerial(n)
-		d.replaceCertificate(n)
-		d.chownCertificates(n)
-		n.Signal(syscall.SIGHUP)
-		eventually(d.t, n.Name+" to show its new certificate", func() error {
-			if now := d.certificateSerial(n); now == before {
-				return errors.New("it still shows " + now)
+	for _, host := range hosts {
+		name := fmt.Sprint("node-", host)
+		d.useOwnCertificate(host)
+		d.waitUntilHealthy(3)
+		d.sh("seatkeeper tls cert renew --dir pki " + name + "\n" + copyPair("pki/"+name, name))
+		d.sh(onMachines("systemctl reload seatkeeper", host))
+		renewed := certs.ReadCertificates("/mnt/admin/pki/" + name + ".pem")[0]
+		node := &nodeHost{t: d.t, dir: "/mnt/admin", ip: fmt.Sprint("10.9.0.", host), port: config.APIPort}
+		eventually(d.t, name+" to present its new certificate", func() error {
+			if !node.certificate().Equal(renewed) {
+				return errNotYet
 			}
 			return nil
 		})
@@ -253,144 +242,72 @@ func (d *drill) rotateCertificates() {
 }
 
 // rotateGossipKey adds a new key, makes it the primary key, and removes the old key.
-func (d *drill) rotateGossipKey() {
+func (d *drill) rotateGossipKey(hosts []int) {
 	d.t.Helper()
-	old := loadConfig(d.t, d.Nodes[0].Config).Gossip.Key
+	old := loadConfig(d.t, "/mnt/node-1/etc/seatkeeper.yaml").Gossip.Key
 	fresh, err := dev.NewGossipKey()
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	for _, keys := range [][]string{{old, fresh}, {fresh, old}, {fresh}} {
-		for _, n := range d.Nodes {
-			editNodeConfig(d.t, n, func(c *config.Config) { c.Gossip.Key, c.Gossip.Keys = "", keys })
-			heard := strings.Count(d.logOf(n), "config reloaded")
-			n.Signal(syscall.SIGHUP)
-			eventually(d.t, n.Name+" to reload the keys", func() error {
-				if strings.Count(d.logOf(n), "config reloaded") == heard {
-					return errors.New("its log shows no reload")
-				}
-				return nil
-			})
+	for _, keys := range []string{old + ", " + fresh, fresh + ", " + old, fresh} {
+		for _, host := range hosts {
+			d.reload(host, editConfig(`/^gossip/,/^[a-z]/s|^  keys\\?:.*|  keys: [`+keys+`]|`))
 		}
 	}
-	eventually(d.t, "the cluster to be healthy with only the new key", func() error {
-		code, out, stderr := run(d.t, d.adminEnv(), "operator", "autopilot", "state", "-o", "json")
-		var state pb.AutopilotStateResponse
-		if code != cli.ExitOK {
-			return errors.New(stderr)
-		}
-		if mustJSON(d.t, out, &state); !state.Healthy || state.FailureTolerance != 1 {
-			return fmt.Errorf("%v", &state)
-		}
-		return nil
-	})
+	d.succeeds(onMachines("cat "+nodeConfig, hosts[0]), "keys: ["+fresh+"]")
 }
 
-func (d *drill) logOf(n *dev.Node) string {
+// crashServer kills a server, and waits until systemd has restarted it.
+func (d *drill) crashServer(host int) {
 	d.t.Helper()
-	text, err := os.ReadFile(n.LogPath())
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	return string(text)
+	d.sh(onMachines("systemctl kill --signal KILL seatkeeper", host))
+	d.waitForOutput(onMachines("systemctl show seatkeeper", host), "NRestarts=1\n", "SubState=running\n")
 }
 
-// destroyAndRestore kills every node and deletes its data, then starts a new cluster and restores the backup into it.
-func (d *drill) destroyAndRestore(backup string) {
+// breakConfig checks that systemd gives up on a server with an invalid configuration, and then fixes the configuration.
+func (d *drill) breakConfig(host int) {
 	d.t.Helper()
-	for _, n := range d.Nodes {
-		n.Kill()
-	}
-	for _, n := range d.Nodes {
-		if err := os.RemoveAll(n.Dir); err != nil {
-			d.t.Fatal(err)
-		}
-	}
-	for _, n := range d.Nodes {
-		if err := n.Start(); err != nil {
-			d.t.Fatal(err)
-		}
-	}
-	before := d.adminEnv()
-	d.bootstrap()
-	d.mustSucceed(d.t, "snapshot", "restore", "--yes", "--force-cluster-id", backup)
-	runExpecting(d.t, cli.ExitOK, before, "token", "list") // the access tokens in the backup are valid again
+	d.fails(onMachines("echo 'mistake: 1' >>"+nodeConfig+restartNode, host))
+	d.succeeds(onMachines("systemctl show seatkeeper", host), "ExecMainStatus=78\n", "SubState=failed\n")
+	d.sh(onMachines(editConfig("/^mistake/d")+restartNode, host))
 }
 
-// upgrade restarts a node with the binary of a simulated next release and waits until it has caught up.
-func (d *drill) upgrade(n *dev.Node, next string) {
+// destroyAndRestore takes a backup and reinstalls every host. It then creates a new cluster with the old CA, and restores the
+// backup into it.
+func (d *drill) destroyAndRestore() {
 	d.t.Helper()
-	d.installNextBuild(n, next)
-	n.Signal(cli.TerminateSignal)
-	<-n.Exited
-	if code := n.Cmd.ProcessState.ExitCode(); code != cli.ExitOK {
-		d.t.Errorf("%s stops with %d: %s", n.Name, code, n.LastLog())
-	}
-	if err := n.Start(); err != nil {
-		d.t.Fatal(err)
-	}
-	eventually(d.t, n.Name+" is back with the next build", func() error {
-		code, out, stderr := run(d.t, d.adminEnv(), "operator", "upgrade", "-o", "json")
-		if code != cli.ExitOK {
-			return errors.New(stderr)
-		}
-		if !json.Valid([]byte(out)) {
-			return errors.New(out)
-		}
+	d.sh("seatkeeper snapshot save cluster.snap; host destroy 1 3 4")
+	d.sh("host install 1 3 4")
+	token := joinTokenText.FindString(d.sh(onMachines("cp /mnt/admin/ca.pem /mnt/admin/ca-key.pem /etc/seatkeeper; seatkeeper init", 1)))
+	d.sh(onMachines(editConfig("s/timeout: .*/timeout: 1s/")+restartNode, 1)) // as in initAndJoin
+	d.sh(onMachines("seatkeeper join "+token, 3, 4))
+	d.waitForOutput(onMachines(autopilotState, 1), "Healthy: true\nFailure Tolerance: 1")
+	d.sh(onMachines("seatkeeper snapshot restore /mnt/admin/cluster.snap --force-cluster-id --yes", 1))
+	d.waitUntilHealthy(3) // this uses the old admin token, which is in the backup
+}
+
+// upgrade installs the package of a simulated next release on a host, restarts the node, and waits until it has caught up.
+func (d *drill) upgrade(host int) {
+	d.t.Helper()
+	mainPID := onMachines("systemctl show --property MainPID seatkeeper", host)
+	before := d.sh(mainPID)
+	d.sh(onMachines("dpkg --install /mnt/admin/next.deb", host))
+	d.succeeds(mainPID, before) // the package leaves the old process running
+	d.sh(onMachines("systemctl stop seatkeeper", host))
+	d.succeeds(onMachines("systemctl show seatkeeper", host), "ExecMainStatus=0\n", "\nResult=success\n")
+	d.sh(onMachines("systemctl start seatkeeper", host))
+	eventually(d.t, "the node to return with the next build", func() error {
 		st, err := d.status()
 		if err != nil {
 			return err
 		}
-		for _, x := range st.Nodes {
-			if strings.HasPrefix(x.Id, n.Name+"-") && x.Version == "next" && x.AppliedIndex+100 > st.RaftIndex {
+		for _, n := range st.Nodes {
+			if strings.HasPrefix(n.Id, fmt.Sprintf("node-%d-", host)) && n.Version == "next" && n.AppliedIndex+100 > st.RaftIndex {
 				return nil
 			}
 		}
 		return fmt.Errorf("%v", st.Nodes)
 	})
-	d.waitForVoters(d.t)
-}
-
-// drillMachinesDir contains a Debian root directory with the installed package for each node of TestRunbookDrill. If the variable
-// is empty, the nodes run directly on the host.
-var drillMachinesDir = os.Getenv("SEATKEEPER_DRILL_MACHINES")
-
-// buildNextPackage repacks the installed Debian package with another binary and a higher version, and returns its path.
-func buildNextPackage(t *testing.T, binary string) string {
-	t.Helper()
-	dir := filepath.Join(t.TempDir(), "files")
-	mustExec(t, "dpkg-deb", "-R", os.Getenv("SEATKEEPER_DRILL_PACKAGE"), dir)
-	mustExec(t, "cp", binary, filepath.Join(dir, "usr/bin/seatkeeper"))
-	mustExec(t, "rm", filepath.Join(dir, "DEBIAN/md5sums"))
-	control := filepath.Join(dir, "DEBIAN/control")
-	text, err := os.ReadFile(control)
-	if err == nil {
-		err = os.WriteFile(control, regexp.MustCompile(`(?m)^Version: .*$`).ReplaceAll(text, []byte("$0+next")), 0o644)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	out := filepath.Join(t.TempDir(), "next.deb")
-	mustExec(t, "dpkg-deb", "-Znone", "-b", dir, out)
-	return out
-}
-
-// installNextBuild installs a simulated next release on a node's machine. The node keeps running the old build until it restarts.
-func (d *drill) installNextBuild(n *dev.Node, next string) {
-	d.t.Helper()
-	if drillMachinesDir == "" {
-		n.Binary = next
-		return
-	}
-	root := filepath.Join(drillMachinesDir, n.Name)
-	mustExec(d.t, "cp", next, filepath.Join(root, "tmp/next.deb"))
-	mustExec(d.t, "chroot", root, "dpkg", "--install", "/tmp/next.deb")
-}
-
-// chownCertificates gives ownership of the certificate files to the node's system user.
-func (d *drill) chownCertificates(n *dev.Node) {
-	d.t.Helper()
-	if drillMachinesDir != "" {
-		mustExec(d.t, "chown", "-R", "--reference", filepath.Join(drillMachinesDir, n.Name, "var/lib/seatkeeper"), d.pki)
-	}
+	d.sh("seatkeeper operator upgrade")
+	d.waitUntilHealthy(3)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -24,10 +25,10 @@ var siteProfile = lease.Profile{Lifespan: 3 * time.Second, Grace: 10 * time.Minu
 
 // initAndJoin follows "Create a cluster" in docs/deploy/install.md. It then configures the test's shell as an administrator of
 // all nodes, and starts a program with which the user ann holds one of the five seats of the feature cad.
-func (s *site) initAndJoin() {
+func (s *site) initAndJoin(more ...dev.SampleFeature) {
 	s.t.Helper()
 	blocks := shellBlocks(sectionOf(s.t, "docs/deploy/install.md", "Create a cluster"))
-	key := s.signLicense(sampleFeature("cad", 5, siteProfile))
+	key := s.signLicense(append(more, sampleFeature("cad", 5, siteProfile))...)
 	token := joinTokenText.FindString(s.sh(onMachines(blocks[0], 1)))
 	// The longer Raft timeout prevents elections in the middle of a command on a busy machine. Nodes that join later inherit the
 	// setting.
