@@ -106,6 +106,118 @@ func TestInstallNamesTheSeatsThatAreLost(t *testing.T) {
 	})
 }
 
+func TestInstallWarnsOfARenewalThatIsSmallerOrLate(t *testing.T) {
+	cad := func(start, expiry, count int) lease.Entitlement {
+		e := withTwoGraceWeeks(validBetween(start, expiry, feature("cad", count)))
+		e.Serial = fmt.Sprint(start, "-", expiry, "-", count)
+		return e
+	}
+	only := func(ents ...lease.Entitlement) []lease.License { return []lease.License{oldOrder("base", ents...)} }
+	next := func(ents ...lease.Entitlement) lease.License { return newOrder("next", ents...) }
+	base := only(cad(0, 20, 10))
+	unlimited := cad(0, 20, 0)
+	unlimited.Uncounted = true
+	suite := func(start, expiry, count int) lease.Entitlement {
+		return validBetween(start, expiry, studioSuite(count))
+	}
+	const check = "; check that this is what you ordered"
+	const half = "with this file, the renewal covers only 5 of the 10 seats of cad that expire on 2026-03-21" + check
+	const gap = "this file starts too late to renew 10 seats of cad, which are missing from 2026-04-04 until it starts on 2026-04-30" + check
+
+	checkWarnings(t, map[string]warningCase{
+		"fewer seats":                     {base, next(cad(20, 385, 5)), half},
+		"fewer seats of the next version": {base, next(inVersion(cad(20, 385, 5), "2027.0")), half},
+		"fewer seats in the same file":    {base, newOrder("base", cad(0, 20, 10), cad(20, 385, 5)), half},
+		"fewer seats in ten years": {only(cad(0, 3653, 10)), next(cad(3653, 4000, 5)),
+			"with this file, the renewal covers only 5 of the 10 seats of cad that expire on 2036-03-01" + check},
+		"fewer seats during the grace days": {only(cad(0, -1, 10)), next(cad(3, 385, 5)),
+			"with this file, the renewal covers only 5 of the 10 seats of cad that expire on 2026-02-28" + check},
+		"a second part of the renewal": {only(cad(0, 20, 10), cad(20, 385, 2)), next(cad(20, 385, 3)), half},
+		"a count for the site": {only(unlimited), next(cad(20, 385, 5)),
+			"with this file, the renewal covers only 5 of the unlimited seats of cad that expire on 2026-03-21" + check},
+		"a smaller suite": {only(suite(0, 20, 3)), next(suite(20, 385, 2)),
+			"with this file, the renewal covers only 2 of the 3 seats of the suite studio that expire on 2026-03-21" + check},
+		"a gap":                        {base, next(cad(60, 385, 10)), gap},
+		"a gap and fewer seats":        {base, next(cad(60, 385, 5)), gap},
+		"a gap beside permanent seats": {only(cad(0, 20, 10), feature("cad", 2)), next(cad(60, 385, 10)), gap},
+		"a lower version": {base, next(inVersion(cad(20, 385, 10), "2025.0")),
+			"this file does not renew 10 seats of cad that expire on 2026-03-21, because it has the lower version 2025.0" + check},
+
+		"the same seats":                 {base, next(cad(20, 385, 10)), ""},
+		"more seats":                     {base, next(cad(20, 385, 12)), ""},
+		"a start after the grace days":   {base, next(cad(34, 385, 10)), ""},
+		"two entries":                    {base, next(cad(20, 385, 4), inVersion(cad(20, 385, 6), "2027.0")), ""},
+		"a top-up until the same expiry": {base, next(cad(10, 20, 2)), ""},
+		"a top-up in the last days":      {base, next(cad(10, 375, 2)), ""},
+		"a top-up in the middle":         {only(cad(0, 300, 10)), next(cad(100, 465, 2)), ""},
+		"a top-up of a renewal":          {only(cad(0, 20, 10), cad(20, 385, 10)), next(cad(60, 425, 2)), ""},
+		"a top-up after an order ends":   {only(cad(0, 20, 10), cad(0, 300, 4)), next(cad(100, 465, 2)), ""},
+		"a renewal of the later order":   {only(cad(0, 20, 10), cad(0, 300, 10)), next(cad(300, 665, 10)), ""},
+		"another edition":                {base, next(variant("pro", cad(60, 385, 5))), ""},
+		"another vendor":                 {base, ofZeta(next(cad(60, 385, 5))), ""},
+	})
+}
+
+func TestInstallWarnsOfAReplacementWithWorseVersionsDatesOrTerms(t *testing.T) {
+	cad := func(start, expiry, count int) lease.Entitlement {
+		return validBetween(start, expiry, feature("cad", count))
+	}
+	only := func(ents ...lease.Entitlement) []lease.License { return []lease.License{oldOrder("base", ents...)} }
+	base := func(ents ...lease.Entitlement) lease.License { return newOrder("base", ents...) }
+	older := inVersion(cad(0, 0, 10), "2025.0")
+	generous := withTwoGraceWeeks(cad(0, 200, 10))
+	generous.BorrowHours = 96
+	strict := cad(0, 200, 10)
+	strict.EndAtExpiry = true
+	const check = "; check that this is what you ordered"
+	const lower = "this file lowers seats of cad from version 2026.0 to 2025.0; requests for the higher version cannot use them, and running programs may be in excess"
+
+	checkWarnings(t, map[string]warningCase{
+		"a lower version":              {only(cad(0, 0, 10)), base(older), lower},
+		"a lower version of one order": {append(only(cad(0, 0, 10)), oldOrder("extra", cad(0, 0, 4))), base(older), lower},
+		"a lower version later":        {only(cad(0, 0, 10)), newOrder("next", supersedingName("cad", validBetween(4, 0, older))), "on 2026-03-05, " + lower},
+		"an expiry instead of none":    {only(cad(0, 0, 10)), base(cad(0, 30, 10)), "on 2026-03-31, this file reduces cad from 10 to 0 seats" + check},
+		"an earlier expiry with grace days": {only(withTwoGraceWeeks(cad(0, 200, 10))), base(withTwoGraceWeeks(cad(0, 30, 10))),
+			"on 2026-03-31 (not counting grace days), this file reduces cad from 10 to 0 seats" + check},
+		"an earlier expiry of a suite": {only(studioSuite(3)), base(validBetween(0, 30, studioSuite(3))),
+			"on 2026-03-31, this file reduces the suite studio from 3 to 0 seats" + check},
+		"an earlier expiry of license tokens": {only(feature("units", 90), tokenPriced("fea", 40)),
+			base(validBetween(0, 30, feature("units", 90)), validBetween(0, 30, tokenPriced("fea", 40))),
+			"on 2026-03-31, this file reduces units from 90 to 0 license tokens" + check},
+		"a supersession that expires": {only(cad(0, 0, 10)), newOrder("next", supersedingName("cad", cad(0, 30, 10))),
+			"on 2026-03-31, this file reduces cad from 10 to 0 seats" + check},
+		"fewer seats until the same expiry": {only(cad(0, 30, 10)), base(cad(0, 30, 5)), "this file reduces cad from 10 to 5 seats" + check},
+		"a trade-in for a smaller suite": {only(feature("paint", 10)), newOrder("suite", supersedingName("paint", studioSuite(3))),
+			"this file is a trade-in: it reduces paint from 10 to 0 seats, and running programs move to the suite studio; fewer seats are added than removed, so some programs may be in excess"},
+		"stricter terms": {only(generous), base(strict), "this file removes borrowing from cad" + check +
+			"\nthis file removes the grace days from cad" + check + "\nthis file adds end-at-expiry to cad" + check},
+
+		"a later expiry":              {only(cad(0, 30, 10)), base(cad(0, 395, 10)), ""},
+		"more seats":                  {only(cad(0, 30, 10)), base(cad(0, 30, 12)), ""},
+		"better terms":                {only(strict), base(generous), ""},
+		"no expiry and no grace days": {only(withTwoGraceWeeks(cad(0, 30, 10))), base(cad(0, 0, 10)), ""},
+		"a top-up with other terms":   {only(generous), newOrder("more", strict), ""},
+		"a top-up of a lower version": {only(cad(0, 0, 10)), newOrder("more", older), ""},
+	})
+}
+
+func TestInstallPrintsFewWarningsForAThousandFeatures(t *testing.T) {
+	installed := features("f", 1000)
+	var next []lease.Entitlement
+	for i, e := range installed {
+		installed[i].BorrowHours = 96
+		installed[i].Expiry = 0
+		next = append(next, validBetween(0, 1+i, e))
+	}
+	w := newWorld(t)
+	w.replace(oldOrder("base", installed...))
+	list := w.Freeze().InstallWarnings(new(newOrder("base", next...)))
+	if len(list) != 12 {
+		t.Fatalf("got %d warnings, want ten about expiry dates, their summary and one about borrowing", len(list))
+	}
+	w.equal("the summary", list[10], "this file also causes 990 other reductions; compare the seats before and after the change")
+}
+
 func TestInstallNamesThePolicyRulesThatStopApplying(t *testing.T) {
 	installed := []lease.License{oldOrder("base", withTwoGraceWeeks(validBetween(0, 5, feature("cad", 3))))}
 	upgraded := inVersion(feature("cad", 3), "2027.0")

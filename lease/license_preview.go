@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 )
 
 // This file compares what a tenant has with and without a license, for the warnings of InstallWarnings.
@@ -163,10 +162,11 @@ func (p *preview) supersededOn(date Date) map[string]bool {
 	return names
 }
 
-// seatWarnings describes the seats that are lost today, or when a superseding entitlement starts. The arguments are today's counts.
+// seatWarnings describes the seats that are lost today or later, and the terms that become stricter. The arguments are today's counts.
 func (p *preview) seatWarnings(before, after *Ledger) []string {
 	reported := map[familyKey]int{}
-	list := p.compareSeats(before, after, nil).warnings(reported)
+	today := p.compareSeats(before, after, nil)
+	list := today.warnings(reported)
 	later := p.laterSupersessions()
 	for _, e := range later[:min(len(later), maxPreviewDates)] {
 		q := p.narrowedTo(p.supersededOn(e.Start))
@@ -175,9 +175,11 @@ func (p *preview) seatWarnings(before, after *Ledger) []string {
 			list = append(list, "on "+e.startText()+", "+text)
 		}
 	}
-	list = firstWarnings(list, "this file also reduces %s; compare the seats before and after the change", "other product")
+	list = append(list, p.dateWarnings(before, after, today, reported)...)
+	list = firstWarnings(list, "this file also causes %s; compare the seats before and after the change", "other reduction")
+	list = append(list, today.termWarnings()...)
 	if len(later) > maxPreviewDates {
-		list = append(list, fmt.Sprintf("this file supersedes entries on %d dates, and those from %s on were not checked for lost seats",
+		list = append(list, fmt.Sprintf("this file supersedes entries on %d dates, and those from %s on were not fully checked",
 			len(later), later[maxPreviewDates].startText()))
 	}
 	return list
@@ -185,7 +187,7 @@ func (p *preview) seatWarnings(before, after *Ledger) []string {
 
 // startText returns the entitlement's first day, as the vendor wrote it.
 func (e *Entitlement) startText() string {
-	return dayText(e.Start + Date(e.Zone)*Date(time.Minute.Milliseconds()))
+	return calendarDate{e.Start, e.Zone}.String()
 }
 
 // ruleWarnings describes the rules that apply to seats today, but not after the installation, or not after the seats that

@@ -9,6 +9,8 @@ import (
 
 // This file describes the products that lose seats in a preview.
 
+const checkTheOrder = "; check that this is what you ordered"
+
 // productSeats sums up the valid pools of a family.
 type productSeats struct {
 	// signed is the count of the license lines. usable is lower if the license tokens or suite seats cannot pay for that many.
@@ -16,6 +18,14 @@ type productSeats struct {
 	uncounted               bool
 	lowest, highest         string // versions
 	provenances             []Provenance
+	versions                []versionSeats
+	// Each of these is true if it holds for any license line.
+	borrowable, hasGrace, permanent, outlivesLicense bool
+}
+
+type versionSeats struct {
+	version string
+	seats   int
 }
 
 // productsOf returns the seats of a tenant's families, and the families in the order of the licenses.
@@ -41,6 +51,11 @@ func (ld *Ledger) productsOf(tenant string) (seats map[familyKey]productSeats, o
 		sum.usable = min(sum.usable+st.total, MaxSeats)
 		sum.inGrace = min(sum.inGrace+st.inGrace, MaxSeats)
 		sum.uncounted = sum.uncounted || p.Uncounted
+		sum.versions = append(sum.versions, versionSeats{p.Version, min(st.signed, MaxSeats)})
+		sum.borrowable = sum.borrowable || p.BorrowHours > 0
+		sum.hasGrace = sum.hasGrace || slices.ContainsFunc(st.lines, func(e *Entitlement) bool { return e.GraceDays > 0 && e.Expiry != 0 })
+		sum.permanent = sum.permanent || st.expiry == 0
+		sum.outlivesLicense = sum.outlivesLicense || !p.EndAtExpiry
 		seats[p.family()] = sum
 	}
 	return seats, order
@@ -55,12 +70,14 @@ type seatChange struct {
 	// successors describes the products to which a trade-in moves running programs. The components of a suite, and the
 	// features that cost license tokens, are also listed under their payer.
 	successors map[familyKey][]string
+	// cramped has the keys of successors that lose more seats than their successors gain.
+	cramped map[familyKey]bool
 }
 
 // compareSeats compares the counts of one date. The last argument is nil for today, and otherwise has the count just before
 // that date.
 func (p *preview) compareSeats(before, after, previous *Ledger) *seatChange {
-	c := &seatChange{tokens: map[familyKey]bool{}, successors: map[familyKey][]string{}}
+	c := &seatChange{tokens: map[familyKey]bool{}, successors: map[familyKey][]string{}, cramped: map[familyKey]bool{}}
 	c.before, c.order = before.productsOf(p.license.Tenant)
 	if previous != nil {
 		c.addExpiring(previous, p.license, p.supersededOn(after.Calendar()))
@@ -125,14 +142,20 @@ func (c *seatChange) findSuccessors(families []familyKey, provenance Provenance)
 		if c.after[k].usable >= old.usable || slices.ContainsFunc(old.provenances, locksOut) {
 			continue
 		}
+		missing := old.usable - c.after[k].usable
 		for _, next := range gained[k.editionKey] {
 			if CompareVersions(c.after[next].highest, old.lowest) < 0 {
 				continue
 			}
+			missing -= c.after[next].usable - c.before[next].usable
 			c.successors[k] = append(c.successors[k], next.seatsName())
 			if k.payer != "" {
 				c.successors[k.payerKey()] = append(c.successors[k.payerKey()], next.seatsName())
 			}
+		}
+		if missing > 0 && len(c.successors[k]) > 0 {
+			c.cramped[k] = true
+			c.cramped[k.payerKey()] = true
 		}
 	}
 }
@@ -146,14 +169,64 @@ func (c *seatChange) warnings(reported map[familyKey]int) (list []string) {
 		// A renewal of all grace seats is ordinary. A smaller purchase may have been meant to add seats.
 		renewed := was.inGrace - now.inGrace
 		switch {
-		case lost > reported[k] && !c.lostWithPayer(k):
+		case lost > reported[k]:
 			reported[k] = lost
-			list = append(list, c.lossText(k))
+			if !c.lostWithPayer(k) {
+				list = append(list, c.lossText(k))
+			}
 		case lost <= 0 && renewed > 0 && now.inGrace > 0 && k.payer == "":
 			list = append(list, fmt.Sprintf("this file renews %d of the %s of %s that are in their grace days, and does not add to them; the total becomes %d",
 				renewed, countText(was.inGrace, c.unit(k)), k.name(), now.signed))
 		}
+		if from, to, found := loweredVersion(was.versions, now.versions); found && !k.paidBySuite {
+			list = append(list, fmt.Sprintf("this file lowers %ss of %s from version %s to %s; requests for the higher version cannot use them, and running programs may be in excess",
+				c.unit(k), k.name(), from, to))
+		}
 	}
+	return list
+}
+
+// loweredVersion finds a version that gains seats while the higher versions together lose some.
+func loweredVersion(before, after []versionSeats) (from, to string, found bool) {
+	changes := slices.Clone(after)
+	for _, v := range before {
+		changes = append(changes, versionSeats{v.version, -v.seats})
+	}
+	slices.SortStableFunc(changes, func(x, y versionSeats) int { return CompareVersions(y.version, x.version) })
+	higher, gain := 0, 0
+	for i, v := range changes {
+		gain += v.seats
+		if i < len(changes)-1 && CompareVersions(changes[i+1].version, v.version) == 0 {
+			continue
+		}
+		if higher < 0 && gain > 0 {
+			return from, v.version, true
+		}
+		if gain < 0 {
+			from = v.version
+		}
+		higher += gain
+		gain = 0
+	}
+	return "", "", false
+}
+
+// termWarnings describes the terms that become stricter for all seats of a product.
+func (c *seatChange) termWarnings() (list []string) {
+	warn := func(change string, applies func(was, now productSeats) bool) {
+		var names []string
+		for _, k := range c.order {
+			if now, remains := c.after[k]; remains && !k.paidBySuite && applies(c.before[k], now) {
+				names = append(names, k.name())
+			}
+		}
+		if len(names) > 0 {
+			list = append(list, "this file "+change+" "+nameList(names)+checkTheOrder)
+		}
+	}
+	warn("removes borrowing from", func(was, now productSeats) bool { return was.borrowable && !now.borrowable })
+	warn("removes the grace days from", func(was, now productSeats) bool { return was.hasGrace && !now.hasGrace && !now.permanent })
+	warn("adds end-at-expiry to", func(was, now productSeats) bool { return was.outlivesLicense && !now.outlivesLicense })
 	return list
 }
 
@@ -178,9 +251,13 @@ func (c *seatChange) lossText(k familyKey) string {
 		loss += " that license tokens from " + k.payer + " can pay for"
 	}
 	if to := c.successors[k]; len(to) > 0 {
-		return fmt.Sprintf("this file is a trade-in: it %s, and running programs move to %s", loss, nameList(to))
+		text := fmt.Sprintf("this file is a trade-in: it %s, and running programs move to %s", loss, nameList(to))
+		if c.cramped[k] {
+			text += "; fewer seats are added than removed, so some programs may be in excess"
+		}
+		return text
 	}
-	return "this file " + loss + "; check that this is what you ordered"
+	return "this file " + loss + checkTheOrder
 }
 
 func (c *seatChange) unit(k familyKey) string {
