@@ -283,6 +283,16 @@ var otherLimitCases = []limitCase{
 			view.ExplainPolicy(p)
 		}
 	}},
+	{"policy-check-holders", func(m *lockTimer) func(int) {
+		m.runningPrograms(20000, feature("cad", 20000))
+		p := policyFor("default", slices.Concat(rulesPerUser(lease.RuleInclude, "cad", 2000), rulesPerUser(lease.RuleMax, "cad", 1800),
+			rulesPerUser(lease.RuleReserve, "cad", lease.MaxReservations))...).Policy
+		return func(int) {
+			var view *lease.View
+			m.locked(func() { view = m.ledger.Freeze() })
+			view.ExplainPolicy(p)
+		}
+	}},
 	{"package-policy", func(m *lockTimer) func(int) {
 		p := m.largePackage()
 		return func(round int) { m.reapply(p, round) }

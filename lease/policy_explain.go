@@ -106,11 +106,15 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 	}
 	wrong := slices.ContainsFunc(list, func(f Finding) bool { return f.Severity == FindingError })
 	e := explainer{ld: ld, p: &p, used: map[string]bool{}}
+	var denied map[*Rule]map[string]bool
 	if !wrong {
 		if r := cmp.Or(ld.checkGroupNamesV4(&p), ld.checkPolicySize(&p)); r != nil {
 			return []Finding{{Rule: -1, Group: -1, Severity: FindingError, Means: "the whole policy", Now: r.Message}}
 		}
-		e.count()
+		e.t = ld.compileTenant(&p)
+		trial := ld.withPolicy(e.t)
+		e.count(trial)
+		denied = trial.deniedHolders()
 	}
 	for i := range p.Rules {
 		if w := p.Rules[i].Who; w.Type >= SubjectGroup {
@@ -127,6 +131,7 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 			f.Severity, f.Now = e.evaluateGroup(&p.Groups[f.Group])
 		default:
 			f.Severity, f.Now = e.evaluateRule(f.Rule)
+			f.warnOfDenied(denied[&p.Rules[f.Rule]])
 		}
 	}
 	return list
@@ -170,26 +175,17 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 	return FindingOK, ""
 }
 
-// count adds up, for each rule, the seats that matching users currently hold.
-func (e *explainer) count() {
-	e.t = e.ld.compileTenant(e.p)
+// count adds up, for each rule, the seats that matching users currently hold. The trial ledger has the rules of
+// each pool.
+func (e *explainer) count(trial *Ledger) {
 	e.held = map[ruleFeature]int{}
 	e.wanted = map[[3]string]int{}
 	e.above = map[string]int{}
 	e.reached = map[reachKey]reachList{}
-	pools := map[poolSlot]*poolRules{}
 	shares := map[capKey]int{}
-	compiler := e.ld.newPoolCompiler(e.t)
 	e.ld.eachCharge(func(slot chargeSlot, ch *chargeRow) bool {
 		p := e.ld.pools.At(ch.Pool)
-		if p.Tenant != e.p.Tenant {
-			return true
-		}
-		x, known := pools[ch.Pool]
-		if !known {
-			x = compiler.compile(ch.Pool)
-			pools[ch.Pool] = x
-		}
+		x := trial.rulesOf(ch.Pool)
 		if x == nil || len(e.ld.members(slot)) == 0 {
 			return true
 		}

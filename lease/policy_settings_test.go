@@ -166,6 +166,7 @@ func TestExplainPolicyDescribesTheCurrentEffectOfEachRule(t *testing.T) {
 	ent.Overdraft, ent.LingerMin, ent.MinCheckout, ent.MaxLeaseTime = 1, time.Hour, 2*time.Hour, 3*time.Hour
 	w := newWorld(t, ent)
 	w.must(asUser(checkout(1, "cad", 3), "zoe", "ws"))
+	const deniesZoe = "the policy would deny the next checkout of 1 current holder (zoe@ws)"
 	for _, c := range []struct {
 		rule     lease.Rule
 		severity lease.Severity
@@ -174,13 +175,13 @@ func TestExplainPolicyDescribesTheCurrentEffectOfEachRule(t *testing.T) {
 		{rule(lease.RuleReserve, "cad", group("designers"), 1), "ok", "matching users currently hold 0 seats, so 1 more would be kept free for them"},
 		{rule(lease.RuleReserve, "cad", group("designers"), 2), "warning", "other users currently hold 3 seats, so only 1 of 2 can be reserved until they check in"},
 		{rule(lease.RuleReserve, "cad", group("designers"), 5), "warning", "the rule reserves 5 seats, but the license has only 4"},
-		{rule(lease.RuleMax, "cad", user("zoe"), 2), "warning", "matching users currently hold 3 seats, which exceeds the cap of 2; they keep their leases, but get no more until they are below the cap"},
+		{rule(lease.RuleMax, "cad", user("zoe"), 2), "warning", deniesZoe + "; matching users currently hold 3 seats, which exceeds the cap of 2; they keep their leases, but get no more until they are below the cap"},
 		{rule(lease.RuleMax, "cad", user("zoe"), 9), "warning", "the cap has no effect, because the license has only 4 seats"},
 		{rule(lease.RuleMax, "cad", user("ann"), 1), "ok", "matching users currently hold 0 seats, and can check out 1 more"},
 		{rule(lease.RuleMax, "cda", user("ann"), 1), "warning", "no license of tenant default has the feature cda"},
 		{rule(lease.RuleExclude, "cad:VERSION=1.0", user("ann"), 0), "warning", "no license of tenant default has cad with VERSION 1.0"},
 		{rule(lease.RuleExclude, "cad:HOSTID=x", user("ann"), 0), "warning", "no license of tenant default has cad with HOSTID x"},
-		{rule(lease.RuleExclude, "cad", user("zoe"), 0), "ok", "matching users currently hold 3 seats, and keep their leases until they check in"},
+		{rule(lease.RuleExclude, "cad", user("zoe"), 0), "warning", deniesZoe},
 		{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 2), "warning", "the license allows an overdraft of only 1 seat, which applies instead"},
 		{rule(lease.RuleSoftLimit, "cad", lease.Subject{}, 2), "warning", "the alarm would be raised immediately, because 3 seats are in use"},
 		{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 4), "warning", "no seat could be borrowed, because the license has only 4 seats"},

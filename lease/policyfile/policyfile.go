@@ -11,6 +11,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/strictyaml"
 	"github.com/seatkeeper/seatkeeper/internal/timetext"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -127,7 +128,7 @@ func Read(name string, data []byte) (*Source, error) {
 	var doc policyFile
 	body, wrong := strictyaml.Decode(data, &doc)
 	if wrong != nil {
-		return nil, fail(*wrong)
+		return nil, fail(*withOptionsHint(wrong, strictyaml.Text(data)))
 	}
 	if body == nil { // the command that generated the file probably failed
 		return nil, fail(strictyaml.Problem{Message: "the file contains no policy: to remove all rules, write {}"})
@@ -176,6 +177,17 @@ func Read(name string, data []byte) (*Source, error) {
 	return s, nil
 }
 
+// optionsLine matches the common lines of a FlexNet options file. A key of a policy is followed by a colon instead.
+var optionsLine = lazyregexp.New(`(?im)^(include|exclude|reserve|max|group|host_group|timeout|linger)\w*[ \t]+["\w]`)
+
+// withOptionsHint says how to read a text that is not a policy, if the text looks like an options file.
+func withOptionsHint(p *strictyaml.Problem, text string) *strictyaml.Problem {
+	if optionsLine.MatchString(text) {
+		p.Message += "; if this is a FlexNet options file, use `seatkeeper policy check` or `seatkeeper policy apply` with --from-options"
+	}
+	return p
+}
+
 // PlaceOf returns the file position of the rule with the given index. If the rule index is -1, it returns the position
 // of the given group instead. If both indexes are -1, it returns the start of the file.
 func (s *Source) PlaceOf(rule, group int) Place {
@@ -191,7 +203,7 @@ func (s *Source) PlaceOf(rule, group int) Place {
 // ReadUntrusted is like Read but first rejects text that would be expensive to decode. Use it for network input.
 func ReadUntrusted(text string) (*Source, *strictyaml.Problem) {
 	if wrong := strictyaml.CheckPlain(text); wrong != nil {
-		return nil, wrong
+		return nil, withOptionsHint(wrong, text)
 	}
 	s, err := Read("", []byte(text))
 	var wrong *strictyaml.Error

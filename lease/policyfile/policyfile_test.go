@@ -127,3 +127,24 @@ func TestUntrustedPolicyFileIsLimitedInSizeNestingAndYAMLAliases(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorForAnOptionsFileNamesTheFlagThatReadsIt(t *testing.T) {
+	for text, want := range map[string]bool{
+		"GROUP design ann bob\nRESERVE 2 cad GROUP design\n":      true,
+		"# acme\r\ninclude cad:VERSION=1.0 USER ann\r\n# end\r\n": true,
+		"EXCLUDEALL HOST *\n# Note: temporary\nTIMEOUTALL 900\n":  true,
+		"include:\n  - {feture: cad}\n":                           false,
+		"SERVER host 0 27000\n":                                   false,
+	} {
+		_, err := Read("acme.opt", []byte(text))
+		_, problem := ReadUntrusted(text)
+		if err == nil || problem == nil {
+			t.Fatalf("%q is accepted", text)
+		}
+		for _, message := range []string{err.Error(), problem.Message} {
+			if strings.Contains(message, "--from-options") != want {
+				t.Errorf("%q: %s", text, message)
+			}
+		}
+	}
+}

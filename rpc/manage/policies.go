@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -81,6 +82,10 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	answer := &pb.PolicyApplyResponse{
 		Version: lease.SitePolicy(stored).Version, Unchanged: applied.Reply.PolicySame,
 		RaftIndex: applied.Index, Term: applied.Term,
+	}
+	if !answer.Unchanged {
+		caller := auth.CallerOf(ctx)
+		h.s.cfg.Logger.Info("applied a policy", "tenant", p.Tenant, "version", answer.Version, "by", caller.Name, "from", caller.IP)
 	}
 	if lost != nil {
 		answer.CommentsLost = lost.Error()

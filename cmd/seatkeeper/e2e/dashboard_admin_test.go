@@ -147,6 +147,8 @@ func testConsolePolicy(p *page) {
 	p.waitForText(".checked", `did you mean "seats"?`)
 	p.waitForText(".checked button", "line 4")
 	p.waitForCount("button:disabled", "Apply", 1)
+	p.fill("policy-text", "RESERVE 2 cad USER ann")
+	p.waitForText(".checked", "--from-options")
 	p.fill("policy-text", text)
 	p.waitForText("#policy-check", "The policy is valid")
 	p.checkAccessibility("policy-editor")

@@ -17,7 +17,7 @@ import (
 )
 
 // runPageCommands starts a development cluster as "make dev" does, and runs commands from the manual in a second shell. It
-// changes only their ports and directory. It returns their output, with an extra line for each command that failed.
+// changes only their ports, directory and process ID. It returns their output, with an extra line for each command that failed.
 func runPageCommands(t *testing.T, commands string) string {
 	t.Helper()
 	for _, tool := range []string{"bash", "curl", "openssl"} {
@@ -25,7 +25,7 @@ func runPageCommands(t *testing.T, commands string) string {
 			t.Skip("the page needs ", tool)
 		}
 	}
-	dir, devPort, ownPort := t.TempDir(), reservePorts(t), reservePorts(t)
+	dir, devPort := t.TempDir(), reservePorts(t)
 	// The manual recommends this Raft timeout for a busy machine. An election would change what the commands print.
 	const patient = "SEATKEEPER_RAFT_TIMEOUT=1s"
 	startShell(t, patient).execute(fmt.Sprintf("seatkeeper dev --port %d --data-dir %[2]q/dev >%[2]q/dev.log 2>&1 &", devPort, dir))
@@ -35,13 +35,12 @@ func runPageCommands(t *testing.T, commands string) string {
 		}
 		return nil
 	})
-	commands = regexp.MustCompile(`\b7[89]\d\d\b`).ReplaceAllStringFunc(commands, func(text string) string {
+	commands = regexp.MustCompile(`\b78\d\d\b`).ReplaceAllStringFunc(commands, func(text string) string {
 		port, _ := strconv.Atoi(text)
-		if port < 7890 {
-			return strconv.Itoa(port - 7800 + devPort)
-		}
-		return strconv.Itoa(port - 7900 + ownPort)
+		return strconv.Itoa(port - 7800 + devPort)
 	})
+	firstNode := regexp.MustCompile(fmt.Sprintf(`:%d +(\d+) `, devPort)).FindSubmatch(readAll(t, filepath.Join(dir, "dev.log")))
+	commands = strings.ReplaceAll(commands, "kill -9 PID", "kill -9 "+string(firstNode[1]))
 	commands = strings.ReplaceAll(commands, "/tmp/tutorial", filepath.Join(dir, "tutorial"))
 	script := writeTempFile(t, "typed.sh", "trap 'echo \"exit code $? of $BASH_COMMAND\"' ERR\n"+commands)
 	return startShell(t, patient).execute(fmt.Sprintf("bash %q 2>&1", script))

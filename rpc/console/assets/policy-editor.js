@@ -28,6 +28,12 @@ function difference(before, after) {
   return items.length ? h('ul', { class: 'checked', tabindex: '0' }, items) : h('p', { text: 'No rules or groups are added or removed.' });
 }
 
+/** @param {Api.PolicyFinding} finding @param {HTMLElement} [action] */
+function item({ severity, means, now }, action) {
+  return h('li', { 'data-level': ['bad', 'warn', 'ok'][SEVERITIES.indexOf(severity)] }, h('span', { class: 'level', text: severity }),
+    h('div', null, h('p', { text: means }), h('p', { class: 'muted', text: now })), action);
+}
+
 export class PolicyEditor {
   text = h('textarea', { id: 'policy-text', spellcheck: 'false', autocapitalize: 'off', wrap: 'off', rows: 18 });
   summary = h('p', { id: 'policy-check', role: 'status' });
@@ -88,13 +94,7 @@ export class PolicyEditor {
     this.apply.disabled = !this.checked;
     if (errors.length) setText(this.summary, `The policy is invalid: ${plural(errors.length, 'error')}.`);
     else setText(this.summary, `The policy is valid${warnings.length ? `, with ${plural(warnings.length, 'warning')}` : ''}.`);
-    this.findings.replaceChildren(...[...errors, ...warnings, ...fine].slice(0, LISTED).map((f) => this.item(f)));
-  }
-
-  /** @param {Api.PolicyFinding} finding */
-  item({ severity, means, now, line = 1 }) {
-    return h('li', { 'data-level': ['bad', 'warn', 'ok'][SEVERITIES.indexOf(severity)] }, h('span', { class: 'level', text: severity }),
-      h('div', null, h('p', { text: means }), h('p', { class: 'muted', text: now })), button(`line ${line}`, () => this.select(line), 'other'));
+    this.findings.replaceChildren(...[...errors, ...warnings, ...fine].slice(0, LISTED).map((f) => item(f, button(`line ${f.line ?? 1}`, () => this.select(f.line ?? 1), 'other'))));
   }
 
   /** @param {number} line starting at 1 */
@@ -106,13 +106,15 @@ export class PolicyEditor {
     this.text.scrollTop = (this.text.scrollHeight * line) / lines.length - this.text.clientHeight / 2;
   }
 
-  // review shows the differences from the current policy. The update succeeds only if that version is still current.
+  // review shows the warnings and the differences from the current policy. It checks the policy again, because the
+  // holders may have changed. The update succeeds only if the version that it shows is still current.
   async review() {
     const { app, checked: policy } = this;
     if (!policy) return;
     const tenant = app.oneTenant;
     const text = this.text.value;
-    const { policy: current } = await get('/v1/policy', { tenant });
+    const [{ policy: current }, { findings }] = await Promise.all([get('/v1/policy', { tenant }), post('/v1/policy/check', { tenant, policy })]);
+    const warnings = findings.filter((f) => f.severity === 'warning').slice(0, LISTED);
     const conflict = current?.version !== this.opened.version;
     const run = async () => {
       const { version, unchanged, comments_lost: lost } = await post('/v1/policy', { tenant, policy, text, expected_version: current?.version });
@@ -122,6 +124,7 @@ export class PolicyEditor {
     };
     confirm(app, { id: 'apply', title: `Apply this policy to tenant ${tenant}?`, yes: 'Apply', no: 'Keep editing', danger: conflict, run },
       conflict && h('p', { class: 'error', text: 'Someone else changed the policy while you were editing. Applying yours overwrites their changes, as shown below.' }),
+      warnings.length > 0 && h('ul', { class: 'checked', tabindex: '0' }, warnings.map((f) => item(f))),
       difference(current, policy));
   }
 }

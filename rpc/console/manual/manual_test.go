@@ -162,3 +162,25 @@ func TestManualSearchAnswersCommonQuestionsNearTheTop(t *testing.T) {
 		}
 	}
 }
+
+func TestManualSearchFindsTheWeeklyTasksFirst(t *testing.T) {
+	h := manual.New(docs.Files)
+	for query, want := range map[string]string{
+		"free a seat":              "administer/dashboard.md#free-a-seat",
+		"who is using a license":   "administer/dashboard.md#who-is-using-a-license",
+		"add user":                 "administer/dashboard.md#add-a-user",
+		"remove user":              "administer/dashboard.md#remove-a-user",
+		"install renewed license":  "administer/dashboard.md#install-a-renewed-license",
+		"reserve seats for a team": "administer/dashboard.md#reserve-seats-for-a-team",
+		"enter a price":            "administer/dashboard.md#enter-a-price",
+		"what expires soon":        "administer/dashboard.md#what-expires-soon",
+		"certificate warning":      "deploy/install.md#the-browsers-certificate-warning",
+		"email alert":              "start/faq.md#can-i-get-an-email-alert",
+		"LDAP":                     "start/faq.md#can-i-use-ldap-or-active-directory",
+		"host id":                  "start/faq.md#which-host-id-do-i-send-to-my-vendor",
+	} {
+		if _, _, links := search(h, query); len(links) == 0 || links[0] != want {
+			t.Errorf("%q found %q, want %s first", query, links[:min(3, len(links))], want)
+		}
+	}
+}

@@ -47,6 +47,14 @@ func DidYouMean(names []string) string {
 	return ": did you mean " + strings.Join(names[:min(len(names), maxSuggestions)], " or ") + "?"
 }
 
+// SuggestCommand returns advice about an unknown subcommand, to append to an error message. It returns "" if it has none.
+func SuggestCommand(parent *cobra.Command, typed string) string {
+	if advice := taskAdvice[parent.CommandPath()+" "+typed]; advice != "" {
+		return ": " + advice
+	}
+	return DidYouMean(SimilarCommands(parent, typed))
+}
+
 // SimilarCommands returns the subcommands that the user may have meant by typed. It prefers synonyms, and commands of
 // that name further down the tree, to similar spellings.
 func SimilarCommands(parent *cobra.Command, typed string) (found []string) {
@@ -111,7 +119,7 @@ func flagsForArgument(cmd *cobra.Command) (flags []string) {
 
 // meantAsCommand reports whether an argument that cmd does not take is more likely a subcommand than a flag's value.
 func meantAsCommand(cmd *cobra.Command, arg string) bool {
-	return cmd.HasAvailableSubCommands() && (len(SimilarCommands(cmd, arg)) > 0 || len(flagsForArgument(cmd)) == 0)
+	return cmd.HasAvailableSubCommands() && (SuggestCommand(cmd, arg) != "" || len(flagsForArgument(cmd)) == 0)
 }
 
 // strayArgument returns the error for a command that takes no arguments. It does not repeat the argument, which may be
@@ -121,6 +129,7 @@ func strayArgument(cmd *cobra.Command) error {
 	if flags := flagsForArgument(cmd); len(flags) > 0 {
 		advice = ": give the value with " + strings.Join(flags, " or ")
 	}
+	advice += argumentAdvice[cmd.CommandPath()]
 	return Usagef("`%s` takes no arguments%s%s", cmd.CommandPath(), advice, seeHelp(cmd))
 }
 
@@ -142,7 +151,7 @@ func AsUsage(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); len(args) > 0 && cmd.HasAvailableSubCommands() && cmd.ValidateArgs(args) != nil && !strings.Contains(cmd.Use, " ") {
 		// An unknown command is also the reason why its flags are unknown.
 		err = fmt.Errorf("unknown command %q for %q", args[0], cmd.CommandPath())
-		suggestion = DidYouMean(SimilarCommands(cmd, args[0]))
+		suggestion = SuggestCommand(cmd, args[0])
 	} else if isUnknownFlag && unknown.GetSpecifiedName() == "token" {
 		suggestion = ": set SEATKEEPER_TOKEN instead, because other users can see command-line arguments"
 	} else if isUnknownFlag {

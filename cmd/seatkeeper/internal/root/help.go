@@ -70,7 +70,7 @@ func knownTopic(help *cobra.Command, args []string) error {
 		return err
 	}
 	return cli.Usagef("unknown help topic %q%s (see seatkeeper help%s)", strings.Join(args, " "),
-		cli.DidYouMean(cli.SimilarCommands(cmd, rest[0])), strings.TrimPrefix(cmd.CommandPath(), "seatkeeper"))
+		cli.SuggestCommand(cmd, rest[0]), strings.TrimPrefix(cmd.CommandPath(), "seatkeeper"))
 }
 
 // addGroupExamples gives each group of commands the first example of each of its subcommands.

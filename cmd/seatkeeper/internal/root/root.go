@@ -64,7 +64,8 @@ func emptyRoot(a *cli.App) *cobra.Command {
 		Long: `Seatkeeper is a highly available floating license server. It replicates its
 state with Raft, usually across three or five nodes.
 
-Every node serves the manual at /ui/docs/. Messages name its pages as docs/PAGE.`,
+Every node serves the dashboard at /ui/ and the manual at /ui/docs/. Messages
+name the manual's pages as docs/PAGE.`,
 		Example: `  seatkeeper dev
   seatkeeper run cad -- /opt/cad/bin/cad
   seatkeeper help license apply`,

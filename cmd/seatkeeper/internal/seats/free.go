@@ -22,6 +22,8 @@ waiters in the queue. The output is a single number in every output format. If
 the feature has several pools, such as two versions, it prints the largest
 number, because each request is served from one pool.
 
+The command frees nothing. To revoke a seat, use "seatkeeper kill".
+
 The command exits with 0 even if the number is 0. If it fails, it prints nothing
 to stdout.
 

@@ -235,7 +235,8 @@ func RenewCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "renew",
 		Short: "Send one heartbeat to renew all leases of a session",
-		Long: `Renews all leases of a session.
+		Long: `Renews all leases of a session. To renew a license, use "seatkeeper usage
+renewal" and "seatkeeper license apply" instead.
 
 Use --idle to report how long the program has been idle. If that time reaches
 both the policy's idle timeout and the minimum that the vendor set, the leases

@@ -118,6 +118,8 @@ func (h *host) printInit(t *cli.Table, r result) {
 	} else {
 		t.Text("To add a node, run this command on its host within one hour. Keep it secret.\n\n    seatkeeper join %s\n", r.JoinToken)
 	}
+	t.Text("The dashboard is at %s/ui/", r.Address)
+	t.Text("Sign in with the admin token. For the browser's certificate warning, see docs/deploy/install.md#open-the-dashboard.\n")
 	t.Text("The admin token is in %s. To install a license, run:\n\n    seatkeeper license apply FILE --trust VENDOR_KEY --config %s\n", r.AdminConfig, shellWord(r.AdminConfig))
 	if r.Backups != "" {
 		t.Text("The leader writes backups to %s. Copy them to another machine regularly.", r.Backups)

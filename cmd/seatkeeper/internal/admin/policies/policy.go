@@ -70,6 +70,9 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Replace the tenant's policy atomically (- for stdin)",
+		Long: `Replaces the tenant's whole policy. On a terminal, the command also prints the
+difference from the previous policy. Run "seatkeeper policy check" first to see
+which current holders the new policy would deny.`,
 		Example: `  seatkeeper policy apply policy.yaml
   seatkeeper policy apply acme.opt --from-options --vendor acme`,
 		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
@@ -111,7 +114,16 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				if err := refuseTooNew(cmd.Context(), c.Cluster, req.Tenant, src.Policy); err != nil {
 					return err
 				}
-				answer, err := pb.NewPoliciesClient(c.Client).PolicyApply(cmd.Context(), req)
+				policies := pb.NewPoliciesClient(c.Client)
+				var previous *pb.Policy
+				if cli.IsTerminal(a.Stdout) {
+					current, err := policies.PolicyGet(cmd.Context(), &pb.PolicyGetRequest{Tenant: req.Tenant})
+					if err != nil {
+						return cli.APIError(err)
+					}
+					previous = current.Policy
+				}
+				answer, err := policies.PolicyApply(cmd.Context(), req)
 				if err != nil {
 					return cli.APIError(err)
 				}
@@ -126,14 +138,21 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				}
 				for _, w := range ofFile(src, answer.Warnings) {
 					at := placeOf(src, w)
-					fmt.Fprintf(a.Stderr, "%s:%d:%d: warning: %s: %s\n", args[0], at.Line, at.Column, w.Means, w.Now)
+					fmt.Fprintf(a.Stderr, "%s:%d:%d: warning: %s: %s\n", args[0], at.Line, at.Column, w.Means, cli.Printable(w.Now))
 				}
 				return a.Print(answer, func(t *cli.Table) {
 					if answer.Unchanged {
 						t.Text("the policy of tenant %s is already up to date (version %d)", req.Tenant, answer.Version)
-					} else {
-						t.Text("policy of tenant %s applied (version %d): %s, %s", req.Tenant, answer.Version, cli.Plural(len(src.Policy.Groups), "group"), cli.Plural(len(src.Policy.Rules), "rule"))
+						return
 					}
+					if previous != nil && answer.Version != previous.Version+1 {
+						a.Warnf("the difference is not shown, because somebody else applied a policy at the same time")
+					} else if previous != nil {
+						if err := drawDifference(t, previous, src.Policy); err != nil {
+							a.Warnf("the difference is not shown: %v", err)
+						}
+					}
+					t.Text("policy of tenant %s applied (version %d): %s, %s", req.Tenant, answer.Version, cli.Plural(len(src.Policy.Groups), "group"), cli.Plural(len(src.Policy.Rules), "rule"))
 				})
 			})
 		},
@@ -206,7 +225,8 @@ func policyCheckCommand(a *cli.App) *cobra.Command {
 		Long: `Explains a policy file, or a FlexNet options file with --from-options. Every
 line is reported with its line and column, including unused and unrecognized
 lines. The command also asks the cluster what effect each rule would have on the
-current licenses and leases, unless you add --offline.
+current licenses and leases, unless you add --offline. It warns of current
+holders whose next checkout the policy would deny.
 
 Exits with 78 if the policy would be rejected, and with 0 if there are only
 warnings.`,
@@ -264,7 +284,7 @@ func drawChecked(t *cli.Table, name string, list []checkResult) {
 			t.Text("    %s", x.Text)
 		}
 		if x.Now != "" {
-			t.Text("    now: %s", x.Now)
+			t.Text("    now: %s", cli.Printable(x.Now))
 		}
 	}
 }

@@ -1,0 +1,73 @@
+package lease
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// This file finds the current holders whom a policy would deny if they checked their seats out again.
+
+// namedHolders limits the names in one finding.
+const namedHolders = 5
+
+// withPolicy returns a copy of the ledger that has only the given policy, counts no seats under its rules, and has an
+// empty wait queue. The copy shares the tables, so it may only be read.
+func (ld *Ledger) withPolicy(t *tenantRules) *Ledger {
+	trial := *ld
+	trial.queue = queueIndex{}
+	trial.compiled = compiledPolicies{tenants: map[string]*tenantRules{t.policy.Tenant: t}}
+	trial.compilePools(t.policy.Tenant)
+	return &trial
+}
+
+// deniedHolders returns the names of the holders that each rule would deny even if all seats were free. The receiver
+// must come from withPolicy.
+func (ld *Ledger) deniedHolders() map[*Rule]map[string]bool {
+	denied := map[*Rule]map[string]bool{}
+	try := func(slot leaseSlot, u usage) {
+		x := ld.rulesOf(u.pool)
+		if x == nil {
+			return
+		}
+		probe := request{who: ld.matchHolder(slot)}.asProbe()
+		r := ld.admitByPolicy(&probe, x, u, nil).Refusal
+		if r == nil || !r.Final { // a refusal that is not final leaves the holder its reserved seats
+			return
+		}
+		if denied[r.Rule] == nil {
+			denied[r.Rule] = map[string]bool{}
+		}
+		denied[r.Rule][nameOf(probe.who.Principal)] = true
+	}
+	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
+		try(slot, usage{pool: ld.poolAt(slot), seats: int(l.Count)})
+		return true
+	})
+	ld.eachDraw(func(slot drawSlot, d *drawRow) bool {
+		for _, paid := range ld.leasesOn(slot) {
+			try(paid, usage{pool: d.Pool, seats: len(d.Seats), pays: true})
+		}
+		return true
+	})
+	return denied
+}
+
+// warnOfDenied turns a finding into a warning that names the given holders, if there are any.
+func (f *Finding) warnOfDenied(holders map[string]bool) {
+	if len(holders) == 0 {
+		return
+	}
+	names := slices.Sorted(maps.Keys(holders))
+	list := strings.Join(names[:min(len(names), namedHolders)], ", ")
+	if len(names) > namedHolders {
+		list += fmt.Sprintf(" and %d more", len(names)-namedHolders)
+	}
+	now := fmt.Sprintf("the policy would deny the next checkout of %s (%s)", countText(len(names), "current holder"), list)
+	if f.Severity == FindingWarning {
+		now += "; " + f.Now
+	}
+	f.Severity = FindingWarning
+	f.Now = now
+}
