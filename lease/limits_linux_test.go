@@ -285,8 +285,11 @@ var otherLimitCases = []limitCase{
 	}},
 	{"policy-check-holders", func(m *lockTimer) func(int) {
 		m.runningPrograms(20000, feature("cad", 20000))
-		p := policyFor("default", slices.Concat(rulesPerUser(lease.RuleInclude, "cad", 2000), rulesPerUser(lease.RuleMax, "cad", 1800),
-			rulesPerUser(lease.RuleReserve, "cad", lease.MaxReservations))...).Policy
+		rules := slices.Concat(rulesPerUser(lease.RuleMax, "cad", 1800), rulesPerUser(lease.RuleReserve, "cad", lease.MaxReservations))
+		for i := range 2000 {
+			rules = append(rules, rule(lease.RuleInclude, "cad", user(fmt.Sprint("u", i)), 0))
+		}
+		p := policyFor("default", rules...).Policy
 		return func(int) {
 			var view *lease.View
 			m.locked(func() { view = m.ledger.Freeze() })

@@ -32,6 +32,11 @@ func (ld *Ledger) deniedHolders() map[*Rule]map[string]bool {
 			return
 		}
 		probe := request{who: ld.matchHolder(slot)}.asProbe()
+		exceeded := func(rule uint16) bool { return probe.who.is.has(x.tenant.who[rule]) && u.seats > x.capLimit(rule) }
+		if !slices.ContainsFunc(x.rules[RuleMax], exceeded) { // reused seats skip the caps, which are slow if there are thousands
+			u.reused = u.seats
+			u.seats = 0
+		}
 		r := ld.admitByPolicy(&probe, x, u, nil).Refusal
 		if r == nil || !r.Final { // a refusal that is not final leaves the holder its reserved seats
 			return

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -15,6 +14,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // In this policy, the group has Mia, but the user's login name is mia.
@@ -35,7 +35,7 @@ func TestPolicyCommandsShowWhoWouldBeDeniedAndWhatChanged(t *testing.T) {
 		t.Errorf("the piped output is %q", piped)
 	}
 
-	manager := s.newToken(t, "--role", "manager", "--tenant", "default", "--description", "kim")
+	manager := s.newToken(t, "--role", "manager", "--tenant", "default")
 	corrected := writeTempFile(t, "policy.yaml", strings.Replace(mistakenPolicy, "Mia", "mia", 1))
 	screen, attach := openTerminal(t)
 	cmd := exec.CommandContext(t.Context(), programUnderTest(t), "policy", "apply", corrected, "--addr", s.url(s.follower(t)))
@@ -53,9 +53,8 @@ func TestPolicyCommandsShowWhoWouldBeDeniedAndWhatChanged(t *testing.T) {
 	for _, n := range s.Nodes {
 		logs = append(logs, readAll(t, n.LogPath())...)
 	}
-	if !regexp.MustCompile(`applied a policy: tenant=default version=2 by="?token:\w+\(kim\)`).Match(logs) {
-		t.Errorf("no log names the author:\n%s", logs)
-	}
+	id, _, _ := access.Parse(manager)
+	wantWords(t, "the logs", string(logs), "applied a policy: tenant=default version=2 by=token:"+id)
 }
 
 func TestDashboardShowsWhoWouldBeDeniedBeforeAPolicyIsApplied(t *testing.T) {
@@ -76,4 +75,5 @@ func TestDashboardShowsWhoWouldBeDeniedBeforeAPolicyIsApplied(t *testing.T) {
 	p.press("Apply")
 	p.waitForText("#apply [data-level=warn]", "2 current holders (ann@ws2, mia@ws1)")
 	p.checkLightAndDark("dialog-policy-warning")
+	p.confirmDialog("apply")
 }
