@@ -22,8 +22,8 @@ type evaluator struct {
 	checks int
 }
 
-// maxChecks bounds the search, which is exponential in the invisible moves of one command. The rest of a history that
-// exceeds it is not checked. That happens to about one in 5,000.
+// maxChecks bounds the search, which is exponential in the invisible moves of one command. A history that exceeds it
+// must end, because the evaluator may have stopped at an earlier step. That happens to about one in 5,000.
 const maxChecks = 200_000
 
 func (e *evaluator) gaveUp() bool { return e.checks > maxChecks }
@@ -41,6 +41,9 @@ func newEvaluator(width int, note func(string, bool)) evaluator {
 
 // evaluate returns the faults of a step, in the most likely guess.
 func (e *evaluator) evaluate(s step) []fault {
+	if e.gaveUp() {
+		return nil
+	}
 	e.advance(s)
 	for e.faults != nil && e.dropped && !e.faulty && !e.gaveUp() {
 		steps := e.steps

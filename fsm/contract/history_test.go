@@ -46,7 +46,9 @@ func playHistory(r *proptest.Run, s *site) {
 	actions := []func(){h.start, h.exit, h.sell, h.passDays, h.purchase, h.borrow, h.addFeature, h.remove, h.applyPolicy, s.passHours}
 	weights := []int{46, 14, 13, 11, 3, 5, 4, 1, 1, 2}
 	for range r.Steps(80) {
-		actions[r.Weighted(weights)]()
+		if !s.gaveUp() {
+			actions[r.Weighted(weights)]()
+		}
 	}
 	s.verify()
 }

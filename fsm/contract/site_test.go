@@ -209,7 +209,7 @@ func (s *site) sendHeartbeats() {
 
 func (s *site) sendOneHeartbeatEach() (ended bool) {
 	for _, p := range s.programs {
-		if !p.runs() {
+		if !p.runs() || s.gaveUp() {
 			continue
 		}
 		var lost []uint64

@@ -125,6 +125,9 @@ func (p Property) search(s settings, command string) (summary string, err error)
 	for ; n < count || time.Now().Before(end) || p.MinCount == 0 && n < longestRun*p.Seeds && lacksCases(); n++ {
 		seed := s.firstSeed + uint64(n)
 		if f := p.generate(seed, cases); f != nil {
+			if s.duration > 0 { // shrinking can outlast the test's timeout
+				fmt.Printf("SEATKEEPER_PROGRAM=%d fails; shrinking it\n", seed)
+			}
 			return "", p.report(f, seed, command)
 		}
 	}
