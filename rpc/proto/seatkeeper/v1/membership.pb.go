@@ -1127,7 +1127,9 @@ type JoinResponse struct {
 	// is relative to the data directory.
 	SharedSettings map[string]string `protobuf:"bytes,14,rep,name=shared_settings,json=sharedSettings,proto3" json:"shared_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The contents of the files that `notify.template` and `oidc.ca` name, by key.
-	SharedFiles   map[string][]byte `protobuf:"bytes,15,rep,name=shared_files,json=sharedFiles,proto3" json:"shared_files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	SharedFiles map[string][]byte `protobuf:"bytes,15,rep,name=shared_files,json=sharedFiles,proto3" json:"shared_files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Why the new node will not become a voter by itself, and what to do. Empty if it will.
+	Waiting       string `protobuf:"bytes,16,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1267,6 +1269,13 @@ func (x *JoinResponse) GetSharedFiles() map[string][]byte {
 	return nil
 }
 
+func (x *JoinResponse) GetWaiting() string {
+	if x != nil {
+		return x.Waiting
+	}
+	return ""
+}
+
 var File_seatkeeper_v1_membership_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_membership_proto_rawDesc = "" +
@@ -1341,7 +1350,7 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\akey_ids\x18\x02 \x03(\tR\x06keyIds\";\n" +
 	"\vJoinRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xf3\x05\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\"\x8d\x06\n" +
 	"\fJoinResponse\x12'\n" +
 	"\x0fca_certificates\x18\x01 \x01(\tR\x0ecaCertificates\x12\x15\n" +
 	"\x06ca_key\x18\x02 \x01(\tR\x05caKey\x12\x1f\n" +
@@ -1359,7 +1368,8 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\rcert_lifetime\x18\f \x01(\tR\fcertLifetime\x12\x1a\n" +
 	"\breplaces\x18\r \x01(\tR\breplaces\x12X\n" +
 	"\x0fshared_settings\x18\x0e \x03(\v2/.seatkeeper.v1.JoinResponse.SharedSettingsEntryR\x0esharedSettings\x12O\n" +
-	"\fshared_files\x18\x0f \x03(\v2,.seatkeeper.v1.JoinResponse.SharedFilesEntryR\vsharedFiles\x1aA\n" +
+	"\fshared_files\x18\x0f \x03(\v2,.seatkeeper.v1.JoinResponse.SharedFilesEntryR\vsharedFiles\x12\x18\n" +
+	"\awaiting\x18\x10 \x01(\tR\awaiting\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
