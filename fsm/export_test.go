@@ -110,10 +110,12 @@ func EveryCommand() []lease.Command {
 			v.FieldByName("Item").FieldByName("Accept").SetZero()
 			out = append(out, v.Interface().(lease.Command))
 		}
-		if create, ok := c.(*CreateToken); ok { // add one token with a role that needs log version 5, and one with an older role
+		if create, ok := c.(*CreateToken); ok { // add tokens with roles that need log versions 5 and 7, and one with an older role
 			create.Token.Role = access.Mirror
 			out[len(out)-1] = *create
 			create.Token.Role, create.Token.Vendor = access.Client, ""
+			out = append(out, *create)
+			create.Token.Role = access.Manager
 			out = append(out, *create)
 		}
 		switch c.(type) {

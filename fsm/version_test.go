@@ -65,8 +65,11 @@ func TestEveryKindOfCommandDeclaresItsMinimumLogVersion(t *testing.T) {
 		case lease.DisputeDate, lease.ConfirmDate, lease.FenceLostGrants, fsm.RetireNode, lease.RecordLogImports, lease.SetProducts:
 			want = 6
 		case fsm.CreateToken:
-			if c.Token.Role == access.Mirror {
+			switch c.Token.Role {
+			case access.Mirror:
 				want = 5
+			case access.Manager:
+				want = 7
 			}
 		case lease.InstallLicense:
 			if c.Licence.Entitlements[0].MaxLeaseTime != 0 {

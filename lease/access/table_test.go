@@ -126,7 +126,7 @@ func TestCreateRefusesInvalidTokens(t *testing.T) {
 	table := must(t)((*Table)(nil).Create(admin, true, 50))
 	for name, spoil := range map[string]func(*Token){
 		"no role":            func(x *Token) { x.Role = 0 },
-		"role unknown":       func(x *Token) { x.Role = 9 },
+		"role unknown":       func(x *Token) { x.Role = 200 },
 		"expired":            func(x *Token) { x.Expires = 50 },
 		"long user":          func(x *Token) { x.User = strings.Repeat("x", lease.MaxNameLen+1) },
 		"control characters": func(x *Token) { x.Description = "a\nb" },

@@ -34,7 +34,7 @@ func TestNodeDiagnosisListsExpiringAccessTokensWithoutSensitiveFields(t *testing
 		give(x)
 	}
 	var got []string
-	for _, x := range expiringTokens(&alarms.Facts{Tokens: table.List(), Today: lease.DateOf(now)}) {
+	for _, x := range expiringTokens(&alarms.Facts{Tokens: table.List(), Today: now}) {
 		got = append(got, x.Role+" "+x.Expires)
 		if text := x.String(); len(x.Id) != 2*access.IDBytes || strings.Contains(text, "farm") || strings.Contains(text, "ann") {
 			t.Errorf("the report reveals too much: %s", text)
@@ -46,10 +46,10 @@ func TestNodeDiagnosisListsExpiringAccessTokensWithoutSensitiveFields(t *testing
 	for range 2 * maxExpiringTokens {
 		give(access.Token{Role: access.Viewer, Expires: in(day)})
 	}
-	if n := len(expiringTokens(&alarms.Facts{Tokens: table.List(), Today: lease.DateOf(now)})); n != maxExpiringTokens {
+	if n := len(expiringTokens(&alarms.Facts{Tokens: table.List(), Today: now})); n != maxExpiringTokens {
 		t.Errorf("%d tokens are listed, want at most %d", n, maxExpiringTokens)
 	}
-	if expiringTokens(nil, 0) != nil {
+	if expiringTokens(&alarms.Facts{}) != nil {
 		t.Error("a cluster without tokens has expiring tokens")
 	}
 }

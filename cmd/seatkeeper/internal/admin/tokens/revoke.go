@@ -38,8 +38,14 @@ admin can revoke.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if user != "" && cmd.Flags().Changed("tenant") && a.TenantFlag() == "" {
+				return cli.Usagef("--tenant is empty: give a value, or omit the flag")
+			}
 			if user != "" {
 				return a.WithConn(func(c *cli.Conn) error { return revokeUser(cmd.Context(), a, c, user) })
+			}
+			if a.TenantFlag() != "" {
+				a.Warnf("--tenant has no effect with an ID, which names one token in any tenant")
 			}
 			_, notJoin := jointoken.Parse(args[0])
 			if _, _, ok := access.Parse(args[0]); ok || notJoin == nil {
