@@ -71,3 +71,17 @@ func TestExplainPolicyNamesFiveHoldersOfItsOwnTenantAndCountsTheRest(t *testing.
 		t.Errorf("the finding is %q", now)
 	}
 }
+
+func TestExplainPolicyWarnsOfMistypedGroupMembers(t *testing.T) {
+	w := newWorld(t, feature("cad", 5))
+	w.must(asUser(checkout(1, "cad", 1), "bob", "ws"))
+	for member, want := range map[string]string{"ann bob": "is one member", "ann;bob": "is one member", "Bob": "letter case", "bob": "", "Ann": ""} {
+		policy := lease.Policy{Tenant: "default", Groups: []lease.PolicyGroup{{Name: "team", Members: []string{member}}},
+			Rules: []lease.Rule{rule(lease.RuleReserve, "cad", lease.Subject{Type: lease.SubjectGroup, Name: "team"}, 2)}}
+		for _, f := range w.ExplainPolicy(policy) {
+			if f.Group == 0 && (!strings.Contains(f.Now, want) || (f.Severity == lease.FindingWarning) != (want != "")) {
+				t.Errorf("member %q: %v: %s", member, f.Severity, f.Now)
+			}
+		}
+	}
+}

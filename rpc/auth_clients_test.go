@@ -244,7 +244,7 @@ func TestClientInATrustedNetworkCanUseSeatsWithoutAnAccessToken(t *testing.T) {
 		wrong := "Bearer " + access.Text([8]byte{77}, [32]byte{77})
 		wantRefusal(t, a.post(t, "/v1/checkout", checkout, "Authorization", wrong), 401, apierror.Unauthenticated)
 		wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","tenant":"lab"}`), 403, lease.Forbidden, `your network are scoped to tenant "default"`)
-		wantRefusal(t, a.post(t, "/v1/kill", `{"user":"ann"}`), 401, apierror.Unauthenticated, "the role operator or admin")
+		wantRefusal(t, a.post(t, "/v1/kill", `{"user":"ann"}`), 401, apierror.Unauthenticated, "the role operator, manager or admin")
 		wantRefusal(t, a.get(t, "/v1/leases?user=ann"), 401, apierror.Unauthenticated)
 		wantRefusal(t, a.get(t, "/ui/events?once=true"), 401, apierror.Unauthenticated)
 	}

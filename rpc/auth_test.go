@@ -258,7 +258,7 @@ func TestJSONRoutesEnforceAccessTokens(t *testing.T) {
 		{"GET", "/livez", "", "", 200, ""},
 		{"GET", "/readyz", "", "", 200, ""},
 		{"GET", "/v1/sys/health", "", "", 200, ""},
-		{"GET", "/v1/policy", "", client, 403, "the role client may not make this call; it needs the role viewer, operator or admin"},
+		{"GET", "/v1/policy", "", client, 403, "the role client may not make this call; it needs the role viewer, operator, manager or admin"},
 		{"POST", "/v1/checkout", `{"feature":"cad"}`, client, 200, `"`},
 		{"POST", "/v1/checkout", `{"feature":"cad","user":"ann"}`, client, 200, ""},
 		{"POST", "/v1/checkout", `{"feature":"cad","user":"bob"}`, client, 403, `scoped to user \"ann\", so you cannot act for \"bob\"`},

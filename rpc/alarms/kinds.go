@@ -70,7 +70,7 @@ const (
 // This advice also applies to problems that doctor finds with its own probes.
 const (
 	MTUAdvice          = "use the same MTU on all interfaces, tunnels and switches between the nodes, or lower it on the nodes (ip link set DEV mtu 1400) and allow ICMP; test with ping -M do -s 1472 HOST"
-	RenewLicenseAdvice = "ask the vendor for a new license, then run seatkeeper license apply --replace FILE"
+	RenewLicenseAdvice = "ask the vendor for a new license, and install it under Licenses in the dashboard, or with seatkeeper license apply --replace FILE"
 	RenewCertAdvice    = "run seatkeeper tls cert renew NAME in the CA's directory, install the new files (key first), and run systemctl reload seatkeeper"
 	RotateCAAdvice     = "create a new CA, and make all nodes and clients trust both CAs during the transition"
 )
@@ -133,7 +133,7 @@ var Kinds = []Kind{
 	legacy(cluster.AlarmRehearsal, Warning, recoveryPage+"#rehearse-a-recovery", "delete this cluster when the test is over"),
 	{Name: CertificateEnds, Severity: Warning, Page: rotatePage, Advice: RenewCertAdvice},
 	{Name: TokenEnds, Severity: Warning, Page: "deploy/authentication.md#manage-access-tokens", Delay: faultDelay,
-		Advice: "find the tokens with seatkeeper token list, give their users new ones, then run seatkeeper token revoke ID"},
+		Advice: "give their users new tokens and revoke the old ones, under Access tokens in the dashboard or with seatkeeper token"},
 
 	legacy(lease.AlarmRestored, Warning, recoveryPage+"#fences-after-a-restore-or-recovery",
 		"wait, because seats that were granted before may still be in use; each feature resumes when its own fence expires"),

@@ -17,7 +17,7 @@ const SHOWN = 200;
 
 /** @param {App} app */
 function add(app) {
-  const name = h('input', { id: 'colleague', required: true, maxlength: 128, autocomplete: 'off', pattern: '.*\\S.*' });
+  const name = h('input', { id: 'colleague', required: true, maxlength: 128, autocomplete: 'off', pattern: '[^,;*]*[^,;*\\s][^,;*]*', title: 'One login name, without commas or wildcards' });
   const lifetime = lifetimeField();
   async function run() {
     const user = name.value.trim();

@@ -77,8 +77,8 @@ export function dropZone(app) {
       await review(app, await encode(file));
     } catch (err) {
       const why = app.explain(err);
-      const trustHere = why.includes('seatkeeper license trust') && app.may('POST /v1/trusted-keys');
-      setText(wrong, `${file.name} cannot be applied: ${why}${trustHere ? '. You can also click “Trust a key…” above.' : ''}`);
+      const trust = app.may('POST /v1/trusted-keys') ? '. You can also click “Trust a key…” above.' : '. An admin can also click “Trust a key…” on this page.';
+      setText(wrong, `${file.name} cannot be applied: ${why}${why.includes('seatkeeper license trust') ? trust : ''}`);
     }
     input.value = ''; // so that the same file can be chosen again
   }

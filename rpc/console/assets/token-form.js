@@ -9,11 +9,12 @@ export function lifetimeField() {
   return { el: labelled('Expires', days), seconds: () => (days.value === 'never' ? 0 : (Number(days.value) * DAY) / 1000) };
 }
 
-/** showOnce shows the connection string of a new client, or else the access token. @param {{secret: string, connection_string: string}} made */
-export function showOnce({ secret, connection_string: string }) {
+/** showOnce shows the connection string of a new client, or else the access token. @param {Api.TokenCreateResponse} made */
+export function showOnce({ secret, connection_string: string, token }) {
+  const copy = button('Copy', () => navigator.clipboard.writeText(string || secret).then(() => { copy.textContent = 'Copied'; }, () => field.select()));
   const field = h('textarea', { id: 'secret', readonly: true, rows: string ? 7 : 3, text: string || secret });
   const dialog = modal('made', string ? 'Copy the connection string' : 'Copy your access token', labelled('It will not be shown again', field),
-    string && h('p', { text: 'Send it only to its user, who saves it with: seatkeeper connect STRING. It also signs them in to this dashboard.' }),
-    h('div', { class: 'buttons' }, button('Done', () => dialog.close(), 'main')));
+    string && h('p', { text: `Send it only to ${token?.user || 'its user'}, who saves it with: seatkeeper connect STRING. It also signs them in to this dashboard.` }),
+    h('div', { class: 'buttons' }, window.isSecureContext && copy, button('Done', () => dialog.close(), 'main')));
   field.select();
 }
