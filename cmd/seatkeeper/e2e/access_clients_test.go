@@ -77,7 +77,7 @@ func TestUserScopedTokenShowsOnlyOwnLeasesAndDenials(t *testing.T) {
 	ann.checkCommand(0, "denials -o csv", rule, "!zelda")
 	ann.checkCommand(0, "lmutil lmstat -a", "Total of 3 licenses in use", "ann ", "!zoltan")
 	ann.checkCommand(0, "lmutil lmdiag cad", "the policy limits")
-	ann.checkCommand(0, "doctor", "skip  cluster", "for user ann", "is the leader", "no seats available", "!seatkeeper leases")
+	ann.checkCommand(0, "doctor", "skip  cluster", "for user ann", "is the leader", "has no free seat", "!seatkeeper leases")
 	farm.checkCommand(0, "lmutil lmstat -a -i", "Total of 3 licenses in use", "!ann ", "!zoltan")
 	farm.checkCommand(cli.ExitNotAllowed, "leases", "it needs the role viewer")
 	workstation{t, s.envWithToken("")}.checkCommand(cli.ExitError1, "doctor -q", "none was given", "!rejected")

@@ -1,10 +1,10 @@
 package config
 
 import (
-	"maps"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"reflect"
 	"slices"
