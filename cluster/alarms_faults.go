@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"sync/atomic"
 	"cmp"
 	"crypto/sha256"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -56,9 +56,8 @@ func IsFault(kind string) bool { return faultTexts[kind] != "" }
 
 // faults holds the faults of this node and the faults that the other members last reported.
 type faults struct {
-	node *Node
+	node  *Node
 	inUse atomic.Pointer[[]string] // see SetSettingsInUse
-
 
 	mu   sync.Mutex
 	own  map[string]string           // errors by kind
