@@ -154,7 +154,7 @@ func (c *checker) observe(list []listing, mayEnd func(*program) bool, trades []t
 		}
 		old := *p
 		p.listed = l
-		if !c.locate(p, programs, list) {
+		if !c.locate(p, programs, list, trades) {
 			continue
 		}
 		programs = append(programs, p)

@@ -120,15 +120,15 @@ func (e *evaluator) outcomes(check func(*checker)) iter.Seq[*checker] {
 }
 
 // locate chooses the pool of a program among those that match its listing. The other arguments are the programs
-// that have been located already, and the whole list.
-func (c *checker) locate(p *program, located []*program, list []listing) bool {
+// that have been located already, the whole list, and the trade-ins of this step.
+func (c *checker) locate(p *program, located []*program, list []listing, trades []trade) bool {
 	p.tokens = nil
 	for _, in := range c.pools {
 		if in.version == p.listed.payerVersion && in.product == (product{account: account{p.tenant, p.listed.vendor}, name: p.listed.payer}) {
 			p.tokens = in
 		}
 	}
-	candidates := c.candidates(p, located, list)
+	candidates := c.candidates(p, located, list, trades)
 	if candidates == nil || (candidates[0].price > 0) != (p.tokens != nil) {
 		c.require(false, grantsFit, "%s has a seat that no document sells", p.request)
 		return false
@@ -139,7 +139,7 @@ func (c *checker) locate(p *program, located []*program, list []listing) bool {
 	return true
 }
 
-func (c *checker) candidates(p *program, located []*program, list []listing) (pools []*pool) {
+func (c *checker) candidates(p *program, located []*program, list []listing, trades []trade) (pools []*pool) {
 	l := p.listed
 	for _, other := range located {
 		shares := other.listed.charge == l.charge || other.pool.product.suite && other.listed.draw == l.draw
@@ -151,11 +151,12 @@ func (c *checker) candidates(p *program, located []*program, list []listing) (po
 	if mayStay {
 		pools = append(pools, p.pool)
 	}
+	overfull := mayStay && (p.pool.over() > 0 || tradedInto(p.pool, trades))
 	for _, in := range c.pools {
 		switch {
 		case in == p.pool, in.seats == 0, !p.matches(l, in):
 		case p.pool == nil && !p.borrow && l.grace != in.leaseGrace():
-		case mayStay && (!c.sold && c.touched == nil || p.pool.over() == 0 || p.seats > in.mostRoom(located, list)):
+		case mayStay && (!c.sold && c.touched == nil || !overfull || p.seats > in.mostRoom(located, list)):
 		default:
 			pools = append(pools, in)
 		}
