@@ -519,6 +519,18 @@ func TestGrantBesideAnExcessSeatIsOverdraftWhateverItsNumber(t *testing.T) {
 	}
 }
 
+func TestGrantIsNotOverdraftIfAnotherPoolCanHoldBackTheExcessSeat(t *testing.T) {
+	c := &customer{world: newWorld(t)}
+	c.install("old", inVersion(feature("cad", 1), "2028.0"))
+	c.startMany(1, "cad")
+	c.install("new", feature("cad", 1), withOverdraft(next(feature("cad", 3)), 1))
+	c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 1})
+	c.must(lease.RemoveLicense{Tenant: "default", ID: "old"})
+	c.equal("three seats are granted", c.start("ann", lease.Item{Feature: "cad", Count: 3}), true)
+	c.install("new", feature("cad", 1), withOverdraft(next(feature("cad", 2)), 1))
+	c.equal("overdraft leases after a reduction", c.overdraftLeases(), 0)
+}
+
 func TestLingeringComponentDoesNotPreventATradeIn(t *testing.T) {
 	c := &customer{world: newWorld(t)}
 	c.install("a", studio(1))

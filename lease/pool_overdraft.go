@@ -47,7 +47,7 @@ func (ld *Ledger) recordOverdraft(pool poolSlot, g seatGroup, taken []uint32) {
 	if ld.overdraft(pool) == 0 || ld.poolIndex.total(pool) == 0 || !ld.applies(overdraftIsRecorded) {
 		return
 	}
-	paid := ld.paidSeats(pool)
+	paid := min(ld.poolIndex.total(pool), ld.paidSeats(pool)+ld.roomToHoldBack(pool))
 	inUse := int(ld.pools.At(pool).Charged)
 	holdsBackOverdraft := func(i poolSlot) bool { return i != pool && ld.poolIndex.heldBack(i) > ld.sparePaid(i) }
 	switch {
@@ -58,6 +58,17 @@ func (ld *Ledger) recordOverdraft(pool poolSlot, g seatGroup, taken []uint32) {
 		return // earlier grants account for the overdraft
 	}
 	ld.setGrantedAsOverdraft(g, true)
+}
+
+// roomToHoldBack returns how many of a pool's held-back seats the free paid seats of its family can take over.
+func (ld *Ledger) roomToHoldBack(pool poolSlot) (seats int) {
+	heldBack := ld.poolIndex.heldBack(pool)
+	for _, i := range ld.familyOf(pool) {
+		if i != pool && seats < heldBack {
+			seats += max(0, ld.sparePaid(i)-ld.poolIndex.heldBack(i))
+		}
+	}
+	return min(seats, heldBack)
 }
 
 func (ld *Ledger) grantedAsOverdraft(g seatGroup) bool {
