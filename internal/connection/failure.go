@@ -54,7 +54,7 @@ var certificatePattern = lazyregexp.New(`x509: |remote error: tls: .*(certificat
 const RequiresTLS = "the server uses TLS: add https:// to its address, or ask your administrator for a connection string"
 
 // timeoutPattern matches a call that ended without a response.
-var timeoutPattern = lazyregexp.New(`context (deadline exceeded|canceled)`)
+var timeoutPattern = lazyregexp.New(`context (deadline exceeded|canceled)|dial tcp.*(i/o timeout|timed out|no response from DNS)`)
 
 // noServerPattern matches the immediate errors that Unix and Windows report if nothing listens at
 // an address or the network is down.
@@ -80,15 +80,19 @@ func (f Failure) CannotConnect() bool { return f.ViaProxy || f.NoServer && !f.Ti
 // NoServerCause returns the operating system's words for a failure that has NoServer set.
 func (f Failure) NoServerCause() string { return noServerPattern.FindString(f.text) }
 
+const checkNetwork = ": check your network or VPN connection"
+
 // Describe returns a message for the user after a call has failed on all of the given addresses.
 func (f Failure) Describe(addresses []string) string {
 	where := strings.Join(addresses, ", ")
 	switch {
 	case where == "", f.TLS, f.ViaProxy:
 	case f.TimedOut:
-		return "no response from " + where
-	case f.NoServer:
+		return "the license server at " + where + " does not respond" + checkNetwork
+	case f.NoServer && f.Refused:
 		return "cannot connect to the license server at " + where + " (" + f.NoServerCause() + ")"
+	case f.NoServer:
+		return "cannot connect to the license server at " + where + " (" + f.NoServerCause() + ")" + checkNetwork
 	case disconnectPattern.MatchString(f.text):
 		return "lost the connection to the license server (" + where + ")"
 	}

@@ -34,6 +34,12 @@ type Trust struct {
 // Pinned reports whether t names any CA. If not, a CA file or the system's CAs apply.
 func (t Trust) Pinned() bool { return len(t.Fingerprints) > 0 }
 
+// SharesCA reports whether both name one of the same CAs, or neither names any.
+func (t Trust) SharesCA(other Trust) bool {
+	shared := slices.ContainsFunc(t.Fingerprints, func(f Fingerprint) bool { return slices.Contains(other.Fingerprints, f) })
+	return shared || !t.Pinned() && !other.Pinned()
+}
+
 // Verify checks that a chain leads to one of the CAs at the given time, and belongs to a node or to the given host. The host
 // is a DNS name or an IP address, and may be empty.
 func (t Trust) Verify(chain []*x509.Certificate, host string, now time.Time) error {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -48,6 +49,12 @@ type plan struct {
 	passed           []string
 	// starting makes the call give up after startupTimeout if every address refuses the connection.
 	starting bool
+	// untimed is true if the context's deadline is only the default one.
+	untimed bool
+	// forward asks each node to forward the request, until one responds without serving it.
+	forward bool
+	// epoch, if not 0, is that of the session whose secret the request contains.
+	epoch uint64
 	// urgent marks a heartbeat or an operator's request, whose connection a busy node should accept first.
 	urgent bool
 	// patience, if not 0, marks a heartbeat that nobody is waiting for. It replaces the attempt timeout once
@@ -78,8 +85,14 @@ type answer struct {
 // non-nil error is always an *Error.
 func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 	if !p.bounded {
+		p.untimed = !hasDeadline(ctx)
 		var cancel context.CancelFunc
 		ctx, cancel = endingWith(ctx, c.ctx, c.cfg.CallTimeout)
+		defer cancel()
+	}
+	if p.starting && p.untimed && !c.patient && !c.links.accepted.Load() {
+		var cancel context.CancelFunc
+		ctx, cancel = c.whileHopeful(ctx)
 		defer cancel()
 	}
 	if p.pauseLimit == 0 {
@@ -99,11 +112,15 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 		addr, forward, ok := s.next(ctx)
 		if !ok {
 			if again, cause := s.nextLap(ctx); !again {
-				return s.giveUp(cause)
+				return s.giveUp(ctx, cause)
 			}
 			continue
 		}
-		sent, v := c.attempt(ctx, addr, forward, s.plan.attempt, send)
+		sent, v := c.attempt(ctx, addr, forward || s.plan.forward, s.plan, send)
+		if c.renewsAccess(v) {
+			s.restartLap()
+			continue
+		}
 		if c.routes.Foreign(v.cluster, p.cluster) || s.passOver(v) {
 			continue
 		}
@@ -111,6 +128,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 		s.answer.cluster = v.cluster
 		s.answer.queued = s.answer.queued || v.err != nil && v.err.ticket != 0
 		if v.kind == done || v.kind == refused {
+			c.trouble.Store(nil)
 			notifyObserver(ctx, nil)
 		}
 		switch {
@@ -128,7 +146,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 		}
 		s.note(ctx, addr, v)
 		if ctx.Err() != nil || v.kind == doubtful && p.once {
-			return s.giveUp(ctx.Err())
+			return s.giveUp(ctx, ctx.Err())
 		}
 		if v.kind != busy && (v.leader == "" || forward) {
 			c.resolve(ctx, addr)
@@ -139,11 +157,16 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 	}
 }
 
+func hasDeadline(ctx context.Context) bool {
+	_, has := ctx.Deadline()
+	return has
+}
+
 // endingWith returns a child of ctx that is also canceled when other is done. If ctx has no deadline, the
 // child times out after limit.
 func endingWith(ctx, other context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	var cancel context.CancelFunc
-	if _, ok := ctx.Deadline(); ok {
+	if hasDeadline(ctx) {
 		ctx, cancel = context.WithCancel(ctx)
 	} else {
 		ctx, cancel = context.WithTimeout(ctx, limit)
@@ -168,19 +191,20 @@ func (c *Client) pause(ctx context.Context, hint time.Duration, n int, limit tim
 // forwardKey is the metadata key that asks a follower to forward the request to the leader.
 const forwardKey = "x-seatkeeper-forward"
 
-// attempt sends a request once, to one node, with a timeout. If forward is true, it asks the node to forward the
+// attempt sends a request once, to one node, with the plan's timeout. If forward is true, it asks the node to forward the
 // request to the leader.
-func (c *Client) attempt(ctx context.Context, addr string, forward bool, timeout time.Duration, send try) (Instant, verdict) {
-	if timeout == 0 {
-		timeout = c.cfg.AttemptTimeout
-	}
+func (c *Client) attempt(ctx context.Context, addr string, forward bool, p plan, send try) (Instant, verdict) {
+	timeout := cmp.Or(p.attempt, c.cfg.AttemptTimeout)
 	k, err := c.links.take(addr)
 	if err != nil {
 		return 0, classify(err, false)
 	}
 	defer c.links.put(k)
-	if c.cfg.Token != "" {
-		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.cfg.Token)
+	if p.epoch != 0 && p.epoch != k.access.epoch {
+		return 0, verdict{kind: refused, err: errOtherEpoch()}
+	}
+	if k.access.token != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+k.access.token)
 	}
 	if forward {
 		ctx = metadata.AppendToOutgoingContext(ctx, forwardKey, "1")
@@ -192,6 +216,7 @@ func (c *Client) attempt(ctx context.Context, addr string, forward bool, timeout
 	err = send(ctx, one, grpc.Peer(&via))
 	v := classify(err, via.Addr != nil)
 	v.cluster = one.cluster
+	v.access = k.access
 	c.routes.Identify(addr, v.cluster)
 	if v.kind == refused && v.err.Reason == NotUpgraded && len(status.Convert(err).Details()) == 0 {
 		v.err.Message = olderNode(ctx, addr, one, v.err.Message)
@@ -287,7 +312,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		// A report may take minutes, and sending it to another node would only double the work. Keepalive pings detect a
 		// node that has died. The call timeout therefore limits only the search for a node that accepts the report.
 		p.attempt = wire.ReportTimeout + reportSlack
-		if _, limited := ctx.Deadline(); !limited {
+		if !hasDeadline(ctx) {
 			p.retryUntil = time.Now().Add(c.cfg.CallTimeout)
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, c.cfg.CallTimeout+p.attempt)

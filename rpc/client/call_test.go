@@ -497,7 +497,7 @@ func TestUnresponsiveConnectionIsReplaced(t *testing.T) {
 func TestCallToAnUnreachableClusterFailsAfterTheCallTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1", "b:1")
-		f.nodes["a:1"].down, f.nodes["b:1"].blackhole = true, true
+		f.nodes["a:1"].down, f.nodes["b:1"].mute = true, true
 		_, s := f.open(t, f.config("a:1", "b:1"), SessionConfig{})
 		start := time.Now()
 		_, err := s.Checkout(context.Background(), Item{Feature: "cad", Count: 1})

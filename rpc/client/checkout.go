@@ -65,9 +65,10 @@ func (s *Session) CheckoutPartial(ctx context.Context, items ...Item) ([]*Lease,
 // fromCluster repeats a checkout request until the seats are granted, the cluster denies it permanently, or the wait
 // time is over.
 func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
+	w := &pendingCheckout{items: items, partial: partial, booking: s.cfg.Booking, untimed: wait == 0 && !hasDeadline(ctx)}
+	w.onQueued, _ = ctx.Value(queueObserver{}).(func(int))
 	ctx, cancel := s.within(ctx, wait)
 	defer cancel()
-	w := &pendingCheckout{items: items, partial: partial, booking: s.cfg.Booking}
 	doubt := false // true if an attempt without a response may have been granted
 	// Such an attempt triggers a heartbeat itself, but that cannot release the seats if it ends before this checkout does.
 	unanswered := false
@@ -250,11 +251,13 @@ func waitable(e *Error) bool {
 // attempt on. While that count is positive, heartbeats do not release unknown leases, because the cluster may have
 // granted them in a response that was lost.
 type pendingCheckout struct {
-	items   []Item
-	partial bool
-	booking string
-	asked   bool
-	ticket  uint64 // identifies the checkout's queue entry
+	items    []Item
+	partial  bool
+	booking  string
+	asked    bool
+	untimed  bool // see plan.untimed
+	onQueued func(position int)
+	ticket   uint64 // identifies the checkout's queue entry
 	// rejected is the error from a signed proof that failed verification, after which the checkout released its seats.
 	// again is true if another attempt may succeed. passed lists the clusters that the next attempt must skip.
 	rejected *Error
@@ -289,6 +292,7 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendi
 	req := s.request(n, w, left)
 	n.plan.returnBusy = true
 	n.plan.starting = n.plan.starting && left == 0
+	n.plan.untimed = w.untimed
 	n.plan.passed = w.passed
 	challenge := s.c.examiner.Challenge()
 	req.Nonce, req.KnownLicenses = challenge.Nonce, challenge.Known

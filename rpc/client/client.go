@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proofcheck"
@@ -38,7 +37,15 @@ type Client struct {
 
 	// established is true once the client has received a response or has made an urgent request. From then on, the
 	// client asks servers to handle its TLS handshakes before those of programs that are just starting.
-	established *atomic.Bool
+	established atomic.Bool
+	// earlyCalls counts the first checkouts and check-ins. See forwardedCalls.
+	earlyCalls atomic.Int32
+	// patient is true if the program has set a timeout or a number of retries.
+	patient bool
+	// trouble describes why the cluster cannot be reached, until it responds again.
+	trouble atomic.Pointer[string]
+	// reading is nil unless the connection can be read again.
+	reading *reading
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -59,23 +66,21 @@ func New(cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, badConfig(err)
 	}
+	c := &Client{reading: cfg.repeatable(), patient: cfg.CallTimeout != 0 || cfg.AttemptTimeout != 0 || cfg.RetryCount != 0,
+		now: cfg.Clock, jitter: cfg.Jitter, membersNext: map[string]Instant{}, sessions: map[*Session]bool{}}
 	cfg, _ = cfg.withDefaults().withoutString() // Validate has checked the string
 	endpoints, err := cfg.endpoints()
 	if err != nil {
 		return nil, badConfig(err)
 	}
-	creds := insecure.NewCredentials()
-	established := new(atomic.Bool)
-	var secure *tlsCredentials
-	if endpoints[0].Secure {
-		if secure, err = newTLSCredentials(cfg, established.Load); err != nil {
-			return nil, badConfig(err)
-		}
-		creds = secure
+	first, secure, err := c.newAccess(cfg, endpoints[0].Secure)
+	if err != nil {
+		return nil, badConfig(err)
 	}
-	c := &Client{cfg: cfg, now: cfg.Clock, jitter: cfg.Jitter, links: newLinks(creds, cfg.linkDialer()),
-		tls: secure, names: names{lookup: cfg.nameResolver(), last: map[string]nameLookup{}},
-		established: established, membersNext: map[string]Instant{}, sessions: map[*Session]bool{}}
+	c.cfg = cfg
+	c.tls = secure
+	c.links = newLinks(first, cfg.linkDialer())
+	c.names = names{lookup: cfg.nameResolver(), last: map[string]nameLookup{}}
 	c.accept = cfg.accept()
 	if c.examiner, err = cfg.examiner(); err != nil {
 		return nil, badConfig(err)

@@ -7,13 +7,13 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -58,6 +58,7 @@ const never Instant = math.MinInt64
 // link is the gRPC connection to one address.
 type link struct {
 	cc      *grpc.ClientConn
+	access  *access
 	users   int
 	retired bool
 	watched bool // true while a watch goroutine is running
@@ -89,6 +90,8 @@ func (k *link) NewStream(ctx context.Context, desc *grpc.StreamDesc, method stri
 type links struct {
 	options  []grpc.DialOption
 	dial     func(context.Context, string) (net.Conn, error)
+	access   atomic.Pointer[access] // for new connections
+	accepted atomic.Bool            // true once any node has accepted a connection
 	mu       sync.Mutex
 	byAddr   map[string]*link
 	silences map[string]int // by address: the connections that were retired for silence since the last response
@@ -96,9 +99,8 @@ type links struct {
 	changed  chan struct{} // closed and replaced whenever a watched connection attempt succeeds or fails
 }
 
-func newLinks(creds credentials.TransportCredentials, dial func(context.Context, string) (net.Conn, error)) *links {
-	return &links{dial: dial, silences: map[string]int{}, byAddr: map[string]*link{}, changed: make(chan struct{}), options: []grpc.DialOption{
-		grpc.WithTransportCredentials(creds),
+func newLinks(first *access, dial func(context.Context, string) (net.Conn, error)) *links {
+	l := &links{dial: dial, silences: map[string]int{}, byAddr: map[string]*link{}, changed: make(chan struct{}), options: []grpc.DialOption{
 		// Ignore service configs from DNS, which could change the retry policy.
 		grpc.WithDisableServiceConfig(),
 		grpc.WithUserAgent("seatkeeper-go"),
@@ -110,6 +112,8 @@ func newLinks(creds credentials.TransportCredentials, dial func(context.Context,
 			Backoff: backoff.Config{BaseDelay: initialBackoff, Multiplier: 1.6, Jitter: 0.2, MaxDelay: reconnectMax}}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}),
 	}}
+	l.access.Store(first)
+	return l
 }
 
 // refuseOversized is an interceptor that rejects requests larger than maxRequest without sending them.
@@ -122,12 +126,16 @@ func refuseOversized(ctx context.Context, method string, req, reply any, cc *grp
 
 // open returns a connection to an endpoint. The certificate is verified against the endpoint's name, even if an IP address
 // was chosen for it.
-func (l *links) open(endpoint string) (*grpc.ClientConn, error) {
+func (l *links) open(endpoint string, a *access) (*grpc.ClientConn, error) {
 	addr, _ := route.SplitEndpoint(endpoint)
 	dialer := grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-		return l.dial(context.WithValue(ctx, chosenIP{}, endpoint), addr)
+		conn, err := l.dial(context.WithValue(ctx, chosenIP{}, endpoint), addr)
+		if err == nil {
+			l.accepted.Store(true)
+		}
+		return conn, err
 	})
-	return grpc.NewClient(passthrough+addr, append(slices.Clip(l.options), dialer)...)
+	return grpc.NewClient(passthrough+addr, append(slices.Clip(l.options), dialer, grpc.WithTransportCredentials(a.transport))...)
 }
 
 // take returns the connection to addr for one request. The caller must release it with put.
@@ -139,11 +147,12 @@ func (l *links) take(addr string) (*link, error) {
 	}
 	k := l.byAddr[addr]
 	if k == nil {
-		cc, err := l.open(addr)
+		a := l.access.Load()
+		cc, err := l.open(addr, a)
 		if err != nil {
 			return nil, err
 		}
-		k = &link{cc: cc, heard: never, silentSince: never, leaderlessSince: never, unaryUntil: never}
+		k = &link{cc: cc, access: a, heard: never, silentSince: never, leaderlessSince: never, unaryUntil: never}
 		l.byAddr[addr] = k
 	}
 	k.users++

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ type found struct {
 	httpsProxy, noProxy string
 	// addresses and token name the variable or file that each setting came from. They are empty for an option.
 	addresses, token string
+	reading          *reading
 }
 
 // FromEnv returns a client that is configured entirely by environment variables, such as SEATKEEPER_ADDR, or by a saved
@@ -34,7 +36,11 @@ func FromEnv() (*Client, error) {
 // WithEnv returns a copy of c in which empty fields are filled in from the environment. If there is still no address, it
 // uses the connection string in ConnectionFile, or the one that "seatkeeper connect" has saved for the user or the machine.
 // The error has one line for each variable or file that is invalid.
-func (c Config) WithEnv() (Config, error) { return c.withEnv(os.LookupEnv) }
+func (c Config) WithEnv() (Config, error) {
+	read, err := c.withEnv(os.LookupEnv)
+	read.found.reading = &reading{given: c, addresses: slices.Clone(read.Addresses), token: read.Token}
+	return read, err
+}
 
 func (c Config) withEnv(lookup connection.Lookup) (Config, error) {
 	env := environment{lookup, c.EnvPrefix}

@@ -170,6 +170,8 @@ type verdict struct {
 	silent bool
 	// cluster is the cluster ID that the node reported.
 	cluster string
+	// access is that of the attempt's connection.
+	access *access
 }
 
 type verdictKind uint8

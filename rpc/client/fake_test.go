@@ -44,6 +44,7 @@ type fakeCluster struct {
 	before, after func(method string, req any) error
 	peers         []string
 	streams       streams
+	forwarding    bool   // followers forward the calls that ask for it
 	forwards      int    // the number of calls that asked to be forwarded to the leader
 	leaderHint    string // if set, followers redirect to this address instead of the leader's
 	// If omitBatchLosses is set, RenewBatch responses do not report lost leases. If omitBatchChecksums is set, they do not
@@ -192,10 +193,11 @@ func serve[T any](n *fakeNode, ctx context.Context, method string, req any, do f
 	f := n.f
 	f.mu.Lock()
 	f.calls = append(f.calls, method)
+	leading, hint := f.leader == n.addr, f.leader
 	if len(metadata.ValueFromIncomingContext(ctx, forwardKey)) > 0 {
 		f.forwards++
+		leading = leading || f.forwarding
 	}
-	leading, hint := f.leader == n.addr, f.leader
 	if f.leaderHint != "" {
 		hint = f.leaderHint
 	}

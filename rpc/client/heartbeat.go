@@ -136,6 +136,7 @@ type scheduled struct{}
 // scheduledBeat sends one scheduled heartbeat. After a successful heartbeat, the session releases leases that it took
 // over from a crashed run but that the application did not check out again in time.
 func (s *Session) scheduledBeat() {
+	s.c.stopForwarding()
 	ctx, cancel := s.budget()
 	defer cancel()
 	if s.beatAsDue(context.WithValue(ctx, scheduled{}, true)) == nil {
@@ -204,6 +205,10 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	p := s.plan(0)
 	p.retryTLS = true
 	p.urgent = true
+	s.idleReported = time.Duration(req.GetIdleMs()) * time.Millisecond
+	if adopting {
+		p.forward = s.c.mayForward()
+	}
 	if !adopting && ctx.Value(scheduled{}) != nil {
 		p.patience = max(p.attempt, s.heartbeat/3)
 	}

@@ -72,7 +72,7 @@ func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err err
 	s.mu.Lock()
 	p := s.plan(0)
 	s.mu.Unlock()
-	members, req := s.c.collectBatch(s, p.cluster)
+	members, req := s.c.collectBatch(s, p)
 	if len(members) < 2 || members[0].s != s {
 		return false, nil
 	}
@@ -107,7 +107,7 @@ func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err err
 
 // collectBatch builds a heartbeat batch for one cluster from the sessions whose heartbeat is due soon. If the given
 // session can be batched, it comes first in the batch.
-func (c *Client) collectBatch(first *Session, cluster string) ([]member, *pb.RenewBatchRequest) {
+func (c *Client) collectBatch(first *Session, p plan) ([]member, *pb.RenewBatchRequest) {
 	c.mu.Lock()
 	all := make([]*Session, 1, len(c.sessions)+1)
 	all[0] = first
@@ -123,7 +123,7 @@ func (c *Client) collectBatch(first *Session, cluster string) ([]member, *pb.Ren
 	for _, s := range all {
 		s.mu.Lock()
 		soon := s.nextBeat <= now.Add(time.Duration(batchShare*float64(s.heartbeat)))
-		openHere := s.opened && s.over == nil && s.cluster == cluster
+		openHere := s.opened && s.over == nil && s.cluster == p.cluster && s.epoch == p.epoch
 		if openHere && soon && !s.needsFullBeat() && len(members) < lease.MaxRenewMany {
 			members = append(members, member{s, s.gen})
 			req.SessionIds = append(req.SessionIds, s.id[:]...)

@@ -57,6 +57,30 @@ func TestHeartbeatReportsTheIdleTime(t *testing.T) {
 	})
 }
 
+func TestReclaimedSeatIsTakenAgainOnlyWhenTheUserIsActive(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1")
+		lastInput := new(atomic.Int64)
+		lastInput.Store(time.Now().UnixNano())
+		idle := func() time.Duration { return time.Since(time.Unix(0, lastInput.Load())) }
+		_, s := f.open(t, f.config("a:1"), SessionConfig{Idle: idle, Reacquire: true})
+		l := mustCheckout(t, s, "cad")
+		time.Sleep(20 * time.Minute)
+		f.set(func() {
+			f.revokeAll()
+			f.sessions[s.ID().String()].lost[0].Reason = lease.ReleasedTimeout.String()
+		})
+		time.Sleep(time.Hour)
+		if err := l.WaitValid(t.Context()); !reasonIs(err, idleTimeout) || f.seatsInUse() != 0 {
+			t.Fatalf("an idle program holds %d seats: %v", f.seatsInUse(), err)
+		}
+		lastInput.Store(time.Now().UnixNano())
+		if err := l.WaitValid(t.Context()); err != nil || f.seatsInUse() != 1 {
+			t.Errorf("an active program holds %d seats: %v", f.seatsInUse(), err)
+		}
+	})
+}
+
 // A checkout that waits for a seat asks for a queue entry that outlasts the wait, and removes the entry when it gives up. If
 // the entry expired first, the cluster would record a second denial for the same checkout.
 func TestQueueEntryLastsLongerThanTheCheckoutWaits(t *testing.T) {

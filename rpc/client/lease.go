@@ -39,10 +39,13 @@ type leaseRecord struct {
 	reason    lease.Reason
 	// lapsed is true if the lease had already passed its local deadline when the cluster reported it as lost.
 	lapsed bool
-	// reacquiring is true while the reported state is Lost and the session tries to get the seats again. denial is the
-	// error that made the session give up.
+	// reacquiring is true while the reported state is Lost and the session expects to get the seats again. denial is the
+	// last final error of an attempt. position is the place of the current attempt in the wait queue, or 0.
 	reacquiring bool
 	denial      *Error
+	position    int
+	// idleFor is not 0 after the idle timeout has revoked the lease, until the user's idle time drops below it.
+	idleFor time.Duration
 	// replacement is true once the application has been told that this lease replaces a lost one.
 	replacement bool
 	// claims counts the Lease objects that refer to this lease and have not been closed. A session that checks out the
@@ -229,6 +232,9 @@ func (s *Session) end(h *leaseRecord, reason lease.Reason) {
 	h.lapsed = h.state(now) == Lost
 	h.belief.End()
 	h.reason = reason
+	if reason == idleTimeout {
+		h.idleFor = max(s.idleReported, time.Second)
+	}
 	s.publishState(h, now)
 	s.signalChange() // a lease that was already lost can now be checked out again
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"time"
 
@@ -30,13 +31,30 @@ func (l *Lease) loss() *Error {
 		return closedError("lease")
 	}
 	message := "the seat of " + h.feature + " was lost: " + s.causeOfLoss(h)
-	switch {
-	case h.reacquiring:
-		message += "; waiting to get it again"
-	case h.denial != nil:
-		message += "; it cannot be checked out again: " + h.denial.Message
+	if now := s.outlook(h); now != "" {
+		message += "; " + now
 	}
 	return &Error{Reason: cmp.Or(h.reason, missedHeartbeat), Message: message, Final: !h.reacquiring}
+}
+
+// outlook says what keeps a lost lease from being valid now, or returns "". The caller must hold mu.
+func (s *Session) outlook(h *leaseRecord) string {
+	trouble := s.c.trouble.Load()
+	switch {
+	case trouble != nil && h.reacquiring:
+		return "waiting to get it again, but " + *trouble
+	case trouble != nil && h.awaitsHeartbeat():
+		return *trouble
+	case trouble == nil && h.position > 0:
+		return fmt.Sprintf("waiting for a free seat, at position %d in the queue", h.position)
+	case h.reacquiring:
+		return "waiting to get it again"
+	case h.denial != nil:
+		return "it cannot be checked out again: " + h.denial.Message
+	case h.idleFor > 0 && s.wantsBack(h):
+		return "it will be checked out again when the user is active"
+	}
+	return ""
 }
 
 // Cause describes [Lease.Reason] in words, such as "an operator revoked it". It is empty while the lease is valid.
@@ -49,7 +67,10 @@ func (l *Lease) Cause() string {
 	return l.s.causeOfLoss(l.h)
 }
 
-var missedHeartbeat = lease.Reason(lease.ReleasedMissedHeartbeat.String())
+var (
+	missedHeartbeat = lease.Reason(lease.ReleasedMissedHeartbeat.String())
+	idleTimeout     = lease.Reason(lease.ReleasedTimeout.String())
+)
 
 const notRenewed = "it was not renewed in time, because the program was suspended or could not reach the license server"
 

@@ -55,3 +55,24 @@ func TestReacquireChecksForRevocationAfterSystemSuspend(t *testing.T) {
 		})
 	}
 }
+
+func TestSeatThatAForkedClusterDeniesIsNotRequestedAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1")
+		_, s := f.open(t, f.config("a:1"), SessionConfig{Reacquire: true})
+		l := mustCheckout(t, s, "cad")
+		f.set(func() {
+			clear(f.sessions)
+			f.before = func(method string, _ any) error {
+				if method == "checkout" {
+					return problem(codes.FailedPrecondition, Forked, true, 0)
+				}
+				return nil
+			}
+		})
+		time.Sleep(time.Hour)
+		if n := f.count("checkout"); l.Valid() || n != 2 {
+			t.Errorf("%d checkouts were sent: %v", n, l.Err())
+		}
+	})
+}

@@ -65,7 +65,7 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 	}
 	for _, addr := range slices.Concat(near, slow, learnt) {
 		var answer *pb.StatusPeersResponse
-		_, v := c.attempt(ctx, addr, false, 0, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
+		_, v := c.attempt(ctx, addr, false, plan{}, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
 			answer, err = pb.NewClusterClient(cc).StatusPeers(ctx, &pb.StatusPeersRequest{}, opts...)
 			return err
 		})

@@ -75,7 +75,9 @@ func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc
 	if t := s.c.cfg.Tracer; t != nil && t.Recording(ctx) {
 		return nil, nil, false
 	}
-	p := s.c.links.pipeline(s.one.link, s.c)
+	// Opening a stream takes a round trip, which would only delay a program that exits.
+	mayOpen := !call.GetCheckin().GetClose() || s.c.hasSeveralSessions()
+	p := s.c.links.pipeline(s.one.link, s.c, mayOpen)
 	if p == nil {
 		return nil, nil, false
 	}
@@ -100,6 +102,12 @@ func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc
 	return nil, err, true
 }
 
+func (c *Client) hasSeveralSessions() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.sessions) > 1
+}
+
 // overPipeline is a placeholder peer address that tells Client.attempt that the request was sent.
 type overPipeline struct{}
 
@@ -110,7 +118,7 @@ func (overPipeline) String() string  { return "pipeline" }
 
 // pipeline returns the connection's shared stream, or nil if the call should be unary. It opens a stream when
 // calls arrive in quick succession.
-func (l *links) pipeline(k *link, c *Client) *Pipeline {
+func (l *links) pipeline(k *link, c *Client, mayOpen bool) *Pipeline {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := c.now()
@@ -121,12 +129,12 @@ func (l *links) pipeline(k *link, c *Client) *Pipeline {
 		return k.pipeline
 	}
 	k.pipeline = nil
-	if l.closed || k.calls == 1 || now.Sub(last) > pipelineAfter || now < k.unaryUntil {
+	if !mayOpen || l.closed || k.calls == 1 || now.Sub(last) > pipelineAfter || now < k.unaryUntil {
 		return nil
 	}
 	ctx := c.ctx
-	if c.cfg.Token != "" {
-		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.cfg.Token)
+	if k.access.token != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+k.access.token)
 	}
 	if c.mayMeetSeveral() {
 		ctx = askForCluster(ctx)

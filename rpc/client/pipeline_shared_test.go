@@ -145,6 +145,7 @@ func newStreamingClient(t *testing.T, sessions int, addrs ...string) (*fakeClust
 		}
 		list = append(list, more)
 	}
+	c.stopForwarding()
 	for range 2 {
 		if err := mustCheckout(t, list[0], "warm").Close(); err != nil {
 			t.Fatal(err)

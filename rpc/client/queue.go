@@ -26,6 +26,9 @@ func (s *Session) stopWaiting() {
 	s.waiting--
 }
 
+// queueObserver is the context key of a function that gets the queue position of one checkout.
+type queueObserver struct{}
+
 // noteQueued handles a response that says that the checkout was queued. It saves the ID of the queue entry and passes
 // the queue position to OnQueued.
 func (s *Session) noteQueued(w *pendingCheckout, e *Error) {
@@ -33,6 +36,9 @@ func (s *Session) noteQueued(w *pendingCheckout, e *Error) {
 		return
 	}
 	w.ticket = e.ticket
+	if w.onQueued != nil {
+		w.onQueued(e.Position)
+	}
 	if s.cfg.OnQueued != nil {
 		s.cfg.OnQueued(e.Position)
 	}

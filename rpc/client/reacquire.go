@@ -13,8 +13,14 @@ import (
 
 // This file checks out lost seats again, either on request or in the background.
 
-// reacquirePause is the shortest delay after a failed attempt to get a seat again. The longest is twice as long.
-const reacquirePause = 2 * time.Second
+const (
+	// reacquirePause is the shortest delay after a failed attempt to get a seat again. The longest is twice as long.
+	reacquirePause = 2 * time.Second
+	// deniedPause is about the delay after a final denial, whose cause an administrator may correct.
+	deniedPause = time.Minute
+	// lookEvery is how often a lost lease looks for a borrowed seat, or for the activity of an idle user.
+	lookEvery = time.Second
+)
 
 // Retake checks out the seats of a lost lease again, for example after a laptop has slept for longer than the lease's
 // TTL and grace period. After Retake, the lease has a new ID and fencing token. If the lease is still valid, Retake
@@ -59,17 +65,21 @@ func (l *Lease) replace(ctx context.Context, old *leaseRecord, item Item, wait t
 	if err != nil {
 		return err
 	}
-	spare := leases[0]
-	s.mu.Lock()
-	if !l.closed && l.h == old {
-		l.swapRecords(spare)
-	}
-	s.mu.Unlock()
-	_ = spare.Close() // if the check-in fails, the session retries it
+	l.adopt(old, leases[0])
 	if !l.Valid() {
 		return &Error{Reason: cmp.Or(l.Reason(), Closed), Message: "the lease for " + item.Feature + " was lost again immediately after the checkout"}
 	}
 	return nil
+}
+
+// adopt gives the lease the seats of spare, unless it has been closed or no longer has the record old.
+func (l *Lease) adopt(old *leaseRecord, spare *Lease) {
+	l.s.mu.Lock()
+	if !l.closed && l.h == old {
+		l.swapRecords(spare)
+	}
+	l.s.mu.Unlock()
+	_ = spare.Close() // if the check-in fails, the session retries it
 }
 
 // swapRecords gives l the record of a lease that was just checked out, and gives that lease the lost record of l. The
@@ -86,7 +96,7 @@ func (l *Lease) swapRecords(spare *Lease) {
 		l.claimed = true
 		s.keep(l)
 	}
-	if old.reacquiring && !l.h.replacement {
+	if (old.reacquiring || s.wantsBack(old)) && !l.h.replacement {
 		l.h.replacement = true // several leases can share the record, but the application is told only once
 		s.report(Change{Lease: &Lease{s: s, h: l.h}, From: Lost, To: l.h.published, Reason: l.h.reason, Reacquiring: l.h.reacquiring, Replaces: old.ref.ID})
 	}
@@ -103,13 +113,21 @@ func (s *Session) keep(leases ...*Lease) {
 	}
 }
 
-// mayReacquire reports whether the session tries to get the seats of a lost lease again. The caller must hold mu.
-func (s *Session) mayReacquire(h *leaseRecord) bool {
+// wantsBack reports whether the session may ever get the seats of a lost lease again. The caller must hold mu.
+func (s *Session) wantsBack(h *leaseRecord) bool {
 	wanted := s.cfg.Reacquire && s.over == nil && h.claims > 0
-	revoked := isRevocation(h.reason) || h.reason == lease.Reason(offline.Revoked)
+	revoked := string(h.reason) == lease.ReleasedByAdmin.String() || h.reason == lease.Reason(offline.Revoked)
 	converted := string(h.reason) == lease.Borrowed.String()
+	forked := h.denial != nil && h.denial.Reason == Forked
+	neverActive := h.reason == idleTimeout && s.cfg.Idle == nil
+	return wanted && !revoked && !converted && !forked && !neverActive
+}
+
+// mayReacquire reports whether the session expects to get the seats of a lost lease again, without any action of the
+// user or an administrator. The caller must hold mu.
+func (s *Session) mayReacquire(h *leaseRecord) bool {
 	refused := h.denial != nil || h.awaitsHeartbeat() && s.beatRefusal != nil
-	return wanted && !revoked && !converted && !refused
+	return s.wantsBack(h) && !refused && h.idleFor == 0
 }
 
 // awaitsHeartbeat reports whether only a heartbeat can tell what has become of a lost lease. The cluster may still hold
@@ -119,47 +137,96 @@ func (h *leaseRecord) awaitsHeartbeat() bool { return h.borrowed == nil && !h.be
 // reacquire checks out the lease's seats each time that they are lost, until the lease or its session is closed.
 func (l *Lease) reacquire() {
 	s := l.s
+	var attempting chan struct{}
 	for {
+		l.noteActivity()
 		s.mu.Lock()
-		state := l.state(s.c.now())
+		lost := l.state(s.c.now()) == Lost && s.wantsBack(l.h)
 		h := l.h
+		item := h.item()
+		due := lost && h.idleFor == 0
 		changed := s.nextChange()
-		switch {
-		case l.closed, s.ctx.Err() != nil:
+		if l.closed || s.ctx.Err() != nil {
 			s.mu.Unlock()
 			return
-		case state != Lost, !h.reacquiring, h.awaitsHeartbeat():
-			s.mu.Unlock()
-			select {
-			case <-changed:
-			case <-s.ctx.Done():
-			}
+		}
+		if due && attempting == nil && !h.awaitsHeartbeat() {
+			ctx, cancel := context.WithCancel(s.ctx)
+			l.cancelAttempt = &cancel
+			attempting = inBackground(func() {
+				defer cancel()
+				l.attempt(ctx, h, item)
+			})
+		}
+		s.mu.Unlock()
+		if due && l.takeBorrowed(h, item) {
 			continue
 		}
-		item := h.item()
-		ctx, cancel := context.WithCancel(s.ctx)
-		l.cancelAttempt = &cancel
-		s.mu.Unlock()
-		l.attempt(ctx, h, item)
-		cancel()
+		var look <-chan time.Time
+		if lost {
+			look = time.After(lookEvery)
+		}
+		select {
+		case <-attempting:
+			attempting = nil
+		case <-changed:
+		case <-look:
+		case <-s.ctx.Done():
+		}
 	}
 }
 
-// attempt waits in the queue for the seats of a lost record. If that fails, attempt either records a final denial or
-// pauses before the next attempt.
+// noteActivity lets the session get a seat again that the idle timeout has revoked, if the user has been active since.
+func (l *Lease) noteActivity() {
+	s := l.s
+	if readLease(l, func(h *leaseRecord) bool { return h.idleFor == 0 || !s.wantsBack(h) }) {
+		return
+	}
+	idle := s.cfg.Idle()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if idle < l.h.idleFor {
+		l.h.idleFor = 0
+		s.publishState(l.h, s.c.now())
+	}
+}
+
+// takeBorrowed replaces a lost record with a seat that the user has borrowed, and reports whether there was one. That
+// needs no response from the cluster.
+func (l *Lease) takeBorrowed(old *leaseRecord, item Item) bool {
+	s := l.s
+	if s.cfg.BorrowFolder == "" || !s.cfg.BookingOptional {
+		return false
+	}
+	spare, _ := s.fromBorrowed(s.ctx, s.withVariant([]Item{item})[0])
+	if spare != nil {
+		l.adopt(old, spare)
+	}
+	return spare != nil
+}
+
+// attempt waits in the queue for the seats of a lost record. If that fails, attempt records any final denial, and pauses.
 func (l *Lease) attempt(ctx context.Context, h *leaseRecord, item Item) {
 	s := l.s
-	err := l.replace(ctx, h, item, lease.MaxWait)
+	setPosition := func(position int) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		h.position = position
+	}
+	err := l.replace(context.WithValue(ctx, queueObserver{}, setPosition), h, item, lease.MaxWait)
+	setPosition(0)
 	if err == nil || ctx.Err() != nil {
 		return
 	}
+	pause := reacquirePause + time.Duration(s.c.jitter()*float64(reacquirePause))
 	if e, ok := errors.AsType[*Error](err); ok && e.Final && e.Reason != lease.SessionUnknown {
 		s.mu.Lock()
 		h.denial = e
+		s.publishState(h, s.c.now())
 		s.mu.Unlock()
-		return
+		pause = time.Duration((1 - s.c.jitter()*jitterShare) * float64(deniedPause))
 	}
-	_ = sleep.For(ctx, reacquirePause+time.Duration(s.c.jitter()*float64(reacquirePause)))
+	_ = sleep.For(ctx, pause)
 }
 
 // abandonAttempt cancels the lease's background checkout, if there is one. The caller must hold mu.
@@ -184,6 +251,7 @@ func (l *Lease) Reacquiring() bool {
 //	for ctx.Err() == nil && lic.WaitValid(ctx) == nil { … }
 func (l *Lease) WaitValid(ctx context.Context) error {
 	s := l.s
+	l.noteActivity()
 	for {
 		s.mu.Lock()
 		loss := l.loss()

@@ -264,3 +264,56 @@ func TestLostLeaseErrorSaysWhetherTheLicenseExpiredOrItsSeatCountWasReduced(t *t
 		wantStaysLost(t, kept, "license_expired", "its license has expired")
 	})
 }
+
+func TestLostSeatContinuesOfflineOnASeatThatWasBorrowedMeanwhile(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 2)
+		var log changeLog
+		lic := mustCheckoutCAD(t, c.Option(), client.WithReacquire(), log.option())
+		c.Borrow("cad", 8*time.Hour)
+		c.Disconnect()
+		c.Advance(10 * time.Minute)
+		if err := lic.Err(); err != nil || lic.Borrowed() == nil {
+			t.Fatalf("the program does not use the borrowed seat: %v", err)
+		}
+		c.Reconnect()
+		c.Advance(10 * time.Minute)
+		wantInUse(t, c, 1)
+		log.want(t, "reacquiring", "replaced")
+	})
+}
+
+func TestSeatReturnsWithinAMinuteAfterItsDenialIsCorrected(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		var log changeLog
+		lic := mustCheckoutCAD(t, c.Option(), client.WithReacquire(), log.option())
+		goOffline(t, c)
+		c.License("cad", 1, "expiry: 2000-01-01")
+		c.Reconnect()
+		c.Advance(10 * time.Minute)
+		wantStaysLost(t, lic, "cannot be checked out again")
+		c.License("cad", 1)
+		c.Advance(time.Minute)
+		wantValidAgain(t, lic)
+		wantInUse(t, c, 1)
+		log.want(t, "reacquiring", "stays lost: session_unknown", "replaced")
+	})
+}
+
+func TestLostSeatSaysWhatItWaitsForNow(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		lic := mustCheckoutCAD(t, c.Option(), client.WithReacquire())
+		goOffline(t, c)
+		if message := lic.Err().Error(); !strings.Contains(message, "cannot connect to the license server at clienttest.invalid") {
+			t.Errorf("while offline: %s", message)
+		}
+		c.Reconnect()
+		mustCheckoutCAD(t, c.Option())
+		c.Advance(time.Minute)
+		if message := lic.Err().Error(); !strings.HasSuffix(message, "waiting for a free seat, at position 1 in the queue") {
+			t.Errorf("while the pool is full: %s", message)
+		}
+	})
+}

@@ -102,6 +102,7 @@ func (s *Session) openState() (saved statefile.State, err error) {
 func (s *Session) resume(ctx context.Context, saved SavedSession) error {
 	s.id = saved.ID
 	s.secret = saved.Secret
+	s.epoch = s.c.links.access.Load().epoch
 	s.incarnation = nextRun(saved.Incarnation)
 	if err := s.store(); err != nil {
 		return err
@@ -149,6 +150,7 @@ func (s *Session) mint() {
 	_, _ = rand.Read(secret[:])
 	s.secret = hex.EncodeToString(secret[:])
 	s.gen++
+	s.epoch = s.c.links.access.Load().epoch
 	s.incarnation = 1
 	s.seq = 0
 	s.stored = false

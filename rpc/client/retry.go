@@ -70,6 +70,9 @@ func (s *search) note(ctx context.Context, addr string, v verdict) {
 	}
 	s.hint = max(s.hint, v.err.RetryAfter)
 	s.tries++
+	if v.err.Reason != Unreachable {
+		s.plan.forward = false // the node may be unable to reach the leader
+	}
 	if v.kind == notHere && failure.WrongSetup() {
 		s.misconfigured++
 	}
@@ -113,33 +116,55 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 		limit = min(limit, startPause)
 	}
 	if ctx.Err() == nil {
+		s.noteTrouble()
 		notifyObserver(ctx, s.unreachableCause())
 	}
 	if err := s.c.pause(ctx, s.hint, s.laps-1, limit); err != nil {
 		return false, err
 	}
-	s.lap = route.Lap{Cluster: p.cluster, Passed: s.lap.Passed}
+	s.restartLap()
+	return true, nil
+}
+
+func (s *search) restartLap() {
+	s.lap = route.Lap{Cluster: s.plan.cluster, Passed: s.lap.Passed}
 	s.hint = 0
 	s.tries = 0
 	s.misconfigured = 0
 	s.follower = ""
-	return true, nil
+}
+
+// noteTrouble records why no node has served the call, for the message of a lost lease.
+func (s *search) noteTrouble() {
+	if s.last.err != nil {
+		message := s.describeFailure()
+		s.c.trouble.Store(&message)
+	}
+}
+
+func (s *search) describeFailure() string {
+	message := cmp.Or(s.failure.Describe(s.tried), "no node of the cluster responded")
+	if s.last.err != nil && s.last.err.Reason == Unreachable {
+		message = s.c.cfg.adviseUnreachable(message, s.failure)
+	}
+	return connection.Redact(message)
 }
 
 // giveUp returns the result of a call that has run out of attempts. If any attempt may have been applied, the reason is
 // UnknownOutcome. Otherwise the reason is Unreachable or Overloaded.
-func (s *search) giveUp(cause error) (answer, error) {
+func (s *search) giveUp(ctx context.Context, cause error) (answer, error) {
 	s.answer.cluster = ""
 	if s.refusal != nil && s.allPassed() {
 		return s.answer, s.refusalOfAll()
 	}
-	last := cmp.Or(s.last.err, &Error{})
-	e := &Error{Reason: Unreachable, RetryAfter: last.RetryAfter, Cause: cause}
-	e.Message = cmp.Or(s.failure.Describe(s.tried), "no node of the cluster responded")
-	if last.Reason == Unreachable {
-		e.Message = s.c.cfg.adviseUnreachable(e.Message, s.failure)
+	if cause != nil && context.Cause(ctx) == context.DeadlineExceeded {
+		cause = context.DeadlineExceeded // also if whileHopeful has canceled the context
 	}
-	e.Message = connection.Redact(e.Message)
+	if cause != context.Canceled {
+		s.noteTrouble()
+	}
+	last := cmp.Or(s.last.err, &Error{})
+	e := &Error{Reason: Unreachable, Message: s.describeFailure(), RetryAfter: last.RetryAfter, Cause: cause}
 	switch {
 	case s.c.ctx.Err() != nil:
 		e.Reason = Closed

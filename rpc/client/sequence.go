@@ -58,6 +58,7 @@ func (s *Session) enter(ctx context.Context) (numbering, error) {
 	s.numbered++
 	n := s.identity(0)
 	n.seq = s.seq + 1
+	n.plan.forward = s.c.mayForward()
 	return n, nil
 }
 
@@ -91,6 +92,8 @@ func (s *Session) exit(n numbering, a answer, err error) error {
 		return s.over
 	case n.gen != s.gen:
 		return &Error{Reason: lease.SessionUnknown, Message: "the session expired while the request was in progress"}
+	case reason == lease.SessionUnknown && s.epoch != s.c.links.access.Load().epoch:
+		s.restart(n.gen)
 	case reason == lease.SessionUnknown && !s.opened && n.seq > 1:
 		s.seq = 0 // denied requests do not open a session, so restart the sequence numbers
 	case a.unknownToOne && !s.opened:

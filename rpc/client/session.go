@@ -77,7 +77,9 @@ type SessionConfig struct {
 	// or was offline. If no seat is free, the session waits in the queue. The lease is Lost until the seats are granted,
 	// and then has a new ID and fencing token. Use [Lease.WaitValid] to pause the program's work meanwhile.
 	//
-	// A seat stays lost if an operator or the idle timeout revoked it, or if the cluster denies it with a final error.
+	// A seat stays lost if an operator revoked it, or if the cluster is forked. After any other final denial, the session
+	// tries again once a minute, but [Lease.Reacquiring] is false. A seat that the idle timeout revoked is checked out
+	// again when the user is active.
 	Reacquire bool
 }
 
@@ -118,6 +120,7 @@ type Session struct {
 	// gen is incremented with each new session ID, so that responses for an old ID can be ignored.
 	gen              uint64
 	secret           string
+	epoch            uint64 // see access.epoch
 	cluster          string // ID of the cluster that holds the session, or "" if unknown
 	answered         bool   // a cluster has accepted the session at least once
 	incarnation, seq uint64
@@ -133,6 +136,7 @@ type Session struct {
 	wakesAt      Instant       // when the heartbeat goroutine's timer fires next
 	failures     int           // number of consecutive failed heartbeats
 	beatRefusal  *Error        // the cluster's final refusal of a heartbeat, until a heartbeat succeeds
+	idleReported time.Duration // the idle time in the last heartbeat
 	changed      chan struct{} // see nextChange
 	held         map[lease.ID]*leaseRecord
 	borrowed     []*leaseRecord         // leases for borrowed seats, which heartbeats omit
@@ -336,6 +340,7 @@ func (s *Session) closeAtCluster(ctx context.Context) error {
 		return nil
 	}
 	p.laps = s.c.cfg.RetryCount
+	p.forward = s.c.mayForward()
 	send := func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 		_, err := s.c.seatsOver(cc).Checkin(ctx, req, opts...)
 		return err
@@ -362,7 +367,7 @@ func (s *Session) within(ctx context.Context, wait time.Duration) (context.Conte
 // plan returns the timeouts and retry settings for the session's requests. An attempt on one node may take at most a
 // third of the heartbeat interval, plus the time that the request may wait for seats. The caller must hold mu.
 func (s *Session) plan(wait time.Duration) plan {
-	p := plan{attempt: s.c.cfg.AttemptTimeout, pauseLimit: s.c.cfg.RetryInterval, cluster: s.cluster, tryOtherClusters: true}
+	p := plan{attempt: s.c.cfg.AttemptTimeout, pauseLimit: s.c.cfg.RetryInterval, cluster: s.cluster, epoch: s.epoch, tryOtherClusters: true}
 	if s.heartbeat > 0 {
 		p.attempt = max(min(p.attempt, s.heartbeat/3), minAttemptTimeout)
 		p.pauseLimit = max(min(p.pauseLimit, s.heartbeat/3), initialBackoff)

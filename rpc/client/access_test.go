@@ -1,0 +1,157 @@
+package client
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/tls"
+	"crypto/x509"
+	"math/big"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/seatkeeper/seatkeeper/internal/connection"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// securedFake is a fake cluster with one node, which has a CA and accepts one access token.
+type securedFake struct {
+	*fakeCluster
+	token   atomic.Value
+	saved   connection.String
+	secrets []string // of all requests that have arrived
+}
+
+func newSecuredFake(t *testing.T, addr, token string) *securedFake {
+	public, private, _ := ed25519.GenerateKey(nil)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"node"}, NotAfter: time.Now().Add(time.Hour)}
+	der, err := x509.CreateCertificate(nil, template, template, public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca, _ := x509.ParseCertificate(der)
+	fingerprint := connection.FingerprintOf(ca)
+	f := &securedFake{fakeCluster: newFake(t, addr), saved: connection.To([]string{addr}, [][]byte{fingerprint[:]}, "node")}
+	f.useToken(token)
+	n := f.nodes[addr]
+	n.lis = bufconn.Listen(1 << 16)
+	server := grpc.NewServer(grpc.UnaryInterceptor(f.authenticate),
+		grpc.Creds(credentials.NewServerTLSFromCert(&tls.Certificate{Certificate: [][]byte{der, der}, PrivateKey: private})))
+	pb.RegisterSeatsServer(server, n)
+	pb.RegisterClusterServer(server, n)
+	go server.Serve(n.lis)
+	t.Cleanup(server.Stop)
+	n.srv = server
+	return f
+}
+
+func (f *securedFake) useToken(token string) {
+	f.token.Store(token)
+	f.saved.Token = token
+}
+
+func (f *securedFake) authenticate(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+	if r, ok := req.(interface{ GetSessionSecret() string }); ok {
+		f.set(func() { f.secrets = append(f.secrets, r.GetSessionSecret()) })
+	}
+	if !slices.Contains(metadata.ValueFromIncomingContext(ctx, "authorization"), "Bearer "+f.token.Load().(string)) {
+		return nil, problem(codes.Unauthenticated, Unauthenticated, true, 0)
+	}
+	return next(metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", "Bearer secret-token")), req)
+}
+
+func (f *securedFake) connect(t *testing.T, file string) {
+	if err := os.WriteFile(file, []byte(f.saved.Encode()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startConnected starts a program with the saved connection of f. Its connections lead to the cluster that is then in at.
+func startConnected(t *testing.T, f *securedFake) (l *Lease, file string, at *atomic.Pointer[securedFake]) {
+	file = filepath.Join(t.TempDir(), "connection")
+	f.connect(t, file)
+	at = new(atomic.Pointer[securedFake])
+	at.Store(f)
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return at.Load().dial(ctx, addr) }
+	cfg, err := Config{ConnectionFile: file, Dial: dial, Clock: f.config().Clock}.WithEnv()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, s := f.open(t, cfg, SessionConfig{Reacquire: true})
+	return mustCheckout(t, s, "cad"), file, at
+}
+
+func TestRunningProgramKeepsItsSeatWhenItsStringIsReplaced(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newSecuredFake(t, "a:1", "leaked")
+		l, file, _ := startConnected(t, f)
+		before := l.Ref()
+		f.useToken("new")
+		f.connect(t, file)
+		time.Sleep(10 * time.Minute)
+		if !l.Valid() || l.Ref() != before {
+			t.Errorf("lease %v has become %v: %v", before, l.Ref(), l.Err())
+		}
+	})
+}
+
+func TestLostSeatReturnsWhenANewStringIsSavedLater(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newSecuredFake(t, "a:1", "leaked")
+		l, file, _ := startConnected(t, f)
+		f.useToken("new")
+		time.Sleep(10 * time.Minute)
+		if l.Valid() || l.Reacquiring() {
+			t.Fatalf("with a revoked token: %v", l.Err())
+		}
+		f.connect(t, file)
+		time.Sleep(time.Minute)
+		if !l.Valid() || f.seatsInUse() != 1 {
+			t.Errorf("%d seats are in use: %v", f.seatsInUse(), l.Err())
+		}
+	})
+}
+
+func TestClusterWithAnotherCAGetsANewSession(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		old := newSecuredFake(t, "a:1", "old")
+		l, file, at := startConnected(t, old)
+		rebuilt := newSecuredFake(t, "a:1", "new")
+		rebuilt.connect(t, file)
+		at.Store(rebuilt)
+		old.nodes["a:1"].srv.Stop()
+		time.Sleep(10 * time.Minute)
+		if !l.Valid() || rebuilt.seatsInUse() != 1 {
+			t.Errorf("%d seats are in use: %v", rebuilt.seatsInUse(), l.Err())
+		}
+		rebuilt.set(func() {
+			if slices.Contains(rebuilt.secrets, old.secrets[0]) {
+				t.Error("the new cluster has received the old session's secret")
+			}
+		})
+	})
+}
+
+func TestRunningProgramIgnoresAStringForOtherAddresses(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newSecuredFake(t, "a:1", "leaked")
+		l, file, _ := startConnected(t, f)
+		f.useToken("new")
+		f.saved.Addresses = []string{"https://b:1"}
+		f.connect(t, file)
+		time.Sleep(10 * time.Minute)
+		if l.Valid() {
+			t.Error("the program has sent the access token of another cluster")
+		}
+	})
+}
