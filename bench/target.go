@@ -32,7 +32,7 @@ type Target struct {
 	Token string
 	// ProgramToken, if not empty, replaces Token for the simulated programs of the Fleet benchmark.
 	ProgramToken string
-	// TLS is nil if the cluster does not use TLS. Only the Fleet and Site benchmarks support TLS.
+	// TLS is nil if the cluster does not use TLS. Only the Fleet, Site and Distance benchmarks support TLS.
 	TLS *TLSFiles
 	// DataDir is a directory on the servers' disk. If DataDir is empty, the disk is not measured.
 	DataDir string

@@ -61,7 +61,7 @@ from the idle cluster. A higher ratio is better in the first row, and a lower ra
 	m.line(`
 ![Separate programs](%s/programs.svg)
 
-The programs of both systems take turns in which node they contact first. A Seatkeeper program then moves to the leader, while an etcd
+The programs of both systems take turns in which node they contact first. A Seatkeeper program moves to the leader at its first heartbeat, while an etcd
 program stays with its node. Compare the rows for all nodes, because etcd's leader holds only a third of the connections. etcd runs
 without authentication, which favors it.
 

@@ -81,6 +81,23 @@ The table is for 64 clients, and the ratios compare with etcd's unary KeepAlive 
 	m.slower(r)
 }
 
+func (m *markdown) distance(r *results, _ string) {
+	m.line(`
+## A distant program
+
+A program with the addresses of three nodes gets a seat and exits at once. All its traffic passes a link with a round-trip time of 160 ms.
+The figures are whole durations in round trips. TCP, TLS, the settings of HTTP/2 and the checkout take one each.
+
+| Program | First node | First seat | Exit |
+|---|---|---|---|`)
+	for _, program := range []string{"SDK", "run"} {
+		for _, node := range []string{"the leader", "a follower"} {
+			name := program + " through " + node
+			m.line("| %s | %s | %s | %s |", program, node, r.single("distance", "first seat, "+name, 1), r.single("distance", "exit, "+name, 1))
+		}
+	}
+}
+
 func (m *markdown) failover(r *results, _ string) {
 	m.line("\n## Failover\n\nThe benchmark kills the leader with SIGKILL, under load and with default settings. The failover time ends when the cluster first\nacknowledges a checkout that was sent after the kill.")
 	m.figures(r.failoverFigures())

@@ -36,6 +36,7 @@ type command struct {
 var sections = []section{
 	{"site", (*comparison).site, (*markdown).site, nil},
 	{"fleet", (*comparison).fleet, (*markdown).fleet, drawFleet},
+	{"distance", (*comparison).distance, (*markdown).distance, nil},
 	{"throughput", (*comparison).throughput, (*markdown).throughput, drawThroughput},
 	{"failover", (*comparison).failover, (*markdown).failover, nil},
 	{"fairness", (*comparison).fairness, (*markdown).fairness, drawSurge},
@@ -147,6 +148,10 @@ func (c *comparison) fleet() schedule {
 			{runEtcdFleet, append([]string{c.self, "fleet"}, shape...)},
 			{runEqualTimeout, c.ours("fleet", "--phases", "hold", "--raft-timeout", "1s", "--idle", p.idleTime, "--programs", "1", "--hold", "1s")},
 		}}
+}
+
+func (c *comparison) distance() schedule {
+	return schedule{single: []command{{"distance", c.ours("distance")}}}
 }
 
 func (c *comparison) throughput() schedule {

@@ -80,7 +80,7 @@ depend on the machine, so compare the ratios within one run.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.addOwn(cmd)
-	cmd.AddCommand(benchFleetCommand(a, &f), benchSiteCommand(a, &f), benchRelayCommand(a), benchProgramsCommand(a),
+	cmd.AddCommand(benchFleetCommand(a, &f), benchSiteCommand(a, &f), benchDistanceCommand(a, &f), benchRelayCommand(a), benchProgramsCommand(a),
 		benchCycleCommand(a, &f), benchHeartbeatCommand(a, &f), benchFailoverCommand(a, &f),
 		benchSurgeCommand(a, &f), benchMillionCommand(a, &f), benchAggressorsCommand(a, &f), benchEchoCommand(a))
 	return cmd
@@ -342,7 +342,7 @@ func benchSettings(cmd *cobra.Command, t *bench.Target) map[string]string {
 	for _, name := range []string{"clients", "duration", "warmup", "rate", "via", "fresh", "form", "sessions", "per-message", "window", "kills", "quiet", "quiet-rate",
 		"aggressive", "leases", "few", "per-session", "expiring", "lifespan", "log-store", "server-cpus", "client-cpus",
 		"phases", "programs", "idle", "hold", "storm-holders", "storm-callers", "storm-duration", "connections", "profile", "server-binary",
-		"raft-timeout", "round-trip", "freeze", "steps", "step-duration"} {
+		"raft-timeout", "round-trip", "freeze", "steps", "step-duration", "starts"} {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Value.String() != "[]" && flag.Value.String() != "" {
 			s[name] = strings.Trim(flag.Value.String(), "[]")
 		}

@@ -24,7 +24,7 @@ type benchNeeds struct {
 	seats   int            // seats of the feature, per tenant
 	clients int            // the number of concurrent clients, which determines how many tenants are needed
 	tenants int            // the minimum number of tenants
-	own     bool           // the benchmark kills servers, so it must start a new cluster
+	own     bool           // the benchmark controls the servers, so it must start a new cluster
 	million *bench.Million // if set, also license the features that "bench million" uses
 	secure  bool           // the benchmark supports TLS, so a new cluster gets TLS and access tokens
 	delayed bool           // Raft messages pass through relays that can delay them
@@ -70,7 +70,7 @@ func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds
 
 func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, error) {
 	if needs.own {
-		return nil, cli.Usagef("this benchmark stops servers, so it cannot use --addr; omit the flag and it starts its own cluster")
+		return nil, cli.Usagef("this benchmark controls its servers, so it cannot use --addr; omit the flag and it starts its own cluster")
 	}
 	t := &bench.Target{Feature: f.feature, Tenants: f.tenants, Token: a.Cfg.Client.Token}
 	if len(t.Tenants) == 0 {

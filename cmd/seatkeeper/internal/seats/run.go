@@ -89,8 +89,8 @@ same signal, so Ctrl-C stops a calling script.
 A seat can be lost while CMD is running, because the cluster was unreachable or
 the job was suspended for longer than the grace period, or because an operator
 revoked the lease. By default, "run" prints a warning to stderr and lets CMD
-continue. It then waits to check out the seat again, unless an operator or the
-idle timeout revoked it.
+continue. It then waits to check out the seat again, unless an operator revoked
+it. After the idle timeout, it first waits for the user to be active.
 
 With --on-lost=term, "run" sends SIGTERM to CMD and its descendants instead. After
 a suspension, it first tries once to check out the seat again. With this flag,
