@@ -95,6 +95,8 @@ func TestFallbackUsesTheProxyOnlyIfTheDirectConnectionFails(t *testing.T) {
 		"SOCKS, direct fails":    {refused, "socks5://proxy.test:3128", "", established, "HTTPS_PROXY was ignored", 0},
 		"slow, proxy refuses":    {after(time.Second), "http://proxy.test:3128", "", "HTTP/1.1 403 No\r\n\r\n", "direct", 1},
 		"proxy echoes password":  {refused, "http://u:s3cret@proxy.test:3128", "", "HTTP/1.1 407 s3cret\r\n\r\n", "407 Proxy Authentication Required: check the user name", 1},
+		"proxy needs NTLM":       {refused, "http://proxy.test:3128", "", "HTTP/1.1 407 No\r\nProxy-Authenticate: Negotiate\r\nProxy-Authenticate: NTLM\r\n\r\n", "NTLM are not supported", 1},
+		"proxy also has Basic":   {refused, "http://proxy.test:3128", "", "HTTP/1.1 407 No\r\nProxy-Authenticate: NTLM\r\nProxy-Authenticate: Basic\r\n\r\n", "add your credentials", 1},
 		"proxy is not HTTP":      {refused, "http://u:s3cret@proxy.test:3128", "", "s3cret\r\n\r\n", "invalid HTTP response", 1},
 		"proxy's header is huge": {refused, "http://proxy.test:3128", "", "HTTP/1.1 200 " + strings.Repeat("x", maxResponse) + "\r\n\r\n", "invalid HTTP response", 1},
 	} {

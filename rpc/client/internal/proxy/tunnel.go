@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 )
 
 const (
@@ -106,7 +107,7 @@ func (s *Server) handshake(conn net.Conn, target string) (net.Conn, error) {
 		return nil, errNotHTTP
 	}
 	if resp.StatusCode/100 != 2 {
-		return nil, fmt.Errorf("responded with %d %s: %s", resp.StatusCode, http.StatusText(resp.StatusCode), s.advice(resp.StatusCode, target))
+		return nil, fmt.Errorf("responded with %d %s: %s", resp.StatusCode, http.StatusText(resp.StatusCode), s.advice(resp, target))
 	}
 	return conn, nil
 }
@@ -133,9 +134,14 @@ func readHeader(r io.Reader) ([]byte, error) {
 	return header, nil
 }
 
-// advice tells the user what to do when the proxy refuses a connection with the given HTTP status.
-func (s *Server) advice(status int, target string) string {
+// advice tells the user what to do when the proxy refuses a connection with the given response.
+func (s *Server) advice(resp *http.Response, target string) string {
+	status := resp.StatusCode
+	offered := strings.ToLower(strings.Join(resp.Header.Values("Proxy-Authenticate"), ","))
 	switch {
+	case status == http.StatusProxyAuthRequired && offered != "" && !strings.Contains(offered, "basic"):
+		return "it does not offer basic authentication, and methods such as Negotiate and NTLM are not supported: " +
+			"ask the proxy's administrator to allow CONNECT requests to " + target + " with basic authentication or none"
 	case status == http.StatusProxyAuthRequired && s.user == nil:
 		return "add your credentials to the proxy URL, as in " + s.scheme + "://USER:PASSWORD@" + net.JoinHostPort(s.host, s.port)
 	case status == http.StatusProxyAuthRequired, status == http.StatusUnauthorized && s.user != nil:
