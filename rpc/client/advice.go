@@ -52,6 +52,15 @@ func (c Config) adviseUnauthenticated(e *Error) string {
 	return e.Message
 }
 
+// adviseNoFeature adds the cluster to the message about a missing feature, because the feature may be on another one.
+func (c Config) adviseNoFeature(e *Error) string {
+	cluster := cmp.Or(strings.Join(c.Addresses, ", "), DefaultAddress)
+	if c.found.addresses != "" {
+		cluster += ", from " + c.found.addresses
+	}
+	return e.Message + " (license server: " + cluster + ")"
+}
+
 // originOfString describes where the connection string came from.
 func (c Config) originOfString() string {
 	return "the connection string in " + cmp.Or(c.found.addresses, "this program's settings")

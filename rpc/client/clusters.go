@@ -64,6 +64,9 @@ func (s *search) refusalOfAll() *Error {
 	if s.refusal.Reason == Unauthenticated {
 		s.refusal.Message = s.c.cfg.adviseUnauthenticated(s.refusal)
 	}
+	if s.refusal.Reason == lease.NoFeature {
+		s.refusal.Message = s.c.cfg.adviseNoFeature(s.refusal)
+	}
 	unheard := slices.DeleteFunc(s.tried, func(addr string) bool { return s.c.routes.ClusterAt(addr) != "" })
 	if len(unheard) > 0 {
 		s.refusal.Message += " (no response from " + strings.Join(unheard, ", ") + ")"
