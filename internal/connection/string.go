@@ -31,6 +31,7 @@ const (
 	nodeNameField
 	tokenField
 	tenantField
+	proxyField
 )
 
 // pattern matches the start of a connection string, even one that is damaged.
@@ -48,6 +49,8 @@ type String struct {
 	Trust
 	// Token and Tenant are optional.
 	Token, Tenant string
+	// Proxy is the proxy setting that "seatkeeper connect" has saved with the string, if any.
+	Proxy string
 }
 
 // To returns a string without a token for the nodes at the given addresses, which have the form host:port. It uses TLS if
@@ -86,6 +89,7 @@ func (s String) Encode() string {
 	add(nodeNameField, s.NodeName)
 	add(tokenField, s.Token)
 	add(tenantField, s.Tenant)
+	add(proxyField, s.Proxy)
 	data = binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
 	return prefix + base64.RawURLEncoding.EncodeToString(data)
 }
@@ -134,7 +138,7 @@ func (s *String) decode(data []byte) (ok bool) {
 		value, _ := protowire.ConsumeString(data[protowire.SizeTag(field):size])
 		data = data[size:]
 		switch {
-		case field > tenantField:
+		case field > proxyField:
 		case kind != protowire.BytesType:
 			return false
 		case field == addressField:
@@ -147,6 +151,8 @@ func (s *String) decode(data []byte) (ok bool) {
 			s.Token = value
 		case field == tenantField:
 			s.Tenant = value
+		case field == proxyField:
+			s.Proxy = value
 		default:
 			return false
 		}

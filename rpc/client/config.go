@@ -77,7 +77,7 @@ type Config struct {
 	// unencrypted. Every IP address of a host name counts as a node.
 	//
 	// Addresses may instead hold one connection string, which "seatkeeper connection-string" prints. It supplies the
-	// addresses, replaces CACert, and may supply Token and Tenant. Treat it as a secret.
+	// addresses, replaces CACert, and may supply Token, Tenant and Proxy. Treat it as a secret.
 	//
 	// The addresses may belong to several clusters. A session then uses the first cluster that has a license
 	// for the feature that it requests, and stays with that cluster.
@@ -184,6 +184,7 @@ func (c Config) withoutString() (Config, error) {
 	}
 	c.Addresses = s.Addresses
 	c.Tenant = cmp.Or(c.Tenant, s.Tenant)
+	c.Proxy = cmp.Or(c.Proxy, s.Proxy)
 	c.trust = s.Trust
 	if s.Pinned() {
 		c.CACert = "" // a leftover CA file must not widen what the string trusts

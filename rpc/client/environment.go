@@ -12,6 +12,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
 // found records what WithEnv has read, apart from the fields of Config.
@@ -35,6 +36,7 @@ func FromEnv() (*Client, error) {
 
 // WithEnv returns a copy of c in which empty fields are filled in from the environment. If there is still no address, it
 // uses the connection string in ConnectionFile, or the one that "seatkeeper connect" has saved for the user or the machine.
+// It prefers a string that was saved for a vendor in VendorKeys, so set the keys first.
 // The error has one line for each variable or file that is invalid.
 func (c Config) WithEnv() (Config, error) {
 	read, err := c.withEnv(os.LookupEnv)
@@ -112,7 +114,8 @@ func (c *Config) readToken(env environment) error {
 func (c *Config) readAddresses(env environment) (err error) {
 	list, origin := env.get(EnvAddr)
 	if list == "" {
-		list, origin, err = connection.Find(c.ConnectionFile, connection.UserFile(env.lookup), connection.MachineFile(env.lookup))
+		saved := connection.Files(env.lookup, c.vendors())
+		list, origin, err = connection.Find(append([]string{c.ConnectionFile}, saved...)...)
 	}
 	c.found.addresses = origin
 	for address := range strings.SplitSeq(list, ",") {
@@ -121,6 +124,16 @@ func (c *Config) readAddresses(env environment) (err error) {
 		}
 	}
 	return err
+}
+
+// vendors returns the vendors of the valid keys in VendorKeys.
+func (c Config) vendors() (names []string) {
+	for _, key := range c.VendorKeys {
+		if name, err := license.VendorOf(key); err == nil {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // environment reads the SDK's variables. It prefers the variables with the vendor's prefix, if there is one.

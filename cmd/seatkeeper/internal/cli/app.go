@@ -53,6 +53,10 @@ type App struct {
 	giveUp context.CancelFunc
 	// administrative is true for a command that may use the files of a node on this host.
 	administrative bool
+	// vendors lists the vendors whose saved connections the command prefers.
+	vendors []string
+	// onlyConnectionOf is the value of a --vendor flag that has no other effect than to select a saved connection.
+	onlyConnectionOf string
 	// service is true for a Service command.
 	service bool
 	// stdinUsed is true once a file named "-" has been opened. ReadFile sets stdinData, and InputPath sets stdinCopy
@@ -78,6 +82,7 @@ func (a *App) RunLine(ctx context.Context, root *cobra.Command, args []string) i
 	a.offerDetails(ctx, err)
 	OfferWait(cmd, err)
 	a.nameSettings(err)
+	a.offerVendors(cmd, err)
 	a.suggestNames(ctx, cmd, err)
 	return a.Report(err)
 }
@@ -120,6 +125,7 @@ func (a *App) Prepare(cmd *cobra.Command) error {
 		return err
 	}
 	a.service = Service.Of(cmd)
+	a.vendors = selectedVendors(cmd)
 	if Query.Of(cmd) {
 		ctx, cancel := context.WithCancel(cmp.Or(cmd.Context(), context.Background()))
 		a.giveUp = cancel
@@ -138,6 +144,7 @@ func (a *App) Prepare(cmd *cobra.Command) error {
 // Use makes cfg the settings of this run, and checks its output format.
 func (a *App) Use(cfg *config.Loaded) error {
 	a.Cfg = cfg
+	a.warnOfUnusedVendor()
 	if cfg.Client.Format == "wide" {
 		cfg.Client.Format = "table"
 	} else if f, ok := a.Stdout.(*os.File); ok && IsTerminal(f) && cfg.Client.Format != "csv" {

@@ -116,7 +116,7 @@ func (a *App) suggestNames(ctx context.Context, cmd *cobra.Command, err error) {
 		return
 	}
 	defer c.Close()
-	message := strings.TrimSuffix(r.Message, remedy(&client.Error{Reason: lease.NoFeature}))
+	message := strings.Replace(r.Message, remedy(&client.Error{Reason: lease.NoFeature}), "", 1)
 	if err := a.unknownTenant(ctx, c); err != nil {
 		r.Message = message + "; " + err.Error()
 		return

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -23,10 +24,12 @@ func (a *App) FindConfigFile(administrative bool) {
 		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
 	}
 	addr, _ := a.LookupEnv(client.EnvAddr)
-	if a.ConfigFile != "" || !administrative || addr != "" || a.Flags["client.addr"] != "" || readable(connection.UserFile(a.LookupEnv)) {
+	if a.ConfigFile != "" || !administrative || addr != "" || a.Flags["client.addr"] != "" {
 		return
 	}
-	if readable(config.AdminFile) {
+	own := connection.UserFile(a.LookupEnv)
+	saved := func(vendor string) bool { return readable(connection.VendorFile(own, vendor)) }
+	if !readable(own) && !slices.ContainsFunc(a.vendors, saved) && readable(config.AdminFile) {
 		a.ConfigFile = config.AdminFile
 	}
 }
@@ -43,7 +46,7 @@ func (a *App) LoadClientSettings(file string) (*config.Loaded, error) {
 		return nil, err
 	}
 	cfg.UseNodeTLS()
-	if err := cfg.UseSavedConnection(connection.UserFile(a.LookupEnv), connection.MachineFile(a.LookupEnv)); err != nil {
+	if err := cfg.UseSavedConnection(connection.Files(a.LookupEnv, a.vendors)...); err != nil {
 		return nil, err
 	}
 	if a.administrative {
@@ -86,7 +89,13 @@ func (a *App) nameSettings(err error) {
 		refused.Message += "; no cluster is configured, so run `seatkeeper connect STRING` with the connection string from your administrator"
 	case reason == client.Unreachable && readable(cmp.Or(a.Cfg.SavedConnection, connection.UserFile(a.LookupEnv))):
 		name("address", "client.addr")
-	case reason == lease.NoFeature, refused.Detail == wire.DetailOtherTenant:
+	case reason == lease.NoFeature:
+		if cluster := strings.Join(config.SplitList(a.Cfg.Client.Addr), ", "); !strings.Contains(refused.Message, cluster) {
+			refused.Message += "; the license server is " + cluster // for commands such as preview, which get no error from the SDK
+		}
+		name("address", "client.addr")
+		name("tenant", "client.tenant")
+	case refused.Detail == wire.DetailOtherTenant:
 		name("tenant", "client.tenant")
 	case reason == client.Unauthenticated && refused.Detail != wire.DetailNoTokensYet, reason == lease.Forbidden && a.Cfg.Client.Token != "":
 		refused.Message += a.TokenHint()

@@ -67,6 +67,8 @@ const (
 	global FlagTrait = "global"
 	// OwnUser marks a --user flag that defaults to the user of the caller's credentials, if they are scoped to one.
 	OwnUser FlagTrait = "own-user"
+	// SelectsConnection marks a --vendor flag that makes the command prefer the vendor's saved connection.
+	SelectsConnection FlagTrait = "selects-connection"
 )
 
 func (t FlagTrait) of(f *pflag.Flag) bool { return f.Annotations[string(t)] != nil }

@@ -33,18 +33,23 @@ func (c Client) With(s connection.String) Client {
 	c.Addr = strings.Join(s.Addresses, ",")
 	c.Token = cmp.Or(s.Token, c.Token)
 	c.Tenant = cmp.Or(s.Tenant, c.Tenant)
+	c.Proxy = cmp.Or(c.Proxy, s.Proxy)
 	if s.Pinned() {
 		c.CACert = ""
 	}
 	return c
 }
 
-// At returns the settings for other addresses, or for a connection string. The token of the current connection string goes
-// to other addresses only if their certificates must prove that they belong to the same cluster.
+// At returns the settings for other addresses, or for a connection string. The token and the proxy of the current connection
+// string apply to other addresses only if their certificates must prove that they belong to the same cluster.
 func (c Client) At(addr string) (Client, error) {
 	given := connection.In(addr)
-	if c.From != nil && c.Token == c.From.Token && addr != c.Addr && (given || !c.From.Pinned()) {
+	elsewhere := c.From != nil && addr != c.Addr && (given || !c.From.Pinned())
+	if elsewhere && c.Token == c.From.Token {
 		c.Token = ""
+	}
+	if elsewhere && c.Proxy == c.From.Proxy {
+		c.Proxy = ""
 	}
 	if given {
 		s, err := connection.Parse(addr)
@@ -55,7 +60,7 @@ func (c Client) At(addr string) (Client, error) {
 }
 
 // expandString applies the connection string in client.addr, if there is one. Its token and tenant give way to settings
-// from a source of the same or a higher precedence.
+// from a source of the same or a higher precedence. Its proxy gives way to any proxy setting, even an empty flag.
 func (l *Loaded) expandString() error {
 	if !connection.In(l.Client.Addr) {
 		return nil
@@ -73,6 +78,11 @@ func (l *Loaded) expandString() error {
 	}
 	yield("client.token", l.Client.Token, &s.Token)
 	yield("client.tenant", l.Client.Tenant, &s.Tenant)
+	if l.Client.Proxy != "" || l.overridden("client.proxy") {
+		s.Proxy = ""
+	} else if s.Proxy != "" {
+		l.Origin["client.proxy"] = l.Origin["client.addr"]
+	}
 	l.Client = l.Client.With(s)
 	return nil
 }

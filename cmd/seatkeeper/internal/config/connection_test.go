@@ -72,3 +72,23 @@ func TestConnectionStringTokenIsSentOnlyToItsOwnCluster(t *testing.T) {
 		t.Error("an address that cannot be verified gets the token")
 	}
 }
+
+func TestSavedProxyGivesWayToSettingsAndStaysWithItsCluster(t *testing.T) {
+	text := connection.String{Addresses: []string{"a"}, Proxy: "http://saved"}.Encode()
+	for want, flags := range map[string]map[string]string{
+		"http://saved": {"client.addr": text},
+		"http://flag":  {"client.addr": text, "client.proxy": "http://flag"},
+		"":             {"client.addr": text, "client.proxy": ""},
+	} {
+		l, err := Load("", func(string) (string, bool) { return "", false }, flags)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if l.Client.Proxy != want {
+			t.Errorf("got the proxy %q, want %q", l.Client.Proxy, want)
+		}
+		if other, _ := l.Client.At("b"); other.Proxy != flags["client.proxy"] {
+			t.Errorf("another address gets the proxy %q", other.Proxy)
+		}
+	}
+}

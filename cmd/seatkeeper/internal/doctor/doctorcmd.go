@@ -60,6 +60,7 @@ reachable.`,
 		},
 	}
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "show only warnings and failures")
+	a.AddVendorFlag(cmd)
 	return cmd
 }
 

@@ -22,7 +22,8 @@ type acceptFlags struct {
 }
 
 func (f *acceptFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.vendors, "vendor", nil, "use only licenses of this vendor, given as a name, a public key or a .key file (repeatable)")
+	cmd.Flags().StringArrayVar(&f.vendors, "vendor", nil, "use only licenses of this vendor, and prefer its saved connection; give a name, a public key or a .key file (repeatable)")
+	cli.SelectsConnection.Mark(cmd, "vendor")
 	cmd.Flags().StringVar(&f.variant, "variant", "", "use only license entries with this variant, such as an edition")
 }
 

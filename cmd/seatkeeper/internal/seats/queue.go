@@ -74,6 +74,7 @@ func QueueCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.AddCommand(queueCancelCommand(a))
+	a.AddVendorFlag(cmd)
 	return cmd
 }
 

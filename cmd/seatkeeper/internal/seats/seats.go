@@ -286,6 +286,7 @@ are revoked with the reason "timeout" instead of being renewed.`,
 	}
 	id.add(cmd)
 	cmd.Flags().DurationVar(&idle, "idle", 0, "how long the program has been idle")
+	a.AddVendorFlag(cmd)
 	return cmd
 }
 
@@ -312,6 +313,7 @@ func CheckinCommand(a *cli.App) *cobra.Command {
 	}
 	id.add(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "release all leases and close the session (the default if no lease is given)")
+	a.AddVendorFlag(cmd)
 	return cmd
 }
 

@@ -57,5 +57,6 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 	f.Uint64Var(&req.Id, "id", 0, "only the lease with this ID")
 	f.BoolVar(&req.Stale, "stale", false, "read the contacted node's own state, which may be out of date; works without a leader")
 	cli.FreeText.Mark(cmd, "search")
+	a.AddVendorFlag(cmd)
 	return cmd
 }

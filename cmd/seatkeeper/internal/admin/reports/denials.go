@@ -54,6 +54,8 @@ With a client's access token for one user, the list has only that user's denials
 		},
 	}
 	f.add(cmd)
+	cmd.Flag("vendor").Usage += ", from its saved connection if there is one"
+	cli.SelectsConnection.Mark(cmd, "vendor")
 	cmd.Flags().BoolVar(&f.onlyTrue, "true", false, "only true denials: omit retries, and requests that got their seats within an hour")
 	cmd.Flags().StringVar(&f.reason, "reason", "", "only this reason, such as no_seats")
 	cmd.Flags().StringVar(&f.search, "search", "", "only denials whose user, host, display, project or feature contain all these words")

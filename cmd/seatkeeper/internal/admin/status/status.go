@@ -61,6 +61,7 @@ responds, and 1 on any other error.
 	}
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the output until interrupted")
 	cmd.Flags().DurationVar(&every, "interval", 2*time.Second, "refresh interval for --watch")
+	a.AddVendorFlag(cmd)
 	return cmd
 }
 

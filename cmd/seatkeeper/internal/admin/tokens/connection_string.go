@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -92,6 +94,7 @@ func printConnectionString(ctx context.Context, a *cli.App, o stringOptions) err
 		if err != nil {
 			return err
 		}
+		warnOfDefaultPort(a, o.addresses, target.Addresses)
 		s.Tenant = a.TenantFlag()
 		a.WarnOfSimilarTenant(ctx, c, s.Tenant)
 		var tokenID string
@@ -145,6 +148,20 @@ func (o stringOptions) stringFor(target *pb.ConnectionTargetResponse) (s connect
 		return s, cli.Usagef("%w", err)
 	}
 	return s, nil
+}
+
+// warnOfDefaultPort warns about each address without a port, unless a member listens on the default port.
+func warnOfDefaultPort(a *cli.App, addresses, members []string) {
+	port := strconv.Itoa(config.APIPort)
+	hasPort := func(hostPort string) bool { return strings.HasSuffix(hostPort, ":"+port) }
+	if len(members) == 0 || slices.ContainsFunc(members, hasPort) {
+		return
+	}
+	for _, address := range addresses {
+		if hostPort, _, _ := client.HostPort(address); hasPort(hostPort) && !strings.Contains(address, port) {
+			a.Warnf("--address %s has no port, so clients will use port %s, but the nodes listen on another one, as in %s", address, port, members[0])
+		}
+	}
 }
 
 // includeToken adds the access token from a file to a string, after the cluster has accepted the token.

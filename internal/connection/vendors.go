@@ -1,0 +1,48 @@
+package connection
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+)
+
+// vendorFileName matches the name of a vendor's file. The prefix avoids names that Windows reserves, such as aux.txt.
+var vendorFileName = lazyregexp.New(`^connection-([a-z0-9_]{1,128})\.txt$`)
+
+// VendorFile returns the path of a vendor's file, which is next to the given UserFile or MachineFile. It returns "" if
+// that path is empty or no license can have such a vendor. Letter case is ignored, as it is by many file systems.
+func VendorFile(general, vendor string) string {
+	name := "connection-" + strings.ToLower(vendor) + ".txt"
+	if general == "" || !vendorFileName.MatchString(name) {
+		return ""
+	}
+	return filepath.Join(filepath.Dir(general), name)
+}
+
+// Files returns the paths to give to Find for a program of the given vendors, in the order of their precedence.
+func Files(env Lookup, vendors []string) (paths []string) {
+	general := []string{UserFile(env), MachineFile(env)}
+	for _, file := range general {
+		for _, vendor := range vendors {
+			paths = append(paths, VendorFile(file, vendor))
+		}
+	}
+	return append(paths, general...)
+}
+
+// SavedVendors returns the sorted names of the vendors that have a file for the user or the machine.
+func SavedVendors(env Lookup) (vendors []string) {
+	for _, file := range Files(env, nil) {
+		entries, _ := os.ReadDir(filepath.Dir(file)) // Find does not use an inaccessible directory either
+		for _, entry := range entries {
+			if match := vendorFileName.FindStringSubmatch(entry.Name()); match != nil && file != "" {
+				vendors = append(vendors, match[1])
+			}
+		}
+	}
+	slices.Sort(vendors)
+	return slices.Compact(vendors)
+}
