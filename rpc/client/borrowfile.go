@@ -384,6 +384,8 @@ func readSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, erro
 		if s.saved.Token == "" {
 			q := &s.saved.Asked
 			s.Claims = offline.Claims{Feature: q.Feature, Version: q.Version, Count: q.Count, InstanceID: q.Instance, User: q.Holder.User, Host: q.Holder.Host}
+			firstKey, _, _ := strings.Cut(q.Accept.Keys, " ")
+			s.Claims.Vendor, _, _ = strings.Cut(firstKey, "+") // selects the connection for finishing the request
 		} else {
 			s.Claims, _ = offline.Peek(s.saved.Token)
 		}

@@ -302,6 +302,9 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 // verifyOnline checks a borrowed seat with the cluster, because only the cluster knows whether it was revoked.
 func verifyOnline(ctx context.Context, a *cli.App, s *client.BorrowedSeat) error {
 	return a.WithConn(func(c *cli.Conn) error {
+		if err := a.FollowVendor(c, s.Claims.Vendor); err != nil {
+			return err
+		}
 		err := c.Client.CheckBorrowed(ctx, s)
 		if offline.CodeOf(err) != "" {
 			return cli.Exitf(cli.ExitNotAllowed, "%w", err)
@@ -328,6 +331,9 @@ func borrowRenewCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			return a.WithConn(func(c *cli.Conn) error {
+				if err := a.FollowVendor(c, seat.Claims.Vendor); err != nil {
+					return err
+				}
 				if err := c.Client.RenewBorrowed(cmd.Context(), seat, term); err != nil {
 					return cli.APIError(err)
 				}
@@ -394,6 +400,9 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, selected func(*
 					a.Warnf("another seat of %s is still borrowed (lease %s): run the command again to return it", s.Claims.Feature, s.Claims.LeaseID)
 				}
 				continue
+			}
+			if err := a.FollowVendor(c, s.Claims.Vendor); err != nil {
+				return err
 			}
 			if i < len(open) {
 				lent, err := c.Client.FinishBorrow(ctx, s)
