@@ -116,6 +116,18 @@ func TestBenchmarkResultsIncludeSimulatedNetworkLatency(t *testing.T) {
 	}
 }
 
+func TestDistanceBenchmarkDelaysEveryStartAndExit(t *testing.T) {
+	skipIfShort(t)
+	r := benchReport(t, "distance", "--round-trip", "20ms", "--starts", "1")
+	for _, job := range []string{"SDK through the leader", "SDK through a follower", "run through the leader", "run through a follower"} {
+		start, _ := r.Find("first seat, " + job)
+		exit, _ := r.Find("exit, " + job)
+		if start.Value < 3 || exit.Value < 1 {
+			t.Errorf("%s: %v and %v round trips are fewer than the protocols need", job, start.Value, exit.Value)
+		}
+	}
+}
+
 // firstCPU returns a CPU that this process may use, because a container may not have CPUs 0 and 1.
 func firstCPU(t *testing.T) string {
 	t.Helper()

@@ -78,6 +78,10 @@ func (a *App) nameSettings(err error) {
 	if !ok || a.Cfg == nil {
 		return
 	}
+	namedBySDK := a.Cfg.SavedConnection != "" && strings.Contains(refused.Message, a.Cfg.SavedConnection)
+	if namedBySDK {
+		return
+	}
 	name := func(what, key string) {
 		origin := a.Cfg.Origin[key]
 		if variable, found := strings.CutPrefix(origin, "env "); found || origin != "" && origin == a.Cfg.SavedConnection {
