@@ -87,7 +87,7 @@ func (c Caller) Tenant() string {
 
 // Authenticate identifies the caller and checks that it may call method. Every gRPC and JSON call passes through it
 // first. If the caller is scoped to a tenant, vendor or user that the request does not name, Authenticate adds the name
-// to the request.
+// to the request. That name also replaces a user that the request marks as a default.
 func (a *Authenticator) Authenticate(ctx context.Context, method string, req any) (Caller, error) {
 	who := a.CallerAt(ctx)
 	table, today := a.Node.Access()
@@ -308,6 +308,9 @@ func (c Caller) Bind(r Rule, req any) error {
 	}
 	if err := c.bindField(m, "tenant", tenant, wire.DetailOtherTenant); err != nil {
 		return err
+	}
+	if user != "" {
+		wire.OmitDefaultUser(m) // this also keeps the leader from replacing the user that a follower has bound
 	}
 	return c.bindField(m, "user", user, wire.DetailOtherUser)
 }

@@ -59,7 +59,10 @@ type BorrowRequest struct {
 	// If true, the response includes a license proof for the borrow token.
 	Prove bool `protobuf:"varint,16,opt,name=prove,proto3" json:"prove,omitempty"`
 	// Limits the licenses that may provide the seats.
-	Accept        *Accept `protobuf:"bytes,17,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
+	Accept *Accept `protobuf:"bytes,17,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
+	// If true, `user` is only a default, such as a login name. If the caller's credentials are scoped to a user, the
+	// server uses that user instead of refusing the request.
+	UserIsDefault bool `protobuf:"varint,18,opt,name=user_is_default,json=userIsDefault,proto3" json:"user_is_default,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +214,13 @@ func (x *BorrowRequest) GetAccept() *Accept {
 		return x.Accept
 	}
 	return nil
+}
+
+func (x *BorrowRequest) GetUserIsDefault() bool {
+	if x != nil {
+		return x.UserIsDefault
+	}
+	return false
 }
 
 // BorrowResponse is the response from `Borrowing.Borrow`.
@@ -1041,7 +1051,7 @@ var File_seatkeeper_v1_borrow_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_borrow_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/borrow.proto\x12\rseatkeeper.v1\x1a\x19seatkeeper/v1/seats.proto\x1a\x1eseatkeeper/v1/seatkeeper.proto\"\xfd\x03\n" +
+	"\x1aseatkeeper/v1/borrow.proto\x12\rseatkeeper.v1\x1a\x19seatkeeper/v1/seats.proto\x1a\x1eseatkeeper/v1/seatkeeper.proto\"\xa5\x04\n" +
 	"\rBorrowRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -1062,7 +1072,8 @@ const file_seatkeeper_v1_borrow_proto_rawDesc = "" +
 	"\x03seq\x18\x0e \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06tenant\x18\x0f \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05prove\x18\x10 \x01(\bR\x05prove\x122\n" +
-	"\x06accept\x18\x11 \x01(\v2\x15.seatkeeper.v1.AcceptH\x00R\x06accept\x88\x01\x01B\t\n" +
+	"\x06accept\x18\x11 \x01(\v2\x15.seatkeeper.v1.AcceptH\x00R\x06accept\x88\x01\x01\x12&\n" +
+	"\x0fuser_is_default\x18\x12 \x01(\bR\ruserIsDefaultB\t\n" +
 	"\a_accept\"\xac\x02\n" +
 	"\x0eBorrowResponse\x12*\n" +
 	"\x05lease\x18\x01 \x01(\v2\x14.seatkeeper.v1.LeaseR\x05lease\x12\x14\n" +

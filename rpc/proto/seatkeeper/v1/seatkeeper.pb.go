@@ -52,7 +52,10 @@ type PreviewRequest struct {
 	// The ID of the booking whose seats the checkout would use.
 	Booking string `protobuf:"bytes,60,opt,name=booking,proto3" json:"booking,omitempty"`
 	// Limits the licenses that may provide the seats.
-	Accept        *Accept `protobuf:"bytes,12,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
+	Accept *Accept `protobuf:"bytes,12,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
+	// If true, `user` is only a default, such as a login name. If the caller's credentials are scoped to a user, the
+	// server uses that user instead of refusing the request.
+	UserIsDefault bool `protobuf:"varint,13,opt,name=user_is_default,json=userIsDefault,proto3" json:"user_is_default,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -176,6 +179,13 @@ func (x *PreviewRequest) GetAccept() *Accept {
 		return x.Accept
 	}
 	return nil
+}
+
+func (x *PreviewRequest) GetUserIsDefault() bool {
+	if x != nil {
+		return x.UserIsDefault
+	}
+	return false
 }
 
 // PreviewResponse is the response from `Seats.Preview`.
@@ -4176,7 +4186,7 @@ var File_seatkeeper_v1_seatkeeper_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
-	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\x1a\x19seatkeeper/v1/usage.proto\"\xa7\x03\n" +
+	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\x1a\x19seatkeeper/v1/usage.proto\"\xcf\x03\n" +
 	"\x0ePreviewRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -4192,7 +4202,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	" \x01(\tR\tsessionId\x12\x16\n" +
 	"\x06tenant\x18\v \x01(\tR\x06tenant\x12\x18\n" +
 	"\abooking\x18< \x01(\tR\abooking\x122\n" +
-	"\x06accept\x18\f \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01B\b\n" +
+	"\x06accept\x18\f \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01\x12&\n" +
+	"\x0fuser_is_default\x18\r \x01(\bR\ruserIsDefaultB\b\n" +
 	"\x06_countB\t\n" +
 	"\a_accept\"\xd1\x01\n" +
 	"\x0fPreviewResponse\x12\x18\n" +

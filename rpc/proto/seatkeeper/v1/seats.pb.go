@@ -283,7 +283,10 @@ type CheckoutRequest struct {
 	// The hashes of up to 256 license files that the client already has. The proof omits those files.
 	KnownLicenses []string `protobuf:"bytes,18,rep,name=known_licenses,json=knownLicenses,proto3" json:"known_licenses,omitempty"`
 	// Limits the licenses that may provide the seats.
-	Accept        *Accept `protobuf:"bytes,19,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
+	Accept *Accept `protobuf:"bytes,19,opt,name=accept,proto3,oneof" json:"accept,omitempty"`
+	// If true, `user` is only a default, such as a login name. If the caller's credentials are scoped to a user, the
+	// server uses that user instead of refusing the request.
+	UserIsDefault bool `protobuf:"varint,20,opt,name=user_is_default,json=userIsDefault,proto3" json:"user_is_default,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -470,6 +473,13 @@ func (x *CheckoutRequest) GetAccept() *Accept {
 		return x.Accept
 	}
 	return nil
+}
+
+func (x *CheckoutRequest) GetUserIsDefault() bool {
+	if x != nil {
+		return x.UserIsDefault
+	}
+	return false
 }
 
 // Session groups the leases of one client process. One heartbeat renews all of them.
@@ -2359,7 +2369,7 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x06Accept\x12\x18\n" +
 	"\avendors\x18\x01 \x03(\tR\avendors\x12\x14\n" +
 	"\x05bound\x18\x02 \x01(\bR\x05bound\x12\x18\n" +
-	"\avariant\x18\x03 \x01(\tR\avariant\"\xaf\x05\n" +
+	"\avariant\x18\x03 \x01(\tR\avariant\"\xd7\x05\n" +
 	"\x0fCheckoutRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -2385,7 +2395,8 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\apartial\x18> \x01(\bR\apartial\x12\x14\n" +
 	"\x05nonce\x18\x11 \x01(\tR\x05nonce\x12%\n" +
 	"\x0eknown_licenses\x18\x12 \x03(\tR\rknownLicenses\x122\n" +
-	"\x06accept\x18\x13 \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01B\b\n" +
+	"\x06accept\x18\x13 \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01\x12&\n" +
+	"\x0fuser_is_default\x18\x14 \x01(\bR\ruserIsDefaultB\b\n" +
 	"\x06_countB\t\n" +
 	"\a_accept\"v\n" +
 	"\aSession\x12\x0e\n" +

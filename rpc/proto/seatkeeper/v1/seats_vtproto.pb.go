@@ -199,6 +199,18 @@ func (m *CheckoutRequest) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error)
 		i--
 		dAtA[i] = 0xe0
 	}
+	if m.UserIsDefault {
+		i--
+		if m.UserIsDefault {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa0
+	}
 	if m.Accept != nil {
 		size, err := m.Accept.MarshalToSizedBufferVTStrict(dAtA[:i])
 		if err != nil {
@@ -2676,6 +2688,9 @@ func (m *CheckoutRequest) SizeVT() (n int) {
 		l = m.Accept.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.UserIsDefault {
+		n += 3
+	}
 	if m.QueueMs != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.QueueMs))
 	}
@@ -4345,6 +4360,26 @@ func (m *CheckoutRequest) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 20:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UserIsDefault", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.UserIsDefault = bool(v != 0)
 		case 60:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field QueueMs", wireType)
