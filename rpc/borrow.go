@@ -8,7 +8,10 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -17,12 +20,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	"github.com/seatkeeper/seatkeeper/rpc/manage"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // BorrowRenewAfter sets when a client should renew a borrowed seat. The value 2 means after half of the borrow period.
@@ -49,7 +54,7 @@ func (h *borrowingService) Borrow(ctx context.Context, r *pb.BorrowRequest) (*pb
 	}
 	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
-		return nil, err
+		return nil, h.mentionOwnSeat(ctx, r, cmd, err)
 	}
 	t, err := h.token(applied, r.GetProve())
 	if err != nil {
@@ -58,6 +63,39 @@ func (h *borrowingService) Borrow(ctx context.Context, r *pb.BorrowRequest) (*pb
 	return &pb.BorrowResponse{Lease: t.lease, Token: t.text, Until: t.until, RenewAfterMs: t.renewAfter, Jwks: t.jwks, Proof: t.proof,
 		RaftIndex: applied.Index, Term: applied.Term, Replayed: applied.Reply.Replayed}, nil
 }
+
+// mentionOwnSeat adds advice to the denial of a borrow request if a program of the same user and host holds a seat of
+// the feature. That lease cannot be converted, because the request lacks the secret of its session.
+func (h *borrowingService) mentionOwnSeat(ctx context.Context, req *pb.BorrowRequest, cmd lease.Borrow, err error) error {
+	r, refused := errors.AsType[*lease.Refusal](err)
+	p := cmd.Principal
+	if !refused || r.Final || !slices.Contains(lacksFreeSeat, r.Reason) || p.User == "" || p.Host == "" {
+		return err
+	}
+	// The search costs as much as a listing, so it is skipped if a listing would have to wait.
+	pass := h.s.admission.NewPass(h.s.bucketFor(cmd.Tenant, auth.CallerOf(ctx)), wire.Reading, admission.ClientOf(req, p.IP))
+	if !pass.TryEnter() {
+		return err
+	}
+	defer pass.Leave()
+	var own []lease.Lease
+	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
+		own, _ = ld.Leases(lease.Filter{Tenant: cmd.Tenant, Feature: cmd.Item.Feature, User: p.User, Host: p.Host, State: lease.Active}, 0, lease.MaxLeasesPerSession)
+	})
+	accept := cmd.Item.Accept
+	inTheWay := func(l lease.Lease) bool {
+		return l.Session != cmd.Session.ID && accept.Matches(l.Vendor, accept.Variant)
+	}
+	if !slices.ContainsFunc(own, inTheWay) {
+		return err
+	}
+	advised := *r
+	advised.Message = strings.TrimSuffix(r.Message, "; try again later") + "; your own program on this machine holds a seat: close it, borrow the seat, and then start the program again"
+	return &advised
+}
+
+// lacksFreeSeat lists the denials that a check-in can resolve.
+var lacksFreeSeat = []lease.Reason{lease.NoSeats, lease.MaxReached, lease.ReservedForOthers}
 
 // borrowOf converts a request into a Borrow command.
 func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err error) {

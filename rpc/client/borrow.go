@@ -25,7 +25,7 @@ type BorrowConfig struct {
 	Item Item
 	// For is the borrow period. The license and the policy limit the length of the borrow period.
 	For time.Duration
-	// Principal identifies the borrower. Its User and Host default to those of this process.
+	// Principal identifies the borrower. Its User and Host have the same defaults as in SessionConfig.
 	Principal lease.Principal
 	// InstanceID, if set, binds the borrow token to this instance instead of the user and host.
 	InstanceID string
@@ -66,6 +66,9 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 		Item: Item{Feature: l.h.feature, Version: l.h.version, Count: l.h.count, Accept: l.h.accept},
 		Held: &HeldSession{ID: s.id.String(), Secret: s.secret, Incarnation: s.incarnation}}
 	s.mu.Unlock()
+	if s.defaultUser {
+		cfg.Principal.User = ""
+	}
 	ref := l.Ref()
 	seat, err := s.c.Borrow(ctx, cfg)
 	if reason := ReasonOf(err); reason == NotGenuine || reason == Forked || reason == lease.NoSeats { // the seat was borrowed, rejected and returned
@@ -89,7 +92,7 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 }
 
 // Borrowing returns the gRPC client of the Borrowing service. See [Client.Seats] for retries.
-func (c *Client) Borrowing() pb.BorrowingClient { return pb.NewBorrowingClient(c) }
+func (c *Client) Borrowing() pb.BorrowingClient { return pb.NewBorrowingClient(forOwnUser{c}) }
 
 // Here returns the identity of this process for the purpose of borrowing. The process can use only borrow tokens that
 // were issued to this identity. The identity consists of the current user and host and the given instance ID, which may
@@ -108,7 +111,6 @@ func Here(instance string) offline.Holder {
 //
 // Borrow fails with an [*Error], or with a file system error if the directory cannot be written.
 func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, error) {
-	cfg.Principal = fillPrincipal(cfg.Principal)
 	if cfg.Folder == "" {
 		var err error
 		if cfg.Folder, err = BorrowFolder(); err != nil {
@@ -127,16 +129,18 @@ func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, e
 		}
 		return s, err
 	}
+	c.noteOwnUser(ctx, s)
 	// Verification fails if the local clock is wrong or the borrow token is for another host. The seat is
 	// borrowed regardless, so ignore the error.
-	_ = s.Verify(offline.Holder{User: cfg.Principal.User, Host: cfg.Principal.Host, InstanceID: cfg.InstanceID})
+	p := fillPrincipal(cfg.Principal)
+	_ = s.Verify(offline.Holder{User: p.User, Host: p.Host, InstanceID: cfg.InstanceID})
 	return s, nil
 }
 
 // recordRequest looks on disk for an earlier request for the same seat that got no response. If there is none,
 // recordRequest creates a new request and saves it. The request is locked, so that no other process can complete it.
 func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*BorrowedSeat, error) {
-	p := cfg.Principal
+	p := fillPrincipal(cfg.Principal)
 	want := asked{
 		Feature:       cfg.Item.Feature,
 		Version:       cfg.Item.Version,
@@ -189,7 +193,7 @@ func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*Borrowe
 	_, _ = rand.Read(secret[:])
 	s := newSeat(filepath.Join(cfg.Folder, id.String()+seatSuffix), offline.Keys{})
 	s.Claims.Count = want.Count
-	s.saved = savedSeat{SessionID: id.String(), Secret: hex.EncodeToString(secret[:]), Asked: want}
+	s.saved = savedSeat{SessionID: id.String(), Secret: hex.EncodeToString(secret[:]), Asked: want, DefaultUser: cfg.Principal.User == ""}
 	if cfg.Held != nil {
 		s.saved.SessionID = cfg.Held.ID
 		s.saved.Secret = cfg.Held.Secret
@@ -259,6 +263,7 @@ func (c *Client) sendBorrow(ctx context.Context, s *BorrowedSeat) (denied bool, 
 		Count:         int32(min(q.Count, math.MaxInt32)),
 		TermMs:        millisOf(q.Term),
 		User:          q.Holder.User,
+		UserIsDefault: saved.DefaultUser,
 		Host:          q.Holder.Host,
 		Display:       q.Display,
 		VendorDefined: q.VendorDefined,
@@ -319,7 +324,8 @@ func (s *BorrowedSeat) saveToken(r borrowResponse, sent time.Time) error {
 		if l.GetRemainingMs() == math.MaxUint32 { // the remaining time is too long for the field
 			s.saved.NotAfter = c.Until()
 		}
-		s.saved.Seen = later(s.saved.Seen, sent)
+		s.saved.Seen = sent // NotAfter is counted from here, so an earlier record no longer matters
+		s.countdown = countdown{}
 		if s.until != 0 {
 			s.countFrom(s.wall()) // the seat is already verified, so extend its deadline
 		}
@@ -330,17 +336,11 @@ func (s *BorrowedSeat) saveToken(r borrowResponse, sent time.Time) error {
 	return nil
 }
 
-func later(x, y time.Time) time.Time {
-	if x.After(y) {
-		return x
-	}
-	return y
-}
-
 func millisOf(d time.Duration) uint64 { return uint64(max(0, d).Milliseconds()) }
 
 // RenewBorrowed extends a borrowed seat, so that it stays valid for the given period from now. It never shortens the
-// borrow period. If the period is 0, the length of the current borrow period is used.
+// borrow period. If the period is 0, the length of the current borrow period is used. A renewal also repairs a seat that
+// is invalid because this machine's clock was wrong.
 func (c *Client) RenewBorrowed(ctx context.Context, s *BorrowedSeat, term time.Duration) error {
 	sent := s.wall()
 	challenge := c.examiner.Challenge()
@@ -424,19 +424,30 @@ func (c *Client) KeepBorrowed(ctx context.Context, s *BorrowedSeat) error {
 
 // ReturnBorrowed returns a borrowed seat to the cluster before it expires. The seat becomes invalid immediately. If the
 // request fails and the cluster is known not to have processed it, the seat becomes valid again.
+//
+// If another program on this machine has locked one of the seats, ReturnBorrowed changes nothing, and fails with an
+// [*offline.Error] that has the code InUse.
 func (c *Client) ReturnBorrowed(ctx context.Context, s *BorrowedSeat) error {
+	s.mu.Lock()
+	locks, err := s.lockMore(s.Claims.Count, "close that program, and then return the seat")
+	s.mu.Unlock()
+	if err != nil {
+		return err
+	}
 	var was bool
 	var until Instant
-	err := s.save(func() {
+	err = s.save(func() {
 		was = s.saved.Returning
 		until = s.until
 		s.saved.Returning = true
 		s.until = 0
 	})
 	if err != nil {
+		unlock(locks)
 		return fmt.Errorf("cannot save the borrowed seat: %w", err)
 	}
 	_, err = c.Borrowing().ReturnBorrow(ctx, &pb.ReturnBorrowRequest{Token: s.token()})
+	unlock(locks) // held until now, because released SDKs do not read the file again after they have locked a seat
 	switch {
 	case err == nil, reasonIs(err, lease.Fenced): // the seat was returned by this call or an earlier one, or has expired
 		return s.forget()

@@ -232,10 +232,10 @@ func TestBorrowedSeatIsUsedByOneProgramAtATime(t *testing.T) {
 	if err != nil {
 		t.Fatal("after one seat was released:", err)
 	}
+	first.Release()
 	if err := c.ReturnBorrowed(t.Context(), third); err != nil || len(l.returned) != 1 {
 		t.Fatal(err, l.returned)
 	}
-	first.Release()
 	if left, _ := filepath.Glob(filepath.Join(dir, "*.lock")); len(left) != 0 {
 		t.Errorf("left behind: %v", left)
 	}
@@ -256,7 +256,8 @@ func TestOfflineVerificationRejectsInvalidBorrowedSeats(t *testing.T) {
 		{"local deadline passes before the token expires", now.Add(time.Hour - time.Minute), Here(""), func(s *BorrowedSeat) {
 			s.saved.NotAfter = now.Add(30 * time.Minute)
 		}, offline.Expired},
-		{"clock set back by an hour", now.Add(-time.Hour), Here(""), nil, offline.ClockBack},
+		{"clock set back by more than a day", now.Add(-25 * time.Hour), Here(""), nil, offline.ClockBack},
+		{"clock set back by an hour", now.Add(-time.Hour), Here(""), nil, ""},
 		{"clock set back by a second", now.Add(-time.Second), Here(""), nil, ""},
 		{"clock earlier than the token's start time", now.Add(-time.Hour), Here(""), func(s *BorrowedSeat) { s.saved.Seen = time.Time{} }, offline.NotYet},
 		{"tampered with", now, Here(""), func(s *BorrowedSeat) {
@@ -284,8 +285,7 @@ func TestOfflineVerificationRejectsInvalidBorrowedSeats(t *testing.T) {
 	}
 }
 
-// A borrowed seat records the latest time that it has seen and rejects earlier times, so setting the clock back cannot
-// revive an expired seat.
+// A borrowed seat records the latest time that it has seen and rejects much earlier times.
 func TestBorrowedSeatIsRejectedWhileTheClockIsSetBack(t *testing.T) {
 	_, c := newLender(t)
 	dir := t.TempDir()
@@ -294,7 +294,7 @@ func TestBorrowedSeatIsRejectedWhileTheClockIsSetBack(t *testing.T) {
 	if err := loadSeatAt(t, dir, now.Add(50*time.Minute)).Verify(Here("")); err != nil {
 		t.Fatal(err)
 	}
-	if err := loadSeatAt(t, dir, now.Add(10*time.Minute)).Verify(Here("")); offline.CodeOf(err) != offline.ClockBack {
+	if err := loadSeatAt(t, dir, now.Add(-24*time.Hour)).Verify(Here("")); offline.CodeOf(err) != offline.ClockBack {
 		t.Errorf("after the clock went back: %v", err)
 	}
 	if err := loadSeatAt(t, dir, now.Add(55*time.Minute)).Verify(Here("")); err != nil {

@@ -27,11 +27,6 @@ const (
 	borrowVersion = 1
 	// maxSeatFile limits the size of a seat's file, which holds a borrow token and a few timestamps.
 	maxSeatFile = 64 << 10
-	// clockSlack is how far the clock may move backward without invalidating a seat. The tolerance allows for NTP
-	// corrections.
-	clockSlack = time.Minute
-	// seenStep is how far the clock must advance before the current time is saved in the seat's file again.
-	seenStep = time.Second
 )
 
 // BorrowFolder returns the default directory for borrowed seats. The default is the value of SEATKEEPER_BORROW_FOLDER.
@@ -60,12 +55,14 @@ type savedSeat struct {
 	// that session.
 	Held        bool   `json:"held,omitempty"`
 	Incarnation uint64 `json:"incarnation,omitempty"`
+	// DefaultUser is true if the program set no user, so that the request has the login name as a default.
+	DefaultUser bool `json:"default_user,omitempty"`
 	// Token is the borrow token. It is empty until the response arrives.
 	Token string `json:"token,omitempty"`
 	// Licence holds the license details as the cluster reported them.
 	Licence License `json:"license,omitzero"`
 	// NotAfter is the seat's deadline on this machine's clock. The deadline is the time when the request was sent, plus
-	// the remaining lease time that the response reported.
+	// the remaining lease time that the response reported. It moves back if the clock is set back.
 	NotAfter time.Time `json:"not_after,omitzero"`
 	// Seen is the latest time that this machine's clock has shown. The SDK uses Seen to detect that the clock was set
 	// back.
@@ -78,7 +75,8 @@ type savedSeat struct {
 	Revoked bool `json:"revoked,omitempty"`
 }
 
-// asked holds the parameters of a borrow request.
+// asked holds the parameters of a borrow request. If the cluster has lent the seat to the user of the client's credentials,
+// Holder has the login name that stands for that user.
 type asked struct {
 	Feature  string         `json:"feature"`
 	Version  string         `json:"version,omitempty"`
@@ -115,7 +113,8 @@ type BorrowedSeat struct {
 	keys   offline.Keys
 	signed License // the license details from the proof
 	// until is the deadline of a verified seat on the client's clock, or 0 if the seat is not valid.
-	until Instant
+	until     Instant
+	countdown countdown
 }
 
 // Path returns the path of the seat's file.
@@ -162,8 +161,10 @@ func (s *BorrowedSeat) renewed(c offline.Claims) {
 // Verify checks offline that the given user, host or instance may use the seat now. It verifies the borrow token's
 // signature, validity period and holder. The error is an [*offline.Error], or an [*Error] with the reason NotGenuine.
 //
-// Verify records the latest time that it has seen. If the clock is set back, Verify fails until the clock is
-// corrected.
+// If the seat was borrowed for the user of an access token or certificate, it is also valid for the borrower's login name.
+//
+// Verify records the latest time that it has seen. If the clock is set back by up to a day, the end of the borrow period
+// moves back with it. If it is set back further, Verify fails until the clock is corrected or the seat is renewed.
 func (s *BorrowedSeat) Verify(h offline.Holder) error {
 	defer s.deadlineChanged()
 	now := s.wall()
@@ -173,12 +174,11 @@ func (s *BorrowedSeat) Verify(h offline.Holder) error {
 	s.until = 0
 	if err == nil && !s.saved.Returning {
 		s.countFrom(now)
+	} else {
+		s.countdown = countdown{}
 	}
 	return err
 }
-
-// countFrom sets the deadline of a verified seat, given the current wall clock time. The caller must hold mu.
-func (s *BorrowedSeat) countFrom(now time.Time) { s.until = s.clock().Add(s.end().Sub(now)) }
 
 func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	s.mu.Lock()
@@ -194,7 +194,6 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	end := s.Until()
 	switch {
 	case saved.Returning:
 		return &offline.Error{Code: offline.Expired, Message: "the borrowed seat of " + c.Feature + " is being returned: borrow it again to use it"}
@@ -203,31 +202,22 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 			Code:    offline.Revoked,
 			Message: "the borrowed seat of " + c.Feature + " was revoked or has expired on the cluster, and can no longer be used",
 		}
-	case now.Before(saved.Seen.Add(-clockSlack)):
-		return &offline.Error{
-			Code: offline.ClockBack,
-			Message: fmt.Sprintf("the system clock shows %s, but it has already shown %s: correct the clock",
-				now.UTC().Format(time.RFC3339), saved.Seen.UTC().Format(time.RFC3339)),
-		}
 	}
-	if err := c.At(now); err != nil {
-		return err
-	}
-	if !now.Before(end) {
-		return c.At(c.Until()) // the seat has expired on this machine's clock
-	}
+	h.User = s.userFor(h.User)
 	if err := c.For(h); err != nil {
-		return err
+		return cmp.Or(c.At(now), err)
 	}
-	if now.After(saved.Seen.Add(seenStep)) {
-		if err := s.amend(func(f *savedSeat) { f.Seen = later(f.Seen, now) }); err != nil {
-			return &offline.Error{
-				Code:    offline.Unreadable,
-				Message: "cannot use the borrowed seat, because the current time cannot be saved to its file: " + err.Error(),
-			}
-		}
+	return s.checkTime(c, now)
+}
+
+// userFor returns the user in the borrow token if the seat was borrowed under the given name, and otherwise that name.
+func (s *BorrowedSeat) userFor(name string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if name != "" && name == s.saved.Asked.Holder.User {
+		return cmp.Or(s.Claims.User, name)
 	}
-	return nil
+	return name
 }
 
 // Valid reports whether the seat has been verified and has not expired since. Valid uses a clock that keeps running
@@ -286,11 +276,17 @@ func FindBorrowed(dir string, it Item, h offline.Holder) (*BorrowedSeat, error) 
 	return findBorrowed(dir, nil, it, func(s *BorrowedSeat) error { return s.verifyAndUse(h, it.Count) })
 }
 
+// verifyAndUse locks and verifies the seat. It reads the file again once it has the locks, because the seat may have been
+// returned just before.
 func (s *BorrowedSeat) verifyAndUse(h offline.Holder, count int) error {
-	if err := s.Verify(h); err != nil {
+	if err := s.use(count); err != nil {
 		return err
 	}
-	return s.use(count)
+	err := s.reload(h)
+	if err != nil {
+		s.Release()
+	}
+	return err
 }
 
 // LookForBorrowed is like [FindBorrowed], but does not lock the seat, so other programs can still use it.
@@ -323,26 +319,42 @@ func findBorrowed(dir string, examiner *proofcheck.Examiner, it Item, take func(
 func (s *BorrowedSeat) use(count int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := 0; i < s.Claims.Count && len(s.using) < max(1, count); i++ {
+	locks, err := s.lockMore(max(1, count), "close that program, or borrow another seat")
+	s.using = append(s.using, locks...)
+	return err
+}
+
+// lockMore returns the locks that this program lacks to have count of the seats. If it cannot get them all, it keeps none.
+// The caller must hold mu.
+func (s *BorrowedSeat) lockMore(count int, advice string) (locks []*os.File, err error) {
+	missing := count - len(s.using)
+	for i := 0; i < s.Claims.Count && len(locks) < missing; i++ {
 		lock, err := LockState(fmt.Sprintf("%s.%d", s.path, i+1))
 		switch {
 		case err == nil:
-			s.using = append(s.using, lock)
+			locks = append(locks, lock)
 		case !errors.Is(err, ErrStateInUse):
-			return &offline.Error{Code: offline.Unreadable, Message: "cannot lock the borrowed seat: " + err.Error()}
+			unlock(locks)
+			return nil, &offline.Error{Code: offline.Unreadable, Message: "cannot lock the borrowed seat: " + err.Error()}
 		}
 	}
-	if len(s.using) < max(1, count) {
-		s.release()
-		return &offline.Error{
+	if len(locks) < missing {
+		unlock(locks)
+		return nil, &offline.Error{
 			Code:    offline.InUse,
-			Message: "another program on this machine is using the borrowed seat of " + s.Claims.Feature + ": close that program, or borrow another seat",
+			Message: "another program on this machine is using the borrowed seat of " + s.Claims.Feature + ": " + advice,
 		}
 	}
-	return nil
+	return locks, nil
 }
 
-// Release unlocks the seat, so that other programs on this machine can use it.
+func unlock(locks []*os.File) {
+	for _, lock := range locks {
+		_ = lock.Close()
+	}
+}
+
+// Release unlocks the seat, so that other programs on this machine can use or return it. Stop using the seat first.
 func (s *BorrowedSeat) Release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -351,9 +363,7 @@ func (s *BorrowedSeat) Release() {
 
 // release implements Release. The caller must hold mu.
 func (s *BorrowedSeat) release() {
-	for _, lock := range s.using {
-		_ = lock.Close()
-	}
+	unlock(s.using)
 	s.using = nil
 }
 
@@ -416,7 +426,7 @@ func (s *BorrowedSeat) reload(h offline.Holder) error {
 }
 
 func newSeat(path string, keys offline.Keys) *BorrowedSeat {
-	return &BorrowedSeat{path: path, keys: keys, wall: time.Now, clock: SystemClock}
+	return &BorrowedSeat{path: path, keys: keys, wall: wallClock, clock: SystemClock}
 }
 
 // escapeGlob escapes the characters of a path that have a special meaning in a glob pattern.
@@ -433,7 +443,7 @@ func escapeGlob(dir string) string {
 var seatFiles sync.Mutex
 
 // amend applies a change both to the seat in memory and to the seat's file. The file is read again first, so that
-// changes by other programs are preserved.
+// changes by other programs are preserved. The file of a returned seat is not created again.
 func (s *BorrowedSeat) amend(note func(*savedSeat)) error {
 	seatFiles.Lock()
 	defer seatFiles.Unlock()
@@ -441,7 +451,11 @@ func (s *BorrowedSeat) amend(note func(*savedSeat)) error {
 	note(&s.saved)
 	fresh := s.saved
 	s.mu.Unlock()
-	if data, err := disk.Read(s.path, maxSeatFile); err == nil && json.Unmarshal(data, &fresh) == nil {
+	data, err := disk.Read(s.path, maxSeatFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err == nil && json.Unmarshal(data, &fresh) == nil {
 		note(&fresh)
 	}
 	return fresh.save(s.path)

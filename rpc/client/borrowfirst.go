@@ -107,12 +107,19 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 	}
 	var unsuitable error // reported only if no seat suits the item
 	seat, err := findBorrowed(s.cfg.BorrowFolder, s.c.examiner, Item{Feature: it.Feature}, func(seat *BorrowedSeat) error {
+		if s.defaultUser {
+			s.c.noteOwnUser(ctx, seat)
+		}
 		if err := s.checkSuits(seat, it); err != nil {
 			unsuitable = cmp.Or(unsuitable, err)
 			return fs.ErrNotExist
 		}
 		seat.clock = s.c.now
-		if err := seat.verifyAndUse(s.holder(), it.Count); err != nil {
+		err := seat.verifyAndUse(s.holder(), it.Count)
+		if offline.CodeOf(err) == offline.ClockBack && s.c.renewIfReachable(ctx, seat) {
+			err = seat.verifyAndUse(s.holder(), it.Count)
+		}
+		if err != nil {
 			return err
 		}
 		if !seat.License().acceptedBy(it) { // now according to the signed license
@@ -149,9 +156,13 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 // checkSuits returns an error that says why a borrowed seat of the item's feature is not meant for this checkout.
 func (s *Session) checkSuits(seat *BorrowedSeat, it Item) error {
 	c := &seat.Claims
+	h := s.holder()
+	if s.defaultUser {
+		h.User = seat.userFor(h.User)
+	}
 	switch {
-	case c.InstanceID == "" && c.User != "" && c.User != s.cfg.Principal.User: // an agent serves several users
-		return fmt.Errorf("the borrowed seat of %s belongs to another user than %s", c.Feature, s.cfg.Principal.User)
+	case c.InstanceID == "" && c.User != "" && c.User != h.User: // an agent serves several users
+		return fmt.Errorf("the borrowed seat of %s belongs to another user than %s", c.Feature, h.User)
 	case s.c.cfg.Tenant != "" && c.Tenant != s.c.cfg.Tenant:
 		return fmt.Errorf("the borrowed seat of %s belongs to tenant %s, not to %s", c.Feature, c.Tenant, s.c.cfg.Tenant)
 	case lease.CompareVersions(c.Version, it.Version) < 0:
@@ -161,7 +172,7 @@ func (s *Session) checkSuits(seat *BorrowedSeat, it Item) error {
 	case !seat.Covers(it), !s.c.accept.Matches(c.Vendor, ""):
 		return otherLicense(it)
 	}
-	return c.For(s.holder())
+	return c.For(h)
 }
 
 func otherLicense(it Item) error {
@@ -197,13 +208,25 @@ func (c *Client) checkIfDue(ctx context.Context, seat *BorrowedSeat) error {
 		return nil
 	}
 	_ = seat.amend(func(f *savedSeat) { f.Checked = now }) // if this fails, the next checkout checks again
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, oneLap{}, true), checkTimeout)
+	ctx, cancel := briefly(ctx)
 	defer cancel()
 	if err := c.CheckBorrowed(ctx, seat); offline.CodeOf(err) != "" {
 		_ = seat.Close()
 		return err
 	}
 	return nil
+}
+
+// briefly limits a request that must not delay a program that is offline.
+func briefly(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithValue(ctx, oneLap{}, true), checkTimeout)
+}
+
+// renewIfReachable makes one attempt to renew a seat, and reports whether it succeeded.
+func (c *Client) renewIfReachable(ctx context.Context, seat *BorrowedSeat) bool {
+	ctx, cancel := briefly(ctx)
+	defer cancel()
+	return c.RenewBorrowed(ctx, seat, 0) == nil
 }
 
 // keepBorrowed renews the borrowed seat that a lease uses, whenever the cluster is reachable. It marks the lease as

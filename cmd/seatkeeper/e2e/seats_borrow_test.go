@@ -368,6 +368,7 @@ func TestWaitingClientCannotTakeASeatWhileItsHolderBorrowsIt(t *testing.T) {
 	if len(list.Leases) != 1 || list.Leases[0].State != "borrowed" || list.Leases[0].User != "ann" || list.Leases[0].ID != held[0].ID().String() {
 		t.Errorf("leases: %+v", list)
 	}
+	seat.Release()
 	v.mustRun(t, nil, "return", "van")
 	if err := <-served; err != nil {
 		t.Errorf("bob was not served after the return: %v", err)

@@ -45,26 +45,15 @@ func (a *App) TenantIsDefault() bool {
 // AdoptTenant selects the caller's own tenant, unless a setting has selected one. It reports whether the tenant changed.
 // Only commands that do not return a refusal as their error need to call it.
 func (a *App) AdoptTenant(ctx context.Context) bool {
-	return a.TenantIsDefault() && a.adoptTenantOf(a.whoAmI(ctx))
-}
-
-func (a *App) adoptTenantOf(me *pb.WhoAmIResponse) bool {
-	tenant := me.GetTenant()
-	if tenant == "" || tenant == a.Cfg.Client.Tenant || !a.TenantIsDefault() {
+	if !a.TenantIsDefault() {
+		return false
+	}
+	tenant := a.whoAmI(ctx).GetTenant()
+	if tenant == "" || tenant == a.Cfg.Client.Tenant {
 		return false
 	}
 	a.Cfg.Client.Tenant = tenant
 	return true
-}
-
-// adoptUserOf sets an OwnUser flag that was not given to the caller's own user. It reports whether the flag changed.
-func adoptUserOf(me *pb.WhoAmIResponse, cmd *cobra.Command) bool {
-	f := cmd.Flags().Lookup("user")
-	if f == nil || f.Changed || !OwnUser.of(f) {
-		return false
-	}
-	user := me.GetUser()
-	return user != "" && user != f.Value.String() && f.Value.Set(user) == nil
 }
 
 // IsOutOfScope reports whether a request was refused because it named another tenant, user or vendor than the caller's own.
@@ -73,17 +62,11 @@ func IsOutOfScope(err error) bool {
 	return ok && (r.Detail == wire.DetailOtherTenant || r.Detail == wire.DetailOtherUser || r.Detail == wire.DetailOtherVendor)
 }
 
-// retryInScope runs a command again with the caller's own tenant and user, if it was refused for the built-in defaults.
-// The first run had no effect, because the cluster refused every request with those defaults.
+// retryInScope runs a command again with the caller's own tenant, if it was refused for the default tenant.
+// The first run had no effect, because the cluster refused every request for that tenant.
 func (a *App) retryInScope(ctx context.Context, cmd *cobra.Command, err error) error {
 	stdinLost := a.stdinUsed && a.stdinData == nil
-	if a.Cfg == nil || stdinLost || !IsOutOfScope(err) {
-		return err
-	}
-	me := a.whoAmI(ctx)
-	newTenant := a.adoptTenantOf(me)
-	newUser := adoptUserOf(me, cmd)
-	if !newTenant && !newUser {
+	if a.Cfg == nil || stdinLost || !IsOutOfScope(err) || !a.AdoptTenant(ctx) {
 		return err
 	}
 	if a.stdinUsed {

@@ -65,8 +65,6 @@ const (
 	InputPath FlagTrait = "input-path"
 	// global flags follow the rules in unusedflags.go.
 	global FlagTrait = "global"
-	// OwnUser marks a --user flag that defaults to the user of the caller's credentials, if they are scoped to one.
-	OwnUser FlagTrait = "own-user"
 	// SelectsConnection marks a --vendor flag that makes the command prefer the vendor's saved connection.
 	SelectsConnection FlagTrait = "selects-connection"
 )

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -50,15 +51,24 @@ func (u *lmutil) returnBorrowed(ctx context.Context, feature string) error {
 	}
 	fmt.Fprintln(u.stdout, "lmborrow - Seatkeeper lmstat-format view")
 	returned := 0
+	var inUse error
 	for _, s := range seats {
 		if lmFeatureName(s.Claims.Feature) != lmFeatureName(feature) {
 			continue
 		}
-		if err := u.conn.Client.ReturnBorrowed(ctx, s); err != nil {
+		err := u.conn.Client.ReturnBorrowed(ctx, s)
+		if offline.CodeOf(err) == offline.InUse { // other seats may be unused
+			inUse = err
+			continue
+		}
+		if err != nil {
 			return u.fail(ctx, "lmborrow", cli.APIError(err))
 		}
 		returned++
 		fmt.Fprintf(u.stdout, "%s: returned %s\n", lmFeatureName(s.Claims.Feature), licenses(s.Claims.Count))
+	}
+	if inUse != nil {
+		return u.fail(ctx, "lmborrow", inUse)
 	}
 	if returned == 0 {
 		return u.fail(ctx, "lmborrow", errors.New("no license of "+feature+" is borrowed on this machine"))

@@ -1,11 +1,13 @@
 package seats
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,15 +34,14 @@ type borrowFlags struct {
 
 func (f *borrowFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.folder, "folder", "", "directory for borrow tokens (env SEATKEEPER_BORROW_FOLDER; default: seatkeeper/borrowed in your user config directory)")
-	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "user that the seats are bound to")
-	cli.OwnUser.Mark(cmd, "user")
+	cmd.Flags().StringVar(&f.user, "user", "", "user that the seats are bound to"+defaultUserHelp)
 	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "host that the seats are bound to")
 	cmd.Flags().StringVar(&f.instanceID, "instance-id", "", "bind the seats to this stable workload identity instead of a user and host")
 	cli.FreeText.Mark(cmd, "instance-id")
 }
 
 func (f *borrowFlags) holder() offline.Holder {
-	return offline.Holder{User: f.user, Host: f.host, InstanceID: f.instanceID}
+	return offline.Holder{User: userOrLogin(f.user), Host: f.host, InstanceID: f.instanceID}
 }
 
 // selector returns a test for the seats that match those of --user, --host and --instance-id that were given.
@@ -81,7 +82,8 @@ borrow token themselves.
 To borrow a seat that you already hold from "seatkeeper checkout", identify its
 session with --state FILE, or with --session ID and the session secret. The
 lease is converted without being released, so no other client can take the seat
-in between.`,
+in between. The seat of a running program cannot be converted. If no other seat
+is free, close the program first.`,
 		Example: `  seatkeeper borrow cad:2026.0 --for 72h
   seatkeeper borrow list
   seatkeeper run cad -- /opt/cad/bin/cad        # online or offline
@@ -143,7 +145,7 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 			return cli.APIError(err)
 		}
 		defer s.Release() // unlock the borrowed seat so that other programs can use it
-		if s.Claims.For(offline.Holder{User: config.OSUser(), Host: config.OSHost()}) != nil {
+		if offline.CodeOf(s.Verify(client.Here(""))) == offline.NotYours {
 			a.Warnf("to use this seat, give `seatkeeper run` the same --user, --host or --instance-id")
 		}
 		shown := showSeat(s, f.holder())
@@ -255,7 +257,7 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			seat, err := findBorrowed(a, f, args[0])
+			seat, err := findBorrowed(a, f, args[0], client.LookForBorrowed)
 			if err != nil {
 				return err
 			}
@@ -275,9 +277,29 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// findBorrowed returns a valid seat of the feature that was borrowed on this machine. If a seat exists but is not
-// valid, the error has exit code 77.
-func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSeat, error) {
+// seatSearch looks for a borrowed seat, as client.LookForBorrowed does.
+type seatSearch func(dir string, it client.Item, h offline.Holder) (*client.BorrowedSeat, error)
+
+// lookForRenewable also finds a seat that may be invalid only because this machine's clock was wrong.
+func lookForRenewable(dir string, it client.Item, h offline.Holder) (*client.BorrowedSeat, error) {
+	seat, err := client.LookForBorrowed(dir, it, h)
+	if offline.CodeOf(err) == "" {
+		return seat, err
+	}
+	seats, _ := client.BorrowedSeats(dir) // if this fails, the first error is returned
+	for _, s := range slices.Backward(seats) {
+		code := offline.CodeOf(s.Verify(h))
+		endedEarly := code == offline.Expired && time.Now().Before(s.Claims.Until())
+		if s.Covers(it) && (code == offline.ClockBack || endedEarly) {
+			return s, nil
+		}
+	}
+	return nil, err
+}
+
+// findBorrowed returns a seat of the feature that was borrowed on this machine. If the search rejects all such seats, the
+// error has exit code 77.
+func findBorrowed(a *cli.App, f borrowFlags, feature string, search seatSearch) (*client.BorrowedSeat, error) {
 	items, err := acceptFlags{}.sdkItems([]string{feature}, 1)
 	if err != nil {
 		return nil, err
@@ -286,7 +308,7 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 	if err != nil {
 		return nil, err
 	}
-	seat, err := client.LookForBorrowed(dir, items[0], f.holder())
+	seat, err := search(dir, items[0], f.holder())
 	switch {
 	case err == nil:
 		a.WarnOfOtherTenant("the borrowed seat of "+items[0].Feature, seat.Claims.Tenant)
@@ -326,7 +348,7 @@ func borrowRenewCommand(a *cli.App) *cobra.Command {
 			if term < 0 || term == 0 && cmd.Flags().Changed("for") {
 				return cli.Usagef("--for %s is not a valid borrow period: use a duration such as 72h, or omit the flag", term)
 			}
-			seat, err := findBorrowed(a, f, args[0])
+			seat, err := findBorrowed(a, f, args[0], lookForRenewable)
 			if err != nil {
 				return err
 			}
@@ -338,6 +360,9 @@ func borrowRenewCommand(a *cli.App) *cobra.Command {
 					return cli.APIError(err)
 				}
 				shown := showSeat(seat, f.holder())
+				if shown.Message != "" {
+					return cli.Exitf(cli.ExitNotAllowed, "%s", shown.Message)
+				}
 				return a.Print(shown, func(t *cli.Table) { t.Text("borrowed %s until %s", shown.Feature, cli.LocalTime(shown.Until)) })
 			})
 		},
@@ -353,6 +378,8 @@ func ReturnCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "return FEATURE…",
 		Short: "Return borrowed seats early",
+		Long: `Returns borrowed seats before their borrow period expires. A seat that a program
+on this machine is using is not returned. Close that program first.`,
 		Example: `  seatkeeper return cad
   seatkeeper return --all`,
 		Annotations: cli.Traits(cli.PerTenant, cli.TakesSeats),
@@ -391,6 +418,7 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, selected func(*
 		out := struct {
 			Returned []Shown `json:"returned"`
 		}{Returned: []Shown{}}
+		inUse := map[string]error{} // by feature
 		for i, s := range seats {
 			if !selected(&s.Claims) {
 				continue
@@ -413,21 +441,36 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, selected func(*
 					continue
 				}
 			}
-			delete(left, s.Claims.Feature)
 			shown := showSeat(s, f.holder())
-			if err := c.Client.ReturnBorrowed(ctx, s); err != nil {
+			err := c.Client.ReturnBorrowed(ctx, s)
+			if offline.CodeOf(err) == offline.InUse { // other seats may be unused
+				inUse[s.Claims.Feature] = err
+				continue
+			}
+			if err != nil {
 				return cli.APIError(err)
 			}
+			delete(left, s.Claims.Feature)
 			out.Returned = append(out.Returned, shown)
+		}
+		var refused error
+		for _, name := range slices.Sorted(maps.Keys(inUse)) {
+			if all || left[name] {
+				refused = cmp.Or(refused, inUse[name])
+			} else {
+				a.Warnf("%s", inUse[name])
+			}
+			delete(left, name)
 		}
 		for name := range left {
 			return cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine: run `seatkeeper borrow list` to see the borrowed seats", name)
 		}
-		return a.Print(out, func(t *cli.Table) {
+		err = a.Print(out, func(t *cli.Table) {
 			for _, s := range out.Returned {
 				t.Text("returned %s of %s %s (lease %s)", cli.Plural(s.Count, "seat"), s.Feature, s.Version, s.Lease)
 			}
 		})
+		return cmp.Or(refused, err)
 	})
 }
 

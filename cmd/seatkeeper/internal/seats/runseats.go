@@ -173,8 +173,8 @@ func (h *heldSeats) waitInsideBooking(ctx context.Context, refusal error) ([]*cl
 	if booking == "" || !ok || e.Final || !slices.Contains([]lease.Reason{lease.NoSeats, lease.MaxReached, lease.ReservedForOthers}, e.Reason) {
 		return nil, refusal
 	}
-	req := &pb.PreviewRequest{User: who.User, Host: who.Host, Display: who.Display, VendorDefined: who.VendorDefined, Project: who.Project,
-		Booking: booking, Tenant: a.Cfg.Client.Tenant}
+	req := &pb.PreviewRequest{User: userOrLogin(who.User), UserIsDefault: who.User == "", Host: who.Host, Display: who.Display,
+		VendorDefined: who.VendorDefined, Project: who.Project, Booking: booking, Tenant: a.Cfg.Client.Tenant}
 	for _, it := range items {
 		req.Items = append(req.Items, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count), Accept: decode.FormatAccept(it.Accept)})
 	}

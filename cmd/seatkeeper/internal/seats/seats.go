@@ -35,10 +35,15 @@ type seatFlags struct {
 
 const countHelp = "number of seats for each feature that has no =N suffix"
 
+const defaultUserHelp = " (default: the user of your access token, or else your login name)"
+
+// userOrLogin returns the value of a --user flag, or the login name if it is empty. A request marks the login name as a
+// default, which the cluster replaces if the credentials are scoped to a user.
+func userOrLogin(user string) string { return cmp.Or(user, client.Here("").User) }
+
 func (f *seatFlags) add(cmd *cobra.Command) {
 	cmd.Flags().IntVarP(&f.count, "count", "n", 1, countHelp)
-	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "user to check out the seats for")
-	cli.OwnUser.Mark(cmd, "user")
+	cmd.Flags().StringVar(&f.user, "user", "", "user to check out the seats for"+defaultUserHelp)
 	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "host to check out the seats for")
 	cmd.Flags().StringVar(&f.display, "display", "", "display to report with the checkout (default $DISPLAY)")
 	cmd.Flags().StringVar(&f.vendorDefined, "vendor-defined", "", "application-defined key for sharing a seat between checkouts")
@@ -48,9 +53,9 @@ func (f *seatFlags) add(cmd *cobra.Command) {
 	cli.FreeText.Mark(cmd, "user", "host", "display", "vendor-defined", "project", "booking")
 }
 
-// fill applies the defaults to the flags that are empty. An empty user or host would not match any policy rule.
+// fill applies the defaults to the flags that are empty, except --user. An empty host would not match any policy rule.
 func (f *seatFlags) fill(a *cli.App) {
-	f.user, f.host = cmp.Or(f.user, config.OSUser()), cmp.Or(f.host, config.OSHost())
+	f.host = cmp.Or(f.host, config.OSHost())
 	if f.display == "" {
 		f.display, _ = a.LookupEnv("DISPLAY")
 	}
@@ -165,7 +170,7 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 	}
 	defer c.Close()
 	req := &pb.CheckoutRequest{
-		Items: items, User: seats.user, Host: seats.host, Display: seats.display,
+		Items: items, User: userOrLogin(seats.user), UserIsDefault: seats.user == "", Host: seats.host, Display: seats.display,
 		VendorDefined: seats.vendorDefined, Project: seats.project, InstanceId: seats.instanceID,
 		SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Seq: seq,
 		Booking: seats.booking, Partial: seats.partial, Tenant: a.Cfg.Client.Tenant,
@@ -407,7 +412,7 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 			}
 			return a.WithConn(func(c *cli.Conn) error {
 				req := &pb.PreviewRequest{
-					Items: items, User: seats.user, Host: seats.host, Display: seats.display,
+					Items: items, User: userOrLogin(seats.user), UserIsDefault: seats.user == "", Host: seats.host, Display: seats.display,
 					VendorDefined: seats.vendorDefined, Project: seats.project, SessionId: session, Tenant: a.Cfg.Client.Tenant,
 					Booking: seats.booking,
 				}
