@@ -95,6 +95,9 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 		case w.again:
 			w.again = false
 			continue
+		case isOtherUser(e) && s.defaultUser && !w.omitUser:
+			w.omitUser = true
+			continue
 		case e.Reason == lease.BookingUnknown && s.cfg.BookingOptional && w.booking != "":
 			w.booking = ""
 			continue
@@ -251,13 +254,16 @@ func waitable(e *Error) bool {
 // attempt on. While that count is positive, heartbeats do not release unknown leases, because the cluster may have
 // granted them in a response that was lost.
 type pendingCheckout struct {
-	items    []Item
-	partial  bool
-	booking  string
-	asked    bool
-	untimed  bool // see plan.untimed
+	items   []Item
+	partial bool
+	booking string
+	asked   bool
+	untimed bool   // see plan.untimed
+	ticket  uint64 // identifies the checkout's queue entry
+	// onQueued is the callback of queueObserver, or nil.
 	onQueued func(position int)
-	ticket   uint64 // identifies the checkout's queue entry
+	// omitUser is true once a server of an earlier release has refused the default user.
+	omitUser bool
 	// rejected is the error from a signed proof that failed verification, after which the checkout released its seats.
 	// again is true if another attempt may succeed. passed lists the clusters that the next attempt must skip.
 	rejected *Error
@@ -272,7 +278,10 @@ func (s *Session) request(n numbering, w *pendingCheckout, left time.Duration) *
 		left = min(left+QueueMargin, lease.MaxWait)
 	}
 	p := s.cfg.Principal
-	return &pb.CheckoutRequest{Items: s.c.wireItems(w.items), User: p.User, Host: p.Host, Display: p.Display,
+	if w.omitUser {
+		p.User = ""
+	}
+	return &pb.CheckoutRequest{Items: s.c.wireItems(w.items), User: p.User, UserIsDefault: s.defaultUser, Host: p.Host, Display: p.Display,
 		VendorDefined: p.VendorDefined, Project: p.Project, InstanceId: s.cfg.InstanceID, Tenant: s.c.cfg.Tenant,
 		SessionId: n.id, SessionSecret: n.secret, Incarnation: n.incarnation, Seq: n.seq,
 		QueueMs: uint32(left.Milliseconds()), Booking: w.booking, Partial: w.partial}

@@ -136,7 +136,7 @@ func (c *Client) Close(ctx context.Context) error {
 //
 // A request that is not idempotent is not retried if the outcome of an attempt is unknown. Examples are a checkout
 // without a sequence number, a license change and a leadership transfer.
-func (c *Client) Seats() pb.SeatsClient { return pb.NewSeatsClient(c) }
+func (c *Client) Seats() pb.SeatsClient { return pb.NewSeatsClient(forOwnUser{c}) }
 
 // Cluster returns the gRPC client for cluster status and administration. See [Client.Seats] for retries.
 func (c *Client) Cluster() pb.ClusterClient { return pb.NewClusterClient(c) }
@@ -159,8 +159,9 @@ func (c *Client) Tenant() string { return c.cfg.Tenant }
 
 // Preview reports whether the given user would be granted the items, and if not, why. Preview takes no seats.
 func (c *Client) Preview(ctx context.Context, p lease.Principal, items ...Item) (*pb.PreviewResponse, error) {
+	defaultUser := p.User == ""
 	p = fillPrincipal(p)
-	return c.Seats().Preview(ctx, &pb.PreviewRequest{Items: c.wireItems(items), User: p.User, Host: p.Host,
+	return c.Seats().Preview(ctx, &pb.PreviewRequest{Items: c.wireItems(items), User: p.User, UserIsDefault: defaultUser, Host: p.Host,
 		Display: p.Display, VendorDefined: p.VendorDefined, Project: p.Project, Tenant: c.cfg.Tenant})
 }
 

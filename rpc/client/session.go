@@ -19,8 +19,9 @@ import (
 // SessionConfig configures a [Session]. The zero value opens a session for the current user and host that
 // cannot be resumed after a crash.
 type SessionConfig struct {
-	// Principal identifies the user for policy rules and seat sharing. Its User and Host default to those of
-	// this process.
+	// Principal identifies the user for policy rules and seat sharing. Its Host defaults to this machine. If User is
+	// empty, the session acts for the user that the access token or client certificate is scoped to, or else for the
+	// login name.
 	Principal lease.Principal
 	// InstanceID optionally identifies the workload, such as a pod or a virtual machine. The ID should stay the same
 	// across restarts.
@@ -101,6 +102,8 @@ type Change struct {
 type Session struct {
 	c   *Client
 	cfg SessionConfig
+	// defaultUser is true if the program set no user, so that cfg has the login name.
+	defaultUser bool
 
 	ctx    context.Context // canceled by Close, or when the session is fenced
 	cancel context.CancelFunc
@@ -162,9 +165,10 @@ func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, 
 		cfg.Booking = os.Getenv(EnvBooking)
 		cfg.BookingOptional = true
 	}
-	cfg.Principal = fillPrincipal(cfg.Principal)
 	s := &Session{c: c, cfg: cfg, wake: make(chan struct{}, 1), exited: make(chan struct{}), left: make(chan struct{}), calls: make(chan struct{}, 1),
 		held: map[lease.ID]*leaseRecord{}, returning: map[lease.ID]lease.Ref{}}
+	s.defaultUser = cfg.Principal.User == ""
+	s.cfg.Principal = fillPrincipal(cfg.Principal)
 	s.ctx, s.cancel = context.WithCancel(c.ctx)
 	err := s.mintOrResume(ctx)
 	if err == nil {
