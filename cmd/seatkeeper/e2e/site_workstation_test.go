@@ -56,7 +56,6 @@ func TestSiteConnectionStringConfiguresWorkstation(t *testing.T) {
 		s.fails(onMachines("SEATKEEPER_TOKEN=old seatkeeper "+checkout, 4), "the access token is from SEATKEEPER_TOKEN")
 		s.fails(onMachines("SEATKEEPER_TENANT=lbb seatkeeper "+checkout, 4), "the tenant is from SEATKEEPER_TENANT")
 		s.fails(onMachines("SEATKEEPER_ADDR=10.9.0.1 seatkeeper "+checkout, 4), "the address is from SEATKEEPER_ADDR")
-		s.succeeds("seatkeeper connection-string --new-token --user ann | "+withoutSettings("connect - --file /root/ann.txt", 4), "your login name root")
 		unknown := "SEATKEEPER_TOKEN=skt_0123456789abcdef_" + strings.Repeat("0", 64)
 		if out, _ := s.try(onMachines(unknown+" seatkeeper doctor -q", 4)); strings.Count(out, "FAIL  token") != 3 || strings.Contains(out, "restart") {
 			t.Errorf("with an unknown token, the doctor says:\n%s", out)
@@ -84,7 +83,7 @@ func TestSiteConnectionStringConfiguresWorkstation(t *testing.T) {
 	s.step("the machine's file holds at most a client's token", func() {
 		s.sh("seatkeeper token create --role operator >operator.token; seatkeeper connection-string --token-file operator.token >operator.txt")
 		s.fails(withoutSettings("connect - --machine </mnt/admin/operator.txt", 5), "nothing was saved")
-		s.sh("umask 077; seatkeeper connection-string --new-token | " + withoutSettings("connect - --machine", 5))
+		s.succeeds("umask 077; seatkeeper connection-string --new-token --user ann | "+withoutSettings("connect - --machine", 5), "will act for that user")
 		s.succeeds(onMachines("env -i PATH=/usr/bin:/bin setpriv --reuid 901 --regid 901 --clear-groups /mnt/bin/seatkeeper "+checkout, 5), "started")
 		s.succeeds(withoutSettings("token whoami", 1), "admin")
 	})

@@ -154,8 +154,8 @@ func connect(ctx context.Context, a *cli.App, s connection.String, to destinatio
 			a.Warnf("%s is set, and takes precedence over the saved connection", variable)
 		}
 	}
-	if login := config.OSUser(); saved.User != "" && saved.User != login {
-		a.Warnf("the access token is for user %s, but programs report your login name %s, so they will be refused; ask your administrator for another string", cli.Printable(saved.User), login)
+	if saved.User != "" && saved.File == connection.MachineFile(a.LookupEnv) {
+		a.Warnf("the access token is for user %s, so the programs of all users of this machine will act for that user; to avoid that, use a string without a user", cli.Printable(saved.User))
 	}
 	own := destination{vendor: to.vendor}.path(a.LookupEnv)
 	if _, err := os.Stat(own); err == nil && to.machine {
