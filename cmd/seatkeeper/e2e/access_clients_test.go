@@ -104,7 +104,7 @@ func TestClientsInAllowedNetworksNeedNoAccessToken(t *testing.T) {
 	anyone.checkCommand(0, "doctor", "no access token was given", "for tenant lab", "reaches all nodes (2)")
 	anyone.checkCommand(0, "lmutil lmstat -a", "Total of 1 license in use", "!zoltan")
 	anyone.checkCommand(cli.ExitNotAllowed, "leases --user zoltan", "needs an access token")
-	anyone.checkCommand(cli.ExitNotAllowed, "token list", "needs an access token with the role admin")
+	anyone.checkCommand(cli.ExitNotAllowed, "token list", "needs an access token with the role manager or admin")
 
 	for _, h := range hosts {
 		h.replaceInConfig("networks", "show_holders: true\n  networks")
