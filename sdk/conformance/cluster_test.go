@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -159,11 +160,23 @@ func (c *cluster) awaitWaitingRequest() {
 // of leases.
 func (c *cluster) wantShowOutput(feature string, borrowed bool) string {
 	c.t.Helper()
-	leases := c.get("/v1/leases?feature=" + feature).Leases
-	if len(leases) != 1 || leases[0].User != "Zoë 李" {
-		c.t.Fatalf("leases of %s: %v, want one of the driver's user", feature, leases)
+	return c.get("/v1/leases?feature="+feature).showOutput(c.t, "Zoë 李", borrowed)
+}
+
+// wantKeptOutput is like wantShowOutput for a seat from the command "keep", which sets no user.
+func (c *cluster) wantKeptOutput(feature string) string {
+	c.t.Helper()
+	login, err := user.Current()
+	must(c.t, err)
+	return c.get("/v1/leases?feature="+feature).showOutput(c.t, login.Username, false)
+}
+
+func (r apiResponse) showOutput(t *testing.T, holder string, borrowed bool) string {
+	t.Helper()
+	if len(r.Leases) != 1 || r.Leases[0].User != holder {
+		t.Fatalf("the leases are %v, want one of %s", r.Leases, holder)
 	}
-	return fmt.Sprintf("%s %s %t %s 2099", leases[0].ID, leases[0].Token, borrowed, customer)
+	return fmt.Sprintf("%s %s %t %s 2099", r.Leases[0].ID, r.Leases[0].Token, borrowed, customer)
 }
 
 func (c *cluster) killLeader() {

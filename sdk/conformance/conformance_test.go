@@ -100,6 +100,7 @@ var scenarios = []struct {
 	}},
 	{"two vendors share a cluster", twoVendors},
 	{"a connection string connects a workstation to a secured cluster", oneStringConnects},
+	{"an open program follows what its user does", programFollowsItsUser},
 	{"denials have reasons, and waiting can be canceled", func(m *machine) {
 		other := filepath.Join(m.t.TempDir(), "other")
 		m.command("checkout", "single", "--state", other)

@@ -13,9 +13,10 @@
 //	tuned              check out in a second session, which sets booking_optional, the mark file "marks"
 //	                   and the options for heartbeats and retries
 //	keep               check out in a second session, which sets reacquire and the connection file
-//	                   "connection.txt", and subscribe to the seat's changes
+//	                   "connection.txt" but no user, and subscribe to the seat's changes
 //	heard              "lost" or "valid", whichever the last notification about that seat said
 //	await, reacquiring whether the seat is valid after waiting for it, and whether it is being reacquired
+//	active             report activity for the seat of the last "keep", and then do what "await" does
 //	interrupt          wait for the seat and then renew it, and interrupt each call as the language does;
 //	                   drivers that know this command give the second session a timeout of an hour
 //	lose               wait until the seat is lost

@@ -29,7 +29,7 @@ func seatsOutlastOutages(m *machine) {
 	manual.exit()
 	offline.expect("await away", "true")
 	offline.awaitNotification("away", "valid")
-	offline.expect("show away", m.wantShowOutput("away", false))
+	offline.expect("show away", m.wantKeptOutput("away"))
 	offline.exit()
 
 	m.command("booking", "create", "other", "nap", "--for", "1h")
@@ -40,13 +40,11 @@ func seatsOutlastOutages(m *machine) {
 	m.command("booking", "cancel", "other")
 	suspended.expectResponse("true")
 	suspended.awaitNotification("nap", "valid")
-	suspended.expect("show nap", m.wantShowOutput("nap", false))
+	suspended.expect("show nap", m.wantKeptOutput("nap"))
 
 	m.awaitLeases(1)
-	m.command("kill", "--user", "Zoë 李")
-	suspended.awaitNotification("nap", "lost")
-	suspended.expect("await nap", "false")
-	suspended.expect("reacquiring nap", "false")
+	m.command("kill", "--feature", "nap")
+	suspended.expectFinalLoss("nap")
 	suspended.expect("show nap", "removed_by_admin")
 	suspended.exit()
 }
@@ -58,10 +56,14 @@ func (d *driver) expectReacquiring(feature string) {
 	d.awaitNotification(feature, "lost")
 }
 
+func (d *driver) expectFinalLoss(feature string) {
+	d.t.Helper()
+	d.awaitNotification(feature, "lost")
+	d.expect("await "+feature, "false")
+	d.expect("reacquiring "+feature, "false")
+}
+
 func (d *driver) awaitNotification(feature, state string) {
 	d.t.Helper()
-	eventually(d.t, "the program is notified that its seat is "+state, func() bool {
-		d.send("heard " + feature)
-		return d.read() == state
-	})
+	d.awaitResponse("heard "+feature, state)
 }

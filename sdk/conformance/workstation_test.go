@@ -117,15 +117,21 @@ func (c *securedCluster) killLeader() {
 	})
 }
 
+// license installs a license of a new vendor, and returns that vendor.
+func (c *securedCluster) license(m *machine, entries ...string) vendor {
+	acme := m.newVendor("acme")
+	file := filepath.Join(c.t.TempDir(), "license")
+	header := "seatkeeper-license/1\nlicense: secured\nvendor: acme\ncustomer: " + customer + "\ntenant: default\ncluster: any\nissued: 2020-01-01\n"
+	must(c.t, os.WriteFile(file, []byte(header+strings.Join(entries, "")), 0o600))
+	m.command("license", "sign", file, "--key", acme.signerFile, "--out", file+".lic")
+	c.admin("license", "apply", file+".lic", "--trust", acme.key)
+	return acme
+}
+
 func oneStringConnects(m *machine) {
 	t := m.t
 	c := startSecuredCluster(t)
-	acme := m.newVendor("acme")
-	file := filepath.Join(t.TempDir(), "license")
-	header := "seatkeeper-license/1\nlicense: secured\nvendor: acme\ntenant: default\ncluster: any\nissued: 2020-01-01\n"
-	must(t, os.WriteFile(file, []byte(header+entry("draw", "d1", 3, "2099-06-30", "share: none", "profile: lifespan 6s grace 30m")), 0o600))
-	m.command("license", "sign", file, "--key", acme.signerFile, "--out", file+".lic")
-	c.admin("license", "apply", file+".lic", "--trust", acme.key)
+	acme := c.license(m, entry("draw", "d1", 3, "2099-06-30", "share: none", "profile: lifespan 6s grace 30m"))
 	text := c.admin("connection-string", "--new-token")
 
 	example := m.program("example", "SEATKEEPER_ADDR="+text[:len(text)-5])

@@ -56,7 +56,7 @@ func init() { time.Sleep(time.Nanosecond) }
 
 //export seatkeeper_core_begin
 func seatkeeper_core_begin(c *C.call) {
-	if c.op == C.OP_REMAINING || c.op == C.OP_WAIT && c.millis == 0 {
+	if c.op == C.OP_REMAINING || c.op == C.OP_ACTIVITY || c.op == C.OP_WAIT && c.millis == 0 {
 		answer(c) // these frequent calls only read the clock, so they need no goroutine
 	} else {
 		go answer(c)
@@ -83,6 +83,11 @@ func execute(c *C.call) error {
 		return nil
 	case C.OP_CLOSE_ALL:
 		closeAll()
+		return nil
+	case C.OP_ACTIVITY:
+		if s := sessions.find(handle(c.handle)); s != nil {
+			s.reportActivity()
+		}
 		return nil
 	case C.OP_REQUEST:
 		s := sessions.find(handle(c.handle))

@@ -9,6 +9,7 @@ typedef enum {
     OP_OPEN,
     OP_CLOSE,
     OP_CLOSE_ALL,
+    OP_ACTIVITY,
     OP_REQUEST,
     OP_CHECKIN,
     OP_REMAINING,

@@ -139,7 +139,18 @@ func (s *seat) wait(known state, timeout time.Duration) (state, error) {
 	return now.state, why
 }
 
+// The noticeActivity method makes the SDK look at the idle time now, instead of within a second. If the idle timeout has
+// reclaimed the seat and the user has been active since, the seat is then being reacquired.
+func (s *seat) noticeActivity() {
+	if l, err := s.granted(); err == nil {
+		ctx, cancel := context.WithCancel(s.ctx)
+		cancel()
+		_ = l.WaitValid(ctx) // the seat's status has the result
+	}
+}
+
 func (s *seat) waitValid(timeout time.Duration) error {
+	s.noticeActivity()
 	now, why := s.await(timeout, func(now status) bool { return now.state != pending && !now.reacquiring })
 	if now.reacquiring {
 		_, message := describe(why)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -27,6 +28,8 @@ type session struct {
 	opened chan *client.Session
 	// The borrowing mutex allows only one seat to be borrowed at a time.
 	borrowing sync.Mutex
+	// The lastActivity field is the client.Instant of the last report of activity, or 0 if there was none.
+	lastActivity atomic.Int64
 
 	mu      sync.Mutex
 	seats   map[*seat]bool
@@ -42,9 +45,21 @@ func openSession(set settings) (handle, error) {
 		seats: map[*seat]bool{}, changed: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.config.OnStateChange = func(client.Change) { s.announce() }
+	s.config.Idle = s.idle
 	s.opened <- nil
 	sessions.add(s.id, s)
 	return s.id, nil
+}
+
+func (s *session) reportActivity() { s.lastActivity.Store(int64(client.SystemClock())) }
+
+// The idle method returns the time since the last report of activity. A program that has made no report is never idle.
+func (s *session) idle() time.Duration {
+	last := client.Instant(s.lastActivity.Load())
+	if last == 0 {
+		return 0
+	}
+	return client.SystemClock().Sub(last)
 }
 
 func (s *session) announce() {

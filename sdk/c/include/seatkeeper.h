@@ -157,7 +157,8 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  *                    connection fails.
  *     forward        Boolean. Ask followers to forward requests to the leader instead of
  *                    redirecting. Rarely needed, because the SDK falls back to this.
- *     timeout_ms     How long a call tries to reach the cluster. The default is 30000.
+ *     timeout_ms     How long a call tries to reach the cluster. The default is 30000, but a
+ *                    first checkout gives up after 10 seconds if no node accepts a connection.
  *     env_prefix     Prefix of your own environment variables. With "ACME", the library reads
  *                    ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN and so on first.
  *
@@ -184,14 +185,17 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  * Recovery:
  *     reacquire      Boolean. Check out a lost seat again in the background, for example after
  *                    the machine has slept, and wait in the queue if no seat is free. The seat
- *                    is SEATKEEPER_LOST until then, and gets a new fencing token. It stays lost
- *                    if it was revoked, or if the cluster denies it permanently.
+ *                    is SEATKEEPER_LOST until then, and gets a new fencing token. After a final
+ *                    denial, the library tries again once a minute. The seat stays lost only
+ *                    if an operator revoked it, or if refuse_forked rejects the cluster.
  *     application    A name under which the session is saved, so that the program gets the
  *                    same seats back if it restarts after a crash.
  *     state_file     The file in which the session is saved. It overrides application.
  *
  * Identity:
- *     user, host     The user and host names. They default to those of this process.
+ *     user           The user name. It defaults to the user that the access token is scoped to,
+ *                    or else to the login name.
+ *     host           The host name. It defaults to the name of this machine.
  *     display        The display name, for licenses that share seats by display.
  *     vendor_defined Any text, such as a job ID, for licenses that share seats by "vendor".
  *     project        The project that usage is attributed to.
@@ -223,6 +227,20 @@ SEATKEEPER_API void seatkeeper_close_all(void);
  * SIGHUP. Call this function after seatkeeper_open. Installing another handler afterward undoes it.
  */
 SEATKEEPER_API void seatkeeper_close_on_signal(int number);
+
+/*
+ * Reports that the user is active, so that a policy's idle timeout can reclaim the session's seats
+ * when the reports stop. The idle time is the time since the last report, and includes sleep. A
+ * session without any report is never idle.
+ *
+ * You can call this function for every input event. It does not use the network, and only reads
+ * the clock if the thread has reported for the same session in the last 100 ms. It does nothing
+ * for a closed session, or in a forked child.
+ *
+ * A reclaimed seat is lost with the reason "timeout". With the option reacquire, the library checks
+ * it out again after the next report, and seatkeeper_wait_valid then waits for it.
+ */
+SEATKEEPER_API void seatkeeper_report_activity(seatkeeper_session session);
 
 /*
  * Checks out count seats of a feature and returns a seat handle, or 0 on failure. feature is a name
@@ -277,7 +295,8 @@ SEATKEEPER_API bool seatkeeper_valid(seatkeeper_seat seat);
  * For a valid seat, the call is as fast as seatkeeper_valid. In a forked child, it never waits.
  *
  * If the library is still trying to get a lost seat when the time is over, the reason is
- * "reacquiring". For a seat that stays lost, the call fails at once with the reason for the loss.
+ * "reacquiring". After a revocation, a final denial or the idle timeout, the call fails at once
+ * with the reason for the loss.
  */
 SEATKEEPER_API bool seatkeeper_wait_valid(seatkeeper_seat seat, int64_t timeout_ms,
                                           seatkeeper_error *error);
@@ -308,7 +327,7 @@ typedef void (*seatkeeper_callback)(seatkeeper_seat seat, seatkeeper_state state
  * Linux, those threads have 2 MiB of stack.
  *
  * The callback can get the same state twice in a row: when the seat has a new fencing token, and
- * when the library stops trying to get a lost seat again.
+ * when the library starts or stops trying to get a lost seat again.
  *
  * seatkeeper_checkin and seatkeeper_close wait for a running callback to finish, so you can free
  * context after they return.
@@ -319,7 +338,8 @@ SEATKEEPER_API bool seatkeeper_on_change(seatkeeper_seat seat, seatkeeper_callba
 /*
  * Renews a seat immediately. The library renews seats automatically, so few programs need this
  * function. A lost seat is checked out again without waiting and gets a new fencing token, unless
- * an operator revoked it. A borrowed seat is extended by a full borrow period from now.
+ * an operator or the idle timeout revoked it. A borrowed seat is extended by a full borrow period
+ * from now.
  */
 SEATKEEPER_API bool seatkeeper_renew(seatkeeper_seat seat, seatkeeper_error *error);
 
@@ -331,7 +351,10 @@ SEATKEEPER_API bool seatkeeper_renew(seatkeeper_seat seat, seatkeeper_error *err
 SEATKEEPER_API bool seatkeeper_borrow(seatkeeper_seat seat, int64_t term_ms,
                                       seatkeeper_error *error);
 
-/* Returns a borrowed seat to the cluster early. On success, the handle is closed. */
+/*
+ * Returns a borrowed seat to the cluster early. On success, the handle is closed. The call fails if
+ * another program on this machine is using one of the seats that were borrowed together.
+ */
 SEATKEEPER_API bool seatkeeper_return(seatkeeper_seat seat, seatkeeper_error *error);
 
 /* A buffer of this size is large enough for any result of seatkeeper_detail but "attributes". */

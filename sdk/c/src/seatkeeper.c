@@ -2,7 +2,8 @@
  * Implements seatkeeper.h. Each function passes a call to the library's own thread and sleeps until
  * the call has finished, so Go code never runs on one of the program's threads. On such a thread,
  * Go would change the signal stack and mask, and the program's signal handlers could run on a
- * goroutine's small stack. Only seatkeeper_valid takes a shortcut, which deadline.h describes.
+ * goroutine's small stack. Only the calls that check a valid seat (see deadline.h) and repeated
+ * reports of activity take a shortcut.
  */
 #include "platform.h"
 
@@ -128,8 +129,9 @@ static void hand_over(queued_call *queued) {
     pthread_setcancelstate(cancel_state, &cancel_state);
 }
 
-static bool only_reads(operation op) {
-    return op == OP_REMAINING || op == OP_WAIT || op == OP_WAIT_VALID || op == OP_DETAIL;
+static bool opens_no_files(operation op) {
+    return op == OP_REMAINING || op == OP_WAIT || op == OP_WAIT_VALID || op == OP_DETAIL ||
+           op == OP_ACTIVITY;
 }
 
 static bool perform(call *c, seatkeeper_error *error) {
@@ -138,7 +140,7 @@ static bool perform(call *c, seatkeeper_error *error) {
         return fail(gone, error);
     if (!running)
         return c->op == OP_CLOSE || c->op == OP_CHECKIN || fail(&not_open, error);
-    if (!only_reads(c->op))
+    if (!opens_no_files(c->op))
         seatkeeper_platform_guard_stdio();
     c->finish = finish;
     c->from_callback = in_callback;
@@ -235,6 +237,19 @@ bool seatkeeper_close(seatkeeper_session session, seatkeeper_error *error) {
 void seatkeeper_close_all(void) {
     if (running && !seatkeeper_platform_gone())
         perform(&(call){.op = OP_CLOSE_ALL}, NULL);
+}
+
+/* Idle time needs little precision, so a thread passes on at most ten reports per second. */
+void seatkeeper_report_activity(seatkeeper_session session) {
+    enum { PAUSE_NS = 100000000 };
+    static _Thread_local seatkeeper_session reported;
+    static _Thread_local clock_reading next;
+    clock_reading now = read_clocks();
+    if (session == reported && now.boot < next.boot && now.wall < next.wall)
+        return;
+    reported = session;
+    next = (clock_reading){now.boot + PAUSE_NS, now.wall + PAUSE_NS};
+    perform(&(call){.op = OP_ACTIVITY, .handle = session}, NULL);
 }
 
 seatkeeper_seat seatkeeper_request(seatkeeper_session session, const char *feature, int32_t count,

@@ -8,9 +8,9 @@
 
 enum { HOUR = 3600000, ARGUMENTS = 5 };
 
-static char settings[ARGUMENTS][256]; /* the arguments as options; the first is vendor_key */
-static seatkeeper_session session;
-static seatkeeper_seat seats[256]; /* indexed by the first letter of the feature */
+static char settings[ARGUMENTS][256];       /* the arguments as options; the first is vendor_key */
+static seatkeeper_session session, keeping; /* keeping is that of the last "keep" */
+static seatkeeper_seat seats[256];          /* indexed by the first letter of the feature */
 
 static bool show(seatkeeper_seat seat) {
     const char *names[] = {"lease_id", "fencing_token", "borrowed", "customer", "expires"};
@@ -52,9 +52,9 @@ static void hear(seatkeeper_seat seat, seatkeeper_state state, void *context) {
 }
 
 static bool keep(const char *feature, seatkeeper_seat *seat) {
-    const char *options[] = {settings[0], "user=Zoë 李", "reacquire=true",
-                             "connection_file=connection.txt", NULL};
-    *seat = seatkeeper_checkout(seatkeeper_open(options, NULL), feature, 1, 0, NULL);
+    const char *options[] = {settings[0], "reacquire=true", "connection_file=connection.txt", NULL};
+    keeping = seatkeeper_open(options, NULL);
+    *seat = seatkeeper_checkout(keeping, feature, 1, 0, NULL);
     return *seat && seatkeeper_on_change(*seat, hear, NULL, NULL);
 }
 
@@ -99,7 +99,9 @@ static bool run(const char *command, const char *feature) {
         return terms(*seat);
     if (!strcmp(command, "valid"))
         return puts(seatkeeper_valid(*seat) ? "true" : "false") >= 0;
-    if (!strcmp(command, "await"))
+    if (!strcmp(command, "active"))
+        seatkeeper_report_activity(keeping);
+    if (!strcmp(command, "await") || !strcmp(command, "active"))
         return puts(seatkeeper_wait_valid(*seat, -1, NULL) ? "true" : "false") >= 0;
     if (!strcmp(command, "reacquiring"))
         return puts(reacquiring(*seat) ? "true" : "false") >= 0;

@@ -90,6 +90,7 @@ static void signals_stay_the_programs(void) {
 
 static void child_is_refused(void) {
     CHECK(seatkeeper_valid(held));
+    seatkeeper_report_activity(session); /* must not wait for the parent's threads */
     REFUSED(seatkeeper_valid(session), "after_fork");
     REFUSED(seatkeeper_open(NULL, NULL), "after_fork");
     REFUSED(seatkeeper_close(session, NULL), "after_fork");
@@ -149,8 +150,11 @@ static void borrow_and_close(void) {
 }
 
 static void *take_until_closed(void *unused) {
-    for (seatkeeper_seat seat; (seat = seatkeeper_checkout(session, "many", 1, 0, NULL)); counter++)
+    for (seatkeeper_seat seat; (seat = seatkeeper_checkout(session, "many", 1, 0, NULL));
+         counter++) {
+        seatkeeper_report_activity(session);
         seatkeeper_checkin(seat, NULL);
+    }
     CHECK(!strcmp(seatkeeper_last_error()->reason, "closed"));
     return unused;
 }
@@ -176,10 +180,12 @@ static void *take_and_return(void *unused) {
         REFUSED(seatkeeper_valid(seat), "closed");
     }
     seatkeeper_close(own, NULL);
+    seatkeeper_report_activity(own);
     return unused;
 }
 
 int main(void) {
+    seatkeeper_report_activity(1);
     REFUSED(seatkeeper_valid(1), "closed");
 #ifdef __linux__
     CHECK(status_of_child(hold) == 0); /* forked before the first session */

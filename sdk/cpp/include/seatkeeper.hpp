@@ -86,6 +86,7 @@ struct library {
     decltype(&seatkeeper_borrow) borrow = seatkeeper_borrow;
     decltype(&seatkeeper_return) return_borrowed = seatkeeper_return;
     decltype(&seatkeeper_wait_valid) wait_valid = seatkeeper_wait_valid;
+    decltype(&seatkeeper_report_activity) report_activity = seatkeeper_report_activity;
 
     template <class T> T checked(T result) const {
         if (!result)
@@ -162,6 +163,12 @@ public:
     [[nodiscard]] bool reacquiring() const noexcept {
         seatkeeper_error why{};
         return !api().wait_valid(number_, 0, &why) && std::string_view(why.reason) == "reacquiring";
+    }
+
+    /// Calls session::report_activity for the seat's session.
+    void report_activity() const noexcept {
+        if (session_)
+            api().report_activity(session_->number);
     }
 
     /// Throws an error that explains why the seat is not valid. Does nothing if it is valid.
@@ -292,6 +299,10 @@ public:
         return seat(handle_, api.checked(api.checkout(handle_->number, detail::c_string(feature),
                                                       count, wait.count(), nullptr)));
     }
+
+    /// Reports that the user is active. You can call it for every input event. After the first
+    /// report, a policy's idle timeout can reclaim the session's seats when the reports stop.
+    void report_activity() const noexcept { handle_->api.report_activity(handle_->number); }
 
     /// Releases all seats now, and cancels checkouts that are waiting in other threads.
     void close() noexcept { handle_->api.close(handle_->number, nullptr); }

@@ -12,12 +12,16 @@ static std::string key;
 static std::atomic<bool> heard_loss;
 
 static seatkeeper::seat keep(const std::string &feature) {
-    auto seat = seatkeeper::checkout(feature, {{"vendor_key", key},
-                                               {"user", "Zoë 李"},
-                                               {"reacquire", "true"},
-                                               {"connection_file", "connection.txt"}});
+    auto seat = seatkeeper::checkout(
+        feature,
+        {{"vendor_key", key}, {"reacquire", "true"}, {"connection_file", "connection.txt"}});
     seat.on_change([](auto state) { heard_loss = state == seatkeeper::seat_state::lost; });
     return seat;
+}
+
+static bool resume(const seatkeeper::seat &seat) {
+    seat.report_activity();
+    return seat.wait_valid();
 }
 
 static void await_loss(seatkeeper::seat &seat) {
@@ -76,6 +80,8 @@ static std::string run(const seatkeeper::session &session, const std::string &co
         seats.insert_or_assign(feature, keep(feature));
     else if (command == "await")
         return seats.at(feature).wait_valid() ? "true" : "false";
+    else if (command == "active")
+        return resume(seats.at(feature)) ? "true" : "false";
     else if (command == "reacquiring")
         return seats.at(feature).reacquiring() ? "true" : "false";
     else if (command == "heard")

@@ -50,6 +50,9 @@ internal static partial class Native
     [LibraryImport(Library)]
     internal static partial void seatkeeper_close_all();
 
+    [LibraryImport(Library)]
+    internal static partial void seatkeeper_report_activity(ulong session);
+
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     internal static partial ulong seatkeeper_request(ulong session, string feature, int count, long waitMs, nint error = 0);
 

@@ -12,16 +12,21 @@ public sealed class Seat : IDisposable, IAsyncDisposable
 {
     private readonly ulong _handle;
     private readonly object _handlersLock = new();
-    private Session? _ownSession;
+    private readonly Session _session;
+    private bool _ownsSession;
     private EventHandler<SeatChangedEventArgs>? _handlers;
     private bool _watching;
 
-    internal Seat(ulong handle) => _handle = handle;
+    internal Seat(ulong handle, Session session)
+    {
+        _handle = handle;
+        _session = session;
+    }
 
     /// <summary>
     /// Occurs after each change of the seat until the seat is disposed. It can report the same state twice in a row: when
-    /// the seat has a new fencing token, and when the library stops trying to get a lost seat again. Handlers run in the
-    /// synchronization context in which the first one was added, such as that of a UI thread.
+    /// the seat has a new fencing token, and when the library starts or stops trying to get a lost seat again. Handlers run
+    /// in the synchronization context in which the first one was added, such as that of a UI thread.
     /// </summary>
     public event EventHandler<SeatChangedEventArgs>? Changed
     {
@@ -75,7 +80,7 @@ public sealed class Seat : IDisposable, IAsyncDisposable
         try
         {
             var seat = await session.CheckoutAsync(feature, cancellationToken: cancellationToken).ConfigureAwait(false);
-            seat._ownSession = session;
+            seat._ownsSession = true;
             return seat;
         }
         catch
@@ -85,12 +90,15 @@ public sealed class Seat : IDisposable, IAsyncDisposable
         }
     }
 
+    /// <summary>Calls <see cref="Session.ReportActivity"/> for the seat's session.</summary>
+    public void ReportActivity() => _session.ReportActivity();
+
     /// <summary>Checks that the seat is valid.</summary>
     /// <exception cref="SeatkeeperException">The seat is not valid. The exception explains why.</exception>
     public void EnsureValid() => Checked(IsValid);
 
     /// <summary>
-    /// Returns whether the seat is valid, but first waits while it <see cref="IsReacquiring"/>. If the seat stays lost,
+    /// Returns whether the seat is valid, but first waits while it <see cref="IsReacquiring"/>. If the result is false,
     /// <see cref="EnsureValid"/> explains why.
     /// </summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
@@ -179,8 +187,8 @@ public sealed class Seat : IDisposable, IAsyncDisposable
     /// </summary>
     public void Dispose()
     {
-        if (_ownSession is null) seatkeeper_checkin(_handle);
-        else _ownSession.Dispose();
+        if (_ownsSession) _session.Dispose();
+        else seatkeeper_checkin(_handle);
     }
 
     /// <inheritdoc cref="Dispose"/>

@@ -91,6 +91,13 @@ public sealed class Session : IDisposable, IAsyncDisposable
     public Seat Checkout(string feature, int count, TimeSpan wait, CancellationToken cancellationToken) =>
         CheckoutAsync(feature, count, wait, cancellationToken).GetAwaiter().GetResult();
 
+    /// <summary>
+    /// Reports that the user is active. You can call this method for every input event. After the first report, a policy's
+    /// idle timeout can reclaim the session's seats when the reports stop. With <see cref="SessionOptions.Reacquire"/>,
+    /// the next report gets them back.
+    /// </summary>
+    public void ReportActivity() => seatkeeper_report_activity(_handle);
+
     /// <summary>Releases all seats of the session, and cancels its pending checkouts.</summary>
     public void Dispose() => seatkeeper_close(_handle);
 
@@ -98,5 +105,5 @@ public sealed class Session : IDisposable, IAsyncDisposable
     public ValueTask DisposeAsync() => new(Task.Run(Dispose));
 
     private Seat Request(string feature, int count, TimeSpan wait) =>
-        new(Checked(seatkeeper_request(_handle, CString(feature), count, Milliseconds(wait))));
+        new(Checked(seatkeeper_request(_handle, CString(feature), count, Milliseconds(wait))), this);
 }

@@ -73,7 +73,10 @@ public sealed class SessionOptions
     /// </summary>
     public bool Forward { get; init; }
 
-    /// <summary>The user name to check out seats for. Defaults to the user of this process.</summary>
+    /// <summary>
+    /// The user name to check out seats for. Defaults to the user that the access token is scoped to, or else to the login
+    /// name.
+    /// </summary>
     public string? User { get; init; }
 
     /// <summary>The host name to check out seats for. Defaults to the name of this machine.</summary>
@@ -140,7 +143,7 @@ public sealed class SessionOptions
 
     /// <summary>
     /// Whether to check out a lost seat again in the background, for example after the machine has slept, and to wait in
-    /// the queue if no seat is free. The seat is not valid until then. A seat that was revoked stays lost.
+    /// the queue if no seat is free. The seat is not valid until then. A seat that an operator revoked stays lost.
     /// </summary>
     public bool Reacquire { get; init; }
 

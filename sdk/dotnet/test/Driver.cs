@@ -40,6 +40,9 @@ async Task<string> Run(string command, string feature)
             break;
         case "heard": return heard == SeatState.Lost ? "lost" : "valid";
         case "await": return await seats[feature].WaitValidAsync() ? "true" : "false";
+        case "active":
+            seats[feature].ReportActivity();
+            return await Run("await", feature);
         case "reacquiring": return seats[feature].IsReacquiring ? "true" : "false";
         case "interrupt":
             return await IsCanceled(seats[feature].WaitValidAsync) && await IsCanceled(seats[feature].RenewAsync) ? "ok" : "not canceled";
@@ -70,7 +73,6 @@ async Task<string> Run(string command, string feature)
 SessionOptions Keeping() => new()
 {
     VendorKeys = [args[0]],
-    User = "Zoë 李",
     Reacquire = true,
     Timeout = hour,
     ConnectionFile = "connection.txt",

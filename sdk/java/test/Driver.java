@@ -69,6 +69,10 @@ class Driver {
     return switch (command) {
       case "valid" -> seat.isValid();
       case "await" -> seat.waitValid();
+      case "active" -> {
+        seat.reportActivity();
+        yield seat.waitValid();
+      }
       case "reacquiring" -> seat.isReacquiring();
       case "heard" -> heard == Seat.State.LOST ? "lost" : "valid";
       case "remaining" -> seat.remaining().toMillis();
@@ -90,7 +94,7 @@ class Driver {
   }
 
   static Seat keep(String feature) throws Exception {
-    var options = new Options().vendorKey(key).user("Zoë 李").reacquire(true).timeout(HOUR);
+    var options = new Options().vendorKey(key).reacquire(true).timeout(HOUR);
     Seat seat = Seatkeeper.checkout(feature, options.connectionFile(Path.of("connection.txt")));
     seat.onChange(state -> heard = state);
     return seat;

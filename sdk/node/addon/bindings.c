@@ -151,6 +151,12 @@ static napi_value js_close_on_signals(napi_env env, napi_callback_info info) {
     return NULL;
 }
 
+static napi_value js_report_activity(napi_env env, napi_callback_info info) {
+    arguments in = read_arguments(env, info);
+    seatkeeper_report_activity(handle_of(&in));
+    return NULL;
+}
+
 static napi_value js_request(napi_env env, napi_callback_info info) {
     arguments in = read_arguments(env, info);
     char *feature = copy_string(env, in.values[1]);
@@ -254,6 +260,7 @@ NAPI_MODULE_INIT() {
         {"closeSync", js_close_sync},
         {"closeAll", js_close_all},
         {"closeOnSignals", js_close_on_signals},
+        {"reportActivity", js_report_activity},
         {"request", js_request},
         {"checkin", js_checkin},
         {"checkinSync", js_checkin_sync},

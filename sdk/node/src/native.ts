@@ -20,6 +20,7 @@ interface Addon {
   closeAll(): void;
   /** Releases all seats on SIGINT and SIGTERM, unless the program listens for that signal. */
   closeOnSignals(): void;
+  reportActivity(session: bigint): void;
   request(session: bigint, feature: string, count: number, waitMs: number): bigint;
   checkin(seat: bigint): Outcome;
   checkinSync(seat: bigint): void;

@@ -62,7 +62,10 @@ export interface SessionOptions {
    * rarely needed, because the SDK falls back to forwarding by itself.
    */
   forward?: boolean;
-  /** The user name to check out seats for. Defaults to the user of this process. */
+  /**
+   * The user name to check out seats for. Defaults to the user that the access token is scoped to,
+   * or else to the login name.
+   */
   user?: string;
   /** The host name to check out seats for. Defaults to the name of this machine. */
   host?: string;
@@ -120,7 +123,7 @@ export interface SessionOptions {
   /**
    * Whether to check out a lost seat again in the background, for example after the machine has
    * slept, and to wait in the queue if no seat is free. The seat is not valid until then. A seat
-   * that was revoked stays lost.
+   * that an operator revoked stays lost.
    */
   reacquire?: boolean;
 }

@@ -3,6 +3,7 @@ import { setTimeout } from "node:timers/promises";
 import { SeatkeeperError } from "./error.js";
 import { callAbortably, checked, cString, milliseconds, native } from "./native.js";
 import type { WaitOptions } from "./options.js";
+import type { Session } from "./session.js";
 
 const STATES = ["lost", "active", "expiring"] as const;
 
@@ -54,14 +55,16 @@ export interface Details {
  */
 export class Seat implements Disposable, AsyncDisposable {
   readonly #handle: bigint;
+  readonly #session: Session;
   readonly #owned: Disposable & AsyncDisposable;
   // Seat does not extend EventEmitter, so that its declarations need no type definitions for Node.
   readonly #events = new EventEmitter();
   #watching = false;
 
   /** @internal */
-  constructor(handle: bigint, owned: Disposable & AsyncDisposable) {
+  constructor(handle: bigint, session: Session, owned: Disposable & AsyncDisposable) {
     this.#handle = handle;
+    this.#session = session;
     this.#owned = owned;
   }
 
@@ -80,7 +83,7 @@ export class Seat implements Disposable, AsyncDisposable {
 
   /**
    * Resolves to whether the seat is valid, but first waits while it is {@link reacquiring}. If the
-   * seat stays lost, {@link ensureValid} explains why.
+   * result is false, {@link ensureValid} explains why.
    */
   async waitValid({ signal }: WaitOptions = {}): Promise<boolean> {
     for (;;) {
@@ -90,10 +93,15 @@ export class Seat implements Disposable, AsyncDisposable {
     }
   }
 
+  /** Calls {@link Session.reportActivity} for the seat's session. */
+  reportActivity(): void {
+    this.#session.reportActivity();
+  }
+
   /**
    * Adds a listener that is called after each change of the seat until the seat is closed. It can
    * get the same state twice in a row: when the seat has a new fencing token, and when the library
-   * stops trying to get a lost seat again. A listener does not keep the process alive.
+   * starts or stops trying to get a lost seat again. A listener does not keep the process alive.
    */
   on(event: "change", listener: (state: State) => void): this {
     this.#events.on(event, listener);

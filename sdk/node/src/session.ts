@@ -43,7 +43,7 @@ export class Session implements Disposable, AsyncDisposable {
    */
   async checkout(feature: string, options: CheckoutOptions = {}): Promise<Seat> {
     const seat = await this.grant(feature, options);
-    return new Seat(seat, {
+    return new Seat(seat, this, {
       [Symbol.dispose]: () => native.checkinSync(seat),
       [Symbol.asyncDispose]: () => checkIn(seat),
     });
@@ -75,6 +75,15 @@ export class Session implements Disposable, AsyncDisposable {
       await checkIn(seat);
       throw error;
     }
+  }
+
+  /**
+   * Reports that the user is active. You can call this method for every input event. After the
+   * first report, a policy's idle timeout can reclaim the session's seats when the reports stop.
+   * With the option `reacquire`, the next report gets them back.
+   */
+  reportActivity(): void {
+    native.reportActivity(this.#handle);
   }
 
   /** Releases all seats of the session, and cancels its pending checkouts. */
@@ -116,7 +125,7 @@ export async function checkout(
 ): Promise<Seat> {
   const session = new Session(options);
   try {
-    return new Seat(await session.grant(feature, { count, waitMs, signal }), session);
+    return new Seat(await session.grant(feature, { count, waitMs, signal }), session, session);
   } catch (error) {
     await session.close();
     throw error;

@@ -27,8 +27,12 @@ const commands: Record<string, (feature: string) => unknown> = {
   await: (feature) => seats[feature].waitValid(),
   reacquiring: (feature) => seats[feature].reacquiring,
   heard: () => (heard === "lost" ? "lost" : "valid"),
+  active(feature) {
+    seats[feature].reportActivity();
+    return seats[feature].waitValid();
+  },
   async keep(feature) {
-    const options = { vendorKeys: [key], user: "Zoë 李", reacquire: true, timeoutMs: HOUR };
+    const options = { vendorKeys: [key], reacquire: true, timeoutMs: HOUR };
     seats[feature] = await checkout(feature, { ...options, connectionFile: "connection.txt" });
     seats[feature].on("change", (state) => {
       heard = state;

@@ -49,7 +49,6 @@ def run(command: str, feature: str) -> object:
             seats[feature] = checkout(
                 feature,
                 vendor_keys=[key],
-                user="Zoë 李",
                 reacquire=True,
                 timeout=HOUR,
                 connection_file=Path("connection.txt"),
@@ -59,6 +58,9 @@ def run(command: str, feature: str) -> object:
             return "lost" if heard[-1] is State.LOST else "valid"
         case "await":
             return str(seats[feature].wait_valid()).lower()
+        case "active":
+            seats[feature].report_activity()
+            return run("await", feature)
         case "reacquiring":
             return str(seats[feature].reacquiring).lower()
         case "interrupt":

@@ -57,8 +57,8 @@ class Seat(SeatHandle):
     def wait_valid(self, timeout: float | timedelta = math.inf) -> bool:
         """Return whether the seat is valid, but first wait while the seat is `reacquiring`.
 
-        The method returns at once if the seat is valid or stays lost. `ensure_valid` then explains
-        the loss. `timeout` is in seconds or a timedelta.
+        If the result is false, `ensure_valid` explains the loss. `timeout` is in seconds or a
+        timedelta.
         """
         deadline = time.monotonic() + milliseconds(timeout) / 1000
         while (left := milliseconds(deadline - time.monotonic())) > 0:
@@ -71,7 +71,7 @@ class Seat(SeatHandle):
 
         The callback runs on a daemon thread until the seat is closed, and its exceptions are
         logged. It can get the same state twice in a row: when the seat has a new fencing token,
-        and when the library stops trying to get a lost seat again.
+        and when the library starts or stops trying to get a lost seat again.
         """
 
         def watch() -> None:

@@ -79,6 +79,14 @@ class SessionHandle(Handle):
         self._pid = os.getpid()
         release_at_worker_exit()
 
+    def report_activity(self) -> None:
+        """Report that the user is active. You can call this method for every input event.
+
+        After the first report, a policy's idle timeout can reclaim the session's seats when the
+        reports stop. With the option `reacquire`, the next report gets them back.
+        """
+        library().seatkeeper_report_activity(self._number)
+
     def _request(self, feature: str, count: int, wait: float | timedelta) -> int:
         if ctypes.c_int32(count).value != count:
             raise SeatkeeperError("invalid", f"count {count} is out of range")
@@ -126,6 +134,10 @@ class SeatHandle(Handle):
     def reacquiring(self) -> bool:
         """Whether the seat is lost and the library is trying to get it again."""
         return self._settled(0) is None
+
+    def report_activity(self) -> None:
+        """Call `Session.report_activity` for the seat's session."""
+        self._session.report_activity()
 
     def ensure_valid(self) -> None:
         """Raise a `SeatkeeperError` that explains why the seat is not valid, unless it is valid."""

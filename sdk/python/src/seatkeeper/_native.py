@@ -35,6 +35,7 @@ _SIGNATURES: dict[str, tuple[type | None, list[type]]] = {
     "open": (c_uint64, [POINTER(c_char_p), _ERROR]),
     "close": (c_bool, [c_uint64, _ERROR]),
     "close_all": (None, []),
+    "report_activity": (None, [c_uint64]),
     "request": (c_uint64, [c_uint64, c_char_p, c_int32, c_int64, _ERROR]),
     "checkin": (c_bool, [c_uint64, _ERROR]),
     "valid": (c_bool, [c_uint64]),

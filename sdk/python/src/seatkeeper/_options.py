@@ -45,7 +45,8 @@ class Options(TypedDict, total=False):
             HTTPS_PROXY. Defaults to SEATKEEPER_PROXY.
         forward: Whether followers forward requests to the leader instead of redirecting the client.
             This is rarely needed, because the SDK falls back to forwarding by itself.
-        user: The user name to check out seats for. Defaults to the user of this process.
+        user: The user name to check out seats for. Defaults to the user that the access token is
+            scoped to, or else to the login name.
         host: The host name to check out seats for. Defaults to the name of this machine.
         project: The project that usage is attributed to.
         instance_id: A stable identifier of the workload, such as a pod or virtual machine.
@@ -72,7 +73,7 @@ class Options(TypedDict, total=False):
             the minimum is 1 second.
         reacquire: Whether to check out a lost seat again in the background, for example after the
             machine has slept, and to wait in the queue if no seat is free. The seat is not valid
-            until then. A seat that was revoked stays lost.
+            until then. A seat that an operator revoked stays lost.
     """
 
     servers: str

@@ -40,7 +40,7 @@ class Seat(SeatHandle):
         """Yield the current state, and then the state after each change until the seat is closed.
 
         The same state can appear twice in a row: when the seat has a new fencing token, and when
-        the library stops trying to get a lost seat again.
+        the library starts or stops trying to get a lost seat again.
         """
         seen = None
         while (revision := self._revision()) is not None:

@@ -24,6 +24,8 @@ final class Core {
 
     void seatkeeper_close_all();
 
+    void seatkeeper_report_activity(long session);
+
     long seatkeeper_request(long session, String feature, int count, long waitMs, byte[] error);
 
     byte seatkeeper_checkin(long seat, byte[] error);

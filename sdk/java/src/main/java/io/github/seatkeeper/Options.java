@@ -136,7 +136,10 @@ public final class Options {
     return set("forward", on);
   }
 
-  /** Sets the user name to check out seats for. Defaults to the user of this process. */
+  /**
+   * Sets the user name to check out seats for. Defaults to the user that the access token is scoped
+   * to, or else to the login name.
+   */
   public Options user(String value) {
     return set("user", value);
   }
@@ -240,7 +243,7 @@ public final class Options {
   /**
    * Sets whether to check out a lost seat again in the background, for example after the machine
    * has slept, and to wait in the queue if no seat is free. The seat is not valid until then. A
-   * seat that was revoked stays lost.
+   * seat that an operator revoked stays lost.
    */
   public Options reacquire(boolean on) {
     return set("reacquire", on);

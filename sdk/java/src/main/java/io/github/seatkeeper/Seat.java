@@ -58,10 +58,12 @@ public final class Seat implements AutoCloseable {
       Optional<Instant> expires) {}
 
   private final long handle;
+  private final Session session;
   private final Runnable giveBack;
 
-  Seat(long handle, Runnable giveBack) {
+  Seat(long handle, Session session, Runnable giveBack) {
     this.handle = handle;
+    this.session = session;
     this.giveBack = giveBack;
   }
 
@@ -79,8 +81,8 @@ public final class Seat implements AutoCloseable {
   }
 
   /**
-   * Returns whether the seat is valid, but first waits while it {@link #isReacquiring}. If the seat
-   * stays lost, {@link #ensureValid} explains why.
+   * Returns whether the seat is valid, but first waits while it {@link #isReacquiring}. If the
+   * result is false, {@link #ensureValid} explains why.
    *
    * @throws InterruptedException if the thread is interrupted while it waits
    */
@@ -122,10 +124,15 @@ public final class Seat implements AutoCloseable {
     }
   }
 
+  /** Calls {@link Session#reportActivity} for the seat's session. */
+  public void reportActivity() {
+    session.reportActivity();
+  }
+
   /**
    * Calls a listener with the current state, and then after each change until the seat is closed.
    * The listener can get the same state twice in a row: when the seat has a new fencing token, and
-   * when the library stops trying to get a lost seat again.
+   * when the library starts or stops trying to get a lost seat again.
    *
    * @param listener runs on a daemon thread, whose uncaught exception handler gets its exceptions
    */

@@ -44,7 +44,7 @@ public final class Seatkeeper {
       throws SeatkeeperException, InterruptedException {
     Session session = new Session(options);
     try {
-      return new Seat(session.grant(feature, 1, 0), session::close);
+      return new Seat(session.grant(feature, 1, 0), session, session::close);
     } catch (SeatkeeperException | InterruptedException | RuntimeException e) {
       session.close();
       throw e;

@@ -55,7 +55,7 @@ public final class Session implements AutoCloseable {
   public Seat checkout(String feature, int count, Duration wait)
       throws SeatkeeperException, InterruptedException {
     long seat = grant(feature, count, Core.millis(wait));
-    return new Seat(seat, () -> C.seatkeeper_checkin(seat, null));
+    return new Seat(seat, this, () -> C.seatkeeper_checkin(seat, null));
   }
 
   long grant(String feature, int count, long waitMs)
@@ -72,6 +72,15 @@ public final class Session implements AutoCloseable {
       C.seatkeeper_checkin(seat, null);
       throw e;
     }
+  }
+
+  /**
+   * Reports that the user is active. You can call this method for every input event. After the
+   * first report, a policy's idle timeout can reclaim the session's seats when the reports stop.
+   * With {@link Options#reacquire}, the next report gets them back.
+   */
+  public void reportActivity() {
+    C.seatkeeper_report_activity(handle);
   }
 
   /** Releases all seats of the session, and cancels its pending checkouts. */
