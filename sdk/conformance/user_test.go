@@ -60,6 +60,13 @@ func programFollowsItsUser(m *machine) {
 	must(t, c.servers["node-1"].Process.Kill())
 	d.awaitResponse("show trip", " true ")
 	d.awaitNotification("trip", "valid")
+	if m.emulator != "wine" { // a Linux program does not see the file locks of Wine
+		cmd := exec.Command(binary, "return", "trip")
+		cmd.Env = environment(settings...)
+		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "close that program") {
+			t.Errorf("return must refuse a seat that the program uses, got %v: %s", err, out)
+		}
+	}
 	d.expect("valid trip", "true")
 	d.exit()
 }
