@@ -92,7 +92,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 	}
 	if p.starting && p.untimed && !c.patient && !c.links.accepted.Load() {
 		var cancel context.CancelFunc
-		ctx, cancel = c.whileHopeful(ctx)
+		ctx, cancel = c.withSilenceTimeout(ctx)
 		defer cancel()
 	}
 	if p.pauseLimit == 0 {

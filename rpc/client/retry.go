@@ -158,7 +158,7 @@ func (s *search) giveUp(ctx context.Context, cause error) (answer, error) {
 		return s.answer, s.refusalOfAll()
 	}
 	if cause != nil && context.Cause(ctx) == context.DeadlineExceeded {
-		cause = context.DeadlineExceeded // also if whileHopeful has canceled the context
+		cause = context.DeadlineExceeded // even if withSilenceTimeout has canceled the context
 	}
 	if cause != context.Canceled {
 		s.noteTrouble()

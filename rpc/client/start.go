@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/sleep"
 )
 
-// This file keeps the start of a program short, also if the cluster is far away or does not respond.
+// This file keeps the start of a program short, even if the cluster is far away or does not respond.
 
 // forwardedCalls is how many checkouts and check-ins a new client lets any node forward to the leader, so that a short job
 // needs only one connection. A client that sends more, or that sends a heartbeat, moves to the leader.
@@ -25,9 +25,9 @@ func (c *Client) stopForwarding() { c.earlyCalls.Store(forwardedCalls) }
 // does that even during an election, so the cause is probably the network.
 const silenceTimeout = 10 * time.Second
 
-// whileHopeful returns a context that is canceled with the cause DeadlineExceeded if no node accepts a connection within
+// withSilenceTimeout returns a context that is canceled with the cause DeadlineExceeded if no node accepts a connection within
 // silenceTimeout.
-func (c *Client) whileHopeful(ctx context.Context) (context.Context, context.CancelFunc) {
+func (c *Client) withSilenceTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(connectStagger, func() {
 		if c.links.accepted.Load() {

@@ -113,7 +113,7 @@ func (h *accessService) revokeUser(ctx context.Context, r *pb.TokenRevokeRequest
 		}
 		_, err := h.s.cfg.Replicate(ctx, fsm.RevokeToken{ID: x.ID, By: caller.Name})
 		if refusal, ok := errors.AsType[*lease.Refusal](err); ok && refusal.Reason == access.UnknownToken(x.ID).Reason {
-			continue // somebody else has just revoked it
+			continue // another caller has just revoked it
 		}
 		if err != nil {
 			return nil, err

@@ -146,7 +146,7 @@ which current holders the new policy would deny.`,
 						return
 					}
 					if previous != nil && answer.Version != previous.Version+1 {
-						a.Warnf("the difference is not shown, because somebody else applied a policy at the same time")
+						a.Warnf("the difference is not shown, because someone else applied a policy at the same time")
 					} else if previous != nil {
 						if err := drawDifference(t, previous, src.Policy); err != nil {
 							a.Warnf("the difference is not shown: %v", err)
