@@ -109,7 +109,10 @@ func (c *contract) adds(file *document, to product) (possible, certain bool) {
 	fileGrew := seatsOf(c.lines, to, file) > seatsOf(c.before, to, file)
 	// Files that change at the same moment count as one.
 	productGrew := seatsOf(c.lines, to, nil) > seatsOf(c.before, to, nil)
-	return fileGrew || productGrew, fileGrew && productGrew
+	// A further price in license tokens counts, although an uncounted product gains no seats from it.
+	other := func(l *line) bool { return l.key.product != to || l.seats == 0 }
+	newPrice := to.tokens != "" && len(without(c.lines, other)) > len(without(c.before, other))
+	return fileGrew || productGrew || newPrice, fileGrew && productGrew
 }
 
 // takes reports whether a trade took seats from a product that the program uses.
