@@ -69,7 +69,7 @@ func (c *Client) renewsAccess(v verdict) bool {
 }
 
 // savedAccess returns the access that the settings give now. It returns nil if that is the old one, or if the settings are
-// for another tenant or have none of the client's addresses.
+// for another tenant, or have neither an address nor a CA in common with the client.
 func (c *Client) savedAccess(old *access) *access {
 	cfg, err := c.reading.given.WithEnv()
 	if err != nil || cfg.Validate() != nil {
@@ -77,7 +77,7 @@ func (c *Client) savedAccess(old *access) *access {
 	}
 	cfg, _ = cfg.withoutString()
 	endpoints, _ := cfg.endpoints()
-	knowsAny := false
+	knowsAny := old.trust.Pinned() && old.trust.SharesCA(cfg.trust)
 	for _, e := range endpoints {
 		knowsAny = knowsAny || e.Secure == (c.tls != nil) && c.routes.Knows(e.HostPort)
 	}

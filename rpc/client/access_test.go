@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -110,6 +111,7 @@ func TestLostSeatReturnsWhenANewStringIsSavedLater(t *testing.T) {
 		f := newSecuredFake(t, "a:1", "leaked")
 		l, file, _ := startConnected(t, f)
 		f.useToken("new")
+		f.saved.Addresses = []string{"https://new-name:1"}
 		time.Sleep(10 * time.Minute)
 		if l.Valid() || l.Reacquiring() {
 			t.Fatalf("with a revoked token: %v", l.Err())
@@ -142,16 +144,15 @@ func TestClusterWithAnotherCAGetsANewSession(t *testing.T) {
 	})
 }
 
-func TestRunningProgramIgnoresAStringForOtherAddresses(t *testing.T) {
+func TestRunningProgramIgnoresTheStringOfAnotherCluster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newSecuredFake(t, "a:1", "leaked")
 		l, file, _ := startConnected(t, f)
 		f.useToken("new")
-		f.saved.Addresses = []string{"https://b:1"}
-		f.connect(t, file)
+		newSecuredFake(t, "b:1", "new").connect(t, file)
 		time.Sleep(10 * time.Minute)
-		if l.Valid() {
-			t.Error("the program has sent the access token of another cluster")
+		if err := l.Err(); err == nil || !strings.Contains(err.Error(), "refused to renew") {
+			t.Errorf("the program has used the other cluster's string: %v", err)
 		}
 	})
 }

@@ -52,8 +52,8 @@ func (c Config) adviseUnauthenticated(e *Error) string {
 	return e.Message
 }
 
-// adviseNoFeature adds the cluster to the message about a missing feature, because the feature may be on another one.
-func (c Config) adviseNoFeature(e *Error) string {
+// nameCluster adds the cluster to the message about a missing license, because the license may be on another one.
+func (c Config) nameCluster(e *Error) string {
 	cluster := cmp.Or(strings.Join(c.Addresses, ", "), DefaultAddress)
 	if c.found.addresses != "" {
 		cluster += ", from " + c.found.addresses

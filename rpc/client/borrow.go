@@ -123,6 +123,9 @@ func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, e
 		return nil, err
 	}
 	if _, err := c.sendBorrow(ctx, s); err != nil {
+		if s.neverSent && reasonIs(err, Unreachable) { // the cluster cannot have lent a seat
+			_ = s.forget()
+		}
 		s.Release()
 		if s.token() == "" {
 			return nil, err
@@ -193,6 +196,7 @@ func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*Borrowe
 	_, _ = rand.Read(secret[:])
 	s := newSeat(filepath.Join(cfg.Folder, id.String()+seatSuffix), offline.Keys{})
 	s.Claims.Count = want.Count
+	s.neverSent = true
 	s.saved = savedSeat{SessionID: id.String(), Secret: hex.EncodeToString(secret[:]), Asked: want, DefaultUser: cfg.Principal.User == ""}
 	if cfg.Held != nil {
 		s.saved.SessionID = cfg.Held.ID
@@ -308,7 +312,7 @@ func (s *BorrowedSeat) saveToken(r borrowResponse, sent time.Time) error {
 	if err != nil {
 		return fmt.Errorf("cannot verify the borrow token that the cluster sent: %w", err)
 	}
-	if err := disk.WriteLine(filepath.Join(filepath.Dir(s.path), keysFile), []byte(jwks)); err != nil {
+	if err := saveKeys(filepath.Dir(s.path), keys, c.Cluster); err != nil {
 		return fmt.Errorf("cannot save the public keys for borrowed seats: %w", err)
 	}
 	if err := s.saveProof(token, proofOf(r.GetProof())); err != nil {

@@ -115,6 +115,8 @@ type BorrowedSeat struct {
 	// until is the deadline of a verified seat on the client's clock, or 0 if the seat is not valid.
 	until     Instant
 	countdown countdown
+	// neverSent is true for a request that this process has created, and false for one from an earlier attempt.
+	neverSent bool
 }
 
 // Path returns the path of the seat's file.

@@ -142,7 +142,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 			v.err.Message = c.cfg.adviseUnauthenticated(v.err)
 			return s.answer, v.err
 		case v.kind == refused && v.err.Reason == lease.NoFeature:
-			v.err.Message = c.cfg.adviseNoFeature(v.err)
+			v.err.Message = c.cfg.nameCluster(v.err)
 			return s.answer, v.err
 		case v.kind == refused, v.kind == busy && p.returnBusy:
 			return s.answer, v.err

@@ -65,7 +65,7 @@ func (s *search) refusalOfAll() *Error {
 		s.refusal.Message = s.c.cfg.adviseUnauthenticated(s.refusal)
 	}
 	if s.refusal.Reason == lease.NoFeature {
-		s.refusal.Message = s.c.cfg.adviseNoFeature(s.refusal)
+		s.refusal.Message = s.c.cfg.nameCluster(s.refusal)
 	}
 	unheard := slices.DeleteFunc(s.tried, func(addr string) bool { return s.c.routes.ClusterAt(addr) != "" })
 	if len(unheard) > 0 {

@@ -219,6 +219,9 @@ func (s *Session) reject(ctx context.Context, gen uint64, w *pendingCheckout, re
 	defer cancel()
 	_ = s.checkInAll(ctx, back) // failed check-ins are retried after the next heartbeat
 	e := proofError(why)
+	if e.Reason == NotGenuine {
+		e.Message = s.c.cfg.nameCluster(e)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.beatNow()

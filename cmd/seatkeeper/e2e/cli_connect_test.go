@@ -64,6 +64,18 @@ func TestWorkstationKeepsAConnectionForEachVendor(t *testing.T) {
 		}
 	})
 
+	t.Run("seats can be borrowed from both clusters", func(t *testing.T) {
+		w := newConnectingUser(t)
+		w.expect(0, "connect "+acmeText+" --vendor acme")
+		w.expect(0, "connect "+boltText+" --vendor bolt")
+		w.expect(cli.ExitUnreachable, "borrow mesh --for 1h --addr 127.0.0.1:1 --timeout 1s")
+		w.expect(0, "borrow mesh --vendor bolt --for 1h")
+		w.expect(0, "borrow draw --vendor acme --for 1h")
+		w.expect(0, "borrow draw --vendor acme --for 2h", "seatkeeper borrow renew draw")
+		w.expect(0, "borrow verify mesh")
+		w.expect(0, "return --all", "of mesh", "of draw")
+	})
+
 	t.Run("commands use the vendor's connection", func(t *testing.T) {
 		w := newConnectingUser(t)
 		w.expect(cli.ExitUsage, "connect "+boltText+" --vendor ../bolt", "letters, digits")

@@ -83,3 +83,16 @@ func TestRunGetsItsSeatBackWithAReplacedConnectionString(t *testing.T) {
 	connect()
 	run.waitForStderr("checked out a seat of cad again")
 }
+
+func TestRunDoesNotTerminateItsCommandIfASeatWasBorrowedMeanwhile(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, withNodes(1))
+	s.applyLicense(t, "brief", unsharedEntry("draw", 2, "borrow: 168h", "profile: "+briefSeat.Profile))
+	w := newConnectingUser(t)
+	w.expect(0, "connect "+strings.TrimSpace(s.mustSucceed(t, "connection-string", "--new-token")))
+	run := start(t, environment(w.env), "run", "draw", "--on-lost", "term", "--", "sh", "-c", "echo up; sleep 600")
+	run.line()
+	w.expect(0, "borrow draw --for 1h")
+	s.killAll()
+	run.waitForStderr("continuing with a seat of draw that is borrowed until")
+}

@@ -29,7 +29,7 @@ func TestPolicyCommandsShowWhoWouldBeDeniedAndWhatChanged(t *testing.T) {
 	s := startCluster(t, withFeatures(sampleFeature("lens", 3, longTTLProfile)))
 	s.checkout(t, "lens", "mia", "ws1")
 	mistaken := writeTempFile(t, "policy.yaml", mistakenPolicy)
-	s.expect(t, cli.ExitOK, "policy check "+mistaken, deniesMia, "1 warning")
+	s.expect(t, cli.ExitOK, "policy check "+mistaken, deniesMia, "2 warnings")
 	s.expect(t, cli.ExitConfig, "policy check "+writeTempFile(t, "acme.opt", "RESERVE 1 lens USER mia\n"), "--from-options")
 	if piped := s.expect(t, cli.ExitOK, "policy apply "+mistaken, deniesMia); piped != "policy of tenant default applied (version 1): 1 group, 1 rule\n" {
 		t.Errorf("the piped output is %q", piped)

@@ -163,7 +163,7 @@ func remedy(e *client.Error) string {
 	case lease.NoFeature:
 		return "; run `seatkeeper status` to list the licensed features"
 	case client.Unauthenticated:
-		return "; set SEATKEEPER_TOKEN"
+		return setToken
 	case client.Unreachable:
 		return "; check --addr or SEATKEEPER_ADDR, or run `seatkeeper doctor` to find the cause"
 	case client.NotLeader:
@@ -211,3 +211,5 @@ func IsUnreachable(err error) bool {
 	var e *ExitError
 	return errors.As(err, &e) && e.Code == ExitUnreachable
 }
+
+const setToken = "; set SEATKEEPER_TOKEN"

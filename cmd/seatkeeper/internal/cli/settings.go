@@ -79,11 +79,11 @@ func (a *App) nameSettings(err error) {
 		return
 	}
 	namedBySDK := a.Cfg.SavedConnection != "" && strings.Contains(refused.Message, a.Cfg.SavedConnection)
-	if namedBySDK {
-		return
-	}
 	name := func(what, key string) {
 		origin := a.Cfg.Origin[key]
+		if namedBySDK && key == "client.addr" {
+			return
+		}
 		if variable, found := strings.CutPrefix(origin, "env "); found || origin != "" && origin == a.Cfg.SavedConnection {
 			refused.Message += "; the " + what + " is from " + variable
 		}
@@ -102,7 +102,12 @@ func (a *App) nameSettings(err error) {
 	case refused.Detail == wire.DetailOtherTenant:
 		name("tenant", "client.tenant")
 	case reason == client.Unauthenticated && refused.Detail != wire.DetailNoTokensYet, reason == lease.Forbidden && a.Cfg.Client.Token != "":
-		refused.Message += a.TokenHint()
+		if a.Cfg.SavedConnection != "" && a.Cfg.Origin["client.token"] == a.Cfg.SavedConnection {
+			refused.Message = strings.Replace(refused.Message, setToken, "; ask your administrator for a new connection string, and run `seatkeeper connect`", 1)
+		}
+		if !namedBySDK {
+			refused.Message += a.TokenHint()
+		}
 	}
 }
 

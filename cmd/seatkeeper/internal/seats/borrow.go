@@ -139,6 +139,10 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 		return err
 	}
 	return a.WithConn(func(c *cli.Conn) error {
+		if earlier, err := client.LookForBorrowed(dir, items[0], f.holder()); err == nil {
+			a.Warnf("you have already borrowed %s until %s, and this command borrows more; to extend that seat, run `seatkeeper borrow renew %s --for DURATION`",
+				earlier.Claims.Feature, earlier.Until().Local().Format(time.DateTime), view.ItemWord(earlier.Claims.Feature, ""))
+		}
 		s, err := c.Client.Borrow(ctx, client.BorrowConfig{Item: items[0], For: term, Folder: dir, InstanceID: f.instanceID, Held: held,
 			Principal: lease.Principal{User: f.user, Host: f.host}})
 		if err != nil {
@@ -418,7 +422,7 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, selected func(*
 		out := struct {
 			Returned []Shown `json:"returned"`
 		}{Returned: []Shown{}}
-		inUse := map[string]error{} // by feature
+		failed := map[string]error{} // by feature; other seats may be unused, or belong to another cluster
 		for i, s := range seats {
 			if !selected(&s.Claims) {
 				continue
@@ -435,7 +439,7 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, selected func(*
 			if i < len(open) {
 				lent, err := c.Client.FinishBorrow(ctx, s)
 				if err != nil {
-					return cli.APIError(err)
+					failed[s.Claims.Feature] = cli.APIError(err)
 				}
 				if !lent {
 					continue
@@ -443,27 +447,27 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, selected func(*
 			}
 			shown := showSeat(s, f.holder())
 			err := c.Client.ReturnBorrowed(ctx, s)
-			if offline.CodeOf(err) == offline.InUse { // other seats may be unused
-				inUse[s.Claims.Feature] = err
-				continue
-			}
 			if err != nil {
-				return cli.APIError(err)
+				failed[s.Claims.Feature] = cli.APIError(err)
+				continue
 			}
 			delete(left, s.Claims.Feature)
 			out.Returned = append(out.Returned, shown)
 		}
 		var refused error
-		for _, name := range slices.Sorted(maps.Keys(inUse)) {
+		for _, name := range slices.Sorted(maps.Keys(failed)) {
 			if all || left[name] {
-				refused = cmp.Or(refused, inUse[name])
+				refused = cmp.Or(refused, failed[name])
 			} else {
-				a.Warnf("%s", inUse[name])
+				a.Warnf("%s", failed[name])
 			}
 			delete(left, name)
 		}
 		for name := range left {
 			return cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine: run `seatkeeper borrow list` to see the borrowed seats", name)
+		}
+		if refused != nil && len(out.Returned) == 0 {
+			return refused
 		}
 		err = a.Print(out, func(t *cli.Table) {
 			for _, s := range out.Returned {

@@ -237,6 +237,8 @@ func (h *heldSeats) leaseChanged(c client.Change) {
 	l, stderr := c.Lease, h.app.Stderr
 	id, borrowed := l.ID(), l.Borrowed() != nil
 	switch {
+	case c.Replaces != 0 && borrowed, c.From != client.Lost && c.To == client.Lost && !borrowed && h.spec.TermOnLoss && h.takeBorrowed(l):
+		fmt.Fprintf(stderr, "seatkeeper: continuing with a seat of %s that is borrowed until %s\n", l.Feature(), borrowedUntil([]*client.Lease{l}).Local().Format(time.DateTime))
 	case c.Replaces != 0:
 		fmt.Fprintf(stderr, "seatkeeper: checked out a seat of %s again (lease %d)\n", l.Feature(), id)
 	case c.From == client.Lost && c.To == client.Lost:
@@ -266,6 +268,21 @@ func (h *heldSeats) giveUp() {
 	if !h.gaveUp.Swap(true) {
 		h.lost <- struct{}{}
 	}
+}
+
+// takeBorrowed replaces a lost seat with one that the user has borrowed meanwhile, and reports whether it succeeded.
+func (h *heldSeats) takeBorrowed(l *client.Lease) bool {
+	who := client.Here(h.spec.InstanceID)
+	who.User = userOrLogin(h.spec.Principal.User)
+	who.Host = h.spec.Principal.Host
+	seat, err := client.FindBorrowed(h.spec.BorrowFolder, client.Item{Feature: l.Feature(), Count: l.Count()}, who)
+	if err != nil {
+		return false // waiting for the cluster would let the command run without a seat
+	}
+	seat.Release()
+	ctx, cancel := context.WithTimeout(context.Background(), retakeTimeout)
+	defer cancel()
+	return l.Retake(ctx) == nil && l.Borrowed() != nil
 }
 
 // retake briefly tries to get a lost seat again, and reports whether it succeeded. It does not undo a revocation by an

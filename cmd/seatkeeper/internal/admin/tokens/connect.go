@@ -198,7 +198,8 @@ func replaceConnection(a *cli.App, s connection.String, to destination) error {
 		replaced = "a file without a valid connection string"
 	}
 	advice := ""
-	if to.vendor == "" && to.file == "" {
+	sameCluster := old.Pinned() && old.SharesCA(s.Trust)
+	if to.vendor == "" && to.file == "" && !sameCluster {
 		advice = "; to use several clusters, save each vendor's string with --vendor NAME"
 	}
 	a.Warnf("replaced %s, and kept a copy in %s%s", replaced, backup, advice)
