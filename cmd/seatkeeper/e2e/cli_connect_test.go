@@ -69,7 +69,7 @@ func TestWorkstationKeepsAConnectionForEachVendor(t *testing.T) {
 		w.expect(0, "connect "+acmeText+" --vendor acme")
 		w.expect(0, "connect "+boltText+" --vendor bolt")
 		w.expect(cli.ExitUnreachable, "borrow mesh --for 1h --addr 127.0.0.1:1 --timeout 1s")
-		w.expect(0, "borrow mesh --vendor bolt --for 1h")
+		w.expect(0, "borrow mesh --vendor Bolt --for 1h")
 		w.expect(0, "borrow draw --vendor acme --for 1h")
 		w.expect(0, "borrow draw --vendor acme --for 2h", "seatkeeper borrow renew draw")
 		w.expect(0, "borrow verify mesh")

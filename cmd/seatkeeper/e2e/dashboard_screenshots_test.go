@@ -57,7 +57,7 @@ func TestDashboardRendersPagesForScreenshotsInTheManual(t *testing.T) {
 	}
 	p.do(chromedp.Navigate(s.url(s.follower(t)) + "/ui/"))
 	for _, page := range []struct{ url, file, shows string }{
-		{"overview", "overview", "solver: no seats available"},
+		{"overview", "overview", "solver 2026.0 of tenant default has no free seat"},
 		{"leases", "", "design-05"},
 		{"denials?days=7&only=true", "", "analysis-07"},
 		{"renewal", "renewal", label},

@@ -63,10 +63,9 @@ func TestJoinCommandOnAReinstalledHostExplainsHowToReplaceTheOldNode(t *testing.
 	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
 	first.start()
 	first.waitForTolerance(0)
-	second.mustRun(second.setupArgs("join", token)...)
+	wantWords(t, "join", second.mustRun(second.setupArgs("join", token)...), "add a third node")
 	second.start()
 	first.waitForStdout("add a third node", "operator", "autopilot", "state", "--config", first.file("admin.yaml"))
-	second.waitForStdout("add a third node", second.setupArgs("join", token)...)
 	second.server.signal(os.Interrupt)
 	second.server.exitCode()
 

@@ -86,8 +86,9 @@ func TestRunGetsItsSeatBackWithAReplacedConnectionString(t *testing.T) {
 
 func TestRunDoesNotTerminateItsCommandIfASeatWasBorrowedMeanwhile(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t, withNodes(1))
-	s.applyLicense(t, "brief", unsharedEntry("draw", 2, "borrow: 168h", "profile: "+briefSeat.Profile))
+	draw := borrowableFeature("draw")
+	draw.Profile = briefSeat.Profile
+	s := startCluster(t, withNodes(1), withFeatures(draw))
 	w := newConnectingUser(t)
 	w.expect(0, "connect "+strings.TrimSpace(s.mustSucceed(t, "connection-string", "--new-token")))
 	run := start(t, environment(w.env), "run", "draw", "--on-lost", "term", "--", "sh", "-c", "echo up; sleep 600")
