@@ -191,7 +191,7 @@ func testReportRoles(t *testing.T, p *page, s *testCluster) {
 	p.fill("check-feature", "cam")
 	p.press("Check")
 	p.waitForText(".verdict", "Yes")
-	p.script(`location.hash = 'feature?name=cad'`)
+	p.script(`location.hash = 'renewal'`)
 	p.waitForText("#said", "The client role cannot open Renewal")
 	p.waitForReports()
 }
