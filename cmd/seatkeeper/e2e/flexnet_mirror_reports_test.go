@@ -103,7 +103,7 @@ func TestCommandsWorkOnSeatsMirroredFromAFlexNetServer(t *testing.T) {
 		"unknown": {report: lmstatReport("lic1", lmstatUsersLine("idle", 2, 0)), steps: []mirrorStep{{"status", cli.ExitOK, `(?m)^idle +unknown +flex +2 +0 +2 +0 +unknown `}}},
 		"table":   {report: busy("table"), steps: []mirrorStep{{"lmutil lmstat -i", cli.ExitOK, `(?m)^table +9\.0 +1 +30-jun-2099 `}}},
 		"warning": {report: lmstatReport("lic1", lmstatUsersLine("soon", 2, 1), `  "soon" v9.0, vendor: flex, expiry: `+time.Now().AddDate(0, 0, 2).Format("2-Jan-2006"), holder),
-			steps: []mirrorStep{{"doctor", anyExitCode, `seats of soon .*expires in`}}},
+			steps: []mirrorStep{{"doctor", anyExitCode, `expires within .*seats of soon`}}},
 		"plan":    {report: busy("plan"), steps: []mirrorStep{{"plan plan --seats 1..3", cli.ExitOK, "This plan is a lower bound"}}},
 		"denials": {report: busy("denials"), steps: []mirrorStep{{"denials --feature denials", cli.ExitOK, "Lower bound: the denials of flex on 27000@lic1 are unknown"}}},
 		"linger": {report: lmstatReport("lic1", lmstatUsersLine("linger", 1, 1), holder+" (linger: 6900 / 604800)"),
