@@ -133,7 +133,7 @@ var Kinds = []Kind{
 	legacy(cluster.AlarmRehearsal, Warning, recoveryPage+"#rehearse-a-recovery", "delete this cluster when the test is over"),
 	{Name: CertificateEnds, Severity: Warning, Page: rotatePage, Advice: RenewCertAdvice},
 	{Name: TokenEnds, Severity: Warning, Page: "deploy/authentication.md#manage-access-tokens", Delay: faultDelay,
-		Advice: "give their users new tokens and revoke the old ones, under Access tokens in the dashboard or with seatkeeper token"},
+		Advice: "give their users new tokens and revoke the old ones, under Access tokens in the dashboard, or with seatkeeper token list and seatkeeper token revoke ID"},
 
 	legacy(lease.AlarmRestored, Warning, recoveryPage+"#fences-after-a-restore-or-recovery",
 		"wait, because seats that were granted before may still be in use; each feature resumes when its own fence expires"),
