@@ -150,8 +150,8 @@ func (d *dates) askClocks(ctx context.Context) []ahead {
 		}
 		before := n.clocks.Wall()
 		r := n.askServer(ctx, s, 0)
-		middle := before.Add(n.clocks.Wall().Sub(before) / 2)
-		x := ahead{id: string(s.ID), by: time.UnixMilli(r.Wall).Sub(middle), known: r.err == nil && r.Wall != 0}
+		by := leastOffset(time.UnixMilli(r.Wall), before.Truncate(time.Millisecond), n.clocks.Wall())
+		x := ahead{id: string(s.ID), by: by, known: r.err == nil && r.Wall != 0}
 		if x.known && r.Stepped != nil {
 			x.witness = true
 			x.stepped = time.Duration(*r.Stepped) * time.Millisecond
@@ -159,6 +159,15 @@ func (d *dates) askClocks(ctx context.Context) []ahead {
 		list = append(list, x)
 	}
 	return list
+}
+
+// leastOffset returns how far a clock is at least ahead or behind, if it was read between two readings of this node's
+// clock. The duration of a query therefore never moves the date of a cluster whose clocks agree.
+func leastOffset(reading, before, after time.Time) time.Duration {
+	if reading.Before(before) {
+		return reading.Sub(before)
+	}
+	return max(0, reading.Sub(after))
 }
 
 type comparison struct {

@@ -41,6 +41,21 @@ func TestCompareClocksUsesTheMedianAndNamesOutliers(t *testing.T) {
 	}
 }
 
+func TestSlowQueryDoesNotMakeACorrectClockLookWrong(t *testing.T) {
+	before := time.UnixMilli(1_000_000)
+	after := before.Add(10 * time.Millisecond)
+	for reading, want := range map[time.Time]time.Duration{
+		before:                   0,
+		after:                    0,
+		before.Add(-time.Second): -time.Second,
+		after.Add(time.Hour):     time.Hour,
+	} {
+		if got := leastOffset(reading, before, after); got != want {
+			t.Errorf("a reading %v after the start of the query gives the offset %v, want %v", reading.Sub(before), got, want)
+		}
+	}
+}
+
 // noResponse is the clock offset that marks a node that does not respond.
 const noResponse = time.Duration(1<<63 - 1)
 

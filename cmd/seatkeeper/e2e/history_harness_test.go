@@ -78,6 +78,10 @@ type heldSeat struct {
 	began, ended [2]time.Time
 }
 
+// wallTime returns the time without its monotonic reading. The usage history records wall-clock dates, and a virtual
+// machine may set its wall clock by several milliseconds each second.
+func wallTime() time.Time { return time.Now().Round(0) }
+
 // seatSeconds returns a lower and an upper bound on the seat time that the leases used.
 func seatSeconds(leases ...heldSeat) (bounds [2]float64) {
 	for _, x := range leases {
@@ -96,7 +100,7 @@ func (h *historyTest) request(t *testing.T, user, feature string, count int32) h
 		t.Fatal(err)
 	}
 	seat := heldSeat{user: user, count: count, session: session.ID, secret: session.Secret}
-	seat.began[0] = time.Now()
+	seat.began[0] = wallTime()
 	eventually(t, "a response to the checkout of "+user, func() error {
 		r, err := h.conn.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Items: []*pb.Item{{Feature: feature, Count: count}},
 			User: user, Host: user + "-ws", SessionId: seat.session, SessionSecret: seat.secret, Seq: 1})
@@ -107,7 +111,7 @@ func (h *historyTest) request(t *testing.T, user, feature string, count int32) h
 		}
 		return err
 	})
-	seat.began[1] = time.Now()
+	seat.began[1] = wallTime()
 	return seat
 }
 
@@ -123,12 +127,12 @@ func (h *historyTest) hold(t *testing.T, user, feature string, count int32) held
 // release checks a lease in, and returns a lower and an upper bound on the time at which it ended.
 func (h *historyTest) release(t *testing.T, seat heldSeat) [2]time.Time {
 	t.Helper()
-	before := time.Now()
+	before := wallTime()
 	eventually(t, "the check-in of "+seat.user, func() error {
 		_, err := h.conn.Seats.Checkin(t.Context(), &pb.CheckinRequest{SessionId: seat.session, SessionSecret: seat.secret, Seq: 2})
 		return err
 	})
-	return [2]time.Time{before, time.Now()}
+	return [2]time.Time{before, wallTime()}
 }
 
 // assertStillHeld checks that seat is active and is the only lease of the feature "solver".
