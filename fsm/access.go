@@ -48,10 +48,11 @@ func (f *FSM) Access() (*access.Table, lease.Date) {
 
 func (f *FSM) createToken(index uint64, c CreateToken) (reply lease.Reply) {
 	before := f.tokens.Load()
+	capacity := access.CapacityAt(f.ledger.LogVersion)
 	if c.Reset {
-		reply = f.storeTokens(before.Reset(c.Token, f.ledger.Calendar()))
+		reply = f.storeTokens(before.ResetWithin(capacity, c.Token, f.ledger.Calendar()))
 	} else {
-		reply = f.storeTokens(before.Create(c.Token, c.First, f.ledger.Calendar()))
+		reply = f.storeTokens(before.CreateWithin(capacity, c.Token, c.First, f.ledger.Calendar()))
 	}
 	f.exemptSessions(index, before)
 	return reply

@@ -9,7 +9,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
-	"github.com/seatkeeper/seatkeeper/rpc/manage"
 )
 
 const (
@@ -39,7 +38,7 @@ func (s *Server) bucketFor(tenant string, who auth.Caller) string {
 	return tenant
 }
 
-// knownTenants caches the names of tenants that have a license, seats in use or an access token.
+// knownTenants caches the names of tenants that have a license or seats in use.
 type knownTenants struct {
 	node  Node
 	mu    sync.Mutex // held during a refresh
@@ -51,7 +50,14 @@ type tenantsFound struct {
 	at    time.Time
 }
 
+// has reports whether a tenant has a license, seats in use or an access token.
 func (k *knownTenants) has(tenant string) bool {
+	table, today := k.node.Access()
+	for x := range table.OfTenant(tenant) {
+		if !x.Expired(today) {
+			return true
+		}
+	}
 	known, fresh := k.found.Load().has(tenant)
 	if fresh {
 		return known
@@ -85,8 +91,5 @@ func (k *knownTenants) refresh() {
 			names[name] = struct{}{}
 		}
 	})
-	for name := range manage.TokensByTenant(k.node.Access()) {
-		names[name] = struct{}{}
-	}
 	k.found.Store(&tenantsFound{names: names, at: time.Now()})
 }

@@ -1,10 +1,8 @@
 package access
 
 import (
-	"cmp"
 	"crypto/subtle"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -13,20 +11,39 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// MaxTokens limits the number of access tokens. Each token takes about 300 bytes on every node, and a
-// typical installation has a few dozen. To identify each end user, use client certificates instead.
-const MaxTokens = 10_000
+// MaxTokens limits the number of access tokens. Each token takes about 350 bytes on every node.
+const MaxTokens = 150_000
 
-// resetHeadroom is how many admin tokens a reset may create beyond MaxTokens. Without this headroom, an operator who
+// resetHeadroom is how many admin tokens a reset may create beyond the capacity. Without this headroom, an operator who
 // lost the admin token while the table was full could never regain access.
 const resetHeadroom = 10
 
-// Table holds all access tokens of a cluster. A nil table is empty.
-type Table struct{ tokens map[string]*Token }
+// Capacity says how many access tokens a table holds.
+type Capacity struct {
+	Tokens int
+	// reserve is the number of further places for the tokens that keep the cluster itself running.
+	reserve int
+}
+
+// CapacityAt returns the capacity under the rules of a log version.
+func CapacityAt(logVersion uint32) Capacity {
+	if logVersion < 7 {
+		return Capacity{Tokens: 10_000}
+	}
+	return Capacity{Tokens: MaxTokens, reserve: 100}
+}
+
+// limitFor returns the size of a table that has no room for the token.
+func (c Capacity) limitFor(x *Token) int {
+	if x.Role == Join || x.Role == Admin && x.Tenant == "" {
+		return c.Tokens + c.reserve
+	}
+	return c.Tokens
+}
 
 // Enforced reports whether calls require an access token, which is the case once the first token exists. The
 // last admin token cannot be revoked, so authentication cannot be disabled again.
-func (t *Table) Enforced() bool { return t != nil && len(t.tokens) > 0 }
+func (t *Table) Enforced() bool { return t.Len() > 0 }
 
 // ProblemExpired is the problem that Judge returns for an access token that has expired.
 const ProblemExpired = "the access token has expired: ask an admin for a new one"
@@ -38,10 +55,7 @@ func (t *Table) Judge(text string, now lease.Date) (token *Token, problem string
 	if !ok {
 		return nil, "the credential is not a valid access token"
 	}
-	var found *Token
-	if t != nil {
-		found = t.tokens[id]
-	}
+	found := t.Find(id)
 	switch {
 	case found == nil || subtle.ConstantTimeCompare(found.Digest[:], digest[:]) != 1:
 		return nil, "unknown access token: it was revoked or belongs to another cluster"
@@ -51,14 +65,16 @@ func (t *Table) Judge(text string, now lease.Date) (token *Token, problem string
 	return found, ""
 }
 
-// Create adds an access token. If the "first" argument is true, the token must be an admin token and the table must be
-// empty. Adding the same token again changes nothing.
+// Create is like CreateWithin with the capacity of the latest log version.
 func (t *Table) Create(x Token, first bool, now lease.Date) (*Table, *lease.Refusal) {
-	if t == nil {
-		t = &Table{}
-	}
+	return t.CreateWithin(CapacityAt(lease.LatestLogVersion), x, first, now)
+}
+
+// CreateWithin adds an access token. If the "first" argument is true, the token must be an admin token and the table must be
+// empty. Adding the same token again changes nothing.
+func (t *Table) CreateWithin(c Capacity, x Token, first bool, now lease.Date) (*Table, *lease.Refusal) {
 	x.Created = now
-	if old := t.tokens[x.ID]; old != nil {
+	if old := t.Find(x.ID); old != nil {
 		if old.Digest == x.Digest {
 			return t, nil // the request is a retry
 		}
@@ -72,46 +88,39 @@ func (t *Table) Create(x Token, first bool, now lease.Date) (*Table, *lease.Refu
 		return t, refuse(lease.Invalid, "the first access token must be an admin token without a tenant, user or expiry")
 	case !first && !t.Enforced():
 		return t, refuse(lease.Invalid, "authentication is not enabled: create the first access token with seatkeeper acl bootstrap")
-	case len(t.tokens) >= MaxTokens:
-		return t, refuse(lease.Invalid, "the cluster already has %d access tokens and cannot store more: revoke expired tokens first", MaxTokens)
+	case t.Len() >= c.limitFor(&x):
+		return t, refuse(lease.Invalid, "the cluster already has %d access tokens and cannot store more: revoke expired tokens first", c.limitFor(&x))
 	}
 	if problem := x.check(now); problem != "" {
 		return t, refuse(lease.Invalid, "%s", problem)
 	}
-	return t.with(x), nil
+	return t.changed(&x, (*tree).with), nil
 }
 
-// Reset adds an admin token when all other admin tokens have been lost. The caller must already have verified that the
+// Reset is like ResetWithin with the capacity of the latest log version.
+func (t *Table) Reset(x Token, now lease.Date) (*Table, *lease.Refusal) {
+	return t.ResetWithin(CapacityAt(lease.LatestLogVersion), x, now)
+}
+
+// ResetWithin adds an admin token when all other admin tokens have been lost. The caller must already have verified that the
 // operator has access to the leader's machine. Existing tokens are kept, so that they can be listed and revoked.
 // Adding the same token again changes nothing.
-func (t *Table) Reset(x Token, now lease.Date) (*Table, *lease.Refusal) {
-	if t == nil {
-		t = &Table{}
-	}
+func (t *Table) ResetWithin(c Capacity, x Token, now lease.Date) (*Table, *lease.Refusal) {
 	x.Created = now
-	switch old := t.tokens[x.ID]; {
+	switch old := t.Find(x.ID); {
 	case old != nil && old.Digest == x.Digest:
 		return t, nil // the request is a retry
 	case old != nil:
 		return t, refuse(lease.Invalid, "an access token with this ID already exists: create another token")
 	case !x.isPermanentAdmin() || x.User != "":
 		return t, refuse(lease.Invalid, "a reset must create an admin token without a tenant, user or expiry")
-	case len(t.tokens) >= MaxTokens+resetHeadroom:
-		return t, refuse(lease.Invalid, "the cluster already has %d access tokens and cannot store more: revoke expired tokens first", len(t.tokens))
+	case t.Len() >= c.limitFor(&x)+resetHeadroom:
+		return t, refuse(lease.Invalid, "the cluster already has %d access tokens and cannot store more: revoke expired tokens first", t.Len())
 	}
 	if problem := x.check(now); problem != "" {
 		return t, refuse(lease.Invalid, "%s", problem)
 	}
-	return t.with(x), nil
-}
-
-func (t *Table) with(x Token) *Table {
-	next := &Table{tokens: maps.Clone(t.tokens)}
-	if next.tokens == nil {
-		next.tokens = map[string]*Token{}
-	}
-	next.tokens[x.ID] = &x
-	return next
+	return t.changed(&x, (*tree).with), nil
 }
 
 func (x *Token) check(now lease.Date) string {
@@ -145,12 +154,13 @@ func (x *Token) check(now lease.Date) string {
 // Revoke removes an access token. It refuses to remove the last permanent cluster-wide admin token, because
 // that would lock out all administrators.
 func (t *Table) Revoke(id string, now lease.Date) (*Table, *lease.Refusal) {
-	if t == nil || t.tokens[id] == nil {
+	x := t.Find(id)
+	if x == nil {
 		return t, UnknownToken(id)
 	}
-	if x := t.tokens[id]; x.isPermanentAdmin() {
+	if x.isPermanentAdmin() {
 		left := 0
-		for _, other := range t.tokens {
+		for other := range t.OfTenant("") {
 			if other.isPermanentAdmin() {
 				left++
 			}
@@ -159,67 +169,37 @@ func (t *Table) Revoke(id string, now lease.Date) (*Table, *lease.Refusal) {
 			return t, refuse(lease.Forbidden, "cannot revoke the last cluster-wide admin token that never expires: create another one first")
 		}
 	}
-	next := &Table{tokens: maps.Clone(t.tokens)}
-	delete(next.tokens, id)
-	return next, nil
+	return t.changed(x, (*tree).without), nil
 }
 
 func (x *Token) isPermanentAdmin() bool { return x.Role == Admin && x.Tenant == "" && x.Expires == 0 }
 
 // AllowsJoin refuses unless the ID belongs to a valid join token.
 func (t *Table) AllowsJoin(id string, now lease.Date) *lease.Refusal {
-	if t == nil || t.tokens[id] == nil || t.tokens[id].Role != Join {
+	x := t.Find(id)
+	if x == nil || x.Role != Join {
 		return refuse(lease.Forbidden, "a node needs a valid join token: create one with seatkeeper token create --role join")
 	}
-	if t.tokens[id].Expired(now) {
+	if x.Expired(now) {
 		return refuse(lease.Forbidden, "the join token has expired: create a new one with seatkeeper token create --role join")
 	}
 	return nil
 }
 
-// List returns all tokens, the oldest first.
-func (t *Table) List() []Token {
-	if t == nil {
-		return nil
-	}
-	list := make([]Token, 0, len(t.tokens))
-	for _, x := range t.tokens {
-		list = append(list, *x)
-	}
-	slices.SortFunc(list, func(a, b Token) int {
-		return cmp.Or(cmp.Compare(a.Created, b.Created), strings.Compare(a.ID, b.ID))
-	})
-	return list
-}
-
-// Expiring returns the tokens that have an expiry date, in no particular order.
-func (t *Table) Expiring() iter.Seq[Token] {
-	return func(yield func(Token) bool) {
-		if t == nil {
-			return
-		}
-		for _, x := range t.tokens {
-			if x.Expires != 0 && !yield(*x) {
-				return
-			}
-		}
-	}
-}
-
 // Load builds a table from the tokens in a snapshot.
 func Load(list []Token) (*Table, error) {
-	t := &Table{tokens: make(map[string]*Token, len(list))}
+	byID := make(map[string]*Token, len(list))
 	for i := range list {
 		x := list[i]
-		if problem := x.check(min(0, x.Expires)); problem != "" || t.tokens[x.ID] != nil {
+		if problem := x.check(min(0, x.Expires)); problem != "" || byID[x.ID] != nil {
 			return nil, fmt.Errorf("snapshot: access token %d is invalid or a duplicate", i)
 		}
-		t.tokens[x.ID] = &x
+		byID[x.ID] = &x
 	}
 	if len(list) > 0 && !slices.ContainsFunc(list, func(x Token) bool { return x.isPermanentAdmin() }) {
 		return nil, fmt.Errorf("snapshot: no access token is a permanent cluster-wide admin token (%d checked)", len(list))
 	}
-	return t, nil
+	return tableOf(slices.Collect(maps.Values(byID))), nil
 }
 
 // After returns the access tokens to use after a restore. If the backup comes from the same cluster, the current
@@ -229,12 +209,13 @@ func (t *Table) After(backup *Table, same bool) *Table {
 	if same && t.Enforced() || !backup.Enforced() {
 		return t
 	}
-	next := &Table{tokens: maps.Clone(backup.tokens)}
-	maps.DeleteFunc(next.tokens, func(_ string, x *Token) bool { return x.Role == Join })
-	if t != nil {
-		maps.Copy(next.tokens, t.tokens)
+	merged := slices.Collect(t.All())
+	for x := range backup.All() {
+		if x.Role != Join && t.Find(x.ID) == nil {
+			merged = append(merged, x)
+		}
 	}
-	return next
+	return tableOf(merged)
 }
 
 func refuse(reason lease.Reason, format string, args ...any) *lease.Refusal {

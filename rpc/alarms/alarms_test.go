@@ -174,7 +174,7 @@ func TestReadersHearOnlyAboutTheAccessTokensOfTheirScope(t *testing.T) {
 		{Scope{Tenant: "a", Reader: &own}, "own"},
 	} {
 		var ids []string
-		for _, x := range c.scope.tokens(table) {
+		for _, x := range c.scope.tokens(table, in(0)) {
 			ids = append(ids, cmp.Or(x.Description, "unnamed"))
 		}
 		slices.Sort(ids)

@@ -49,25 +49,45 @@ func (s Scope) readsState() bool {
 // tokens returns the access tokens that the reader may hear about. Tokens without a tenant can serve every tenant, so a
 // reader who has no tenant hears about them whichever tenant it has selected. Only a reader who may list a token learns
 // what it is for.
-func (s Scope) tokens(table *access.Table) (list []access.Token) {
+func (s Scope) tokens(table *access.Table, today lease.Date) (list []access.Token) {
 	if !s.readsState() {
 		return []access.Token{*s.Reader}
 	}
-	mayList := func(t *access.Token) bool { return s.Reader == nil || s.Reader.Manages(t) }
-	wide := s.Reader == nil || s.Reader.Tenant == ""
-	for t := range table.Expiring() {
-		inScope := t.Tenant == s.Tenant && t.Tenant != "" || wide && (t.Tenant == "" || s.Tenant == "")
-		if !inScope || t.FromSignIn() {
-			continue
+	add := func(x *access.Token) {
+		if !TokenNeedsAttention(x, today.Time()) {
+			return
 		}
-		if !mayList(&t) {
+		t := *x
+		if s.Reader != nil && !s.Reader.Manages(x) {
 			t.User = ""
 			t.Description = ""
 		}
 		list = append(list, t)
 	}
+	if s.Tenant == "" && s.wide() {
+		for x := range table.Expiring() {
+			if x.Expires.Time().Sub(today.Time()) > Notice {
+				break
+			}
+			add(x)
+		}
+		return list
+	}
+	if s.Tenant != "" {
+		for x := range table.OfTenant(s.Tenant) {
+			add(x)
+		}
+	}
+	if s.wide() {
+		for x := range table.OfTenant("") {
+			add(x)
+		}
+	}
 	return list
 }
+
+// wide reports whether the reader is not limited to one tenant.
+func (s Scope) wide() bool { return s.Reader == nil || s.Reader.Tenant == "" }
 
 // Reading is what the rules need from the ledger.
 type Reading struct {
@@ -110,7 +130,7 @@ func (s Source) Facts(r Reading) *Facts {
 	_, led := n.Leader()
 	f.Raised = slices.Concat(f.Raised, n.Raised())
 	f.Denied = func(tenant, feature string) bool { return n.DeniedRecently(tenant, feature, r.today) }
-	f.Tokens = r.scope.tokens(table)
+	f.Tokens = r.scope.tokens(table, r.today)
 	f.Node = n.ID()
 	f.Leaderless = !led
 	f.Peers = n.Peers()

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -52,9 +51,7 @@ func (h *accessService) confirmReset(ctx context.Context, r *pb.AclBootstrapRequ
 		return h.redirectToLeader(ctx)
 	}
 	table, _ := h.s.cfg.Node.Access()
-	if slices.ContainsFunc(table.List(), func(x access.Token) bool {
-		return x.ID == r.GetTokenId() && bytes.Equal(x.Digest[:], r.GetTokenDigest())
-	}) {
+	if x := table.Find(r.GetTokenId()); x != nil && bytes.Equal(x.Digest[:], r.GetTokenDigest()) {
 		return nil // this is a retry: the token exists, and the reset file was consumed
 	}
 	err := errors.New("resets are disabled on this node")
@@ -152,10 +149,8 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 		return nil, "", err
 	}
 	table, today := h.s.cfg.Node.Access()
-	for _, kept := range table.List() {
-		if kept.ID == x.ID {
-			x = kept // the stored copy has the creation date
-		}
+	if kept := table.Find(x.ID); kept != nil {
+		x = *kept // the stored copy has the creation date
 	}
 	return tokenPB(x, today), text, nil
 }

@@ -47,8 +47,8 @@ func checkNewToken(caller auth.Caller, x *access.Token) error {
 func (h *accessService) checkQuota(x *access.Token) error {
 	table, _ := h.s.cfg.Node.Access()
 	count := 0
-	for _, other := range table.List() {
-		if other.Tenant == x.Tenant && other.ID != x.ID && !other.FromSignIn() { // the same ID means a retry
+	for other := range table.OfTenant(x.Tenant) {
+		if other.ID != x.ID && !other.FromSignIn() { // the same ID means a retry
 			count++
 		}
 	}

@@ -111,7 +111,13 @@ func (s *Service) failure(ctx context.Context, err error) error {
 // issue creates the access token for a signed-in user, and revokes a few tokens that are no longer needed.
 func (s *Service) issue(ctx context.Context, token access.Token, by string) (secret string, err error) {
 	table, now := s.node.Access()
-	signedIn := slices.DeleteFunc(table.List(), func(t access.Token) bool { return !t.FromSignIn() })
+	var signedIn []access.Token
+	for x := range table.Expiring() {
+		if x.FromSignIn() {
+			signedIn = append(signedIn, *x)
+		}
+	}
+	slices.SortFunc(signedIn, func(a, b access.Token) int { return access.CompareAges(&a, &b) })
 	var settled lease.Date // a token that has expired only because of wrong clocks becomes valid again
 	if _, err := s.node.Read(ctx, func(ld *lease.Ledger) { settled = ld.SettledDate() }); err != nil {
 		return "", err
