@@ -167,9 +167,15 @@ const (
 // ValueLongestDelay names the value that Renewals reports for programs that implement Scheduled.
 const ValueLongestDelay = "longest delay of a heartbeat after it was due"
 
-// HoldFor lets the programs hold their seats for the duration d. HoldFor then reports the cluster's resource use per
-// program, after subtracting the use of the idle cluster.
+// HoldFor lets the programs hold their seats for two periods of the duration d, and reports the cluster's resource use per
+// program, after subtracting the use of the idle cluster. The first period has the first heartbeats of the last programs,
+// with which they move to the leader, so it is reported separately.
 func (f *Fleet) HoldFor(ctx context.Context, c Cluster, idle Interval, holders int64, d time.Duration) error {
+	first, err := c.Watch(ctx, d)
+	if err != nil {
+		return err
+	}
+	f.report.Add(ValueFirstPeriodCPU, (first.cores()-idle.cores())*1e6/float64(holders), "us/s")
 	busy, err := c.Watch(ctx, d)
 	if err != nil {
 		return err

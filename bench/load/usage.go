@@ -112,6 +112,17 @@ const ValueSocketMemory = "kernel memory per socket"
 // ValueLeaderCores names the report value for the leader's total CPU use while the programs hold their seats.
 const ValueLeaderCores = "cores of the leader while the programs hold seats"
 
+// ValueFirstPeriodCPU names the report value for the CPU time of all nodes per program, right after the programs have started.
+const ValueFirstPeriodCPU = "CPU per program just after the starts, all nodes"
+
+// cores returns the CPU use of all nodes.
+func (in Interval) cores() (sum float64) {
+	for _, n := range in.nodes {
+		sum += n.cores
+	}
+	return sum
+}
+
 // reportCost adds the cluster's resource use per program to r, after subtracting the use of the idle cluster.
 func (in Interval) reportCost(r *Report, idle Interval, leader int, programs int64) {
 	perProgram := func(name string, added nodeUse) {

@@ -38,7 +38,7 @@ func etcdFleet(ctx context.Context, args []string) error {
 	flags.IntVar(&o.programs, "programs", 2000, "number of programs that hold a lease")
 	flags.Float64Var(&o.rate, "rate", 100, "number of holders to start per second")
 	flags.DurationVar(&o.idle, "idle", 10*time.Second, "measurement time for the idle cluster")
-	flags.DurationVar(&o.hold, "hold", 40*time.Second, "measurement time after all programs have started")
+	flags.DurationVar(&o.hold, "hold", 40*time.Second, "length of each of the two measurements after all programs have started")
 	flags.IntVar(&o.clients, "clients", 32, "number of programs that start at the same time in the start phase")
 	flags.DurationVar(&o.duration, "duration", 10*time.Second, "measurement time of the start phase")
 	flags.DurationVar(&o.warmup, "warmup", 2*time.Second, "warm-up time of the start phase, which is not measured")

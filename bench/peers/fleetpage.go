@@ -66,7 +66,9 @@ program stays with its node. Compare the rows for all nodes, because etcd's lead
 without authentication, which favors it.
 
 Moving to the leader costs a second full TLS handshake, as it does at a site whose nodes have different names. Seatkeeper's nodes share their
-TLS ticket keys, but that helps only when the nodes also share a name, because a client resumes a session only with the name that issued it.`, plots)
+TLS ticket keys, but that helps only when the nodes also share a name, because a client resumes a session only with the name that issued it.
+A program that exits before its first heartbeat never pays for that, so the start rate does not include it. It shows in the row for the period just after
+the starts. The other costs are measured in the following period, when every program has sent a heartbeat.`, plots)
 	m.idle(r, plots)
 	m.storm(r)
 }
@@ -81,6 +83,7 @@ func (r *results) programRows() []paired {
 		r.pairedValue("Memory per program, all nodes (KB)", load.MemoryPerProgram(load.AllNodes), 1e-3),
 		r.pairedValue("CPU time per program, leader (µs per second)", load.CPUPerProgram(load.Leader), 1),
 		r.pairedValue("CPU time per program, all nodes (µs per second)", load.CPUPerProgram(load.AllNodes), 1),
+		r.pairedValue("The same, just after the starts (µs per second)", load.ValueFirstPeriodCPU, 1),
 		r.pairedValue("Open connections per program, all nodes", load.ConnectionsPerProgram(load.AllNodes), 1),
 	}
 }

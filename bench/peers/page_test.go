@@ -124,6 +124,7 @@ func fleetReport(starts, bytes, micros float64) *load.Report {
 	r.Add(load.ValueIdleMemory, 50e6, "bytes")
 	r.Add(load.MemoryPerProgram(load.Leader), bytes, "bytes")
 	r.Add(load.CPUPerProgram(load.Leader), micros, "us/s")
+	r.Add(load.ValueFirstPeriodCPU, micros, "us/s")
 	return r
 }
 

@@ -65,7 +65,7 @@ renew its seat at the end counts as having lost it. The storm's callers may be r
 	p.IntVar(&b.Programs, "programs", 2000, "number of programs that hold a seat in the hold and reconnect phases")
 	p.Float64Var(&b.Rate, "rate", 100, "number of holders to start per second")
 	p.DurationVar(&b.Idle, "idle", 10*time.Second, "measurement time for the idle cluster")
-	p.DurationVar(&b.Hold, "hold", 40*time.Second, "measurement time after all programs have started; use at least a third of the TTL")
+	p.DurationVar(&b.Hold, "hold", 40*time.Second, "length of each of the two measurements after all programs have started; use at least a third of the TTL")
 	p.IntVar(&b.Clients, "clients", 32, "number of programs that start at the same time in the start phase")
 	p.DurationVar(&b.Duration, "duration", 10*time.Second, "measurement time of the start phase")
 	p.DurationVar(&b.Warmup, "warmup", 2*time.Second, "warm-up time of the start phase, which is not measured")
