@@ -121,7 +121,7 @@ func TestSnapshotLoadsAfterARestoreExceedsTheAccessTokenLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("makes thousands of tokens; make test-e2e runs it")
 	}
-	const each = access.MaxTokens/2 + 100
+	const each = access.MaxTokens/2 + 200
 	fill := func(r *replica, from int) {
 		for i := range each {
 			x := access.Token{ID: fmt.Sprintf("%016x", from+i), Digest: access.Digest{1, byte(i), byte(i >> 8)}, Role: access.Client}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -213,6 +215,65 @@ func TestRemovingAUserRevokesWhatTheCallerMayAndCountsTheRest(t *testing.T) {
 			if !slices.Contains(s.listedIDs(s.admin), idOf(token)) {
 				t.Error("the access token of another tenant or user was revoked")
 			}
+		}
+	})
+}
+
+func TestCreatingATokenDropsThoseThatHaveExpired(t *testing.T) {
+	const day = lease.Date(24 * time.Hour / time.Millisecond)
+	onLeaderAndFollower(t, func(t *testing.T, s *managedSite) {
+		s.leader.SetClientSettings(auth.ClientSettings{TokensPerTenant: 2})
+		shop, api := s.token(access.Token{Role: access.Manager}), pb.NewAccessClient(s.conn)
+		expired := func(tenant string, ago lease.Date) string {
+			x := access.Token{Role: access.Client, Tenant: tenant}
+			auth.Mint(&x)
+			s.leader.node.set(func() {
+				x.Expires = s.leader.node.ledger.Calendar() - ago
+				s.leader.node.tokens, _ = s.leader.node.tokens.Create(x, false, 0)
+			})
+			return x.ID
+		}
+		longAgo, recently := expired("other", 8*day), expired("lab", day)
+		for _, want := range []map[string]bool{{longAgo: false, recently: true}, {recently: false}} { // the second token needs the place
+			if _, err := api.TokenCreate(s.as(shop), &pb.TokenCreateRequest{Role: "client", Tenant: "lab"}); err != nil {
+				t.Fatal(err)
+			}
+			for id, kept := range want {
+				if listed := s.listedIDs(s.admin); slices.Contains(listed, id) != kept {
+					t.Errorf("token %s must be kept: %v, but the list is %v", id, kept, listed)
+				}
+			}
+		}
+	})
+}
+
+func TestRevokingAllTokensOfATenantLeavesTheOthers(t *testing.T) {
+	onLeaderAndFollower(t, func(t *testing.T, s *managedSite) {
+		shop, api := s.token(access.Token{Role: access.Manager}), pb.NewAccessClient(s.conn)
+		customer := s.token(access.Token{Role: access.Manager, Tenant: "lab"})
+		s.token(access.Token{Role: access.Client, Tenant: "lab", User: "ann"})
+		s.token(access.Token{Role: access.Operator, Tenant: "lab"})
+		s.token(access.Token{Role: access.Client, Tenant: "other"})
+		s.token(access.Token{Role: access.Client})
+		_, withoutTenant := api.TokenRevoke(s.as(shop), &pb.TokenRevokeRequest{All: true})
+		_, ofAnother := api.TokenRevoke(s.as(customer), &pb.TokenRevokeRequest{All: true, Tenant: "other"})
+		got, err := api.TokenRevoke(s.as(shop), &pb.TokenRevokeRequest{All: true, Tenant: "lab"})
+		if withoutTenant == nil || ofAnother == nil || err != nil || len(got.Revoked) != 2 || got.Remaining != 1 {
+			t.Fatalf("without a tenant: %v; for another tenant: %v; result: %v, %v", withoutTenant, ofAnother, got, err)
+		}
+		list, err := api.TokenList(s.as(s.admin), &pb.TokenListRequest{Tenant: "lab", IncludeUnscoped: true, Newest: 1})
+		if len(list.GetTokens()) != 1 || list.Omitted != 3 {
+			t.Errorf("want one of the operator's token and the three without a tenant, got %v, %v", list, err)
+		}
+	})
+}
+
+func TestConnectionStringHasThePublicAddressAndNeedsTLSWithTheSystemCAs(t *testing.T) {
+	onLeaderAndFollower(t, func(t *testing.T, s *managedSite) {
+		s.leader.SetClientSettings(auth.ClientSettings{PublicAddresses: []string{"licenses.example:443"}, SystemCA: true})
+		made, err := pb.NewAccessClient(s.conn).TokenCreate(s.as(s.admin), &pb.TokenCreateRequest{Role: "manager", Tenant: "lab"})
+		if parsed, _ := connection.Parse(made.GetConnectionString()); parsed.Pinned() || !slices.Equal(parsed.Addresses, []string{"https://licenses.example:443"}) {
+			t.Errorf("%+v, %v", parsed, err)
 		}
 	})
 }

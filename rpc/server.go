@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"log"
@@ -176,7 +175,7 @@ func (s *Server) newManagement() *manage.Services {
 		StatusOfPeers:  s.statusOfPeers,
 		Alarms:         alarmSource(s.cfg),
 		TrustedKeys:    func() []string { return *s.trustedKeys.Load() },
-		TokenQuota:     func() int { return cmp.Or(s.auth.ClientSettings().TokensPerTenant, auth.DefaultTokensPerTenant) },
+		Settings:       s.auth.ClientSettings,
 		Certificates:   s.cfg.Diagnosis.Certificates,
 		Admission:      s.admission,
 		Reports:        s.reports,

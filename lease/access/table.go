@@ -89,7 +89,7 @@ func (t *Table) CreateWithin(c Capacity, x Token, first bool, now lease.Date) (*
 	case !first && !t.Enforced():
 		return t, refuse(lease.Invalid, "authentication is not enabled: create the first access token with seatkeeper acl bootstrap")
 	case t.Len() >= c.limitFor(&x):
-		return t, refuse(lease.Invalid, "the cluster already has %d access tokens and cannot store more: revoke expired tokens first", c.limitFor(&x))
+		return t, refuse(lease.Invalid, "the cluster already has %d access tokens and cannot store more: revoke those that are not needed", c.limitFor(&x))
 	}
 	if problem := x.check(now); problem != "" {
 		return t, refuse(lease.Invalid, "%s", problem)

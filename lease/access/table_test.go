@@ -178,17 +178,7 @@ func TestAccessResetAcceptsOnlyAnUnrestrictedAdminToken(t *testing.T) {
 		t.Errorf("a repeated reset changed the table, or it does not have two tokens: %v", table.List())
 	}
 	// Reset works even if the table is full, and the resulting table can be loaded.
-	full := make([]Token, 0, MaxTokens)
-	for i := range MaxTokens {
-		x := admin
-		text := Text([IDBytes]byte{9, byte(i >> 8), byte(i)}, [SecretBytes]byte{1})
-		x.ID, x.Digest, _ = Parse(text)
-		full = append(full, x)
-	}
-	crowd, err := Load(full)
-	if err != nil {
-		t.Fatal(err)
-	}
+	crowd := tableOfSize(t, MaxTokens+CapacityAt(lease.LatestLogVersion).reserve)
 	if _, r := crowd.Create(fresh, false, 2); r == nil {
 		t.Error("Create exceeded MaxTokens")
 	}

@@ -97,6 +97,9 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 		{"short-lived, distant and long-expired access tokens",
 			Facts{Tokens: []access.Token{signedIn, joining, token("day", "", -time.Hour, 23*time.Hour), token("far", "", 0, 31*day), token("old", "", -90*day, -8*day)}}, nil},
 
+		{"shared tables", Facts{Tables: []lease.TableUse{{Name: "notes", Used: 79, Limit: 100}, {Name: "policies", Used: 80, Limit: 100}, {Name: "prices", Used: 9, Limit: 9}}},
+			[]string{"critical table_filling prices|limit of 9 prices", "warning table_filling policies|80 policies"}},
+
 		{"missing voters", Facts{Peers: voters("a"), WantedVoters: 3}, []string{"warning voters_missing|only 1 of 3 voters has joined"}},
 		{"members that are not promoted", Facts{Peers: append(voters("a", "b"), cluster.Peer{ID: "c"}), WantedVoters: 3}, []string{"warning voters_missing|only 2 of 3"}},
 		{"no leader hides the missing voters", Facts{Node: "a", Leaderless: true, Peers: voters("a"), WantedVoters: 3}, []string{"critical no_leader|node a cannot"}},

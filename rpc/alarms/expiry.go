@@ -21,8 +21,8 @@ const (
 	Notice = 30 * day
 	// urgent is the time left at which the announcement becomes critical.
 	urgent = 7 * day
-	// expiredTokenNotice is how long an expired access token is reported, because clients may still be trying to use it.
-	expiredTokenNotice = 7 * day
+	// ExpiredTokenNotice is how long an expired access token is reported, because clients may still be trying to use it.
+	ExpiredTokenNotice = 7 * day
 	// maxNamed limits how many features, products, nodes or access tokens one alarm names.
 	maxNamed = 10
 )
@@ -218,7 +218,7 @@ func TokenNeedsAttention(t *access.Token, today time.Time) bool {
 		return false
 	}
 	left := t.Expires.Time().Sub(today)
-	return left <= Notice && left > -expiredTokenNotice
+	return left <= Notice && left > -ExpiredTokenNotice
 }
 
 // creationDelay allows for the difference between the clocks that set a token's expiry and its creation time.
@@ -250,7 +250,7 @@ func (f *Facts) tokensEnd(tenant string, tokens []access.Token) Alarm {
 	end := tokens[min(expired, len(tokens)-1)].Expires.Time()
 	subject := tenant + "/" + end.Format(time.DateOnly)
 	a := newAlarm(TokenEnds, subject+"/expired", "")
-	a.Lapses = end.Add(expiredTokenNotice)
+	a.Lapses = end.Add(ExpiredTokenNotice)
 	var parts []string
 	if expired < len(tokens) {
 		a = announcement(TokenEnds, subject, end, f.Today)

@@ -31,6 +31,7 @@ const (
 	RenewalDue         = "renewal_due"
 	PoolFull           = "pool_full"
 	Overdraft          = "overdraft"
+	TableFilling       = "table_filling"
 )
 
 // Kind describes all alarms of one kind.
@@ -131,6 +132,8 @@ var Kinds = []Kind{
 	legacy(cluster.FaultNotify, Warning, "operate/notifications.md",
 		"fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"),
 	legacy(cluster.AlarmRehearsal, Warning, recoveryPage+"#rehearse-a-recovery", "delete this cluster when the test is over"),
+	{Name: TableFilling, Severity: Warning, Page: "integrate/hosting.md#when-to-start-a-second-cluster", Delay: faultDelay,
+		Advice: "remove the entries that are no longer needed, or put new tenants on a second cluster"},
 	{Name: CertificateEnds, Severity: Warning, Page: rotatePage, Advice: RenewCertAdvice},
 	{Name: TokenEnds, Severity: Warning, Page: "deploy/authentication.md#manage-access-tokens", Delay: faultDelay,
 		Advice: "give their users new tokens and revoke the old ones, under Access tokens in the dashboard, or with seatkeeper token list and seatkeeper token revoke ID"},

@@ -32,6 +32,8 @@ type Facts struct {
 	// Denied reports whether a request for a feature was denied recently. It may be nil.
 	Denied func(tenant, feature string) bool
 	Tokens []access.Token
+	// Tables has the tables that all tenants share.
+	Tables []lease.TableUse
 
 	Node         string // the ID of the node that reports
 	Leaderless   bool
@@ -50,7 +52,7 @@ func (f *Facts) List() []Alarm {
 	if at := slices.IndexFunc(f.Raised, func(a lease.Alarm) bool { return a.Kind == cluster.FaultRetired }); at >= 0 {
 		return described(f.Raised[at : at+1]) // a retired node's view of the cluster is outdated
 	}
-	return ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(),
+	return ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(), f.fillingTables(),
 		f.expiringCertificates(), f.expiringTokens(), f.expiringSeats(), f.dueRenewals(), f.overdrafts(), f.fullPools()))
 }
 

@@ -39,6 +39,8 @@ type Scope struct {
 	Tenant, Vendor string
 	// Reader is the reader's access token. It may be nil.
 	Reader *access.Token
+	// HideNodes leaves out the alarms about nodes if the reader is scoped to a tenant.
+	HideNodes bool
 }
 
 // readsState reports whether the reader may know about products, and about access tokens other than its own.
@@ -89,6 +91,8 @@ func (s Scope) tokens(table *access.Table, today lease.Date) (list []access.Toke
 // wide reports whether the reader is not limited to one tenant.
 func (s Scope) wide() bool { return s.Reader == nil || s.Reader.Tenant == "" }
 
+func (s Scope) hidesNodes() bool { return s.HideNodes && !s.wide() }
+
 // Reading is what the rules need from the ledger.
 type Reading struct {
 	// Pools has the pools of the scope.
@@ -97,6 +101,9 @@ type Reading struct {
 	today    lease.Date
 	raised   []lease.Alarm
 	products []lease.Product
+	// tables is nil if the reader may not know about other tenants.
+	tables     []lease.TableUse
+	logVersion uint32
 }
 
 // Read copies the facts of a scope from the ledger. It is the only step that needs the state machine's lock.
@@ -111,12 +118,25 @@ func Read(ld *lease.Ledger, scope Scope) Reading {
 	if scope.readsState() {
 		r.products = ld.Products(scope.Tenant)
 	}
+	if scope.hidesNodes() {
+		r.raised = slices.DeleteFunc(r.raised, func(a lease.Alarm) bool { return a.Kind == lease.AlarmCalendar })
+	}
+	r.readTables(ld)
 	return r
+}
+
+func (r *Reading) readTables(ld *lease.Ledger) {
+	if r.scope.wide() && r.scope.readsState() {
+		r.tables = ld.SharedTables()
+		r.logVersion = ld.LogVersion
+	}
 }
 
 // ReadFaults is like Read for all tenants, but leaves out their pools and products. The reader's access token may be nil.
 func ReadFaults(ld *lease.Ledger, reader *access.Token) Reading {
-	return Reading{scope: Scope{Reader: reader}, today: ld.Calendar(), raised: ld.Raised("")}
+	r := Reading{scope: Scope{Reader: reader}, today: ld.Calendar(), raised: ld.Raised("")}
+	r.readTables(ld)
+	return r
 }
 
 // Facts adds what the node knows to a reading of its ledger.
@@ -127,10 +147,17 @@ func (s Source) Facts(r Reading) *Facts {
 		return f
 	}
 	table, _ := n.Access()
-	_, led := n.Leader()
-	f.Raised = slices.Concat(f.Raised, n.Raised())
 	f.Denied = func(tenant, feature string) bool { return n.DeniedRecently(tenant, feature, r.today) }
 	f.Tokens = r.scope.tokens(table, r.today)
+	if r.tables != nil {
+		tokens := lease.TableUse{Name: "access tokens", Used: table.Valid(r.today), Limit: access.CapacityAt(r.logVersion).Tokens}
+		f.Tables = append(slices.Clip(r.tables), tokens)
+	}
+	if r.scope.hidesNodes() {
+		return f
+	}
+	_, led := n.Leader()
+	f.Raised = slices.Concat(f.Raised, n.Raised())
 	f.Node = n.ID()
 	f.Leaderless = !led
 	f.Peers = n.Peers()

@@ -22,6 +22,12 @@ type ClientSettings struct {
 	// TokensPerTenant is the number of access tokens up to which managers can create them for one tenant. 0 means
 	// DefaultTokensPerTenant.
 	TokensPerTenant int
+	// HideNodeAlarms hides the alarms about nodes from callers that are scoped to a tenant.
+	HideNodeAlarms bool
+	// PublicAddresses replace the members' addresses in connection strings. Each has the form host:port. With SystemCA,
+	// the strings have no fingerprints.
+	PublicAddresses []string
+	SystemCA        bool
 }
 
 // DefaultTokensPerTenant keeps a few tenants from using up the cluster's access tokens.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -93,7 +94,7 @@ func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateReques
 		return nil, err
 	}
 	answer := &pb.TokenCreateResponse{Token: token, Secret: secret, Join: target}
-	if role == access.Client && secret != "" {
+	if (role == access.Client || role == access.Manager) && secret != "" {
 		cluster := h.s.connectionTarget()
 		s := connection.To(cluster.Addresses, cluster.CaSha256, cluster.PeerName)
 		s.Token = secret
@@ -136,9 +137,15 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 			return nil, "", refusal
 		}
 	}
-	if isManager(auth.CallerOf(ctx)) {
+	hasQuota := isManager(auth.CallerOf(ctx))
+	if hasQuota {
 		h.s.creatingToken.Lock()
 		defer h.s.creatingToken.Unlock()
+	}
+	if err := h.dropExpired(ctx, &x, hasQuota && h.checkQuota(&x) != nil); err != nil {
+		return nil, "", err
+	}
+	if hasQuota {
 		if err := h.checkQuota(&x); err != nil {
 			return nil, "", err
 		}
@@ -163,26 +170,47 @@ func (h *accessService) redirectToLeader(ctx context.Context) error {
 }
 
 func (h *accessService) TokenList(ctx context.Context, r *pb.TokenListRequest) (*pb.TokenListResponse, error) {
-	tokens, today, err := h.currentTokens(ctx)
+	table, today, err := h.currentTokens(ctx)
 	if err != nil {
 		return nil, err
 	}
+	var tokens []*access.Token
+	if r.GetTenant() == "" {
+		tokens = slices.Collect(table.All())
+	} else {
+		tokens = tokensOf(table, r.GetTenant(), r.GetIncludeUnscoped())
+	}
 	caller := auth.CallerOf(ctx)
+	tokens = slices.DeleteFunc(tokens, func(x *access.Token) bool { return !manages(caller, x) })
+	slices.SortFunc(tokens, access.CompareAges)
 	answer := &pb.TokenListResponse{}
-	for _, x := range tokens {
-		if manages(caller, &x) && (r.GetTenant() == "" || x.Tenant == r.GetTenant()) {
-			answer.Tokens = append(answer.Tokens, tokenPB(x, today))
-		}
+	if newest := r.GetNewest(); newest > 0 && uint32(len(tokens)) > newest {
+		answer.Omitted = uint32(len(tokens)) - newest
+	}
+	for _, x := range tokens[answer.Omitted:] {
+		answer.Tokens = append(answer.Tokens, tokenPB(*x, today))
 	}
 	return answer, nil
+}
+
+// tokensOf returns the access tokens of a tenant, and optionally those that have no tenant.
+func tokensOf(table *access.Table, tenant string, includeUnscoped bool) []*access.Token {
+	tokens := slices.Collect(table.OfTenant(tenant))
+	if includeUnscoped {
+		tokens = slices.AppendSeq(tokens, table.OfTenant(""))
+	}
+	return tokens
 }
 
 func (h *accessService) TokenRevoke(ctx context.Context, r *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
 	if r.GetUser() != "" && r.GetId() != "" {
 		return nil, apierror.Invalid("send id or user, not both")
 	}
-	if r.GetUser() != "" {
-		return h.revokeUser(ctx, r)
+	if r.GetAll() && (r.GetUser() != "" || r.GetId() != "" || r.GetTenant() == "") {
+		return nil, apierror.Invalid("all needs a tenant, and cannot be combined with id or user")
+	}
+	if r.GetUser() != "" || r.GetAll() {
+		return h.revokeSeveral(ctx, r)
 	}
 	if r.GetId() == "" {
 		return nil, apierror.Invalid("id is missing; run `seatkeeper token list` to see the token IDs")

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,20 +53,20 @@ func (h *accessService) checkQuota(x *access.Token) error {
 			count++
 		}
 	}
-	if quota := h.s.cfg.TokenQuota(); count >= quota {
+	if quota := cmp.Or(h.s.cfg.Settings().TokensPerTenant, auth.DefaultTokensPerTenant); count >= quota {
 		return apierror.Forbidden(fmt.Sprintf("tenant %s has %d access tokens, and managers can create them only up to %d; "+
-			"revoke those that are unused or expired, or ask an admin to raise access.tokens_per_tenant", x.Tenant, count, quota))
+			"revoke those that are unused, or ask an admin to raise access.tokens_per_tenant", x.Tenant, count, quota))
 	}
 	return nil
 }
 
 // currentTokens returns all access tokens after a linearizable read, which ensures that the table is current.
-func (h *accessService) currentTokens(ctx context.Context) ([]access.Token, lease.Date, error) {
+func (h *accessService) currentTokens(ctx context.Context) (*access.Table, lease.Date, error) {
 	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Ledger) {}); err != nil {
 		return nil, 0, err
 	}
 	table, today := h.s.cfg.Node.Access()
-	return table.List(), today, nil
+	return table, today, nil
 }
 
 // checkRevocable returns an error unless the caller may revoke the token with the given ID. A token that the caller may
@@ -75,50 +76,57 @@ func (h *accessService) checkRevocable(ctx context.Context, id, tenant string) e
 	if !isManager(caller) && tenant == "" {
 		return nil
 	}
-	tokens, _, err := h.currentTokens(ctx)
+	table, _, err := h.currentTokens(ctx)
 	if err != nil {
 		return err
 	}
-	found := func(x access.Token) bool {
-		return x.ID == id && manages(caller, &x) && (tenant == "" || x.Tenant == tenant)
-	}
-	if !slices.ContainsFunc(tokens, found) {
+	if x := table.Find(id); x == nil || !manages(caller, x) || tenant != "" && x.Tenant != tenant {
 		return access.UnknownToken(id)
 	}
 	return nil
 }
 
-// revokeUser revokes the access tokens with which a user can act in a tenant. That includes the user's tokens without a
-// tenant.
-func (h *accessService) revokeUser(ctx context.Context, r *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
+// revokeSeveral revokes all access tokens of a tenant, or those with which a user can act in it. The latter include the
+// user's tokens without a tenant.
+func (h *accessService) revokeSeveral(ctx context.Context, r *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
 	tenant, err := decode.Tenant(r)
 	if err != nil {
 		return nil, err
 	}
-	tokens, today, err := h.currentTokens(ctx)
+	table, today, err := h.currentTokens(ctx)
 	if err != nil {
 		return nil, err
 	}
 	caller := auth.CallerOf(ctx)
 	answer := &pb.TokenRevokeResponse{}
+	tokens := tokensOf(table, tenant, !r.GetAll())
+	slices.SortFunc(tokens, access.CompareAges) // a manager goes before the tokens that it has created
 	for _, x := range tokens {
-		if x.User != r.GetUser() || x.Tenant != tenant && x.Tenant != "" {
+		if x.User != r.GetUser() && !r.GetAll() {
 			continue
 		}
-		if !manages(caller, &x) {
+		if !manages(caller, x) {
 			if !x.Expired(today) {
 				answer.Remaining++
 			}
 			continue
 		}
-		_, err := h.s.cfg.Replicate(ctx, fsm.RevokeToken{ID: x.ID, By: caller.Name})
-		if refusal, ok := errors.AsType[*lease.Refusal](err); ok && refusal.Reason == access.UnknownToken(x.ID).Reason {
-			continue // another caller has just revoked it
-		}
+		revoked, err := h.revokeIfKnown(ctx, fsm.RevokeToken{ID: x.ID, By: caller.Name})
 		if err != nil {
 			return nil, err
 		}
-		answer.Revoked = append(answer.Revoked, tokenPB(x, today))
+		if revoked {
+			answer.Revoked = append(answer.Revoked, tokenPB(*x, today))
+		}
 	}
 	return answer, nil
+}
+
+// revokeIfKnown revokes an access token. It returns false if another caller has just revoked it.
+func (h *accessService) revokeIfKnown(ctx context.Context, c fsm.RevokeToken) (bool, error) {
+	_, err := h.s.cfg.Replicate(ctx, c)
+	if refusal, ok := errors.AsType[*lease.Refusal](err); ok && refusal.Reason == access.UnknownToken(c.ID).Reason {
+		return false, nil
+	}
+	return err == nil, err
 }

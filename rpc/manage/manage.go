@@ -69,8 +69,8 @@ type Config struct {
 	Alarms alarms.Source
 	// TrustedKeys returns the vendors' public keys from the node's current configuration.
 	TrustedKeys func() []string
-	// TokenQuota returns the current value of auth.ClientSettings.TokensPerTenant.
-	TokenQuota func() int
+	// Settings returns what the site currently allows its clients and managers.
+	Settings func() auth.ClientSettings
 	// Certificates returns the node's certificates by their use, as in diagnosis.Process. It may be nil.
 	Certificates func() map[string][]*x509.Certificate
 

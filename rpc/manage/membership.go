@@ -290,9 +290,17 @@ func (h *membershipService) ConnectionTarget(ctx context.Context, _ *pb.Connecti
 
 func (s *Services) connectionTarget() *pb.ConnectionTargetResponse {
 	cfg := &s.cfg
-	target := &pb.ConnectionTargetResponse{PeerName: cfg.PeerName}
+	settings := cfg.Settings()
+	if settings.SystemCA {
+		target := &pb.ConnectionTargetResponse{}
+		for _, address := range settings.PublicAddresses {
+			target.Addresses = append(target.Addresses, "https://"+address)
+		}
+		return target
+	}
+	target := &pb.ConnectionTargetResponse{PeerName: cfg.PeerName, Addresses: settings.PublicAddresses}
 	for _, p := range cfg.Node.Peers() {
-		if p.APIAddress != "" {
+		if p.APIAddress != "" && len(settings.PublicAddresses) == 0 {
 			target.Addresses = append(target.Addresses, p.APIAddress)
 		}
 	}

@@ -35,7 +35,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	caller := auth.CallerOf(ctx)
 	vendor := caller.Vendor()
 	st, err := h.s.cfg.Read(ctx, r.GetStale(), func(ld *lease.Ledger) {
-		reading = alarms.Read(ld, alarms.Scope{Tenant: r.GetTenant(), Vendor: vendor, Reader: caller.Token})
+		reading = alarms.Read(ld, alarms.Scope{Tenant: r.GetTenant(), Vendor: vendor, Reader: caller.Token, HideNodes: h.s.cfg.Settings().HideNodeAlarms})
 		key = proof.KeyOf(ld)
 		if vendor != "" {
 			leases = ld.LeasesOfVendor(r.GetTenant(), vendor)

@@ -157,6 +157,15 @@ func alarmCases() map[string]alarmCase {
 		alarms.LicenseExpired: {words: "1 of 1 seats of expired 1", cause: func(n *troubledNode) { n.install(lease.Entitlement{Feature: "expired", Expiry: dateIn(-day)}, 0) }},
 		alarms.PoolFull:       {words: "full 1 of tenant default has no free seat", cause: func(n *troubledNode) { n.install(lease.Entitlement{Feature: "full"}, 1) }},
 		alarms.Overdraft:      {words: "uses its overdraft", cause: func(n *troubledNode) { n.install(lease.Entitlement{Feature: "overdrawn", Overdraft: 2}, 2) }},
+		alarms.TableFilling: {words: "products, and has room for", cause: func(n *troubledNode) {
+			changes := make([]lease.ProductChange, lease.MaxAllProducts/8)
+			for i := range changes {
+				changes[i] = lease.ProductChange{Vendor: "v", Name: fmt.Sprint(i), Features: []string{fmt.Sprint(i)}}
+			}
+			for i := range 7 {
+				n.apply(lease.SetProducts{Tenant: fmt.Sprint("buyer", i), Changes: changes})
+			}
+		}},
 		alarms.RenewalDue: {words: "are due for renewal", cause: func(n *troubledNode) {
 			renewal := lease.DateOf(time.Now().Add(11 * day).Truncate(day))
 			n.apply(lease.SetProducts{Tenant: "default", Changes: []lease.ProductChange{{Vendor: "acme", Name: "Studio", Features: []string{"full"}, Renewal: renewal}}})

@@ -12,6 +12,7 @@ import { lifetimeField, showOnce } from './token-form.js';
 /** @import { App, View } from './app.js' */
 
 const SHOWN = 200;
+const LOADED = 10_000;
 // A join token is missing, because it is created and used on the command line.
 const ROLES = {
   viewer: 'viewer: read-only access',
@@ -108,7 +109,7 @@ export function tokens(app) {
   const people = colleagues(app);
   const search = searchField('filter', 'Filter tokens');
   const filters = new Filters({ 'Filter tokens': search }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/tokens', ask: (signal) => get('/v1/tokens', {}, signal), draw }, table.el);
+  const list = reader(app, { call: 'GET /v1/tokens', ask: (signal) => get('/v1/tokens', { tenant: app.tenant, include_unscoped: true, newest: LOADED }, signal), draw }, table.el);
 
   /** @param {Api.TokenListResponse} answer */
   function draw(answer) {
@@ -116,6 +117,7 @@ export function tokens(app) {
     people.set(ofTenant, search.value);
     const matching = ofTenant.filter((t) => matches(search.value, t.description, t.id, t.role, t.tenant, t.user, t.vendor));
     table.set(matching.toReversed(), SHOWN);
+    if (answer.omitted) return `Only the newest ${LOADED} access tokens were searched. Select a tenant, or run seatkeeper token list.`;
     if (!matching.length) return 'No results.';
     return matching.length > SHOWN ? `Showing the newest ${SHOWN}. Use the filter to find others.` : '';
   }

@@ -392,7 +392,7 @@ type TokenCreateResponse struct {
 	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// For the role "join", how a new node finds and authenticates the cluster.
 	Join *JoinTarget `protobuf:"bytes,3,opt,name=join,proto3" json:"join,omitempty"`
-	// For the role "client", a connection string that contains the token. Empty if the caller generated the token.
+	// For the roles "client" and "manager", a connection string that contains the token. Empty if the caller generated the token.
 	ConnectionString string `protobuf:"bytes,4,opt,name=connection_string,json=connectionString,proto3" json:"connection_string,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -533,7 +533,11 @@ func (x *JoinTarget) GetGossipKeyId() string {
 type TokenListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If set, only the tokens that are scoped to this tenant are listed. A manager gets only the tokens that it may create.
-	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// With `tenant`, the tokens that have no tenant are listed too.
+	IncludeUnscoped bool `protobuf:"varint,2,opt,name=include_unscoped,json=includeUnscoped,proto3" json:"include_unscoped,omitempty"`
+	// If not 0, only this many of the newest tokens are listed.
+	Newest        uint32 `protobuf:"varint,3,opt,name=newest,proto3" json:"newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -575,11 +579,27 @@ func (x *TokenListRequest) GetTenant() string {
 	return ""
 }
 
+func (x *TokenListRequest) GetIncludeUnscoped() bool {
+	if x != nil {
+		return x.IncludeUnscoped
+	}
+	return false
+}
+
+func (x *TokenListRequest) GetNewest() uint32 {
+	if x != nil {
+		return x.Newest
+	}
+	return 0
+}
+
 // TokenListResponse is the response from `Access.TokenList`.
 type TokenListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The access tokens, oldest first.
-	Tokens        []*AccessToken `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
+	Tokens []*AccessToken `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
+	// The number of older tokens that `newest` has left out.
+	Omitted       uint32 `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -621,16 +641,25 @@ func (x *TokenListResponse) GetTokens() []*AccessToken {
 	return nil
 }
 
+func (x *TokenListResponse) GetOmitted() uint32 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
+}
+
 // TokenRevokeRequest is the request for `Access.TokenRevoke`.
 type TokenRevokeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The public ID of the access token, not its secret text. Required unless `user` is set.
+	// The public ID of the access token, not its secret text. Required unless `user` or `all` is set.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// If set, all tokens with which this user can act in the tenant are revoked, as far as the caller may revoke them.
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	// With `user`, the tenant. Empty means the tenant that the caller is scoped to, or else "default". With `id`, the
 	// token must be scoped to this tenant, unless the field is empty.
-	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// If true, all tokens that are scoped to `tenant` are revoked, as far as the caller may revoke them. `tenant` is required.
+	All           bool `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -686,12 +715,19 @@ func (x *TokenRevokeRequest) GetTenant() string {
 	return ""
 }
 
+func (x *TokenRevokeRequest) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
 // TokenRevokeResponse is the response from `Access.TokenRevoke`.
 type TokenRevokeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// With `user`, the tokens that were revoked.
+	// With `user` or `all`, the tokens that were revoked.
 	Revoked []*AccessToken `protobuf:"bytes,1,rep,name=revoked,proto3" json:"revoked,omitempty"`
-	// With `user`, the number of valid tokens that remain because only an admin can revoke them.
+	// With `user` or `all`, the number of valid tokens that remain because only an admin can revoke them.
 	Remaining     uint32 `protobuf:"varint,2,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1318,15 +1354,19 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\tca_sha256\x18\x01 \x01(\fR\bcaSha256\x12\x1b\n" +
 	"\tpeer_name\x18\x02 \x01(\tR\bpeerName\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\"\n" +
-	"\rgossip_key_id\x18\x04 \x01(\tR\vgossipKeyId\"*\n" +
+	"\rgossip_key_id\x18\x04 \x01(\tR\vgossipKeyId\"m\n" +
 	"\x10TokenListRequest\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"G\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12)\n" +
+	"\x10include_unscoped\x18\x02 \x01(\bR\x0fincludeUnscoped\x12\x16\n" +
+	"\x06newest\x18\x03 \x01(\rR\x06newest\"a\n" +
 	"\x11TokenListResponse\x122\n" +
-	"\x06tokens\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\x06tokens\"P\n" +
+	"\x06tokens\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\x06tokens\x12\x18\n" +
+	"\aomitted\x18\x02 \x01(\rR\aomitted\"b\n" +
 	"\x12TokenRevokeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
-	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"i\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x10\n" +
+	"\x03all\x18\x04 \x01(\bR\x03all\"i\n" +
 	"\x13TokenRevokeResponse\x124\n" +
 	"\arevoked\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\arevoked\x12\x1c\n" +
 	"\tremaining\x18\x02 \x01(\rR\tremaining\"\x0f\n" +

@@ -867,7 +867,8 @@ func (*ConnectionTargetRequest) Descriptor() ([]byte, []int) {
 // ConnectionTargetResponse is the response from `Membership.ConnectionTarget`.
 type ConnectionTargetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The API addresses of the members, as host:port.
+	// `access.public_addresses`, or else the API addresses of the members, as host:port. With `access.system_ca`, each
+	// begins with `https://`, and the other fields are empty.
 	Addresses []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// The SHA-256 hash of the public key of each CA in the leader's `tls.ca`. Empty without TLS.
 	CaSha256 [][]byte `protobuf:"bytes,2,rep,name=ca_sha256,json=caSha256,proto3" json:"ca_sha256,omitempty"`

@@ -71,7 +71,7 @@ See docs/use/workstations.md.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&o.addresses, "address", nil, "address for clients, such as one DNS name for all nodes (default: the members' addresses)")
+	f.StringSliceVar(&o.addresses, "address", nil, "address for clients, such as one DNS name for all nodes (default: access.public_addresses, or the members' addresses)")
 	f.BoolVar(&o.systemCA, "system-ca", false, "omit the fingerprints, so that clients verify the certificate with their system's CAs")
 	f.BoolVar(&o.newToken, "new-token", false, "create an access token with the role client, and include it")
 	f.StringVar(&o.tokenFile, "token-file", "", "include the access token from this file, which may hold an older connection string")
@@ -132,7 +132,8 @@ func (o stringOptions) stringFor(target *pb.ConnectionTargetResponse) (s connect
 	if !o.systemCA {
 		s = connection.To(target.Addresses, target.CaSha256, target.PeerName)
 	}
-	if list != "" && (s.Pinned() || o.systemCA) {
+	secure := o.systemCA || slices.ContainsFunc(s.Addresses, func(address string) bool { return strings.HasPrefix(address, "https://") })
+	if list != "" && (s.Pinned() || secure) {
 		list = config.SecureAddresses(list)
 	}
 	if list != "" {

@@ -16,20 +16,27 @@ import (
 
 func tokenRevokeCommand(a *cli.App) *cobra.Command {
 	var user string
+	var all bool
 	cmd := &cobra.Command{
 		Use:   "revoke ID",
-		Short: "Revoke an access token immediately, or all access tokens of a user",
+		Short: "Revoke an access token immediately, or all access tokens of a user or tenant",
 		Long: `Revokes the access token with an ID from "token list".
 
 With --user, it revokes all tokens with which that user can act in the tenant.
 It then says whether the user still holds seats, or has tokens that only an
-admin can revoke.`,
+admin can revoke.
+
+With --all, it revokes all tokens that are scoped to the tenant in --tenant.`,
 		Example: `  seatkeeper token revoke 5f2c81d09ab34e67
-  seatkeeper token revoke --user ann`,
+  seatkeeper token revoke --user ann
+  seatkeeper token revoke --all --tenant miller`,
 		Aliases:     []string{"rm", "delete"},
 		Annotations: cli.Traits(cli.PerTenant),
 		Args: func(cmd *cobra.Command, args []string) error {
-			if user == "" {
+			if all && (len(args) > 0 || user != "" || a.TenantFlag() == "") {
+				return cli.Usagef("--all needs --tenant, and cannot be combined with an ID or --user")
+			}
+			if user == "" && !all {
 				return cobra.ExactArgs(1)(cmd, args)
 			}
 			if len(args) > 0 {
@@ -40,6 +47,9 @@ admin can revoke.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if user != "" && cmd.Flags().Changed("tenant") && a.TenantFlag() == "" {
 				return cli.Usagef("--tenant is empty: give a value, or omit the flag")
+			}
+			if all {
+				return a.WithConn(func(c *cli.Conn) error { return revokeAll(cmd.Context(), a, c, a.TenantFlag()) })
 			}
 			if user != "" {
 				return a.WithConn(func(c *cli.Conn) error { return revokeUser(cmd.Context(), a, c, user) })
@@ -55,6 +65,7 @@ admin can revoke.`,
 		},
 	}
 	cmd.Flags().StringVar(&user, "user", "", "revoke all access tokens of this user")
+	cmd.Flags().BoolVar(&all, "all", false, "revoke all access tokens of the tenant in --tenant")
 	return cmd
 }
 
@@ -68,6 +79,28 @@ func revokeByID(ctx context.Context, a *cli.App, c *cli.Conn, id string) error {
 	}
 	fmt.Fprintf(a.Stderr, "revoked access token %s\n", id)
 	return a.PrintIfStructured(map[string]string{"revoked": id})
+}
+
+func revokeAll(ctx context.Context, a *cli.App, c *cli.Conn, tenant string) error {
+	name := cli.Printable(tenant)
+	if a.Attended() {
+		fmt.Fprintf(a.Stderr, "All programs of tenant %s will lose their seats.\n", name)
+		if err := a.Confirm(); err != nil {
+			return err
+		}
+	}
+	answer, err := c.Client.Access().TokenRevoke(ctx, &pb.TokenRevokeRequest{All: true, Tenant: tenant})
+	if err != nil {
+		return cli.APIError(err)
+	}
+	if len(answer.Revoked) == 0 && answer.Remaining == 0 {
+		return cli.Exitf(cli.ExitError1, "tenant %s has no access token: run `seatkeeper tenant list` to see the tenants", name)
+	}
+	fmt.Fprintf(a.Stderr, "revoked %s of tenant %s\n", cli.Plural(len(answer.Revoked), "access token"), name)
+	if answer.Remaining > 0 {
+		a.Warnf("tenant %s still has %s that you may not revoke", name, cli.Plural(int(answer.Remaining), "access token"))
+	}
+	return a.PrintIfStructured(answer)
 }
 
 func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, user string) error {
