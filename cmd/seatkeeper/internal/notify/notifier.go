@@ -26,10 +26,8 @@ const (
 	// not trigger a new notification. The delay also gives a new leader time to detect the problems that the old leader
 	// had reported.
 	resolveAfter = 5 * time.Minute
-	// maxPerKind limits the number of unresolved notifications of one kind. Without the limit, notifications about a
-	// thousand full pools could leave no room to store one about a lost node. When the limit is reached, a new problem
-	// is not reported until an earlier one is resolved.
-	maxPerKind = 100
+	// recountAfter is the shortest time between two notifications that count the unsent alarms of one kind.
+	recountAfter = 24 * time.Hour
 	// maxText and maxSubject limit a notification's text and subject, in bytes of JSON. The limits keep a notification
 	// small enough to store in the replicated state.
 	maxText    = 1200
@@ -61,6 +59,9 @@ type record struct {
 	Lapses time.Time `json:"lapses,omitzero"`
 	// Resolved is set while the notification about the problem's resolution waits for delivery.
 	Resolved time.Time `json:"resolved,omitzero"`
+	// OneTime is true if there was no room to track the problem. The record is then deleted after its delivery, so it is
+	// neither repeated nor resolved, and only the sentSet remembers it.
+	OneTime bool `json:"one_time,omitempty"`
 }
 
 // outgoing returns the notification that the record currently stands for.
@@ -87,6 +88,7 @@ type Notifier struct {
 	log     hclog.Logger
 
 	since, gone map[string]time.Time // when each problem appeared or disappeared, by its key in the replicated state
+	sentGone    map[string]time.Time // when the problem behind an entry of the sentSet disappeared
 	tried       map[string]attempts  // by notification ID
 	pause       receiverPause
 	outage      outage
@@ -118,7 +120,7 @@ func (n *Notifier) poll(ctx context.Context, hook config.Notify) {
 			n.log.Warn("failed to read or store notifications in the replicated state; retrying", "error", err)
 		}
 	} else {
-		n.since, n.gone = nil, nil
+		n.since, n.gone, n.sentGone = nil, nil, nil
 		clear(n.tried)
 	}
 	if !outageFailing && !slices.ContainsFunc(slices.Collect(maps.Values(n.tried)), attempts.failing) {
@@ -127,11 +129,12 @@ func (n *Notifier) poll(ctx context.Context, hook config.Notify) {
 }
 
 func (n *Notifier) lead(ctx context.Context, hook config.Notify) error {
-	active, records, st, err := n.observe(ctx)
+	sent := sentSet{}
+	active, records, st, err := n.observe(ctx, sent)
 	if err != nil {
 		return err
 	}
-	if err := n.raise(ctx, active, records, st); err != nil {
+	if err := n.raise(ctx, active, records, sent, st); err != nil {
 		return err
 	}
 	if err := n.resolve(ctx, hook, records, st); err != nil {
@@ -141,7 +144,8 @@ func (n *Notifier) lead(ctx context.Context, hook config.Notify) error {
 }
 
 // The observe method returns the active alarms, and the stored notifications by their keys in the replicated state.
-func (n *Notifier) observe(ctx context.Context) ([]alarms.Alarm, map[string]record, fsm.Status, error) {
+// It also fills in the sentSet.
+func (n *Notifier) observe(ctx context.Context, sent sentSet) ([]alarms.Alarm, map[string]record, fsm.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
 	var reading alarms.Reading
@@ -159,6 +163,9 @@ func (n *Notifier) observe(ctx context.Context) ([]alarms.Alarm, map[string]reco
 		if strings.HasPrefix(note.Key, notePrefix) && json.Unmarshal([]byte(note.Text), &r) == nil {
 			records[note.Key] = r
 		}
+		if strings.HasPrefix(note.Key, sentPrefix) {
+			sent[note.Key] = note.Text
+		}
 	}
 	// A notification about failed deliveries could not arrive until deliveries work again. reportOutage sends the one
 	// about a missing leader.
@@ -166,30 +173,64 @@ func (n *Notifier) observe(ctx context.Context) ([]alarms.Alarm, map[string]reco
 	return active, records, st, nil
 }
 
-// The raise method stores a notification for each problem that has lasted long enough and has not been reported yet.
-func (n *Notifier) raise(ctx context.Context, active []alarms.Alarm, records map[string]record, st fsm.Status) error {
-	ofKind := map[string]int{}
-	for _, r := range records {
-		ofKind[r.Kind]++
-	}
+// The raise method stores a notification for each problem that has lasted long enough and has not been reported yet. If
+// there are too many to track, the urgent ones get one-time notifications, and the others are counted.
+func (n *Notifier) raise(ctx context.Context, active []alarms.Alarm, records map[string]record, sent sentSet, st fsm.Status) error {
 	keys := make([]string, len(active))
 	for i, c := range active {
 		keys[i] = notePrefix + digest(c.Kind, c.Subject)
 	}
 	n.since = firstSeen(n.since, keys)
+	if err := n.forgetSent(ctx, sent, keys); err != nil {
+		return err
+	}
+	add := func(key string, r record) error {
+		r.ID = digest(st.ClusterID, key, time.Now().UnixNano())
+		r.Time = timestamp()
+		records[key] = r
+		return n.store(ctx, key, r, lease.MaxNoteTime)
+	}
+	room := newQuota(records, active, keys)
+	urgent := urgentOf(active)
+	unsent := map[string][]alarms.Alarm{}
 	for i, c := range active {
 		key := keys[i]
-		if _, known := records[key]; known || time.Since(n.since[key]) < n.Delay(c.Kind) || ofKind[c.Kind] >= maxPerKind {
-			continue
+		var err error
+		if _, known := records[key]; !known && !sent.has(key) {
+			n.since[countKey(c.Kind)] = time.Now() // the count stays unresolved while a new leader waits for the delay
+			switch {
+			case time.Since(n.since[key]) < n.Delay(c.Kind):
+			case room.track(c):
+				err = add(key, recordOf(c, false))
+			case !urgent[i] || !sent.hasRoomFor(key):
+				unsent[c.Kind] = append(unsent[c.Kind], c)
+			case room.oneTime < maxOneTime: // otherwise it waits for the next poll
+				room.oneTime++
+				err = add(key, recordOf(c, true))
+			}
 		}
-		records[key] = record{Notice: Notice{ID: digest(st.ClusterID, key, time.Now().UnixNano()), Kind: c.Kind,
-			Subject: shorten(c.Subject, maxSubject), Text: shorten(c.Text, maxText), Time: timestamp()}, Lapses: c.Lapses}
-		if err := n.store(ctx, key, records[key], lease.MaxNoteTime); err != nil {
+		if err == nil && records[key].OneTime { // also if the previous leader failed between the two writes
+			err = n.rememberSent(ctx, sent, key)
+		}
+		if err != nil {
 			return err
 		}
-		ofKind[c.Kind]++
+	}
+	for kind, list := range unsent {
+		text := shorten(countText(list), maxText)
+		last, known := records[countKey(kind)]
+		if known && (last.pending() || last.Text == text || time.Since(last.Time) < recountAfter) {
+			continue
+		}
+		if err := add(countKey(kind), record{Notice: Notice{Kind: kind, Subject: "more", Text: text}}); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+func recordOf(a alarms.Alarm, oneTime bool) record {
+	return record{Notice: Notice{Kind: a.Kind, Subject: shorten(a.Subject, maxSubject), Text: shorten(a.Text, maxText)}, Lapses: a.Lapses, OneTime: oneTime}
 }
 
 // The resolve method handles the problems that have been gone long enough. It marks their stored notifications as
@@ -246,7 +287,7 @@ func (n *Notifier) sendDue(ctx context.Context, hook config.Notify, records map[
 		}
 		keep := lease.MaxNoteTime
 		r.Done = true
-		if !r.Resolved.IsZero() {
+		if !r.Resolved.IsZero() || r.OneTime {
 			r, keep = record{}, 0
 		}
 		if err := n.store(ctx, key, r, keep); err != nil {
@@ -261,9 +302,13 @@ func (n *Notifier) store(ctx context.Context, key string, r record, keep time.Du
 	if err != nil {
 		return err
 	}
+	return n.setNote(ctx, key, string(text), keep)
+}
+
+func (n *Notifier) setNote(ctx context.Context, key, text string, keep time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	applied, err := n.node.Propose(ctx, lease.SetNote{Note: lease.Note{Key: key, Text: string(text)}, Keep: keep})
+	applied, err := n.node.Propose(ctx, lease.SetNote{Note: lease.Note{Key: key, Text: text}, Keep: keep})
 	if err == nil && applied.Reply.Refusal != nil {
 		return applied.Reply.Refusal
 	}

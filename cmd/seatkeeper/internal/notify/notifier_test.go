@@ -113,17 +113,22 @@ func (w *world) apply(c lease.Command) {
 	}
 }
 
-// expect advances the clock by d, and checks that exactly one notification is delivered for each of the texts, in order.
-func (w *world) expect(d time.Duration, texts ...string) {
-	w.t.Helper()
-	w.delivered = nil
-	for step := max(pollInterval, d/500); d > 0; d -= step {
+// pass advances the clock by d, and lets the notifiers poll after each step.
+func (w *world) pass(d, step time.Duration) {
+	for ; d > 0; d -= step {
 		time.Sleep(step)
 		w.ledger.Advance(w.ledger.Now().Add(step), lease.DateOf(time.Now()))
 		for _, n := range w.notifiers {
 			n.poll(w.t.Context(), w.hook)
 		}
 	}
+}
+
+// expect advances the clock by d, and checks that exactly one notification is delivered for each of the texts, in order.
+func (w *world) expect(d time.Duration, texts ...string) {
+	w.t.Helper()
+	w.delivered = nil
+	w.pass(d, max(pollInterval, d/500))
 	if !slices.EqualFunc(w.delivered, texts, func(n Notice, text string) bool { return strings.Contains(n.Text, text) }) {
 		w.t.Fatalf("notifications %+v, want %q", w.delivered, texts)
 	}
@@ -251,10 +256,10 @@ func TestFloodOfOneAlarmKindDoesNotSuppressOtherNotifications(t *testing.T) {
 		for i := range lease.MaxNotes {
 			w.alarms = append(w.alarms, lease.Alarm{Kind: lease.AlarmSoftLimit, Subject: fmt.Sprint(long, i), Text: long})
 		}
-		w.expect(20*time.Second, slices.Repeat([]string{"…"}, maxPerKind)...)
+		w.expect(20*time.Second, append(slices.Repeat([]string{"…"}, maxPerKind), "not sent: 924 ")...)
 		w.alarms = append(w.alarms, backupAlarm("fails")...)
 		w.expect(20*time.Second, "fails")
 		w.alarms = nil
-		w.expect(resolveAfter+20*time.Second, slices.Repeat([]string{"resolved: "}, maxPerKind+1)...)
+		w.expect(resolveAfter+20*time.Second, slices.Repeat([]string{"resolved: "}, maxPerKind+2)...)
 	})
 }
