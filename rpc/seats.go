@@ -202,8 +202,10 @@ func checkinPB(a cluster.Applied) *pb.CheckinResponse {
 func (h *seatsService) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewResponse, error) {
 	var cmd lease.Checkout
 	var err error
-	if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
-		return nil, err
+	if !listsFeatures(r) {
+		if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
+			return nil, err
+		}
 	}
 	if cmd.Principal, err = decode.Principal(r, auth.CallerOf(ctx).IP); err != nil {
 		return nil, err
@@ -220,6 +222,9 @@ func (h *seatsService) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.P
 		if cmd.Session.ID, err = decode.SessionID(r.GetSessionId()); err != nil {
 			return nil, err
 		}
+	}
+	if listsFeatures(r) {
+		return h.previewFeatures(ctx, cmd, r.GetAccept())
 	}
 	var items []lease.PreviewItem
 	var granted bool

@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proofcheck"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // Item is one entry of a checkout. An Item requests Count seats of Feature, from a license that covers Version or a
@@ -159,10 +160,34 @@ func (c *Client) Tenant() string { return c.cfg.Tenant }
 
 // Preview reports whether the given user would be granted the items, and if not, why. Preview takes no seats.
 func (c *Client) Preview(ctx context.Context, p lease.Principal, items ...Item) (*pb.PreviewResponse, error) {
+	if len(items) == 0 {
+		return nil, &Error{Reason: lease.Invalid, Message: "feature is missing; use Features to list all features", Final: true}
+	}
+	req := c.previewRequest(p)
+	req.Items = c.wireItems(items)
+	return c.Seats().Preview(ctx, req)
+}
+
+// Features lists the features of the client's tenant, sorted by name. Each item says whether the given user would be granted
+// one seat now, and if not, why. If Config.VendorKeys is set, the list has only the features that are licensed with those
+// keys. The list is not signed, so use it for display, and let only a checkout unlock a feature.
+//
+// Features fails if there are more than 10,000 features, and with NotUpgraded if the server is too old.
+func (c *Client) Features(ctx context.Context, p lease.Principal) ([]*pb.PreviewItem, error) {
+	req := c.previewRequest(p)
+	req.Accept = c.wireAccept(Accept{})
+	response, err := c.Seats().Preview(ctx, req)
+	if e, ok := errors.AsType[*Error](err); ok && wire.CannotListFeatures(e.Reason, e.Message) {
+		return nil, &Error{Reason: NotUpgraded, Message: "the license server is too old to list its features; upgrade it", Final: true}
+	}
+	return response.GetItems(), err
+}
+
+func (c *Client) previewRequest(p lease.Principal) *pb.PreviewRequest {
 	defaultUser := p.User == ""
 	p = fillPrincipal(p)
-	return c.Seats().Preview(ctx, &pb.PreviewRequest{Items: c.wireItems(items), User: p.User, UserIsDefault: defaultUser, Host: p.Host,
-		Display: p.Display, VendorDefined: p.VendorDefined, Project: p.Project, Tenant: c.cfg.Tenant})
+	return &pb.PreviewRequest{User: p.User, UserIsDefault: defaultUser, Host: p.Host,
+		Display: p.Display, VendorDefined: p.VendorDefined, Project: p.Project, Tenant: c.cfg.Tenant}
 }
 
 // Verify asks the cluster whether ref names a current lease with the right fencing token.

@@ -19,7 +19,7 @@ const (
 )
 
 // DetailOf returns the detail of a refusal that a client has received. Servers of earlier releases send few details or none,
-// so DetailOf falls back on the wording of those releases. No other code in a client may search a server's message.
+// so DetailOf falls back on the wording of those releases. No other file of a client may search a server's message.
 func DetailOf(reason, detail, message string) string {
 	if detail != "" {
 		return detail
@@ -45,4 +45,9 @@ func DetailOf(reason, detail, message string) string {
 	r := lease.Refusal{Reason: lease.Reason(reason), Message: message}
 	r.RecoverCause()
 	return r.Detail
+}
+
+// CannotListFeatures reports whether a server refused a preview without a feature because it is too old to list the features.
+func CannotListFeatures(reason lease.Reason, message string) bool {
+	return reason == lease.Invalid && strings.Contains(message, "feature is missing")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -397,16 +398,31 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 	var seats seatFlags
 	var session string
 	cmd := &cobra.Command{
-		Use:               "preview FEATURE[:VERSION]…",
-		Short:             "Show whether a checkout would succeed, without checking out any seats",
-		Long:              "Shows whether a checkout would succeed, without checking out any seats.\n\nExits with 0 if all seats would be granted, and with 75 if waiting may help.\nFor other denials, it exits with the same code as \"seatkeeper checkout\".",
-		Example:           `  seatkeeper preview cad solver=4 --user ann`,
+		Use:   "preview [FEATURE[:VERSION]…]",
+		Short: "Show whether a checkout would succeed, or list the features that you can use",
+		Long: `Shows whether a checkout would succeed, without checking out any seats.
+
+Exits with 0 if all seats would be granted, and with 75 if waiting may help.
+For other denials, it exits with the same code as "seatkeeper checkout".
+
+Without a feature, it lists all features and shows whether you would get one
+seat of each. It then exits with 0, even if some would be denied.`,
+		Example: `  seatkeeper preview cad solver=4 --user ann
+  seatkeeper preview --vendor acme`,
 		Annotations:       cli.Traits(cli.PerTenant, cli.Query),
-		Args:              featureArgs,
+		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			seats.fill(a)
-			items, err := seats.accept.items(args, seats.count)
+			listing := len(args) == 0
+			if err := cli.Needs(cmd, !listing, "with a feature", "count"); err != nil {
+				return err
+			}
+			var items []*pb.Item
+			accept, err := seats.accept.parse()
+			if !listing {
+				items, err = seats.accept.items(args, seats.count)
+			}
 			if err != nil {
 				return err
 			}
@@ -416,7 +432,13 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 					VendorDefined: seats.vendorDefined, Project: seats.project, SessionId: session, Tenant: a.Cfg.Client.Tenant,
 					Booking: seats.booking,
 				}
+				if listing {
+					req.Accept = decode.FormatAccept(accept)
+				}
 				answer, err := c.Seats.Preview(cmd.Context(), req)
+				if e, ok := errors.AsType[*client.Error](err); ok && listing && wire.CannotListFeatures(e.Reason, e.Message) {
+					return cli.Refusal(client.NotUpgraded, "the server is too old to list its features: upgrade it, or name a feature", true)
+				}
 				if err == nil && seats.bookingOptional && cli.ReasonOf(previewVerdict(answer)) == string(lease.BookingUnknown) {
 					req.Booking = ""
 					answer, err = c.Seats.Preview(cmd.Context(), req)
@@ -427,7 +449,13 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 				if err := a.Print(answer, func(t *cli.Table) { drawPreview(t, answer) }); err != nil {
 					return err
 				}
-				return previewVerdict(answer)
+				if !listing {
+					return previewVerdict(answer)
+				}
+				if len(answer.Items) == 0 {
+					a.WarnOfUnknownName(cmd.Context(), c, "")
+				}
+				return nil
 			})
 		},
 	}

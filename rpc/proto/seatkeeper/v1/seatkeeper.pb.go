@@ -191,7 +191,7 @@ func (x *PreviewRequest) GetUserIsDefault() bool {
 // PreviewResponse is the response from `Seats.Preview`.
 type PreviewResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if a checkout of all items together would be granted now.
+	// True if a checkout of all items together would be granted now. Always false in a list of all features.
 	Granted bool `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
 	// The result for each item.
 	Items []*PreviewItem `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`

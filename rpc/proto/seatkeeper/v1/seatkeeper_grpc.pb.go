@@ -58,6 +58,9 @@ type SeatsClient interface {
 	// Checkin releases the given leases, or all leases of the session if none are given.
 	Checkin(ctx context.Context, in *CheckinRequest, opts ...grpc.CallOption) (*CheckinResponse, error)
 	// Preview reports whether a checkout would be granted now, and if not, why. It does not take any seats.
+	//
+	// A request without `feature`, `version`, `count` and `items` lists the tenant's features that `accept` allows, up to
+	// 10,000 and sorted by name. Each item is then the result of a separate checkout of one seat.
 	Preview(ctx context.Context, in *PreviewRequest, opts ...grpc.CallOption) (*PreviewResponse, error)
 	// Verify reports whether a lease is still valid and has the given fencing token.
 	Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*VerifyResponse, error)
@@ -171,6 +174,9 @@ type SeatsServer interface {
 	// Checkin releases the given leases, or all leases of the session if none are given.
 	Checkin(context.Context, *CheckinRequest) (*CheckinResponse, error)
 	// Preview reports whether a checkout would be granted now, and if not, why. It does not take any seats.
+	//
+	// A request without `feature`, `version`, `count` and `items` lists the tenant's features that `accept` allows, up to
+	// 10,000 and sorted by name. Each item is then the result of a separate checkout of one seat.
 	Preview(context.Context, *PreviewRequest) (*PreviewResponse, error)
 	// Verify reports whether a lease is still valid and has the given fencing token.
 	Verify(context.Context, *VerifyRequest) (*VerifyResponse, error)
