@@ -58,6 +58,16 @@ func (u *update) mergeLedger(imports []*lease.LogImport) (changed bool, err erro
 	return changed, nil
 }
 
+// forgottenLogs returns the imports from before the cluster's start that retention has deleted, including their summaries.
+func (r *Reader) forgottenLogs(f *Filter) (list logs) {
+	for _, x := range r.view.Ledger.LogImports() {
+		if !x.Removed && x.From < r.Started && x.To <= r.Deleted[Usage] && r.findAny(x.ID).ID == 0 {
+			list = append(list, Log{ID: x.ID, Source: Source{Tenant: x.Tenant, Vendor: x.Vendor}, From: x.From, To: x.To})
+		}
+	}
+	return list.matching(f)
+}
+
 // RecordLogs passes commands to propose that tell the ledger about the imported periods that it does not know yet. It first
 // writes their records to disk. An empty tenant means all tenants.
 func (s *Store) RecordLogs(ctx context.Context, tenant string, propose func(lease.Command) error) error {

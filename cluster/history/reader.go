@@ -123,6 +123,8 @@ type Coverage struct {
 	External []ExternalGap
 	// Rounded is true if a whole day had to stand for a part of it.
 	Rounded bool
+	// NamesMerged is true if a day had more than MaxKeys names, and some of the report's names were counted as Other.
+	NamesMerged bool
 	// SampleUntil is when the sample data ends, if the period includes any.
 	SampleUntil lease.Date
 }
@@ -153,6 +155,13 @@ func (r *Reader) coverage(f *Filter, from, to lease.Date) (c Coverage, err error
 	if err != nil {
 		return c, err
 	}
+	forgotten := r.forgottenLogs(f).periods().Without(logged)
+	for _, x := range forgotten.Within(Dates(from, max(from, min(to, r.Started)))) {
+		g := Gap{Reason: Expired}
+		g.From, g.To = x.Span()
+		c.Gaps = append(c.Gaps, g)
+	}
+	logged = logged.Union(forgotten)
 	start := r.startWith(logged)
 	if from != 0 && from < start {
 		c.Add(Gap{From: from, To: min(to, start), Reason: NotStarted})

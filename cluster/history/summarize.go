@@ -55,6 +55,18 @@ func (p *Piece) Known(from, to lease.Date) int64 {
 	return p.window.time(from, to)
 }
 
+// mergesNames reports whether the piece counts some users, hosts or other names as Other.
+func (p *Piece) mergesNames() bool {
+	for _, list := range p.Series {
+		for _, s := range list {
+			if slices.ContainsFunc(s.Totals, func(t *hv1.Total) bool { return t.Key == Other }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // maxStepValues limits the values in all timelines of a piece whose steps the caller chose.
 const maxStepValues = 2_000_000
 
@@ -101,6 +113,7 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 					c.Add(g)
 				}
 			}
+			c.NamesMerged = c.NamesMerged || p.mergesNames()
 			if err := visit(p); err != nil {
 				return c, err
 			}

@@ -43,7 +43,7 @@ func (s *Service) Concurrency(ctx context.Context, req *pb.ConcurrencyRequest) (
 		return nil, err
 	}
 	answer := &pb.ConcurrencyResponse{}
-	return answer, s.read(ctx, s.historySlots, func(r reader) error {
+	return answer, s.read(ctx, &s.historySlots, req.GetTenant(), func(r reader) error {
 		q.Parts = []hv1.Part{hv1.Part_PART_TIMELINE}
 		q.Steps = next.edges(q.From, cmp.Or(q.To, max(r.Now(), q.From+1)), zone, maxPoints)
 		if q.Steps == nil {

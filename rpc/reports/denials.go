@@ -38,12 +38,12 @@ func (s *Service) Denials(ctx context.Context, req *pb.DenialsRequest) (*pb.Deni
 		wanted := reasonMatches && (!req.GetOnlyTrue() || history.Unmet(d))
 		return wanted && search.matches(0, history.PrincipalOf(d.Holder), d.Pool.Feature)
 	}
-	slots := s.pageSlots
+	slots := &s.pageSlots
 	if req.GetTotals() {
-		slots = s.historySlots
+		slots = &s.historySlots
 	}
 	answer := &pb.DenialsResponse{OldestFirst: p.OldestFirst}
-	return answer, s.read(ctx, slots, func(r reader) error {
+	return answer, s.read(ctx, slots, req.GetTenant(), func(r reader) error {
 		if err := r.Denials(p.Listing, func(d *hv1.Denial) bool { return !matches(d) || p.add(history.DenialKey(d), denialPB(d)) }); err != nil {
 			return err
 		}

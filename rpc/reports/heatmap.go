@@ -29,7 +29,7 @@ func (s *Service) Heatmap(ctx context.Context, req *pb.HeatmapRequest) (*pb.Heat
 	}
 	answer := &pb.HeatmapResponse{}
 	used := false
-	err = s.read(ctx, s.historySlots, func(r reader) error {
+	err = s.read(ctx, &s.historySlots, req.GetTenant(), func(r reader) error {
 		c, err := r.Summarize(q, func(p *history.Piece) error {
 			lines := p.Series[hv1.Part_PART_TIMELINE]
 			for _, l := range lines {

@@ -52,7 +52,7 @@ func (s *Service) makePlan(ctx context.Context, req *pb.PlanRequest, progress fu
 	for _, n := range req.GetSeats() {
 		x.in.Counts = append(x.in.Counts, int(n))
 	}
-	if err := s.read(ctx, s.historySlots, x.read); err != nil {
+	if err := s.read(ctx, &s.historySlots, tenant, x.read); err != nil {
 		return nil, err
 	}
 	answer := x.answer

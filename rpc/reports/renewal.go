@@ -38,7 +38,7 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		return nil, err
 	}
 	answer := &pb.RenewalResponse{}
-	return answer, s.read(ctx, s.historySlots, func(r reader) (err error) {
+	return answer, s.read(ctx, &s.historySlots, req.GetTenant(), func(r reader) (err error) {
 		q := &report.query
 		to := min(cmp.Or(q.To, r.Now()), r.Now())
 		requested := min(max(cmp.Or(q.From, to-renewalPeriod), 1), to)

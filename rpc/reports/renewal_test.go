@@ -210,7 +210,7 @@ func TestPaginationListsEveryUsageRecordOnceInEitherSortOrder(t *testing.T) {
 func TestReportComputationStopsWhenItsRequestIsCanceled(t *testing.T) {
 	s := busySite(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	err := s.api.read(ctx, s.api.historySlots, func(r reader) error {
+	err := s.api.read(ctx, &s.api.historySlots, "", func(r reader) error {
 		cancel()
 		_, err := r.Summarize(history.Query{Parts: []hv1.Part{hv1.Part_PART_USER}}, func(*history.Piece) error {
 			t.Error("the report continued after it was canceled")

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxAtOnce limits concurrent reports of each kind, to leave CPU time and memory for checkouts.
+	// maxAtOnce limits concurrent reports of each kind, to leave CPU time and memory for checkouts; see slots.
 	maxAtOnce = 2
 	// maxGaps limits the gaps that a response lists.
 	maxGaps = 1000
@@ -41,32 +41,16 @@ type Service struct {
 	AwaitPrices func(ctx context.Context, tenant string)
 
 	node Node
-	// Pages of records and lease listings have their own semaphores, so that they do not wait behind long reports.
-	historySlots, pageSlots, leaseSlots semaphore
+	// Pages of records and lease listings have their own slots, so that they do not wait behind long reports.
+	historySlots, pageSlots, leaseSlots slots
 	plans                               planner
+	maxRows                             int // of one response of UsageSums
 }
 
 // New creates the report service for a node.
 func New(node Node) *Service {
-	return &Service{node: node,
-		historySlots: make(semaphore, maxAtOnce), pageSlots: make(semaphore, maxAtOnce), leaseSlots: make(semaphore, maxAtOnce)}
+	return &Service{node: node, maxRows: maxSums}
 }
-
-// semaphore limits how many reports run at once.
-type semaphore chan struct{}
-
-var errBusy = apierror.Overloaded("this node is busy with other reports; try again, or use another node")
-
-func (t semaphore) take(ctx context.Context) error {
-	select {
-	case t <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return errBusy
-	}
-}
-
-func (t semaphore) release() { <-t }
 
 // reader reads the history for one request.
 type reader struct {
@@ -75,15 +59,15 @@ type reader struct {
 	current bool
 }
 
-// read runs a function on this node's history, once one of the given slots is free.
-func (s *Service) read(ctx context.Context, slots semaphore, fn func(reader) error) error {
+// read runs a function on this node's history, once one of the given slots is free for the tenant.
+func (s *Service) read(ctx context.Context, slots *slots, tenant string, fn func(reader) error) error {
 	if !slices.ContainsFunc(s.node.Peers(), func(p cluster.Peer) bool { return p.ID == s.node.ID() }) {
 		return &cluster.NotLeaderError{} // the history of a node that is not a member is meaningless
 	}
-	if err := slots.take(ctx); err != nil {
+	if err := slots.take(ctx, tenant); err != nil {
 		return err
 	}
-	defer slots.release()
+	defer slots.release(tenant)
 	err := history.ErrUnavailable
 	if store := s.node.History(); store != nil {
 		_, led := s.node.Leader()
@@ -119,6 +103,9 @@ func (r reader) coverage(c history.Coverage, to lease.Date) (out *pb.Coverage, t
 		c.Gaps = append(c.Gaps[:maxGaps-1], joined)
 	}
 	out = &pb.Coverage{Rounded: c.Rounded, SampleUntil: encode.Date(c.SampleUntil)}
+	if c.NamesMerged {
+		out.NamesMerged = new(true)
+	}
 	for _, g := range c.Gaps {
 		out.Gaps = append(out.Gaps, &pb.HistoryGap{
 			From:        encode.Date(g.From),

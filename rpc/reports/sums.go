@@ -16,7 +16,7 @@ import (
 // maxSums limits the rows of a report of sums, and the names that any report keeps in memory.
 const maxSums = 200_000
 
-var errTooManySums = apierror.Invalid(fmt.Sprintf("the report would have more than %d rows; use a shorter time range, or specify a feature", maxSums))
+var errTooManySums = apierror.Invalid(fmt.Sprintf("the report would have more than %d rows; use a shorter time range, or specify a feature or a vendor", maxSums))
 
 var groupings = map[string]hv1.Part{
 	"": hv1.Part_PART_FEATURE, "feature": hv1.Part_PART_FEATURE, "version": hv1.Part_PART_VERSION, "user": hv1.Part_PART_USER, "host": hv1.Part_PART_HOST,
@@ -48,25 +48,12 @@ func (s *Service) UsageSums(ctx context.Context, req *pb.UsageSumsRequest) (*pb.
 	}
 	answer := &pb.UsageSumsResponse{}
 	sums := map[featureKey]map[string]*hv1.Total{}
-	rows := 0
-	err = s.read(ctx, s.historySlots, func(r reader) error {
+	page := sumPage{sums: sums, limit: s.maxRows, paged: req.GetPaged(), first: req.GetPageToken()}
+	err = s.read(ctx, &s.historySlots, req.GetTenant(), func(r reader) error {
 		c, err := r.Summarize(q, func(p *history.Piece) error {
 			for _, series := range p.Series[part] {
-				totals := sums[keyOf(series)]
-				if totals == nil {
-					totals = map[string]*hv1.Total{}
-					sums[keyOf(series)] = totals
-				}
-				for _, t := range series.Totals {
-					if sum := totals[t.Key]; sum != nil {
-						addTotal(sum, t)
-						continue
-					}
-					totals[t.Key] = t
-					rows++
-					if rows > maxSums {
-						return errTooManySums
-					}
+				if err := page.add(series); err != nil {
+					return err
 				}
 			}
 			return nil
@@ -76,6 +63,9 @@ func (s *Service) UsageSums(ctx context.Context, req *pb.UsageSumsRequest) (*pb.
 	})
 	if err != nil {
 		return nil, err
+	}
+	if page.next != "" {
+		answer.NextPageToken = &page.next
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(sums), featureKey.compare) {
 		for _, key := range slices.Sorted(maps.Keys(sums[k])) {
@@ -90,6 +80,64 @@ func (s *Service) UsageSums(ctx context.Context, req *pb.UsageSumsRequest) (*pb.
 		delete(sums, k)
 	}
 	return answer, nil
+}
+
+// sumPage adds up the usage of as many whole tenants as fit in one response, in the order of their names.
+type sumPage struct {
+	sums        map[featureKey]map[string]*hv1.Total
+	rows, limit int
+	paged       bool
+	// first and next are the first tenants of this page and of the next page. An empty name leaves that end open.
+	first, next string
+}
+
+func (p *sumPage) add(series *hv1.Series) error {
+	if series.Tenant < p.first || p.next != "" && series.Tenant >= p.next {
+		return nil
+	}
+	totals := p.sums[keyOf(series)]
+	if totals == nil {
+		totals = map[string]*hv1.Total{}
+		p.sums[keyOf(series)] = totals
+	}
+	for _, t := range series.Totals {
+		if sum := totals[t.Key]; sum != nil {
+			addTotal(sum, t)
+			continue
+		}
+		totals[t.Key] = t
+		p.rows++
+	}
+	for p.rows > p.limit {
+		if err := p.halve(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// halve leaves the second half of the tenants to the next page.
+func (p *sumPage) halve() error {
+	if !p.paged {
+		return errTooManySums
+	}
+	var tenants []string
+	for k := range p.sums {
+		tenants = append(tenants, k.tenant)
+	}
+	slices.Sort(tenants)
+	tenants = slices.Compact(tenants)
+	if len(tenants) == 1 {
+		return apierror.Invalid(fmt.Sprintf("tenant %s alone would have more than %d rows; use a shorter time range, or specify a feature or a vendor", tenants[0], p.limit))
+	}
+	p.next = tenants[len(tenants)/2]
+	for k, totals := range p.sums {
+		if k.tenant >= p.next {
+			p.rows -= len(totals)
+			delete(p.sums, k)
+		}
+	}
+	return nil
 }
 
 func addTotal(sum, t *hv1.Total) {

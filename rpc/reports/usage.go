@@ -18,7 +18,7 @@ func (s *Service) Usage(ctx context.Context, req *pb.UsageRequest) (*pb.UsageRes
 	}
 	p.Version = req.GetVersion()
 	answer := &pb.UsageResponse{OldestFirst: p.OldestFirst}
-	return answer, s.read(ctx, s.pageSlots, func(r reader) error {
+	return answer, s.read(ctx, &s.pageSlots, req.GetTenant(), func(r reader) error {
 		if err := r.Checkouts(p.Listing, func(l *hv1.Lease) bool { return p.add(history.LeaseKey(l), usagePB(l)) }); err != nil {
 			return err
 		}

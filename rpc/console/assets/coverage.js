@@ -23,10 +23,11 @@ function describeAll(gaps) {
   return gaps.slice(0, LISTED).map(describe).join('; ') + more;
 }
 
-/** incomplete says which periods a report lacks. It returns '' for a complete report. @param {Api.Coverage | null} [coverage] */
+/** incomplete says what a report lacks. It returns '' for a complete report. @param {Api.Coverage | null} [coverage] */
 export function incomplete(coverage) {
   const gaps = lacking(coverage);
-  return gaps.length ? `Incomplete: ${describeAll(gaps)}.` : '';
+  const lacks = [describeAll(gaps), coverage?.names_merged && 'a day had too many names, so some are counted as (other)'].filter(Boolean);
+  return lacks.length ? `Incomplete: ${lacks.join('; ')}.` : '';
 }
 
 /** notLogged says which periods before the cluster's start no debug log covers. @param {Api.Coverage | null} [coverage] */

@@ -34,7 +34,10 @@ type Coverage struct {
 	SampleUntil string `protobuf:"bytes,3,opt,name=sample_until,json=sampleUntil,proto3" json:"sample_until,omitempty"`
 	// The periods in which a mirrored server's denials or usage are unknown, because no debug log covers them. Denials and
 	// recommended seats are then lower bounds. These periods do not set `truncated`. The list has the oldest 1,000.
-	ExternalGaps  []*ExternalGap `protobuf:"bytes,4,rep,name=external_gaps,json=externalGaps,proto3" json:"external_gaps,omitempty"`
+	ExternalGaps []*ExternalGap `protobuf:"bytes,4,rep,name=external_gaps,json=externalGaps,proto3" json:"external_gaps,omitempty"`
+	// True if a day had more users, hosts or projects than the history tells apart, so that some of the report's usage has
+	// the key "(other)". The totals of each feature remain exact, and `truncated` is not set. Omitted if false.
+	NamesMerged   *bool `protobuf:"varint,5,opt,name=names_merged,json=namesMerged,proto3,oneof" json:"names_merged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -95,6 +98,13 @@ func (x *Coverage) GetExternalGaps() []*ExternalGap {
 		return x.ExternalGaps
 	}
 	return nil
+}
+
+func (x *Coverage) GetNamesMerged() bool {
+	if x != nil && x.NamesMerged != nil {
+		return *x.NamesMerged
+	}
+	return false
 }
 
 // ExternalGap is a period in which a mirror polled a third-party license server, and no debug log covers that server.
@@ -1007,7 +1017,12 @@ type UsageSumsRequest struct {
 	// If true, returns one sum for each key over all features, instead of one for each key and feature.
 	AcrossFeatures bool `protobuf:"varint,9,opt,name=across_features,json=acrossFeatures,proto3" json:"across_features,omitempty"`
 	// Only features of this vendor.
-	Vendor        string `protobuf:"bytes,10,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Vendor string `protobuf:"bytes,10,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// If true, a report with more than 200,000 sums is divided into pages instead of being refused. All sums of a tenant are
+	// on the same page.
+	Paged bool `protobuf:"varint,11,opt,name=paged,proto3" json:"paged,omitempty"`
+	// The `next_page_token` of the previous response. Empty for the first page.
+	PageToken     string `protobuf:"bytes,12,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1108,6 +1123,20 @@ func (x *UsageSumsRequest) GetAcrossFeatures() bool {
 func (x *UsageSumsRequest) GetVendor() string {
 	if x != nil {
 		return x.Vendor
+	}
+	return ""
+}
+
+func (x *UsageSumsRequest) GetPaged() bool {
+	if x != nil {
+		return x.Paged
+	}
+	return false
+}
+
+func (x *UsageSumsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
 	}
 	return ""
 }
@@ -1259,7 +1288,9 @@ type UsageSumsResponse struct {
 	// True if records from the time range are missing or have expired.
 	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The periods for which the report has no data.
-	Coverage      *Coverage `protobuf:"bytes,3,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	Coverage *Coverage `protobuf:"bytes,3,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	// The token for the next page. Omitted on the last page, and if the request did not set `paged`.
+	NextPageToken *string `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3,oneof" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1313,6 +1344,13 @@ func (x *UsageSumsResponse) GetCoverage() *Coverage {
 		return x.Coverage
 	}
 	return nil
+}
+
+func (x *UsageSumsResponse) GetNextPageToken() string {
+	if x != nil && x.NextPageToken != nil {
+		return *x.NextPageToken
+	}
+	return ""
 }
 
 // ConcurrencyRequest is the request for `History.Concurrency`.
@@ -3146,12 +3184,14 @@ var File_seatkeeper_v1_usage_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"\xb7\x01\n" +
+	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"\xf0\x01\n" +
 	"\bCoverage\x12-\n" +
 	"\x04gaps\x18\x01 \x03(\v2\x19.seatkeeper.v1.HistoryGapR\x04gaps\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\bR\arounded\x12!\n" +
 	"\fsample_until\x18\x03 \x01(\tR\vsampleUntil\x12?\n" +
-	"\rexternal_gaps\x18\x04 \x03(\v2\x1a.seatkeeper.v1.ExternalGapR\fexternalGaps\"\xc1\x01\n" +
+	"\rexternal_gaps\x18\x04 \x03(\v2\x1a.seatkeeper.v1.ExternalGapR\fexternalGaps\x12&\n" +
+	"\fnames_merged\x18\x05 \x01(\bH\x00R\vnamesMerged\x88\x01\x01B\x0f\n" +
+	"\r_names_merged\"\xc1\x01\n" +
 	"\vExternalGap\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
@@ -3236,7 +3276,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\ftrue_denials\x18\x03 \x01(\rR\vtrueDenials\x12\x18\n" +
 	"\aretries\x18\x04 \x01(\rR\aretries\x12\x16\n" +
 	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x16\n" +
-	"\x06vendor\x18\x06 \x01(\tR\x06vendor\"\xfb\x01\n" +
+	"\x06vendor\x18\x06 \x01(\tR\x06vendor\"\xb0\x02\n" +
 	"\x10UsageSumsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -3248,7 +3288,10 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x02by\x18\b \x01(\tR\x02by\x12'\n" +
 	"\x0facross_features\x18\t \x01(\bR\x0eacrossFeatures\x12\x16\n" +
 	"\x06vendor\x18\n" +
-	" \x01(\tR\x06vendor\"\xcc\x02\n" +
+	" \x01(\tR\x06vendor\x12\x14\n" +
+	"\x05paged\x18\v \x01(\bR\x05paged\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\f \x01(\tR\tpageToken\"\xcc\x02\n" +
 	"\bUsageSum\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
@@ -3261,11 +3304,13 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06vendor\x18\t \x01(\tR\x06vendor\x12#\n" +
 	"\rdrawn_seconds\x18\n" +
 	" \x01(\x01R\fdrawnSeconds\x12'\n" +
-	"\x0fdenied_attempts\x18\v \x01(\rR\x0edeniedAttempts\"\x93\x01\n" +
+	"\x0fdenied_attempts\x18\v \x01(\rR\x0edeniedAttempts\"\xd4\x01\n" +
 	"\x11UsageSumsResponse\x12+\n" +
 	"\x04sums\x18\x01 \x03(\v2\x17.seatkeeper.v1.UsageSumR\x04sums\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x123\n" +
-	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xa4\x02\n" +
+	"\bcoverage\x18\x03 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\x12+\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tH\x00R\rnextPageToken\x88\x01\x01B\x12\n" +
+	"\x10_next_page_token\"\xa4\x02\n" +
 	"\x12ConcurrencyRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -3542,8 +3587,10 @@ func file_seatkeeper_v1_usage_proto_init() {
 		return
 	}
 	file_seatkeeper_v1_policy_proto_init()
+	file_seatkeeper_v1_usage_proto_msgTypes[0].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[4].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[5].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[10].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[12].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}

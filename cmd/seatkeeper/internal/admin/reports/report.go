@@ -145,7 +145,7 @@ func addOwners[T owned](r *report, rows [][]any, items []T) {
 		}
 		vendors[feature] = x.GetVendor()
 	}
-	if len(tenants) > 1 || !r.isTable() {
+	if len(tenants) > 1 || r.allTenants || !r.isTable() {
 		addColumn(rows, "TENANT", items, T.GetTenant)
 	}
 	if sharedName || !r.isTable() {

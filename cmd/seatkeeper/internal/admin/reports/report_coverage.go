@@ -58,6 +58,9 @@ func (r *report) describeCoverage(response covered) (notes coverageNotes) {
 	case unexplained:
 		notes.addGap("the period has too many records for this report, so the oldest were left out.")
 	}
+	if coverage.GetNamesMerged() {
+		notes.addGap("a day had too many names on this cluster, so some are counted as (other). The totals of each feature are exact.")
+	}
 	notes.warnings = append(notes.warnings, r.externalTexts(coverage.GetExternalGaps())...)
 	if len(outages) > 0 {
 		notes.remarks = append(notes.remarks, r.outageText(outages))

@@ -16,7 +16,7 @@ import (
 type historyFlags struct {
 	feature, vendor, user, host, project string
 	since, until, period, zone           string
-	allowGaps                            bool
+	allowGaps, allTenants                bool
 }
 
 // add adds all filters and the flags of the period.

@@ -26,12 +26,14 @@ import (
 type historyServer struct {
 	pb.UnimplementedClusterServer
 	pb.UnimplementedHistoryServer
-	records   []*pb.UsageRecord
-	coverage  *pb.Coverage // nil simulates an older server, which does not report gaps in the history
-	truncated bool
-	failAt    string // the request with this page token fails
-	onPage    func(*pb.UsageRequest)
-	renewal   *pb.RenewalResponse
+	pb.UnimplementedAccessServer
+	tokenTenant string
+	records     []*pb.UsageRecord
+	coverage    *pb.Coverage // nil simulates an older server, which does not report gaps in the history
+	truncated   bool
+	failAt      string // the request with this page token fails
+	onPage      func(*pb.UsageRequest)
+	renewal     *pb.RenewalResponse
 
 	mu          sync.Mutex
 	concurrency *pb.ConcurrencyRequest
@@ -86,6 +88,7 @@ func (h *historyServer) serve(t *testing.T) map[string]string {
 	s := grpc.NewServer()
 	pb.RegisterClusterServer(s, h)
 	pb.RegisterHistoryServer(s, h)
+	pb.RegisterAccessServer(s, h)
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(s.Stop)
 	return map[string]string{"SEATKEEPER_ADDR": l.Addr().String(), "TZ": "Europe/Berlin"}
@@ -336,7 +339,10 @@ func TestReportsFlagIncompleteDataFromThirdPartyLicenseServers(t *testing.T) {
 	}
 }
 
-func (h *historyServer) UsageSums(context.Context, *pb.UsageSumsRequest) (*pb.UsageSumsResponse, error) {
+func (h *historyServer) UsageSums(_ context.Context, r *pb.UsageSumsRequest) (*pb.UsageSumsResponse, error) {
+	if r.Tenant == "" {
+		return h.sumsOfAllTenants(r)
+	}
 	shared := &pb.UsageSum{Feature: "cad", Key: "ann", Checkouts: 2, SeatSeconds: 4, ChargedSeconds: 2, Peak: 1}
 	return &pb.UsageSumsResponse{Sums: []*pb.UsageSum{shared}, Coverage: h.coverage}, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -28,6 +29,7 @@ each one ended. With -o csv, the list has more columns.
 active. The time of a shared seat is divided among its leases, and the time of a
 member of several groups is divided among the groups, so the rows add up.
 That time is CHARGED_SECONDS. The column SEAT_SECONDS is its deprecated name.
+With --all-tenants, the totals cover every tenant and have a TENANT column.
 
 --concurrency shows how many seats were in use in each time interval.
 
@@ -35,6 +37,7 @@ Every report states the periods for which it has no data. An incomplete CSV,
 JSON or YAML export exits with 1, unless you add --allow-gaps.`,
 		Example: `  seatkeeper usage --since 24h
   seatkeeper usage --period last-month --by project -o csv
+  seatkeeper usage --period last-month --by feature --all-tenants -o csv
   seatkeeper usage --since 8h --concurrency 15m --feature cad
   seatkeeper usage --since 90d --concurrency week --zone Europe/Berlin`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
@@ -44,6 +47,12 @@ JSON or YAML export exits with 1, unless you add --allow-gaps.`,
 				return cli.Usagef("invalid --by %q: use user, host, feature, version, project, group or host_group", by)
 			}
 			if err := cli.Needs(cmd, !peaks && (by == "" || by == "feature" || by == "version"), "without --peaks, and with no --by other than feature or version", "concurrency"); err != nil {
+				return err
+			}
+			if err := cli.Needs(cmd, (by != "" || peaks) && interval == "", "with --by or --peaks, and without --concurrency", "all-tenants"); err != nil {
+				return err
+			}
+			if err := cli.Needs(cmd, !f.allTenants, "without --all-tenants", "tenant"); err != nil {
 				return err
 			}
 			step, err := parseStep(interval)
@@ -75,6 +84,7 @@ JSON or YAML export exits with 1, unless you add --allow-gaps.`,
 	}
 	f.add(cmd)
 	cmd.Flags().StringVar(&by, "by", "", "show totals by user, host, feature, version, project, group or host_group")
+	cmd.Flags().BoolVar(&f.allTenants, "all-tenants", false, "show the totals of all tenants; needs an access token that is not scoped to a tenant")
 	cmd.Flags().BoolVar(&peaks, "peaks", false, "show the peak number of seats in use (by feature, unless --by is set)")
 	cmd.Flags().StringVar(&interval, "concurrency", "", "show the seats in use over time, by day, week or month, or in intervals of a length such as 15m")
 	cmd.Flags().BoolVar(&heatmap, "heatmap", false, "show the seats in use and true denials for each hour of the week; in a pipe or a file, the default zone is UTC")
@@ -135,13 +145,43 @@ func blankIfZero[T int32 | uint32 | uint64](n T) any {
 	return n
 }
 
+// fetchSums fetches the totals of the report's tenant or of all tenants, and joins their pages.
+func fetchSums(ctx context.Context, r *report, by string) (*pb.UsageSumsResponse, error) {
+	req := &pb.UsageSumsRequest{Tenant: r.tenant, Vendor: r.vendor, Feature: r.feature,
+		User: r.user, Host: r.host, Project: r.project, From: apiTime(r.from), To: apiTime(r.to), By: by}
+	if r.allTenants {
+		if tenant := r.conn.WhoAmI(ctx).GetTenant(); tenant != "" { // the server would return only this tenant
+			return nil, cli.Refusal(lease.Forbidden, "the access token is scoped to tenant "+tenant+": omit --all-tenants, or use a token without a tenant", true)
+		}
+		req.Tenant = ""
+		req.Paged = true
+	}
+	all, err := fetch(ctx, r, r.conn.History.UsageSums, req)
+	if err != nil {
+		return nil, err
+	}
+	for all.GetNextPageToken() != "" {
+		req.PageToken = all.GetNextPageToken()
+		page, err := fetch(ctx, r, r.conn.History.UsageSums, req)
+		if err != nil {
+			return nil, err
+		}
+		all.Sums = append(all.Sums, page.Sums...)
+		all.NextPageToken = page.NextPageToken
+		if !r.describeCoverage(all).incomplete { // another node may have served this page
+			all.Coverage = page.Coverage
+			all.Truncated = page.Truncated
+		}
+	}
+	return all, nil
+}
+
 func usageSums(ctx context.Context, r *report, by string) error {
-	response, err := fetch(ctx, r, r.conn.History.UsageSums, &pb.UsageSumsRequest{Tenant: r.tenant, Vendor: r.vendor, Feature: r.feature,
-		User: r.user, Host: r.host, Project: r.project, From: apiTime(r.from), To: apiTime(r.to), By: by})
+	response, err := fetchSums(ctx, r, by)
 	if err != nil {
 		return err
 	}
-	if len(response.Sums) == 0 {
+	if len(response.Sums) == 0 && !r.allTenants {
 		r.a.WarnOfUnknownName(ctx, r.conn, r.feature)
 	}
 	charged := func(s *pb.UsageSum) string {
