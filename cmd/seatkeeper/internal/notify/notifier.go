@@ -209,7 +209,7 @@ func (n *Notifier) raise(ctx context.Context, active []alarms.Alarm, records map
 				err = add(key, recordOf(c, true))
 			}
 		}
-		if err == nil && records[key].OneTime { // also if the previous leader failed between the two writes
+		if err == nil && records[key].OneTime { // a previous leader may have failed between the two writes
 			err = n.rememberSent(ctx, sent, key)
 		}
 		if err != nil {
