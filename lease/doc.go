@@ -75,6 +75,7 @@
 //	policy*            the administrator's rules: access, caps, reservations and lease settings
 //	mirror*            seats of third-party license servers
 //	tenant             the counters and limits of each tenant
+//	shared_tables      the limits that all tenants share
 //	restore, fence     restoring a backup, and blocking checkouts afterward
 //	query              lists of leases, and previews of checkouts
 //	event, alarms      facts for the usage history, and conditions that need an operator

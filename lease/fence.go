@@ -334,9 +334,13 @@ func (ld *Ledger) fencedFeatures(c LiftFence) (list []featureKey) {
 func (ld *Ledger) fenceAlarms(tenant string) (list []Alarm) {
 	var fenced []string
 	lifted := map[string][]FenceRecord{} // by tenant
-	for _, f := range ld.fences {
+	fences := ld.fencesOf(tenant)
+	if at, found := ld.findFence(featureKey{}); found && tenant != "" { // the fence was lifted for the whole cluster
+		fences = append([]FenceRecord{ld.fences[at]}, fences...)
+	}
+	for _, f := range fences {
 		switch {
-		case f.Until <= ld.Now(), tenant != "" && f.Tenant != "" && f.Tenant != tenant:
+		case f.Until <= ld.Now():
 		case f.Lifted:
 			lifted[f.Tenant] = append(lifted[f.Tenant], f)
 		default:

@@ -38,6 +38,7 @@ type Ledger struct {
 	serials      serialIndex
 	poolIndex    poolIndex
 	compiled     compiledPolicies
+	policyUse    policyUse
 	external     externalIndex
 	tenants      tenantIndex
 	fenceIndex   fenceIndex
@@ -211,6 +212,7 @@ func (ld *Ledger) Counts() (sessions, leases int) {
 func (ld *Ledger) reindex() error {
 	ld.chooseMechanisms()
 	ld.compiled = compiledPolicies{}
+	ld.policyUse = ld.countPolicies()
 	ld.tenants = newTenantIndex()
 	ld.shareIndex = newShareIndex()
 	ld.indexPools()

@@ -407,11 +407,11 @@ func standing(x *License, e *Entitlement, before map[vendorFeature]Date, now Dat
 // Standings returns the current status of each entitlement of an installed license. The license is looked up by tenant,
 // vendor and ID. It returns nil if no such license is installed.
 func (ld *Ledger) Standings(l *License) []Standing {
-	at, found := ld.findLicense(l)
-	if !found {
+	installed := ld.findLicense(l)
+	if installed == nil {
 		return nil
 	}
-	return ld.licenses[at].standings(ld.poolIndex.catalogs[l.Tenant].superseded, ld.Header.Calendar)
+	return installed.standings(ld.poolIndex.catalogs[l.Tenant].superseded, ld.Header.Calendar)
 }
 
 func (x *License) standings(before map[vendorFeature]Date, now Date) []Standing {

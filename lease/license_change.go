@@ -108,6 +108,7 @@ func (ld *Ledger) fitSeats(tenant string, trade tradeIn) {
 // recountTenant recomputes a tenant's seat totals and the parts of its compiled policy that depend on them.
 func (ld *Ledger) recountTenant(tenant string) {
 	ld.noteRecounted(tenant)
+	ld.freezePoolsOf(tenant)
 	ld.countTotals(tenant)
 	ld.recompilePolicy(tenant)
 	ld.groupFamilies(tenant)

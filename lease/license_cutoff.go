@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"slices"
-	"sort"
 	"time"
 )
 
 // Limits of cutoffs, which are never deleted.
 const (
 	MaxCutoffs    = 10_000 // for one tenant
-	MaxAllCutoffs = 10 * MaxCutoffs
+	MaxAllCutoffs = 10 * MaxLicenses
 )
 
 // CutoffKind says what a Cutoff withdraws.
@@ -57,16 +56,15 @@ func compareCutoffs(x, y *Cutoff) int {
 // cutoffsOf returns the cutoffs of a tenant, or of all tenants if the name is empty. The caller must not change them.
 func (t *tables) cutoffsOf(tenant string) []*Cutoff {
 	if tenant == "" {
-		return t.cutoffs
+		return slices.Collect(t.cutoffs.All)
 	}
-	from := sort.Search(len(t.cutoffs), func(i int) bool { return t.cutoffs[i].Tenant >= tenant })
-	to := sort.Search(len(t.cutoffs), func(i int) bool { return t.cutoffs[i].Tenant > tenant })
-	return t.cutoffs[from:to:to]
+	return slices.Clip(t.cutoffs.Of(tenant))
 }
 
 func (t *tables) findCutoff(x *License, kind CutoffKind) *Cutoff {
-	if at, found := slices.BinarySearchFunc(t.cutoffs, &Cutoff{Tenant: x.Tenant, Vendor: x.Vendor, Kind: kind, Name: x.ID}, compareCutoffs); found {
-		return t.cutoffs[at]
+	list := t.cutoffs.Of(x.Tenant)
+	if at, found := slices.BinarySearchFunc(list, &Cutoff{Tenant: x.Tenant, Vendor: x.Vendor, Kind: kind, Name: x.ID}, compareCutoffs); found {
+		return list[at]
 	}
 	return nil
 }
@@ -102,13 +100,14 @@ func (t *tables) refuseWithdrawn(x *License) *Refusal {
 	return nil
 }
 
-// cutoffsAfter returns all cutoffs as they are once a license has been installed.
+// cutoffsAfter returns the cutoffs of a license's tenant as they are once the license has been installed.
 func (t *tables) cutoffsAfter(x *License) ([]*Cutoff, *Refusal) {
+	before := t.cutoffs.Of(x.Tenant)
 	revocation := t.findCutoff(x, Revocation)
 	if !x.Final && !x.Revoked && revocation == nil {
-		return t.cutoffs, nil
+		return before, nil
 	}
-	list := slices.DeleteFunc(slices.Clone(t.cutoffs), func(c *Cutoff) bool { return c == revocation })
+	list := slices.DeleteFunc(slices.Clone(before), func(c *Cutoff) bool { return c == revocation })
 	add := func(c Cutoff) {
 		c.Tenant = x.Tenant
 		c.Vendor = x.Vendor
@@ -132,9 +131,9 @@ func (t *tables) cutoffsAfter(x *License) ([]*Cutoff, *Refusal) {
 	}
 	slices.SortStableFunc(list, func(c, d *Cutoff) int { return cmp.Or(compareCutoffs(c, d), cmp.Compare(d.Issued, c.Issued)) })
 	list = slices.CompactFunc(list, func(c, d *Cutoff) bool { return compareCutoffs(c, d) == 0 })
-	if len(list) > MaxAllCutoffs || len(t.cutoffsOf(x.Tenant))+len(list)-len(t.cutoffs) > MaxCutoffs {
+	if len(list) > MaxCutoffs || t.cutoffs.Len()-len(before)+len(list) > t.maxAllCutoffs() {
 		return nil, refuse(Invalid, "license %s cannot be installed, because the cluster remembers at most %d final or revoked licenses and features for a tenant, and %d in total",
-			x.ID, MaxCutoffs, MaxAllCutoffs)
+			x.ID, MaxCutoffs, t.maxAllCutoffs())
 	}
 	return list, nil
 }

@@ -3,7 +3,6 @@ package lease
 import (
 	"cmp"
 	"slices"
-	"sort"
 )
 
 // InstallLicense adds a verified license. With Replace, it atomically replaces the installed license that has
@@ -25,9 +24,6 @@ type RemoveLicense struct {
 
 func (RemoveLicense) isCommand() {}
 
-// MaxLicenses bounds the number of installed licenses, because every license change copies the list.
-const MaxLicenses = 10_000
-
 func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	x := c.Licence
 	if r := ld.checkLicense(&x); r != nil {
@@ -40,12 +36,13 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	at, found := ld.findLicense(&x)
-	if found && ld.applies(signaturesAreMerged) && x.SameDocument(ld.licenses[at]) {
-		if r := x.keepSignaturesOf(ld.licenses[at]); r != nil {
+	installed := ld.findLicense(&x)
+	found := installed != nil
+	if found && ld.applies(signaturesAreMerged) && x.SameDocument(installed) {
+		if r := x.keepSignaturesOf(installed); r != nil {
 			return Reply{Refusal: r}
 		}
-		c.Replace = c.Replace || x.Provenance() != ld.licenses[at].Provenance() // another signature replaces nothing
+		c.Replace = c.Replace || x.Provenance() != installed.Provenance() // another signature replaces nothing
 	}
 	switch {
 	case found && !c.Replace && x.Revoked:
@@ -53,14 +50,15 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 	case found && !c.Replace:
 		return Reply{Refusal: refuse(Invalid, "license %s is already installed; nothing changed (to update it, use --replace, or replace in the API)", x.ID)}
 	case x.Revoked:
-		ld.cutoffs = cutoffs
+		ld.cutoffs.Set(x.Tenant, cutoffs)
 		if found {
-			ld.uninstall(at)
+			ld.uninstall(installed)
 		}
 		return Reply{}
-	}
-	if !found && len(ld.licenses) >= MaxLicenses {
-		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d licenses; remove licenses that are no longer needed", MaxLicenses)}
+	case !found:
+		if r := ld.checkRoomForLicense(&x); r != nil {
+			return Reply{Refusal: r}
+		}
 	}
 	if r := ld.checkSerials(&x); r != nil {
 		return Reply{Refusal: r}
@@ -73,18 +71,12 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 			return Reply{Refusal: r}
 		}
 	}
-	list := slices.Clone(ld.licenses)
-	var replaced *License
 	if found {
-		replaced = list[at]
-		ld.rememberLicense(replaced)
-		ld.serials.remove(replaced)
-		list[at] = &x
-	} else {
-		list = slices.Insert(list, at, &x)
+		ld.rememberLicense(installed)
+		ld.serials.remove(installed)
 	}
-	ld.licenses = list
-	ld.cutoffs = cutoffs
+	ld.licenses.Set(x.Tenant, withLicense(ld.licensesOf(x.Tenant), &x))
+	ld.cutoffs.Set(x.Tenant, cutoffs)
 	ld.serials.add(&x)
 	var added []poolSlot
 	x.eachLine(func(e *Entitlement, _ string) {
@@ -93,7 +85,7 @@ func (ld *Ledger) installLicense(c InstallLicense) Reply {
 		}
 	})
 	ld.fenceNewPools(added)
-	ld.licensesChanged(x.Tenant, replaced)
+	ld.licensesChanged(x.Tenant, installed)
 	return Reply{}
 }
 
@@ -126,9 +118,23 @@ type serialIndex map[vendorSerial]*License
 
 func (ld *Ledger) indexSerials() {
 	ld.serials = serialIndex{}
-	for _, x := range ld.licenses {
+	for x := range ld.licenses.All {
 		ld.serials.add(x)
 	}
+}
+
+// serialsLike returns an index that has only the serials of one license. It is much cheaper than the whole index.
+func (t *tables) serialsLike(x *License) serialIndex {
+	s := serialIndex{}
+	s.add(x)
+	for other := range t.licenses.All {
+		for i := range other.Entitlements {
+			if k := (vendorSerial{other.Vendor, other.Entitlements[i].Serial}); s[k] != nil {
+				s[k] = other
+			}
+		}
+	}
+	return s
 }
 
 func (s serialIndex) add(x *License) {
@@ -180,22 +186,38 @@ func (ld *Ledger) removeLicense(c RemoveLicense) Reply {
 	case n > 1:
 		return Reply{Refusal: refuse(Invalid, "%d vendors have a license with the ID %s, so nothing was removed; specify the vendor (--vendor, or vendor in the API)", n, c.ID)}
 	}
-	at, _ := ld.findLicense(match)
-	ld.uninstall(at)
+	ld.uninstall(match)
 	return Reply{}
 }
 
-func (ld *Ledger) uninstall(at int) {
-	x := ld.licenses[at]
+func (ld *Ledger) uninstall(x *License) {
 	ld.rememberLicense(x)
-	ld.serials.remove(x)
-	ld.licenses = slices.Delete(slices.Clone(ld.licenses), at, at+1)
+	ld.dropLicense(x)
 	ld.licensesChanged(x.Tenant, nil)
 }
 
-// findLicense finds the installed license that has the same tenant, vendor and ID as the given one.
-func (t *tables) findLicense(x *License) (int, bool) {
-	return slices.BinarySearchFunc(t.licenses, x, compareLicenses)
+func (ld *Ledger) dropLicense(x *License) {
+	ld.serials.remove(x)
+	ld.licenses.Set(x.Tenant, slices.DeleteFunc(slices.Clone(ld.licensesOf(x.Tenant)), func(other *License) bool { return other == x }))
+}
+
+// findLicense returns the installed license that has the same tenant, vendor and ID as the given one, or nil.
+func (t *tables) findLicense(x *License) *License {
+	list := t.licensesOf(x.Tenant)
+	if at, found := slices.BinarySearchFunc(list, x, compareLicenses); found {
+		return list[at]
+	}
+	return nil
+}
+
+// withLicense returns a copy of a sorted list in which a license has been added or replaced.
+func withLicense(list []*License, x *License) []*License {
+	at, found := slices.BinarySearchFunc(list, x, compareLicenses)
+	rest := list[at:]
+	if found {
+		rest = rest[1:]
+	}
+	return slices.Concat(list[:at], []*License{x}, rest)
 }
 
 func compareLicenses(x, y *License) int {
@@ -203,21 +225,21 @@ func compareLicenses(x, y *License) int {
 }
 
 // licensesOf returns the licenses of a tenant, sorted by ID. The caller must not change the slice.
-func (t *tables) licensesOf(tenant string) []*License {
-	from := sort.Search(len(t.licenses), func(i int) bool { return t.licenses[i].Tenant >= tenant })
-	to := sort.Search(len(t.licenses), func(i int) bool { return t.licenses[i].Tenant > tenant })
-	return t.licenses[from:to:to]
+func (t *tables) licensesOf(tenant string) []*License { return slices.Clip(t.licenses.Of(tenant)) }
+
+// licensesMatching is like licensesOf, but an empty tenant means all tenants.
+func (t *tables) licensesMatching(tenant string) []*License {
+	if tenant == "" {
+		return slices.Collect(t.licenses.All)
+	}
+	return t.licensesOf(tenant)
 }
 
 // Licenses returns the installed licenses of a tenant, sorted by tenant and ID. An empty tenant means all
 // tenants.
 func (ld *Ledger) Licenses(tenant string) []License {
 	var out []License
-	list := ld.licenses
-	if tenant != "" {
-		list = ld.licensesOf(tenant)
-	}
-	for _, x := range list {
+	for _, x := range ld.licensesMatching(tenant) {
 		out = append(out, *x)
 	}
 	return out
@@ -236,7 +258,7 @@ func (ld *Ledger) TryLicense(x License) ([]PoolStatus, []Standing, *Refusal) {
 	trial.chooseMechanisms()
 	trial.licenses = ld.licenses
 	trial.cutoffs = ld.cutoffs
-	trial.indexSerials()
+	trial.serials = ld.serialsLike(&x)
 	for _, l := range ld.licensesOf(x.Tenant) {
 		l.eachLine(func(e *Entitlement, _ string) { trial.ensurePool(l.poolKey(e)) })
 	}
@@ -350,11 +372,10 @@ func (t *tables) checkPolicySize(p *Policy) *Refusal {
 // by more.
 func (t *tables) checkLicenseSize(x *License) *Refusal {
 	before := t.licensesOf(x.Tenant)
-	after := append(slices.Clone(before), x)
+	after := withLicense(before, x)
 	replaced := 0
-	if at, found := slices.BinarySearchFunc(before, x, compareLicenses); found {
-		after = slices.Delete(after, at, at+1)
-		replaced = countLines(before[at])
+	if old := t.findLicense(x); old != nil {
+		replaced = countLines(old)
 	}
 	lines := countLines(x)
 	if lines > max(MaxLicenseLines, replaced) {
@@ -363,16 +384,16 @@ func (t *tables) checkLicenseSize(x *License) *Refusal {
 	if total := countLines(after...); total > MaxTenantLines && lines > replaced {
 		return refuse(Invalid, "with license %s, tenant %s would have %d license entries, counting each component of a package; the limit is %d, so remove expired licenses first", x.ID, x.Tenant, total, MaxTenantLines)
 	}
-	at, found := t.findPolicy(x.Tenant)
-	if !found {
+	policy := t.policyOf(x.Tenant)
+	if policy == nil {
 		return nil
 	}
-	size := sizeOfPolicy(t.policies[at], after)
+	size := sizeOfPolicy(policy, after)
 	limitReservations := t.applies(expandedSizeIsLimited)
 	if size.refuse(policySize{}, limitReservations) == nil {
 		return nil
 	}
-	refusal := size.refuse(sizeOfPolicy(t.policies[at], before), limitReservations)
+	refusal := size.refuse(sizeOfPolicy(policy, before), limitReservations)
 	if refusal != nil {
 		refusal.Message = "license " + x.ID + " does not fit the tenant's policy: " + refusal.Message
 	}

@@ -109,8 +109,7 @@ func (ld *Ledger) assignPartitions(x *License) {
 		byPool[x.poolKey(e)] = choices[k]
 	})
 	extended, kept := false, map[partitionKey]bool{}
-	if at, found := ld.findLicense(x); found {
-		old := ld.licenses[at]
+	if old := ld.findLicense(x); old != nil {
 		extended = x.Provenance().extends(old.Provenance())
 		old.eachLine(func(e *Entitlement, _ string) {
 			if c := choices[partitionKeyOf(e)]; c != nil {

@@ -19,10 +19,17 @@ const (
 // preview holds a license, and the state of its tenant before and after its installation.
 type preview struct {
 	license       *License
-	before, after tables
+	before, after previewSide
 	// links connects the names whose seats depend on each other: a feature with its license tokens, a package with its
 	// components, and an entitlement with what it supersedes.
 	links map[string][]string
+}
+
+// previewSide holds the licenses and cutoffs of one tenant.
+type previewSide struct {
+	Header
+	licenses []*License
+	cutoffs  []*Cutoff
 }
 
 // effectWarnings lists the seats and the policy rules that a tenant loses if it installs a license.
@@ -32,17 +39,15 @@ func (v *View) effectWarnings(x *License) []string {
 	if len(installed) == 0 || refusal != nil {
 		return nil
 	}
-	licenses := slices.DeleteFunc(slices.Clone(installed), func(old *License) bool { return compareLicenses(old, x) == 0 })
-	at, _ := slices.BinarySearchFunc(licenses, x, compareLicenses)
 	whole := preview{
 		license: x,
-		before:  tables{Header: v.t.Header, licenses: installed, cutoffs: v.t.cutoffs},
-		after:   tables{Header: v.t.Header, licenses: slices.Insert(licenses, at, x), cutoffs: cutoffs},
+		before:  previewSide{v.t.Header, installed, v.t.cutoffsOf(x.Tenant)},
+		after:   previewSide{v.t.Header, withLicense(installed, x), cutoffs},
 		links:   linksIn(slices.Concat(installed, []*License{x})),
 	}
 	changed := x.Entitlements
-	if at, found := v.t.findLicense(x); found {
-		changed = slices.Concat(changed, v.t.licenses[at].Entitlements)
+	if old := v.t.findLicense(x); old != nil {
+		changed = slices.Concat(changed, old.Entitlements)
 	}
 	names := map[string]bool{}
 	for i := range changed {
@@ -51,8 +56,8 @@ func (v *View) effectWarnings(x *License) []string {
 	p := whole.narrowedTo(names)
 	before, after := p.count(&p.before, v.t.Calendar), p.count(&p.after, v.t.Calendar)
 	list := p.seatWarnings(before, after)
-	if at, found := v.t.findPolicy(x.Tenant); found {
-		list = append(list, p.ruleWarnings(v.t.policies[at], before, after)...)
+	if policy := v.t.policyOf(x.Tenant); policy != nil {
+		list = append(list, p.ruleWarnings(policy, before, after)...)
 	}
 	return list
 }
@@ -115,14 +120,14 @@ func withOnly(names map[string]bool, licenses []*License) (list []*License) {
 }
 
 // count returns a ledger that has only the licenses of one side of the preview, with their totals on a date.
-func (p *preview) count(side *tables, date Date) *Ledger {
+func (p *preview) count(side *previewSide, date Date) *Ledger {
 	ld := NewLedger()
 	ld.Header = side.Header
 	ld.Header.Calendar = date
 	ld.chooseMechanisms()
-	ld.licenses = side.licenses
-	ld.cutoffs = side.cutoffs
-	for _, x := range ld.licenses {
+	ld.licenses.Set(p.license.Tenant, side.licenses)
+	ld.cutoffs.Set(p.license.Tenant, side.cutoffs)
+	for _, x := range side.licenses {
 		x.eachLine(func(e *Entitlement, _ string) { ld.ensurePool(x.poolKey(e)) })
 	}
 	if ld.poolIndex.hasPools(p.license.Tenant) {

@@ -51,15 +51,16 @@ func (p *preview) timelines(before, after *Ledger) (all map[familyKey]*timeline,
 		return all[k]
 	}
 	for _, ld := range [...]*Ledger{before, after} {
-		superseded := ld.superseded(p.license.Tenant, ld.licenses)
-		superseding := supersessionsIn(ld.licenses, nil)
+		licenses := ld.licensesOf(p.license.Tenant)
+		superseded := ld.superseded(p.license.Tenant, licenses)
+		superseding := supersessionsIn(licenses, nil)
 		step := func(at Date, zone, seats int) seatStep {
 			if ld == before {
 				return seatStep{calendarDate{at, zone}, seats, 0}
 			}
 			return seatStep{calendarDate{at, zone}, 0, seats}
 		}
-		for _, x := range ld.licenses {
+		for _, x := range licenses {
 			for i := range x.Entitlements {
 				e := &x.Entitlements[i]
 				t := termOf(x, e, standing(x, e, superseded, ld.Calendar()), superseding)

@@ -11,14 +11,15 @@ import (
 
 // InstallWarnings lists the effects of installing a license that its vendor probably does not intend.
 func (v *View) InstallWarnings(x *License) (list []string) {
-	if at, found := v.t.findLicense(x); found && x.Issued < v.t.licenses[at].Issued {
+	installed := v.t.findLicense(x)
+	if installed != nil && x.Issued < installed.Issued {
 		list = append(list, fmt.Sprintf("this file was issued on %s, and replaces a newer one from %s; check that your contract with %s still covers it",
-			dayText(x.Issued), dayText(v.t.licenses[at].Issued), x.Vendor))
+			dayText(x.Issued), dayText(installed.Issued), x.Vendor))
 	}
 	if c := v.t.findCutoff(x, Revocation); c != nil && !x.Revoked && x.Issued <= c.Issued {
 		list = append(list, fmt.Sprintf("%s revoked license %s on %s; check that your contract still covers it", x.Vendor, x.ID, dayText(c.Issued)))
 	}
-	if _, found := v.t.findLicense(x); x.Revoked && !found && v.t.findCutoff(x, Revocation) == nil {
+	if x.Revoked && installed == nil && v.t.findCutoff(x, Revocation) == nil {
 		list = append(list, fmt.Sprintf("no license %s of %s is installed, so this revocation removes no seats; check the license ID", x.ID, x.Vendor))
 	}
 	revived := v.revived(x.Tenant, func(old *License) bool { return compareLicenses(old, x) == 0 }, x)

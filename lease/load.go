@@ -150,23 +150,28 @@ func (l *Loader) Seat(row, number uint32, s SeatRecord) {
 }
 
 // License adds an installed license. Licenses must be added in sorted order.
-func (l *Loader) License(x *License) { l.ledger.licenses = append(l.ledger.licenses, x) }
+func (l *Loader) License(x *License) {
+	if last := l.ledger.licenses.Last(); last != nil && compareLicenses(last, x) >= 0 {
+		l.fail("license %q is out of order", x.ID)
+	}
+	l.ledger.licenses.Set(x.Tenant, append(l.ledger.licenses.Of(x.Tenant), x))
+}
 
 // Partition sets the partition of one feature of the license that was added last.
 func (l *Loader) Partition(p FeaturePartition) {
-	if len(l.ledger.licenses) == 0 {
+	if l.ledger.licenses.Len() == 0 {
 		l.fail("the partition of feature %s belongs to no license", p.Feature)
 		return
 	}
-	l.ledger.licenses[len(l.ledger.licenses)-1].setPartition(partitionKey{p.Feature, p.Version, p.Variant}, p.Partition)
+	l.ledger.licenses.Last().setPartition(partitionKey{p.Feature, p.Version, p.Variant}, p.Partition)
 }
 
 // Cutoff adds a cutoff. Cutoffs must be added in sorted order.
 func (l *Loader) Cutoff(c Cutoff) {
-	if last := len(l.ledger.cutoffs) - 1; c.Kind > FinalSupersession || last >= 0 && compareCutoffs(l.ledger.cutoffs[last], &c) >= 0 {
+	if last := l.ledger.cutoffs.Last(); c.Kind > FinalSupersession || last != nil && compareCutoffs(last, &c) >= 0 {
 		l.fail("the cutoff of %q is invalid or out of order", c.Name)
 	}
-	l.ledger.cutoffs = append(l.ledger.cutoffs, &c)
+	l.ledger.cutoffs.Set(c.Tenant, append(l.ledger.cutoffs.Of(c.Tenant), &c))
 }
 
 // ClusterSeed sets the cluster key.
@@ -187,14 +192,14 @@ func (l *Loader) TrustedKey(key string) {
 
 // Policy adds a policy. Policies must be added in the order of their tenants.
 func (l *Loader) Policy(p *Policy) {
-	if n := len(l.ledger.policies); n > 0 && l.ledger.policies[n-1].Tenant >= p.Tenant {
+	if last := l.ledger.policies.Last(); last != nil && last.Tenant >= p.Tenant {
 		l.fail("the policy of tenant %q is out of order", p.Tenant)
 	}
 	if r := p.Check(); r != nil || p.Version == 0 || p.Tenant == "" {
 		l.fail("the policy of tenant %q is not valid", p.Tenant)
 		return
 	}
-	l.ledger.policies = append(l.ledger.policies, p)
+	l.ledger.setPolicy(p.Tenant, p)
 }
 
 // QueueEntry loads a queue entry into the given slot.
@@ -399,10 +404,12 @@ func (l *Loader) checkLicenses() {
 		pools[p.PoolKey] = true
 		return l.err == nil
 	})
-	for n, x := range l.ledger.licenses {
-		if n > 0 && compareLicenses(l.ledger.licenses[n-1], x) >= 0 {
+	var previous *License
+	for x := range l.ledger.licenses.All {
+		if previous != nil && compareLicenses(previous, x) >= 0 {
 			l.fail("license %q is out of order", x.ID)
 		}
+		previous = x
 		x.eachLine(func(e *Entitlement, _ string) {
 			if !pools[x.poolKey(e)] {
 				l.fail("feature %q of license %q has no pool", e.Feature, x.ID)

@@ -182,9 +182,9 @@ func (ld *Ledger) finishPoolUpdate(tenant string, u *poolUpdate) {
 	}
 	ld.noteRecounted(tenant)
 	ld.fenceNewPools(u.added)
-	if at, found := ld.findPolicy(tenant); found && u.renamed { // other rules may apply to the new vendor or version
+	if policy := ld.policyOf(tenant); policy != nil && u.renamed { // other rules may apply to the new vendor or version
 		ld.countTotals(tenant)
-		ld.compilePolicy(ld.policies[at])
+		ld.compilePolicy(policy)
 	}
 	if u.resized || u.renamed {
 		ld.licensesChanged(tenant, nil)

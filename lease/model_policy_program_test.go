@@ -11,7 +11,7 @@ import (
 
 var policyCases = []string{
 	"predicted ok", "predicted no_seats", "predicted excluded", "predicted not_included", "predicted max_reached",
-	"predicted reserved_for_others", "predicted too_many_requested",
+	"predicted reserved_for_others", "predicted too_many_requested", "empty policy",
 }
 
 // policyFeatures are the features that the randomized policy test uses. Sessions can share the seats of "mesh".
@@ -26,6 +26,7 @@ type policyProgram struct {
 
 func runPolicyProgram(r *proptest.Run) {
 	p := &policyProgram{modelRun: newModelRun(r)}
+	p.do(install("neighbor", "L", feature("other", 1)))
 	p.install()
 	for range r.Steps(400) {
 		p.wait(r.Seconds(0, 14))
@@ -43,8 +44,7 @@ func runPolicyProgram(r *proptest.Run) {
 		case x < 17:
 			p.do(lease.Renew{Session: session(n), Idle: time.Duration(r.IntN(20)) * time.Minute})
 		case x < 18:
-			p.policy = randomPolicy(r, policyFeatures)
-			p.do(lease.ApplyPolicy{Policy: p.policy, Expected: lease.AnyVersion})
+			p.applyPolicy()
 		case x < 19:
 			p.install()
 		default:
@@ -77,6 +77,22 @@ func randomPolicy(r *proptest.Run, features []string) lease.Policy {
 		}
 	}
 	return p
+}
+
+// applyPolicy applies a random policy. A view must first explain it as the ledger does.
+func (p *policyProgram) applyPolicy() {
+	p.policy = randomPolicy(p.Run, policyFeatures)
+	places := 1
+	if len(p.policy.Rules) == 0 {
+		p.policy = lease.Policy{}
+		places = 0
+	}
+	got, want := p.ledger.Freeze().ExplainPolicy(p.policy), p.ledger.ExplainPolicy(p.policy)
+	proptest.Require(slices.Equal(got, want), "a view explains the policy as %v, and the ledger as %v", got, want)
+	p.do(lease.ApplyPolicy{Policy: p.policy, Expected: lease.AnyVersion})
+	used := tableUse(p.ledger, "policies").Used
+	proptest.Require(used == places, "%d policies count toward the limit, but the model expects %d", used, places)
+	p.Note("empty policy", places == 0)
 }
 
 func (p *policyProgram) install() {

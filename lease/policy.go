@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
 // Policy holds a tenant's rules about who may use how many seats. ApplyPolicy replaces the whole policy at once. As in
@@ -420,23 +422,23 @@ func (ld *Ledger) applyPolicy(c ApplyPolicy) Reply {
 	if r := checkName("tenant", p.Tenant, false); r != nil {
 		return Reply{Refusal: r}
 	}
-	at, found := ld.findPolicy(p.Tenant)
+	active := ld.policyOf(p.Tenant)
 	p.Version = 0
-	if found {
-		p.Version = ld.policies[at].Version
+	if active != nil {
+		p.Version = active.Version
 	}
 	if c.Expected != AnyVersion && c.Expected != p.Version {
 		return Reply{Refusal: refuse(StaleRequest, "the policy was not applied, because the active policy of tenant %s has version %d, not %d; review it with `seatkeeper policy show` and apply again", p.Tenant, p.Version, c.Expected)}
 	}
-	if found && reflect.DeepEqual(*ld.policies[at], p) {
+	if active != nil && reflect.DeepEqual(*active, p) {
 		return Reply{PolicyVersion: p.Version, PolicySame: true}
 	}
 	if r := cmp.Or(p.Check(), ld.checkNamesV3(&p), ld.checkGroupNamesV4(&p)); r != nil {
 		r.Message += "; nothing changed"
 		return Reply{Refusal: r}
 	}
-	if !found && len(ld.policies) >= MaxPolicies {
-		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d policies", MaxPolicies)}
+	if r := ld.checkRoomForPolicy(&p); r != nil {
+		return Reply{Refusal: r}
 	}
 	if ld.applies(mirrorsHaveRecords) {
 		if _, _, hidden := SplitHiddenRules(p); hidden { // the command was prepared just before the log version was raised
@@ -450,25 +452,32 @@ func (ld *Ledger) applyPolicy(c ApplyPolicy) Reply {
 		}
 	}
 	p.Version++
-	list := slices.Clone(ld.policies)
-	if found {
-		list[at] = &p
-	} else {
-		list = slices.Insert(list, at, &p)
-	}
-	ld.policies = list
+	ld.setPolicy(p.Tenant, &p)
 	ld.compilePolicy(&p)
 	ld.groupFamilies(p.Tenant)
 	ld.reviewQueueOf(p.Tenant)
+	ld.dropEmptyPolicies()
 	return Reply{PolicyVersion: p.Version}
 }
 
-// MaxPolicies bounds the number of tenants that have a policy, because each policy is compiled and kept in
-// memory.
-const MaxPolicies = 1000
+// setPolicy stores a tenant's policy, or removes it if p is nil.
+func (ld *Ledger) setPolicy(tenant string, p *Policy) {
+	ld.policyUse = ld.policyUse.plus(ld.policyOf(tenant), -1).plus(p, 1)
+	if p == nil {
+		ld.policies.Set(tenant, nil)
+	} else {
+		ld.policies.Set(tenant, []*Policy{p})
+	}
+}
 
-func (t *tables) findPolicy(tenant string) (int, bool) {
-	return slices.BinarySearchFunc(t.policies, tenant, func(p *Policy, tenant string) int { return cmp.Compare(p.Tenant, tenant) })
+// policyOf returns a tenant's policy, or nil if it has none.
+func (t *tables) policyOf(tenant string) *Policy { return onlyPolicy(t.policies.Of(tenant)) }
+
+func onlyPolicy(list []*Policy) *Policy {
+	if len(list) == 0 {
+		return nil
+	}
+	return list[0]
 }
 
 // Policy returns the active policy of a tenant, or of the default tenant if tenant is empty. If the tenant has no
@@ -477,31 +486,22 @@ func (ld *Ledger) Policy(tenant string) Policy {
 	if tenant == "" {
 		tenant = DefaultTenant
 	}
-	if at, found := ld.findPolicy(tenant); found {
-		return *ld.policies[at]
+	if p := ld.policyOf(tenant); p != nil {
+		return *p
 	}
 	return Policy{Tenant: tenant}
 }
 
 // Policies is an immutable set of the policies of all tenants.
-type Policies struct{ list []*Policy }
+type Policies struct{ byTenant table.Groups[*Policy] }
 
 // Of returns a tenant's policy, or nil if it has none. The caller must not modify the policy.
-func (p Policies) Of(tenant string) *Policy {
-	if i, found := slices.BinarySearchFunc(p.list, tenant, func(x *Policy, t string) int { return cmp.Compare(x.Tenant, t) }); found {
-		return p.list[i]
-	}
-	return nil
-}
+func (p Policies) Of(tenant string) *Policy { return onlyPolicy(p.byTenant.Of(tenant)) }
 
 // Regroups reports whether a client can have other groups, or another spelling of its name, than under the earlier
-// policies. It takes constant time if no policy was applied in between.
+// policies. Its cost depends on the number of policies that were applied in between.
 func (p Policies) Regroups(earlier Policies) bool {
-	if len(p.list) == len(earlier.list) && (len(p.list) == 0 || &p.list[0] == &earlier.list[0]) {
-		return false
-	}
-	differs := func(x *Policy) bool { return !sameGroups(p.Of(x.Tenant), earlier.Of(x.Tenant)) }
-	return slices.ContainsFunc(p.list, differs) || slices.ContainsFunc(earlier.list, differs)
+	return p.byTenant.Differs(earlier.byTenant, func(a, b []*Policy) bool { return !sameGroups(onlyPolicy(a), onlyPolicy(b)) })
 }
 
 // AllPolicies returns the current policies in constant time.

@@ -105,7 +105,7 @@ func (ld *Ledger) compileTenant(p *Policy) *tenantRules {
 // compilePolicies compiles the policies of all tenants. It is needed only when loading or checking a ledger.
 func (ld *Ledger) compilePolicies() {
 	ld.compiled = compiledPolicies{}
-	for _, p := range ld.policies {
+	for p := range ld.policies.All {
 		ld.compilePolicy(p)
 		ld.groupFamilies(p.Tenant)
 	}
@@ -236,6 +236,9 @@ func (x *poolRules) costOfPlanning() int { return 1 + len(x.held)/4 + len(x.rule
 // checkPolicies compiles the policies from scratch and compares the result with the incrementally updated counters. The
 // comparison covers MAX limits and reservations.
 func (ld *Ledger) checkPolicies() error {
+	if want := ld.countPolicies(); ld.policyUse != want {
+		return fmt.Errorf("the counts of policies are %+v, expected %+v", ld.policyUse, want)
+	}
 	fresh := *ld // the copy only reads the tables and rebuilds the derived data
 	fresh.compilePolicies()
 	was := &ld.compiled

@@ -46,8 +46,10 @@ func (ld *Ledger) deniedHolders() map[*Rule]map[string]bool {
 		}
 		denied[r.Rule][nameOf(probe.who.Principal)] = true
 	}
-	ld.eachLease(func(slot leaseSlot, l *leaseRow) bool {
-		try(slot, usage{pool: ld.poolAt(slot), seats: int(l.Count)})
+	ld.eachCharge(func(charge chargeSlot, ch *chargeRow) bool {
+		for _, slot := range ld.members(charge) {
+			try(slot, usage{pool: ch.Pool, seats: int(ld.leases.At(slot).Count)})
+		}
 		return true
 	})
 	ld.eachDraw(func(slot drawSlot, d *drawRow) bool {

@@ -215,6 +215,7 @@ func (ld *Ledger) dropUnusedPools(tenant string) {
 	if len(c.pools) == 0 {
 		delete(ld.poolIndex.catalogs, tenant)
 	}
+	ld.freezePoolsOf(tenant)
 	ld.Floor = max(ld.Floor, ld.High)
 	ld.compilePools(tenant)
 	ld.groupFamilies(tenant)
@@ -259,6 +260,8 @@ type poolIndex struct {
 	// byPayer lists the pools that cost license tokens or suite seats, by the name of the tokens or the suite.
 	byPayer  map[featureKey][]poolSlot
 	catalogs map[string]*catalog // by tenant, for those that have pools
+	// frozen has a copy of each catalog's pools that views can share.
+	frozen table.Groups[poolSlot]
 	// nextDate is the next date on which an entitlement of any tenant starts or ends, or 0 if there is none.
 	nextDate Date
 }
@@ -337,6 +340,11 @@ func (ld *Ledger) poolsOf(tenant string) []poolSlot {
 	return nil
 }
 
+// freezePoolsOf runs after a command has added or removed pools of a tenant, so that later views can find them.
+func (ld *Ledger) freezePoolsOf(tenant string) {
+	ld.poolIndex.frozen.Set(tenant, slices.Clone(ld.poolsOf(tenant)))
+}
+
 // tenantsMatching returns a list with only the given tenant. If the tenant is empty, it returns the sorted names of
 // all tenants that have pools.
 func (ld *Ledger) tenantsMatching(tenant string) []string {
@@ -357,8 +365,8 @@ func (ld *Ledger) slotsOfPools(tenant string) (slots []poolSlot) {
 
 // featuresOf returns the features of a tenant in no particular order. An empty tenant means all tenants.
 func (ld *Ledger) featuresOf(tenant string) (list []featureKey) {
-	for k := range ld.poolIndex.byFeature {
-		if tenant == "" || k.tenant == tenant {
+	for _, i := range ld.slotsOfPools(tenant) {
+		if k := ld.pools.At(i).feature(); ld.poolIndex.ofFeature(k)[0] == i {
 			list = append(list, k)
 		}
 	}

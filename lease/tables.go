@@ -112,13 +112,12 @@ type tables struct {
 	bookings     table.Rows[bookingSlot, *BookingRecord]
 	bookedLeases table.Rows[leaseSlot, BookedLease]
 	jobOwners    table.Rows[leaseSlot, unique.Handle[JobOwner]]
-	// licenses is sorted by tenant and ID. Every change replaces the slice.
-	licenses []*License
-	// cutoffs is sorted by compareCutoffs. Every change replaces the slice.
-	cutoffs  []*Cutoff
+	// licenses, cutoffs and policies are grouped by tenant. A tenant's licenses are sorted by compareLicenses, and its
+	// cutoffs by compareCutoffs. It has at most one policy.
+	licenses table.Groups[*License]
+	cutoffs  table.Groups[*Cutoff]
+	policies table.Groups[*Policy]
 	profiles table.Rows[leaseSlot, Profile] // for leases whose profile comes from the policy
-	// policies is sorted by tenant. Every change replaces the slice.
-	policies []*Policy
 	// trustedKeys is sorted. Every change replaces the slice.
 	trustedKeys []string
 	// prices is sorted by tenant, vendor, feature, version and variant. Every change replaces the slice.

@@ -128,10 +128,10 @@ func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknow
 	for _, name := range also {
 		of(name)
 	}
-	for _, x := range ld.licenses {
+	for x := range ld.licenses.All {
 		of(x.Tenant).Licences++
 	}
-	for _, p := range ld.policies {
+	for p := range ld.policies.All {
 		of(p.Tenant).Policy = true
 	}
 	ld.pools.All(func(i poolSlot, p *PoolRecord) bool {
@@ -250,7 +250,13 @@ func (ld *Ledger) checkTenants() error {
 			return fmt.Errorf("tenant %s: the number of pools in the index (%d) does not match the pool table", name, indexed)
 		}
 	}
+	if ld.poolIndex.frozen.Len() != len(ld.slotsOfPools("")) {
+		return fmt.Errorf("views would list %d pools, expected %d", ld.poolIndex.frozen.Len(), len(ld.slotsOfPools("")))
+	}
 	for name, u := range want.use {
+		if listed := ld.poolIndex.frozen.Of(name); !slices.Equal(listed, ld.poolsOf(name)) {
+			return fmt.Errorf("tenant %s: views would list the pools %v, expected %v", name, listed, ld.poolsOf(name))
+		}
 		if counted := have.use[name]; counted == nil || *counted != *u {
 			return fmt.Errorf("tenant %s: the counters are %+v, expected %+v", name, counted, *u)
 		}
@@ -278,7 +284,7 @@ func (s slotsByTenant[S]) remove(tenant string, slot S) {
 // TenantNames returns the sorted names of the tenants that have a license, seats in use or a policy.
 func (ld *Ledger) TenantNames() []string {
 	names := ld.tenantsMatching("")
-	for _, p := range ld.policies {
+	for p := range ld.policies.All {
 		names = append(names, p.Tenant)
 	}
 	slices.Sort(names)

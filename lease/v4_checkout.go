@@ -446,7 +446,7 @@ func longestLeaseTimeV4(ledgers []*Ledger) (longest time.Duration) {
 // longestProfile returns the longest TTL plus grace period that a policy sets, or that a live lease got from an
 // earlier policy.
 func (ld *Ledger) longestProfile() (longest time.Duration) {
-	for _, p := range ld.policies {
+	for p := range ld.policies.All {
 		for i := range p.Rules {
 			if r := &p.Rules[i]; r.Kind == RuleProfile {
 				longest = max(longest, r.Time+r.Grace)

@@ -97,17 +97,15 @@ func (r *Rule) ofMirror() bool {
 
 // migrateMirrors replaces hidden rules and status notes with records. It runs when the log version is raised.
 func (ld *Ledger) migrateMirrors() {
-	for _, stored := range ld.policies {
+	for stored := range ld.policies.All {
 		site, reservations, hidden := SplitHiddenRules(*stored)
 		if !hidden {
 			continue
 		}
-		at, _ := ld.findPolicy(site.Tenant)
-		ld.policies = slices.Clone(ld.policies)
 		if site.Version == 0 { // no administrator has applied a policy
-			ld.policies = slices.Delete(ld.policies, at, at+1)
+			ld.setPolicy(site.Tenant, nil)
 		} else {
-			ld.policies[at] = &site
+			ld.setPolicy(site.Tenant, &site)
 		}
 		ld.compilePolicies()
 		ld.groupFamilies(site.Tenant)
@@ -261,8 +259,7 @@ func (ld *Ledger) adoptLegacyMirror(k mirrorKey) {
 			}
 			ld.setExternalPool(slot, p, &u)
 		}
-		ld.serials.remove(x)
-		ld.licenses = slices.DeleteFunc(slices.Clone(ld.licenses), func(other *License) bool { return other == x })
+		ld.dropLicense(x)
 	}
 	ld.finishPoolUpdate(k.tenant, &u)
 	ld.notes = slices.DeleteFunc(slices.Clone(ld.notes), func(n *NoteRecord) bool { return n.Tenant == k.tenant && n.Key == mirrorNotePrefix+k.name })

@@ -27,8 +27,7 @@ func (ld *Ledger) beyondLicenseV5(pool poolSlot, seats []uint32) bool {
 func (ld *Ledger) partitionForV5(x *License) uint32 {
 	own := uint32(0)
 	extended := false
-	if at, found := ld.findLicense(x); found {
-		old := ld.licenses[at]
+	if old := ld.findLicense(x); old != nil {
 		inUse := false
 		old.eachLine(func(e *Entitlement, _ string) { inUse = inUse || ld.pools.At(ld.findPool(old.poolKey(e))).Charged > 0 })
 		own = old.Partition

@@ -216,3 +216,24 @@ func (ld *Ledger) earlierTradeInsV6(tenant string) tradeIn {
 	}
 	return trade
 }
+
+// The limits of all tenants together.
+const (
+	maxLicensesV6   = 10_000
+	maxPoliciesV6   = 1000
+	maxAllCutoffsV6 = 100_000
+)
+
+func (t *tables) checkRoomForLicenseV6() *Refusal {
+	if t.licenses.Len() >= maxLicensesV6 {
+		return refuse(Overloaded, "the cluster has reached its limit of %d licenses; remove licenses that are no longer needed", maxLicensesV6)
+	}
+	return nil
+}
+
+func (t *tables) checkRoomForPolicyV6(p *Policy) *Refusal {
+	if t.policyOf(p.Tenant) == nil && t.policies.Len() >= maxPoliciesV6 {
+		return refuse(Overloaded, "the cluster has reached its limit of %d policies", maxPoliciesV6)
+	}
+	return nil
+}

@@ -263,6 +263,12 @@ const (
 	// overdraftIsRecorded stores whether a seat was granted as overdraft. Before log version 7, every seat with a number
 	// above the licensed count was overdraft, even after a reduction.
 	overdraftIsRecorded ruleChange = 7
+
+	// Log version 7: hosting.
+
+	// tablesFitManyTenants raises the limits on the licenses, policies and cutoffs of all tenants, leaves empty policies out
+	// of the count, and makes the refusal of a full table final.
+	tablesFitManyTenants ruleChange = 7
 )
 
 // mechanisms holds the parts of the ledger that a log version has replaced as a whole.

@@ -1,15 +1,24 @@
 package lease
 
+import (
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
+)
+
 // Taking a View is a constant-time operation. A server therefore holds its lock only briefly, and commands can run while
 // it writes a snapshot or computes a report from the view.
 
 // View is an immutable view of a Ledger, used for snapshots and reports.
-type View struct{ t tables }
+type View struct {
+	t     tables
+	pools table.Groups[poolSlot] // by tenant
+}
 
 // Freeze returns an immutable view of the ledger in constant time. Table pages are copied when they are next
 // modified. Freeze may run concurrently with readers, but not with another call to Freeze.
 func (ld *Ledger) Freeze() *View {
-	v := &View{ld.tables}
+	v := &View{ld.tables, ld.poolIndex.frozen}
 	ld.gen++
 	return v
 }
@@ -30,19 +39,40 @@ func (v *View) ExplainPolicy(p Policy) []Finding {
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
 	}
+	return v.withPoolsOf(p.Tenant).ExplainPolicy(p)
+}
+
+// withPoolsOf returns a ledger that has only one tenant's pools, with their totals, charges and draws. The pools get the
+// lowest slots, because the indexes grow with the highest slot. Callers may reach leases only through the charges.
+func (v *View) withPoolsOf(tenant string) *Ledger {
 	ld := NewLedger()
+	empty := ld.tables
 	ld.tables = v.t
+	ld.pools = empty.pools
+	ld.charges = empty.charges
+	ld.draws = empty.draws
 	ld.indexExternalPools()
-	v.t.eachPool(func(i poolSlot, pool *PoolRecord) bool {
-		if pool.Tenant == p.Tenant {
-			ld.indexPool(i, pool)
+	for _, original := range v.pools.Of(tenant) {
+		pool := ld.poolIndex.slots.Take()
+		p := ld.pools.Edit(ld.gen, pool)
+		*p = *v.t.pools.At(original)
+		ld.indexPool(pool, p)
+		for _, seat := range p.EachSeat {
+			if g := seat.group(); g.draw() != 0 {
+				d := ld.draws.Edit(ld.gen, g.draw())
+				*d = *v.t.draws.At(g.draw())
+				d.Pool = pool
+			} else if g != 0 {
+				ch := ld.charges.Edit(ld.gen, g.charge())
+				*ch = *v.t.charges.At(g.charge())
+				ch.Pool = pool
+			}
 		}
-		return true
-	})
-	if ld.poolIndex.hasPools(p.Tenant) {
-		ld.countTotals(p.Tenant)
 	}
-	return ld.ExplainPolicy(p)
+	if ld.poolIndex.hasPools(tenant) {
+		ld.countTotals(tenant)
+	}
+	return ld
 }
 
 // TryLicense runs [Ledger.TryLicense] on the view.
@@ -56,10 +86,7 @@ func (v *View) LiveUsage(tenant string) []UsageRecord { return v.withoutIndexes(
 // LicensesOf returns the licenses of a tenant, sorted by tenant and ID, and the status of each of their
 // entitlements. An empty tenant means all tenants.
 func (v *View) LicensesOf(tenant string) (list []License, standings [][]Standing) {
-	licenses, now := v.t.licenses, v.t.Calendar
-	if tenant != "" {
-		licenses = v.t.licensesOf(tenant)
-	}
+	licenses, now := v.t.licensesMatching(tenant), v.t.Calendar
 	before := v.t.superseded(tenant, licenses)
 	for _, x := range licenses {
 		list = append(list, *x)
@@ -75,7 +102,7 @@ func (v *View) CheckLicenseSize(x *License) *Refusal { return v.t.checkLicenseSi
 func (v *View) CheckPolicySize(p *Policy) *Refusal { return v.t.checkPolicySize(p) }
 
 // Licenses returns the installed licenses, sorted by tenant and ID.
-func (v *View) Licenses() []*License { return v.t.licenses }
+func (v *View) Licenses() []*License { return slices.Collect(v.t.licenses.All) }
 
 // Sessions calls yield for each session in slot order. The record is valid only until yield returns, but the data that
 // it points to may be kept. The records that Leases, Charges and Pools yield have the same lifetime.
@@ -169,7 +196,7 @@ func (v *View) ClusterSeed() (seed ClusterSeed, ok bool) {
 func (v *View) Notes() []*NoteRecord { return v.t.notes }
 
 // Policies returns all policies, sorted by tenant.
-func (v *View) Policies() []*Policy { return v.t.policies }
+func (v *View) Policies() []*Policy { return slices.Collect(v.t.policies.All) }
 
 // Prices returns all prices, sorted by tenant, vendor, feature, version and variant.
 func (v *View) Prices() []*Price {

@@ -89,7 +89,7 @@ func (v *Verifier) Open(p Proof, nonce string) (*Statement, error) {
 		return nil, notGenuine("the license server sent no proof for the seat and may need an upgrade")
 	}
 	s := readStatement(p.Statement)
-	if s == nil || len(p.Licences) > lease.MaxLicenses {
+	if s == nil || len(p.Licences) > lease.MaxTenantLicenses {
 		return nil, notGenuine("the license server's proof is damaged or was modified")
 	}
 	if len(nonce) < MinNonce || s.Nonce != nonce {

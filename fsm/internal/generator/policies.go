@@ -43,6 +43,9 @@ func (g *Generator) applyPolicy(t *tenant) lease.Command {
 	for range r.Between(0, most) {
 		p.Rules = append(p.Rules, g.rule())
 	}
+	if len(p.Rules) == 0 && !g.has(AllRules) {
+		p = lease.Policy{Tenant: t.name}
+	}
 	cmd := lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion, By: "root"}
 	if g.sometimes(FaultyClients, 8) {
 		cmd.Expected = uint64(r.IntN(3))

@@ -2,6 +2,7 @@
 // keys, and contain no licensing rules.
 //
 //	Rows       stores rows by slot, with cheap copy-on-write snapshots
+//	Groups     stores a list for each name, with cheap snapshots
 //	Numbers    allocates the lowest free number
 //	Index      finds a slot by a hash of its row
 //	Due        orders slots by deadline
