@@ -156,6 +156,10 @@ bench-limits: ## measure how long operations hold the state machine's lock at th
 	go test -c -o bin/lease.test ./lease
 	ulimit -d 1048576 && bin/lease.test -test.run '^$$' -test.bench '^BenchmarkLimits$$' -test.benchtime 5x
 
+.PHONY: bench-hosting
+bench-hosting: ## compare a cluster of TENANTS=10000 tenants with one of ten (Linux)
+	CGO_ENABLED=0 go test -vet=off -count=1 -timeout 30m -run '^$$' -bench '^BenchmarkHosting$$' -benchtime 200x $(E2E) -tenants $(or $(TENANTS),10000)
+
 # The time zone in which it is now between 14:00 and 15:00, when the sample site is busy.
 AFTERNOON_ZONE = Etc/GMT$(shell printf %+d $$((($$(date -u +%-H) + 22) % 24 - 12)))
 
