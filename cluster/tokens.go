@@ -13,8 +13,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// tokensInterval is how often a node checks whether the access tokens have changed.
-const tokensInterval = time.Second
+const (
+	// tokensInterval is how often a node checks whether the access tokens have changed.
+	tokensInterval = time.Second
+	// tokensPerInterval lengthens that interval for a large table, because each save writes all tokens.
+	tokensPerInterval = 5000
+)
 
 // savedTokens keeps a copy of the access tokens in the data directory.
 type savedTokens struct {
@@ -65,6 +69,7 @@ func (t *savedTokens) run(ctx context.Context) {
 				n.log.Warn("failed to save the access tokens in the data directory", "error", err)
 			} else {
 				kept = now
+				ticker.Reset(tokensInterval * time.Duration(1+now.Len()/tokensPerInterval))
 			}
 		}
 		if over {
