@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"slices"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
@@ -79,6 +80,16 @@ func FlexNetName(s string) string { return flexnet.Name(s) }
 
 // Deprecated: Use [Ledger.Licenses].
 func (ld *Ledger) Licences(tenant string) []License { return ld.Licenses(tenant) }
+
+// Deprecated: Use [Ledger.TenantNames], [Ledger.TenantStatus] and [Ledger.UnknownTenants].
+func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed UnknownTenants) {
+	names := append(ld.TenantNames(), also...)
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		list = append(list, ld.TenantStatus(name))
+	}
+	return list, ld.UnknownTenants(func(name string) bool { return slices.Contains(also, name) })
+}
 
 // Deprecated: Use [Ledger.TryLicense].
 func (ld *Ledger) TryLicence(x License) ([]PoolStatus, []Standing, *Refusal) { return ld.TryLicense(x) }

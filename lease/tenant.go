@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -114,31 +113,16 @@ func (ld *Ledger) LeasesOfVendor(tenant, vendor string) (leases int) {
 	return leases
 }
 
-// Tenants returns the tenants that have a license, seats in use or a policy, sorted by name. Tenants named in the
-// argument are always included. The second result holds the totals for all tenants that are not listed. The call costs
-// about as much as listing the pools.
-func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed UnknownTenants) {
-	by := map[string]*TenantStatus{}
-	of := func(name string) *TenantStatus {
-		if by[name] == nil {
-			by[name] = &TenantStatus{Name: name}
-		}
-		return by[name]
+// TenantStatus returns the status of a tenant. The call costs about as much as listing the tenant's pools.
+func (ld *Ledger) TenantStatus(name string) TenantStatus {
+	t := TenantStatus{Name: name, Licences: len(ld.licensesOf(name))}
+	t.Policy = ld.policyOf(name) != nil
+	if u := ld.tenants.use[name]; u != nil {
+		t.Sessions = u.sessions
+		t.Unleased = u.unleased
 	}
-	for _, name := range also {
-		of(name)
-	}
-	for x := range ld.licenses.All {
-		of(x.Tenant).Licences++
-	}
-	for p := range ld.policies.All {
-		of(p.Tenant).Policy = true
-	}
-	ld.pools.All(func(i poolSlot, p *PoolRecord) bool {
-		if p.Feature == "" {
-			return true
-		}
-		t := of(p.Tenant)
+	for _, i := range ld.poolsOf(name) {
+		p := ld.pools.At(i)
 		t.Pools++
 		if ld.uncounted(p) {
 			t.Uncounted = true
@@ -149,24 +133,24 @@ func (ld *Ledger) Tenants(also []string) (list []TenantStatus, unlicensed Unknow
 		t.InUse += int(p.Charged)
 		t.Reserved += ld.keptByReservations(i) + ld.booking.booked(i)
 		t.Queued += ld.waiting(i)
-		return true
-	})
+	}
+	return t
+}
+
+// UnknownTenants returns the totals of the tenants that have sessions, but no license, seats in use or policy. It
+// leaves out the tenants that the caller knows for another reason.
+func (ld *Ledger) UnknownTenants(known func(name string) bool) (total UnknownTenants) {
 	for name, u := range ld.tenants.use {
-		t := by[name]
-		if t == nil {
-			unlicensed.Tenants++
-			unlicensed.Sessions += u.sessions
-			unlicensed.Unleased += u.unleased
+		if u.pools > 0 || known(name) {
 			continue
 		}
-		t.Sessions = u.sessions
-		t.Unleased = u.unleased
+		if ld.policyOf(name) == nil {
+			total.Tenants++
+			total.Sessions += u.sessions
+			total.Unleased += u.unleased
+		}
 	}
-	for _, t := range by {
-		list = append(list, *t)
-	}
-	slices.SortFunc(list, func(x, y TenantStatus) int { return cmp.Compare(x.Name, y.Name) })
-	return list, unlicensed
+	return total
 }
 
 // UnknownTenants holds the totals of unknown tenants, which exist only as names in requests.

@@ -13,8 +13,8 @@ func TestUnknownFieldErrorListsTheValidFields(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	long := strings.Repeat("x", 2000)
 	for _, c := range []struct{ method, path, body, want string }{
-		{"GET", "/v1/status?limit=1", "", `unknown query parameter "limit"; the valid parameters are tenant, stale`},
-		{"GET", "/v1/status?" + long, "", `"; the valid parameters are tenant, stale`},
+		{"GET", "/v1/status?limit=1", "", `unknown query parameter "limit"; the valid parameters are tenant, stale, brief`},
+		{"GET", "/v1/status?" + long, "", `"; the valid parameters are tenant, stale, brief`},
 		{"POST", "/v1/verify", `{"leaseId":"1","lease":"1"}`, `unknown field "lease"; the valid fields are lease_id, fencing_token, tenant`},
 		{"POST", "/v1/verify", `{"` + long + `":1}`, `"; the valid fields are lease_id, fencing_token, tenant`},
 		{"DELETE", "/v1/bookings/a", `{"tenant":"lab"}`, "takes its fields in the query string"},

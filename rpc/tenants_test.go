@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -162,5 +163,41 @@ func TestTenantListReportsLicensesAndUsagePerTenant(t *testing.T) {
 	one := a.get(t, "/v1/tenants?tenant=invented-1")
 	if dig(one.body, "tenants", 0, "sessions") != 1.0 || dig(one.body, "tenants", 0, "known") != false || dig(one.body, "strangers") != nil {
 		t.Errorf("a single tenant: %s", one.text)
+	}
+}
+
+func TestTenantListSearchesAndPagesTenantsWithLicensesOrAccessTokens(t *testing.T) {
+	n := newFakeNode(t)
+	for _, tenant := range []string{"baker", "miller", "sawmill"} {
+		installTenantLicense(t, n, tenant)
+	}
+	admin := n.createToken(t, access.Token{Role: access.Admin})
+	for _, tenant := range []string{"Mills", "abel", "miller", "windmill"} {
+		n.createToken(t, access.Token{Role: access.Client, Tenant: tenant})
+	}
+	scoped := n.createToken(t, access.Token{Role: access.Viewer, Tenant: "miller"})
+	a := startAPI(t, n, nil)
+	for _, c := range []struct{ token, query, want string }{
+		{admin, "limit=1", "Mills abel baker default miller sawmill windmill"},
+		{admin, "limit=3", "Mills abel baker default miller sawmill windmill"},
+		{admin, "limit=2&search=MILL", "Mills miller sawmill windmill"},
+		{admin, "search=nobody", ""},
+		{scoped, "search=mill", "miller"},
+		{scoped, "search=baker", ""},
+	} {
+		var names []string
+		for after, more := "", true; more; more = after != "" {
+			page := a.getAs(t, c.token, "/v1/tenants?"+c.query+"&after="+after)
+			for _, tenant := range dig(page.body, "tenants").([]any) {
+				names = append(names, tenant.(map[string]any)["name"].(string))
+			}
+			after = page.str(t, "next")
+		}
+		if got := strings.Join(names, " "); got != c.want {
+			t.Errorf("%s lists %q, want %q", c.query, got, c.want)
+		}
+	}
+	if one := a.getAs(t, admin, "/v1/tenants?tenant=miller"); dig(one.body, "tenants", 0, "tokens") != 2.0 {
+		t.Errorf("want two access tokens: %s", one.text)
 	}
 }

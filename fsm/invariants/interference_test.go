@@ -81,7 +81,7 @@ func query(c *cluster) {
 		}
 		ledger.Pools("")
 		ledger.Alarms("")
-		ledger.Tenants(nil)
+		ledger.TenantStatus(tenant)
 		ledger.Queue("", "", 10)
 		ledger.Leases(lease.Filter{Search: "a"}, 0, 10)
 		ledger.ExplainPolicy(ledger.Policy(""))

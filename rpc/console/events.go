@@ -28,7 +28,8 @@ const (
 	// pollTimeout limits one poll of the cluster. If the cluster has not responded in this time, the dashboard assumes
 	// that there is no quorum.
 	pollTimeout = 4 * time.Second
-	// maxViewers limits the number of open dashboards per node, because each uses a connection and a goroutine.
+	// maxViewers limits the number of streams per node, because each uses a connection and a goroutine. Further
+	// dashboards poll.
 	maxViewers = 64
 	// keepaliveInterval is how often a keepalive is sent. Keepalives let the page detect a dead connection within
 	// seconds and stop proxies from closing an idle stream.
@@ -63,6 +64,8 @@ type frame struct {
 	Calls []string `json:"calls"`
 	// Self is the /v1/sys/health response of the node that serves the page.
 	Self json.RawMessage `json:"self,omitempty"`
+	// PauseMs is how long a page that has no stream waits before it asks for the next frame.
+	PauseMs int64 `json:"pause_ms"`
 }
 
 // answer is the API's response to one call.
@@ -95,7 +98,7 @@ func (h *hub) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "cross-site requests for the event stream are not allowed", http.StatusForbidden)
 		return
 	}
-	first, refused := h.poll(r.Context(), r)
+	first, _, refused := h.poll(r.Context(), r)
 	if refused != nil {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(refused.code)
@@ -105,21 +108,18 @@ func (h *hub) serve(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx buffers the events
-	if r.URL.Query().Get("once") == "true" {  // the browser is short of connections and polls instead
-		_, _ = w.Write(event("frame", first))
-		return
+	if r.URL.Query().Get("once") != "true" {  // a browser that is short of connections asks for one frame
+		if frames, leave, ok := h.join(r); ok {
+			defer leave()
+			h.stream(w, r, first, frames)
+			return
+		}
 	}
-	frames, leave, ok := h.join(r)
-	if !ok { // the frame lets the page link to the other nodes
-		_, _ = w.Write(event("full", first))
-		return
-	}
-	defer leave()
-	h.stream(w, r, first, frames)
+	_, _ = w.Write(event(first)) // the page polls for the next frame
 }
 
-func event(name string, data []byte) []byte {
-	return fmt.Appendf(nil, "event: %s\ndata: %s\n\n", name, data)
+func event(frame []byte) []byte {
+	return fmt.Appendf(nil, "event: frame\ndata: %s\n\n", frame)
 }
 
 func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frames <-chan []byte) {
@@ -130,7 +130,7 @@ func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frame
 		}
 		return conn.Flush() == nil
 	}
-	if !send(event("frame", first)) {
+	if !send(event(first)) {
 		return
 	}
 	alive := time.NewTicker(keepaliveInterval)
@@ -142,7 +142,7 @@ func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frame
 			if !ok { // the API rejected the viewer; the page gets the error when it reconnects
 				return
 			}
-			sent = send(event("frame", data))
+			sent = send(event(data))
 		case <-alive.C:
 			sent = send([]byte(": alive\n\n"))
 		case <-r.Context().Done():
@@ -156,22 +156,22 @@ func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frame
 	}
 }
 
-// poll calls the API and builds one update for the page. If the API returns an error, for example because the access
-// token is missing, poll returns the error response instead.
-func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, refused *answer) {
+// poll calls the API, and returns one update for the page and the delay before the next poll. If the API returns an
+// error, for example because the access token is missing, poll returns the error response instead.
+func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, pause time.Duration, refused *answer) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	query := url.Values{}
+	query := url.Values{"brief": {"true"}}
 	if tenant := r.URL.Query().Get("tenant"); tenant != "" {
 		query.Set("tenant", tenant)
 	}
 	who := h.call(ctx, r, "/v1/whoami", nil)
 	viewer := &pb.WhoAmIResponse{}
 	if who.code != http.StatusOK || json.Unmarshal(who.body, viewer) != nil {
-		return nil, &who
+		return nil, 0, &who
 	}
 	if viewer.Enforced && r.Header.Get("Authorization") == "" {
-		return nil, &signInFirst
+		return nil, 0, &signInFirst
 	}
 	f := frame{Who: bytes.TrimSpace(who.body), Calls: callsOf(viewer)}
 	status := h.call(ctx, r, "/v1/status", query)
@@ -181,9 +181,21 @@ func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, refused *
 		status = h.call(context.WithoutCancel(ctx), r, "/v1/status", query)
 	}
 	if status.code != http.StatusOK {
-		return nil, &status
+		return nil, 0, &status
 	}
-	f.Status = withAlarms(bytes.TrimSpace(status.body))
+	f.Status = bytes.TrimSpace(status.body)
+	var sent struct {
+		ListsAlarms bool      `json:"lists_alarms"`
+		Omitted     *struct{} `json:"omitted"`
+	}
+	if json.Unmarshal(f.Status, &sent) == nil && !sent.ListsAlarms {
+		f.Status = withAlarms(f.Status)
+	}
+	pause = pauseAfter(len(f.Status))
+	if sent.Omitted != nil { // the update is small, but the leader has read the pools of all tenants for it
+		pause = maxPollInterval
+	}
+	f.PauseMs = pause.Round(time.Second).Milliseconds()
 	if peers := h.call(ctx, r, "/v1/status/peers", nil); peers.code == http.StatusOK {
 		f.Peers = bytes.TrimSpace(peers.body)
 	}
@@ -192,18 +204,15 @@ func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, refused *
 	}
 	data, err := json.Marshal(f)
 	if err != nil {
-		return nil, &answer{http.StatusInternalServerError, []byte(err.Error())}
+		return nil, 0, &answer{http.StatusInternalServerError, []byte(err.Error())}
 	}
-	return data, nil
+	return data, pause, nil
 }
 
 // withAlarms adds the list of alarms to the status from a leader that is too old to send it.
 func withAlarms(status []byte) []byte {
-	var sent struct {
-		ListsAlarms bool `json:"lists_alarms"`
-	}
 	st := &pb.StatusResponse{}
-	if json.Unmarshal(status, &sent) != nil || sent.ListsAlarms || protojson.Unmarshal(status, st) != nil {
+	if protojson.Unmarshal(status, st) != nil {
 		return status
 	}
 	st.ActiveAlarms = alarms.OfStatus(st)

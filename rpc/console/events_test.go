@@ -20,6 +20,7 @@ type fakeAPI struct {
 	index       int    // the raft_index field of the mock's status response
 	leader      bool   // whether the cluster has a leader; if not, status requests get 503 unless they allow stale data
 	token       string // the required access token, if not empty
+	omitted     bool   // whether a brief status is shortened
 	statusReads int    // the number of status requests that succeeded
 	requests    []*http.Request
 }
@@ -35,6 +36,9 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, `{"reason":"unauthenticated"}`)
 	case r.URL.Path == "/v1/status" && !f.leader && !stale:
 		w.WriteHeader(http.StatusServiceUnavailable)
+	case r.URL.Path == "/v1/status" && f.omitted && r.URL.Query().Get("brief") == "true":
+		f.statusReads++
+		fmt.Fprint(w, `{"lists_alarms":true,"omitted":{"tenants":500}}`)
 	case r.URL.Path == "/v1/status":
 		f.statusReads++
 		fmt.Fprintf(w, `{"raft_index":"%d","lists_alarms":true}`+"\n", f.index)
@@ -194,10 +198,13 @@ func TestDashboardViewersShareOneStatusPollerThatStopsWhenTheLastLeaves(t *testi
 			}
 			leaves = append(leaves, leave)
 		}
-		if p, leave := watch(t, c); !strings.HasPrefix(<-p.chunks, "event: full\ndata: {") {
-			t.Error("the viewer beyond the limit did not get the event full")
-		} else {
-			leave()
+		polling, leave := watch(t, c)
+		defer leave()
+		if _, ok := polling.next(t); !ok {
+			t.Error("the viewer beyond the limit got no frame")
+		}
+		if _, open := <-polling.chunks; open {
+			t.Error("the viewer beyond the limit got a stream")
 		}
 		before := api.statusReadCount()
 		time.Sleep(10*pollInterval + pollInterval/2)
@@ -282,6 +289,22 @@ func TestLargerDashboardUpdatesAreSentLessOften(t *testing.T) {
 			t.Errorf("after %d bytes: %s, want %s", size, got, want)
 		}
 	}
+}
+
+func TestStatusOfManyTenantsIsPolledLessOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := &fakeAPI{leader: true, omitted: true}
+		p, leave := watch(t, New(api, nil))
+		defer synctest.Wait()
+		defer leave()
+		if first, _ := p.next(t); first.PauseMs != 10_000 {
+			t.Errorf("a page without a stream would poll every %d ms", first.PauseMs)
+		}
+		time.Sleep(time.Minute)
+		if n := api.statusReadCount(); n > 7 {
+			t.Errorf("%d polls in a minute, want one every ten seconds", n)
+		}
+	})
 }
 
 func TestEventStreamRefusesCrossSiteRequests(t *testing.T) {

@@ -68,7 +68,7 @@ func (h *hub) run(ctx context.Context, key feedKey, f *feed, r *http.Request) {
 			return
 		case <-pause.C:
 		}
-		data, refused := h.poll(ctx, r)
+		data, delay, refused := h.poll(ctx, r)
 		if ctx.Err() != nil {
 			return
 		}
@@ -80,7 +80,7 @@ func (h *hub) run(ctx context.Context, key feedKey, f *feed, r *http.Request) {
 			last = data
 			h.publish(f, data)
 		}
-		pause.Reset(pauseAfter(len(last)))
+		pause.Reset(max(delay, pollInterval))
 	}
 }
 

@@ -71,6 +71,9 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		answer.Leader = epoch.Node
 		answer.Epoch = max(answer.Epoch, epoch.Index) // 0 until the leader's first entry is applied
 	}
+	if r.GetBrief() {
+		shorten(answer)
+	}
 	return answer, nil
 }
 

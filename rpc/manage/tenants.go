@@ -2,6 +2,9 @@ package manage
 
 import (
 	"context"
+	"iter"
+	"slices"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
@@ -10,17 +13,6 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// TokensByTenant counts the unexpired access tokens that are scoped to each tenant.
-func TokensByTenant(table *access.Table, today lease.Date) map[string]int {
-	n := map[string]int{}
-	for _, x := range table.List() {
-		if x.Tenant != "" && !x.Expired(today) {
-			n[x.Tenant]++
-		}
-	}
-	return n
-}
-
 // tenantsService implements the Tenants service.
 type tenantsService struct {
 	pb.UnimplementedTenantsServer
@@ -28,44 +20,80 @@ type tenantsService struct {
 }
 
 func (h *tenantsService) TenantList(ctx context.Context, r *pb.TenantListRequest) (*pb.TenantListResponse, error) {
-	if err := decode.CheckNames("tenant", r.GetTenant(), "after", r.GetAfter()); err != nil {
+	if err := decode.CheckNames("tenant", r.GetTenant(), "after", r.GetAfter(), "search", r.GetSearch()); err != nil {
 		return nil, err
 	}
-	tokens := TokensByTenant(h.s.cfg.Node.Access())
-	var also []string
-	if r.GetTenant() != "" {
-		also = append(also, r.GetTenant())
+	page := tenantPage{after: r.GetAfter(), search: strings.ToLower(r.GetSearch()), limit: decode.MaxPage}
+	if n := int(r.GetLimit()); n > 0 {
+		page.limit = min(n, decode.MaxPage)
 	}
-	for name := range tokens {
-		also = append(also, name)
+	table, today := h.s.cfg.Node.Access()
+	hasTokens := func(name string) bool { return countTokens(table, name, today) > 0 }
+	all := r.GetTenant() == ""
+	if all {
+		page.add(table.Tenants(page.after), hasTokens)
+	} else {
+		page.add(slices.Values([]string{r.GetTenant()}), nil)
 	}
 	var list []lease.TenantStatus
 	var others lease.UnknownTenants
-	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { list, others = ld.Tenants(also) })
+	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		if all {
+			page.add(slices.Values(ld.TenantNames()), nil)
+			others = ld.UnknownTenants(hasTokens)
+		}
+		list = make([]lease.TenantStatus, min(len(page.names), page.limit))
+		for i := range list {
+			list[i] = ld.TenantStatus(page.names[i])
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
 	answer := &pb.TenantListResponse{RaftIndex: st.AppliedIndex, Limits: h.s.cfg.Admission.LimitsOf(r.GetTenant())}
-	limit := decode.MaxPage
-	if n := int(r.GetLimit()); n > 0 {
-		limit = min(n, decode.MaxPage)
+	for _, t := range list {
+		answer.Tenants = append(answer.Tenants, tenantPB(&t, countTokens(table, t.Name, today), h.s.cfg.Admission.Traffic(t.Name)))
 	}
-	for i := range list {
-		t := &list[i]
-		if r.GetTenant() != "" && t.Name != r.GetTenant() || t.Name <= r.GetAfter() {
-			continue
-		}
-		if len(answer.Tenants) == limit {
-			answer.Next = answer.Tenants[limit-1].Name
-			break
-		}
-		answer.Tenants = append(answer.Tenants, tenantPB(t, tokens[t.Name], h.s.cfg.Admission.Traffic(t.Name)))
+	if len(page.names) > page.limit {
+		answer.Next = page.names[page.limit-1]
 	}
-	if r.GetTenant() == "" {
+	if all {
 		answer.Strangers = &pb.StrangersUse{Tenants: uint32(others.Tenants), Sessions: uint32(others.Sessions),
 			SessionsUnleased: uint32(others.Unleased), Traffic: h.s.cfg.Admission.Traffic(admission.UnknownTenants)}
 	}
 	return answer, nil
+}
+
+// tenantPage collects the names on one page of the tenant list.
+type tenantPage struct {
+	after, search string
+	limit         int
+	names         []string // sorted; there are more than limit if another page follows
+}
+
+// add merges the first matching names of a sorted sequence into the page. A nil filter accepts every name.
+func (p *tenantPage) add(sorted iter.Seq[string], filter func(name string) bool) {
+	enough := len(p.names) + p.limit + 1
+	for name := range sorted {
+		if name > p.after && strings.Contains(strings.ToLower(name), p.search) && (filter == nil || filter(name)) {
+			p.names = append(p.names, name)
+		}
+		if len(p.names) == enough {
+			break
+		}
+	}
+	slices.Sort(p.names)
+	p.names = slices.Compact(p.names)
+}
+
+// countTokens counts the unexpired access tokens that are scoped to a tenant.
+func countTokens(table *access.Table, tenant string, today lease.Date) (n int) {
+	for t := range table.OfTenant(tenant) {
+		if !t.Expired(today) {
+			n++
+		}
+	}
+	return n
 }
 
 func tenantPB(t *lease.TenantStatus, tokens int, traffic *pb.TenantTraffic) *pb.TenantUse {

@@ -73,7 +73,9 @@ var limitRows = map[string]string{
 	"productfile.MaxFile":       "Size of a product file",
 	"productfile.maxTitleRows":  "Rows above the header of a product file",
 	"manual.MaxQuery":           "Length of a search in the manual, in characters",
-	"console.maxViewers":        "Visible dashboard tabs per node",
+	"console.maxViewers":        "Dashboard tabs per node that get a stream of updates",
+	"manage.maxBriefTenants":    "Tenants that the dashboard shows together",
+	"manage.maxBriefAlarms":     "Alarms of one kind that the dashboard then lists",
 	"metrics.maxMirroredSeries": "Mirrored pools that have their own series in `/metrics`",
 	"metrics.maxPoolSeries":     "Pools that have their own series in `/metrics`",
 

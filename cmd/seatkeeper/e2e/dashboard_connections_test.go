@@ -104,21 +104,6 @@ func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
 			w.waitForText(".empty", "The queue is empty")
 		}
 	})
-	p.run("a node at its stream limit links to other nodes", func(t *testing.T) {
-		p.leave()
-		awaitStreams(t, 0)
-		for range 64 {
-			resp, err := http.Get(server.URL + "/ui/events")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer resp.Body.Close()
-		}
-		p.do(chromedp.Navigate(ui))
-		p.waitForText("#banner", "too many dashboards open")
-		p.waitForText("#banner a", "node-2")
-	})
-	p.waitForText("#link", "Live")
 	p.run("dead connections are noticed and replaced", func(t *testing.T) {
 		// Make the browser open spare connections, so that the simulated firewall cuts those as well as the connection that
 		// carries the dashboard's live updates.

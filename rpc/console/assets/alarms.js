@@ -4,7 +4,7 @@ import { DAY, day, number, plural } from './format.js';
 import { now } from './clock.js';
 import { choice } from './filters.js';
 import { confirm } from './dialog.js';
-import { featurePage } from './pages.js';
+import { featurePage, urlOf } from './pages.js';
 import { levelOf, multiTenant } from './pools.js';
 /** @import { App } from './app.js' */
 
@@ -36,7 +36,7 @@ export function textOf(app, a) {
 function detailsOf(app, a) {
   const mirrored = app.status.pools.some((p) => p.external && p.tenant === a.tenant && p.feature === a.feature);
   const section = SECTIONS[a.kind];
-  if (section && !mirrored && app.offers(section.slice(1))) return section;
+  if (section && !mirrored && app.offers(section.slice(1))) return urlOf(section.slice(1), { tenant: app.status.omitted ? a.tenant : '' });
   return featurePage(app.status, a) || (section ? '#overview' : '#cluster');
 }
 
@@ -108,7 +108,8 @@ function fold(app, id) {
 export function alarmsCard(app) {
   const first = list(app);
   const [dates, more, information, aside] = ['dates', 'more', 'information', 'put-aside'].map((id) => fold(app, id));
-  const el = card('Alarms', null, first.el, dates.el, more.el, information.el, aside.el);
+  const unlisted = h('p', { id: 'unlisted', class: 'empty' });
+  const el = card('Alarms', null, first.el, dates.el, more.el, information.el, aside.el, unlisted);
   function update() {
     const noted = app.alarms.filter((a) => app.notes.of(a));
     const harmless = app.alarms.filter((a) => !isProblem(a) && !app.notes.of(a));
@@ -123,6 +124,9 @@ export function alarmsCard(app) {
     more.set(rest.slice(shown), `${number(rest.length - shown)} more`);
     information.set(harmless, `${number(harmless.length)} for information`);
     aside.set(noted, `${number(noted.length)} silenced`);
+    const omitted = app.status.omitted?.alarms ?? 0;
+    setText(unlisted, `${plural(omitted, 'more alarm is', 'more alarms are')} not listed. To see all of them, run: seatkeeper status --all-tenants`);
+    unlisted.hidden = !omitted;
     el.hidden = !app.alarms.length;
   }
   PHONE.addEventListener('change', update);

@@ -2,7 +2,7 @@
 // URL fragment.
 import { h, byId, setText, setAttr, report, LOADING } from './dom.js';
 import { day, joined, minute, nodeName, zone } from './format.js';
-import { Problem, get, token } from './api.js';
+import { Problem, token } from './api.js';
 import { now } from './clock.js';
 import { Stream } from './stream.js';
 import { Link } from './link.js';
@@ -10,7 +10,7 @@ import { History } from './history.js';
 import { Notes } from './notes.js';
 import { limitUserPages, urlOf } from './pages.js';
 import { isProblem } from './alarms.js';
-import { setOptions } from './filters.js';
+import { SELECT_TENANT, offerTenants, tenantPage } from './tenants.js';
 import { closeDialogs } from './dialog.js';
 import { copyRows } from './table.js';
 import { overview } from './overview.js';
@@ -44,10 +44,11 @@ import { signIn, signOut } from './signin.js';
 /**
  * A section is offered only to users who may make the call that it needs.
  * The view of a named section shows one feature or user. It is created anew for each URL.
- * @type {Record<string, {title: string, needs?: Api.Call, named?: boolean, make(app: App, params: URLSearchParams): View}>}
+ * If the status omits the pools because there are many tenants, only a wide section opens without a selected tenant.
+ * @type {Record<string, {title: string, needs?: Api.Call, named?: boolean, wide?: boolean, make(app: App, params: URLSearchParams): View}>}
  */
 const SECTIONS = {
-  overview: { title: 'Overview', make: overview },
+  overview: { title: 'Overview', wide: true, make: overview },
   leases: { title: 'Leases', needs: 'GET /v1/leases', make: leases },
   queue: { title: 'Queue', needs: 'GET /v1/queue', make: queue },
   denials: { title: 'Denials', needs: 'GET /v1/denials', make: denials },
@@ -55,11 +56,11 @@ const SECTIONS = {
   renewal: { title: 'Renewal', needs: 'GET /v1/usage/renewal', make: renewal },
   feature: { title: 'Feature', named: true, make: feature },
   user: { title: 'Users', needs: 'GET /v1/denials', named: true, make: user },
-  licenses: { title: 'Licenses', needs: 'GET /v1/licenses', make: licenses },
+  licenses: { title: 'Licenses', needs: 'GET /v1/licenses', wide: true, make: licenses },
   mirrors: { title: 'Mirrors', needs: 'GET /v1/mirrors', make: mirrors },
   policy: { title: 'Policy', needs: 'GET /v1/policy', make: policy },
-  cluster: { title: 'Cluster', make: cluster },
-  tokens: { title: 'Access tokens', needs: 'GET /v1/tokens', make: tokens },
+  cluster: { title: 'Cluster', wide: true, make: cluster },
+  tokens: { title: 'Access tokens', needs: 'GET /v1/tokens', wide: true, make: tokens },
 };
 
 /**
@@ -82,7 +83,8 @@ export class App {
   #otherServers;
   #links = Object.fromEntries(Object.entries(SECTIONS).map(([name, { title }]) => [name, h('a', { href: `#${name}`, text: title })]));
   #signInDialog = signIn((value) => { token.set(value); location.reload(); });
-  #tenants = /** @type {HTMLSelectElement} */ (byId('tenants'));
+  /** @type {View} */
+  #needsTenant = { parts: [h('p', { class: 'empty', text: SELECT_TENANT })] };
 
   // tenant is the tenant selected in the header. If it is empty, the page shows every tenant that the user may see.
   tenant = new URLSearchParams(location.search).get('tenant') ?? '';
@@ -109,7 +111,7 @@ export class App {
     byId('dismiss').addEventListener('click', () => { report(''); byId('main').focus({ preventScroll: true }); });
     byId('leave').addEventListener('click', signOut);
     byId('leave').hidden = !token.get();
-    this.#tenants.addEventListener('change', () => this.#chooseTenant(this.#tenants.value));
+    byId('tenants').addEventListener('change', () => this.chooseTenant(this.#selector.value));
     new ResizeObserver(() => this.#fitHeader()).observe(byId('masthead'));
     this.#stream.start();
   }
@@ -118,6 +120,8 @@ export class App {
     if (!this.#frame) throw new Error('there is no frame yet');
     return this.#frame;
   }
+
+  get #selector() { return /** @type {HTMLSelectElement | HTMLInputElement} */ (byId('tenants')); }
 
   get status() { return this.frame.status; }
 
@@ -153,16 +157,18 @@ export class App {
   }
 
   // empty is true if the site is known to have no pools, mirrors or debug logs.
-  get empty() { return !this.status.pools.length && this.#otherServers === false && !this.mirrored; }
+  get empty() { return !this.status.pools.length && !this.status.omitted && this.#otherServers === false && !this.mirrored; }
 
   // checkServers finds out whether a site without pools has a mirror or a debug log.
   async checkServers() {
+    if (this.status.omitted) return;
     this.#otherServers = !this.status.pools.length && await usesOtherServers(this);
     this.redraw();
   }
 
-  // noLicense explains why the site has no licenses or pools, and how the user can change that.
+  // noLicense explains why the page shows no licenses or pools, and how the user can change that.
   get noLicense() {
+    if (this.status.omitted) return SELECT_TENANT;
     if (this.mirrored) return `This site’s licenses are on third-party license servers.${this.may('GET /v1/mirrors') ? ' The Mirrors section shows their state.' : ''}`;
     if (this.#otherServers === undefined) return '';
     const advice = this.may('POST /v1/licenses') ? 'Upload one on the Licenses page, or run: seatkeeper license apply FILE' : 'Ask an administrator to install one.';
@@ -184,7 +190,8 @@ export class App {
 
   redraw() {
     this.#view?.update?.();
-    const wrong = this.problems.length;
+    const omitted = this.#frame?.status.omitted;
+    const wrong = this.problems.length + (omitted ? omitted.critical + omitted.warnings : 0);
     const count = wrong ? `(${wrong}) ` : '';
     const prefix = { live: count, opening: count, paused: '', lost: 'Disconnected: ' }[this.link.state];
     setText(byId('title'), `${prefix}${this.#view?.title ?? SECTIONS[this.#section].title} · Seatkeeper`);
@@ -206,14 +213,15 @@ export class App {
     const first = !this.#frame;
     const resumed = this.link.state !== 'live';
     const licensed = this.#frame?.status.pools.length !== frame.status.pools.length;
+    const resized = Boolean(this.#frame?.status.omitted) !== Boolean(frame.status.omitted);
     this.#frame = frame;
     this.link.heard = now();
     if (resumed) this.past.resume();
     this.past.add(frame.status.pools);
     this.redraw();
     if (resumed) this.#offerSections();
-    if (first) this.#route();
-    if (resumed || licensed) this.#offerTenants();
+    if (first || resized) this.#route();
+    if (resumed || licensed) offerTenants(this);
     if (resumed || licensed) this.checkServers();
     if (!resumed) return;
     if (!first && this.#view?.every) this.refresh();
@@ -250,11 +258,17 @@ export class App {
     const start = this.isClient && this.offers('user') ? 'user' : 'overview';
     const exists = Object.hasOwn(SECTIONS, name);
     this.#section = exists && this.offers(name) ? name : start;
-    const { title, named, make } = SECTIONS[this.#section];
+    const { title, named, wide, make } = SECTIONS[this.#section];
     const params = new URLSearchParams(query);
+    const linked = params.get('tenant') || (params.has('name') && 'default');
+    if (this.status.omitted && linked) {
+      location.replace(tenantPage(linked, location.hash));
+      return;
+    }
     this.#visit.abort();
     this.#visit = new AbortController();
-    const view = named ? make(this, params) : this.#views[this.#section] ??= make(this, params);
+    let view = this.#needsTenant;
+    if (wide || !this.status.omitted) view = named ? make(this, params) : this.#views[this.#section] ??= make(this, params);
     if (this.#view !== view) {
       const main = byId('main');
       const inside = main.contains(document.activeElement);
@@ -285,18 +299,10 @@ export class App {
     document.documentElement.style.setProperty('--masthead', `${byId('masthead').offsetHeight}px`);
   }
 
-  async #offerTenants() {
-    if (this.frame.who.tenant) return;
-    // The tenant list is unavailable without a leader, but most tenants also appear in the pools.
-    const listed = this.may('GET /v1/tenants') ? await get('/v1/tenants').catch(() => null) : null;
-    setOptions(this.#tenants, [...this.status.pools.map((p) => p.tenant), ...listed?.tenants.map((t) => t.name) ?? []], this.tenant);
-    this.#tenants.hidden = [...this.#tenants.options].every((o) => ['', 'default'].includes(o.value));
-  }
-
   /** @param {string} tenant */
-  #chooseTenant(tenant) {
-    this.#tenants.value = this.tenant; // reset the menu in case the user comes back, or stays because of unsaved edits
-    location.assign(`${location.pathname}${tenant && `?${new URLSearchParams({ tenant })}`}#${this.#section === 'feature' ? 'overview' : this.#section}`);
+  chooseTenant(tenant) {
+    this.#selector.value = this.tenant; // reset the selector in case the user comes back, or stays because of unsaved edits
+    location.assign(tenantPage(tenant, `#${this.#section === 'feature' ? 'overview' : this.#section}`));
   }
 
   /** @param {KeyboardEvent} e */

@@ -49,7 +49,7 @@ export class History {
       this.resume();
       this.add(app.status.pools);
     }
-    if (this.records || !app.may('GET /v1/usage/concurrency')) return;
+    if (this.records || app.status.omitted || !app.may('GET /v1/usage/concurrency')) return;
     const step = QUARTER_HOUR * Math.ceil((app.status.pools.length + 1) / POOLS_PER_STEP);
     const start = Math.floor((now() - DAY) / QUARTER_HOUR) * QUARTER_HOUR;
     try {

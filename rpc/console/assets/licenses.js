@@ -91,6 +91,7 @@ export function licenses(app) {
 
   /** @param {AbortSignal} signal */
   async function ask(signal) {
+    if (app.status.omitted) return { licenses: [], revocations: [] };
     const answer = await get('/v1/licenses', { tenant: app.tenant }, signal);
     if (!answer.licenses.length) await app.checkServers();
     return answer;

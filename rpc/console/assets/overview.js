@@ -47,14 +47,15 @@ function summaryTiles(app) {
     const features = [...grouped(app.status.pools.filter(counted), productKey).values()];
     const full = features.filter((pools) => !pools.some((p) => free(p) || p.external?.idle_headroom)).length;
     if (features.length) seats.set(`${number(full)} of ${number(features.length)}`, false, `${plural(app.status.leases, 'lease')} in total`);
+    else if (app.status.omitted) seats.set('–', false, `${plural(app.status.omitted.tenants, 'tenant')} with ${plural(app.status.leases, 'lease')} in total`);
     else seats.set('–', false, app.status.pools.length ? 'No valid license has counted seats.' : app.noLicense);
   }
 
   function drawState() {
     const serious = app.alarms.filter(isProblem);
     const open = app.problems;
-    const critical = open.filter((a) => a.severity === 'critical').length;
-    const warnings = open.length - critical;
+    const critical = open.filter((a) => a.severity === 'critical').length + (app.status.omitted?.critical ?? 0);
+    const warnings = open.filter((a) => a.severity !== 'critical').length + (app.status.omitted?.warnings ?? 0);
     const counts = [critical && `${number(critical)} critical`, warnings && plural(warnings, 'warning')].filter(Boolean).join(', ');
     // A disconnected page must not claim that there are no alarms.
     if (app.link.state === 'lost') state.set('Unknown', 'bad', 'This node is unreachable. The data below is from its last update.');
@@ -65,7 +66,7 @@ function summaryTiles(app) {
   }
 
   async function load() {
-    if (!app.may('GET /v1/denials') || app.isClient) return;
+    if (!app.may('GET /v1/denials') || app.isClient || app.status.omitted) return;
     const answer = await get('/v1/denials', { tenant: app.tenant, from: instant(now() - DAY), totals: true, page_size: 1 }, app.leaving).catch(() => null);
     const count = Number(answer?.totals?.true_denials ?? 0);
     setText(denied, `${plural(count, 'true denial')} in the last 24 hours`);
@@ -105,6 +106,7 @@ export function overview(app) {
       .toSorted((a, b) => byName(a.tenant, b.tenant) || byName(a.feature, b.feature));
     table.set(matching, SHOWN);
     colours.hidden = !matching.length;
+    filters.el.hidden = Boolean(app.status.omitted);
     if (matching.length) setText(rest, matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '');
     else setText(rest, pools.length ? `No results for “${query}”.` : app.noLicense);
     // Chart the most heavily used pools, but order them by name so that a chart does not move while someone reads it.

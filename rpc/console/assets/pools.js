@@ -55,7 +55,8 @@ export function grouped(list, key) {
  * @param {Api.StatusResponse} status its pools are sorted by tenant
  * @param {{tenant: string}[]} items other items shown on the same page
  */
-export const multiTenant = ({ pools }, items = []) => new Set([...pools.slice(0, 1), ...pools.slice(-1), ...items].map((x) => x.tenant)).size > 1;
+export const multiTenant = ({ pools, omitted }, items = []) => Boolean(omitted)
+  || new Set([...pools.slice(0, 1), ...pools.slice(-1), ...items].map((x) => x.tenant)).size > 1;
 
 /** @param {{status: Api.StatusResponse}} app */
 export const tenantColumn = (app) => ({

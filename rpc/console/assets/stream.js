@@ -10,6 +10,7 @@ import { setClock } from './clock.js';
  * @property {Api.WhoAmIResponse} who
  * @property {Api.Call[]} calls
  * @property {{node: string, version: string}} [self]
+ * @property {number} [pause_ms]
  */
 /** @typedef {'opening' | 'live' | 'paused' | 'lost'} State */
 
@@ -52,7 +53,8 @@ export class Stream {
   running = new AbortController();
   ended = false;
   paused = false;
-  heard = 0; // wall-clock time of the last data, so that a sleep counts as silence; 0 unless the stream is live
+  heard = 0; // wall-clock time of the last data, so that a sleep counts as silence; 0 unless a response is being read
+  pause = POLL; // the delay between two polls
   failures = 0;
 
   /**
@@ -92,7 +94,7 @@ export class Stream {
     if (this.paused) return;
     if (suspect) await closeDeadConnections();
     while (!signal.aborted) {
-      const pause = await this.read(signal).then(() => POLL, (err) => (signal.aborted ? 0 : this.failed(err)));
+      const pause = await this.read(signal).then(() => this.pause, (err) => (signal.aborted ? 0 : this.failed(err)));
       await new Promise((resolve) => { setTimeout(resolve, pause); });
     }
   }
@@ -109,7 +111,8 @@ export class Stream {
   }
 
   /**
-   * read returns when this page gives up its connection for other windows. It throws if the connection is lost.
+   * read returns when the node ends the response, as it does after one frame if it has no stream left, or when this
+   * page gives up its connection for other windows. It throws if the connection is lost.
    * @param {AbortSignal} stopped
    */
   async read(stopped) {
@@ -120,6 +123,7 @@ export class Stream {
       const resp = await fetch(`events?${new URLSearchParams({ tenant: this.tenant, once: String(once) })}`,
         { headers: headers({ Accept: 'text/event-stream' }), cache: 'no-store', credentials: 'omit', signal: AbortSignal.any([stopped, over.signal]) });
       if (status(resp) >= 400 || !resp.body) throw await toProblem(resp);
+      if (!resp.headers.get('Content-Type')?.startsWith('text/event-stream')) throw new Error('the response is not from a node');
       clearTimeout(opening);
       this.heard = Date.now();
       setClock(resp.headers.get('Date'));
@@ -130,9 +134,9 @@ export class Stream {
         rest = events.pop() ?? '';
         for (const event of events) this.take(event);
         this.heard = Date.now();
-        if (!once && this.windows.crowded()) return;
+        if (!once && this.windows.crowded()) break;
       }
-      if (!once) throw new Error('the stream was closed');
+      this.heard = 0;
     } finally {
       clearTimeout(opening);
       over.abort();
@@ -143,9 +147,12 @@ export class Stream {
   take(event) {
     const [, data] = event.split('\ndata: ');
     try {
-      if (data) this.on.frame(JSON.parse(data));
+      if (data) {
+        const frame = JSON.parse(data);
+        this.pause = frame.pause_ms ?? POLL;
+        this.on.frame(frame);
+      }
     } catch (err) { reportError(err); } // this is a bug in the page, not a connection failure
-    if (event.startsWith('event: full')) throw new Problem(503, { message: 'this node has too many dashboards open; close one, or use another node' });
     this.failures = 0;
     this.on.state('live');
   }

@@ -72,18 +72,19 @@ func (a *App) WarnOfSimilarTenant(ctx context.Context, c *Conn, name string) {
 	}
 }
 
-// suggestTenant returns a suggestion of known tenants with a similar name. It returns "" if the name is itself known.
+// suggestTenant returns a suggestion of known tenants with a similar name. It returns "" if the name is itself known, or
+// if the tenants fill more than one page, because the name may then be on another page.
 func suggestTenant(ctx context.Context, c *Conn, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	list, _ := c.Client.Tenants().TenantList(ctx, &pb.TenantListRequest{}) // the first page is enough for a suggestion
+	list, _ := c.Client.Tenants().TenantList(ctx, &pb.TenantListRequest{})
 	names := []string{lease.DefaultTenant}
 	for _, t := range list.GetTenants() {
 		if t.Known {
 			names = append(names, t.Name)
 		}
 	}
-	if slices.Contains(names, name) {
+	if list.GetNext() != "" || slices.Contains(names, name) {
 		return ""
 	}
 	return DidYouMean(Similar(name, names))

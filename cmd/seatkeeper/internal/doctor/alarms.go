@@ -90,6 +90,7 @@ func (d *Doctor) checkAlarms(nodes []*Visit) {
 			switch {
 			case v.Who.Faults[cluster.FaultOverwritten] != "" && a.Subject != v.Who.Id: // a node that stays out of the cluster does not know its state
 			case a.Kind == alarms.NoLeader && leader == nil: // checkQuorum gives the cause
+			case isOtherTenant(a.Tenant) && len(d.reported) >= maxListedAlarms && d.seesAllTenants(): // checkOtherTenants counts it
 			default:
 				d.reportNodeAlarm(a, v, nodes)
 			}

@@ -22,14 +22,15 @@ func (d *Doctor) checkLicenses(ctx context.Context, api pb.ClusterClient) {
 		return
 	}
 	st, err := api.Status(ctx, &pb.StatusRequest{Tenant: d.client.Tenant})
-	if len(list.Licenses) == 0 && !slices.ContainsFunc(st.GetPools(), func(p *pb.PoolStatus) bool { return p.External != nil }) {
-		d.warn("licence", "", fmt.Sprintf("tenant %s has no license", d.client.Tenant), "run seatkeeper license apply FILE, or select another tenant with --tenant")
-	}
 	if err != nil {
 		d.warn("licence", "", "cannot read the pools: "+cli.APIError(err).Error(), "make sure that the cluster has a leader first")
 		return
 	}
 	d.checkStatusAlarms(st)
+	othersLicensed := d.checkOtherTenants(ctx, api)
+	if len(list.Licenses) == 0 && !othersLicensed && !slices.ContainsFunc(st.Pools, func(p *pb.PoolStatus) bool { return p.External != nil }) {
+		d.warn("licence", "", fmt.Sprintf("tenant %s has no license", d.client.Tenant), "run seatkeeper license apply FILE, or select another tenant with --tenant")
+	}
 	served := map[string]bool{}
 	for _, p := range st.Pools {
 		for _, name := range append([]string{p.Feature}, p.Packages...) {

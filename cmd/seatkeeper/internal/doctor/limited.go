@@ -64,7 +64,8 @@ func (d *Doctor) checkAs(ctx context.Context, c *cli.Conn, me *pb.WhoAmIResponse
 	}
 	d.checkStatus(st)
 	d.checkOwnToken(me, st)
-	if len(st.Pools) == 0 {
+	othersLicensed := d.checkOtherTenants(ctx, c.Cluster)
+	if len(st.Pools) == 0 && !othersLicensed {
 		d.warn("licence", "", fmt.Sprintf("tenant %s has no license", d.client.Tenant), "select another tenant with --tenant, or "+tellAdministrator)
 	}
 	if auth.MayCall(me, pb.Cluster_Usage_FullMethodName) {

@@ -550,7 +550,10 @@ type StatusRequest struct {
 	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// If true, the node responds from its local state without contacting the leader. The result may be out of date.
-	Stale         bool `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
+	Stale bool `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
+	// If true, a response that covers more than 100 tenants is shortened. It then has no `pools`, `alarms` or `raised`, and
+	// only the 100 most urgent `active_alarms` of each kind. The field `omitted` says whether that happened.
+	Brief         bool `protobuf:"varint,3,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -599,6 +602,13 @@ func (x *StatusRequest) GetStale() bool {
 	return false
 }
 
+func (x *StatusRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
+}
+
 // StatusResponse is the response from `Cluster.Status`.
 type StatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -640,7 +650,9 @@ type StatusResponse struct {
 	// All active alarms that the caller may see, the most urgent first.
 	ActiveAlarms []*Alarm `protobuf:"bytes,41,rep,name=active_alarms,json=activeAlarms,proto3" json:"active_alarms,omitempty"`
 	// True if the server sends `active_alarms`.
-	ListsAlarms   bool `protobuf:"varint,42,opt,name=lists_alarms,json=listsAlarms,proto3" json:"lists_alarms,omitempty"`
+	ListsAlarms bool `protobuf:"varint,42,opt,name=lists_alarms,json=listsAlarms,proto3" json:"lists_alarms,omitempty"`
+	// Set only if the response was shortened because of `brief`.
+	Omitted       *StatusOmitted `protobuf:"bytes,43,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -808,6 +820,86 @@ func (x *StatusResponse) GetListsAlarms() bool {
 	return false
 }
 
+func (x *StatusResponse) GetOmitted() *StatusOmitted {
+	if x != nil {
+		return x.Omitted
+	}
+	return nil
+}
+
+// StatusOmitted counts what a shortened status leaves out.
+type StatusOmitted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of tenants that have pools or alarms.
+	Tenants uint32 `protobuf:"varint,1,opt,name=tenants,proto3" json:"tenants,omitempty"`
+	// The number of alarms that are missing from `active_alarms`.
+	Alarms uint32 `protobuf:"varint,2,opt,name=alarms,proto3" json:"alarms,omitempty"`
+	// How many of the missing alarms are critical.
+	Critical uint32 `protobuf:"varint,3,opt,name=critical,proto3" json:"critical,omitempty"`
+	// How many of the missing alarms are warnings.
+	Warnings      uint32 `protobuf:"varint,4,opt,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatusOmitted) Reset() {
+	*x = StatusOmitted{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatusOmitted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatusOmitted) ProtoMessage() {}
+
+func (x *StatusOmitted) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatusOmitted.ProtoReflect.Descriptor instead.
+func (*StatusOmitted) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *StatusOmitted) GetTenants() uint32 {
+	if x != nil {
+		return x.Tenants
+	}
+	return 0
+}
+
+func (x *StatusOmitted) GetAlarms() uint32 {
+	if x != nil {
+		return x.Alarms
+	}
+	return 0
+}
+
+func (x *StatusOmitted) GetCritical() uint32 {
+	if x != nil {
+		return x.Critical
+	}
+	return 0
+}
+
+func (x *StatusOmitted) GetWarnings() uint32 {
+	if x != nil {
+		return x.Warnings
+	}
+	return 0
+}
+
 // NodeStatus is the status that one member reports for itself.
 type NodeStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -831,7 +923,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -843,7 +935,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -856,7 +948,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -978,7 +1070,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1082,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1095,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PoolStatus) GetFeature() string {
@@ -1211,7 +1303,7 @@ type StatusLeaderRequest struct {
 
 func (x *StatusLeaderRequest) Reset() {
 	*x = StatusLeaderRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1223,7 +1315,7 @@ func (x *StatusLeaderRequest) String() string {
 func (*StatusLeaderRequest) ProtoMessage() {}
 
 func (x *StatusLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1236,7 +1328,7 @@ func (x *StatusLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusLeaderRequest.ProtoReflect.Descriptor instead.
 func (*StatusLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{10}
 }
 
 // StatusLeaderResponse identifies the leader. All fields are empty if no leader is known.
@@ -1256,7 +1348,7 @@ type StatusLeaderResponse struct {
 
 func (x *StatusLeaderResponse) Reset() {
 	*x = StatusLeaderResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1360,7 @@ func (x *StatusLeaderResponse) String() string {
 func (*StatusLeaderResponse) ProtoMessage() {}
 
 func (x *StatusLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1373,7 @@ func (x *StatusLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusLeaderResponse.ProtoReflect.Descriptor instead.
 func (*StatusLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StatusLeaderResponse) GetId() string {
@@ -1321,7 +1413,7 @@ type StatusPeersRequest struct {
 
 func (x *StatusPeersRequest) Reset() {
 	*x = StatusPeersRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1425,7 @@ func (x *StatusPeersRequest) String() string {
 func (*StatusPeersRequest) ProtoMessage() {}
 
 func (x *StatusPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1438,7 @@ func (x *StatusPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusPeersRequest.ProtoReflect.Descriptor instead.
 func (*StatusPeersRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{12}
 }
 
 // StatusPeersResponse is the response from `Cluster.StatusPeers`.
@@ -1360,7 +1452,7 @@ type StatusPeersResponse struct {
 
 func (x *StatusPeersResponse) Reset() {
 	*x = StatusPeersResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1372,7 +1464,7 @@ func (x *StatusPeersResponse) String() string {
 func (*StatusPeersResponse) ProtoMessage() {}
 
 func (x *StatusPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1385,7 +1477,7 @@ func (x *StatusPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusPeersResponse.ProtoReflect.Descriptor instead.
 func (*StatusPeersResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StatusPeersResponse) GetPeers() []*Peer {
@@ -1426,7 +1518,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1530,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1543,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Peer) GetId() string {
@@ -1577,7 +1669,7 @@ type LeasesRequest struct {
 
 func (x *LeasesRequest) Reset() {
 	*x = LeasesRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1589,7 +1681,7 @@ func (x *LeasesRequest) String() string {
 func (*LeasesRequest) ProtoMessage() {}
 
 func (x *LeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1602,7 +1694,7 @@ func (x *LeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasesRequest.ProtoReflect.Descriptor instead.
 func (*LeasesRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeasesRequest) GetTenant() string {
@@ -1799,7 +1891,7 @@ type LeaseEntry struct {
 
 func (x *LeaseEntry) Reset() {
 	*x = LeaseEntry{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +1903,7 @@ func (x *LeaseEntry) String() string {
 func (*LeaseEntry) ProtoMessage() {}
 
 func (x *LeaseEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +1916,7 @@ func (x *LeaseEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseEntry.ProtoReflect.Descriptor instead.
 func (*LeaseEntry) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LeaseEntry) GetId() uint64 {
@@ -2063,7 +2155,7 @@ type LeasesResponse struct {
 
 func (x *LeasesResponse) Reset() {
 	*x = LeasesResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2167,7 @@ func (x *LeasesResponse) String() string {
 func (*LeasesResponse) ProtoMessage() {}
 
 func (x *LeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2180,7 @@ func (x *LeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasesResponse.ProtoReflect.Descriptor instead.
 func (*LeasesResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LeasesResponse) GetLeases() []*LeaseEntry {
@@ -2141,7 +2233,7 @@ type LeaseTotals struct {
 
 func (x *LeaseTotals) Reset() {
 	*x = LeaseTotals{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2153,7 +2245,7 @@ func (x *LeaseTotals) String() string {
 func (*LeaseTotals) ProtoMessage() {}
 
 func (x *LeaseTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2166,7 +2258,7 @@ func (x *LeaseTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseTotals.ProtoReflect.Descriptor instead.
 func (*LeaseTotals) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LeaseTotals) GetLeases() uint32 {
@@ -2223,7 +2315,7 @@ type UsageRequest struct {
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2327,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2340,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UsageRequest) GetTenant() string {
@@ -2393,7 +2485,7 @@ type UsageRecord struct {
 
 func (x *UsageRecord) Reset() {
 	*x = UsageRecord{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2497,7 @@ func (x *UsageRecord) String() string {
 func (*UsageRecord) ProtoMessage() {}
 
 func (x *UsageRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2510,7 @@ func (x *UsageRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRecord.ProtoReflect.Descriptor instead.
 func (*UsageRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *UsageRecord) GetLeaseId() uint64 {
@@ -2609,7 +2701,7 @@ type UsageResponse struct {
 
 func (x *UsageResponse) Reset() {
 	*x = UsageResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2713,7 @@ func (x *UsageResponse) String() string {
 func (*UsageResponse) ProtoMessage() {}
 
 func (x *UsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2726,7 @@ func (x *UsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageResponse.ProtoReflect.Descriptor instead.
 func (*UsageResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *UsageResponse) GetRecords() []*UsageRecord {
@@ -2698,7 +2790,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2710,7 +2802,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2723,7 +2815,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *KillRequest) GetTenant() string {
@@ -2797,7 +2889,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +2901,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +2914,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *KillResponse) GetKilled() []*LeaseEntry {
@@ -2863,7 +2955,7 @@ type LiftFenceRequest struct {
 
 func (x *LiftFenceRequest) Reset() {
 	*x = LiftFenceRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2967,7 @@ func (x *LiftFenceRequest) String() string {
 func (*LiftFenceRequest) ProtoMessage() {}
 
 func (x *LiftFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2980,7 @@ func (x *LiftFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiftFenceRequest.ProtoReflect.Descriptor instead.
 func (*LiftFenceRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LiftFenceRequest) GetTenant() string {
@@ -2927,7 +3019,7 @@ type LiftFenceResponse struct {
 
 func (x *LiftFenceResponse) Reset() {
 	*x = LiftFenceResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3031,7 @@ func (x *LiftFenceResponse) String() string {
 func (*LiftFenceResponse) ProtoMessage() {}
 
 func (x *LiftFenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3044,7 @@ func (x *LiftFenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiftFenceResponse.ProtoReflect.Descriptor instead.
 func (*LiftFenceResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LiftFenceResponse) GetRaftIndex() uint64 {
@@ -2987,7 +3079,7 @@ type ConfirmDateRequest struct {
 
 func (x *ConfirmDateRequest) Reset() {
 	*x = ConfirmDateRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2999,7 +3091,7 @@ func (x *ConfirmDateRequest) String() string {
 func (*ConfirmDateRequest) ProtoMessage() {}
 
 func (x *ConfirmDateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3012,7 +3104,7 @@ func (x *ConfirmDateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmDateRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmDateRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ConfirmDateRequest) GetDate() string {
@@ -3038,7 +3130,7 @@ type ConfirmDateResponse struct {
 
 func (x *ConfirmDateResponse) Reset() {
 	*x = ConfirmDateResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3050,7 +3142,7 @@ func (x *ConfirmDateResponse) String() string {
 func (*ConfirmDateResponse) ProtoMessage() {}
 
 func (x *ConfirmDateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3063,7 +3155,7 @@ func (x *ConfirmDateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmDateResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmDateResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConfirmDateResponse) GetRaftIndex() uint64 {
@@ -3100,7 +3192,7 @@ type LicenseApplyRequest struct {
 
 func (x *LicenseApplyRequest) Reset() {
 	*x = LicenseApplyRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3204,7 @@ func (x *LicenseApplyRequest) String() string {
 func (*LicenseApplyRequest) ProtoMessage() {}
 
 func (x *LicenseApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3217,7 @@ func (x *LicenseApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseApplyRequest.ProtoReflect.Descriptor instead.
 func (*LicenseApplyRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LicenseApplyRequest) GetFile() []byte {
@@ -3159,7 +3251,7 @@ type LicenseApplyResponse struct {
 
 func (x *LicenseApplyResponse) Reset() {
 	*x = LicenseApplyResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3263,7 @@ func (x *LicenseApplyResponse) String() string {
 func (*LicenseApplyResponse) ProtoMessage() {}
 
 func (x *LicenseApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3276,7 @@ func (x *LicenseApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseApplyResponse.ProtoReflect.Descriptor instead.
 func (*LicenseApplyResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LicenseApplyResponse) GetLicense() *License {
@@ -3228,7 +3320,7 @@ type LicenseCheckRequest struct {
 
 func (x *LicenseCheckRequest) Reset() {
 	*x = LicenseCheckRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3240,7 +3332,7 @@ func (x *LicenseCheckRequest) String() string {
 func (*LicenseCheckRequest) ProtoMessage() {}
 
 func (x *LicenseCheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3253,7 +3345,7 @@ func (x *LicenseCheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseCheckRequest.ProtoReflect.Descriptor instead.
 func (*LicenseCheckRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LicenseCheckRequest) GetFile() []byte {
@@ -3289,7 +3381,7 @@ type LicenseCheckResponse struct {
 
 func (x *LicenseCheckResponse) Reset() {
 	*x = LicenseCheckResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3393,7 @@ func (x *LicenseCheckResponse) String() string {
 func (*LicenseCheckResponse) ProtoMessage() {}
 
 func (x *LicenseCheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3406,7 @@ func (x *LicenseCheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseCheckResponse.ProtoReflect.Descriptor instead.
 func (*LicenseCheckResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LicenseCheckResponse) GetLicense() *License {
@@ -3383,7 +3475,7 @@ type License struct {
 
 func (x *License) Reset() {
 	*x = License{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3487,7 @@ func (x *License) String() string {
 func (*License) ProtoMessage() {}
 
 func (x *License) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3500,7 @@ func (x *License) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use License.ProtoReflect.Descriptor instead.
 func (*License) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *License) GetId() string {
@@ -3543,7 +3635,7 @@ type LicenseFeature struct {
 
 func (x *LicenseFeature) Reset() {
 	*x = LicenseFeature{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3555,7 +3647,7 @@ func (x *LicenseFeature) String() string {
 func (*LicenseFeature) ProtoMessage() {}
 
 func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3568,7 +3660,7 @@ func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseFeature.ProtoReflect.Descriptor instead.
 func (*LicenseFeature) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LicenseFeature) GetFeature() string {
@@ -3749,7 +3841,7 @@ type LicenseListRequest struct {
 
 func (x *LicenseListRequest) Reset() {
 	*x = LicenseListRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3761,7 +3853,7 @@ func (x *LicenseListRequest) String() string {
 func (*LicenseListRequest) ProtoMessage() {}
 
 func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3774,7 +3866,7 @@ func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListRequest.ProtoReflect.Descriptor instead.
 func (*LicenseListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LicenseListRequest) GetTenant() string {
@@ -3818,7 +3910,7 @@ type LicenseListResponse struct {
 
 func (x *LicenseListResponse) Reset() {
 	*x = LicenseListResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3830,7 +3922,7 @@ func (x *LicenseListResponse) String() string {
 func (*LicenseListResponse) ProtoMessage() {}
 
 func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3843,7 +3935,7 @@ func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListResponse.ProtoReflect.Descriptor instead.
 func (*LicenseListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LicenseListResponse) GetLicenses() []*License {
@@ -3875,7 +3967,7 @@ type LicenseRemoveRequest struct {
 
 func (x *LicenseRemoveRequest) Reset() {
 	*x = LicenseRemoveRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +3979,7 @@ func (x *LicenseRemoveRequest) String() string {
 func (*LicenseRemoveRequest) ProtoMessage() {}
 
 func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +3992,7 @@ func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveRequest.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{35}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LicenseRemoveRequest) GetTenant() string {
@@ -3939,7 +4031,7 @@ type LicenseRemoveResponse struct {
 
 func (x *LicenseRemoveResponse) Reset() {
 	*x = LicenseRemoveResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3951,7 +4043,7 @@ func (x *LicenseRemoveResponse) String() string {
 func (*LicenseRemoveResponse) ProtoMessage() {}
 
 func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3964,7 +4056,7 @@ func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveResponse.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{36}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LicenseRemoveResponse) GetRaftIndex() uint64 {
@@ -4000,7 +4092,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4012,7 +4104,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4025,7 +4117,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{37}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -4046,7 +4138,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4058,7 +4150,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4071,7 +4163,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{38}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TransferLeadershipResponse) GetLeader() string {
@@ -4094,7 +4186,7 @@ type RemovePeerRequest struct {
 
 func (x *RemovePeerRequest) Reset() {
 	*x = RemovePeerRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4198,7 @@ func (x *RemovePeerRequest) String() string {
 func (*RemovePeerRequest) ProtoMessage() {}
 
 func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4211,7 @@ func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
 func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{39}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemovePeerRequest) GetId() string {
@@ -4147,7 +4239,7 @@ type RemovePeerResponse struct {
 
 func (x *RemovePeerResponse) Reset() {
 	*x = RemovePeerResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4159,7 +4251,7 @@ func (x *RemovePeerResponse) String() string {
 func (*RemovePeerResponse) ProtoMessage() {}
 
 func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4172,7 +4264,7 @@ func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
 func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{40}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RemovePeerResponse) GetId() string {
@@ -4238,10 +4330,11 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x05lease\x18\x02 \x01(\v2\x14.seatkeeper.v1.LeaseR\x05lease\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\"=\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\"S\n" +
 	"\rStatusRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05stale\x18\x02 \x01(\bR\x05stale\"\x8f\x05\n" +
+	"\x05stale\x18\x02 \x01(\bR\x05stale\x12\x14\n" +
+	"\x05brief\x18\x03 \x01(\bR\x05brief\"\xc7\x05\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -4266,7 +4359,13 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06raised\x18\xbe\x01 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\x12#\n" +
 	"\rwanted_voters\x18( \x01(\rR\fwantedVoters\x129\n" +
 	"\ractive_alarms\x18) \x03(\v2\x14.seatkeeper.v1.AlarmR\factiveAlarms\x12!\n" +
-	"\flists_alarms\x18* \x01(\bR\vlistsAlarms\"\xca\x01\n" +
+	"\flists_alarms\x18* \x01(\bR\vlistsAlarms\x126\n" +
+	"\aomitted\x18+ \x01(\v2\x1c.seatkeeper.v1.StatusOmittedR\aomitted\"y\n" +
+	"\rStatusOmitted\x12\x18\n" +
+	"\atenants\x18\x01 \x01(\rR\atenants\x12\x16\n" +
+	"\x06alarms\x18\x02 \x01(\rR\x06alarms\x12\x1a\n" +
+	"\bcritical\x18\x03 \x01(\rR\bcritical\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x01(\rR\bwarnings\"\xca\x01\n" +
 	"\n" +
 	"NodeStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -4618,7 +4717,7 @@ func file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_seatkeeper_proto_rawDescData
 }
 
-var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*PreviewRequest)(nil),             // 0: seatkeeper.v1.PreviewRequest
 	(*PreviewResponse)(nil),            // 1: seatkeeper.v1.PreviewResponse
@@ -4627,146 +4726,148 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*VerifyResponse)(nil),             // 4: seatkeeper.v1.VerifyResponse
 	(*StatusRequest)(nil),              // 5: seatkeeper.v1.StatusRequest
 	(*StatusResponse)(nil),             // 6: seatkeeper.v1.StatusResponse
-	(*NodeStatus)(nil),                 // 7: seatkeeper.v1.NodeStatus
-	(*PoolStatus)(nil),                 // 8: seatkeeper.v1.PoolStatus
-	(*StatusLeaderRequest)(nil),        // 9: seatkeeper.v1.StatusLeaderRequest
-	(*StatusLeaderResponse)(nil),       // 10: seatkeeper.v1.StatusLeaderResponse
-	(*StatusPeersRequest)(nil),         // 11: seatkeeper.v1.StatusPeersRequest
-	(*StatusPeersResponse)(nil),        // 12: seatkeeper.v1.StatusPeersResponse
-	(*Peer)(nil),                       // 13: seatkeeper.v1.Peer
-	(*LeasesRequest)(nil),              // 14: seatkeeper.v1.LeasesRequest
-	(*LeaseEntry)(nil),                 // 15: seatkeeper.v1.LeaseEntry
-	(*LeasesResponse)(nil),             // 16: seatkeeper.v1.LeasesResponse
-	(*LeaseTotals)(nil),                // 17: seatkeeper.v1.LeaseTotals
-	(*UsageRequest)(nil),               // 18: seatkeeper.v1.UsageRequest
-	(*UsageRecord)(nil),                // 19: seatkeeper.v1.UsageRecord
-	(*UsageResponse)(nil),              // 20: seatkeeper.v1.UsageResponse
-	(*KillRequest)(nil),                // 21: seatkeeper.v1.KillRequest
-	(*KillResponse)(nil),               // 22: seatkeeper.v1.KillResponse
-	(*LiftFenceRequest)(nil),           // 23: seatkeeper.v1.LiftFenceRequest
-	(*LiftFenceResponse)(nil),          // 24: seatkeeper.v1.LiftFenceResponse
-	(*ConfirmDateRequest)(nil),         // 25: seatkeeper.v1.ConfirmDateRequest
-	(*ConfirmDateResponse)(nil),        // 26: seatkeeper.v1.ConfirmDateResponse
-	(*LicenseApplyRequest)(nil),        // 27: seatkeeper.v1.LicenseApplyRequest
-	(*LicenseApplyResponse)(nil),       // 28: seatkeeper.v1.LicenseApplyResponse
-	(*LicenseCheckRequest)(nil),        // 29: seatkeeper.v1.LicenseCheckRequest
-	(*LicenseCheckResponse)(nil),       // 30: seatkeeper.v1.LicenseCheckResponse
-	(*License)(nil),                    // 31: seatkeeper.v1.License
-	(*LicenseFeature)(nil),             // 32: seatkeeper.v1.LicenseFeature
-	(*LicenseListRequest)(nil),         // 33: seatkeeper.v1.LicenseListRequest
-	(*LicenseListResponse)(nil),        // 34: seatkeeper.v1.LicenseListResponse
-	(*LicenseRemoveRequest)(nil),       // 35: seatkeeper.v1.LicenseRemoveRequest
-	(*LicenseRemoveResponse)(nil),      // 36: seatkeeper.v1.LicenseRemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 37: seatkeeper.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 38: seatkeeper.v1.TransferLeadershipResponse
-	(*RemovePeerRequest)(nil),          // 39: seatkeeper.v1.RemovePeerRequest
-	(*RemovePeerResponse)(nil),         // 40: seatkeeper.v1.RemovePeerResponse
-	(*Item)(nil),                       // 41: seatkeeper.v1.Item
-	(*Accept)(nil),                     // 42: seatkeeper.v1.Accept
-	(*Lease)(nil),                      // 43: seatkeeper.v1.Lease
-	(*Alarm)(nil),                      // 44: seatkeeper.v1.Alarm
-	(*PoolReservation)(nil),            // 45: seatkeeper.v1.PoolReservation
-	(*PoolDraw)(nil),                   // 46: seatkeeper.v1.PoolDraw
-	(*PoolTerms)(nil),                  // 47: seatkeeper.v1.PoolTerms
-	(*PoolEnd)(nil),                    // 48: seatkeeper.v1.PoolEnd
-	(*ExternalPool)(nil),               // 49: seatkeeper.v1.ExternalPool
-	(*LeaseDraw)(nil),                  // 50: seatkeeper.v1.LeaseDraw
-	(*ExternalLease)(nil),              // 51: seatkeeper.v1.ExternalLease
-	(*Coverage)(nil),                   // 52: seatkeeper.v1.Coverage
-	(*LicenseTokens)(nil),              // 53: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 54: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 55: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 56: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 57: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 58: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 59: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 60: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 61: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 62: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 63: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 64: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 65: seatkeeper.v1.CheckinResponse
+	(*StatusOmitted)(nil),              // 7: seatkeeper.v1.StatusOmitted
+	(*NodeStatus)(nil),                 // 8: seatkeeper.v1.NodeStatus
+	(*PoolStatus)(nil),                 // 9: seatkeeper.v1.PoolStatus
+	(*StatusLeaderRequest)(nil),        // 10: seatkeeper.v1.StatusLeaderRequest
+	(*StatusLeaderResponse)(nil),       // 11: seatkeeper.v1.StatusLeaderResponse
+	(*StatusPeersRequest)(nil),         // 12: seatkeeper.v1.StatusPeersRequest
+	(*StatusPeersResponse)(nil),        // 13: seatkeeper.v1.StatusPeersResponse
+	(*Peer)(nil),                       // 14: seatkeeper.v1.Peer
+	(*LeasesRequest)(nil),              // 15: seatkeeper.v1.LeasesRequest
+	(*LeaseEntry)(nil),                 // 16: seatkeeper.v1.LeaseEntry
+	(*LeasesResponse)(nil),             // 17: seatkeeper.v1.LeasesResponse
+	(*LeaseTotals)(nil),                // 18: seatkeeper.v1.LeaseTotals
+	(*UsageRequest)(nil),               // 19: seatkeeper.v1.UsageRequest
+	(*UsageRecord)(nil),                // 20: seatkeeper.v1.UsageRecord
+	(*UsageResponse)(nil),              // 21: seatkeeper.v1.UsageResponse
+	(*KillRequest)(nil),                // 22: seatkeeper.v1.KillRequest
+	(*KillResponse)(nil),               // 23: seatkeeper.v1.KillResponse
+	(*LiftFenceRequest)(nil),           // 24: seatkeeper.v1.LiftFenceRequest
+	(*LiftFenceResponse)(nil),          // 25: seatkeeper.v1.LiftFenceResponse
+	(*ConfirmDateRequest)(nil),         // 26: seatkeeper.v1.ConfirmDateRequest
+	(*ConfirmDateResponse)(nil),        // 27: seatkeeper.v1.ConfirmDateResponse
+	(*LicenseApplyRequest)(nil),        // 28: seatkeeper.v1.LicenseApplyRequest
+	(*LicenseApplyResponse)(nil),       // 29: seatkeeper.v1.LicenseApplyResponse
+	(*LicenseCheckRequest)(nil),        // 30: seatkeeper.v1.LicenseCheckRequest
+	(*LicenseCheckResponse)(nil),       // 31: seatkeeper.v1.LicenseCheckResponse
+	(*License)(nil),                    // 32: seatkeeper.v1.License
+	(*LicenseFeature)(nil),             // 33: seatkeeper.v1.LicenseFeature
+	(*LicenseListRequest)(nil),         // 34: seatkeeper.v1.LicenseListRequest
+	(*LicenseListResponse)(nil),        // 35: seatkeeper.v1.LicenseListResponse
+	(*LicenseRemoveRequest)(nil),       // 36: seatkeeper.v1.LicenseRemoveRequest
+	(*LicenseRemoveResponse)(nil),      // 37: seatkeeper.v1.LicenseRemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 38: seatkeeper.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 39: seatkeeper.v1.TransferLeadershipResponse
+	(*RemovePeerRequest)(nil),          // 40: seatkeeper.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),         // 41: seatkeeper.v1.RemovePeerResponse
+	(*Item)(nil),                       // 42: seatkeeper.v1.Item
+	(*Accept)(nil),                     // 43: seatkeeper.v1.Accept
+	(*Lease)(nil),                      // 44: seatkeeper.v1.Lease
+	(*Alarm)(nil),                      // 45: seatkeeper.v1.Alarm
+	(*PoolReservation)(nil),            // 46: seatkeeper.v1.PoolReservation
+	(*PoolDraw)(nil),                   // 47: seatkeeper.v1.PoolDraw
+	(*PoolTerms)(nil),                  // 48: seatkeeper.v1.PoolTerms
+	(*PoolEnd)(nil),                    // 49: seatkeeper.v1.PoolEnd
+	(*ExternalPool)(nil),               // 50: seatkeeper.v1.ExternalPool
+	(*LeaseDraw)(nil),                  // 51: seatkeeper.v1.LeaseDraw
+	(*ExternalLease)(nil),              // 52: seatkeeper.v1.ExternalLease
+	(*Coverage)(nil),                   // 53: seatkeeper.v1.Coverage
+	(*LicenseTokens)(nil),              // 54: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 55: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 56: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 57: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 58: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 59: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 60: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 61: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 62: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 63: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 64: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 65: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 66: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
-	41, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
-	42, // 1: seatkeeper.v1.PreviewRequest.accept:type_name -> seatkeeper.v1.Accept
+	42, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
+	43, // 1: seatkeeper.v1.PreviewRequest.accept:type_name -> seatkeeper.v1.Accept
 	2,  // 2: seatkeeper.v1.PreviewResponse.items:type_name -> seatkeeper.v1.PreviewItem
-	43, // 3: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
-	7,  // 4: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
-	8,  // 5: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
-	44, // 6: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
-	44, // 7: seatkeeper.v1.StatusResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
-	45, // 8: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	46, // 9: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	47, // 10: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	48, // 11: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
-	49, // 12: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
-	13, // 13: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	50, // 14: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
-	51, // 15: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
-	15, // 16: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
-	17, // 17: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
-	19, // 18: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	52, // 19: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	15, // 20: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	31, // 21: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	31, // 22: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	31, // 23: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
-	8,  // 24: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
-	8,  // 25: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	32, // 26: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	53, // 27: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	54, // 28: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	55, // 29: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	31, // 30: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	31, // 31: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
-	56, // 32: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	57, // 33: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	58, // 34: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	59, // 35: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	60, // 36: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 37: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 38: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 39: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	9,  // 40: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	11, // 41: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	14, // 42: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	18, // 43: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	21, // 44: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	23, // 45: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	25, // 46: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
-	27, // 47: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	29, // 48: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	33, // 49: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	35, // 50: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	37, // 51: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	39, // 52: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	61, // 53: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	62, // 54: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	63, // 55: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	64, // 56: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	65, // 57: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 58: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 59: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 60: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 61: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 62: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 63: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	20, // 64: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	22, // 65: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	24, // 66: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	26, // 67: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
-	28, // 68: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	30, // 69: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	34, // 70: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	36, // 71: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	38, // 72: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	40, // 73: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	53, // [53:74] is the sub-list for method output_type
-	32, // [32:53] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	44, // 3: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
+	8,  // 4: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
+	9,  // 5: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
+	45, // 6: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
+	45, // 7: seatkeeper.v1.StatusResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
+	7,  // 8: seatkeeper.v1.StatusResponse.omitted:type_name -> seatkeeper.v1.StatusOmitted
+	46, // 9: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	47, // 10: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	48, // 11: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	49, // 12: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	50, // 13: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
+	14, // 14: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
+	51, // 15: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
+	52, // 16: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
+	16, // 17: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
+	18, // 18: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
+	20, // 19: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
+	53, // 20: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	16, // 21: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
+	32, // 22: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	32, // 23: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	32, // 24: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	9,  // 25: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
+	9,  // 26: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
+	33, // 27: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	54, // 28: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	55, // 29: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	56, // 30: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	32, // 31: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	32, // 32: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
+	57, // 33: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	58, // 34: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	59, // 35: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	60, // 36: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	61, // 37: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 38: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 39: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 40: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	10, // 41: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	12, // 42: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	15, // 43: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	19, // 44: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	22, // 45: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	24, // 46: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	26, // 47: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
+	28, // 48: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	30, // 49: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	34, // 50: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	36, // 51: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	38, // 52: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	40, // 53: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	62, // 54: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	63, // 55: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	64, // 56: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	65, // 57: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	66, // 58: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 59: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 60: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 61: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	11, // 62: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	13, // 63: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	17, // 64: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	21, // 65: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	23, // 66: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	25, // 67: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	27, // 68: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
+	29, // 69: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	31, // 70: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	35, // 71: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	37, // 72: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	39, // 73: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	41, // 74: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	54, // [54:75] is the sub-list for method output_type
+	33, // [33:54] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }
@@ -4783,17 +4884,17 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[0].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[1].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[2].OneofWrappers = []any{}
-	file_seatkeeper_v1_seatkeeper_proto_msgTypes[8].OneofWrappers = []any{}
-	file_seatkeeper_v1_seatkeeper_proto_msgTypes[15].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[9].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[16].OneofWrappers = []any{}
-	file_seatkeeper_v1_seatkeeper_proto_msgTypes[30].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[17].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_seatkeeper_proto_rawDesc), len(file_seatkeeper_v1_seatkeeper_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

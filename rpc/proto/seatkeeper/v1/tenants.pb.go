@@ -30,7 +30,9 @@ type TenantListRequest struct {
 	// The maximum number of results on the page. 0, or any value above 1,000, means 1,000.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Only tenants whose names sort after this one. To get the next page, pass `next` from the previous response.
-	After         string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	After string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	// Only tenants whose names contain this text, ignoring case.
+	Search        string `protobuf:"bytes,4,opt,name=search,proto3" json:"search,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -82,6 +84,13 @@ func (x *TenantListRequest) GetLimit() uint32 {
 func (x *TenantListRequest) GetAfter() string {
 	if x != nil {
 		return x.After
+	}
+	return ""
+}
+
+func (x *TenantListRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
 	}
 	return ""
 }
@@ -583,11 +592,12 @@ var File_seatkeeper_v1_tenants_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_tenants_proto_rawDesc = "" +
 	"\n" +
-	"\x1bseatkeeper/v1/tenants.proto\x12\rseatkeeper.v1\"W\n" +
+	"\x1bseatkeeper/v1/tenants.proto\x12\rseatkeeper.v1\"o\n" +
 	"\x11TenantListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\tR\x05after\"\xeb\x01\n" +
+	"\x05after\x18\x03 \x01(\tR\x05after\x12\x16\n" +
+	"\x06search\x18\x04 \x01(\tR\x06search\"\xeb\x01\n" +
 	"\x12TenantListResponse\x122\n" +
 	"\atenants\x18\x01 \x03(\v2\x18.seatkeeper.v1.TenantUseR\atenants\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x129\n" +

@@ -21,7 +21,7 @@ import (
 )
 
 func StatusCommand(a *cli.App) *cobra.Command {
-	var watch bool
+	var watch, allTenants bool
 	var every time.Duration
 	cmd := &cobra.Command{
 		Use:        "status",
@@ -30,12 +30,17 @@ func StatusCommand(a *cli.App) *cobra.Command {
 		Long: `Shows the cluster's nodes, its leader, its pools and the seats in use. If there
 is no leader, it shows one node's own state, which may be out of date.
 
+With --all-tenants, it shows no pools, but the alarms of every tenant that you
+may see, the most urgent first. They include the licenses that expire within
+30 days.
+
 Exits with 0 if the cluster has a leader, 2 if it has none, 69 if no node
 responds, and 1 on any other error.
 
 "seatkeeper help cluster-health" compares this command with similar ones.`,
 		Example: `  seatkeeper status
-  seatkeeper status --watch`,
+  seatkeeper status --watch
+  seatkeeper status --all-tenants`,
 		Annotations: cli.Traits(cli.PerTenant),
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -48,31 +53,35 @@ responds, and 1 on any other error.
 			if err := cli.Needs(cmd, watch, "with --watch", "interval"); err != nil {
 				return err
 			}
+			if err := cli.Needs(cmd, !allTenants, "without --all-tenants", "tenant"); err != nil {
+				return err
+			}
 			if !watch {
-				return status(cmd.Context(), a)
+				return status(cmd.Context(), a, allTenants)
 			}
 			if every < 100*time.Millisecond {
 				return cli.Usagef("--interval %s is too short: use 100ms or more", every)
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 			defer stop()
-			return WatchStatus(ctx, a, every)
+			return WatchStatus(ctx, a, every, allTenants)
 		},
 	}
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the output until interrupted")
 	cmd.Flags().DurationVar(&every, "interval", 2*time.Second, "refresh interval for --watch")
+	cmd.Flags().BoolVar(&allTenants, "all-tenants", false, "show the alarms of all tenants instead of one tenant's pools")
 	a.AddVendorFlag(cmd)
 	return cmd
 }
 
 // WatchStatus prints the status repeatedly until ctx is canceled. If a refresh fails, WatchStatus prints the error and
 // continues.
-func WatchStatus(ctx context.Context, a *cli.App, every time.Duration) error {
+func WatchStatus(ctx context.Context, a *cli.App, every time.Duration, allTenants bool) error {
 	for {
 		var out, errOut bytes.Buffer
 		next := *a
 		next.Stdout, next.Stderr = &out, &errOut
-		err := status(ctx, &next)
+		err := status(ctx, &next, allTenants)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -127,17 +136,25 @@ func rowsOf(text string, width int) (rows int) {
 	return rows
 }
 
-func status(ctx context.Context, a *cli.App) error {
+func status(ctx context.Context, a *cli.App, allTenants bool) error {
 	if a.Timeout == 0 {
 		cli.AwaitDNS(ctx, a.Cfg.Client)
 	}
 	timeout := cmp.Or(a.Timeout, cli.StatusTimeout)
+	if allTenants { // the response has the pools of all tenants
+		timeout = cmp.Or(a.Timeout, cli.CallTimeout)
+	}
 	c, err := cli.DialCluster(a.Cfg.Client, timeout)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	req := &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant}
+	draw := drawTenant
+	if allTenants {
+		req.Tenant = ""
+		draw = drawAlarms
+	}
 	answer, err := cli.LeaderStatus(ctx, c, req, timeout)
 	var noLeader error
 	err = cli.APIError(err)
@@ -155,16 +172,19 @@ func status(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	if len(answer.Pools) == 0 && noLeader == nil {
+	if len(answer.Pools) == 0 && noLeader == nil && !allTenants {
 		a.WarnOfUnknownName(ctx, c, "")
 	}
-	if err := a.Print(answer, func(t *cli.Table) { drawStatus(t, answer) }); err != nil {
+	if err := a.Print(answer, func(t *cli.Table) {
+		drawCluster(t, answer)
+		draw(t, answer)
+	}); err != nil {
 		return err
 	}
 	return noLeader
 }
 
-func drawStatus(t *cli.Table, s *pb.StatusResponse) {
+func drawCluster(t *cli.Table, s *pb.StatusResponse) {
 	leader := s.Leader
 	if leader == "" {
 		leader = "none"
@@ -185,6 +205,16 @@ func drawStatus(t *cli.Table, s *pb.StatusResponse) {
 		t.Row(n.Id, n.Address, n.Role, n.AppliedIndex, hash, n.Version, view.LogVersion(n.LogVersion))
 	}
 	t.Text("")
+}
+
+func drawAlarms(t *cli.Table, s *pb.StatusResponse) {
+	t.Row("SEVERITY", "TENANT", "ALARM")
+	for _, alarm := range alarms.OfStatus(s) {
+		t.Row(alarm.Severity, alarm.Tenant, alarm.Text)
+	}
+}
+
+func drawTenant(t *cli.Table, s *pb.StatusResponse) {
 	view.DrawPools(t, s.Pools)
 	view.DrawReserved(t, s.Pools)
 	for _, alarm := range alarms.OfStatus(s) {

@@ -72,7 +72,7 @@ func TestWatchStatusClearsTheScreenOnlyAfterTheResponseArrives(t *testing.T) {
 	a.Cfg.Client.Addr = l.Addr().String()
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- status.WatchStatus(ctx, a, clitest.Timeout) }()
+	go func() { done <- status.WatchStatus(ctx, a, clitest.Timeout, false) }()
 	var seen strings.Builder
 	for in := bufio.NewScanner(screen); !strings.Contains(seen.String(), "leader node-1") && in.Scan(); {
 		seen.WriteString(in.Text() + "\n")
