@@ -144,7 +144,7 @@ func (ld *Ledger) UnknownTenants(known func(name string) bool) (total UnknownTen
 		if u.pools > 0 || known(name) {
 			continue
 		}
-		if ld.policyOf(name) == nil {
+		if p := ld.policyOf(name); p == nil || p.empty() {
 			total.Tenants++
 			total.Sessions += u.sessions
 			total.Unleased += u.unleased
@@ -265,11 +265,13 @@ func (s slotsByTenant[S]) remove(tenant string, slot S) {
 	}
 }
 
-// TenantNames returns the sorted names of the tenants that have a license, seats in use or a policy.
+// TenantNames returns the sorted names of the tenants that have a license, seats in use or a policy that is not empty.
 func (ld *Ledger) TenantNames() []string {
 	names := ld.tenantsMatching("")
 	for p := range ld.policies.All {
-		names = append(names, p.Tenant)
+		if !p.empty() {
+			names = append(names, p.Tenant)
+		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

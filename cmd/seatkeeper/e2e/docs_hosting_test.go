@@ -129,7 +129,7 @@ func TestShopDoesEveryTaskOfTheHostingPageWithItsManagerToken(t *testing.T) {
 	}
 
 	s.sh.run(s.task(t, "A sale")[0])
-	sold := s.file(t, "miller.lic")
+	sold := s.file(t, "orders/miller/order.lic")
 	manager := s.envWithToken(s.file(t, "miller.token"))
 	ann, _ := runExpecting(t, cli.ExitOK, manager, "connection-string", "--new-token", "--user", "ann")
 	ann = strings.TrimSpace(ann)
@@ -142,7 +142,13 @@ func TestShopDoesEveryTaskOfTheHostingPageWithItsManagerToken(t *testing.T) {
 		t.Errorf("%d seats after the sale", n)
 	}
 
-	s.sh.run(s.task(t, "A renewal")[0])
+	s.sh.run(s.task(t, "A sale")[0])
+	if s.file(t, "orders/miller/order.lic") != sold {
+		t.Error("a repeated order was signed again")
+	}
+
+	s.sh.run("rm -r orders" + strings.Join(s.task(t, "A renewal"), "")) // the shop has moved to another host
+	wantWords(t, "the list of licenses", s.file(t, "licenses.csv"), "TENANT,LICENCE", "miller,miller,acme,render")
 	wantWords(t, "the renewed program", s.draw(""), fmt.Sprint("licensed until ", time.Now().AddDate(2, 0, 1).Year()))
 
 	unpaid := s.task(t, "An unpaid invoice")
@@ -175,16 +181,17 @@ func TestShopDoesEveryTaskOfTheHostingPageWithItsManagerToken(t *testing.T) {
 	curl := strings.NewReplacer(publicAddress, s.Nodes[0].API, "curl ", "curl --cacert "+s.caFile()+" ").Replace(s.task(t, "Use the API")[0])
 	var baker pb.TokenCreateResponse
 	mustJSON(t, s.sh.run(curl), &baker)
-	s.sh.run("bash issue.sh baker 1 never")
+	s.sh.run("bash issue.sh baker never draw=1")
 	runExpecting(t, cli.ExitOK, s.as(baker.ConnectionString), "run", "draw", "--", "true")
 
 	checkCustomerCannotReportUsage(t, manager)
 	runExpecting(t, cli.ExitOK, manager, "policy", "apply", writeTempFile(t, "policy.yaml", "groups: [{name: design, members: [ann]}]\n"))
-	s.sh.run(s.task(t, "A customer who leaves")[0])
+	s.sh.run(strings.Repeat(s.task(t, "A customer who leaves")[0], 2))
 	s.refuses(t, key)
 	s.refuses(t, s.file(t, "ann.key"))
-	if out := s.sh.run("seatkeeper token list --tenant miller; seatkeeper license list --tenant miller"); strings.Contains(out, "manager") || strings.Contains(out, "draw") {
-		t.Errorf("a former customer still has:\n%s", out)
+	out := s.sh.run("seatkeeper token list --tenant miller; seatkeeper license list --tenant miller; echo '{}' | seatkeeper policy apply --tenant former - >/dev/null 2>&1; seatkeeper tenant list")
+	if strings.Contains(out, "manager") || strings.Contains(out, "draw") || strings.Contains(out, "former") {
+		t.Errorf("former customers still have:\n%s", out)
 	}
 	if n := s.seats(t, baker.ConnectionString); n != 1 {
 		t.Errorf("the other customer has %d seats", n)
@@ -222,7 +229,7 @@ func (s *hostedSite) checkNodeAlarmsAreHidden(t *testing.T, key string) {
 		}
 		return nil
 	})
-	s.sh.run(`bash issue.sh baker 1 "$(date -I -d '+3 days')"`)
+	s.sh.run(`bash issue.sh baker "$(date -I -d '+3 days')" draw=1`)
 	for _, args := range [][]string{{"status"}, {"status", "-o", "json"}, {"doctor"}} {
 		if _, stdout, stderr := clitest.Run(t, s.as(key), args...); strings.Contains(stdout+stderr, words) || !strings.Contains(stdout+stderr, "expires within") {
 			t.Errorf("%v must show a customer only its own alarm:\n%s%s", args, stdout, stderr)

@@ -16,14 +16,34 @@ func DrawFeatures(t *cli.Table, licenses []*pb.License) {
 		t.Text("%s", RevocationText(licenses[0]))
 		return
 	}
-	t.Secondary("SERIAL", "SHARE", "GRACE", "LIFESPAN", "START", "VENDOR")
-	t.Row("LICENCE", "VENDOR", "FEATURE", "VERSION", "COUNT", "START", "EXPIRY", "STATE", "SERIAL", "LIFESPAN", "GRACE", "SHARE", "TERMS")
+	t.Secondary(secondaryFeatureColumns...)
+	t.Row(featureColumns...)
 	for _, l := range licenses {
 		for _, f := range l.Features {
-			t.Row(l.Id, l.Vendor, f.Feature, f.Version, SeatsOf(f.Uncounted, f.Count), DayIn(f.Start, f.Lineage.GetTz()), ExpiryOf(f.Expiry, f.Lineage.GetTz()), f.State, f.Serial,
-				cli.Millis(f.LifespanMs), cli.Millis(f.GraceMs), f.Share, featureTerms(l, f))
+			t.Row(featureCells(l, f)...)
 		}
 	}
+}
+
+// DrawFeaturesOfTenants is like DrawFeatures, but each row begins with the tenant.
+func DrawFeaturesOfTenants(t *cli.Table, licenses []*pb.License) {
+	t.Secondary(secondaryFeatureColumns...)
+	t.Row(append([]any{"TENANT"}, featureColumns...)...)
+	for _, l := range licenses {
+		for _, f := range l.Features {
+			t.Row(append([]any{l.Tenant}, featureCells(l, f)...)...)
+		}
+	}
+}
+
+var (
+	featureColumns          = []any{"LICENCE", "VENDOR", "FEATURE", "VERSION", "COUNT", "START", "EXPIRY", "STATE", "SERIAL", "LIFESPAN", "GRACE", "SHARE", "TERMS"}
+	secondaryFeatureColumns = []string{"SERIAL", "SHARE", "GRACE", "LIFESPAN", "START", "VENDOR"}
+)
+
+func featureCells(l *pb.License, f *pb.LicenseFeature) []any {
+	return []any{l.Id, l.Vendor, f.Feature, f.Version, SeatsOf(f.Uncounted, f.Count), DayIn(f.Start, f.Lineage.GetTz()), ExpiryOf(f.Expiry, f.Lineage.GetTz()), f.State, f.Serial,
+		cli.Millis(f.LifespanMs), cli.Millis(f.GraceMs), f.Share, featureTerms(l, f)}
 }
 
 func RevocationText(l *pb.License) string {

@@ -315,18 +315,27 @@ func orAny(cluster string) string {
 }
 
 func licenseListCommand(a *cli.App) *cobra.Command {
-	var text bool
+	var text, allTenants bool
 	var vendor string
 	cmd := &cobra.Command{
 		Use:   "list [ID]",
 		Short: "List installed licenses",
 		Example: `  seatkeeper license list
+  seatkeeper license list --all-tenants -o csv
   seatkeeper license list acme-1 --text > acme.lic`,
 		Aliases:     []string{"ls", "show"},
 		Annotations: cli.Traits(cli.PerTenant, cli.Query),
 		Args:        cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &pb.LicenseListRequest{Tenant: a.Cfg.Client.Tenant, Vendor: vendor}
+			draw := view.DrawFeatures
+			if allTenants {
+				if len(args) > 0 || cmd.Flags().Changed("tenant") {
+					return cli.Usagef("--all-tenants cannot be combined with an ID or --tenant")
+				}
+				req.Tenant = ""
+				draw = view.DrawFeaturesOfTenants
+			}
 			if len(args) == 1 {
 				req.Id = args[0]
 			} else if text {
@@ -349,17 +358,18 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 				if text {
 					return a.PrintFile(answer.Licenses[0].File)
 				}
-				if len(answer.Licenses) == 0 {
+				if len(answer.Licenses) == 0 && !allTenants {
 					a.WarnOfUnknownName(cmd.Context(), c, "")
 				}
 				for _, l := range answer.Revocations { // on standard error, so that the table keeps its form
 					fmt.Fprintln(a.Stderr, view.RevocationText(l))
 				}
-				return a.Print(answer, func(t *cli.Table) { view.DrawFeatures(t, answer.Licenses) })
+				return a.Print(answer, func(t *cli.Table) { draw(t, answer.Licenses) })
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&text, "text", false, "print the signed file of the license with the given ID")
+	cmd.Flags().BoolVar(&allTenants, "all-tenants", false, "list the licenses of every tenant that you may see")
 	cmd.Flags().StringVar(&vendor, "vendor", "", "only licenses of this vendor")
 	return cmd
 }

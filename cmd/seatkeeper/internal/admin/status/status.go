@@ -176,7 +176,9 @@ func status(ctx context.Context, a *cli.App, allTenants bool) error {
 		a.WarnOfUnknownName(ctx, c, "")
 	}
 	if err := a.Print(answer, func(t *cli.Table) {
-		drawCluster(t, answer)
+		if !allTenants || a.Cfg.Client.Format != "csv" { // a spreadsheet needs one table
+			drawCluster(t, answer)
+		}
 		draw(t, answer)
 	}); err != nil {
 		return err

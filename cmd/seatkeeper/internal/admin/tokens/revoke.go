@@ -94,7 +94,7 @@ func revokeAll(ctx context.Context, a *cli.App, c *cli.Conn, tenant string) erro
 		return cli.APIError(err)
 	}
 	if len(answer.Revoked) == 0 && answer.Remaining == 0 {
-		return cli.Exitf(cli.ExitError1, "tenant %s has no access token: run `seatkeeper tenant list` to see the tenants", name)
+		a.Warnf("tenant %s has no access token; if the name is wrong, run `seatkeeper tenant list`", name) // a retry must succeed
 	}
 	fmt.Fprintf(a.Stderr, "revoked %s of tenant %s\n", cli.Plural(len(answer.Revoked), "access token"), name)
 	if answer.Remaining > 0 {
@@ -111,7 +111,7 @@ func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, user string) error
 	}
 	name := cli.Printable(user)
 	if len(answer.Revoked) == 0 && answer.Remaining == 0 {
-		return cli.Exitf(cli.ExitError1, "%s has no access token for tenant %s: run `seatkeeper token list` to see the users", name, tenant)
+		return cli.Exitf(cli.ExitError1, "%s has no access token for tenant %s: run `seatkeeper token list` to see the users, and revoke a shared token by its ID", name, tenant)
 	}
 	fmt.Fprintf(a.Stderr, "revoked %s of %s\n", cli.Plural(len(answer.Revoked), "access token"), name)
 	if answer.Remaining > 0 {
