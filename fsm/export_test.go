@@ -182,7 +182,7 @@ func Fill(v reflect.Value, n *int) {
 		Fill(v.Elem(), n)
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if f := v.Type().Field(i); f.IsExported() && (f.Name != "Seats" || f.Type.Kind() != reflect.Struct) {
+			if f := v.Type().Field(i); f.IsExported() && f.Name != "Machines" && (f.Name != "Seats" || f.Type.Kind() != reflect.Struct) {
 				Fill(v.Field(i), n)
 			}
 		}

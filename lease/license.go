@@ -15,7 +15,10 @@ type License struct {
 	Customer string
 	// Cluster is the key or ID of the only cluster that may use the license. If the field is empty, any
 	// cluster may use the license.
-	Cluster      string
+	Cluster string
+	// Machines holds the codes of the machines that may use the license without a server. A cluster never installs a
+	// license that has any, so the field is never stored.
+	Machines     []string
 	Issued       Date
 	Entitlements []Entitlement
 	// Final makes the cluster refuse the files that this one replaces or supersedes, even after this one is removed.

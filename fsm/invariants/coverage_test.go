@@ -20,6 +20,7 @@ var neverGenerated = map[string]string{
 	"message RaiseVersion": "each property decides which log versions its programs use",
 
 	"Policy.Version":    "the ledger numbers the policies",
+	"Licence.Machines":  "a server never installs a machine license",
 	"Licence.Partition": "the ledger assigns partitions",
 
 	"Terms.Suite":            "it is valid only in the lines that the ledger derives from a suite",

@@ -9,12 +9,16 @@ import (
 // Check reports whether the cluster can use a license at calendar time now. It returns nil for a revocation, or if
 // at least one feature is valid or in its grace days. Otherwise it returns an *Error with one of these codes:
 //
+//	MachineOnly   the license is a machine license
 //	WrongCluster  the license is bound to another cluster (even if clusterID is empty)
 //	NotStarted    no feature is valid now, but at least one will be
 //	Expired       no feature is valid now and none will be
 //
 // If the cluster has a key, pass the result of ClusterName as clusterID.
 func Check(l lease.License, clusterID string, now lease.Date) error {
+	if err := CheckFloating(l); err != nil {
+		return err
+	}
 	if l.Cluster != "" && l.Cluster != clusterID {
 		return failf(WrongCluster, "license %s is bound to cluster %q, but this cluster is %q: send %s the output of seatkeeper license request to get a license for this cluster",
 			l.ID, l.Cluster, clusterID, l.Vendor)
@@ -22,6 +26,10 @@ func Check(l lease.License, clusterID string, now lease.Date) error {
 	if l.Revoked {
 		return nil
 	}
+	return checkDates(l, now)
+}
+
+func checkDates(l lease.License, now lease.Date) error {
 	var first, last lease.Date
 	for _, e := range l.Entitlements {
 		switch e.StandingAt(now) {

@@ -41,6 +41,9 @@
 //	customer          Optional free text that programs may display.
 //	cluster           "any", or the only cluster that may use the file. Give the cluster's
 //	                  key (see Request) or its ID.
+//	machine           Optional, up to MaxMachines times: the code of a machine that uses the
+//	                  file without a server (see MachineCode). No cluster installs such a
+//	                  file, and it cannot have terms that only a server can enforce.
 //	issued            A date, such as 2026-02-10.
 //	version           A decimal number, such as 2026.0.
 //	count             The number of seats, from 1 to lease.MaxCount.

@@ -23,6 +23,8 @@ const (
 	Expired           Code = "expired"            // every feature has expired
 	NothingToImport   Code = "nothing_to_import"  // no line in the FlexNet files grants any seats
 	NotStarted        Code = "not_started"        // no feature is valid yet, but at least one will be
+	MachineOnly       Code = "machine_only"       // a cluster cannot use a machine license
+	WrongMachine      Code = "wrong_machine"      // the license is for another machine
 )
 
 // Error is the error type of this package.

@@ -16,9 +16,13 @@ import (
 func Format(l lease.License) []byte {
 	var b bytes.Buffer
 	formatHeader(&b, &l)
-	for i := range l.Entitlements {
+	for _, e := range l.Entitlements {
+		if len(l.Machines) > 0 { // Parse fills in these defaults, but a machine license cannot state them
+			e.Profile = lease.Profile{}
+			e.Share = lease.ShareRule{}
+		}
 		b.WriteString("\n")
-		formatBlock(&b, &l.Entitlements[i])
+		formatBlock(&b, &e)
 	}
 	return b.Bytes()
 }
@@ -33,6 +37,9 @@ func formatHeader(b *bytes.Buffer, l *lease.License) {
 		line("customer", l.Customer)
 	}
 	line("cluster", cmp.Or(l.Cluster, anyCluster))
+	for _, code := range l.Machines {
+		line(machineKey, code)
+	}
 	line("issued", formatDay(l.Issued))
 	if l.Final {
 		line(termPrefix+finalKey, yesWord)

@@ -84,6 +84,7 @@ var headerKeys = []key[lease.License]{
 	{name: "tenant", set: func(l *lease.License, v string) error { l.Tenant = v; return checkName(v) }},
 	{name: "customer", optional: true, set: func(l *lease.License, v string) error { l.Customer = v; return checkCustomer(v) }},
 	{name: "cluster", set: func(l *lease.License, v string) (err error) { l.Cluster, err = parseCluster(v); return err }},
+	{name: machineKey, optional: true, repeated: true, set: addMachine},
 	{name: "issued", set: func(l *lease.License, v string) (err error) { l.Issued, err = ParseDay(v); return err }},
 	{name: finalKey, optional: true, set: func(l *lease.License, v string) (err error) { l.Final, err = parseYes(v); return err }},
 	{name: revokedKey, optional: true, set: func(l *lease.License, v string) (err error) { l.Revoked, err = parseYes(v); return err }},
@@ -189,7 +190,7 @@ type parser struct {
 }
 
 // parse parses normalized text in the syntax of a signed file. Released SDKs and servers have the same parser, so a
-// new key must begin with termPrefix.
+// new key must begin with termPrefix, unless they must refuse the file.
 func parse(text string) (lease.License, error) {
 	p := &parser{
 		header:  section[lease.License]{name: "header", keys: headerKeys, line: 1, seen: map[string]bool{}},
@@ -203,7 +204,7 @@ func parse(text string) (lease.License, error) {
 		}
 	}
 	if p.block == nil {
-		if err := p.header.complete(); err != nil {
+		if err := p.endHeader(); err != nil {
 			return lease.License{}, err
 		}
 		if p.license.Revoked {
@@ -249,6 +250,11 @@ func (p *parser) line(number int, text string) error {
 	if err := p.block.set(&p.current, kv); err != nil {
 		return err
 	}
+	if p.forMachines() {
+		if err := checkMachineTerm(kv); err != nil {
+			return err
+		}
+	}
 	if kv.key == "serial" {
 		if before, dup := p.serials[kv.value]; dup {
 			return failAt(DuplicateSerial, kv.line, kv.column, "serial %q is already used on line %d: give each feature a unique serial", kv.value, before)
@@ -258,9 +264,19 @@ func (p *parser) line(number int, text string) error {
 	return nil
 }
 
+func (p *parser) forMachines() bool { return len(p.license.Machines) > 0 }
+
+// endHeader runs the checks that need the whole header.
+func (p *parser) endHeader() error {
+	if err := p.header.complete(); err != nil || !p.forMachines() {
+		return err
+	}
+	return checkMachineHeader(&p.license)
+}
+
 func (p *parser) beginBlock(number int, kind string) error {
 	if p.block == nil {
-		if err := p.header.complete(); err != nil {
+		if err := p.endHeader(); err != nil {
 			return err
 		}
 	} else if err := p.endBlock(); err != nil {
@@ -300,6 +316,11 @@ func (p *parser) endBlock() error {
 	}
 	if r := e.Check(); r != nil {
 		return failAt(BadSyntax, p.block.line, 1, "%s", r.Message)
+	}
+	if p.forMachines() {
+		if err := checkMachineSeats(&e, p.block.line); err != nil {
+			return err
+		}
 	}
 	p.license.Entitlements = append(p.license.Entitlements, e)
 	return nil

@@ -256,6 +256,8 @@ func (c *chain) checkLicense(x *signedLicense, p *Pool) error {
 	switch s := c.statement; {
 	case x == nil || x.Vendor != c.vendor:
 		return notGenuine("seat %d of %s comes from a license that this program's vendor did not sign", p.Highest, p.Feature)
+	case len(x.Machines) > 0:
+		return notGenuine("license %s is a machine license, so a license server cannot grant its seats", x.ID)
 	case x.Tenant != s.Tenant:
 		return notGenuine("license %s is for tenant %s", x.ID, x.Tenant)
 	case x.Cluster != "" && x.Cluster != license.ClusterName(x.Cluster, s.Cluster, s.Key):

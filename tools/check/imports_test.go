@@ -47,8 +47,10 @@ const (
 
 var importRules = []importRule{
 	// These rules enforce the layers lease, fsm, cluster, rpc and cmd. A layer must not import a later one.
-	{from: "internal/...", only: "internal/...",
+	{from: "internal/...", except: "internal/machine", only: "internal/...",
 		why: "any layer may use these helpers, so they depend on none"},
+	{from: "internal/machine", only: "lease/license",
+		why: "it only adds the system's machine ID to the license format, which does no I/O"},
 	{from: "lease/...", only: "lease/... internal/lazyregexp internal/plaintext internal/strictyaml internal/timetext",
 		why: "the licensing rules must be testable without the rest of the server"},
 	{from: "fsm/...", except: "fsm/internal/generator", only: "lease lease/access fsm/proto/...",
