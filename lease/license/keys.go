@@ -29,6 +29,9 @@ func GenerateKey(vendor string) (signerKey, verifierKey string, err error) {
 	return note.GenerateKey(rand.Reader, vendor)
 }
 
+// CheckVendor returns an error if a name cannot be a vendor's.
+func CheckVendor(name string) error { return checkVendor(name) }
+
 // VendorOf returns the vendor that a public key belongs to, or a BadKey error if the key is invalid.
 // Surrounding whitespace is ignored.
 func VendorOf(verifierKey string) (string, error) {

@@ -13,7 +13,7 @@ import (
 // This file undoes what editors, shells and mail programs do to a license file. No repair changes a file that is valid
 // as it is. A wrong repair cannot forge a license, because only the repaired text is verified, parsed and stored.
 
-// repair restores the plain spaces, LF line endings and signature line of a file, and converts a file that was saved in
+// repair restores the plain spaces, LF line endings and signature lines of a file, and converts a file that was saved in
 // a Windows code page to UTF-8. The second result reports a change of encoding that may have lost characters.
 func repair(text string) (repaired string, recoded bool) {
 	original := text
@@ -24,15 +24,16 @@ func repair(text string) (repaired string, recoded bool) {
 	text = strings.TrimRight(text, "\n") + "\n"
 
 	start := max(0, len(text)-maxLineBytes)
-	if m := alteredSignature.FindStringSubmatch(text[start:]); m != nil {
+	end := alteredSignature.ReplaceAllStringFunc(text[start:], func(line string) string {
+		m := alteredSignature.FindStringSubmatch(line)
 		recoded = recoded || m[1]+" " != signatureMark
-		text = strings.TrimSuffix(text, m[0]) + "\n" + signatureMark + m[2] + " " + m[3] + "\n"
-	}
-	return text, recoded
+		return "\n" + signatureMark + m[2] + " " + m[3]
+	})
+	return text[:start] + end, recoded
 }
 
 // alteredSignature matches a signature line that was wrapped, or whose em dash was replaced by a conversion to ASCII.
-var alteredSignature = lazyregexp.New(`\n([-?\x{2013}\x{2014}\x{fffd}]{1,3}) (\w+)[ \n]([A-Za-z0-9+/]{91}=)\n$`)
+var alteredSignature = lazyregexp.New(`(?m)\n([-?\x{2013}\x{2014}\x{fffd}]{1,3}) (\w+)[ \n]([A-Za-z0-9+/]{91}=)$`)
 
 // fromCodePage uses the em dash of the signature line to detect how a file was converted.
 func fromCodePage(text string) string {

@@ -50,6 +50,36 @@ func Request(keyName, clusterID string) []byte {
 		"# The vendor runs: seatkeeper license sign DOCUMENT --for THIS-FILE\ncluster: %s\n", clusterID, keyName)
 }
 
+// MachineRequest writes the text that a user sends to a vendor to get a license for one machine.
+func MachineRequest(code, vendor string) []byte {
+	return fmt.Appendf(nil, "seatkeeper-request/1\n# License request for one machine, for vendor %s. This file contains no secrets.\n"+
+		"# The vendor runs: seatkeeper license sign DOCUMENT --for THIS-FILE\n%s: %s\n", vendor, machineKey, code)
+}
+
+func requestText(request []byte) (string, error) {
+	if len(request) > MaxRequestBytes {
+		return "", failf(TooLarge, "the request is larger than %d bytes: keep only the output of seatkeeper license request", MaxRequestBytes)
+	}
+	// Keys and codes are ASCII, so removing zero bytes decodes UTF-16 of either byte order.
+	return strings.ReplaceAll(string(request), "\x00", ""), nil
+}
+
+var machineWord = lazyregexp.New(`\b` + machinePrefix + `[\w-]{10,}`)
+
+// machineCodesIn finds the machine codes in a text. It includes damaged ones, so that they are reported instead of
+// skipped. Unlike a phrase such as "machine-independent", a code has capital letters or its full length.
+func machineCodesIn(text string) (codes []string) {
+	for _, found := range machineWord.FindAllStringSubmatch(text, -1) {
+		if word := found[0]; word != strings.ToLower(word) || len(word) == machineCodeLen {
+			codes = append(codes, word)
+		}
+	}
+	return codes
+}
+
+// HasMachineCode reports whether a text contains a machine code, even a damaged one.
+func HasMachineCode(text string) bool { return len(machineCodesIn(text)) > 0 }
+
 // requestedKey finds the cluster key in a license request, even if a mail program has quoted the line or wrapped it
 // after the colon.
 var requestedKey = lazyregexp.New(`cluster:\W*(` + keyPrefix + `[\w-]*)`)
@@ -57,11 +87,10 @@ var requestedKey = lazyregexp.New(`cluster:\W*(` + keyPrefix + `[\w-]*)`)
 // ParseRequest extracts the cluster's key name from a license request. The request may be quoted in an email or
 // saved as UTF-16. Errors are of type *Error, with the code BadSyntax or TooLarge.
 func ParseRequest(request []byte) (keyName string, err error) {
-	if len(request) > MaxRequestBytes {
-		return "", failf(TooLarge, "the request is larger than %d bytes: keep only the output of seatkeeper license request", MaxRequestBytes)
+	text, err := requestText(request)
+	if err != nil {
+		return "", err
 	}
-	// The line is ASCII, so removing zero bytes decodes UTF-16 of either byte order.
-	text := strings.ReplaceAll(string(request), "\x00", "")
 	for _, found := range requestedKey.FindAllStringSubmatch(text, -1) {
 		if _, ok := ParseKeyName(found[1]); !ok {
 			return "", failf(BadSyntax, "the key in the request is damaged or truncated: ask the customer to send it again as an attachment")
@@ -72,30 +101,19 @@ func ParseRequest(request []byte) (keyName string, err error) {
 		keyName = found[1]
 	}
 	if keyName == "" {
-		return "", failf(BadSyntax, "the request has no line \"cluster: %s...\": ask the customer for the output of seatkeeper license request", keyPrefix)
+		return "", failf(BadSyntax, "the request has no line \"cluster: %s...\" and no machine code: ask the customer for the output of seatkeeper license request", keyPrefix)
 	}
 	return keyName, nil
 }
 
-// SignFor binds a document to the cluster in a license request and signs it. The cluster's key replaces "any"
-// in the "cluster" line. SignFor returns the errors of ParseRequest and Sign, or WrongCluster if the document
-// already names another cluster.
+// SignFor binds a document to the cluster or the machines in one license request, and signs it. The cluster's key
+// replaces "any" in the "cluster" line. SignFor returns the errors of Binding.Add and Binding.Sign.
 func SignFor(document, request []byte, signerKey string) ([]byte, error) {
-	key, err := ParseRequest(request)
-	if err != nil {
+	var b Binding
+	if err := b.Add(request); err != nil {
 		return nil, err
 	}
-	text, l, err := readDocument(document)
-	if err != nil {
-		return nil, err
-	}
-	if l.Cluster != "" && l.Cluster != key {
-		return nil, failf(WrongCluster, "the document is for cluster %s, but the request is from %s: write \"cluster: any\" in the document to use the cluster from the request",
-			l.Cluster, key)
-	}
-	before, rest, _ := strings.Cut(text, "\ncluster:")
-	_, after, _ := strings.Cut(rest, "\n")
-	return Sign([]byte(before+"\ncluster: "+key+"\n"+after), signerKey)
+	return b.Sign(document, signerKey)
 }
 
 // checkClusterKey rejects a damaged cluster key, because no cluster could use the signed license.

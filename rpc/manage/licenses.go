@@ -101,7 +101,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 func licenseRefusal(err error) error {
 	r := &lease.Refusal{Reason: lease.Invalid, Message: err.Error(), Final: true}
 	switch license.CodeOf(err) {
-	case license.NotSigned, license.BadSignature, license.WrongVendor, license.WrongCluster:
+	case license.NotSigned, license.BadSignature, license.WrongVendor, license.WrongCluster, license.MachineOnly:
 		r.Reason = lease.Forbidden
 	case license.Expired:
 		r.Reason = lease.LicenseExpired

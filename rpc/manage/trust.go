@@ -167,6 +167,10 @@ func (s *Services) verifyLicense(ctx context.Context, file []byte, extraKey stri
 	}
 	l, err := license.Verify(file, trusted)
 	if license.CodeOf(err) == license.UntrustedKey {
+		unverified, _, _ := license.Inspect(file)
+		if err := license.CheckFloating(unverified); err != nil { // trusting the key would not help
+			return l, licenseRefusal(err)
+		}
 		return l, &lease.Refusal{Reason: lease.Forbidden, Message: keys.untrustedText(file), Final: true}
 	}
 	if err != nil {

@@ -131,6 +131,8 @@ var limitRows = map[string]string{
 	"lease.MaxAllCutoffs":     "Final or revoked licenses of all tenants together",
 	"lease.MaxSupersedes":     "Features that one license entry can supersede",
 	"lease.MaxZone":           "Time zone offset from UTC, in minutes",
+	"license.MaxMachines":     "Machines in one machine license",
+	"license.MaxMachineSeats": "Seats of one feature in an entry of a machine license",
 	"license.MaxRequestBytes": "Size of the request file for `license sign --for`",
 	"license.maxSources":      "Files in one FlexNet import",
 	"license.MaxImportBytes":  "Total size of the files in one FlexNet import",

@@ -92,6 +92,10 @@ func (d *Doctor) checkFile(ctx context.Context, name string) {
 		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), "ask the vendor for a new copy of the file, which must not be edited")
 		return
 	}
+	if err := license.CheckFloating(l); err != nil {
+		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), "to check the file, run seatkeeper license verify on the licensed machine")
+		return
+	}
 	if d.limitedCaller() != nil {
 		d.skip("licence/file", name, name+" was not checked against the cluster, because that needs the role operator for all tenants")
 		return

@@ -42,8 +42,7 @@ func (u *lmutil) lmver(context.Context, []string) error {
 	return nil
 }
 
-// lmhostid prints the host ID that FlexNet would use for this machine. Seatkeeper licenses can be bound to a cluster,
-// but never to a machine.
+// lmhostid prints the host ID that FlexNet would use for this machine. Seatkeeper licenses never use that ID.
 func (u *lmutil) lmhostid(_ context.Context, args []string) error {
 	id, bare := strings.Join(etherIDs(), " "), false
 	for _, arg := range args {
@@ -72,7 +71,7 @@ func (u *lmutil) lmhostid(_ context.Context, args []string) error {
 		return nil
 	}
 	fmt.Fprintf(u.stdout, "lmhostid - Seatkeeper lmstat-format view\nThe FlexNet host ID of this machine is %q\n", id)
-	fmt.Fprintln(u.stdout, "Seatkeeper licenses are not bound to a machine. To bind a license to a cluster, use seatkeeper license request.")
+	fmt.Fprintln(u.stdout, "Seatkeeper does not use this ID. To bind a license to a cluster or a machine, use seatkeeper license request.")
 	return nil
 }
 

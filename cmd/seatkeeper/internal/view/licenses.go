@@ -25,6 +25,18 @@ func DrawFeatures(t *cli.Table, licenses []*pb.License) {
 	}
 }
 
+// DrawMachineFeatures is like DrawFeatures for a machine license, which has no TTL, grace period or sharing rule.
+func DrawMachineFeatures(t *cli.Table, l *pb.License) {
+	from := slices.Index(featureColumns, "LIFESPAN")
+	to := slices.Index(featureColumns, "TERMS")
+	row := func(cells []any) { t.Row(slices.Concat(cells[:from], cells[to:])...) }
+	t.Secondary("SERIAL", "START", "VENDOR")
+	row(featureColumns)
+	for _, f := range l.Features {
+		row(featureCells(l, f))
+	}
+}
+
 // DrawFeaturesOfTenants is like DrawFeatures, but each row begins with the tenant.
 func DrawFeaturesOfTenants(t *cli.Table, licenses []*pb.License) {
 	t.Secondary(secondaryFeatureColumns...)

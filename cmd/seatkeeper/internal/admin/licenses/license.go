@@ -3,6 +3,7 @@ package licenses
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,8 +27,8 @@ signs it ("sign"). The customer makes the cluster trust the vendor's public key
 ("trust") and installs the signed file ("apply").
 
 "inspect" shows the contents of a license file, and "verify" checks its
-signature. To get a license that is bound to one cluster, the customer first
-sends the output of "request" to the vendor.
+signature. To get a license that is bound to one cluster or machine, the
+customer first sends the output of "request" to the vendor.
 
 ` + exampleDocument,
 		Args: cobra.NoArgs,
@@ -91,14 +92,18 @@ func licenseKeygenCommand(a *cli.App) *cobra.Command {
 }
 
 func licenseSignCommand(a *cli.App) *cobra.Command {
-	var keyFiles, earlierFiles []string
-	var requestFile, out string
+	var keyFiles, requests, earlierFiles []string
+	var out string
 	cmd := &cobra.Command{
 		Use:   "sign DOCUMENT --key FILE",
 		Short: "Sign a license document (- for stdin)",
 		Long: `Validates a license document and signs it. While you rotate your key, repeat
 --key to sign with both the old and the new one. Programs then accept the
 license whichever of the keys they have.
+
+To sign a license that works on one machine without a server, pass the machine's
+code to --for. You can also pass a file that contains the code, such as a
+request, an email or an error message. Repeat --for for up to four machines.
 
 For a renewal or an additional order, name the customer's earlier files with
 --previous. The command then warns if the new file replaces a license but drops
@@ -108,6 +113,7 @@ different attributes, or if its license tokens do not add up with earlier ones.
 ` + exampleDocument,
 		Example: `  seatkeeper license sign acme.txt --key acme.signer.key --out acme.lic
   seatkeeper license sign acme.txt --key acme.signer.key --for request.txt --out acme.lic
+  seatkeeper license sign trial.txt --key acme.signer.key --for machine-CODE --out trial.lic
   seatkeeper license sign renewal.txt --key acme.signer.key --previous acme.lic`,
 		Annotations: cli.Traits(cli.Offline),
 		Args:        cobra.ExactArgs(1),
@@ -128,12 +134,12 @@ different attributes, or if its license tokens do not add up with earlier ones.
 				return err
 			}
 			sign := license.Sign
-			if requestFile != "" {
-				request, err := readRequest(a, requestFile)
+			if len(requests) > 0 {
+				binding, err := readRequests(a, requests)
 				if err != nil {
 					return err
 				}
-				sign = func(document []byte, key string) ([]byte, error) { return license.SignFor(document, request, key) }
+				sign = binding.Sign
 			}
 			signed := document
 			for i, key := range keys {
@@ -146,7 +152,7 @@ different attributes, or if its license tokens do not add up with earlier ones.
 				}
 				sign = license.AddSignature
 			}
-			warnings, err := signingWarnings(a, signed, earlierFiles)
+			warnings, err := signingWarnings(a, signed, len(requests), earlierFiles)
 			if err != nil {
 				return err
 			}
@@ -163,15 +169,16 @@ different attributes, or if its license tokens do not add up with earlier ones.
 		},
 	}
 	cmd.Flags().StringArrayVar(&keyFiles, "key", nil, "file with the vendor's private signing key (repeatable)")
-	cmd.Flags().StringVar(&requestFile, "for", "", "bind the license to one cluster, using this file with the output of \"seatkeeper license request\"")
+	cmd.Flags().StringArrayVar(&requests, "for", nil, "bind the license to a cluster or machine: a file with the output of \"seatkeeper license request\", or a machine's code (repeatable)")
 	cmd.Flags().StringVar(&out, "out", "", "write the signed file here (default stdout)")
 	cmd.Flags().StringArrayVar(&earlierFiles, "previous", nil, "a signed file that the customer already has, to check the new one against (repeatable)")
 	cli.Stdio.Mark(cmd, "key", "for", "out", "previous")
 	return cmd
 }
 
-// signingWarnings lists the likely mistakes in a signed file, given the files that the customer already has.
-func signingWarnings(a *cli.App, signed []byte, earlierFiles []string) ([]string, error) {
+// signingWarnings lists the likely mistakes in a signed file, given the number of requests and the files that the
+// customer already has.
+func signingWarnings(a *cli.App, signed []byte, requests int, earlierFiles []string) ([]string, error) {
 	l, _, err := license.Inspect(signed)
 	if err != nil {
 		return nil, err
@@ -189,12 +196,21 @@ func signingWarnings(a *cli.App, signed []byte, earlierFiles []string) ([]string
 			return nil, cli.Exitf(cli.ExitError1, "--previous %s: %w", name, err)
 		case signedBy == "":
 			return nil, cli.Exitf(cli.ExitError1, "--previous %s: the file is not signed; name the signed file that the customer received", name)
+		case old.Vendor == l.Vendor && len(old.Machines)+len(l.Machines) > 0:
+			warnings = append(warnings, machineWarnings(&l, &old, name)...)
+			continue
 		case old.Vendor != l.Vendor || old.Tenant != l.Tenant:
 			warnings = append(warnings, fmt.Sprintf("%s is for vendor %s and tenant %s, so this file does not affect it", name, old.Vendor, old.Tenant))
 		case old.ID == l.ID && old.Issued > l.Issued:
 			warnings = append(warnings, fmt.Sprintf("%s has a later issue date, so a cluster warns of this file, or refuses it if that one is final", name))
 		}
 		earlier = append(earlier, &old)
+	}
+	if requests > 0 && len(l.Machines) > requests { // an email may quote an earlier request
+		warnings = append(warnings, fmt.Sprintf("the license is for %d machines, because a request contains several codes: %s", len(l.Machines), strings.Join(l.Machines, " ")))
+	}
+	if len(l.Machines) > 0 { // the remaining warnings are about clusters
+		return warnings, nil
 	}
 	if l.Cluster == "" && !l.Revoked {
 		warnings = append(warnings, "the license is not bound, so it works on any number of clusters; to bind it, add --for with the customer's license request")
@@ -222,7 +238,8 @@ func licenseVerifyCommand(a *cli.App) *cobra.Command {
 		Short: "Check that a license file is signed by a trusted vendor and unmodified",
 		Long: `Verifies the signature of a license file with the public keys given by --key, or
 with trusted_keys from the config file if --key is not set. It also checks the
-license dates against this host's clock.
+license dates against this host's clock. For a machine license, it checks that
+the file is for this machine.
 
 The command works offline. To check a file against the keys that the cluster
 trusts, run "license apply FILE --dry-run".`,
@@ -246,15 +263,17 @@ trusts, run "license apply FILE --dry-run".`,
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
 			now := lease.DateOf(time.Now())
-			// "license verify" works offline, so the command checks the dates but not which cluster the license is
-			// bound to.
-			if err := license.Check(l, l.Cluster, now); err != nil {
+			if err := checkOnThisHost(l, now); err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
-			return a.Print(encode.License(l, nil, now), func(t *cli.Table) {
+			return printLicense(a, encode.License(l, nil, now), l.Machines, func(t *cli.Table) {
 				contents := cli.Plural(len(l.Entitlements), "feature")
 				if l.Revoked {
 					contents = "a revocation"
+				}
+				if len(l.Machines) > 0 {
+					t.Text("%s is valid on this machine: license %s from vendor %s, %s", args[0], l.ID, l.Vendor, contents)
+					return
 				}
 				t.Text("%s is valid: license %s from vendor %s for tenant %s, %s", args[0], l.ID, l.Vendor, l.Tenant, contents)
 			})
@@ -270,6 +289,9 @@ func unknownSigner(file []byte, keyGiven bool) error {
 	_, signers := license.Signers(file)
 	if keyGiven {
 		return fmt.Errorf("the file is signed by %s, which is not a key given by --key: ask the vendor for the matching public key", signers)
+	}
+	if l, _, _ := license.Inspect(file); len(l.Machines) > 0 {
+		return fmt.Errorf("the file is signed by %s: add --key with that public key", signers)
 	}
 	return fmt.Errorf("the file is signed by %s, which is not in trusted_keys on this host: add --key with the vendor's public key, "+
 		"or run `seatkeeper license apply FILE --dry-run` to check the file against the keys that the cluster trusts", signers)
@@ -292,15 +314,23 @@ func licenseInspectCommand(a *cli.App) *cobra.Command {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
 			m := encode.License(l, nil, lease.DateOf(time.Now()))
-			return a.Print(m, func(t *cli.Table) {
+			return printLicense(a, m, l.Machines, func(t *cli.Table) {
 				if signedBy == "" {
 					signedBy = "nobody"
 				}
-				t.Text("licence %s  vendor %s  tenant %s  cluster %s  issued %s", m.Id, m.Vendor, m.Tenant, orAny(m.Cluster), view.Day(m.Issued))
+				binding := "cluster " + orAny(m.Cluster)
+				if len(l.Machines) > 0 {
+					binding = "machine " + strings.Join(l.Machines, ",")
+				}
+				t.Text("licence %s  vendor %s  tenant %s  %s  issued %s", m.Id, m.Vendor, m.Tenant, binding, view.Day(m.Issued))
 				if m.Customer != "" {
 					t.Text("customer %s", m.Customer)
 				}
 				t.Text("signed by %s (not verified; run `seatkeeper license verify` to check the signature)", signedBy)
+				if len(l.Machines) > 0 {
+					view.DrawMachineFeatures(t, m)
+					return
+				}
 				view.DrawFeatures(t, []*pb.License{m})
 			})
 		},
