@@ -19,7 +19,7 @@ func TestServerRefusesAMachineLicense(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withNodes(1))
 	file := s.signMachineLicense(t)
-	for _, args := range [][]string{{"license", "apply", file}, {"license", "apply", file, "--dry-run"}, {"doctor", "--license", file}} {
+	for _, args := range [][]string{{"license", "apply", file}, {"license", "apply", file, "--dry-run"}, {"doctor", file}} {
 		if code, stdout, stderr := s.cli(t, args...); code == cli.ExitOK || !strings.Contains(stdout+stderr, machineAdvice) {
 			t.Errorf("%v: exit code %d: %s%s", args, code, stdout, stderr)
 		}

@@ -2,11 +2,13 @@ package licenses_test
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/machine"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
@@ -15,14 +17,20 @@ const machineOrder = "seatkeeper-license/1\nlicense: trial\nvendor: acme\ntenant
 	"feature: draw\nversion: 1\ncount: 1\nserial: 1\nexpiry: "
 
 // inVendorDirectory changes to a directory with a key pair and two documents. The returned function runs a license
-// command with a damaged connection setting, and checks its exit code and output.
+// command with a damaged saved connection, and checks its exit code and output.
 func inVendorDirectory(t *testing.T) (run func(line string, code int, texts ...string) string) {
 	t.Chdir(t.TempDir())
 	writeFile(t, "order.txt", machineOrder+"never\n")
 	writeFile(t, "old.txt", machineOrder+"2020-12-31\n")
+	env := map[string]string{"HOME": t.TempDir(), "APPDATA": t.TempDir()}
+	saved := connection.UserFile(func(name string) (string, bool) { return env[name], env[name] != "" })
+	if err := os.MkdirAll(filepath.Dir(saved), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, saved, "damaged")
 	run = func(line string, code int, texts ...string) string {
 		t.Helper()
-		got, stdout, stderr := clitest.Run(t, map[string]string{"SEATKEEPER_CONNECTION": "damaged"}, strings.Fields("license "+line)...)
+		got, stdout, stderr := clitest.Run(t, env, strings.Fields("license "+line)...)
 		output := stdout + stderr
 		for _, text := range texts {
 			if !strings.Contains(output, text) {
