@@ -1,6 +1,7 @@
 package client
 
 import (
+	"os"
 	"slices"
 
 	"google.golang.org/grpc/credentials"
@@ -71,7 +72,7 @@ func (c *Client) renewsAccess(v verdict) bool {
 // savedAccess returns the access that the settings give now. It returns nil if that is the old one, or if the settings are
 // for another tenant, or have neither an address nor a CA in common with the client.
 func (c *Client) savedAccess(old *access) *access {
-	cfg, err := c.reading.given.WithEnv()
+	cfg, err := c.reading.given.withEnv(os.LookupEnv)
 	if err != nil || cfg.Validate() != nil {
 		return nil
 	}

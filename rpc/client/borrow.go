@@ -58,7 +58,7 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 		s.mu.Unlock()
 		return nil, &Error{Reason: lease.Fenced, Message: "cannot borrow a lease that is lost or closed", Final: true}
 	}
-	if h := l.h; h.borrowed != nil {
+	if h := l.h; h.local != nil {
 		s.mu.Unlock()
 		return s.borrowLonger(ctx, h, term)
 	}

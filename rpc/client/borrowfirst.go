@@ -20,53 +20,10 @@ const (
 	// short-lived programs notice a revocation, and the minimum interval keeps them from flooding the cluster.
 	checkEvery   = 10 * time.Minute
 	checkTimeout = time.Second
-	// reloadEvery is how often a running program rereads the file of its borrowed seat. Rereading detects that the seat
-	// was returned or revoked, or that the clock was set back.
-	reloadEvery = time.Minute
 )
 
-// checkout satisfies items from borrowed seats where possible, and requests the rest from the cluster.
-func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
-	if len(items) == 0 || len(items) > lease.MaxItems {
-		return nil, nil, &Error{Reason: lease.Invalid, Message: "a checkout must request 1 to 64 features", Final: true}
-	}
-	items = s.withVariant(items)
-	if s.cfg.BorrowFolder == "" || !s.cfg.BookingOptional {
-		return s.fromCluster(ctx, wait, partial, items)
-	}
-	var leases []*Lease
-	var rest []Item
-	var unusable error
-	for _, it := range items {
-		l, err := s.fromBorrowed(ctx, it)
-		if l != nil {
-			leases = append(leases, l)
-			continue
-		}
-		rest = append(rest, it)
-		unusable = cmp.Or(unusable, err)
-	}
-	if len(rest) == 0 {
-		return leases, nil, nil
-	}
-	granted, refused, err := s.fromCluster(ctx, wait, partial, rest)
-	if e, ok := err.(*Error); ok && partial && len(leases) > 0 {
-		for _, it := range rest {
-			refused = append(refused, Refused{it, e})
-		}
-	} else if err != nil {
-		for _, l := range leases {
-			_ = l.CheckIn(ctx)
-		}
-		return nil, nil, withUnusable(err, unusable)
-	}
-	leases = append(leases, granted...)
-	place := func(l *Lease) int {
-		return slices.IndexFunc(items, func(it Item) bool { return it.Feature == l.Feature() })
-	}
-	slices.SortStableFunc(leases, func(a, b *Lease) int { return place(a) - place(b) })
-	return leases, refused, nil
-}
+// mayUseBorrowed reports whether the session's checkouts look for borrowed seats.
+func (s *Session) mayUseBorrowed() bool { return s.cfg.BorrowFolder != "" && s.cfg.BookingOptional }
 
 // withUnusable extends the cluster's error with the reason why a borrowed seat could not be used.
 func withUnusable(err, unusable error) error {
@@ -100,11 +57,6 @@ func (s *Session) hasBorrowed() bool {
 // fromBorrowed returns a lease for a borrowed seat that satisfies the item. If a seat of the feature is borrowed but
 // cannot be used, the error explains why. If none is borrowed, both results are nil.
 func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
-	s.borrowing.Lock()
-	defer s.borrowing.Unlock()
-	if l, held := s.heldAlready(it); held || it.Count < 0 {
-		return l, nil
-	}
 	var unsuitable error // reported only if no seat suits the item
 	seat, err := findBorrowed(s.cfg.BorrowFolder, s.c.examiner, Item{Feature: it.Feature}, func(seat *BorrowedSeat) error {
 		if s.defaultUser {
@@ -135,22 +87,7 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.over != nil {
-		return nil, seat.Close()
-	}
-	keeping, stop := context.WithCancel(s.ctx)
-	h := &leaseRecord{ref: seat.ref(), feature: it.Feature, version: seat.Version(), asked: it.Version, accept: it.Accept, count: max(1, it.Count),
-		license: seat.License(), published: Active, lost: make(chan struct{}), claims: 1, borrowed: seat, stopKeeping: stop}
-	seat.onDeadline = func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		h.reportDeadline(s.c.now())
-	}
-	s.borrowed = append(s.borrowed, h)
-	go s.keepBorrowed(keeping, h)
-	return &Lease{s: s, h: h, claimed: true}, nil
+	return s.holdLocal(it, seat), nil
 }
 
 // checkSuits returns an error that says why a borrowed seat of the item's feature is not meant for this checkout.
@@ -177,27 +114,6 @@ func (s *Session) checkSuits(seat *BorrowedSeat, it Item) error {
 
 func otherLicense(it Item) error {
 	return fmt.Errorf("the borrowed seat of %s comes from another vendor or variant than the requested one", it.Feature)
-}
-
-// heldAlready reports whether the session already holds the item, in which case a checkout must reuse that
-// seat. If the seat is borrowed, heldAlready also returns a new Lease for it.
-func (s *Session) heldAlready(it Item) (l *Lease, held bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, h := range s.borrowed {
-		if !h.borrowed.Valid() {
-			continue
-		}
-		sameSeats := h.feature == it.Feature && h.count == max(1, it.Count)
-		if sameSeats && lease.CompareVersions(h.version, it.Version) >= 0 && h.license.acceptedBy(it) {
-			h.claims++
-			return &Lease{s: s, h: h, claimed: true}, true
-		}
-	}
-	for _, h := range s.held {
-		held = held || h.feature == it.Feature && h.license.acceptedBy(it) && h.state(s.c.now()) != Lost
-	}
-	return nil, held
 }
 
 // checkIfDue asks the cluster whether the seat was revoked, unless a check was made recently. checkIfDue closes the
@@ -229,65 +145,44 @@ func (c *Client) renewIfReachable(ctx context.Context, seat *BorrowedSeat) bool 
 	return c.RenewBorrowed(ctx, seat, 0) == nil
 }
 
-// keepBorrowed renews the borrowed seat that a lease uses, whenever the cluster is reachable. It marks the lease as
-// lost when the seat becomes invalid.
-func (s *Session) keepBorrowed(ctx context.Context, h *leaseRecord) {
-	seat := h.borrowed
-	refused := inBackground(func() {
-		if sleep.For(ctx, min(seat.term()/10, seat.Remaining()/2)) == nil {
-			_ = s.c.KeepBorrowed(ctx, seat)
+// attach implements localSeat. It renews the seat whenever the cluster is reachable.
+func (s *BorrowedSeat) attach(ctx context.Context, session *Session, h *leaseRecord) <-chan struct{} {
+	h.ref = s.ref()
+	h.version = s.Version()
+	h.license = s.License()
+	s.onDeadline = func() {
+		session.mu.Lock()
+		defer session.mu.Unlock()
+		h.reportDeadline(session.c.now())
+	}
+	return inBackground(func() {
+		if sleep.For(ctx, min(s.term()/10, s.Remaining()/2)) == nil {
+			_ = session.c.KeepBorrowed(ctx, s)
 		}
 	})
-	var err error
-	for err == nil {
-		select {
-		case <-ctx.Done():
-			return
-		case <-refused:
-			refused = nil
-		case <-time.After(max(min(reloadEvery, seat.Remaining()), minSleep)):
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		err = seat.reload(s.holder())
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !h.belief.Ended() {
-		s.end(h, cmp.Or(ReasonOf(err), lease.Reason(offline.CodeOf(err))))
-		s.leaveBorrowed(h)
-	}
 }
 
-// leaveBorrowed unlocks the borrowed seat of a lost or closed lease, so that other programs can use it. The
-// caller must hold mu.
-func (s *Session) leaveBorrowed(h *leaseRecord) {
-	s.forgetBorrowed(h)
-	_ = h.borrowed.Close()
-}
-
-// forgetBorrowed stops renewing the borrowed seat of a lease and removes the lease from the session. The
-// caller must hold mu.
-func (s *Session) forgetBorrowed(h *leaseRecord) {
-	h.stopKeeping()
-	s.borrowed = slices.DeleteFunc(s.borrowed, func(x *leaseRecord) bool { return x == h })
-}
-
-// Borrowed returns the borrowed seat that the lease represents, or nil if the cluster granted the lease. A lease for a
+// Borrowed returns the borrowed seat that the lease represents, or nil if it is not borrowed. A lease for a
 // borrowed seat has no handle and no seat numbers. If the lease is lost, its Reason is an [offline.Code].
 func (l *Lease) Borrowed() *BorrowedSeat {
-	return readLease(l, func(h *leaseRecord) *BorrowedSeat { return h.borrowed })
+	return readLease(l, func(h *leaseRecord) *BorrowedSeat {
+		seat, _ := h.local.(*BorrowedSeat)
+		return seat
+	})
 }
 
-// borrowLonger implements Lease.Borrow for a seat that is already borrowed.
+// borrowLonger implements Lease.Borrow for a local seat.
 func (s *Session) borrowLonger(ctx context.Context, h *leaseRecord, term time.Duration) (*BorrowedSeat, error) {
-	if err := s.c.RenewBorrowed(ctx, h.borrowed, term); err != nil {
+	seat, borrowed := h.local.(*BorrowedSeat)
+	if !borrowed {
+		return nil, &Error{Reason: lease.BorrowOff, Message: "the seat comes from a machine license, which works offline without borrowing", Final: true}
+	}
+	if err := s.c.RenewBorrowed(ctx, seat, term); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h.end(lease.Borrowed.String())
-	s.forgetBorrowed(h)
-	return h.borrowed, nil
+	s.forgetLocal(h)
+	return seat, nil
 }

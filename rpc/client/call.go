@@ -84,6 +84,9 @@ type answer struct {
 // do sends a request until it succeeds or is denied, ctx is done, or the plan allows no more rounds. A
 // non-nil error is always an *Error.
 func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
+	if c.noCluster != nil {
+		return answer{}, new(*c.noCluster)
+	}
 	if !p.bounded {
 		p.untimed = !hasDeadline(ctx)
 		var cancel context.CancelFunc

@@ -65,6 +65,9 @@ func (s *Session) CheckoutPartial(ctx context.Context, items ...Item) ([]*Lease,
 // fromCluster repeats a checkout request until the seats are granted, the cluster denies it permanently, or the wait
 // time is over.
 func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
+	if err := s.start(ctx); err != nil {
+		return nil, nil, err
+	}
 	w := &pendingCheckout{items: items, partial: partial, booking: s.cfg.Booking, untimed: wait == 0 && !hasDeadline(ctx)}
 	w.onQueued, _ = ctx.Value(queueObserver{}).(func(int))
 	ctx, cancel := s.within(ctx, wait)

@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 
@@ -47,6 +49,8 @@ type Client struct {
 	trouble atomic.Pointer[string]
 	// reading is nil unless the connection can be read again.
 	reading *reading
+	// noCluster is the error of every request if a program with machine licenses has no usable connection settings.
+	noCluster *Error
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -62,8 +66,31 @@ type Client struct {
 // variables, so use [FromEnv] or [Config.WithEnv] if you need them.
 //
 // New fails with the reason lease.Invalid if [Config.Validate] fails or a certificate file is invalid. If such a file
-// cannot be read, requests fail with that reason instead, so that borrowed seats remain usable.
+// cannot be read, requests fail with that reason instead, so that borrowed seats remain usable. With LicensePath, that
+// applies to every invalid connection setting.
 func New(cfg Config) (*Client, error) {
+	if cfg.LicensePath == "" {
+		return newClient(cfg)
+	}
+	if path, err := filepath.Abs(cfg.LicensePath); err == nil {
+		cfg.LicensePath = path // the program may change its directory
+	}
+	if cfg.machine.code == nil {
+		cfg.machine = thisMachine{code: MachineCode, wall: wallClock}
+	}
+	noCluster := &Error{Reason: Unreachable, Message: "no license server is configured"}
+	c, err := newClient(cfg)
+	if broken, ok := errors.AsType[*Error](cmp.Or(cfg.found.failure, err)); ok {
+		noCluster = &Error{Reason: broken.Reason, Message: broken.Message, Final: true}
+		c, err = newClient(cfg.withoutConnection())
+	}
+	if err == nil && len(c.cfg.Addresses) == 0 {
+		c.noCluster = noCluster
+	}
+	return c, err
+}
+
+func newClient(cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, badConfig(err)
 	}

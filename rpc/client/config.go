@@ -123,6 +123,10 @@ type Config struct {
 	// MarkFile is the file where the client records the latest Raft log position of each cluster, in order to detect a
 	// copied or rolled-back cluster. The default is seatkeeper/clusters.json in the user's configuration directory.
 	MarkFile string
+	// LicensePath is a machine license, or a directory of such files with the extension ".lic". A checkout tries them before
+	// borrowed seats and the cluster, and uses no network if one fits. LicensePath requires VendorKeys. If it is set,
+	// Addresses has no default. The latest time at which a license was used is recorded in the directory of MarkFile.
+	LicensePath string
 
 	// Forward makes the client use only the configured addresses, and ask followers to forward its requests to the
 	// leader. Forward is rarely needed, because a client that cannot reach the leader falls back to forwarding
@@ -162,7 +166,8 @@ type Config struct {
 	// the connection to the proxy. Setting Dial disables the fallback to HTTPS_PROXY.
 	Dial func(ctx context.Context, hostPort string) (net.Conn, error)
 
-	found found
+	found   found
+	machine thisMachine
 	// trust comes from the connection string.
 	trust connection.Trust
 	// resolve replaces DNS in tests.
@@ -190,6 +195,15 @@ func (c Config) withoutString() (Config, error) {
 		c.CACert = "" // a leftover CA file must not widen what the string trusts
 	}
 	return c, err
+}
+
+// withoutConnection returns a copy of c without the settings that say how to reach a cluster.
+func (c Config) withoutConnection() Config {
+	c.Addresses, c.TLS = nil, nil
+	c.Token, c.Proxy = "", ""
+	c.CACert, c.ClientCert, c.ClientKey = "", "", ""
+	c.found = found{}
+	return c
 }
 
 // Validate checks c and returns an error with one line for each invalid setting.
@@ -222,7 +236,7 @@ func (c Config) Validate() error {
 	if c.TLS != nil && (c.CACert != "" || c.ClientCert != "") {
 		errs = append(errs, errors.New("TLS is configured twice: set either Config.TLS or the certificate files"))
 	}
-	if len(c.VendorKeys) > 0 || c.RequireBound || c.RefuseForked {
+	if len(c.VendorKeys) > 0 || c.RequireBound || c.RefuseForked || c.LicensePath != "" {
 		_, err := proof.NewVerifier(c.VendorKeys, c.RequireBound)
 		errs = append(errs, err)
 	}

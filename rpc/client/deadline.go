@@ -67,12 +67,16 @@ func (h *leaseRecord) deadline(now Instant) (until Instant, ended lease.Reason) 
 	switch {
 	case h.belief.Ended():
 		return 0, h.reason
-	case h.borrowed != nil:
-		h.borrowed.mu.Lock()
-		defer h.borrowed.mu.Unlock()
-		return h.borrowed.until, ""
+	case h.local != nil:
+		return h.local.deadline(), ""
 	}
 	return now.Add(h.belief.Remaining(now)), ""
+}
+
+func (s *BorrowedSeat) deadline() Instant {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.until
 }
 
 // deadlineChanged tells the lease that uses the seat, if there is one, that the seat's deadline may have changed. The

@@ -60,6 +60,11 @@
 // (see package lease/proof). The SDK verifies the proof at checkout, when it takes over a lease after a crash, and then
 // once an hour.
 //
+// # Machine licenses
+//
+// If [Config.LicensePath] is set, a checkout first looks there for a license that the vendor signed for this machine's
+// [MachineCode]. Such a license needs no server and no network.
+//
 // # Errors
 //
 // A failed request returns an [*Error] with a stable reason. Test for a reason with [errors.Is] and a value

@@ -22,6 +22,8 @@ type found struct {
 	// addresses and token name the variable or file that each setting came from. They are empty for an option.
 	addresses, token string
 	reading          *reading
+	// failure is the error that WithEnv has left to New because of LicensePath.
+	failure error
 }
 
 // FromEnv returns a client that is configured entirely by environment variables, such as SEATKEEPER_ADDR, or by a saved
@@ -37,10 +39,15 @@ func FromEnv() (*Client, error) {
 // WithEnv returns a copy of c in which empty fields are filled in from the environment. If there is still no address, it
 // uses the connection string in ConnectionFile, or the one that "seatkeeper connect" has saved for the user or the machine.
 // It prefers a string that was saved for a vendor in VendorKeys, so set the keys first.
-// The error has one line for each variable or file that is invalid.
+// The error has one line for each variable or file that is invalid. If LicensePath is set, requests to the cluster
+// return that error instead, so that machine licenses remain usable.
 func (c Config) WithEnv() (Config, error) {
 	read, err := c.withEnv(os.LookupEnv)
 	read.found.reading = &reading{given: c, addresses: slices.Clone(read.Addresses), token: read.Token}
+	if c.LicensePath != "" {
+		read.found.failure = err
+		return read, nil
+	}
 	return read, err
 }
 

@@ -26,9 +26,9 @@ type leaseRecord struct {
 	// proven holds the result of verifying the lease's signed proof, and is nil unless Config.VendorKeys is set. For a
 	// verified lease, the feature, version, seats and license fields are taken from the proof.
 	proven *proven
-	// borrowed is set if the lease uses a seat that is borrowed on this machine. The borrowed seat then determines the
-	// deadline, and the belief field only records whether the lease has ended.
-	borrowed    *BorrowedSeat
+	// local is set if the lease uses a borrowed seat or a machine license. That seat then determines the deadline, and the
+	// belief field only records whether the lease has ended.
+	local       localSeat
 	stopKeeping context.CancelFunc
 	// fresh is true until the state of the lease has been reported to the application for the first time.
 	fresh bool
@@ -115,7 +115,7 @@ func refOf(l *pb.Lease) lease.Ref {
 }
 
 func (h *leaseRecord) state(now Instant) State {
-	if h.borrowed != nil && !h.belief.Ended() && h.borrowed.Valid() {
+	if h.local != nil && !h.belief.Ended() && h.local.Valid() {
 		return Active
 	}
 	return h.belief.State(now)
@@ -144,8 +144,8 @@ func (s *Session) publishState(h *leaseRecord, now Instant) {
 	case to == Lost:
 		switch {
 		case h.belief.Ended():
-		case h.borrowed != nil:
-			h.reason = h.borrowed.lossReason()
+		case h.local != nil:
+			h.reason = h.local.lossReason()
 		case h.proven != nil && h.proven.missing:
 			h.reason = NotGenuine
 		default:
@@ -289,15 +289,15 @@ func (l *Lease) Reason() lease.Reason {
 }
 
 // Remaining returns how long the lease stays valid if no further heartbeat succeeds. The time includes the
-// grace period.
+// grace period. For a seat of a machine license that does not end, it is about 100 years.
 func (l *Lease) Remaining() time.Duration {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
 	if l.closed {
 		return 0
 	}
-	if l.h.borrowed != nil && !l.h.belief.Ended() {
-		return l.h.borrowed.Remaining()
+	if l.h.local != nil && !l.h.belief.Ended() {
+		return l.h.local.Remaining()
 	}
 	return l.h.belief.Remaining(l.s.c.now())
 }
@@ -399,7 +399,7 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 	}
 	s.markForRelease(l.h)
 	s.mu.Unlock()
-	if l.h.borrowed != nil {
+	if l.h.local != nil {
 		return nil
 	}
 	return s.checkInLease(ctx, l.h.ref.ID)
@@ -408,8 +408,8 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 // markForRelease invalidates a lease locally and queues it for check-in. The caller must hold mu.
 func (s *Session) markForRelease(h *leaseRecord) {
 	h.end(lease.ReleasedNormal.String())
-	if h.borrowed != nil {
-		s.leaveBorrowed(h)
+	if h.local != nil {
+		s.leaveLocal(h)
 		return
 	}
 	delete(s.held, h.ref.ID)

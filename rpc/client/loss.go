@@ -91,12 +91,13 @@ var causesOfLoss = map[string]string{
 // causeOfLoss explains the reason code of a lost lease. Some codes have several causes. The caller must hold mu.
 func (s *Session) causeOfLoss(h *leaseRecord) string {
 	expires := h.license.endingAt(h.licenseEnd).Expires
+	ranOut := h.local != nil && (h.lapsed || !h.belief.Ended())
 	switch {
 	case h.awaitsHeartbeat() && s.beatRefusal != nil:
 		return "the license server refused to renew it: " + s.beatRefusal.Message
 	case h.reason == "", h.reason == missedHeartbeat, h.lapsed && h.reason == lease.SessionUnknown:
 		return notRenewed
-	case h.reason == lease.LicenseExpired && (expires.IsZero() || time.Now().Before(expires)):
+	case h.reason == lease.LicenseExpired && !ranOut && (expires.IsZero() || time.Now().Before(expires)):
 		return "its license was revoked, removed or reduced"
 	case h.reason == lease.LicenseExpired:
 		return "its license has expired"

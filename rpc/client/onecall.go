@@ -82,9 +82,9 @@ func overlay[T any](onto *T, from T) {
 }
 
 // Checkout checks out one seat of a feature and renews it in the background until the lease is closed. The feature is a
-// name such as "cad", optionally with a minimum version, as in "cad:2026.1". Checkout uses a valid seat that is
-// borrowed on this machine if there is one. If no seat is borrowed, Checkout contacts the clusters that are configured
-// in the options or the environment.
+// name such as "cad", optionally with a minimum version, as in "cad:2026.1". Checkout uses a machine license in
+// Config.LicensePath or a seat that is borrowed on this machine, if there is a valid one. Otherwise it contacts the clusters
+// that are configured in the options or the environment.
 //
 // Checkout creates a client and a session for the lease. Closing the lease closes the client and the session, and
 // releases any other leases of that session. To recover from a lost lease, pass [WithReacquire].

@@ -33,10 +33,7 @@ func (c Config) examiner() (*proofcheck.Examiner, error) {
 	if err != nil {
 		return nil, err
 	}
-	if dir, err := os.UserConfigDir(); err == nil && c.MarkFile == "" {
-		c.MarkFile = filepath.Join(dir, "seatkeeper", "clusters.json")
-	}
-	e := &proofcheck.Examiner{Verifier: verifier, Marks: proofcheck.LoadMarks(c.MarkFile)}
+	e := &proofcheck.Examiner{Verifier: verifier, Marks: proofcheck.LoadMarks(c.markFile())}
 	switch {
 	case c.RefuseForked:
 	case c.OnForked != nil:
@@ -45,6 +42,14 @@ func (c Config) examiner() (*proofcheck.Examiner, error) {
 		e.OnForked = func(err error) { slog.Warn(err.Error()) }
 	}
 	return e, nil
+}
+
+// markFile returns MarkFile or its default, which is "" if the user has no configuration directory.
+func (c Config) markFile() string {
+	if dir, err := os.UserConfigDir(); err == nil && c.MarkFile == "" {
+		return filepath.Join(dir, "seatkeeper", "clusters.json")
+	}
+	return c.MarkFile
 }
 
 // proofError converts an error from package proof to an *Error.

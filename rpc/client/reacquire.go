@@ -18,7 +18,7 @@ const (
 	reacquirePause = 2 * time.Second
 	// deniedPause is about the delay after a final denial, whose cause an administrator may correct.
 	deniedPause = time.Minute
-	// lookEvery is how often a lost lease looks for a borrowed seat, or for the activity of an idle user.
+	// lookEvery is how often a lost lease looks for a local seat, or for the activity of an idle user.
 	lookEvery = time.Second
 )
 
@@ -132,7 +132,7 @@ func (s *Session) mayReacquire(h *leaseRecord) bool {
 
 // awaitsHeartbeat reports whether only a heartbeat can tell what has become of a lost lease. The cluster may still hold
 // the lease, or an operator may have revoked it, which a new checkout would undo.
-func (h *leaseRecord) awaitsHeartbeat() bool { return h.borrowed == nil && !h.belief.Ended() }
+func (h *leaseRecord) awaitsHeartbeat() bool { return h.local == nil && !h.belief.Ended() }
 
 // reacquire checks out the lease's seats each time that they are lost, until the lease or its session is closed.
 func (l *Lease) reacquire() {
@@ -159,7 +159,7 @@ func (l *Lease) reacquire() {
 			})
 		}
 		s.mu.Unlock()
-		if due && l.takeBorrowed(h, item) {
+		if due && l.takeLocal(h, item) {
 			continue
 		}
 		var look <-chan time.Time
@@ -191,14 +191,11 @@ func (l *Lease) noteActivity() {
 	}
 }
 
-// takeBorrowed replaces a lost record with a seat that the user has borrowed, and reports whether there was one. That
+// takeLocal replaces a lost record with a machine license or a borrowed seat, and reports whether there was one. That
 // needs no response from the cluster.
-func (l *Lease) takeBorrowed(old *leaseRecord, item Item) bool {
+func (l *Lease) takeLocal(old *leaseRecord, item Item) bool {
 	s := l.s
-	if s.cfg.BorrowFolder == "" || !s.cfg.BookingOptional {
-		return false
-	}
-	spare, _ := s.fromBorrowed(s.ctx, s.withVariant([]Item{item})[0])
+	spare, _, _ := s.fromLocal(s.ctx, s.withVariant([]Item{item})[0])
 	if spare != nil {
 		l.adopt(old, spare)
 	}

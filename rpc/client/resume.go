@@ -43,13 +43,17 @@ func LockState(path string) (*os.File, error) { return statefile.Lock(path) }
 
 // DiscardStateFile removes and unlocks the session's state file, so that another process can use the path for a new
 // session. This session keeps its leases, but can no longer be resumed after a crash.
-func (s *Session) DiscardStateFile() error { return s.state.Discard() }
+func (s *Session) DiscardStateFile() error {
+	s.starting.Lock()
+	defer s.starting.Unlock()
+	return s.state.Discard()
+}
 
 // mintOrResume resumes the saved session if there is one, and otherwise generates a new session ID.
 func (s *Session) mintOrResume(ctx context.Context) error {
 	if s.cfg.Remember != nil {
 		if s.cfg.Resumed == (SavedSession{}) {
-			s.mint()
+			s.startAfresh()
 			return nil
 		}
 		return s.resume(ctx, s.cfg.Resumed)
@@ -59,11 +63,11 @@ func (s *Session) mintOrResume(ctx context.Context) error {
 	case err != nil && (!s.cfg.FreshIfInUse || reasonIs(err, lease.Invalid)):
 		return err
 	case saved.SessionID == "":
-		s.mint()
+		s.startAfresh()
 		return nil
 	case saved.VendorDefined != s.cfg.Principal.VendorDefined: // a session keeps its value, so it cannot serve another job
 		s.closeSaved(ctx, saved)
-		s.mint()
+		s.startAfresh()
 		return nil
 	}
 	id, _ := lease.ParseSessionID(saved.SessionID)
@@ -100,15 +104,20 @@ func (s *Session) openState() (saved statefile.State, err error) {
 
 // resume takes over the session of an earlier run.
 func (s *Session) resume(ctx context.Context, saved SavedSession) error {
+	s.mu.Lock()
 	s.id = saved.ID
 	s.secret = saved.Secret
 	s.epoch = s.c.links.access.Load().epoch
 	s.incarnation = nextRun(saved.Incarnation)
+	s.stored = false
+	s.mu.Unlock()
 	if err := s.store(); err != nil {
 		return err
 	}
+	s.mu.Lock()
 	s.opened = true
 	s.resuming = true
+	s.mu.Unlock()
 	mayBeOffline := s.cfg.Remember == nil && s.hasBorrowed()
 	if mayBeOffline {
 		var cancel context.CancelFunc
@@ -124,7 +133,7 @@ func (s *Session) resume(ctx context.Context, saved SavedSession) error {
 	case lease.SessionUnknown:
 		return nil // beatFailed has generated a new session ID
 	case lease.Forbidden:
-		s.mint() // the saved session is not ours on this cluster, so start a new one
+		s.startAfresh() // the saved session is not ours on this cluster, so start a new one
 		return nil
 	}
 	return err
@@ -138,6 +147,13 @@ func nextRun(last uint64) uint64 {
 	var apart [4]byte
 	_, _ = rand.Read(apart[:]) // crypto/rand does not fail
 	return (last>>32+1)<<32 | uint64(binary.BigEndian.Uint32(apart[:]))
+}
+
+// startAfresh calls mint with mu held.
+func (s *Session) startAfresh() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mint()
 }
 
 // mint generates a new session ID and secret. The new credentials must be saved with store before they are used. The

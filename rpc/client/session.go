@@ -113,9 +113,11 @@ type Session struct {
 	// calls is a semaphore that allows only one checkout or check-in at a time, because these requests have sequence
 	// numbers.
 	calls chan struct{}
-	// borrowing serializes searches for borrowed seats, so that concurrent checkouts of the same item share
-	// one seat.
-	borrowing sync.Mutex
+	// searching serializes searches for local seats, so that concurrent checkouts of the same item share one seat.
+	searching sync.Mutex
+	// starting guards started, and is held while the session starts. See start.
+	starting sync.Mutex
+	started  bool
 
 	mu    sync.Mutex
 	state *statefile.File
@@ -142,7 +144,7 @@ type Session struct {
 	idleReported time.Duration // the idle time in the last heartbeat
 	changed      chan struct{} // see nextChange
 	held         map[lease.ID]*leaseRecord
-	borrowed     []*leaseRecord         // leases for borrowed seats, which heartbeats omit
+	local        []*leaseRecord         // leases for local seats, which heartbeats omit
 	returning    map[lease.ID]lease.Ref // leases that the application no longer uses and that await check-in
 	needsCleanup bool                   // returning was not empty after the last heartbeat
 	changes      []Change
@@ -154,7 +156,8 @@ type Session struct {
 }
 
 // OpenSession opens a session. A new session does not contact the cluster until its first checkout. If the
-// configuration refers to a saved session, OpenSession resumes that session, and retries until ctx is done.
+// configuration refers to a saved session, OpenSession resumes that session, and retries until ctx is done. With
+// Config.LicensePath, the first checkout that needs the cluster does that instead.
 //
 // The error is [ErrStateInUse], an error from writing the state file, or an [*Error].
 func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, error) {
@@ -170,20 +173,52 @@ func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, 
 	s.defaultUser = cfg.Principal.User == ""
 	s.cfg.Principal = fillPrincipal(cfg.Principal)
 	s.ctx, s.cancel = context.WithCancel(c.ctx)
-	err := s.mintOrResume(ctx)
-	if err == nil {
-		err = s.store()
+	var err error
+	if c.cfg.LicensePath == "" {
+		err = s.start(ctx)
+	} else {
+		s.mint() // a placeholder, so that a machine license needs neither the network nor the state file
 	}
 	if err == nil {
 		err = c.register(s)
 	}
 	if err != nil {
-		s.cancel()
+		s.stop()
 		s.state.Release()
 		return nil, err
 	}
-	go s.run()
 	return s, nil
+}
+
+// start creates or resumes the session's credentials and starts its heartbeat, unless that has been done or the session is
+// closed.
+func (s *Session) start(ctx context.Context) error {
+	s.starting.Lock()
+	defer s.starting.Unlock()
+	if s.started {
+		return nil
+	}
+	if s.c.noCluster != nil {
+		return new(*s.c.noCluster)
+	}
+	if s.c.cfg.LicensePath != "" { // Close can be called meanwhile
+		var cancel context.CancelFunc
+		ctx, cancel = s.within(ctx, 0)
+		defer cancel()
+	}
+	err := s.mintOrResume(ctx)
+	if err == nil {
+		err = s.store()
+	}
+	if err != nil {
+		s.state.Release()
+		s.state = nil
+		s.startAfresh() // leaves the saved session to the next attempt
+		return err
+	}
+	s.started = true
+	go s.run()
+	return nil
 }
 
 // register adds s to the sessions that Client.Close closes. It fails if the client is already closing.
@@ -224,7 +259,7 @@ func (s *Session) Leases() []*Lease {
 		h.unclaimedUntil = 0
 		list = append(list, &Lease{s: s, h: h})
 	}
-	for _, h := range s.borrowed {
+	for _, h := range s.local {
 		list = append(list, &Lease{s: s, h: h})
 	}
 	sortLeases(list)
@@ -284,14 +319,20 @@ func (s *Session) stop() bool {
 	for _, h := range s.held {
 		h.end(lease.ReleasedClientExit.String())
 	}
-	for _, h := range slices.Clone(s.borrowed) {
+	for _, h := range slices.Clone(s.local) {
 		h.end(lease.ReleasedClientExit.String())
-		s.leaveBorrowed(h)
+		s.leaveLocal(h)
 	}
 	clear(s.held)
 	s.signalChange()
 	s.mu.Unlock()
 	s.cancel() // also cancels checkouts that are waiting for seats
+	s.starting.Lock()
+	if !s.started {
+		s.started = true
+		close(s.exited)
+	}
+	s.starting.Unlock()
 	<-s.exited
 	return true
 }
@@ -419,9 +460,9 @@ func (s *Session) fence(e *Error) *Error {
 		s.mint()
 		return &Error{Reason: lease.SessionUnknown, Message: e.Message}
 	}
-	for _, h := range slices.Clone(s.borrowed) {
+	for _, h := range slices.Clone(s.local) {
 		s.end(h, e.Reason)
-		s.leaveBorrowed(h)
+		s.leaveLocal(h)
 	}
 	s.over = e
 	s.signalChange()

@@ -1,0 +1,85 @@
+package client
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
+)
+
+// clockRecords detects a clock that was set back to extend a machine license. One file for each signed document and expiry
+// date records the latest time at which the license was used. A new document therefore starts without a record, and a time
+// after the expiry is never recorded.
+type clockRecords struct {
+	dir     string // empty if the user has no configuration directory
+	now     func() Instant
+	checked map[string]clockCheck // by file name
+}
+
+// clockCheck is the latest time that a check has found, and when it did.
+type clockCheck struct {
+	latest time.Time
+	at     Instant
+}
+
+func (c *Client) clockRecords() clockRecords {
+	r := clockRecords{now: c.now, checked: map[string]clockCheck{}}
+	if marks := c.cfg.markFile(); marks != "" {
+		r.dir = filepath.Join(filepath.Dir(marks), "license-clock")
+	}
+	return r
+}
+
+// check records the time, and reports whether the clock is plausible. The line must be valid at that time.
+func (r *clockRecords) check(l machineLine, wall time.Time, unfit *misfits) bool {
+	if l.Expiry == 0 {
+		return true
+	}
+	// The text is normalized, and anybody can add or remove signatures.
+	document, _, _ := bytes.Cut(l.file.Text, []byte("\n\n"+lease.SignatureMark))
+	name := fmt.Sprintf("%x-%d", sha256.Sum256(document), l.Expiry)
+	recorded := r.read(name)
+	latest := later(recorded, wall)
+	last, running := r.checked[name]
+	if running {
+		// Running time counts even if the clock is set back. A longer interval may be a mistaken jump of the clock.
+		latest = later(latest, last.latest.Add(min(r.now().Sub(last.at), 2*reloadEvery)))
+	}
+	if least := later(latest, l.file.Issued.Time()); least.Sub(wall) > proof.ClockLeeway {
+		unfit.add(lease.NotStarted, "%s was issued or last used at %s, but the system clock shows %s: correct the clock, or ask %s for a new file",
+			l.name, least.UTC().Format(time.RFC3339), wall.UTC().Format(time.RFC3339), l.file.Vendor).Detail = string(offline.ClockBack)
+		return false
+	}
+	if latest.Sub(recorded) > seenStep {
+		// On Windows, the write can fail because another program is recording the time as well.
+		if err := r.write(name, latest); err != nil && !running && latest.Sub(r.read(name)) > reloadEvery {
+			unfit.add(lease.Invalid, "%s has an expiry date, but the current time cannot be recorded: %v", l.name, err)
+			return false
+		}
+	}
+	r.checked[name] = clockCheck{latest, r.now()}
+	return true
+}
+
+// read returns the zero time if the record is missing or damaged.
+func (r *clockRecords) read(name string) time.Time {
+	const maxRecord = 64
+	data, _ := disk.Read(filepath.Join(r.dir, name), maxRecord)
+	t, _ := time.Parse(time.RFC3339, string(bytes.TrimSpace(data)))
+	return t
+}
+
+func (r *clockRecords) write(name string, t time.Time) error {
+	if r.dir == "" {
+		return errors.New("the user has no configuration directory")
+	}
+	return disk.WriteLine(filepath.Join(r.dir, name), []byte(t.UTC().Format(time.RFC3339)), atomicfile.NoSync)
+}
