@@ -76,14 +76,19 @@ func (s *Session) localFirst(ctx context.Context, wait time.Duration, partial bo
 	}
 	granted, refused, err := s.fromCluster(ctx, wait, partial, rest)
 	if e, ok := err.(*Error); ok && partial && len(leases) > 0 {
-		for i, it := range rest {
-			refused = append(refused, Refused{it, s.c.withMachineRefusal(e, refusals[i]).(*Error)})
+		for _, it := range rest {
+			refused = append(refused, Refused{it, e})
 		}
 	} else if err != nil {
 		for _, l := range leases {
 			_ = l.CheckIn(ctx)
 		}
 		return nil, nil, s.c.withMachineRefusal(withUnusable(err, unusable), cmp.Or(refusals...))
+	}
+	for i, r := range refused {
+		if at := slices.IndexFunc(rest, func(it Item) bool { return it.Feature == r.Item.Feature }); at >= 0 {
+			refused[i].Err = s.c.withMachineRefusal(r.Err, refusals[at]).(*Error)
+		}
 	}
 	leases = append(leases, granted...)
 	place := func(l *Lease) int {

@@ -43,7 +43,7 @@ func (r *clockRecords) check(l machineLine, wall time.Time, unfit *misfits) bool
 	if l.Expiry == 0 {
 		return true
 	}
-	// The text is normalized, and anybody can add or remove signatures.
+	// The text is normalized. The signatures are left out, because a user can add or remove them.
 	document, _, _ := bytes.Cut(l.file.Text, []byte("\n\n"+lease.SignatureMark))
 	name := fmt.Sprintf("%x-%d", sha256.Sum256(document), l.Expiry)
 	recorded := r.read(name)
