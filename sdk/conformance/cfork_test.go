@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"os/user"
 	"strconv"
 	"sync/atomic"
@@ -14,11 +15,14 @@ import (
 
 // startForked starts a C test program that holds a seat and has forked. The child process exits when its input is closed.
 func (m *machine) startForked(feature string, settings ...string) (parent, child *driver) {
+	return m.checkOutAndFork(m.program("forking", settings...), feature)
+}
+
+func (m *machine) checkOutAndFork(cmd *exec.Cmd, feature string) (parent, child *driver) {
 	childIn, toChild, err := os.Pipe()
 	must(m.t, err)
 	fromChild, childOut, err := os.Pipe()
 	must(m.t, err)
-	cmd := m.program("forking", settings...)
 	cmd.ExtraFiles = []*os.File{childIn, childOut}
 	parent = m.startHost(cmd)
 	childIn.Close()
@@ -48,6 +52,23 @@ func childFollowsParent(m *machine) {
 	child.expect("valid", "after_fork")
 	parent.exit()
 	child.in.Close()
+}
+
+func childFollowsMachineLicense(m *machine) {
+	acme := m.newVendor("acme")
+	id := m.machineID("home")
+	file := m.t.TempDir() + "/machine.lic"
+	code := m.requestMachineCode(id)
+	for _, expiry := range []string{"never", "9999-12-31", "2099-06-30"} {
+		must(m.t, os.WriteFile(file, m.signForMachine(acme.signerFile, code, entry("sketch", "1", 1, expiry)), 0o600))
+		cmd := m.program("forking")
+		cmd.Args = append(cmd.Args, "vendor_key="+acme.key, "license_path="+file)
+		parent, child := m.checkOutAndFork(m.offline(cmd, id), "sketch")
+		parent.do("checkin")
+		child.expect("valid", "after_fork")
+		parent.exit()
+		child.in.Close()
+	}
 }
 
 func childNoticesClockJumps(m *machine) {

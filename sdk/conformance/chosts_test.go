@@ -51,6 +51,7 @@ var cHostScenarios = []struct {
 	{"a forked child notices sleep and pauses", false, childNoticesClockJumps},
 	{"a forked child stops before the seat is free", true, childStopsBeforeCheckIn},
 	{"a forked child follows renewals until the parent is killed", false, childOutlivesParent},
+	{"a forked child follows the seat of a machine license", false, childFollowsMachineLicense},
 	{"a stale handle is never valid", false, func(m *machine) { m.run("handles") }},
 	{"a validity check neither locks nor waits", false, func(m *machine) { m.run("realtime") }},
 	{"options select and share seats", false, optionsReachTheCluster},

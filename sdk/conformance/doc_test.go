@@ -14,6 +14,9 @@
 //	                   and the options for heartbeats and retries
 //	keep               check out in a second session, which sets reacquire and the connection file
 //	                   "connection.txt" but no user, and subscribe to the seat's changes
+//	licensed           check out in a new session, whose license_path is "licénses 李"
+//	machine            whether the seat comes from a machine license
+//	code               this machine's code for the vendor that is named in place of the feature
 //	heard              "lost" or "valid", whichever the last notification about that seat said
 //	await, reacquiring whether the seat is valid after waiting for it, and whether it is being reacquired
 //	active             report activity for the seat of the last "keep", and then do what "await" does

@@ -38,12 +38,26 @@ func TestExampleProgramsOfTheVendorGuideBuildAndRun(t *testing.T) {
 				last = lines[len(lines)-1]
 			}
 			g.exercise(last)
+			if program.name == "python" {
+				t.Run("trial", func(t *testing.T) { g.t = t; g.offerTrial() })
+			}
 		})
 	}
 	t.Run("key rotation follows the guide", func(t *testing.T) {
 		g := followFirstSteps(t)
 		g.shell(g.read("integrate/license-lifecycle.md", "## Rotate your key")[0])
 	})
+}
+
+// offerTrial runs the guide's commands for a machine license without a network.
+func (g *guide) offerTrial() {
+	id := g.machineID("home")
+	blocks := g.read("integrate/vendors.md", "## Trials and single users")
+	out, err := g.offline(g.bash(strings.Join(blocks, "\n")), id).CombinedOutput()
+	want := regexp.MustCompile(`(?s)^no license: .*` + g.requestMachineCode(id) + `.*\nlicensed to Ann Miller until 2`)
+	if err != nil || !want.Match(out) {
+		g.t.Fatalf("the program must print its machine's code, and then run: %v\n%s", err, out)
+	}
 }
 
 // followFirstSteps creates the signing key and the license as the vendor guide describes. A node on a free port replaces the

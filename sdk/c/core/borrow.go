@@ -28,7 +28,7 @@ func (s *seat) borrow(term time.Duration) error {
 	until := client.SystemClock().Add(min(term, l.Remaining()))
 	var sharing []*client.Lease
 	for _, other := range s.session.allSeats() {
-		if shared, err := other.granted(); err == nil && shared.Ref() == l.Ref() {
+		if shared, err := other.granted(); err == nil && shared.Ref() == l.Ref() && !shared.FromMachineLicense() {
 			sharing = append(sharing, shared)
 			other.bridge(until)
 			defer other.bridge(0)

@@ -26,6 +26,8 @@ import (
 	"sync"
 	"time"
 	"unsafe"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 // The state type corresponds to the C type seatkeeper_state.
@@ -67,7 +69,7 @@ func answer(c *C.call) {
 	if err := execute(c); err != nil {
 		reason, message := describe(err)
 		writeString(c.error.reason[:], reason)
-		writeString(c.error.message[:], message)
+		writeString(c.error.message[:], shorten(message, len(c.error.message)-1))
 	}
 	C.finish(c)
 }
@@ -89,6 +91,12 @@ func execute(c *C.call) error {
 			s.reportActivity()
 		}
 		return nil
+	case C.OP_MACHINE_CODE:
+		code, err := client.MachineCode(C.GoString(c.text))
+		if err != nil {
+			return err
+		}
+		return writeResult(c, code)
 	case C.OP_REQUEST:
 		s := sessions.find(handle(c.handle))
 		if s == nil {
@@ -161,11 +169,17 @@ func executeForSeat(c *C.call, s *seat) error {
 		if err != nil {
 			return err
 		}
-		if c.buffer == nil || c.size <= C.size_t(len(text)) {
-			return invalid("the buffer is too small: this detail needs %d bytes", len(text)+1)
-		}
-		writeString(unsafe.Slice(c.buffer, len(text)+1), text)
+		return writeResult(c, text)
 	}
+	return nil
+}
+
+// writeResult copies a text into the caller's buffer, unless the buffer is too small.
+func writeResult(c *C.call, text string) error {
+	if c.buffer == nil || c.size <= C.size_t(len(text)) {
+		return invalid("the buffer is too small: the result needs %d bytes", len(text)+1)
+	}
+	writeString(unsafe.Slice(c.buffer, len(text)+1), text)
 	return nil
 }
 

@@ -20,6 +20,7 @@ typedef enum {
     OP_BORROW,
     OP_RETURN,
     OP_DETAIL,
+    OP_MACHINE_CODE,
 } operation;
 
 typedef struct {

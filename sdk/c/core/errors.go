@@ -31,3 +31,14 @@ func describe(err error) (reason, message string) {
 	}
 	return reason, strings.ReplaceAll(message, "\n", "; ")
 }
+
+// shorten removes the middle of a message that has more than limit bytes. It keeps the end, which can hold the machine's
+// code.
+func shorten(message string, limit int) string {
+	const gap = " ... "
+	if len(message) <= limit {
+		return message
+	}
+	half := (limit - len(gap)) / 2
+	return message[:half] + gap + message[len(message)-half:]
+}

@@ -36,7 +36,7 @@ func parseOptions(options []string) (set settings, err error) {
 		"booking_optional": &s.BookingOptional, "mark_file": &c.MarkFile,
 		"check_interval_ms": &c.CheckInterval, "attempt_timeout_ms": &c.AttemptTimeout,
 		"retry_count": &c.RetryCount, "retry_interval_ms": &c.RetryInterval,
-		"reacquire": &s.Reacquire,
+		"reacquire": &s.Reacquire, "license_path": &c.LicensePath,
 	}
 	for i, option := range options {
 		name, value, ok := strings.Cut(option, "=")

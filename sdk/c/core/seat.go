@@ -205,7 +205,7 @@ func (s *seat) renew() error {
 	if borrowed := l.Borrowed(); borrowed != nil && l.Valid() {
 		return s.session.client.RenewBorrowed(s.ctx, borrowed, 0)
 	}
-	if l.Valid() {
+	if l.Valid() && !l.FromMachineLicense() {
 		if err := l.Session().Renew(s.ctx); l.Valid() {
 			return err
 		}
@@ -237,6 +237,7 @@ func (s *seat) detail(name string) (string, error) {
 		"lease_id": uint64(l.ID()), "fencing_token": uint64(l.Token()), "borrowed": l.Borrowed() != nil,
 		"license_id": license.ID, "customer": license.Customer, "vendor": license.Vendor,
 		"variant": license.Variant, "expires": expires, "attributes": string(license.Attributes),
+		"machine_license": l.FromMachineLicense(),
 	}[name]
 	if !known {
 		return "", invalid("unknown detail %.40q: check its spelling", name)

@@ -82,8 +82,8 @@
  *     the library was loaded), seatkeeper_valid tells you whether the parent's seat is still
  *     valid. All other calls that use a session or a seat fail with the reason "after_fork". To
  *     check out seats in a child, either call exec or fork before opening the first session.
- *     Until the child calls exec or exits, it shares the parent's locks on the state file and
- *     on borrowed seats.
+ *     Until the child calls exec or exits, it shares the parent's locks on the state file, on
+ *     borrowed seats and on the seats of machine licenses.
  *
  * ENVIRONMENT
  *     SEATKEEPER_ADDR, SEATKEEPER_TOKEN and the other SEATKEEPER_ variables provide defaults
@@ -175,6 +175,8 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  *     variant        Use only license entries with this variant, such as an edition.
  *     vendor_key     Your public key. Seats are accepted only if their license was signed
  *                    with it. Repeat the option to accept several keys.
+ *     license_path   A machine license file, or a directory of such files with the extension
+ *                    ".lic". They work without a server. Requires vendor_key.
  *     require_bound  Boolean. Reject licenses that are not bound to their cluster. Requires
  *                    vendor_key.
  *     refuse_forked  Boolean. Reject a cluster that was copied or rolled back to an earlier
@@ -246,9 +248,9 @@ SEATKEEPER_API void seatkeeper_report_activity(seatkeeper_session session);
  * Checks out count seats of a feature and returns a seat handle, or 0 on failure. feature is a name
  * such as "cad", optionally with a minimum version, as in "cad:2026.1".
  *
- * If a matching seat is borrowed on this machine, that seat is used. Otherwise the call contacts
- * the cluster. If no seat is free, it waits in the queue for up to wait_ms and then fails with the
- * reason "no_seats". Pass 0 to fail immediately.
+ * The call uses a matching machine license (see the option license_path), or else a seat that is
+ * borrowed on this machine. Otherwise it contacts the cluster. If no seat is free, it waits in the
+ * queue for up to wait_ms and then fails with the reason "no_seats". Pass 0 to fail immediately.
  *
  * If the session already holds the requested seats, the new handle shares them. They are released
  * when the last handle is checked in.
@@ -285,7 +287,8 @@ SEATKEEPER_API bool seatkeeper_checkin(seatkeeper_seat seat, seatkeeper_error *e
  * supply the reason. It also does so for handles beyond the first 16384 that are open at once.
  *
  * In a forked child, it returns whether the parent's seat is valid, and the reason is always
- * "after_fork". If the parent is killed, the seat stays valid until its lease would expire.
+ * "after_fork". If the parent is killed, the seat stays valid until its lease or its machine
+ * license would expire.
  */
 SEATKEEPER_API bool seatkeeper_valid(seatkeeper_seat seat);
 
@@ -339,7 +342,7 @@ SEATKEEPER_API bool seatkeeper_on_change(seatkeeper_seat seat, seatkeeper_callba
  * Renews a seat immediately. The library renews seats automatically, so few programs need this
  * function. A lost seat is checked out again without waiting and gets a new fencing token, unless
  * an operator or the idle timeout revoked it. A borrowed seat is extended by a full borrow period
- * from now.
+ * from now. A valid seat of a machine license is left unchanged.
  */
 SEATKEEPER_API bool seatkeeper_renew(seatkeeper_seat seat, seatkeeper_error *error);
 
@@ -374,6 +377,9 @@ SEATKEEPER_API bool seatkeeper_return(seatkeeper_seat seat, seatkeeper_error *er
  *     fencing_token  An unsigned 64-bit number that increases with each grant. A service can
  *                    verify it, together with lease_id, to check that the lease is current.
  *     borrowed       "true" if the seat is borrowed, otherwise "false".
+ *     machine_license
+ *                    "true" if the seat comes from a machine license, otherwise "false". Such a
+ *                    seat has 0 as its lease_id and fencing_token, and cannot be borrowed.
  *     license_id     The ID of the license.
  *     customer       The customer that the license was issued to.
  *     vendor         The vendor that issued the license.
@@ -389,6 +395,17 @@ SEATKEEPER_API bool seatkeeper_return(seatkeeper_seat seat, seatkeeper_error *er
  */
 SEATKEEPER_API bool seatkeeper_detail(seatkeeper_seat seat, const char *name, char *buffer,
                                       size_t size, seatkeeper_error *error);
+
+/*
+ * Copies this machine's code into buffer as a NUL-terminated string. The user sends you the code,
+ * and you sign a machine license for it. vendor is the vendor name in your public key; each vendor
+ * gets a different code. A buffer of SEATKEEPER_DETAIL_SIZE bytes is large enough.
+ *
+ * The call fails if the operating system has no machine ID, as in many containers. It needs no
+ * session, but it starts the library, so RESOURCES and FORK apply as after seatkeeper_open.
+ */
+SEATKEEPER_API bool seatkeeper_machine_code(const char *vendor, char *buffer, size_t size,
+                                            seatkeeper_error *error);
 
 #ifdef __cplusplus
 }

@@ -337,3 +337,12 @@ bool seatkeeper_detail(seatkeeper_seat seat, const char *name, char *buffer, siz
     call c = {.op = OP_DETAIL, .handle = seat, .text = name, .buffer = buffer, .size = size};
     return perform(&c, error);
 }
+
+bool seatkeeper_machine_code(const char *vendor, char *buffer, size_t size,
+                             seatkeeper_error *error) {
+    if (buffer && size > 0)
+        buffer[0] = '\0';
+    const seatkeeper_error *failure = start();
+    call c = {.op = OP_MACHINE_CODE, .text = vendor, .buffer = buffer, .size = size};
+    return failure ? fail(failure, error) : perform(&c, error);
+}

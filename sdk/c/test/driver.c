@@ -43,6 +43,12 @@ static bool tuned(const char *feature) {
     return other && seatkeeper_checkout(other, feature, 1, 0, NULL);
 }
 
+static bool licensed(const char *feature, seatkeeper_seat *seat) {
+    const char *options[] = {settings[0], "license_path=licénses 李", NULL};
+    seatkeeper_session other = seatkeeper_open(options, NULL);
+    return other && (*seat = seatkeeper_checkout(other, feature, 1, 0, NULL)) != 0;
+}
+
 static atomic_bool heard_loss;
 
 static void hear(seatkeeper_seat seat, seatkeeper_state state, void *context) {
@@ -66,6 +72,8 @@ static bool reacquiring(seatkeeper_seat seat) {
 static bool act(const char *command, const char *feature, seatkeeper_seat *seat) {
     if (!strcmp(command, "tuned"))
         return tuned(feature);
+    if (!strcmp(command, "licensed"))
+        return licensed(feature, seat);
     if (!strcmp(command, "keep"))
         return keep(feature, seat);
     if (!strcmp(command, "take"))
@@ -93,6 +101,12 @@ static bool act(const char *command, const char *feature, seatkeeper_seat *seat)
 
 static bool run(const char *command, const char *feature) {
     seatkeeper_seat *seat = &seats[(unsigned char)feature[0]];
+    char text[SEATKEEPER_DETAIL_SIZE];
+    if (!strcmp(command, "code"))
+        return seatkeeper_machine_code(feature, text, sizeof text, NULL) && puts(text) >= 0;
+    if (!strcmp(command, "machine"))
+        return seatkeeper_detail(*seat, "machine_license", text, sizeof text, NULL) &&
+               puts(text) >= 0;
     if (!strcmp(command, "show"))
         return seatkeeper_valid(*seat) && show(*seat);
     if (!strcmp(command, "terms"))

@@ -103,8 +103,8 @@ static void parent_keeps_its_seat(void) {
 }
 
 static void bad_input_is_refused(void) {
-    const char *bad[] = {"servers",       "colour=red",  "forward=maybe",
-                         "timeout_ms=-1", "vendor_key=", "user=\xff"};
+    const char *bad[] = {"servers",     "colour=red", "forward=maybe", "timeout_ms=-1",
+                         "vendor_key=", "user=\xff",  "license_path=."};
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         const char *options[] = {bad[i], NULL};
         REFUSED(seatkeeper_open(options, NULL), "invalid");

@@ -213,6 +213,9 @@ public:
                 text("expires")};
     }
 
+    /// Returns whether the seat comes from a machine license. Throws error if the seat is closed.
+    bool from_machine_license() const { return text("machine_license") == "true"; }
+
     /// Returns the value of one of the license's attributes, such as a core limit, or "" if there
     /// is no such attribute. The case of key is ignored. Throws error if the seat is closed.
     std::string attribute(const std::string &key) const {
@@ -316,6 +319,16 @@ private:
 [[nodiscard]] SEATKEEPER_LOCAL inline seat checkout(const std::string &feature,
                                                     const options &settings = {}) {
     return session(settings).checkout(feature);
+}
+
+/// Returns this machine's code, for which you sign a machine license. vendor is the vendor name in
+/// your public key. Throws error if the operating system has no machine ID.
+SEATKEEPER_LOCAL inline std::string machine_code(const std::string &vendor) {
+    char code[SEATKEEPER_DETAIL_SIZE];
+    seatkeeper_error why{};
+    if (!seatkeeper_machine_code(detail::c_string(vendor), code, sizeof code, &why))
+        throw error(why);
+    return code;
 }
 
 /// Returns the library's version, which matches the server release that it was built with.

@@ -19,6 +19,10 @@ static seatkeeper::seat keep(const std::string &feature) {
     return seat;
 }
 
+static seatkeeper::seat licensed(const std::string &feature) {
+    return seatkeeper::checkout(feature, {{"vendor_key", key}, {"license_path", "licénses 李"}});
+}
+
 static bool resume(const seatkeeper::seat &seat) {
     seat.report_activity();
     return seat.wait_valid();
@@ -78,6 +82,12 @@ static std::string run(const seatkeeper::session &session, const std::string &co
         seats.insert_or_assign(feature, tuned().checkout(feature));
     else if (command == "keep")
         seats.insert_or_assign(feature, keep(feature));
+    else if (command == "licensed")
+        seats.insert_or_assign(feature, licensed(feature));
+    else if (command == "code")
+        return seatkeeper::machine_code(feature);
+    else if (command == "machine")
+        return seats.at(feature).from_machine_license() ? "true" : "false";
     else if (command == "await")
         return seats.at(feature).wait_valid() ? "true" : "false";
     else if (command == "active")

@@ -82,4 +82,7 @@ internal static partial class Native
 
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     internal static partial byte seatkeeper_detail(ulong seat, string name, [Out] byte[] buffer, nuint size, nint error = 0);
+
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    internal static partial byte seatkeeper_machine_code(string vendor, [Out] byte[] buffer, nuint size, nint error = 0);
 }

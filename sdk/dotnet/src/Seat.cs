@@ -125,6 +125,10 @@ public sealed class Seat : IDisposable, IAsyncDisposable
         }
     }
 
+    /// <summary>Gets whether the seat comes from a machine license.</summary>
+    /// <exception cref="SeatkeeperException">The seat has been disposed.</exception>
+    public bool IsFromMachineLicense => bool.Parse(Detail("machine_license"));
+
     /// <summary>Returns the current properties of the seat and its license.</summary>
     /// <exception cref="SeatkeeperException">The seat has been disposed.</exception>
     public SeatDetails GetDetails() => new(

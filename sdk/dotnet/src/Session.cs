@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Text;
 using static Seatkeeper.Native;
 
 namespace Seatkeeper;
@@ -23,8 +24,18 @@ public sealed class Session : IDisposable, IAsyncDisposable
     /// <summary>Gets the library's version, which matches the server release that it was built with.</summary>
     public static string LibraryVersion => Marshal.PtrToStringUTF8(seatkeeper_version())!;
 
+    /// <summary>Returns this machine's code, for which you sign a machine license.</summary>
+    /// <param name="vendor">The vendor name in your public key. Each vendor gets a different code.</param>
+    /// <exception cref="SeatkeeperException">The operating system has no machine ID, as in many containers.</exception>
+    public static string GetMachineCode(string vendor)
+    {
+        var buffer = new byte[DetailSize];
+        Checked(seatkeeper_machine_code(CString(vendor), buffer, DetailSize));
+        return Encoding.UTF8.GetString(buffer, 0, Array.IndexOf(buffer, (byte)0));
+    }
+
     /// <summary>
-    /// Checks out seats of a feature. A matching seat that is borrowed on this machine is used first.
+    /// Checks out seats of a feature. A matching machine license or borrowed seat is used first.
     /// </summary>
     /// <param name="feature">
     /// A feature name such as "cad", optionally with a minimum version, as in "cad:2026.1".

@@ -8,6 +8,12 @@ public sealed class SessionOptions
     /// <summary>Your public keys. If set, a seat is accepted only if its license was signed with one of them.</summary>
     public IReadOnlyList<string> VendorKeys { get; init; } = [];
 
+    /// <summary>
+    /// A machine license file, or a directory of *.lic files. They work without a server, and a checkout tries them
+    /// first. Requires vendor keys.
+    /// </summary>
+    public string? LicensePath { get; init; }
+
     /// <summary>How long a call tries to reach the cluster. Defaults to 30 seconds.</summary>
     public TimeSpan? Timeout { get; init; }
 
@@ -153,6 +159,7 @@ public sealed class SessionOptions
         .. Optional("timeout_ms", Timeout),
         $"servers={Servers}",
         $"connection_file={ConnectionFile}",
+        $"license_path={LicensePath}",
         $"require_bound={RequireBound}",
         $"refuse_forked={RefuseForked}",
         $"application={Application}",

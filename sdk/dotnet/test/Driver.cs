@@ -38,6 +38,11 @@ async Task<string> Run(string command, string feature)
             seats[feature] = await Seat.CheckoutAsync(feature, Keeping());
             seats[feature].Changed += (_, change) => heard = change.State;
             break;
+        case "licensed":
+            seats[feature] = await Seat.CheckoutAsync(feature, new() { VendorKeys = [args[0]], LicensePath = "licénses 李" });
+            break;
+        case "code": return Session.GetMachineCode(feature);
+        case "machine": return seats[feature].IsFromMachineLicense ? "true" : "false";
         case "heard": return heard == SeatState.Lost ? "lost" : "valid";
         case "await": return await seats[feature].WaitValidAsync() ? "true" : "false";
         case "active":

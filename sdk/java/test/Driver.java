@@ -45,6 +45,10 @@ class Driver {
       case "take" -> seats.put(feature, session.checkout(feature));
       case "queue" -> seats.put(feature, session.checkout(feature, 1, HOUR));
       case "keep" -> seats.put(feature, keep(feature));
+      case "licensed" -> seats.put(feature, licensed(feature));
+      case "code" -> {
+        return Seatkeeper.machineCode(feature);
+      }
       case "interrupt" -> interrupt(seat);
       case "renew" -> seat.renew();
       case "borrow" -> seat.borrow(HOUR);
@@ -68,6 +72,7 @@ class Driver {
   static Object ask(Seat seat, String command) throws Exception {
     return switch (command) {
       case "valid" -> seat.isValid();
+      case "machine" -> seat.isFromMachineLicense();
       case "await" -> seat.waitValid();
       case "active" -> {
         seat.reportActivity();
@@ -98,6 +103,11 @@ class Driver {
     Seat seat = Seatkeeper.checkout(feature, options.connectionFile(Path.of("connection.txt")));
     seat.onChange(state -> heard = state);
     return seat;
+  }
+
+  static Seat licensed(String feature) throws Exception {
+    var options = new Options().vendorKey(key).licensePath(Path.of("licénses 李"));
+    return Seatkeeper.checkout(feature, options);
   }
 
   static void interrupt(Seat seat) throws Exception {

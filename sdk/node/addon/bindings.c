@@ -208,6 +208,17 @@ static napi_value js_detail(napi_env env, napi_callback_info info) {
     return found ? string_value(env, text) : NULL;
 }
 
+static napi_value js_machine_code(napi_env env, napi_callback_info info) {
+    arguments in = read_arguments(env, info);
+    char code[SEATKEEPER_DETAIL_SIZE];
+    char *vendor = copy_string(env, in.values[0]);
+    if (!vendor)
+        return out_of_memory(env);
+    bool found = seatkeeper_machine_code(vendor, code, sizeof code, NULL);
+    free(vendor);
+    return found ? string_value(env, code) : NULL;
+}
+
 static bool check_in(uint64_t seat, int64_t unused, seatkeeper_error *error) {
     (void)unused;
     return seatkeeper_checkin(seat, error);
@@ -269,6 +280,7 @@ NAPI_MODULE_INIT() {
         {"remainingMs", js_remaining_ms},
         {"state", js_state},
         {"detail", js_detail},
+        {"machineCode", js_machine_code},
         {"renew", js_renew},
         {"borrow", js_borrow},
         {"return", js_return},

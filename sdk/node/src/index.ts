@@ -1,5 +1,5 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-import { native } from "./native.js";
+import { checked, cString, native } from "./native.js";
 
 export { SeatkeeperError } from "./error.js";
 export type { CheckoutOptions, SessionOptions, WaitOptions } from "./options.js";
@@ -8,3 +8,13 @@ export { checkout, Session } from "./session.js";
 
 /** The library's version, which matches the server release that it was built with. */
 export const version: string = native.version();
+
+/**
+ * Returns this machine's code, for which you sign a machine license.
+ *
+ * @param vendor - The vendor name in your public key. Each vendor gets a different code.
+ * @throws {@link SeatkeeperError} if the operating system has no machine ID, as in many containers.
+ */
+export function machineCode(vendor: string): string {
+  return checked(native.machineCode(cString(vendor)));
+}

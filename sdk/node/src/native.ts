@@ -30,6 +30,7 @@ interface Addon {
   remainingMs(seat: bigint): number;
   state(seat: bigint): number;
   detail(seat: bigint, name: string): string | undefined;
+  machineCode(vendor: string): string | undefined;
   renew(seat: bigint): Outcome;
   borrow(seat: bigint, termMs: number): Outcome;
   return(seat: bigint): Outcome;

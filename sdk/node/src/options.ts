@@ -19,6 +19,11 @@ export interface SessionOptions {
    * Your public keys. If set, a seat is accepted only if its license was signed with one of them.
    */
   vendorKeys?: readonly string[];
+  /**
+   * A machine license file, or a directory of *.lic files. They work without a server, and a
+   * checkout tries them first. Requires vendor keys.
+   */
+  licensePath?: string;
   /** Whether to reject licenses that are not bound to their cluster. Requires vendor keys. */
   requireBound?: boolean;
   /**

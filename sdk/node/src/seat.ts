@@ -167,6 +167,15 @@ export class Seat implements Disposable, AsyncDisposable {
   }
 
   /**
+   * Whether the seat comes from a machine license.
+   *
+   * @throws {@link SeatkeeperError} if the seat is closed.
+   */
+  get fromMachineLicense(): boolean {
+    return checked(native.detail(this.#handle, "machine_license")) === "true";
+  }
+
+  /**
    * Returns the current properties of the seat and its license.
    *
    * @throws {@link SeatkeeperError} if the seat is closed.

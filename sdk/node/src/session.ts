@@ -34,7 +34,7 @@ export class Session implements Disposable, AsyncDisposable {
   }
 
   /**
-   * Checks out seats of a feature. A matching seat that is borrowed on this machine is used first.
+   * Checks out seats of a feature. A matching machine license or borrowed seat is used first.
    *
    * @param feature - A feature name such as "cad", optionally with a minimum version, as in
    * "cad:2026.1".

@@ -1,7 +1,7 @@
 // Conformance test driver. ../../conformance/doc_test.go describes its commands.
 import { rejects } from "node:assert/strict";
 import { createInterface } from "node:readline";
-import { checkout, type Seat, SeatkeeperError, Session } from "seatkeeper";
+import { checkout, machineCode, type Seat, SeatkeeperError, Session } from "seatkeeper";
 
 const HOUR = 3_600_000;
 const [key, proxy, variant, vendorDefined, display] = process.argv.slice(2);
@@ -27,6 +27,11 @@ const commands: Record<string, (feature: string) => unknown> = {
   await: (feature) => seats[feature].waitValid(),
   reacquiring: (feature) => seats[feature].reacquiring,
   heard: () => (heard === "lost" ? "lost" : "valid"),
+  code: machineCode,
+  machine: (feature) => seats[feature].fromMachineLicense,
+  async licensed(feature) {
+    seats[feature] = await checkout(feature, { vendorKeys: [key], licensePath: "licénses 李" });
+  },
   active(feature) {
     seats[feature].reportActivity();
     return seats[feature].waitValid();

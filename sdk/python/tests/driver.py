@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 
-from seatkeeper import Seat, SeatkeeperError, Session, State, checkout
+from seatkeeper import Seat, SeatkeeperError, Session, State, checkout, machine_code
 
 HOUR = timedelta(hours=1)
 key, proxy, variant, job, display = sys.argv[1:]
@@ -54,6 +54,12 @@ def run(command: str, feature: str) -> object:
                 connection_file=Path("connection.txt"),
             )
             seats[feature].on_change(heard.append)
+        case "licensed":
+            seats[feature] = checkout(feature, vendor_keys=[key], license_path=Path("licénses 李"))
+        case "code":
+            return machine_code(feature)
+        case "machine":
+            return str(seats[feature].from_machine_license).lower()
         case "heard":
             return "lost" if heard[-1] is State.LOST else "valid"
         case "await":

@@ -1,7 +1,9 @@
 /*
- * A host that holds a seat and forks. It responds to each command with a line. The parent reads
- * "take FEATURE", "fork", "renew", "borrow", "return", "checkin", "close" and "remaining" from its
- * standard input. The child reads from descriptor 3 and writes to descriptor 4. Its commands are:
+ * A host that holds a seat and forks. Its arguments are the options of its session.
+ *
+ * It responds to each command with a line. The parent reads "take FEATURE", "fork", "renew",
+ * "borrow", "return", "checkin", "close" and "remaining" from its standard input. The child reads
+ * from descriptor 3 and writes to descriptor 4. Its commands are:
  *
  *     valid    respond with "true" or the reason
  *     suspend  the same, as if the machine had slept for a day and the wall clock had stood still
@@ -79,9 +81,9 @@ static bool run(const char *command) {
     return seatkeeper_close(session, NULL);
 }
 
-int main(void) {
+int main(int argc, char **argv) {
     setvbuf(stdout, NULL, _IOLBF, 0);
-    session = seatkeeper_open(NULL, NULL);
+    session = seatkeeper_open(argc > 1 ? (const char *const *)argv + 1 : NULL, NULL);
     char command[64];
     while (scanf("%63s", command) == 1) {
         if (!strcmp(command, "remaining"))

@@ -19,7 +19,7 @@ from ._errors import (
     UnreachableError,
 )
 from ._handles import Details, State
-from ._native import version
+from ._native import machine_code, version
 from ._options import Options
 
 __all__ = [
@@ -34,5 +34,6 @@ __all__ = [
     "State",
     "UnreachableError",
     "checkout",
+    "machine_code",
     "version",
 ]

@@ -154,6 +154,15 @@ class SeatHandle(Handle):
         """How long the seat stays valid without further contact with the cluster."""
         return timedelta(milliseconds=library().seatkeeper_remaining_ms(self._number))
 
+    @property
+    def from_machine_license(self) -> bool:
+        """Whether the seat comes from a machine license.
+
+        Raises:
+            SeatkeeperError: The seat is closed.
+        """
+        return self._detail("machine_license") == "true"
+
     def details(self) -> Details:
         """Return the current properties of the seat and its license.
 

@@ -46,6 +46,7 @@ _SIGNATURES: dict[str, tuple[type | None, list[type]]] = {
     "borrow": (c_bool, [c_uint64, c_int64, _ERROR]),
     "return": (c_bool, [c_uint64, _ERROR]),
     "detail": (c_bool, [c_uint64, c_char_p, c_char_p, c_size_t, _ERROR]),
+    "machine_code": (c_bool, [c_char_p, c_char_p, c_size_t, _ERROR]),
 }
 
 
@@ -80,6 +81,22 @@ def encode(text: str) -> bytes:
 def milliseconds(time: float | timedelta) -> int:
     seconds = time.total_seconds() if isinstance(time, timedelta) else time
     return math.ceil(max(min(seconds * 1000, 2**62), -1))  # clamp, or ctypes would overflow
+
+
+def machine_code(vendor: str) -> str:
+    """Return this machine's code, for which you sign a machine license.
+
+    The call starts the library, so a child that is forked afterward cannot check out seats.
+
+    Args:
+        vendor: The vendor name in your public key. Each vendor gets a different code.
+
+    Raises:
+        SeatkeeperError: The operating system has no machine ID, as in many containers.
+    """
+    buffer = ctypes.create_string_buffer(DETAIL_SIZE)
+    call("machine_code", encode(vendor), buffer, DETAIL_SIZE)
+    return buffer.value.decode()
 
 
 def version() -> str:

@@ -23,6 +23,8 @@ class Options(TypedDict, total=False):
             precedence over the connection that "seatkeeper connect" has saved.
         vendor_keys: Your public keys. If set, a seat is accepted only if its license was signed
             with one of them.
+        license_path: A machine license file, or a directory of *.lic files. They work without a
+            server, and a checkout tries them first. Requires vendor keys.
         require_bound: Whether to reject licenses that are not bound to their cluster. Requires
             vendor keys.
         refuse_forked: Whether to reject a cluster that was copied or rolled back to an earlier
@@ -79,6 +81,7 @@ class Options(TypedDict, total=False):
     servers: str
     connection_file: str | PathLike[str]
     vendor_keys: Sequence[str]
+    license_path: str | PathLike[str]
     require_bound: bool
     refuse_forked: bool
     application: str

@@ -111,7 +111,7 @@ class Session(SessionHandle):
     async def checkout(self, feature: str, *, count: int = 1, wait: float | timedelta = 0) -> Seat:
         """Check out seats of a feature.
 
-        A matching seat that is borrowed on this machine is used first.
+        A matching machine license or borrowed seat is used first.
 
         Args:
             feature: A feature name such as "cad", optionally with a minimum version, as in

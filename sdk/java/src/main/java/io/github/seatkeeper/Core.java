@@ -45,6 +45,8 @@ final class Core {
     byte seatkeeper_return(long seat, byte[] error);
 
     byte seatkeeper_detail(long seat, String name, byte[] buffer, long size, byte[] error);
+
+    byte seatkeeper_machine_code(String vendor, byte[] buffer, long size, byte[] error);
   }
 
   /** The library, or null if it could not be loaded. Call {@link #requireLibrary} first. */

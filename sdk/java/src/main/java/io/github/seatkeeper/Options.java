@@ -28,6 +28,14 @@ public final class Options {
     return set("vendor_key", key);
   }
 
+  /**
+   * Sets a machine license file, or a directory of *.lic files. They work without a server, and a
+   * checkout tries them first. Requires vendor keys.
+   */
+  public Options licensePath(Path path) {
+    return set("license_path", path);
+  }
+
   /** Sets how long a call tries to reach the cluster. Defaults to 30 seconds. */
   public Options timeout(Duration time) {
     return set("timeout_ms", Core.millis(time));

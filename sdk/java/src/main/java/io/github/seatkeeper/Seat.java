@@ -233,6 +233,15 @@ public final class Seat implements AutoCloseable {
   }
 
   /**
+   * Returns whether the seat comes from a machine license.
+   *
+   * @throws SeatkeeperException if the seat is closed
+   */
+  public boolean isFromMachineLicense() throws SeatkeeperException {
+    return Boolean.parseBoolean(detail("machine_license"));
+  }
+
+  /**
    * Returns a value that the vendor signed into the license, such as a limit on cores.
    *
    * @param key the name of the attribute, whose case is ignored

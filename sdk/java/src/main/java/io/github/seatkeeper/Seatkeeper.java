@@ -52,6 +52,20 @@ public final class Seatkeeper {
   }
 
   /**
+   * Returns this machine's code, for which you sign a machine license.
+   *
+   * @param vendor the vendor name in your public key; each vendor gets a different code
+   * @throws SeatkeeperException if the operating system has no machine ID, as in many containers
+   */
+  public static String machineCode(String vendor) throws SeatkeeperException {
+    Core.requireLibrary();
+    Core.refuseNul(vendor);
+    byte[] buffer = new byte[Core.DETAIL_SIZE];
+    Core.call(error -> Core.C.seatkeeper_machine_code(vendor, buffer, buffer.length, error));
+    return Core.read(buffer);
+  }
+
+  /**
    * Returns the library's version, which matches the server release that it was built with.
    *
    * @throws UnsatisfiedLinkError if the native library cannot be loaded

@@ -41,7 +41,7 @@ public final class Session implements AutoCloseable {
   }
 
   /**
-   * Checks out seats of a feature. A matching seat that is borrowed on this machine is used first.
+   * Checks out seats of a feature. A matching machine license or borrowed seat is used first.
    *
    * @param feature a feature name such as "cad", optionally with a minimum version, as in
    *     "cad:2026.1"
