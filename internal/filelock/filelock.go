@@ -12,3 +12,9 @@ var ErrLocked = errors.New("locked by another process")
 
 // TryLock locks f without waiting. Close f to release the lock.
 func TryLock(f *os.File) error { return tryLock(f) }
+
+// Close unlocks and closes a file. Closing alone would leave it locked while a forked child has a copy of its descriptor.
+func Close(f *os.File) error {
+	unlock(f)
+	return f.Close()
+}

@@ -9,3 +9,5 @@ import (
 
 // tryLock fails on platforms without file locks, because callers depend on exclusive access.
 func tryLock(*os.File) error { return errors.ErrUnsupported }
+
+func unlock(*os.File) {}

@@ -15,3 +15,6 @@ func tryLock(f *os.File) error {
 	}
 	return err
 }
+
+// unlock is not needed, because this platform has no fork.
+func unlock(*os.File) {}

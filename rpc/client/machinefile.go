@@ -56,12 +56,14 @@ func (c *Client) machineLines(feature string, unfit *misfits) (lines []machineLi
 			continue
 		}
 		offered := slices.DeleteFunc(file.Lines(), func(e lease.Entitlement) bool { return e.Feature != feature })
-		code, _ := c.cfg.machine.code(file.Vendor) // the end of the message reports a failure
+		code, noCode := c.cfg.machine.code(file.Vendor)
 		switch {
 		case len(file.Machines) == 0:
 			unfit.add(lease.NoFeature, "%s must be installed on a license server", name)
 		case len(offered) == 0:
 			unfit.add(lease.NoFeature, "%s does not include this feature", name)
+		case noCode != nil: // the end of the message has the reason
+			unfit.add(NotGenuine, "%s cannot be matched with this machine", name)
 		case !slices.Contains(file.Machines, code):
 			unfit.add(NotGenuine, "%s is for another machine", name)
 		default:

@@ -66,6 +66,7 @@ func childFollowsMachineLicense(m *machine) {
 		parent, child := m.checkOutAndFork(m.offline(cmd, id), "sketch")
 		parent.do("checkin")
 		child.expect("valid", "after_fork")
+		parent.do("take sketch") // the child must not keep the only seat locked
 		parent.exit()
 		child.in.Close()
 	}

@@ -82,8 +82,8 @@
  *     the library was loaded), seatkeeper_valid tells you whether the parent's seat is still
  *     valid. All other calls that use a session or a seat fail with the reason "after_fork". To
  *     check out seats in a child, either call exec or fork before opening the first session.
- *     Until the child calls exec or exits, it shares the parent's locks on the state file, on
- *     borrowed seats and on the seats of machine licenses.
+ *     Until the child calls exec or exits, it shares the parent's locks on the state file and
+ *     on borrowed seats. It keeps the seat of a machine license locked if the parent is killed.
  *
  * ENVIRONMENT
  *     SEATKEEPER_ADDR, SEATKEEPER_TOKEN and the other SEATKEEPER_ variables provide defaults

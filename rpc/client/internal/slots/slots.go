@@ -85,7 +85,7 @@ func (s *Set) Close() error {
 func closeExcept(files, keep map[string]*os.File) {
 	for path, file := range files {
 		if keep[path] != file {
-			_ = file.Close()
+			_ = filelock.Close(file)
 		}
 	}
 }
