@@ -392,3 +392,24 @@ func TestErrorSaysThatADirectoryHasTooManyLicenseFiles(t *testing.T) {
 		}
 	})
 }
+
+func TestPurchaseThatIsSavedBesideATrialTakesItsPlace(t *testing.T) {
+	onWorkstation(t, func(t *testing.T, w *workstation) {
+		w.save("a.lic", w.sign("order-1", "variant: trial"))
+		w.save("b.lic.txt", w.sign("order-2", "variant: basic", "version: 2.0", "issued: 2020-03-02"))
+		if message := w.wantRefusal(client.ErrNoFeature, client.WithVariant("basic")); !strings.Contains(message, "b.lic.txt is ignored") {
+			t.Error(message)
+		}
+		w.must(os.Rename(filepath.Join(w.licenses, "b.lic.txt"), filepath.Join(w.licenses, "b.lic")))
+		bought := w.start()
+		w.wantLicense(bought, "order-2")
+		w.must(bought.Close())
+
+		w.must(os.Remove(filepath.Join(w.licenses, "a.lic")))
+		w.save("c.lic", w.sign("order-2", "variant: pro", "issued: 2020-03-03"))
+		if edition := w.start().License().Variant; edition != "pro" {
+			t.Errorf("the edition after an upgrade is %s", edition)
+		}
+		w.wantRefusal(client.ErrNoSeats)
+	})
+}

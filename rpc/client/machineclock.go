@@ -54,7 +54,7 @@ func (r *clockRecords) check(l machineLine, wall time.Time, unfit *misfits) bool
 		latest = later(latest, last.latest.Add(min(r.now().Sub(last.at), 2*reloadEvery)))
 	}
 	if least := later(latest, l.file.Issued.Time()); least.Sub(wall) > proof.ClockLeeway {
-		unfit.add(lease.NotStarted, "%s was issued or last used at %s, but the system clock shows %s: correct the clock, or ask %s for a new file",
+		unfit.add(lease.NotStarted, "%s was issued or last used at %s, but the system clock shows %s: correct the clock, or if it is right, ask %s for a file with a new issue date",
 			l.name, least.UTC().Format(time.RFC3339), wall.UTC().Format(time.RFC3339), l.file.Vendor).Detail = string(offline.ClockBack)
 		return false
 	}
@@ -79,7 +79,7 @@ func (r *clockRecords) read(name string) time.Time {
 
 func (r *clockRecords) write(name string, t time.Time) error {
 	if r.dir == "" {
-		return errors.New("the user has no configuration directory")
+		return errors.New("the user has no configuration directory, so set HOME to a writable directory")
 	}
 	return disk.WriteLine(filepath.Join(r.dir, name), []byte(t.UTC().Format(time.RFC3339)), atomicfile.NoSync)
 }

@@ -91,6 +91,8 @@ func licenseFiles(path string, unfit *misfits) (files []string) {
 	for _, entry := range entries {
 		if strings.EqualFold(filepath.Ext(entry.Name()), ".lic") {
 			files = append(files, filepath.Join(path, entry.Name()))
+		} else if strings.Contains(strings.ToLower(entry.Name()), ".lic") {
+			unfit.add(lease.NoFeature, "%s is ignored, because its name does not end in .lic", entry.Name())
 		}
 	}
 	if len(files) > maxLicenseFiles {
@@ -116,7 +118,7 @@ func (m *misfits) add(reason lease.Reason, format string, args ...any) *Error {
 // refusal combines the reasons into one error.
 func (m misfits) refusal(feature, path string) *Error {
 	if len(m) == 0 {
-		m.add(lease.NoFeature, "no license file is there")
+		m.add(lease.NoFeature, "no file there has a name that ends in .lic")
 	}
 	slices.SortStableFunc(m, func(x, y *Error) int {
 		return cmp.Compare(slices.Index(misfitOrder, x.Reason), slices.Index(misfitOrder, y.Reason))

@@ -91,6 +91,7 @@ func (m *machineSeat) take() *Error {
 			}
 		}
 	}
+	current = withoutReplaced(current)
 	sortLikePools(current, now)
 	for _, l := range current {
 		switch err := m.lock(l); {
@@ -140,8 +141,19 @@ func (l machineLine) day(d lease.Date) string {
 	return d.Time().In(time.FixedZone("", l.Zone*60)).Format(time.DateOnly)
 }
 
+// withoutReplaced removes the lines of files that a later file with the same license ID replaces.
+func withoutReplaced(lines []machineLine) []machineLine {
+	latest := map[[2]string]lease.Date{}
+	id := func(l machineLine) [2]string { return [2]string{l.file.Vendor, l.file.ID} }
+	for _, l := range lines {
+		latest[id(l)] = max(latest[id(l)], l.file.Issued)
+	}
+	return slices.DeleteFunc(lines, func(l machineLine) bool { return l.file.Issued < latest[id(l)] })
+}
+
 // sortLikePools sorts lines in the order in which a cluster takes their pools. Within an edition and version, the line that
-// expires last comes first. Lines in their grace days come after all others, so that a renewal takes over.
+// expires last comes first. Unlike on a cluster, the latest file comes first, because no other user needs the better seat.
+// Lines in their grace days come after all others, so that a renewal takes over.
 func sortLikePools(lines []machineLine, now lease.Date) {
 	slices.SortStableFunc(lines, func(x, y machineLine) int { return cmp.Compare(x.file.ID, y.file.ID) })
 	type rank struct{ counted, entry, first int }
@@ -163,6 +175,7 @@ func sortLikePools(lines []machineLine, now lease.Date) {
 		rx, ry := ranks[[2]string{x.Version, x.Variant}], ranks[[2]string{y.Version, y.Variant}]
 		return cmp.Or(
 			cmp.Compare(x.StandingAt(now), y.StandingAt(now)),
+			cmp.Compare(y.file.Issued, x.file.Issued),
 			lease.CompareVersions(x.Version, y.Version),
 			cmp.Compare(rx.counted, ry.counted),
 			cmp.Compare(rx.entry, ry.entry),

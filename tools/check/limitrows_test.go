@@ -131,6 +131,7 @@ var limitRows = map[string]string{
 	"lease.MaxAllCutoffs":     "Final or revoked licenses of all tenants together",
 	"lease.MaxSupersedes":     "Features that one license entry can supersede",
 	"lease.MaxZone":           "Time zone offset from UTC, in minutes",
+	"client.maxLicenseFiles":  "Machine licenses that a program reads from one directory",
 	"license.MaxMachines":     "Machines in one machine license",
 	"license.MaxMachineSeats": "Seats of one feature in an entry of a machine license",
 	"license.MaxRequestBytes": "Size of the request file for `license sign --for`",

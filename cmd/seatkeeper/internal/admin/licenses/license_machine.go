@@ -71,6 +71,12 @@ func machineWarnings(l, old *lease.License, name string) (warnings []string) {
 	if omitted := without(old.Machines, l.Machines); omitted != "" {
 		warnings = append(warnings, fmt.Sprintf("this file omits %s, where %s remains valid until it expires; to renew it there too, add the code with --for", omitted, name))
 	}
+	if l.Issued <= old.Issued {
+		warnings = append(warnings, fmt.Sprintf("this file has no later issue date than %s, so programs may keep using that file; give this one a later date, at most tomorrow's", name))
+	}
+	if l.ID != old.ID {
+		warnings = append(warnings, fmt.Sprintf("this file has another license ID than %s, so both apply; their counts do not add up for one edition, but two editions can run side by side", name))
+	}
 	if dropped := without(strings.Fields(old.Provenance().Keys), strings.Fields(l.Provenance().Keys)); dropped != "" {
 		warnings = append(warnings, fmt.Sprintf("this file is not signed with %s, unlike %s; programs that know only a missing key will refuse it", dropped, name))
 	}

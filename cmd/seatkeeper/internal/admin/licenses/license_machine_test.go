@@ -85,7 +85,7 @@ func TestSigningAMachineLicenseReportsLikelyMistakes(t *testing.T) {
 	writeFile(t, "email.txt", one+"\n> "+two)
 	run("keygen acme --out next", 0)
 	run(sign+"--key next.signer.key --for email.txt --out first.lic", 0, "is for 2 machines")
-	run(sign+"--for "+one+" --previous first.lic", 0, "omits "+two, "is not signed with acme+")
+	run(sign+"--for "+one+" --previous first.lic", 0, "omits "+two, "is not signed with acme+", "no later issue date")
 	run(sign+"--previous first.lic", 0, "does not affect it")
 	run(sign+"--for "+one[:len(one)-1], 1, "mistyped")
 	run(sign+"--for "+license.MachineCode("one", "zeta"), 1, "not made for vendor acme")
