@@ -110,7 +110,7 @@ func (ld *Ledger) setPrices(c SetPrices) Reply {
 			price.History = own[at].History
 		}
 		if ld.applies(pricesHaveDates) {
-			price.History = price.History.with(x.Cents, c.From, ld.Calendar())
+			price.History = ld.changeTimeline(price.History, x.Cents, c.From)
 		} else {
 			price.History = Timeline{{Value: x.Cents}}
 		}

@@ -42,6 +42,16 @@ func (t Timeline) countBefore(date Date) int {
 	return n
 }
 
+// changeTimeline is like Timeline.with, but a change on the day of the oldest entry corrects that entry.
+func (ld *Ledger) changeTimeline(t Timeline, value int64, from Date) Timeline {
+	now := ld.Calendar()
+	firstDay := t.countBefore(now+1) == 1 && !t[0].Explicit && t[0].From/msPerDay == now/msPerDay
+	if from == 0 && firstDay && ld.applies(firstPriceCanBeCorrected) {
+		return joinEntries(Timeline{{From: t[0].From, Value: value}}, t[1:])
+	}
+	return t.with(value, from, now)
+}
+
 // with returns the timeline after a change. If from is 0, the change takes effect now, and future entries remain.
 // Otherwise, it replaces the entries from that date on.
 func (t Timeline) with(value int64, from, now Date) Timeline {

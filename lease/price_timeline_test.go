@@ -73,8 +73,24 @@ func TestPriceWithAStartDateReplacesAllPricesThatStartLater(t *testing.T) {
 	w.mustRefuse(lease.Invalid, priceFrom(-1, 1))
 }
 
-func TestPriceHistoryKeepsOnlyTheInitialPriceAndTheLastChangeOfEachDay(t *testing.T) {
+func TestChangeOnTheDayOfTheFirstPriceReplacesIt(t *testing.T) {
 	w := newWorld(t)
+	for _, value := range []int64{50, 2} {
+		w.must(priceFrom(0, value))
+		w.must(setProducts("lab", product("CAD", value, "cad")))
+		w.wait(time.Hour)
+	}
+	w.equalText("prices", w.monthlyPrices(), []int64{2, 2, 2, 2, 2})
+	w.equalText("seats", w.Products("lab")[0].Seats, lease.Timeline{{From: startDate, Value: 2}})
+	w.wait(day)
+	w.must(priceFrom(0, 100))
+	w.wait(time.Hour)
+	w.must(priceFrom(0, 200))
+	w.equalText("history", w.Prices("lab")[0].History, lease.Timeline{{From: startDate, Value: 2}, {From: startDate + ms(day+2*time.Hour), Value: 200}})
+}
+
+func TestPriceHistoryKeepsOnlyTheInitialPriceAndTheLastChangeOfEachDayAtLogVersion6(t *testing.T) {
+	w := newWorldAt(t, 6)
 	w.wait(day)
 	w.must(priceFrom(0, 50))
 	w.wait(time.Hour)

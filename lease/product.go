@@ -25,7 +25,7 @@ const ProductsVersion = uint32(pricesHaveDates)
 type Product struct {
 	// Server is optional, and tells apart purchases on two servers.
 	Tenant, Vendor, Server, Name string
-	// Features is sorted. A feature belongs to at most one product with the same tenant, vendor and server.
+	// Features is sorted. Products can share features, as tiers do.
 	Features []string
 	// Renewal is the start of the renewal day in UTC, or 0 if it is unknown.
 	Renewal Date
@@ -145,7 +145,10 @@ func checkProductSize(scope string, products []*Product, maxCount, maxBytes int)
 }
 
 // checkFeatureOwners refuses the products of one tenant if two products of a server have the same feature.
-func checkFeatureOwners(products []*Product) *Refusal {
+func (ld *Ledger) checkFeatureOwners(products []*Product) *Refusal {
+	if ld.applies(productsShareFeatures) {
+		return nil
+	}
 	owners := map[[3]string]string{}
 	for _, p := range products {
 		for _, feature := range p.Features {
@@ -190,10 +193,10 @@ func (ld *Ledger) productsAfter(c SetProducts) ([]*Product, *Refusal) {
 			own = slices.Delete(own, at, at+1)
 		}
 		if x.Seats != nil {
-			p.Seats = p.Seats.with(*x.Seats, c.From, ld.Calendar())
+			p.Seats = ld.changeTimeline(p.Seats, *x.Seats, c.From)
 		}
 		if x.Cents != nil {
-			p.Price = p.Price.with(*x.Cents, c.From, ld.Calendar())
+			p.Price = ld.changeTimeline(p.Price, *x.Cents, c.From)
 		}
 		if !x.Remove {
 			own = slices.Insert(own, at, p)
@@ -201,7 +204,7 @@ func (ld *Ledger) productsAfter(c SetProducts) ([]*Product, *Refusal) {
 	}
 	all := slices.Concat(ld.products[:from], own, ld.products[to:])
 	refusal := cmp.Or(checkProductSize("tenant", own, MaxProducts, MaxProductBytes),
-		checkProductSize("cluster", all, MaxAllProducts, MaxAllProductBytes), checkFeatureOwners(own), checkTimelines(ld.prices, all))
+		checkProductSize("cluster", all, MaxAllProducts, MaxAllProductBytes), ld.checkFeatureOwners(own), checkTimelines(ld.prices, all))
 	if refusal != nil {
 		return nil, refusal
 	}

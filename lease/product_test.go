@@ -49,8 +49,13 @@ func TestProductKeepsTheHistoryOfItsSeatCountsAndPrices(t *testing.T) {
 	w.equalText("products of all tenants", len(w.Products("")), 2)
 }
 
-func TestFeatureBelongsToAtMostOneProductPerVendorAndLicenseServer(t *testing.T) {
+func TestProductsCanShareFeatures(t *testing.T) {
 	w := newWorld(t)
+	w.must(setProducts("lab", product("Standard", 1, "cad"), product("Professional", 1, "cad", "sim")))
+}
+
+func TestFeatureBelongsToAtMostOneProductPerVendorAndLicenseServerAtLogVersion6(t *testing.T) {
+	w := newWorldAt(t, 6)
 	w.must(setProducts("lab", product("A", 1, "cad", "sim")))
 	other := product("B", 1, "cad")
 	w.mustRefuse(lease.Invalid, setProducts("lab", other))

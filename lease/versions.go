@@ -269,6 +269,14 @@ const (
 	// tablesFitManyTenants raises the limits on the licenses, policies and cutoffs of all tenants, leaves empty policies out
 	// of the count, and makes the refusal of a full table final.
 	tablesFitManyTenants ruleChange = 7
+
+	// Log version 7: reports.
+
+	// productsShareFeatures lets several products of a server have the same feature, as tiers do.
+	productsShareFeatures ruleChange = 7
+	// firstPriceCanBeCorrected lets a change on the day of the first price or seat count replace that entry. Before log
+	// version 7, the first entry remained in force for all closed months.
+	firstPriceCanBeCorrected ruleChange = 7
 )
 
 // mechanisms holds the parts of the ledger that a log version has replaced as a whole.

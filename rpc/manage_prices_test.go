@@ -52,17 +52,31 @@ func TestPurchasedProductsCanBeSetListedAndRemoved(t *testing.T) {
 	}
 	const other = `"products":[{"vendor":"acme","name":"B","features":`
 	for body, want := range map[string]string{
-		`"dry_run":true,` + other + `["cad"]}]`:                "cannot belong to both",
-		other + `["sim"],"renewal":"31.3.2027"}]`:              "must be a date",
-		other + `["sim"],"price":1.005}]`:                      "two decimal places",
-		other + `["sim"],"tenant":"lab"}]`:                     "names the tenant",
-		`"from":"1970-01-01T00:00:00Z",` + other + `["sim"]}]`: "later than 1970",
+		other + `["a"],"seats":1},{"vendor":"acme","name":"B","features":["b"],"seats":1}]`:           "different features",
+		other + `["a"],"seats":1},{"vendor":"acme","name":"B","features":["a"]}]`:                     "cannot be added up",
+		other + `["a"],"seats":1},{"vendor":"acme","name":"B","features":["a"],"seats":1,"price":1}]`: "cannot be added up",
+		other + `["a"],"seats":2},{"vendor":"acme","name":"B","features":["a"],"seats":-1}]`:          "must be between",
+		other + `["sim"],"renewal":"31.3.2027"}]`:                                                     "must be a date",
+		other + `["sim"],"price":1.005}]`:                                                             "two decimal places",
+		other + `["sim"],"tenant":"lab"}]`:                                                            "names the tenant",
+		`"from":"1970-01-01T00:00:00Z",` + other + `["sim"]}]`:                                        "later than 1970",
 	} {
 		wantRefusal(t, a.post(t, "/v1/products", "{"+body+"}"), http.StatusBadRequest, lease.Invalid, want)
 	}
 	a.post(t, "/v1/products/remove", `{"vendor":"acme","name":"Design Suite"}`)
 	if strings.Contains(listed(), "Design") {
 		t.Errorf("after the removal: %s", listed())
+	}
+}
+
+func TestOrdersOfOneProductAreAddedUp(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	const order = `{"vendor":"acme","name":"CAD","features":["cad"],`
+	a.post(t, "/v1/products", `{"products":[`+order+`"seats":5,"price":1400,"renewal":"2027-09-30"},`+
+		order+`"seats":10,"price":1300,"renewal":"2027-03-31"},`+order+`"seats":5,"price":1300}]}`)
+	const want = `"renewal":"2027-03-31","seats":20,"price":1325,`
+	if got := strings.ReplaceAll(a.get(t, "/v1/products").text, " ", ""); !strings.Contains(got, want) {
+		t.Errorf("want %s in %s", want, got)
 	}
 }
 

@@ -80,6 +80,8 @@ type Log struct {
 	From lease.Date       `json:"from"`
 	To   lease.Date       `json:"to"`
 	Held byStream[Ranges] `json:"held"`
+	// Features is what the daemon listed when it started.
+	Features []string `json:"features,omitempty"`
 	// Removed marks the tombstone of an import. Held is then the parts whose records have yet to be deleted.
 	Removed bool `json:"removed,omitempty"`
 }
@@ -91,12 +93,13 @@ func (l *Log) period() Range { return Dates(l.From, l.To) }
 // message describes the log up to a date.
 func (l *Log) message(to lease.Date) *hv1.Log {
 	return &hv1.Log{
-		Id:      l.ID,
-		Source:  &hv1.Pool{Tenant: l.Tenant, Vendor: l.Vendor, Mirror: l.Mirror, Server: l.Server},
-		Host:    l.Host,
-		From:    int64(l.From),
-		To:      int64(to),
-		Removed: l.Removed,
+		Id:       l.ID,
+		Source:   &hv1.Pool{Tenant: l.Tenant, Vendor: l.Vendor, Mirror: l.Mirror, Server: l.Server},
+		Host:     l.Host,
+		From:     int64(l.From),
+		To:       int64(to),
+		Removed:  l.Removed,
+		Features: l.Features,
 	}
 }
 

@@ -16,6 +16,8 @@ import (
 const (
 	// MaxLogBatch limits the records of one LogBatch.
 	MaxLogBatch = 1000
+	// MaxListedBytes limits the names of the features that an import lists.
+	MaxListedBytes = 16 << 10
 	// MaxLogLead is how far a log's clock may be ahead of the cluster's.
 	MaxLogLead = 5 * time.Minute
 	// MaxLogs limits a tenant's imports that still have records. An import that continues another is not a new one, unless
@@ -41,6 +43,8 @@ type LogBatch struct {
 	// Events has Ended events for checkouts, and Denied and Dequeued events. A checkout that is still open has no Date.
 	// The Charge of a checkout is the importer's number of its shared seat, or 0.
 	Events []lease.Event
+	// Features replaces Log.Features, unless it is empty.
+	Features []string
 }
 
 // AppendLog stores a batch and returns the ID of its import. Only the process that started an import can continue it, so
@@ -69,6 +73,9 @@ func (s *Store) AppendLog(ctx context.Context, b LogBatch) (id int64, err error)
 			}
 			id = l.ID
 			l.To = b.To
+			if len(b.Features) > 0 {
+				l.Features = b.Features
+			}
 			return u.addLogBatch(l, b, view.Ledger.AllPolicies())
 		})
 	})

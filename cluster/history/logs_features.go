@@ -3,6 +3,7 @@ package history
 import (
 	"slices"
 
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -50,4 +51,17 @@ func (r *Reader) LoggedTime(tenant, vendor, feature string) (Ranges, error) {
 		return len(with) == 0 || slices.ContainsFunc(with, l.mayBe) || !slices.ContainsFunc(without, l.mayBe)
 	})
 	return r.withLag(own.periods()), err
+}
+
+// ListedPools returns the pools in which the debug logs of a period list a vendor's feature, used or not. The newest log
+// comes first.
+func (r *Reader) ListedPools(tenant, vendor, feature string, from, to lease.Date) (pools []*hv1.Pool) {
+	for _, l := range slices.Backward(r.logs) {
+		if l.Tenant == tenant && l.Vendor == vendor && l.From < to && from < l.To && slices.Contains(l.Features, feature) {
+			p := &hv1.Pool{Tenant: tenant, Vendor: vendor, Feature: feature}
+			l.locate(p)
+			pools = append(pools, p)
+		}
+	}
+	return pools
 }

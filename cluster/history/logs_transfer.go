@@ -124,6 +124,9 @@ func (u *update) addLogChunk(c *Chunk, floor lease.Date) error {
 	if l.ID == 0 {
 		l = sent
 	}
+	if len(c.Log.Features) > 0 {
+		l.Features = c.Log.Features
+	}
 	have := l.Held[c.Stream].With(Dates(0, floor))
 	// If the database has the end of the range or a later part of the day, it knows better which checkouts are open.
 	knowsLater := len(have.Within(Range{Before(to - 1), Before(DayOf(to-1) + Day)})) > 0

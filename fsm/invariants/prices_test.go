@@ -7,18 +7,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-var priceCases = []string{"closed month compared", "start date entered"}
+var priceCases = []string{"closed month compared", "start date entered", "first price corrected"}
 
 // datedPrices checks that a price or seat count applies from its start date on. It also checks that a change without a start date
-// does not affect months that have already ended, in any time zone.
+// does not affect months that have already ended, in any time zone. From log version 7 on, the exception is a change on the day of a
+// first entry, which replaces that entry.
 func datedPrices(r *run) {
 	c := r.newCluster()
 	pool := lease.PriceKey{Vendor: "acme", Feature: "cad", Version: "2", Variant: "pro"}
 	zone := time.FixedZone("", 15*60*r.Between(0, 104)-12*3600)
 	set := func(key lease.PriceKey, value int64, from lease.Date) {
 		c.must(lease.SetPrices{Tenant: tenant, From: from, Changes: []lease.PriceChange{{PriceKey: key, Cents: value}}})
-		c.must(lease.SetProducts{Tenant: tenant, From: from, Changes: []lease.ProductChange{
-			{Vendor: "acme", Name: "Suite", Features: []string{"cad"}, Seats: &value, Cents: &value}}})
+		products := []lease.ProductChange{{Vendor: "acme", Name: "Suite", Features: []string{"cad"}, Seats: &value, Cents: &value}}
+		if r.version >= 7 {
+			products = append(products, lease.ProductChange{Vendor: "acme", Name: "Suite Pro", Features: []string{"cad", "sim"}})
+		}
+		c.must(lease.SetProducts{Tenant: tenant, From: from, Changes: products})
 	}
 	valuesBefore := func(date lease.Date) (values [3]int64) {
 		c.fsm.Read(func(ledger *lease.Ledger) {
@@ -33,6 +37,10 @@ func datedPrices(r *run) {
 
 	set(lease.PriceKey{Vendor: "acme", Feature: "cad"}, 1, 0)
 	first := c.clock.Date().Time().In(zone)
+	today := func() lease.Date { return c.clock.Date() / (24 * 3600_000) }
+	firstDay := today()
+	firstDays := map[lease.PriceKey]lease.Date{{Vendor: "acme", Feature: "cad"}: firstDay}
+	backdated := false
 	closed := map[lease.Date][3]int64{} // the seat count and prices of each past month, keyed by the month's end date
 	for range r.Steps(30) {
 		c.advance(proptest.Pick(r.Run, 20*time.Minute, 7*time.Hour, 24*time.Hour, 10*24*time.Hour))
@@ -60,9 +68,21 @@ func datedPrices(r *run) {
 			r.Note("start date entered", true)
 			from = now + lease.Date(r.Between(0, 80)-40)*24*3600_000
 			effective = from + 1
+			backdated = true
 			clear(closed)
 		}
+		if r.version >= 7 && (firstDays[key] == today() || firstDay == today()) {
+			clear(closed)
+		}
+		if firstDays[key] == 0 {
+			firstDays[key] = today()
+		}
 		set(key, value, from)
+		if r.version >= 7 && firstDay == today() && !backdated {
+			r.Note("first price corrected", true)
+			past := valuesBefore(1)
+			require(past[0] == value && past[1] == value, "the first entry was corrected to %d, but earlier months have %v", value, past)
+		}
 		got := valuesBefore(effective)
 		require(got[0] == value && got[1] == value && (key != pool || got[2] == value), "%v was set to %d, but the values are %v", key, value, got)
 	}

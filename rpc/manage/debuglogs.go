@@ -202,6 +202,11 @@ func logBatch(r *pb.DebugLogAppendRequest) (b history.LogBatch, err error) {
 	if n := len(r.GetCheckouts()) + len(r.GetDenials()); n > history.MaxLogBatch {
 		return b, apierror.Invalid(fmt.Sprintf("the request has %d checkouts and denials; send at most %d at once", n, history.MaxLogBatch))
 	}
+	b.Features = r.GetFeatures()
+	invalid := func(name string) bool { return name == "" || decode.CheckName("feature", name) != nil }
+	if len(strings.Join(b.Features, "")) > history.MaxListedBytes || slices.ContainsFunc(b.Features, invalid) {
+		return b, apierror.Invalid(fmt.Sprintf("features must be valid names that have at most %d bytes together", history.MaxListedBytes))
+	}
 	// A request without a period has records for the period of a later one.
 	end := b.To
 	if b.To == b.From {

@@ -249,10 +249,54 @@ func decodeProducts(r *pb.ProductSetRequest) (cmd lease.SetProducts, err error) 
 		}
 		cmd.Changes = append(cmd.Changes, x)
 	}
+	if cmd.Changes, err = addUpOrders(cmd.Changes); err != nil {
+		return cmd, err
+	}
 	if refusal := cmd.Check(); refusal != nil { // keeps oversized requests away from the state machine's lock
 		return cmd, refusal
 	}
 	return cmd, nil
+}
+
+// addUpOrders turns the orders of each product into one change, which has all their seats, their average price per seat
+// and their earliest renewal date.
+func addUpOrders(orders []lease.ProductChange) (changes []lease.ProductChange, err error) {
+	places := map[[3]string]int{}
+	var costs []float64 // in cents
+	for _, x := range orders {
+		if refusal := x.Check(); refusal != nil {
+			return nil, refusal
+		}
+		x.Features = slices.Compact(slices.Sorted(slices.Values(x.Features)))
+		var cost float64
+		if x.Seats != nil && x.Cents != nil {
+			cost = float64(*x.Seats) * float64(*x.Cents)
+		}
+		key := [3]string{x.Vendor, x.Server, x.Name}
+		at, repeated := places[key]
+		if !repeated {
+			places[key] = len(changes)
+			changes = append(changes, x)
+			costs = append(costs, cost)
+			continue
+		}
+		sum := &changes[at]
+		if !slices.Equal(sum.Features, x.Features) {
+			return nil, apierror.Invalid(fmt.Sprintf("the orders of %q have different features; list the same ones, or give the products different names", x.Name))
+		}
+		if sum.Seats == nil || x.Seats == nil || (sum.Cents == nil) != (x.Cents == nil) {
+			return nil, apierror.Invalid(fmt.Sprintf("the orders of %q cannot be added up; enter the seats of each order, and the price of each or none", x.Name))
+		}
+		sum.Seats = new(*sum.Seats + *x.Seats)
+		costs[at] += cost
+		if sum.Cents != nil && *sum.Seats > 0 {
+			sum.Cents = new(int64(math.Round(costs[at] / float64(*sum.Seats))))
+		}
+		if sum.Renewal == 0 || x.Renewal != 0 && x.Renewal < sum.Renewal {
+			sum.Renewal = x.Renewal
+		}
+	}
+	return changes, nil
 }
 
 func (h *pricesService) ProductRemove(ctx context.Context, r *pb.ProductRemoveRequest) (*pb.ProductRemoveResponse, error) {

@@ -193,7 +193,7 @@ func (c *costReport) closeMonth() {
 // usageOf returns the month's usage of a row's features, on all servers.
 func (c *costReport) usageOf(x *row) map[string]int64 {
 	features := map[featureKey]bool{}
-	for _, p := range x.pools() {
+	for _, p := range x.ownPools() {
 		features[featureKey{p.Tenant, p.Vendor, p.Feature, ""}] = true
 		if p.feature.mirrored() { // a mirror's report may not name the vendor
 			features[featureKey{p.Tenant, lease.UnknownVendor, p.Feature, ""}] = true
@@ -256,8 +256,12 @@ func (x *row) seatTime(m month) (total float64) {
 		if seats, entered := x.product.SeatsBefore(m.end); entered {
 			return float64(seats) * float64(m.to-m.from)
 		}
-		for _, p := range x.parts {
-			total = max(total, p.seatTime(m))
+		for _, p := range x.decisive() {
+			left := p.seatTime(m)
+			for _, tier := range x.higherTiers(p.row) {
+				left -= tier.seatTime(m)
+			}
+			total = max(total, left)
 		}
 		return total
 	}

@@ -205,8 +205,9 @@ func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, histor
 	if err != nil {
 		return nil, c, err
 	}
-	rows := s.rows()
 	to := min(cmp.Or(s.query.To, r.Now()), r.Now())
+	s.addListed(r, to)
+	rows := s.rows()
 	for _, x := range rows { // the parts of a row come before it
 		if err := s.evaluate(x, r, c, history.Dates(s.query.From, to)); err != nil {
 			return nil, c, err
@@ -217,6 +218,22 @@ func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, histor
 	}
 	c.External = slices.DeleteFunc(c.External, func(g history.ExternalGap) bool { return !s.selectsServer(g.Server) })
 	return s.selected(rows), c, nil
+}
+
+// addListed gives a row to each feature of a product that a debug log lists, even if nobody used it. If the product names
+// no server, the records of the feature decide where it is.
+func (s *survey) addListed(r reader, to lease.Date) {
+	for _, p := range s.products {
+		for _, feature := range p.Features {
+			for _, pool := range r.ListedPools(p.Tenant, p.Vendor, feature, s.query.From, to) {
+				known := s.features[tenantFeature{p.Tenant, feature}]
+				onItsServer := history.SameServer(p.Server, cmp.Or(pool.Server, pool.Host))
+				if p.Server == "" && len(known) == 0 || onItsServer && history.FindServer(known, sourceOf, pool) < 0 {
+					s.find(pool).exclude(pool)
+				}
+			}
+		}
+	}
 }
 
 func (s *survey) selectsServer(server string) bool {

@@ -25,6 +25,8 @@ type row struct {
 	// A bundle has parts. The product is nil for a package.
 	parts   []part
 	product *lease.Product
+	// tiers has the products that include the row, in the order in which they cover its need.
+	tiers []*row
 	// hidden is true for the only pool of a product that has the same name.
 	hidden bool
 
@@ -69,11 +71,22 @@ func (s *survey) rows() (all []*row) {
 			add(x)
 		}
 	}
-	// A product that names its server takes its features first.
+	// A product that names its server takes its features first. A higher tier, which has more features, precedes a lower one.
 	products := slices.Clone(s.products)
-	slices.SortStableFunc(products, func(a, b lease.Product) int { return cmp.Compare(b.Server, a.Server) })
+	slices.SortStableFunc(products, func(a, b lease.Product) int {
+		priceOfA, _ := a.PriceBefore(s.today)
+		priceOfB, _ := b.PriceBefore(s.today)
+		return cmp.Or(cmp.Compare(b.Server, a.Server), cmp.Compare(len(b.Features), len(a.Features)), cmp.Compare(priceOfB, priceOfA))
+	})
+	var bundles []*row
 	for i := range products {
-		all = append(all, productRows(&products[i], named)...)
+		bundles = append(bundles, productRows(&products[i], named)...)
+	}
+	for _, x := range bundles {
+		if len(x.decisive()) == 0 {
+			all = append(all, x.addUnseenPool())
+		}
+		all = append(all, x)
 	}
 	return all
 }
@@ -160,8 +173,7 @@ func packageRow(p *lease.PackageCapacity, named map[tenantFeature][]*row) *row {
 	return bundle
 }
 
-// productRows returns a row for each server that has features of a product. If none has, it also returns a row for the
-// unused feature that stands in for them.
+// productRows returns a row for each server that has features of a product, or one row without parts.
 func productRows(p *lease.Product, named map[tenantFeature][]*row) (rows []*row) {
 	byServer := map[string][]part{}
 	for _, feature := range p.Features {
@@ -169,7 +181,8 @@ func productRows(p *lease.Product, named map[tenantFeature][]*row) (rows []*row)
 		for _, x := range candidates {
 			sameVendor := x.Vendor == p.Vendor || x.Vendor == lease.UnknownVendor
 			sameServer := p.Server == "" || history.SameServer(p.Server, x.Server) || x.Server == "" && len(candidates) == 1
-			if sameVendor && sameServer && x.PaidBy == "" {
+			shared := len(x.tiers) > 0 && x.tiers[0].product.Server == p.Server
+			if sameVendor && sameServer && (x.PaidBy == "" || shared) {
 				server := cmp.Or(p.Server, x.Server)
 				byServer[server] = append(byServer[server], part{x, 1})
 			}
@@ -182,19 +195,14 @@ func productRows(p *lease.Product, named map[tenantFeature][]*row) (rows []*row)
 		}
 	}
 	if len(byServer) == 0 {
-		f := newFeatureUse(&hv1.Pool{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Features[0], Server: p.Server})
-		unseen := newRow(lease.Capacity{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Features[0]})
-		unseen.feature = f
-		unseen.use = &f.all
-		unseen.hidden = true
-		unseen.SeatsUnknown = true
-		unseen.ExpiryUnknown = true
-		rows = append(rows, unseen)
-		byServer[p.Server] = []part{{unseen, 1}}
+		byServer[p.Server] = nil
 	}
 	for _, server := range slices.Sorted(maps.Keys(byServer)) {
 		bundle := &row{product: p, parts: byServer[server], RenewalPool: &pb.RenewalPool{Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Name,
-			Server: cmp.Or(byServer[server][0].Server, server), Features: p.Features}}
+			Server: server, Features: p.Features}}
+		if len(bundle.parts) > 0 {
+			bundle.Server = cmp.Or(bundle.parts[0].Server, server)
+		}
 		if len(byServer) > 1 { // the entered seats cannot be divided among the servers
 			withoutSeats := *p
 			withoutSeats.Seats = nil
@@ -202,11 +210,29 @@ func productRows(p *lease.Product, named map[tenantFeature][]*row) (rows []*row)
 		}
 		for _, x := range bundle.parts {
 			x.PaidBy = p.Name
+			x.tiers = append(x.tiers, bundle)
 			x.hidden = x.hidden || len(bundle.parts) == 1 && x.Feature == p.Name
 		}
 		rows = append(rows, bundle)
 	}
 	return rows
+}
+
+// addUnseenPool gives a product a hidden pool that represents its features without records, and returns that pool.
+func (x *row) addUnseenPool() *row {
+	f := newFeatureUse(&hv1.Pool{Tenant: x.Tenant, Vendor: x.Vendor, Feature: x.Features[0], Server: x.Server})
+	unseen := newRow(lease.Capacity{Tenant: x.Tenant, Vendor: x.Vendor, PaidBy: x.Feature})
+	if len(x.parts) == 0 { // otherwise the name may be that of a pool with records
+		unseen.Feature = x.Features[0]
+	}
+	unseen.feature = f
+	unseen.use = &f.all
+	unseen.tiers = []*row{x}
+	unseen.hidden = true
+	unseen.SeatsUnknown = true
+	unseen.ExpiryUnknown = true
+	x.parts = append(x.parts, part{unseen, 1})
+	return unseen
 }
 
 // selected returns the rows that the request asks for, sorted. A feature's rows come with those of the bundles that have it.

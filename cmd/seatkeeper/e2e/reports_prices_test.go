@@ -50,7 +50,7 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		s.expect(t, cli.ExitOK, "price import --dry-run "+good, "3 added", "nothing was stored")
 		s.expect(t, cli.ExitError1, "price import "+file("cad;;1;1;;\nview;;1;1;;\n"), "line 3, column 2", "flex or other")
 		s.expect(t, cli.ExitError1, "price import "+file("new;;1;1;;\n"), "line 2", "unknown", "--vendor")
-		s.expect(t, cli.ExitError1, "price import "+file("A;cad;1;1;;\nB;cad;1;1;;\n"), "line 3, column 2", "from line 2")
+		s.expect(t, cli.ExitError1, "price import "+file("A;cad;1;1;;\nA;cad;;1;;\n"), "cannot be added up")
 		s.waitForReportRows(t, "price products", columns)
 
 		s.expect(t, cli.ExitOK, "price import --from 2020-01-01 "+good, "3 added")
@@ -58,7 +58,7 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		exported := writeTempFile(t, "exported.csv", s.expect(t, cli.ExitOK, "price products -o csv"))
 		s.expect(t, cli.ExitOK, "price import "+exported, "3 unchanged")
 		s.expect(t, cli.ExitError1, "price import --tenant lab "+exported, "line 2, column 8")
-		s.expect(t, cli.ExitError1, "price import "+file("B;mesh;1;1;;lic2\n"), "line 2, column 2", "already belongs to")
+		s.expect(t, cli.ExitOK, "price import --dry-run "+file("B;mesh;1;1;;lic2\n"), "may repeat the stored product")
 		s.expect(t, cli.ExitOK, "price import "+file("=Mesh Suite;mesh view;6;;;lic1\n"), "1 changed", "closed months keep")
 		s.expect(t, cli.ExitOK, "price import --tenant lab --vendor zeta "+file("new;;1;1;;\n"), "1 added", "vendor zeta has new")
 
@@ -68,5 +68,19 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		s.mustSucceed(t, "price", "set", "=Mesh Suite", "9", "--server", "lic2")
 		s.mustSucceed(t, "price", "remove-product", "office")
 		s.waitForReportRows(t, "price products --tenant default", columns, "'=Mesh Suite|mesh view|6|1299.50|2027-03-31|flex|lic1", "'=Mesh Suite|mesh|2|9.00||flex|lic2")
+	})
+
+	t.Run("a corrected purchasing sheet repairs the first import", func(t *testing.T) {
+		const rows = "Flex Inc.,Mesher,mesh,20,26000\nFlex Inc.,Plastics,plastics,2,6000\nTotal,,,22,32000\n"
+		const columns = "PRODUCT VENDOR SEATS PRICE"
+		file := func(text string) string { return writeTempFile(t, "products.csv", text) }
+		s.expect(t, cli.ExitOK, "price import "+file("Daemon,Product,Features,Quantity,Unit cost\n"+rows), "2 added")
+		s.expect(t, cli.ExitOK, "price import "+file("Vendor,Product,Features,Quantity\nzeta,Mesher,mesh,7\nOmega,Solver,fea,1\n"), `name the column "Company"`)
+		sheet := file("Vendor,Product,Features,Quantity,Annual cost\n" + rows)
+		s.expect(t, cli.ExitOK, "price import --dry-run "+sheet, "replaces the product")
+		wantWords(t, "the products after a dry run", s.expect(t, cli.ExitOK, "price products"), "Flex Inc.")
+		s.expect(t, cli.ExitOK, "price import "+sheet, "read as a company", "32000.00", "replaces the product")
+		s.waitForReportRows(t, "price products --tenant default", columns, "'=Mesh Suite|flex|6|1299.50", "'=Mesh Suite|flex|2|9.00",
+			"Mesher|flex|20|1300.00", "Plastics|flex|2|3000.00", "Mesher|zeta|7|", "Solver|Omega|1|")
 	})
 }

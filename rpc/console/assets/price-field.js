@@ -40,7 +40,9 @@ async function setPrice(pool, pools, price) {
   await post('/v1/prices', { tenant, prices: [{ tenant: '', vendor, feature, version, variant, price, history: [] }] });
   const name = [feature, version, variant].filter(Boolean).join(' ');
   if (price === undefined) return `Removed the price of ${name}`;
-  const closedMonths = pool.price === undefined ? '' : '. Closed months keep the old price. To correct them too, remove the price first.';
+  const stored = (await get('/v1/prices', { tenant })).prices.find((p) => productKey(p) === productKey(pool) && p.version === version && p.variant === variant);
+  const corrected = own.some((p) => p.version === version && p.variant === variant) && stored?.history[0]?.current;
+  const closedMonths = pool.price === undefined || corrected ? '' : '. Closed months keep the old price. To correct them too, remove the price first.';
   return `Set the price of ${name} to ${money(price)}${closedMonths}`;
 }
 

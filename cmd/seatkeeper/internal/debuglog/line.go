@@ -48,6 +48,8 @@ type line struct {
 	grouped bool
 	// reason is why a request was denied, or why a checkout ended other than normally.
 	reason string
+	// message is the text of a line that is not a usage or TIMESTAMP line.
+	message string
 }
 
 const otherReason = string(decode.OtherReason)
@@ -89,6 +91,7 @@ func parseLine(text string) (l line, ok bool) {
 		ok = l.parseUsage(upgraded, rest)
 	default:
 		ok = !anyUsage.MatchString(message)
+		l.message = message
 		l.parseMessage(message)
 	}
 	return l, ok && validNames(l.vendor, l.server, l.feature, l.user, l.host)

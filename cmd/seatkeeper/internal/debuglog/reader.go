@@ -47,6 +47,7 @@ type reader struct {
 	foreign     bool
 	first, last millis
 	usedRules   map[shareScope]bool
+	listings    map[string]*listing // by vendor daemon
 }
 
 // fileState is what a reader knows about the current file.
@@ -68,7 +69,7 @@ type restart struct{ line, ended millis }
 
 func newReader(ctx context.Context, o *Options, survey *reader) *reader {
 	return &reader{ctx: ctx, Options: o, survey: survey, daemons: map[string]*daemon{}, hosts: map[string]millis{}, clock: clock{zone: o.Zone},
-		usedRules: map[shareScope]bool{}, summary: Summary{Vendors: []VendorSummary{}, Examples: []Example{}}}
+		listings: map[string]*listing{}, usedRules: map[shareScope]bool{}, summary: Summary{Vendors: []VendorSummary{}, Examples: []Example{}}}
 }
 
 // ownLine matches the lines of Seatkeeper's own debug log. FlexNet also writes other messages, and pads its lines.
@@ -169,6 +170,9 @@ func (r *reader) apply(l *line, at millis) error {
 	f := r.file
 	if l.server != "" {
 		f.host = strings.ToLower(l.server)
+	}
+	if r.survey == nil {
+		r.noteListing(l)
 	}
 	switch l.kind {
 	case other:

@@ -198,6 +198,9 @@ func (u *upload) flush() error {
 	r := u.d.r
 	for denials, last := u.denials, false; !last && !r.DryRun; {
 		req := &pb.DebugLogAppendRequest{Tenant: r.Tenant, Source: u.source, ImportId: u.id, FromMs: u.from, ToMs: u.from}
+		if list := r.survey.listings[u.d.Vendor]; list != nil && (u.id == 0 || u.sent.IsZero()) {
+			req.Features = list.features
+		}
 		n := min(len(checkouts), history.MaxLogBatch)
 		m := min(len(denials), history.MaxLogBatch-n)
 		req.Checkouts = checkouts[:n]

@@ -18,12 +18,12 @@ const MaxFile = 8 << 20
 // File is the content of a product file.
 type File struct {
 	Rows []Row
-	// Notes describes the columns and rows that were ignored.
-	Notes []string
-	table *table
+	// Notes describes what was ignored and how columns were read. Warnings describes what the data could not decide.
+	Notes, Warnings []string
+	table           *table
 }
 
-// Row is one product. Its Vendor and Tenant are empty if the file does not name them.
+// Row is one order of a product. Its Vendor and Tenant are empty if the file does not name them.
 type Row struct {
 	lease.ProductChange
 	Tenant string
@@ -49,10 +49,11 @@ func Parse(data []byte) (*File, error) {
 	if len(t.ignored) > 0 {
 		f.Notes = append(f.Notes, "ignored columns: "+strings.Join(t.ignored, ", "))
 	}
-	var products []record
+	var products, totals []record
 	for i, r := range t.records {
 		if t.isTotal(r, i == len(t.records)-1) {
 			f.Notes = append(f.Notes, fmt.Sprintf("line %d is a total, and was ignored", r.line))
+			totals = append(totals, r)
 		} else {
 			products = append(products, r)
 		}
@@ -72,7 +73,15 @@ func Parse(data []byte) (*File, error) {
 		}
 		f.Rows = append(f.Rows, row)
 	}
+	if f.hasTotalPrices(products, totals, numbers) {
+		f.divideTotalPrices()
+	}
 	return f, nil
+}
+
+// VendorMayBeCompany reports whether the header leaves open if the vendors are vendor daemons or companies.
+func (f *File) VendorMayBeCompany() bool {
+	return !strings.Contains(strings.ToLower(f.table.cell(f.table.header, Vendor)), "daemon")
 }
 
 func (f *File) parseRow(r record, numbers *numberStyle, dates dateOrder) (row Row, err error) {
@@ -104,7 +113,9 @@ func (f *File) parseRow(r record, numbers *numberStyle, dates dateOrder) (row Ro
 	if row.Seats, err = numbers.seats(t.value(r, Seats)); err != nil {
 		return row, f.Errorf(r.line, Seats, "%v", err)
 	}
-	if row.Cents, err = numbers.cents(t.value(r, Price)); err != nil {
+	if row.Cents, err = numbers.cents(t.value(r, Price)); err != nil && t.totalPrices {
+		f.Warnings = append(f.Warnings, f.Errorf(r.line, Price, "the cell was ignored: %v", err).Error())
+	} else if err != nil {
 		return row, f.Errorf(r.line, Price, "%v", err)
 	}
 	if currency := t.value(r, Currency); row.Cents != nil {

@@ -155,6 +155,34 @@ func TestCSVParserReportsTheColumnsAndRowsThatItIgnores(t *testing.T) {
 	}
 }
 
+func TestCostIsThatOfOneSeatOrOfTheRowAsTheDataShows(t *testing.T) {
+	const perSeat, perRow = "a[a] 20x 2600000; b[b] 2x 600000", "a[a] 20x 130000; b[b] 2x 300000"
+	const rows = "\na,20,26000\nb,2,6000"
+	for text, want := range map[string][2]string{
+		"product,qty,Annual cost" + rows + "\nTotal,22,32000":                         {perRow},
+		"product,qty,Annual cost" + rows + "\nTotal,22,532000":                        {perSeat},
+		"product,qty,Annual cost" + rows:                                              {perSeat, `total 532000.00. If it is the cost of all seats of a row, name it "Total cost"`},
+		"product,qty,Total cost" + rows:                                               {perRow},
+		"product,qty,Unit cost" + rows + "\nTotal,22,32000":                           {perSeat},
+		"product,qty,Price" + rows + "\nTotal,22,32000":                               {perSeat},
+		"product,qty,Cost,Amount\na,20,26000,520000\nb,2,6000,12000\nTotal,22,32000,": {perSeat},
+		"product,qty,Cost,Each\na,20,26000,1300\nb,2,6000,3000":                       {perRow},
+		"product,qty,Cost\na,1,5":                                                     {"a[a] 1x 500"},
+		"product,Cost\na,5":                                                           {"a[a] 500", "price of one seat. If"},
+		"product,qty,Total cost\na,2,included":                                        {"a[a] 2x", "line 2, column 3"},
+		"product,qty,Total cost\na,0,5":                                               {"a[a] 0x", "no seats"},
+	} {
+		f, err := Parse([]byte(text))
+		if err != nil {
+			t.Fatal(text, err)
+		}
+		warnings := strings.Join(f.Warnings, " ")
+		if got := describe(text); got != want[0] || !strings.Contains(warnings, want[1]) || want[1] == "" && warnings != "" {
+			t.Errorf("%q: got %s with the warnings %q, want %q", text, got, warnings, want)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add(header + "Design Suite,\"cad, sim\",\"1,200\",$1299.50,31 March 2027\nTotal,,1,2,\n")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -32,7 +32,7 @@ const (
 )
 
 // headerWords describes the headers of each column. A header has at least one of the names, and otherwise only
-// qualifiers. "Total price" and "Price per month" are therefore not the price. An earlier name is the better match.
+// qualifiers. "Total price" and "Price per month" are therefore not the price of a seat. An earlier name is the better match.
 var headerWords = []struct{ names, qualifiers string }{
 	Product:  {"product products productname produkt produktname produit producto prodotto software application name item", "nom du"},
 	Features: {"features feature featurename fonctionnalités", "name names license licence licensed flexnet flexlm included s list"},
@@ -76,7 +76,9 @@ type table struct {
 	columns   map[Column]int
 	ignored   []string // the headers of other columns
 	records   []record // the rows below the header that are not blank
-	err       error
+	// totalPrices is true if the header says that the column Price has the cost of all seats of a row.
+	totalPrices bool
+	err         error
 }
 
 func (t *table) cell(r record, c Column) string {
@@ -217,7 +219,16 @@ func (t *table) tryHeader(r record) {
 	}
 	t.header = r
 	t.columns = columns
+	_, hasPrice := columns[Price]
+	_, hasSeats := columns[Seats]
+	total := slices.IndexFunc(r.cells, isTotalPrice)
+	if t.totalPrices = total >= 0 && hasSeats && !hasPrice; t.totalPrices {
+		columns[Price] = total
+	}
 	for at, cell := range r.cells {
+		if t.totalPrices && at == total {
+			continue
+		}
 		c, _, ok := columnOf(cell)
 		if tie, tied := ties[c]; ok && tied && tie == at {
 			t.err = fmt.Errorf("line %d, column %d (%s): column %d (%s) has the same meaning: rename or delete one of them",

@@ -569,7 +569,10 @@ type DebugLogAppendRequest struct {
 	// that are still open.
 	Checkouts []*DebugLogCheckout `protobuf:"bytes,6,rep,name=checkouts,proto3" json:"checkouts,omitempty"`
 	// The denials of the period, and the waits that ended in it.
-	Denials       []*DebugLogDenial `protobuf:"bytes,7,rep,name=denials,proto3" json:"denials,omitempty"`
+	Denials []*DebugLogDenial `protobuf:"bytes,7,rep,name=denials,proto3" json:"denials,omitempty"`
+	// The features that the daemon listed when it started, including unused ones. The names may have 16 KiB together. An
+	// empty list leaves the import's list unchanged.
+	Features      []string `protobuf:"bytes,8,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -649,6 +652,13 @@ func (x *DebugLogAppendRequest) GetCheckouts() []*DebugLogCheckout {
 func (x *DebugLogAppendRequest) GetDenials() []*DebugLogDenial {
 	if x != nil {
 		return x.Denials
+	}
+	return nil
+}
+
+func (x *DebugLogAppendRequest) GetFeatures() []string {
+	if x != nil {
+		return x.Features
 	}
 	return nil
 }
@@ -1152,7 +1162,7 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"\timport_id\x18\b \x01(\x03R\bimportId\x12.\n" +
 	"\x13stores_shared_seats\x18\t \x01(\bR\x11storesSharedSeats\x12\x1b\n" +
 	"\tno_groups\x18\n" +
-	" \x01(\bR\bnoGroups\"\xa9\x02\n" +
+	" \x01(\bR\bnoGroups\"\xc5\x02\n" +
 	"\x15DebugLogAppendRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x125\n" +
 	"\x06source\x18\x02 \x01(\v2\x1d.seatkeeper.v1.DebugLogSourceR\x06source\x12\x1b\n" +
@@ -1160,7 +1170,8 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"\afrom_ms\x18\x04 \x01(\x03R\x06fromMs\x12\x13\n" +
 	"\x05to_ms\x18\x05 \x01(\x03R\x04toMs\x12=\n" +
 	"\tcheckouts\x18\x06 \x03(\v2\x1f.seatkeeper.v1.DebugLogCheckoutR\tcheckouts\x127\n" +
-	"\adenials\x18\a \x03(\v2\x1d.seatkeeper.v1.DebugLogDenialR\adenials\"5\n" +
+	"\adenials\x18\a \x03(\v2\x1d.seatkeeper.v1.DebugLogDenialR\adenials\x12\x1a\n" +
+	"\bfeatures\x18\b \x03(\tR\bfeatures\"5\n" +
 	"\x16DebugLogAppendResponse\x12\x1b\n" +
 	"\timport_id\x18\x01 \x01(\x03R\bimportId\"-\n" +
 	"\x13DebugLogSyncRequest\x12\x16\n" +

@@ -393,7 +393,7 @@ type Product struct {
 	Server string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
 	// The name of the product, which may contain spaces. Required.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// The features. A feature belongs to at most one product of a vendor and server. Required.
+	// The features. Products can share features, as tiers do. Required.
 	Features []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
 	// The renewal date, such as "2027-03-31". In a request, an empty date leaves the stored date unchanged.
 	Renewal string `protobuf:"bytes,6,opt,name=renewal,proto3" json:"renewal,omitempty"`
@@ -606,7 +606,8 @@ type ProductSetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The products to add or update. Required.
+	// The products to add or update. Required. Entries with the same vendor, server and name are orders of one product,
+	// which gets all their seats, their average price per seat and their earliest renewal date.
 	Products []*Product `protobuf:"bytes,2,rep,name=products,proto3" json:"products,omitempty"`
 	// The time from which the seats and prices apply, in RFC 3339. They replace all entries from that time on. If it is
 	// empty, they take effect now, and future entries remain.
@@ -678,7 +679,7 @@ func (x *ProductSetRequest) GetDryRun() bool {
 // ProductSetResponse is the response from `Prices.ProductSet`.
 type ProductSetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One change for each product, in the order of the request.
+	// One change for each product, in the order of the request. Several orders of a product have one change.
 	Changes       []*ProductChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -22,7 +22,8 @@ func PriceCommand(a *cli.App) *cobra.Command {
 		Short: "Enter the prices and products that the renewal report uses",
 		Long: `A price is what one seat or license token costs for one year. Use the same
 currency for all prices. Prices have no effect on licensing, and a price remains
-when its license is removed. A new price does not change closed months.`,
+when its license is removed. A new price does not change closed months, unless
+it corrects a first price that was entered on the same day.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -109,7 +110,13 @@ func (c *catalog) setPrice(ctx context.Context, key lease.PriceKey, price float6
 	if err := c.changePrice(ctx, key, &price, from, done); err != nil {
 		return err
 	}
-	if from == "" && c.status.LogVersion >= lease.ProductsVersion && replacesPrice(before.Prices, key, price) {
+	if from != "" || c.status.LogVersion < lease.ProductsVersion || !replacesPrice(before.Prices, key, price) {
+		return nil
+	}
+	after, _ := listPrices(ctx, c.conn, tenantOfPrice(c.a)) // the price is stored, and this only decides about the note
+	own := func(p *pb.Price) bool { return keyOfPrice(p).Compare(key) == 0 }
+	corrected := func(p *pb.Price) bool { return own(p) && !hasPast(p.History) }
+	if !slices.ContainsFunc(before.Prices, own) || !slices.ContainsFunc(after.GetPrices(), corrected) {
 		printNotes(c.a, []string{closedMonthsNote})
 	}
 	return nil

@@ -23,8 +23,9 @@ func priceImportCommand(a *cli.App) *cobra.Command {
 		Use:   "import FILE",
 		Short: "Enter the products that you bought, from a CSV file",
 		Long: `The file has the columns product, features, seats, price and renewal date, and
-optionally vendor and server. The price is that of one seat for one year. Either
-all rows are stored or none is. Products that are not in the file remain.`,
+optionally vendor and server. The price is that of one seat for one year. Rows
+with the same product are added up, and products can share features. Either all
+rows are stored or none is. Products that are not in the file remain.`,
 		Example: `  seatkeeper price import products.csv --dry-run
   seatkeeper price import products.csv --vendor acme --from 2027-01-01`,
 		Annotations: cli.Traits(cli.PerTenant),
@@ -51,7 +52,14 @@ all rows are stored or none is. Products that are not in the file remain.`,
 					return fmt.Errorf("%s: %w", args[0], err)
 				}
 				printNotes(a, file.Notes)
-				return c.importProducts(cmd.Context(), &pb.ProductSetRequest{Tenant: tenantOfPrice(a), Products: products, From: start, DryRun: dryRun})
+				for _, text := range file.Warnings {
+					a.Warnf("%s", text)
+				}
+				replaced := c.replacedBy(products)
+				if err := c.importProducts(cmd.Context(), &pb.ProductSetRequest{Tenant: tenantOfPrice(a), Products: products, From: start, DryRun: dryRun}); err != nil {
+					return err
+				}
+				return c.removeReplaced(cmd.Context(), replaced, dryRun)
 			})
 		},
 	}
@@ -84,8 +92,8 @@ func (c *catalog) productsOf(file *productfile.File, vendor string) (products []
 		}
 		products = append(products, p)
 	}
-	if err := c.checkDuplicates(file, products); err != nil {
-		return nil, err
+	if file.VendorMayBeCompany() {
+		c.resolveCompanies(file, products)
 	}
 	for i, p := range products {
 		c.warnOfUnknownFeatures(file.Rows[i].Line, p)
@@ -121,36 +129,6 @@ func (c *catalog) vendorOfProduct(p *pb.Product) (string, error) {
 	}
 	slices.Sort(all)
 	return "", fmt.Errorf("the vendor of %q could be %s", p.Name, strings.Join(slices.Compact(all), " or "))
-}
-
-// checkDuplicates finds the conflicts that the cluster would refuse, so that the error can name the line.
-func (c *catalog) checkDuplicates(file *productfile.File, products []*pb.Product) error {
-	type key struct{ vendor, server, name string }
-	lines := map[key]int{}
-	for i, p := range products {
-		product := key{p.Vendor, p.Server, p.Name}
-		if line, repeated := lines[product]; repeated {
-			return file.Errorf(file.Rows[i].Line, productfile.Product, "%q is also in line %d: merge the rows, or name their servers in a column \"server\"", p.Name, line)
-		}
-		lines[product] = file.Rows[i].Line
-	}
-	unchanged := slices.DeleteFunc(slices.Clone(c.products), func(p *pb.Product) bool { return lines[key{p.Vendor, p.Server, p.Name}] != 0 })
-	owners := map[key]*pb.Product{}
-	for _, p := range slices.Concat(unchanged, products) {
-		for _, feature := range p.Features {
-			owner := owners[key{p.Vendor, p.Server, feature}]
-			if owner == nil || owner == p {
-				owners[key{p.Vendor, p.Server, feature}] = p
-				continue
-			}
-			advice := "list it for only one product, or remove the stored product with `seatkeeper price remove-product`"
-			if line := lines[key{owner.Vendor, owner.Server, owner.Name}]; line != 0 {
-				advice = fmt.Sprintf("remove it from this line or from line %d", line)
-			}
-			return file.Errorf(lines[key{p.Vendor, p.Server, p.Name}], productfile.Features, "%s already belongs to %q: %s", feature, owner.Name, advice)
-		}
-	}
-	return nil
 }
 
 func (c *catalog) warnOfUnknownFeatures(line int, p *pb.Product) {

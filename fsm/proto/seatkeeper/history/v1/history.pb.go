@@ -423,7 +423,9 @@ type Log struct {
 	From int64 `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`
 	To   int64 `protobuf:"varint,5,opt,name=to,proto3" json:"to,omitempty"`
 	// True if the import has been removed. Its chunk then has no records.
-	Removed       bool `protobuf:"varint,6,opt,name=removed,proto3" json:"removed,omitempty"`
+	Removed bool `protobuf:"varint,6,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The features that the daemon listed when it started.
+	Features      []string `protobuf:"bytes,7,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -498,6 +500,13 @@ func (x *Log) GetRemoved() bool {
 		return x.Removed
 	}
 	return false
+}
+
+func (x *Log) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
 }
 
 // Range is the positions after the first one, up to and including the second. A position is the date and the index of a
@@ -2216,14 +2225,15 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\rusage_deleted\x18\f \x01(\x03R\fusageDeleted\x12'\n" +
 	"\x0fdenials_deleted\x18\r \x01(\x03R\x0edenialsDeleted\x12:\n" +
 	"\bpollings\x18\x0e \x03(\v2\x1e.seatkeeper.history.v1.PollingR\bpollings\x12,\n" +
-	"\x03log\x18\x0f \x01(\v2\x1a.seatkeeper.history.v1.LogR\x03log\"\x9c\x01\n" +
+	"\x03log\x18\x0f \x01(\v2\x1a.seatkeeper.history.v1.LogR\x03log\"\xb8\x01\n" +
 	"\x03Log\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x123\n" +
 	"\x06source\x18\x02 \x01(\v2\x1b.seatkeeper.history.v1.PoolR\x06source\x12\x12\n" +
 	"\x04host\x18\x03 \x01(\tR\x04host\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\x03R\x02to\x12\x18\n" +
-	"\aremoved\x18\x06 \x01(\bR\aremoved\"\x8f\x01\n" +
+	"\aremoved\x18\x06 \x01(\bR\aremoved\x12\x1a\n" +
+	"\bfeatures\x18\a \x03(\tR\bfeatures\"\x8f\x01\n" +
 	"\x05Range\x12\x1d\n" +
 	"\n" +
 	"after_date\x18\x01 \x01(\x03R\tafterDate\x12\x1f\n" +

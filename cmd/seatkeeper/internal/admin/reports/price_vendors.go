@@ -1,0 +1,109 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/productfile"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// knows reports whether a license, a mirror or a usage record has a vendor.
+func (c *catalog) knows(vendor string) bool {
+	return slices.ContainsFunc(c.status.Pools, func(p *pb.PoolStatus) bool { return p.Vendor == vendor }) ||
+		slices.ContainsFunc(c.used(), func(sum *pb.UsageSum) bool { return sum.Vendor == vendor })
+}
+
+// mayBeCompany reports whether a vendor is unknown, and is not written like the name of a typical vendor daemon.
+func (c *catalog) mayBeCompany(vendor string) bool {
+	return (vendor != strings.ToLower(vendor) || strings.Contains(vendor, " ")) && !c.knows(vendor)
+}
+
+// resolveCompanies replaces each company in the vendor column with the vendor daemon that has the row's features, or else
+// with the only daemon of the company's other rows.
+func (c *catalog) resolveCompanies(file *productfile.File, products []*pb.Product) {
+	namesDaemons := slices.ContainsFunc(file.Rows, func(row productfile.Row) bool { return row.Vendor != "" && c.knows(row.Vendor) })
+	byCompany := map[string][]*pb.Product{}
+	var companies []string
+	for i, row := range file.Rows {
+		if c.mayBeCompany(row.Vendor) && (!namesDaemons || strings.Contains(row.Vendor, " ")) {
+			if byCompany[row.Vendor] == nil {
+				companies = append(companies, row.Vendor)
+			}
+			byCompany[row.Vendor] = append(byCompany[row.Vendor], products[i])
+		}
+	}
+	for _, company := range companies {
+		var daemons []string
+		var undecided []*pb.Product
+		for _, p := range byCompany[company] {
+			if daemon, err := c.vendorOfProduct(p); err == nil && c.knows(daemon) {
+				p.Vendor = daemon
+				daemons = append(daemons, daemon)
+			} else {
+				undecided = append(undecided, p)
+			}
+		}
+		daemons = slices.Compact(slices.Sorted(slices.Values(daemons)))
+		if len(daemons) > 0 {
+			file.Notes = append(file.Notes, fmt.Sprintf(`%q was read as a company, because its features belong to the vendor %s. `+
+				`If it is a vendor daemon, name the column "Daemon"`, company, strings.Join(daemons, " and ")))
+		}
+		if len(daemons) == 1 {
+			for _, p := range undecided {
+				p.Vendor = daemons[0]
+			}
+		} else if len(undecided) > 0 {
+			file.Warnings = append(file.Warnings, fmt.Sprintf(`%q was read as the vendor daemon of %q. `+
+				`If it is a company, name the column "Company", and import the file again with --vendor DAEMON`, company, undecided[0].Name))
+		}
+	}
+}
+
+// replacedBy returns the stored products that an earlier import put under a wrong vendor. Their successors inherit what the
+// file leaves empty. It warns of other stored products that the file seems to repeat.
+func (c *catalog) replacedBy(products []*pb.Product) (replaced []*pb.Product) {
+	for _, old := range c.products {
+		sameName := func(p *pb.Product) bool { return p.Name == old.Name && p.Server == old.Server }
+		if slices.ContainsFunc(products, func(p *pb.Product) bool { return sameName(p) && p.Vendor == old.Vendor }) {
+			continue
+		}
+		for _, p := range products {
+			inOld := func(feature string) bool { return slices.Contains(old.Features, feature) }
+			if !slices.ContainsFunc(p.Features, inOld) {
+				continue
+			}
+			wrongVendor := sameName(p) && !c.knows(old.Vendor) && c.knows(p.Vendor)
+			if wrongVendor && (c.mayBeCompany(old.Vendor) || old.Seats != nil && old.GetSeats() == p.GetSeats()) {
+				p.Seats = cmp.Or(p.Seats, old.Seats)
+				p.Price = cmp.Or(p.Price, old.Price)
+				p.Renewal = cmp.Or(p.Renewal, old.Renewal)
+				replaced = append(replaced, old)
+				break
+			}
+			samePlace := p.Vendor == old.Vendor && (p.Server == old.Server || p.Server == "" || old.Server == "")
+			if wrongVendor || samePlace && slices.Equal(slices.Sorted(slices.Values(p.Features)), old.Features) {
+				c.a.Warnf("%q may repeat the stored product %q from %s; if so, remove that with `seatkeeper price remove-product`", p.Name, old.Name, old.Vendor)
+				break
+			}
+		}
+	}
+	return replaced
+}
+
+// removeReplaced runs after the successors have been stored, so that a failure loses nothing.
+func (c *catalog) removeReplaced(ctx context.Context, replaced []*pb.Product, dryRun bool) error {
+	for _, p := range replaced {
+		if !dryRun {
+			if _, err := c.client.ProductRemove(ctx, &pb.ProductRemoveRequest{Tenant: p.Tenant, Vendor: p.Vendor, Server: p.Server, Name: p.Name}); err != nil {
+				return fmt.Errorf("failed to remove %q from the wrong vendor %s; import the file again: %w", p.Name, p.Vendor, cli.APIError(err))
+			}
+		}
+		printNotes(c.a, []string{fmt.Sprintf("%q replaces the product of that name from the unknown vendor %q", p.Name, p.Vendor)})
+	}
+	return nil
+}
