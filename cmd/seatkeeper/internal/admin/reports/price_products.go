@@ -93,7 +93,7 @@ func (c *catalog) productsOf(file *productfile.File, vendor string) (products []
 		products = append(products, p)
 	}
 	if file.VendorMayBeCompany() {
-		c.resolveCompanies(file, products)
+		c.resolveCompanies(file, products, vendor)
 	}
 	for i, p := range products {
 		c.warnOfUnknownFeatures(file.Rows[i].Line, p)

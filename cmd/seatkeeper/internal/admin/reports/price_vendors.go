@@ -24,8 +24,8 @@ func (c *catalog) mayBeCompany(vendor string) bool {
 }
 
 // resolveCompanies replaces each company in the vendor column with the vendor daemon that has the row's features, or else
-// with the only daemon of the company's other rows.
-func (c *catalog) resolveCompanies(file *productfile.File, products []*pb.Product) {
+// with the only daemon of the company's other rows. The vendor from --vendor takes precedence over those daemons.
+func (c *catalog) resolveCompanies(file *productfile.File, products []*pb.Product, vendor string) {
 	namesDaemons := slices.ContainsFunc(file.Rows, func(row productfile.Row) bool { return row.Vendor != "" && c.knows(row.Vendor) })
 	byCompany := map[string][]*pb.Product{}
 	var companies []string
@@ -42,15 +42,15 @@ func (c *catalog) resolveCompanies(file *productfile.File, products []*pb.Produc
 		var undecided []*pb.Product
 		for _, p := range byCompany[company] {
 			if daemon, err := c.vendorOfProduct(p); err == nil && c.knows(daemon) {
-				p.Vendor = daemon
-				daemons = append(daemons, daemon)
+				p.Vendor = cmp.Or(vendor, daemon)
+				daemons = append(daemons, p.Vendor)
 			} else {
 				undecided = append(undecided, p)
 			}
 		}
 		daemons = slices.Compact(slices.Sorted(slices.Values(daemons)))
 		if len(daemons) > 0 {
-			file.Notes = append(file.Notes, fmt.Sprintf(`%q was read as a company, because its features belong to the vendor %s. `+
+			file.Notes = append(file.Notes, fmt.Sprintf(`%q was read as a company, and its products were given the vendor %s. `+
 				`If it is a vendor daemon, name the column "Daemon"`, company, strings.Join(daemons, " and ")))
 		}
 		if len(daemons) == 1 {
