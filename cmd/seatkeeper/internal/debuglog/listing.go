@@ -7,7 +7,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
-var listStart = lazyregexp.New(`^Server started on \S+ for:`)
+var (
+	listStart = lazyregexp.New(`^Server started on \S+ for:`)
+	// listEnd matches an empty line or a sentence, such as "EXTERNAL FILTERS are OFF".
+	listEnd = lazyregexp.New(`^$|[:"(]| (is|are) `)
+)
 
 // listing is the features that a vendor daemon listed at its latest start. They show that an unused feature exists.
 type listing struct {
@@ -17,8 +21,7 @@ type listing struct {
 	open bool
 }
 
-// noteListing reads the line "Server started on HOST for:" and the lines that continue it. Those have one name, or several
-// names with tabs between them.
+// noteListing reads the line "Server started on HOST for:" and the lines that continue it.
 func (r *reader) noteListing(l *line) {
 	names := l.message
 	list := r.listings[l.vendor]
@@ -27,7 +30,7 @@ func (r *reader) noteListing(l *line) {
 		list = &listing{open: true}
 		r.listings[strings.Clone(l.vendor)] = list
 	} else if list != nil && list.open {
-		list.open = strings.Contains(names, "\t") || len(strings.Fields(names)) == 1
+		list.open = !listEnd.MatchString(names)
 	}
 	if list == nil || !list.open {
 		return
