@@ -220,7 +220,7 @@ func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, histor
 	return s.selected(rows), c, nil
 }
 
-// addListed gives a row to each feature of a product that a debug log lists, even if nobody used it. If the product names
+// addListed gives a row to each feature of a product that a debug log lists, even if it is unused. If the product names
 // no server, the records of the feature decide where it is.
 func (s *survey) addListed(r reader, to lease.Date) {
 	for _, p := range s.products {

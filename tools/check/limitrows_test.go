@@ -39,6 +39,7 @@ var limitRows = map[string]string{
 	"debuglog.maxOpen":          "Open checkouts of one vendor daemon in a debug log",
 	"history.MaxLogLead":        "Time by which a debug log may be ahead of the cluster",
 	"history.MaxLogBatch":       "Checkouts and denials in one request of an import",
+	"history.MaxListedBytes":    "Names of the features that one import lists",
 	"debuglog.maxShareRules":    "Sharing rules of one import or mirror",
 	"history.MaxSharedSeat":     "Highest number of a shared seat in an import",
 	"lease.MaxLogImportChanges": "Imports that one request removes",

@@ -50,7 +50,7 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		s.expect(t, cli.ExitOK, "price import --dry-run "+good, "3 added", "nothing was stored")
 		s.expect(t, cli.ExitError1, "price import "+file("cad;;1;1;;\nview;;1;1;;\n"), "line 3, column 2", "flex or other")
 		s.expect(t, cli.ExitError1, "price import "+file("new;;1;1;;\n"), "line 2", "unknown", "--vendor")
-		s.expect(t, cli.ExitError1, "price import "+file("A;cad;1;1;;\nA;cad;;1;;\n"), "cannot be added up")
+		s.expect(t, cli.ExitUsage, "price import "+file("A;cad;1;1;;\nA;cad;;1;;\n"), "cannot be added up")
 		s.waitForReportRows(t, "price products", columns)
 
 		s.expect(t, cli.ExitOK, "price import --from 2020-01-01 "+good, "3 added")
