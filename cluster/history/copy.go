@@ -54,7 +54,7 @@ func (c *Copy) Finish(ctx context.Context, from lease.Date) (coverage Coverage, 
 	if err := read(func(r *Reader) error {
 		for day := DayOf(r.oldestRecord(Usage)); day <= r.at.Date && r.at.Date > 0; day += Day {
 			// The verdicts are missing from the newest days, and from days with gaps.
-			undecided, err := r.number("SELECT 1 FROM denials WHERE date >= ? AND date < ? AND queued = 0 AND NOT decided", day, day+Day)
+			undecided, err := r.number("SELECT 1 FROM denials WHERE date >= ? AND date < ? AND queued = 0 AND "+isUndecided, day, day+Day)
 			head, headErr := r.summary(day, 0)
 			err = cmp.Or(err, headErr)
 			outdated := func() bool { return head == nil || undecided != 0 || r.lackingFor(day, r.Now()) < head.Lacking }

@@ -77,7 +77,7 @@ func (u *update) addDenial(d *hv1.Denial) error {
 	}
 	added, err := u.exec("INSERT OR IGNORE INTO denials VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)",
 		d.Date, d.Index, d.Event, pool, holder, int64(d.Count), int64(d.Drawn), d.Reason, d.Final, d.Queued, d.Wait, d.Session,
-		orNull(d.InstanceId), d.Decided, d.Retry, d.Served, d.Capped)
+		orNull(d.InstanceId), decidedColumn(d), d.Retry, d.Served, d.Capped)
 	u.DenialBytes += added * int64(rowBytes+2*(len(d.Reason)+len(d.InstanceId)))
 	if err != nil || d.Rule == "" {
 		return err

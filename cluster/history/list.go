@@ -175,7 +175,7 @@ func (r *Reader) addVerdicts(list []*hv1.Denial, f *Filter) error {
 	}
 	return r.decide(from, to, r.attemptsOf(from, to, f, false), func(decided *hv1.Denial) error {
 		if d := undecided[DenialKey(decided)]; d != nil {
-			d.Retry, d.Served = decided.Retry, decided.Served
+			d.Retry, d.Served, d.Elsewhere = decided.Retry, decided.Served, decided.Elsewhere
 		}
 		return nil
 	})

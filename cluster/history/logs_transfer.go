@@ -70,6 +70,7 @@ func (s *scanner) exportLog(c *chunker, sel Selection) error {
 				d.Decided = false // the receiver may have other records around it
 				d.Retry = false
 				d.Served = 0
+				d.Elsewhere = false
 				c.Denials = append(c.Denials, d)
 				return c.added()
 			})

@@ -359,5 +359,6 @@ func brief(l *hv1.Timeline) *hv1.Timeline {
 
 func badPoolUse(u *hv1.PoolUse) bool {
 	badNeeds := func(n *hv1.Needs) bool { return len(n.Interactive) != len(n.Seats) || len(n.Batch) != len(n.Seats) }
-	return u.Pool == nil || len(u.Timeline.GetLevels()) != len(u.Timeline.GetLevelTimes()) || slices.ContainsFunc(u.Needs, badNeeds)
+	return u.Pool == nil || len(u.Timeline.GetLevels()) != len(u.Timeline.GetLevelTimes()) || slices.ContainsFunc(u.Needs, badNeeds) ||
+		u.NeedsIfShared != nil && badNeeds(u.NeedsIfShared)
 }

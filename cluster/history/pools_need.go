@@ -25,11 +25,12 @@ const (
 // finishPools returns the use of each pool in a finished tally, with the seats that its requests needed.
 func (r *Reader) finishPools(all *servers, rules func(*hv1.Pool) *plan.Rules) (list []*hv1.PoolUse, err error) {
 	t := all.tally
-	needs := map[*group]*plan.Need{}
+	needs := groupNeeds{}
 	count := lease.Date(min(1+all.records/recordsPerSlice, int(Day/Quarter)))
 	for i := range count {
 		edge := func(i lease.Date) lease.Date { return t.from() + (t.to()-t.from())*i/count }
-		x := &needReader{Reader: r, servers: all, from: edge(i), to: edge(i + 1), inputs: map[*server]*plan.Input{}}
+		x := &needReader{Reader: r, servers: all, from: edge(i), to: edge(i + 1), inputs: map[*server]*plan.Input{},
+			passedOn: map[servedRequest][]*server{}, overflows: map[overflow]bool{}}
 		if err := x.read(); err != nil {
 			return nil, err
 		}
@@ -47,6 +48,10 @@ func (r *Reader) finishPools(all *servers, rules func(*hv1.Pool) *plan.Rules) (l
 	}
 	for g, need := range needs {
 		g.use.Needs = encodeNeed(*need)
+		g.use.DeniedHolders = need.DeniedHolders
+		if !maps.Equal(need.Shared, need.Likely) {
+			g.use.NeedsIfShared = encodeCurve(need.Shared)
+		}
 	}
 	for _, s := range all.all {
 		list = append(list, s.finish()...)
@@ -60,7 +65,18 @@ type needReader struct {
 	servers  *servers
 	from, to lease.Date
 	inputs   map[*server]*plan.Input
+	// passedOn has the servers that denied a request before another one served it.
+	passedOn  map[servedRequest][]*server
+	overflows map[overflow]bool
 }
+
+type servedRequest struct {
+	tenant, feature, user string
+	served                int64
+}
+
+// overflow says that one server has served requests that another had denied.
+type overflow struct{ from, to *server }
 
 // lookBack returns the date from which records matter for a period. Had earlier requests been served, they might still hold
 // their seats.
@@ -106,11 +122,14 @@ func (x *needReader) eachInput(p *hv1.Pool, h *hv1.Holder, count, drawn int32, v
 
 // readAttempts adds the denials and waits. The input of a feature that has any looks back further.
 func (x *needReader) readAttempts(first, last lease.Date) error {
-	w := inRange(x.dates(first, last)).ofPools(x.servers.tally.filter, true)
-	return x.countedDenials(w, true, func(d *hv1.Denial) error {
+	add := func(d *hv1.Denial) error {
 		x.eachInput(x.Locate(d.Index, d.Pool), d.Holder, d.Count, d.Drawn, func(s *server, u poolUse, count int) {
 			in := x.inputs[s]
-			if d.Capped || lease.Date(d.Date) < x.lookBack(s) {
+			key := servedRequest{s.source.Tenant, s.source.Feature, d.Holder.User, d.Served}
+			if d.Elsewhere && x.from <= lease.Date(d.Served) && len(x.passedOn) < maxCached && !slices.Contains(x.passedOn[key], s) {
+				x.passedOn[key] = append(x.passedOn[key], s)
+			}
+			if d.Capped || d.Elsewhere || lease.Date(d.Date) < x.lookBack(s) {
 				return
 			}
 			in.From = x.lookBack(s)
@@ -122,7 +141,14 @@ func (x *needReader) readAttempts(first, last lease.Date) error {
 			in.AddDenial(&record)
 		})
 		return nil
-	})
+	}
+	f := x.servers.tally.filter
+	for day := DayOf(first); day < last; day += Day {
+		if err := x.eachDenial(max(day, first), min(day+Day, last), f, true, add); err != nil {
+			return err
+		}
+	}
+	return x.countedDenials(inRange(x.dates(first, last)).and("queued != 0").ofPools(f, true), true, add)
 }
 
 // readLeases adds the leases. Their spans arrive from the newest to the oldest, so a lease is complete at its grant.
@@ -198,13 +224,27 @@ func (x *needReader) addLease(l span) {
 		if record.Reason == 0 && (l.Ending == ended || l.until < in.To) {
 			record.Reason = lease.ReleasedNormal
 		}
-		in.AddLease(&record)
+		for _, from := range x.passedOn[servedRequest{s.source.Tenant, s.source.Feature, l.Holder.User, l.Start}] {
+			if from != s && lease.Date(l.Start) < x.to {
+				x.overflows[overflow{from, s}] = true
+			}
+		}
+		if l.Index < 0 && l.SharedSeat == 0 {
+			in.AddLeaseWithoutRule(&record)
+		} else {
+			in.AddLease(&record)
+		}
 	})
 }
 
 // measure adds the needs of a server's requests to those of its groups.
-func (x *needReader) measure(s *server, in *plan.Input, needs map[*group]*plan.Need) error {
+func (x *needReader) measure(s *server, in *plan.Input, needs groupNeeds) error {
+	shared, deniedHolders := in.WithSharedSeats(x.from, x.to)
 	model, err := plan.NewModel(in)
+	var sharedModel *plan.Model
+	if err == nil && shared != nil {
+		sharedModel, err = plan.NewModel(shared)
+	}
 	if err != nil {
 		return err
 	}
@@ -219,12 +259,40 @@ func (x *needReader) measure(s *server, in *plan.Input, needs map[*group]*plan.N
 		if err != nil {
 			return err
 		}
-		if needs[g] == nil {
-			needs[g] = &plan.Need{}
+		if sharedModel != nil {
+			ifShared, err := sharedModel.Need(x.ctx, sel)
+			if err != nil {
+				return err
+			}
+			need.Shared = ifShared.Likely
 		}
-		needs[g].Add(need)
+		need.DeniedHolders = deniedHolders
+		needs.add(g, need)
+		if key.level == ofServer {
+			x.countForNextServers(s, need.Likely.Sum(), needs)
+		}
 	}
 	return nil
+}
+
+// countForNextServers adds a server's requests to the servers that take its overflow, as requests that need none of their
+// seats. The target then applies to the search path as a whole, and not to the few requests that reach its end.
+func (x *needReader) countForNextServers(s *server, requests plan.Requests, needs groupNeeds) {
+	none := plan.Curve{0: requests}
+	for o := range x.overflows {
+		if o.from == s {
+			needs.add(o.to.groups[groupKey{level: ofServer}], plan.Need{Likely: none, Low: none, High: none, Shared: none})
+		}
+	}
+}
+
+type groupNeeds map[*group]*plan.Need
+
+func (needs groupNeeds) add(g *group, need plan.Need) {
+	if needs[g] == nil {
+		needs[g] = &plan.Need{}
+	}
+	needs[g].Add(need)
 }
 
 // UsageOf converts a lease record for the model of demand.
@@ -240,7 +308,7 @@ func DenialOf(d *hv1.Denial) usage.Denial {
 	p := d.Pool
 	return usage.Denial{Date: lease.Date(d.Date), Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Variant: p.Variant,
 		Count: int(d.Count), Session: SessionOf(d.Session), Principal: countedAs(d.Holder), Reason: lease.Reason(d.Reason), Final: d.Final,
-		Queued: lease.Date(d.Queued), InstanceID: d.InstanceId, Wait: time.Duration(d.Wait) * time.Millisecond}
+		Retry: d.Retry, Served: lease.Date(d.Served), Queued: lease.Date(d.Queued), InstanceID: d.InstanceId, Wait: time.Duration(d.Wait) * time.Millisecond}
 }
 
 // countedAs returns a client with its user and host spelled as the reports count them.
@@ -256,32 +324,42 @@ func encodeNeed(need plan.Need) (list []*hv1.Needs) {
 		curves = curves[:min(1, len(need.Likely))]
 	}
 	for _, c := range curves {
-		encoded := &hv1.Needs{}
-		for _, seats := range slices.Sorted(maps.Keys(c)) {
-			encoded.Seats = append(encoded.Seats, int64(seats))
-			encoded.Interactive = append(encoded.Interactive, c[seats].Interactive)
-			encoded.Batch = append(encoded.Batch, c[seats].Batch)
-		}
-		list = append(list, encoded)
+		list = append(list, encodeCurve(c))
 	}
 	return list
 }
 
+func encodeCurve(c plan.Curve) *hv1.Needs {
+	encoded := &hv1.Needs{}
+	for _, seats := range slices.Sorted(maps.Keys(c)) {
+		encoded.Seats = append(encoded.Seats, int64(seats))
+		encoded.Interactive = append(encoded.Interactive, c[seats].Interactive)
+		encoded.Batch = append(encoded.Batch, c[seats].Batch)
+	}
+	return encoded
+}
+
+func decodeCurve(encoded *hv1.Needs) plan.Curve {
+	c := make(plan.Curve, len(encoded.Seats))
+	for i, seats := range encoded.Seats {
+		c.Add(int(seats), plan.Requests{Interactive: encoded.Interactive[i], Batch: encoded.Batch[i]})
+	}
+	return c
+}
+
 // NeedOf returns the needs of a pool's requests.
 func NeedOf(u *hv1.PoolUse) plan.Need {
-	var curves []plan.Curve
-	for _, encoded := range u.Needs {
-		c := make(plan.Curve, len(encoded.Seats))
-		for i, seats := range encoded.Seats {
-			c.Add(int(seats), plan.Requests{Interactive: encoded.Interactive[i], Batch: encoded.Batch[i]})
-		}
-		curves = append(curves, c)
+	if len(u.Needs) == 0 {
+		return plan.Need{DeniedHolders: u.DeniedHolders}
 	}
-	switch len(curves) {
-	case 0:
-		return plan.Need{}
-	case 3:
-		return plan.Need{Likely: curves[0], Low: curves[1], High: curves[2]}
+	likely := decodeCurve(u.Needs[0])
+	need := plan.Need{Likely: likely, Low: likely, High: likely, Shared: likely, DeniedHolders: u.DeniedHolders}
+	if len(u.Needs) == 3 {
+		need.Low = decodeCurve(u.Needs[1])
+		need.High = decodeCurve(u.Needs[2])
 	}
-	return plan.Need{Likely: curves[0], Low: curves[0], High: curves[0]}
+	if u.NeedsIfShared != nil {
+		need.Shared = decodeCurve(u.NeedsIfShared)
+	}
+	return need
 }

@@ -218,10 +218,10 @@ func missingUsage(head *hv1.Summary) (total lease.Date) {
 const weightOfDay = 1000
 
 // lackingFor measures how many records that matter for a day's summary are lacking. The records of debug logs lower the
-// measure, so a summary is computed again when its day gains such records. The measure is also one lower than in releases
-// whose summaries lack the use of each pool, so that those are computed again.
+// measure, so a summary is computed again when its day gains such records. The measure is also lower than in releases
+// that made their summaries by other rules, so that those are computed again.
 func (s *state) lackingFor(day, now lease.Date) int64 {
-	score := s.unrecorded(day, now) - 1
+	score := s.unrecorded(day, now) - 2
 	for i := range s.logs {
 		for _, held := range s.logs[i].Held {
 			score -= weightOfLog(held, day)
@@ -383,8 +383,9 @@ func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
 			decided = nil
 		}
 		for _, x := range decided {
-			if err := u.run("UPDATE denials SET decided = 1, retry = ?, served = ? WHERE (date, log_index, event) = (?, ?, ?)",
-				x.Retry, x.Served, x.Date, x.Index, x.Event); err != nil {
+			x.Decided = true
+			if err := u.run("UPDATE denials SET decided = ?, retry = ?, served = ? WHERE (date, log_index, event) = (?, ?, ?)",
+				decidedColumn(x), x.Retry, x.Served, x.Date, x.Index, x.Event); err != nil {
 				return err
 			}
 		}

@@ -2,6 +2,7 @@ package history
 
 import (
 	"iter"
+	"slices"
 	"time"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
@@ -11,6 +12,24 @@ import (
 
 // verdictWindow is how far before and after a denial the records matter for its verdict.
 const verdictWindow = lease.Date(usage.ServedWithin / time.Millisecond)
+
+// The column "decided" has one of these values if a verdict is stored. The value 1 marks the verdict of an earlier release,
+// which is ignored.
+const (
+	decidedHere      = 2
+	decidedElsewhere = 3
+	isUndecided      = "decided < 2"
+)
+
+func decidedColumn(d *hv1.Denial) int64 {
+	switch {
+	case !d.Decided:
+		return 0
+	case d.Elsewhere:
+		return decidedElsewhere
+	}
+	return decidedHere
+}
 
 // Unmet reports whether a denied attempt is a true denial.
 func Unmet(d *hv1.Denial) bool {
@@ -26,7 +45,7 @@ func (r *Reader) attemptsOf(from, to lease.Date, f *Filter, payers bool) where {
 // eachDenial visits the denied attempts of a period within one day, with their verdicts and in no particular order.
 func (r *Reader) eachDenial(from, to lease.Date, f *Filter, payers bool, visit func(*hv1.Denial) error) error {
 	w := r.attemptsOf(from, to, f, payers)
-	switch undecided, err := r.number("SELECT 1 FROM denials WHERE NOT decided AND "+w.text, w.args...); {
+	switch undecided, err := r.number("SELECT 1 FROM denials WHERE "+isUndecided+" AND "+w.text, w.args...); {
 	case err != nil:
 		return err
 	case undecided == 0:
@@ -57,6 +76,7 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 		if date := lease.Date(d.Date); from <= date && date < to && failed == nil {
 			d.Retry = v.Retry || isProbe(d)
 			d.Served = int64(v.Served)
+			d.Elsewhere = v.Elsewhere
 			failed = visit(d)
 		}
 	})
@@ -77,10 +97,13 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 	// Sweep backward through the denials and the starts and ends of leases. A denial in the same millisecond as a grant
 	// counts as coming after the grant.
 	var held starts[span]
+	var servers serverNumbers
 	begin := func(at lease.Date, s span) {
 		a := attemptOf(at, s.Pool, s.Holder, s.Count, s.Session, s.InstanceId)
 		demand.Holding(&a, -1)
 		if s.granted() {
+			a.Server = servers.of(s.Index, r.Locate(s.Index, s.Pool))
+			a.Held = s.until - s.from
 			demand.Granted(&a)
 		}
 	}
@@ -89,14 +112,16 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 		for ; more && lease.Date(d.Date) >= date && failed == nil; d, more = next() {
 			held.takeSince(lease.Date(d.Date)+1, begin)
 			a := attemptOf(lease.Date(d.Date), d.Pool, d.Holder, d.Count, d.Session, d.InstanceId)
+			a.Server = servers.of(d.Index, r.Locate(d.Index, d.Pool))
+			a.Reason = lease.Reason(d.Reason)
 			demand.Denied(d, &a, d.Final)
 		}
 		held.takeSince(date, begin)
 	}
-	// Only the leases of users who were denied can matter.
+	// Only the leases of users who were denied can matter. Those of other features can be fallbacks.
 	const user = "iif(ignore_case, user_key, user)"
 	ofDenied := func(w where) where {
-		return ofFeatures(w).and("+holder IN (SELECT id FROM holders WHERE stream = ? AND used_until > ? AND "+user+" IN (SELECT "+user+
+		return w.and("+holder IN (SELECT id FROM holders WHERE stream = ? AND used_until > ? AND "+user+" IN (SELECT "+user+
 			" FROM holders WHERE id IN (SELECT holder FROM denials WHERE "+denied.text+")))", append([]any{int64(Usage), first}, denied.args...)...)
 	}
 	for day := DayOf(last - 1); day >= DayOf(first); day -= Day {
@@ -117,7 +142,21 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 	return failed
 }
 
+// serverNumbers numbers the third-party license servers from 1. Seatkeeper's own seats have the number 0.
+type serverNumbers []Source
+
+func (known *serverNumbers) of(index int64, p *hv1.Pool) int {
+	if index >= 0 && !External(p) {
+		return 0
+	}
+	if i := slices.IndexFunc(*known, sourceOf(p).mayBe); i >= 0 {
+		return i + 1
+	}
+	*known = append(*known, sourceOf(p))
+	return len(*known)
+}
+
 func attemptOf(date lease.Date, p *hv1.Pool, h *hv1.Holder, count int32, session []byte, instance string) usage.Attempt {
-	return usage.Attempt{Date: date, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version, Count: int(count), Session: SessionOf(session),
+	return usage.Attempt{Date: date, Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Count: int(count), Session: SessionOf(session),
 		User: NameKey(h, h.User), Host: NameKey(h, h.Host), InstanceID: instance}
 }

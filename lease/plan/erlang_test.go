@@ -128,7 +128,8 @@ func TestPlanAgreesWithErlang(t *testing.T) {
 				r := mustPlan(t, in)
 				got := 100 * float64(r.Outcomes[0].Refused) / float64(r.Requests)
 				t.Logf("seed %d: recommended %d (formula %d); %d seats refuse %.1f%% (formula %.1f%%)", *seed+s, r.Recommended, c.needed, c.few, got, c.formula(c.erlangs, c.few))
-				if mean += got / 3; r.Requests != requests || r.Recommended < c.needed-c.off || r.Recommended > c.needed+c.off {
+				// Jobs without IDs that start within a second look like a burst of retries, and the plan must count them as ambiguous.
+				if mean += got / 3; r.Requests+r.AmbiguousRetries != requests || r.Recommended < c.needed-c.off || r.Recommended > c.needed+c.off {
 					t.Errorf("seed %d: %d requests, %d seats", *seed+s, r.Requests, r.Recommended)
 				}
 			}

@@ -83,8 +83,13 @@ func lacking(gaps []Gap, from, to millis) (total millis) {
 // AddLease adds a finished or active lease. An Input accepts records in any order, and keeps the most recent ones that
 // fit its limits. The result is false if the lease ended too early to be kept, so a caller that reads the newest records
 // first can stop. Leases that overlap and have the same nonzero Charge share their seats.
-func (in *Input) AddLease(u *lease.UsageRecord) bool {
-	r := record{kind: leaseRecord, start: u.StartDate, date: u.EndDate, release: u.Reason, charge: u.Charge, wait: waitOf(u.Wait)}
+func (in *Input) AddLease(u *lease.UsageRecord) bool { return in.addLease(u, false) }
+
+// AddLeaseWithoutRule is like AddLease, for a lease of which it is unknown whether it shares its seats.
+func (in *Input) AddLeaseWithoutRule(u *lease.UsageRecord) bool { return in.addLease(u, true) }
+
+func (in *Input) addLease(u *lease.UsageRecord, mayShare bool) bool {
+	r := record{kind: leaseRecord, start: u.StartDate, date: u.EndDate, release: u.Reason, charge: u.Charge, wait: waitOf(u.Wait), mayShare: mayShare}
 	if u.Reason == 0 { // the lease is still active
 		r.date = math.MaxInt64
 	}
@@ -94,6 +99,7 @@ func (in *Input) AddLease(u *lease.UsageRecord) bool {
 // AddDenial adds a denial or a queue wait. Its result has the same meaning as that of AddLease.
 func (in *Input) AddDenial(d *usage.Denial) bool {
 	r := record{kind: denialRecord, start: d.Date, date: d.Date, result: resultOf(d.Reason), final: d.Final, wait: waitOf(d.Wait)}
+	r.unmet = !d.Retry && d.Served == 0 && d.Queued == 0
 	r.oversized = d.Reason == lease.TooManyRequested
 	if d.Queued != 0 {
 		r.kind = waitRecord
@@ -148,6 +154,8 @@ type record struct {
 	result            result
 	final             bool
 	oversized         bool // the request was for more seats than are licensed
+	unmet             bool // a true denial
+	mayShare          bool // a lease without a sharing rule
 	release           lease.Release
 }
 

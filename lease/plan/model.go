@@ -128,7 +128,7 @@ func (m *Model) Need(ctx context.Context, sel Selection) (Need, error) {
 			round += weight
 		}
 	}
-	return Need{curves[likely], curves[lowest], curves[highest]}, ctx.Err()
+	return Need{Likely: curves[likely], Low: curves[lowest], High: curves[highest], Shared: curves[likely]}, ctx.Err()
 }
 
 // measurement puts requests on a ladder, and counts their needs.

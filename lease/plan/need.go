@@ -61,18 +61,34 @@ func (c Curve) Seats(target float64) int {
 }
 
 // Need has one curve for each reading of the attempts that may be either retries or separate jobs.
-type Need struct{ Likely, Low, High Curve }
+type Need struct {
+	Likely, Low, High Curve
+	// Shared is Likely for the case that the leases without a sharing rule share a seat by user and host.
+	Shared Curve
+	// DeniedHolders counts the true denials that such a rule would have prevented, and that therefore speak against it.
+	DeniedHolders int64
+}
+
+// manyDeniedHolders is how many DeniedHolders prove that seats are not shared.
+const manyDeniedHolders = 3
 
 // Add includes the requests of another period.
 func (n *Need) Add(other Need) {
 	if n.Likely == nil {
-		*n = Need{Curve{}, Curve{}, Curve{}}
+		*n = Need{Likely: Curve{}, Low: Curve{}, High: Curve{}, Shared: Curve{}}
 	}
-	for _, pair := range [][2]Curve{{n.Likely, other.Likely}, {n.Low, other.Low}, {n.High, other.High}} {
+	n.DeniedHolders += other.DeniedHolders
+	for _, pair := range [][2]Curve{{n.Likely, other.Likely}, {n.Low, other.Low}, {n.High, other.High}, {n.Shared, other.Shared}} {
 		for need, requests := range pair[1] {
 			pair[0].Add(need, requests)
 		}
 	}
+}
+
+// SeatsIfShared returns the seats for a target if sessions share seats, and whether that is possible and saves any.
+func (n Need) SeatsIfShared(target float64) (seats int, matters bool) {
+	seats = n.Shared.Seats(target)
+	return seats, n.DeniedHolders < manyDeniedHolders && seats < n.Likely.Seats(target)
 }
 
 // Recommendation is the number of seats that keeps the refused requests below a target.

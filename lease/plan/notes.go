@@ -15,10 +15,6 @@ const fewRefusals = 30
 // findings explains the recommendation.
 func findings(in *Input, r *Result) (list []string) {
 	rec := in.Recommendation
-	if rec.Low < rec.High {
-		list = append(list, fmt.Sprintf("You need %d to %d seats: %d if the ambiguous attempts were retries, and %d if they were separate jobs. "+
-			"An instance ID for each job removes this uncertainty, but a debug log has none.", rec.Low, rec.High, rec.Low, rec.High))
-	}
 	if rec.Interactive > 0 {
 		note := fmt.Sprintf("Batch accounts made %.0f%% of the requests. Interactive users need %s.",
 			100-percent(r.Recorded.InteractiveRequests, r.Requests), plural(rec.Interactive, "seat"))
@@ -91,7 +87,8 @@ func assumptions(h *history, r *Result, target float64) []string {
 	}
 	return []string{
 		fmt.Sprintf("Assumption: an attempt is a retry if its session or instance ID was denied in the previous %.0f minutes, or if its user and host were denied "+
-			"in the previous %.0f minutes while that user held fewer than %d leases.", usage.ServedWithin.Minutes(), usage.RestartWithin.Minutes(), usage.ParallelLeases),
+			"in the previous %.0f minutes while that user held fewer than %d leases, or if it is part of a burst of rapid attempts.",
+			usage.ServedWithin.Minutes(), usage.RestartWithin.Minutes(), usage.ParallelLeases),
 		"Assumption: " + length + ".",
 		"Assumption: " + refusal + ".",
 		fmt.Sprintf("Assumption: a user who makes more than %d requests in a day is a batch account on that day. The target of %g%% applies to all requests, "+

@@ -214,8 +214,6 @@ func TestPlanRecommendsARangeOfSeatsIfDenialsMayBeRetriesOrSeparateRequests(t *t
 		if got := fmt.Sprint(r.Requests, r.Retries, r.AmbiguousRetries, r.Recommended, r.RecommendedHigh); got != want {
 			t.Errorf("instances %q: got %s, want %s", instances, got, want)
 		}
-		if wantNote(t, r, "Assumption: an attempt is a retry"); instances == "" {
-			wantNote(t, r, "You need 2 to 6 seats")
-		}
+		wantNote(t, r, "Assumption: an attempt is a retry")
 	}
 }

@@ -15,18 +15,18 @@ import (
 type reading int
 
 const (
-	// likely joins them unless the user holds several leases, as the denials report does.
+	// likely joins them as the denials report does: if they are rapid, or if the user holds few leases.
 	likely reading = iota
 	// lowest joins all of them.
 	lowest
-	// highest joins only the sequential attempts.
+	// highest joins only the sequential attempts of a user who holds few leases.
 	highest
 )
 
 const (
 	restartWithin = millis(usage.RestartWithin / time.Millisecond)
 	// Attempts that are at most rapidPause apart come from a program.
-	rapidPause = millis(5 * time.Second / time.Millisecond)
+	rapidPause = millis(usage.Moment / time.Millisecond)
 )
 
 // findSequentialAttempts marks the attempts that cannot reasonably be parallel jobs. An account that runs such jobs asks
@@ -116,6 +116,7 @@ func (h *history) retries(how reading) (next []int32, trueDenials int) {
 			trueDenials++
 		}
 	})
+	d.SplitBursts = how == highest
 	for _, e := range events {
 		a := &h.attempts[e.attempt]
 		x := usage.Attempt{ID: int(e.attempt) + 1, Date: a.end(), Version: a.who.version, Count: a.who.count}

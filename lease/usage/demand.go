@@ -15,8 +15,17 @@ const RestartWithin = 10 * time.Minute
 // who retries may well have one or two other windows open.
 const ParallelLeases = 3
 
+// Moment is the longest pause between the attempts of a program that retries in a loop, or that asks several servers in turn.
+const Moment = 5 * time.Second
+
 const (
-	// maxTracked limits the grants and the denials that a Demand remembers, which keeps its memory below about 30 MB.
+	// fallbackWithin is how soon a grant of another feature must follow a denial to replace it.
+	fallbackWithin = 2 * time.Second
+	// minBurst is how many attempts in a row show a loop. Fewer of them are often jobs that start close together by chance.
+	minBurst = 4
+	// otherFeature is the home of a request that another feature has served.
+	otherFeature = -1
+	// maxTracked limits the grants and the denials that a Demand remembers, which keeps its memory below about 40 MB.
 	maxTracked = 1 << 15
 	// grantsPerRequester is how many of a requester's next grants are compared with a denial.
 	grantsPerRequester = 8
@@ -31,6 +40,12 @@ type Attempt struct {
 	User, Host, InstanceID   string
 	// ID is an optional nonzero number by which Verdict.Next refers to this attempt.
 	ID int
+	// The remaining fields matter only if the attempts are for several servers or features. Server is a number from 0 up
+	// that identifies the license server. Reason is that of a denial, and Held is the length of a lease in milliseconds.
+	Server int
+	Vendor string
+	Reason lease.Reason
+	Held   lease.Date
 }
 
 // Verdict says what became of a denied attempt.
@@ -42,6 +57,8 @@ type Verdict struct {
 	// Next is the ID of the granted or denied attempt that directly repeats this one, or 0 if there is none. No two
 	// verdicts have the same Next.
 	Next int
+	// Elsewhere is true if the request ended at another server or with another feature, and counts as demand only there.
+	Elsewhere bool
 }
 
 // Unmet reports whether the attempt is a true denial: the first attempt of a request that was not served in time.
@@ -57,17 +74,23 @@ func LacksSeats(r lease.Reason) bool {
 //
 //   - They have the same session or the same instance ID.
 //   - They have the same user and host and no instance ID, and the user held fewer than ParallelLeases leases of the
-//     feature when the earlier attempt was denied.
+//     feature when the earlier attempt was denied, or the attempts are part of a burst. A burst is attempts that are less than
+//     a second apart, or at least four attempts that are each at most a Moment apart.
 //
 // Pass the events to a Demand from the newest to the oldest, and then call Flush. A verdict is right if the events cover
 // ServedWithin before and after the denial. T identifies a denial to the caller.
 type Demand[T any] struct {
+	// SplitBursts makes even the rapid attempts of a user who holds ParallelLeases leases count as separate jobs.
+	SplitBursts bool
+
 	decide  func(T, Verdict)
 	holding map[requester]int // leases by user
 	grants  map[requester][]*grant
 	granted []grantOf // newest first
 	denials map[requester]*denial[T]
 	denied  []*denial[T] // newest first
+	// fallbacks has the next grant of any feature to each program, if it can replace a denied one.
+	fallbacks map[requester]*grant
 }
 
 // requester has either a session, an instance, or a user with an optional host.
@@ -80,13 +103,16 @@ type grant struct {
 	date    lease.Date
 	count   int
 	version string
+	feature string
+	server  int
 	attempt int
 	repeats bool // the grant is the Next of a denial
 }
 
 type grantOf struct {
-	date lease.Date
-	keys [2]requester
+	date    lease.Date
+	keys    [2]requester
+	program requester
 }
 
 // denial is a denied attempt that may still turn out to be a retry.
@@ -101,11 +127,19 @@ type denial[T any] struct {
 	// The "attempt" field is the ID of this attempt. If "repeated" is true, "next" is the ID of the one that repeats it.
 	attempt, next int
 	repeated      bool
+	// "home" is the server at which the request ended. "searched" is true if another server has denied it before this one.
+	server, home                int
+	lacksSeats, searched, final bool
+	// "burst" is the denials that follow this one closely and have not been joined to it, newest first. "looping" is true if
+	// there were enough of them.
+	burst   []*denial[T]
+	looping bool
 }
 
 // NewDemand returns a Demand that calls decide once for each denial, in no particular order.
 func NewDemand[T any](decide func(T, Verdict)) *Demand[T] {
-	return &Demand[T]{decide: decide, holding: map[requester]int{}, grants: map[requester][]*grant{}, denials: map[requester]*denial[T]{}}
+	return &Demand[T]{decide: decide, holding: map[requester]int{}, grants: map[requester][]*grant{}, denials: map[requester]*denial[T]{},
+		fallbacks: map[requester]*grant{}}
 }
 
 func (a *Attempt) account() requester {
@@ -126,6 +160,17 @@ func (a *Attempt) requesters() (keys [2]requester) {
 	return keys
 }
 
+// program returns a key that the attempts of one program have in common for all features of a vendor.
+func (a *Attempt) program() requester {
+	keys := a.requesters()
+	k := keys[1]
+	if a.InstanceID == "" && !a.Session.IsZero() {
+		k = keys[0]
+	}
+	k.feature = a.Vendor
+	return k
+}
+
 // Holding records that the user of a lease holds one more or one fewer lease before this point in time. Call it with 1 at
 // the end of the lease and with -1 at its start.
 func (d *Demand[T]) Holding(a *Attempt, change int) {
@@ -139,64 +184,126 @@ func (d *Demand[T]) Holding(a *Attempt, change int) {
 func (d *Demand[T]) Granted(a *Attempt) {
 	d.forget(a.Date)
 	keys := a.requesters()
-	g := &grant{date: a.Date, count: a.Count, version: a.Version, attempt: a.ID}
+	g := &grant{date: a.Date, count: a.Count, version: a.Version, feature: a.Feature, server: a.Server, attempt: a.ID}
 	for _, k := range keys {
 		if k == (requester{}) {
 			continue
 		}
 		if later := d.denials[k]; later != nil && later.count <= a.Count { // the later denial began a new request
+			// The logs of two servers can have one request in the wrong order, because their clocks differ.
+			if later.server != a.Server && later.date-a.Date <= millis(Moment) && later.lacksSeats && !later.repeated && !later.searched {
+				later.home = a.Server
+				later.served = a.Date
+			}
 			d.separate(later, k)
 		}
 		list := d.grants[k]
 		d.grants[k] = append(list[max(0, len(list)-grantsPerRequester+1):], g)
 	}
-	d.granted = append(d.granted, grantOf{a.Date, keys})
+	// A program that exits at once has not made do with this feature, and parallel jobs ask for many features by chance.
+	program := a.program()
+	if a.Held > millis(Moment) && (program.user == "" || d.holding[a.account()] < ParallelLeases) {
+		d.fallbacks[program] = g
+	}
+	d.granted = append(d.granted, grantOf{a.Date, keys, program})
 }
 
 // Denied records a denied attempt. A final denial is one that a retry cannot fix, so it is never served.
 func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 	d.forget(a.Date)
-	x := &denial[T]{id: id, date: a.Date, count: a.Count, version: a.Version, keys: a.requesters(), attempt: a.ID}
-	parallel := d.holding[a.account()] >= ParallelLeases
+	x := &denial[T]{id: id, date: a.Date, count: a.Count, version: a.Version, keys: a.requesters(), attempt: a.ID,
+		server: a.Server, home: a.Server, lacksSeats: LacksSeats(a.Reason), final: final}
 	for _, k := range x.keys {
 		if k == (requester{}) {
 			continue
 		}
-		person := k.user != ""
-		within := millis(ServedWithin)
-		if person {
-			within = millis(RestartWithin)
-		}
-		separateJobs := person && parallel && !d.grantedAtOnce(a, k)
+		retryWithin, servedWithin := d.windows(a, k)
 		repeatedAt := func(date lease.Date, count int) bool {
-			return !x.repeated && !separateJobs && count == a.Count && date-a.Date <= within
+			return !x.repeated && count == a.Count && date-a.Date <= retryWithin
 		}
-		if later := d.denials[k]; later != nil && later.version == a.Version && repeatedAt(later.date, later.count) {
-			x.next = later.attempt
-			x.repeated = true
-			d.settle(later, true)
-		} else if later != nil {
+		switch later := d.denials[k]; {
+		case later == nil:
+		case later.version != a.Version || !repeatedAt(later.date, later.count):
 			d.separate(later, k)
+		case retryWithin == millis(Moment) && later.date-a.Date >= millis(time.Second) && later.server == x.server && !later.looping:
+			d.extendBurst(x, later)
+		default:
+			d.join(x, later)
+		}
+		if x.decided {
+			return
 		}
 		d.denials[k] = x
-		if final || separateJobs {
+		if final {
 			continue
 		}
 		for i, g := range d.grants[k] {
-			if g.date-a.Date > millis(ServedWithin) || a.Count > g.count || lease.CompareVersions(a.Version, g.version) > 0 {
+			if g.date-a.Date > servedWithin || a.Count > g.count || lease.CompareVersions(a.Version, g.version) > 0 {
 				continue
 			}
 			if x.served == 0 || g.date < x.served {
 				x.served = g.date
 			}
 			if earliest := i == len(d.grants[k])-1; earliest && !g.repeats && repeatedAt(g.date, g.count) {
+				x.home = g.server
 				x.next = g.attempt
 				x.repeated = true
 				g.repeats = true
 			}
 		}
 	}
+	if g := d.fallbacks[a.program()]; g != nil && g.feature != a.Feature && g.date-a.Date <= millis(fallbackWithin) && x.lacksSeats && !x.repeated {
+		x.home = otherFeature
+		x.served = g.date
+	}
 	d.denied = append(d.denied, x)
+}
+
+// join records that a later denial repeats x.
+func (d *Demand[T]) join(x, later *denial[T]) {
+	if later.lacksSeats || later.home != later.server { // a server that lacks the feature does not take over the request
+		x.home = later.home
+	}
+	if x.home != x.server && later.served == 0 { // the true denial must be one at the request's home
+		later.searched = true
+		d.settle(x, true)
+		return
+	}
+	if !x.final && later.served-x.date <= millis(ServedWithin) {
+		x.served = later.served
+	}
+	x.next = later.attempt
+	x.repeated = true
+	x.burst, x.looping = later.burst, later.looping
+	d.settle(later, true)
+}
+
+// extendBurst records that a later denial follows x closely, and joins the attempts once they are too many for chance.
+func (d *Demand[T]) extendBurst(x, later *denial[T]) {
+	x.burst = append(later.burst, later)
+	if len(x.burst)+1 < minBurst {
+		return
+	}
+	attempts := append(x.burst, x)
+	for i, earlier := range attempts[1:] {
+		if !attempts[i].decided && !earlier.decided {
+			d.join(earlier, attempts[i])
+		}
+	}
+	x.burst, x.looping = nil, true
+}
+
+// windows returns how soon after a denial an attempt of requester k counts as its retry, and a grant as serving it.
+func (d *Demand[T]) windows(a *Attempt, k requester) (retry, served lease.Date) {
+	switch {
+	case k.user == "":
+		return millis(ServedWithin), millis(ServedWithin)
+	case d.holding[a.account()] < ParallelLeases || d.grantedAtOnce(a, k):
+		return millis(RestartWithin), millis(ServedWithin)
+	case d.SplitBursts:
+		return -1, -1
+	}
+	return millis(Moment), millis(Moment)
 }
 
 // grantedAtOnce reports whether a logged denial is followed by a grant within a second. FlexNet writes both lines for one
@@ -234,7 +341,7 @@ func (d *Demand[T]) settle(x *denial[T], retry bool) {
 			delete(d.denials, k)
 		}
 	}
-	d.decide(x.id, Verdict{Retry: retry, Served: x.served, Next: x.next})
+	d.decide(x.id, Verdict{Retry: retry, Served: x.served, Next: x.next, Elsewhere: x.home != x.server})
 }
 
 // forget drops the grants and decides the denials that are too far in the future to matter, or that exceed maxTracked.
@@ -245,6 +352,9 @@ func (d *Demand[T]) forget(now lease.Date) {
 			if list := d.grants[k]; len(list) > 0 && list[len(list)-1].date >= d.granted[0].date {
 				delete(d.grants, k)
 			}
+		}
+		if g := d.fallbacks[d.granted[0].program]; g != nil && g.date >= d.granted[0].date {
+			delete(d.fallbacks, d.granted[0].program)
 		}
 		d.granted = d.granted[1:]
 	}

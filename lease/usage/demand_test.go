@@ -84,6 +84,39 @@ func TestDemandCountsADeniedCheckoutAndItsRetriesAsOneRequest(t *testing.T) {
 	}
 }
 
+func TestDemandTellsALoopFromJobsThatStartCloseTogether(t *testing.T) {
+	for name, c := range map[string]struct {
+		attempts, unmet int
+		pause           lease.Date
+		instances       bool
+	}{
+		"two lines in one second":    {attempts: 2, pause: 10, unmet: 1},
+		"three jobs close together":  {attempts: 3, pause: 3000, unmet: 3},
+		"a loop":                     {attempts: 9, pause: 3000, unmet: 1},
+		"jobs that start one by one": {attempts: 9, pause: 6000, unmet: 9},
+		"jobs with instance IDs":     {attempts: 9, pause: 10, unmet: 9, instances: true},
+	} {
+		unmet := 0
+		d := usage.NewDemand(func(_ int, v usage.Verdict) {
+			if v.Unmet() {
+				unmet++
+			}
+		})
+		a := usage.Attempt{Feature: "cad", Count: 1, User: "ann"}
+		d.Holding(&a, usage.ParallelLeases)
+		for i := c.attempts; i > 0; i-- {
+			a.Date = lease.Date(i) * c.pause
+			if c.instances {
+				a.InstanceID = fmt.Sprint(i)
+			}
+			d.Denied(i, &a, false)
+		}
+		if d.Flush(); unmet != c.unmet {
+			t.Errorf("%s: %d true denials, want %d", name, unmet, c.unmet)
+		}
+	}
+}
+
 // To bound its memory, Demand keeps a denied checkout only until it knows whether the checkout was a retry, was granted later
 // or was never granted.
 func TestDemandRemembersABoundedNumberOfDenials(t *testing.T) {

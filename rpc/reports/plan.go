@@ -204,6 +204,7 @@ func (x *planning) recommend(rows []*row) error {
 		a.ObservedDays = min(a.ObservedDays, row.ObservedDays)
 		a.NoRecommendation = cmp.Or(a.NoRecommendation, row.withheld)
 		a.LowerBound = a.LowerBound || row.LowerBound
+		row.addRemarks()
 		for _, text := range row.Warnings {
 			if !slices.Contains(a.Warnings, text) {
 				a.Warnings = append(a.Warnings, text)
@@ -279,9 +280,14 @@ func (x *planning) readRecords(r reader, f history.Filter) error {
 	if err := r.Leases(history.Listing{Filter: f, From: in.From}, add); err != nil {
 		return err
 	}
-	return r.Attempts(history.Listing{Filter: f, From: in.From, To: in.To}, func(d *hv1.Denial) bool {
-		return !selected(r.Locate(d.Index, d.Pool), d.Holder, d.Date, d.Date) || in.AddDenial(new(history.DenialOf(d)))
-	})
+	addDenial := func(d *hv1.Denial) bool {
+		return d.Elsewhere || !selected(r.Locate(d.Index, d.Pool), d.Holder, d.Date, d.Date) || in.AddDenial(new(history.DenialOf(d)))
+	}
+	period := history.Listing{Filter: f, From: in.From, To: in.To}
+	if err := r.Denials(period, addDenial); err != nil {
+		return err
+	}
+	return r.Attempts(period, func(d *hv1.Denial) bool { return d.Queued == 0 || addDenial(d) })
 }
 
 func outcomePB(o plan.Outcome) *pb.PlanOutcome {

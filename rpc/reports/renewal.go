@@ -68,6 +68,9 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		answer.To = encode.Date(to)
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
 		answer.Notes = renewalNotes(report, rows)
+		for _, row := range rows {
+			row.addRemarks()
+		}
 		if costs != nil {
 			answer.Notes = append(answer.Notes, costNotes(rows, to-costs.from)...)
 			answer.Costs, err = costs.finish()
@@ -87,9 +90,8 @@ func renewalNotes(s *survey, rows []*row) (notes []string) {
 	note(func(x *row) bool { return x.PaidBy == "" && x.observed < minObserved },
 		fmt.Sprintf("No seats are recommended for rows that have less than %d days of usage data in the period.", minObserved/history.Day))
 	note(func(x *row) bool { return x.GetRecommendedLow() < x.GetRecommendedHigh() },
-		"A range means that some attempts from one user and host may have been either retries or separate jobs. The saving is that of its high end. "+
-			"An instance ID for each job removes this uncertainty, but a debug log has none.")
-	note(func(x *row) bool { return x.Recommended != nil && len(x.Warnings) > 0 }, "Rows with a warning have no saving, and are left out of the total saving.")
+		"A range means that the records can be read in several ways, which the row's warning explains. A saving is that of the likely reading.")
+	note(func(x *row) bool { return x.Recommended != nil && len(x.Warnings) > 0 }, "A row whose warning puts the recommendation itself in doubt has no saving, and is left out of the total saving.")
 	note((*row).GetLowerBound, "The denials and recommended seats of mirrored pools are lower bounds, because no debug log covers a part of the period.")
 	note(func(x *row) bool { return x.assumedCapacity },
 		"A debug log does not state the number of seats. For the time before a pool was mirrored, the report assumes its current number.")
@@ -112,6 +114,6 @@ func (s *survey) describePrice(x *row) {
 	}
 	x.AnnualCost = times(x.Seats)
 	if x.Recommended != nil && x.Seats > 0 && len(x.Warnings) == 0 {
-		x.AnnualSaving = times(x.Seats - x.GetRecommendedHigh())
+		x.AnnualSaving = times(x.Seats - x.GetRecommended())
 	}
 }

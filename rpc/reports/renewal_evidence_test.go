@@ -281,9 +281,9 @@ func TestRenewalReportWarnsOfAUserWhoCausesMostDenialsAndCanExcludeThatUser(t *t
 	day := february + 10*history.Day
 	for i := range lease.Date(300) {
 		if i < 3 {
-			l.use("sim", "robot", day+10*hour+i*second, 2*hour)
+			l.use("sim", "robot", day+10*hour+i*10*second, 2*hour)
 		} else {
-			l.deny("sim", "robot", day+10*hour+i*second)
+			l.deny("sim", "robot", day+10*hour+i*10*second)
 		}
 	}
 	s.importFebruary(l)

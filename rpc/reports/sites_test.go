@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sort"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
@@ -20,7 +22,7 @@ import (
 // tasks with each possible number of seats, in a simulation that shares no code with Seatkeeper.
 
 var (
-	siteCount = flag.Int("sites", 12, "how many sites TestRecommendedRangeOfSeatsContainsTheTrueNeedOfSimulatedUsers generates")
+	siteCount = flag.Int("sites", 12, "how many sites TestRecommendedSeatsMatchTheTrueNeedOfSimulatedUsers generates")
 	firstSite = flag.Uint64("site-seed", 1, "the seed of the first generated site")
 )
 
@@ -147,6 +149,8 @@ type demandKind struct {
 	jobs, logged bool
 	// unambiguous is true if the usage records show which checkout attempts are retries of the same task.
 	unambiguous bool
+	// perUser is how many tasks a user has on one day, if that is more than one. Each of them needs its own seat.
+	perUser int
 }
 
 var demandKinds = []demandKind{
@@ -159,6 +163,9 @@ var demandKinds = []demandKind{
 		if rnd.IntN(4) == 0 {
 			t.pause, t.patience = second, 2*minute
 		}
+	}},
+	{name: "programs that retry beside open sessions", logged: true, perUser: 8, adjust: func(t *task, _ *rand.Rand) {
+		t.pause, t.patience = second, 20*second
 	}},
 	{name: "shared sessions", logged: true, unambiguous: true, adjust: func(t *task, rnd *rand.Rand) { t.sessions = rnd.IntN(6) }},
 	{name: "people who queue", unambiguous: true, adjust: func(t *task, _ *rand.Rand) { t.queues = true }},
@@ -187,7 +194,8 @@ func (k demandKind) generate(rnd *rand.Rand, start lease.Date, days int) (tasks 
 			if day%7 >= 5 && !k.jobs {
 				break
 			}
-			t := task{user: fmt.Sprint("user", i), host: fmt.Sprint("desk", i), length: minute + lease.Date(length*rnd.ExpFloat64()),
+			user := i / max(k.perUser, 1)
+			t := task{user: fmt.Sprint("user", user), host: fmt.Sprint("desk", user), length: minute + lease.Date(length*rnd.ExpFloat64()),
 				due: start + lease.Date(day)*history.Day + morning + lease.Date(rnd.Int64N(int64(9*hour)))}
 			if k.jobs {
 				t.user, t.host, t.job, t.batch = "ci", "build", fmt.Sprint("job", len(tasks)), true
@@ -201,9 +209,14 @@ func (k demandKind) generate(rnd *rand.Rand, start lease.Date, days int) (tasks 
 }
 
 // importLog imports simulated events into the usage history, as if they came from the debug log of a third-party license server.
+// The import has the right sharing rule.
 func (s *site) importLog(source history.Source, feature string, events []simEvent, from, to lease.Date) {
 	s.t.Helper()
-	var records []lease.Event
+	s.importRecords(source, logRecords(feature, events, true), from, to)
+}
+
+func logRecords(feature string, events []simEvent, withRule bool) (records []lease.Event) {
+	var seat uint32
 	taken := map[lease.Date]bool{}
 	unique := func(date lease.Date) lease.Date {
 		for taken[date] {
@@ -212,7 +225,7 @@ func (s *site) importLog(source history.Source, feature string, events []simEven
 		taken[date] = true
 		return date
 	}
-	for i, e := range events {
+	for _, e := range events {
 		record := lease.Event{Feature: feature, Count: 1, Principal: lease.Principal{User: e.task.user, Host: e.task.host}}
 		switch e.kind {
 		case lease.Denied:
@@ -220,14 +233,50 @@ func (s *site) importLog(source history.Source, feature string, events []simEven
 			records = append(records, record)
 		case lease.Granted:
 			record.Kind, record.Release, record.Date = lease.Ended, lease.ReleasedNormal, e.at+e.task.length
-			record.Shareable, record.Charge = e.task.sessions > 0, uint32(i+1)
+			if withRule {
+				seat++
+				record.Shareable, record.Charge = true, seat
+			}
 			for n := range lease.Date(1 + e.task.sessions) {
 				record.StartDate = unique(e.at + n*e.task.length/8)
 				records = append(records, record)
 			}
 		}
 	}
-	s.importRecords(source, records, from, to)
+	return records
+}
+
+// alongSearchPath divides the events of one pool between two servers. Each attempt asks the first server, which has the given
+// seats, and then the second. The second server's log is later by "lag", which is negative if its clock is behind.
+func alongSearchPath(events []simEvent, seats int, lag lease.Date) (first, second []simEvent) {
+	onFirst := map[*task]bool{}
+	for _, e := range events {
+		switch {
+		case e.kind == lease.Ended:
+			delete(onFirst, e.task)
+		case e.kind == lease.Granted && len(onFirst) < seats:
+			onFirst[e.task] = true
+			first = append(first, e)
+		default:
+			first = append(first, simEvent{e.at, lease.Denied, e.task})
+			second = append(second, simEvent{e.at + lag, e.kind, e.task})
+		}
+	}
+	return first, second
+}
+
+// sessionsOverlap reports whether a user ever had two sessions on one host at once.
+func sessionsOverlap(events []simEvent) bool {
+	busyUntil := map[[2]string]lease.Date{}
+	for _, e := range events {
+		if who := [2]string{e.task.user, e.task.host}; e.kind == lease.Granted {
+			if e.task.sessions > 0 || e.at < busyUntil[who] {
+				return true
+			}
+			busyUntil[who] = e.at + e.task.length
+		}
+	}
+	return false
 }
 
 // importRecords imports finished checkouts and denials, one day at a time.
@@ -276,77 +325,210 @@ func (s *site) replayOnLedger(feature string, events []simEvent) {
 	}
 }
 
-func TestRecommendedRangeOfSeatsContainsTheTrueNeedOfSimulatedUsers(t *testing.T) {
+// The recommendation must be within one seat or 10% of the true need. Otherwise the row must name a setting, and with that
+// setting it must be within the same bound.
+func TestRecommendedSeatsMatchTheTrueNeedOfSimulatedUsers(t *testing.T) {
+	var checked, neededIDs atomic.Int64
+	t.Cleanup(func() {
+		t.Logf("%d of %d pools with four weeks of data needed instance IDs", neededIDs.Load(), checked.Load())
+		if 10*neededIDs.Load() > checked.Load() {
+			t.Error("more than 10% of the pools needed a setting other than a sharing rule")
+		}
+	})
 	for seed := *firstSite; seed < *firstSite+uint64(*siteCount); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			checkGeneratedSite(t, seed)
+			s, pools := generateSite(t, seed)
+			for _, p := range pools {
+				if s.checkAdvice(p) {
+					neededIDs.Add(1)
+				}
+				if p.days >= 28 {
+					checked.Add(1)
+				}
+			}
 		})
 	}
 }
 
-// At this site, one job of a batch account is refused before midnight and gets its seat after midnight.
+// One job of a batch account is refused before midnight and gets its seat after midnight.
 func TestJobThatRetriesAcrossMidnightDoesNotCountAsAnInteractiveRequest(t *testing.T) {
 	t.Parallel()
-	checkGeneratedSite(t, 1016)
+	start := lease.DateOf(sunday)
+	var tasks []task
+	submit := func(due, length lease.Date) {
+		tasks = append(tasks, task{user: "ci", host: "build", job: fmt.Sprint("job", len(tasks)), due: start + due, length: length, pause: 5 * minute, patience: hour})
+	}
+	for _, day := range []lease.Date{0, history.Day} {
+		for i := range lease.Date(80) {
+			submit(day+2*hour+i*minute, 30*second)
+		}
+		if day == 0 {
+			submit(history.Day-2*minute, 4*minute)
+			submit(history.Day-minute, minute)
+		}
+	}
+	events, _ := simulateTasks(tasks, 1)
+	s := newEmptySite(t)
+	s.serve(&generatedPool{days: 28, seats: 1, start: start, events: events})
+	s.eachSource(func() { s.want("0", s.plan(&pb.PlanRequest{Feature: "cad"}).RecommendedInteractive) })
 }
 
-// checkGeneratedSite generates usage of the feature "cad" on two third-party license servers and on Seatkeeper itself, and
-// checks the recommended numbers of seats.
-func checkGeneratedSite(t *testing.T, seed uint64) {
-	type pool struct {
-		kind       demandKind
-		days, need int
-	}
+// generatedPool is the use of the feature "cad" on Seatkeeper, on a third-party license server, or on a search path of two.
+type generatedPool struct {
+	kind              demandKind
+	days, need, seats int
+	start             lease.Date
+	events            []simEvent
+	logs              map[string][]simEvent // by server; empty for Seatkeeper's own seats
+}
+
+func (p *generatedPool) end() lease.Date { return p.start + lease.Date(p.days)*history.Day }
+
+// generateSite generates three offices. Two of them have third-party license servers, whose logs are imported without a
+// sharing rule. The third uses Seatkeeper.
+func generateSite(t *testing.T, seed uint64) (s *site, pools []*generatedPool) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
-	s := newEmptySite(t)
+	s = newEmptySite(t)
 	s.Pass(0)
 	s.store.Persist()
-	pools := map[string]pool{}
-	for _, server := range []string{"27000@eu", "27000@us", ""} {
-		kinds := slices.DeleteFunc(slices.Clone(demandKinds), func(k demandKind) bool { return k.logged != (server != "") })
-		p := pool{kind: kinds[rnd.IntN(len(kinds))], days: []int{3, 10, 28, 28, 35, 45}[rnd.IntN(6)]}
-		start := lease.DateOf(sunday)
-		if server != "" {
-			start -= lease.Date(p.days+rnd.IntN(20)) * history.Day
+	for _, office := range []string{"eu", "us", ""} {
+		kinds := slices.DeleteFunc(slices.Clone(demandKinds), func(k demandKind) bool { return k.logged != (office != "") })
+		p := &generatedPool{kind: kinds[rnd.IntN(len(kinds))], days: []int{3, 10, 28, 28, 35, 45}[rnd.IntN(6)], start: lease.DateOf(sunday)}
+		pools = append(pools, p)
+		if office != "" {
+			p.start -= lease.Date(p.days+rnd.IntN(20)) * history.Day
 		}
-		tasks := p.kind.generate(rnd, start, p.days)
+		tasks := p.kind.generate(rnd, p.start, p.days)
+		for i := range tasks {
+			tasks[i].host += office
+			tasks[i].user += office
+		}
 		p.need = trueNeed(tasks)
-		seats := max(1, int(float64(p.need)*(0.6+0.8*rnd.Float64())))
-		events, _ := simulateTasks(tasks, seats)
-		pools[server] = p
-		if server != "" {
-			s.importLog(history.Source{Vendor: "flex", Server: server}, "cad", events, start, start+lease.Date(p.days)*history.Day)
+		p.seats = max(1, int(float64(p.need)*(0.6+0.8*rnd.Float64())))
+		p.events, _ = simulateTasks(tasks, p.seats)
+		if office == "" {
+			s.serve(p)
 			continue
 		}
-		s.Install(lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
-			{Feature: "cad", Version: "1", Serial: "l", Count: seats, Profile: lease.Profile{Lifespan: lease.MaxTTL}}}})
-		s.replayOnLedger("cad", events)
-		s.Pass(max(0, (start + lease.Date(p.days)*history.Day).Time().Sub(s.Now())))
+		p.logs = map[string][]simEvent{"27000@" + office: p.events}
+		if rnd.IntN(3) == 0 {
+			seats := max(1, int(float64(p.seats)*(0.3+0.4*rnd.Float64())))
+			lag := lease.Date(rnd.Int64N(int64(3*second))) - second
+			p.logs["27000@"+office], p.logs["27000@"+office+"2"] = alongSearchPath(p.events, seats, lag)
+		}
+		s.importLogsOf(p, false)
 	}
 	s.maintain()
+	return s, pools
+}
+
+func (s *site) importLogsOf(p *generatedPool, withRule bool) {
+	for server, events := range p.logs {
+		s.importRecords(history.Source{Vendor: "flex", Server: server}, logRecords("cad", events, withRule), p.start, p.end())
+	}
+}
+
+// serve lets Seatkeeper serve the tasks of a pool.
+func (s *site) serve(p *generatedPool) {
+	s.Install(lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
+		{Feature: "cad", Version: "1", Serial: "l", Count: p.seats, Profile: lease.Profile{Lifespan: lease.MaxTTL}}}})
+	s.replayOnLedger("cad", p.events)
+	s.Pass(max(0, p.end().Time().Sub(s.Now())))
+}
+
+// withInstanceIDs returns the same tasks for Seatkeeper's own seats, each with an instance ID.
+func (p *generatedPool) withInstanceIDs() *generatedPool {
+	own := &generatedPool{kind: p.kind, days: p.days, need: p.need, seats: p.seats, start: lease.DateOf(sunday)}
+	for i, e := range p.events {
+		e.task.job = cmp.Or(e.task.job, fmt.Sprint("task", i))
+		e.at += own.start - p.start
+		own.events = append(own.events, e)
+	}
+	return own
+}
+
+// advice is the sum of the rows of a generatedPool.
+type advice struct {
+	seats, low, high int
+	withheld         bool
+	warnings         string
+}
+
+// adviceFor returns what the renewal report says about a pool, and checks that the capacity plan agrees.
+func (s *site) adviceFor(p *generatedPool) (a advice) {
 	_, report := s.renewal(&pb.RenewalRequest{})
-	if len(report.Pools) != len(pools) {
-		t.Fatalf("%d rows for %d pools", len(report.Pools), len(pools))
+	rows := slices.DeleteFunc(report.Pools, func(row *pb.RenewalPool) bool {
+		_, logged := p.logs[row.Server]
+		return !logged && (row.Server != "" || p.logs != nil)
+	})
+	used := 0
+	for _, events := range p.logs {
+		used += min(len(events), 1)
 	}
-	for _, row := range report.Pools {
-		p := pools[row.Server]
-		low, high := int(row.GetRecommendedLow()), int(row.GetRecommendedHigh())
-		t.Logf("%s, %d days: needs %d; recommended %d (%d to %d), peak %d, %d refusals", p.kind.name, p.days, p.need, row.GetRecommended(), low, high, row.Peak, row.Denials+row.Waits)
-		tolerance := max(1, p.need/10)
-		switch {
-		case row.Recommended == nil && (row.NoRecommendation == "" || p.days >= 28):
-			t.Errorf("%s: no recommendation after %d days: %q", p.kind.name, p.days, row.NoRecommendation)
-		case row.Recommended == nil:
-			continue
-		case p.days < 21:
-			t.Errorf("%s: a recommendation after %d days", p.kind.name, p.days)
-		case p.need < low-tolerance || p.need > high+tolerance:
-			t.Errorf("%s: %d to %d seats are recommended, and %d are needed", p.kind.name, low, high, p.need)
-		case p.kind.unambiguous && low != high:
-			t.Errorf("%s: the range %d to %d for unambiguous records", p.kind.name, low, high)
+	if len(rows) != max(used, 1) {
+		s.t.Fatalf("%d rows for %d servers", len(rows), max(used, 1))
+	}
+	for _, row := range rows {
+		if row.Recommended == nil {
+			a.withheld = row.NoRecommendation != ""
+			return a
 		}
-		plan := s.plan(&pb.PlanRequest{Feature: "cad", Vendor: row.Vendor, Server: row.Server, Seats: []int32{row.GetRecommended()}})
-		s.want(fmt.Sprint(row.GetRecommended(), low, high), plan.Recommended, plan.RecommendedLow, plan.RecommendedHigh)
+		a.seats += int(row.GetRecommended())
+		a.low += int(row.GetRecommendedLow())
+		a.high += int(row.GetRecommendedHigh())
+		a.warnings += strings.Join(row.Warnings, " ")
+		plan := s.plan(&pb.PlanRequest{Feature: "cad", Vendor: row.Vendor, Server: row.Server, Seats: []int32{max(row.GetRecommended(), 1)}})
+		s.want(fmt.Sprint(row.GetRecommended(), row.GetRecommendedLow(), row.GetRecommendedHigh()), plan.Recommended, plan.RecommendedLow, plan.RecommendedHigh)
 	}
+	return a
+}
+
+// checkAdvice compares the advice for a pool with its true need. It reports whether the advice was right only with instance IDs.
+func (s *site) checkAdvice(p *generatedPool) (neededIDs bool) {
+	a := s.adviceFor(p)
+	describe := func() string {
+		return fmt.Sprintf("%s, %d logs, %d days, %d seats: needs %d; recommended %d (%d to %d)", p.kind.name, len(p.logs), p.days, p.seats, p.need, a.seats, a.low, a.high)
+	}
+	if a.withheld != (p.days < 21) {
+		s.t.Errorf("%s: the recommendation is withheld: %v", describe(), a.withheld)
+	}
+	if a.withheld {
+		return false
+	}
+	tolerance := max(1, p.need/10)
+	contains := func(low, high int) bool { return low-tolerance <= p.need && p.need <= high+tolerance }
+	if strings.Contains(a.warnings, "--share") {
+		s.t.Log("without a sharing rule:", describe())
+		if p.logs == nil || !sessionsOverlap(p.events) {
+			s.t.Errorf("%s: a doubt about sharing without overlapping logged sessions", describe())
+		}
+		s.importLogsOf(p, true)
+		s.maintain()
+		if a = s.adviceFor(p); strings.Contains(a.warnings, "--share") {
+			s.t.Errorf("%s: the sharing rule did not settle the doubt", describe())
+		}
+	}
+	s.t.Log(describe())
+	switch {
+	case !contains(a.low, a.high):
+		s.t.Errorf("%s: the range misses the need", describe())
+	case p.kind.unambiguous && a.low != a.high:
+		s.t.Errorf("%s: a range for unambiguous records", describe())
+	case contains(a.seats, a.seats):
+	case !strings.Contains(a.warnings, "--instance-id"):
+		s.t.Errorf("%s: the recommendation is wrong, and the row names no setting", describe())
+	default:
+		own := p.withInstanceIDs()
+		withIDs := newEmptySite(s.t)
+		withIDs.serve(own)
+		withIDs.maintain()
+		a = withIDs.adviceFor(own)
+		s.t.Log("with instance IDs:", describe())
+		if !contains(a.seats, a.seats) {
+			s.t.Errorf("%s: the recommendation is wrong even with instance IDs", describe())
+		}
+		return true
+	}
+	return false
 }

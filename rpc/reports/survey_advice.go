@@ -2,7 +2,6 @@ package reports
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 
@@ -16,6 +15,8 @@ const (
 	manyTimes = 3
 	// A user who causes most denials gets a warning if there are at least manyDenials.
 	manyDenials = 10
+	// A row is a lower bound if its denials are unknown for more than this share of its time.
+	notableShare = 0.02
 )
 
 // evaluate fills in the figures of a row, and says how far they can be trusted. The row's parts must have been evaluated.
@@ -61,12 +62,14 @@ func (s *survey) observe(x *row, r reader, c history.Coverage, period history.Ra
 		logged = s.logged(r, f)
 	}
 	if history.External(f.source) {
-		x.LowerBound = len(gaps) > 0
+		var uncovered history.Ranges
 		for _, g := range gaps {
+			uncovered = uncovered.With(history.Dates(g.From, g.To))
 			if !g.Stale {
 				served = served.With(history.Dates(g.From, g.To))
 			}
 		}
+		x.LowerBound = float64(uncovered.Length()) > notableShare*float64(uncovered.Union(logged).Within(period).Length())
 	} else if !x.SeatsUnknown {
 		served = x.use.licensedTime(period)
 	}
@@ -126,20 +129,47 @@ func (s *survey) measure(x *row) {
 
 	x.need = u.need.Recommend(s.target)
 	// Leases that began before the period made no request in it. Under another policy, they may not have been granted.
-	if least := u.p95(); s.target <= 5 && s.trial == nil {
+	if least := u.leastSeats(); s.target <= 5 && s.trial == nil {
 		x.need.Seats = max(x.need.Seats, least)
 		x.need.Low = max(x.need.Low, least)
 		x.need.High = max(x.need.High, least)
 	}
 	x.checkPeak(x.licensed)
-	peak := max(int(u.peak), 1)
-	estimated := x.need.High >= manyTimes*peak && x.need.High >= peak+manyTimes
-	if estimated {
-		x.warn("The need of up to %d seats is several times the peak of %d. It is an estimate from the requests that got no seat.", x.need.High, u.peak)
+	x.checkDenials()
+	if seats, matters := u.need.SeatsIfShared(s.target); matters {
+		x.need.Low = min(x.need.Low, seats)
+		x.warn("The need for %s is %d if each session takes a seat, and %d if the sessions of one user on one host share a seat. Look for DUP_GROUP in the license, "+
+			"and import the log again with --replace and --share %s=user+host or --share %[4]s=none.", x.Feature, x.need.Seats, seats, x.Vendor)
 	}
-	for _, user := range slices.Sorted(maps.Keys(u.shortagesOf)) {
-		if n := u.shortagesOf[user]; (estimated || u.shortages >= manyDenials) && 2*n > u.shortages {
-			x.warn("The user %q caused %d of the %d denials. If that was a runaway program, exclude the user or the period.", user, n, u.shortages)
+}
+
+// checkDenials says how much the need of a pool depends on requests that got no seat.
+func (x *row) checkDenials() {
+	u := x.use
+	if x.need.Low < x.need.High {
+		x.remarks = append(x.remarks, fmt.Sprintf("The need for %s is %d if the repeated attempts from one user and host were retries, and %d if they were separate jobs. "+
+			"An instance ID for each job (--instance-id) settles this, but a debug log has none.", x.Feature, x.need.Low, x.need.High))
+	}
+	farAbovePeak := func(seats int) bool {
+		peak := max(int(u.peak), 1)
+		return seats >= manyTimes*peak && seats >= peak+manyTimes
+	}
+	if farAbovePeak(x.need.Seats) {
+		x.warn("The need of %d seats is several times the peak of %d. It is an estimate from the requests that got no seat.", x.need.Seats, u.peak)
+	}
+	for user, n := range u.shortagesOf {
+		if (farAbovePeak(x.need.High) || u.shortages >= manyDenials) && 2*n > u.shortages {
+			x.remarks = append(x.remarks, fmt.Sprintf("The user %q caused %d of the %d denials. If that was a runaway program, exclude the user or the period.", user, n, u.shortages))
+		}
+	}
+}
+
+// addRemarks adds the remarks of a row's pools to its warnings. Call it once the saving is known, because other warnings
+// withhold the saving.
+func (x *row) addRemarks() {
+	for _, p := range x.pools() {
+		for _, text := range p.remarks {
+			x.warn("%s", text)
 		}
 	}
 }

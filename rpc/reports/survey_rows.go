@@ -35,6 +35,8 @@ type row struct {
 	observed                         lease.Date
 	withheld                         string
 	assumedCapacity, unknownCapacity bool
+	// remarks are the warnings of a pool that do not withhold the saving.
+	remarks []string
 }
 
 // part is a row of which one seat of a bundle has some seats.

@@ -154,6 +154,15 @@ func (u *poolUse) add(day *dayUse) {
 
 func (u *poolUse) p95() int { return int(u.levels.quantile(0.95)) }
 
+// leastSeats returns the lowest recommendation for a pool. A pool that takes the overflow of another server is in use only at
+// the busiest times, so its P95 says nothing about the requests as a whole.
+func (u *poolUse) leastSeats() int {
+	if takesOverflow := u.need.Likely[0].Total() > 0; takesOverflow {
+		return 1
+	}
+	return u.p95()
+}
+
 // mostSeats returns the highest recorded capacity.
 func (u *poolUse) mostSeats() (seats int64) {
 	for _, p := range u.capacity {

@@ -120,7 +120,7 @@ func TestRenewalReportMergesPolledAndLoggedUsageIntoOneRow(t *testing.T) {
 		s.startMirror(time.Hour).poll(0, pools...)
 		s.Apply(lease.SetPrices{Tenant: lease.DefaultTenant, Changes: []lease.PriceChange{{PriceKey: lease.PriceKey{Vendor: "acme", Feature: "cad"}, Cents: 28 * 1200}}})
 		s.importLogs(Options{}, lic1Log)
-		s.want("02-10T07:00 acme cad seats=3 peak=3 full=0.53 denials=1 lower=true", s.renewal(""))
+		s.want("02-10T07:00 acme cad seats=3 peak=3 full=0.53 denials=1 lower=false", s.renewal(""))
 		// Expect one cost row of 3.63, for three seats at 1.00 per day over 29 hours.
 		costs := must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{CostBy: "project"})).Costs
 		s.want("1 3.63", len(costs), costs[0].Cost)

@@ -95,7 +95,7 @@ func (r *reader) unusedRules() (scopes []string) {
 // share gives an open checkout the number of its shared seat, or notes that it may need one.
 func (d *daemon) share(c *checkout) {
 	by, known := d.groupingOf(c.Feature)
-	d.shared.join(c, by)
+	d.shared.join(c, by, known)
 	sessions := len(d.open[holderOf(c)])
 	if !known && sessions >= manySessions && (d.Parallel == nil || sessions > d.Parallel.Sessions) {
 		d.Parallel = &Parallel{Feature: c.Feature, User: c.User, Host: c.Host, Sessions: sessions}
@@ -118,8 +118,9 @@ func newSharedSeats() sharedSeats {
 	return sharedSeats{numbers: map[holder]uint32{}, seats: map[uint32]*sharedSeat{}}
 }
 
-// join adds a checkout to the seat of its group. A checkout of an earlier import keeps its number.
-func (s *sharedSeats) join(c *checkout, by grouping) {
+// join adds a checkout to the seat of its group. A checkout of an earlier import keeps its number. Under the rule "none",
+// each checkout has a number of its own, because a checkout without a number tells the reports that no rule was given.
+func (s *sharedSeats) join(c *checkout, by grouping, known bool) {
 	group := holder{feature: c.Feature}
 	if by.user {
 		group.user = c.User
@@ -127,7 +128,7 @@ func (s *sharedSeats) join(c *checkout, by grouping) {
 	if by.host {
 		group.host = c.Host
 	}
-	if c.SharedSeat == 0 && by != (grouping{}) {
+	if c.SharedSeat == 0 && known {
 		c.SharedSeat = s.numberFor(group)
 	}
 	if c.SharedSeat == 0 {
@@ -135,7 +136,9 @@ func (s *sharedSeats) join(c *checkout, by grouping) {
 	}
 	if s.seats[c.SharedSeat] == nil {
 		s.seats[c.SharedSeat] = &sharedSeat{group: group}
-		s.numbers[group] = c.SharedSeat
+		if by != (grouping{}) {
+			s.numbers[group] = c.SharedSeat
+		}
 	}
 	s.seats[c.SharedSeat].checkouts++
 }

@@ -142,3 +142,14 @@ func TestTailedLogCanBeReimportedWithNewSeatSharingRules(t *testing.T) {
 		s.want("1", peak())
 	})
 }
+
+// The renewal report takes a checkout without a seat number for one that has no sharing rule.
+func TestRuleNoneGivesEachCheckoutItsOwnSeatNumber(t *testing.T) {
+	s := newSite(t, march)
+	s.importLogs(Options{Sharing: sharing("acme:cad=none")}, oneHourLog("acme cad ann@a", "acme cad ann@a", "acme fem ann@a", "acme fem ann@a"))
+	numbers := map[uint32]int{}
+	for _, r := range must(pb.NewClusterClient(s.conn).Usage(t.Context(), &pb.UsageRequest{})).Records {
+		numbers[r.SharedSeat]++
+	}
+	s.want("3 2", len(numbers), numbers[0])
+}

@@ -167,8 +167,8 @@ type DebugLogCheckout struct {
 	EndMs int64 `protobuf:"varint,6,opt,name=end_ms,json=endMs,proto3" json:"end_ms,omitempty"`
 	// Why the checkout ended, such as "timeout". Empty means "normal".
 	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Checkouts of one import that overlap in time and have the same number share their seats. 0 means that the seats are
-	// not shared. The highest number is 262,143.
+	// Checkouts of one import that overlap in time and have the same number share their seats. 0 means that no sharing
+	// rule is known, and the checkout then counts with seats of its own. The highest number is 262,143.
 	SharedSeat    uint32 `protobuf:"varint,8,opt,name=shared_seat,json=sharedSeat,proto3" json:"shared_seat,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

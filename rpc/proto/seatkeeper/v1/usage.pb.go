@@ -2304,8 +2304,8 @@ type PlanResponse struct {
 	// True if the refusals and the recommended counts are lower bounds, because the denials at a third-party license server
 	// are unknown for a part of the time range.
 	LowerBound bool `protobuf:"varint,20,opt,name=lower_bound,json=lowerBound,proto3" json:"lower_bound,omitempty"`
-	// The recommended count if all attempts that follow each other closely from one user and host were retries. It equals
-	// `recommended` if that makes no difference.
+	// The recommended count if all attempts that follow each other closely from one user and host were retries, or if
+	// logged sessions without a sharing rule share seats. It equals `recommended` if that makes no difference.
 	RecommendedLow int32 `protobuf:"varint,21,opt,name=recommended_low,json=recommendedLow,proto3" json:"recommended_low,omitempty"`
 	// The days of the time range for which the feature has data. With several servers, it is the lowest number.
 	ObservedDays float64 `protobuf:"fixed64,22,opt,name=observed_days,json=observedDays,proto3" json:"observed_days,omitempty"`
@@ -2689,15 +2689,15 @@ type RenewalPool struct {
 	Price *float64 `protobuf:"fixed64,18,opt,name=price,proto3,oneof" json:"price,omitempty"`
 	// `seats` multiplied by `price`.
 	AnnualCost *float64 `protobuf:"fixed64,19,opt,name=annual_cost,json=annualCost,proto3,oneof" json:"annual_cost,omitempty"`
-	// How much less `recommended_high` seats would cost each year. Negative if more seats are recommended. Absent if the
-	// row has `warnings`.
+	// How much less `recommended` seats would cost each year. Negative if more seats are recommended. Absent if one of the
+	// `warnings` puts `recommended` itself in doubt.
 	AnnualSaving *float64 `protobuf:"fixed64,20,opt,name=annual_saving,json=annualSaving,proto3,oneof" json:"annual_saving,omitempty"`
 	// True if the feature appears only in an imported debug log, and no product states its number of seats.
 	SeatsUnknown bool `protobuf:"varint,21,opt,name=seats_unknown,json=seatsUnknown,proto3" json:"seats_unknown,omitempty"`
 	// True if `expiry` is empty because a third-party license server does not state it.
 	ExpiryUnknown bool `protobuf:"varint,22,opt,name=expiry_unknown,json=expiryUnknown,proto3" json:"expiry_unknown,omitempty"`
 	// True if `denials` and `recommended` are lower bounds, because the denials at a third-party license server are unknown
-	// for a part of the time range.
+	// for more than 2% of the row's time.
 	LowerBound bool `protobuf:"varint,23,opt,name=lower_bound,json=lowerBound,proto3" json:"lower_bound,omitempty"`
 	// The third-party license server that has the seats. Empty for Seatkeeper's own seats, or if the server has no name.
 	Server string `protobuf:"bytes,24,opt,name=server,proto3" json:"server,omitempty"`
@@ -2706,7 +2706,7 @@ type RenewalPool struct {
 	// The days of the time range for which the row has data.
 	ObservedDays float64 `protobuf:"fixed64,26,opt,name=observed_days,json=observedDays,proto3" json:"observed_days,omitempty"`
 	// The lowest number of seats that the records may call for. It is below `recommended` if attempts that look like parallel
-	// jobs may have been retries. Present if `recommended` is.
+	// jobs may have been retries, or if logged sessions may share seats. The `warnings` say which. Present if `recommended` is.
 	RecommendedLow *int32 `protobuf:"varint,27,opt,name=recommended_low,json=recommendedLow,proto3,oneof" json:"recommended_low,omitempty"`
 	// The highest number of seats that the records may call for. It is above `recommended` if attempts that look like retries
 	// may have been separate jobs. Present if `recommended` is.

@@ -219,7 +219,7 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 			c.recommended = fmt.Sprint(">=", *p.Recommended)
 		}
 	}
-	if p.AnnualCost != nil && len(p.Warnings) > 0 && v.isTable() {
+	if p.AnnualCost != nil && p.AnnualSaving == nil && len(p.Warnings) > 0 && v.isTable() {
 		c.saving = "left out"
 	}
 	if v.lacksData(p) {

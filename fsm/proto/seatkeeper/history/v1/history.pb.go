@@ -1060,9 +1060,11 @@ type Denial struct {
 	Session    []byte `protobuf:"bytes,12,opt,name=session,proto3" json:"session,omitempty"`
 	InstanceId string `protobuf:"bytes,13,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	// The verdict on a denied attempt. It is stored once the records around the attempt are complete.
-	Decided bool  `protobuf:"varint,14,opt,name=decided,proto3" json:"decided,omitempty"`
+	Decided bool  `protobuf:"varint,19,opt,name=decided,proto3" json:"decided,omitempty"`
 	Retry   bool  `protobuf:"varint,15,opt,name=retry,proto3" json:"retry,omitempty"`
 	Served  int64 `protobuf:"varint,16,opt,name=served,proto3" json:"served,omitempty"`
+	// True if the request ended at another server or with another feature.
+	Elsewhere bool `protobuf:"varint,20,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	// True if a wait was for a limit in the policy, and not for free seats.
 	Capped bool `protobuf:"varint,17,opt,name=capped,proto3" json:"capped,omitempty"`
 	// The policy rule that caused a denied attempt, in words.
@@ -1211,6 +1213,13 @@ func (x *Denial) GetServed() int64 {
 		return x.Served
 	}
 	return 0
+}
+
+func (x *Denial) GetElsewhere() bool {
+	if x != nil {
+		return x.Elsewhere
+	}
+	return false
 }
 
 func (x *Denial) GetCapped() bool {
@@ -1554,7 +1563,11 @@ type PoolUse struct {
 	Waited int64 `protobuf:"varint,10,opt,name=waited,proto3" json:"waited,omitempty"`
 	// The seats that the requests needed: for the likely reading of ambiguous attempts, and then for the lowest and the
 	// highest reading unless they are the same.
-	Needs         []*Needs `protobuf:"bytes,11,rep,name=needs,proto3" json:"needs,omitempty"`
+	Needs []*Needs `protobuf:"bytes,11,rep,name=needs,proto3" json:"needs,omitempty"`
+	// The likely needs if the logged checkouts without a sharing rule share a seat by user and host. Absent if they are the same.
+	NeedsIfShared *Needs `protobuf:"bytes,12,opt,name=needs_if_shared,json=needsIfShared,proto3" json:"needs_if_shared,omitempty"`
+	// The true denials of users who had such a checkout on the same host.
+	DeniedHolders int64 `protobuf:"varint,13,opt,name=denied_holders,json=deniedHolders,proto3" json:"denied_holders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1664,6 +1677,20 @@ func (x *PoolUse) GetNeeds() []*Needs {
 		return x.Needs
 	}
 	return nil
+}
+
+func (x *PoolUse) GetNeedsIfShared() *Needs {
+	if x != nil {
+		return x.NeedsIfShared
+	}
+	return nil
+}
+
+func (x *PoolUse) GetDeniedHolders() int64 {
+	if x != nil {
+		return x.DeniedHolders
+	}
+	return 0
 }
 
 // Needs counts the requests of interactive users and of batch accounts by the number of seats that they needed. Each request
@@ -2291,7 +2318,7 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\abooking\x18\x12 \x01(\bR\abooking\x12\x1a\n" +
 	"\bdeducted\x18\x13 \x01(\x05R\bdeducted\x12%\n" +
 	"\x0ededucted_drawn\x18\x14 \x01(\x05R\rdeductedDrawn\x12%\n" +
-	"\x0ededucted_until\x18\x15 \x01(\x03R\rdeductedUntil\"\xe5\x03\n" +
+	"\x0ededucted_until\x18\x15 \x01(\x03R\rdeductedUntil\"\x89\x04\n" +
 	"\x06Denial\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12\x14\n" +
@@ -2308,11 +2335,12 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\asession\x18\f \x01(\fR\asession\x12\x1f\n" +
 	"\vinstance_id\x18\r \x01(\tR\n" +
 	"instanceId\x12\x18\n" +
-	"\adecided\x18\x0e \x01(\bR\adecided\x12\x14\n" +
+	"\adecided\x18\x13 \x01(\bR\adecided\x12\x14\n" +
 	"\x05retry\x18\x0f \x01(\bR\x05retry\x12\x16\n" +
-	"\x06served\x18\x10 \x01(\x03R\x06served\x12\x16\n" +
+	"\x06served\x18\x10 \x01(\x03R\x06served\x12\x1c\n" +
+	"\telsewhere\x18\x14 \x01(\bR\telsewhere\x12\x16\n" +
 	"\x06capped\x18\x11 \x01(\bR\x06capped\x12\x12\n" +
-	"\x04rule\x18\x12 \x01(\tR\x04rule\"{\n" +
+	"\x04rule\x18\x12 \x01(\tR\x04ruleJ\x04\b\x0e\x10\x0f\"{\n" +
 	"\bCapacity\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12/\n" +
@@ -2335,7 +2363,7 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x06series\x18\x05 \x03(\v2\x1d.seatkeeper.history.v1.SeriesR\x06series\x12:\n" +
 	"\bpollings\x18\x06 \x03(\v2\x1e.seatkeeper.history.v1.PollingR\bpollings\x124\n" +
 	"\x05pools\x18\a \x03(\v2\x1e.seatkeeper.history.v1.PoolUseR\x05pools\x12\x1b\n" +
-	"\thas_pools\x18\b \x01(\bR\bhasPools\"\xb4\x03\n" +
+	"\thas_pools\x18\b \x01(\bR\bhasPools\"\xa1\x04\n" +
 	"\aPoolUse\x12/\n" +
 	"\x04pool\x18\x01 \x01(\v2\x1b.seatkeeper.history.v1.PoolR\x04pool\x12\x17\n" +
 	"\aof_pool\x18\x02 \x01(\bR\x06ofPool\x12\x1d\n" +
@@ -2349,7 +2377,9 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x05waits\x18\t \x01(\x03R\x05waits\x12\x16\n" +
 	"\x06waited\x18\n" +
 	" \x01(\x03R\x06waited\x122\n" +
-	"\x05needs\x18\v \x03(\v2\x1c.seatkeeper.history.v1.NeedsR\x05needs\"U\n" +
+	"\x05needs\x18\v \x03(\v2\x1c.seatkeeper.history.v1.NeedsR\x05needs\x12D\n" +
+	"\x0fneeds_if_shared\x18\f \x01(\v2\x1c.seatkeeper.history.v1.NeedsR\rneedsIfShared\x12%\n" +
+	"\x0edenied_holders\x18\r \x01(\x03R\rdeniedHolders\"U\n" +
 	"\x05Needs\x12\x14\n" +
 	"\x05seats\x18\x01 \x03(\x03R\x05seats\x12 \n" +
 	"\vinteractive\x18\x02 \x03(\x03R\vinteractive\x12\x14\n" +
@@ -2487,15 +2517,16 @@ var file_seatkeeper_history_v1_history_proto_depIdxs = []int32{
 	19, // 25: seatkeeper.history.v1.PoolUse.total:type_name -> seatkeeper.history.v1.Total
 	19, // 26: seatkeeper.history.v1.PoolUse.shortages:type_name -> seatkeeper.history.v1.Total
 	16, // 27: seatkeeper.history.v1.PoolUse.needs:type_name -> seatkeeper.history.v1.Needs
-	0,  // 28: seatkeeper.history.v1.Gap.stream:type_name -> seatkeeper.history.v1.Stream
-	19, // 29: seatkeeper.history.v1.Series.totals:type_name -> seatkeeper.history.v1.Total
-	20, // 30: seatkeeper.history.v1.Series.timeline:type_name -> seatkeeper.history.v1.Timeline
-	21, // 31: seatkeeper.history.v1.Timeline.capacity:type_name -> seatkeeper.history.v1.Step
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	16, // 28: seatkeeper.history.v1.PoolUse.needs_if_shared:type_name -> seatkeeper.history.v1.Needs
+	0,  // 29: seatkeeper.history.v1.Gap.stream:type_name -> seatkeeper.history.v1.Stream
+	19, // 30: seatkeeper.history.v1.Series.totals:type_name -> seatkeeper.history.v1.Total
+	20, // 31: seatkeeper.history.v1.Series.timeline:type_name -> seatkeeper.history.v1.Timeline
+	21, // 32: seatkeeper.history.v1.Timeline.capacity:type_name -> seatkeeper.history.v1.Step
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_history_v1_history_proto_init() }
