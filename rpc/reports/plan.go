@@ -116,8 +116,12 @@ func (x *planning) read(r reader) error {
 	if err := x.readRecords(r, q.Filter); err != nil {
 		return err
 	}
+	external, err := r.externalGapsOf(c, featureKey{q.Tenant, q.Vendor, q.Feature, ""}) // the survey of a product reads all features
+	if err != nil {
+		return err
+	}
 	recorded, err := r.RecordCoverage(&q.Filter, q.From, q.To, history.Usage, history.Denials)
-	recorded.External = c.External
+	recorded.External = external
 	unknown := staleTime(recorded.External).Union(x.exclusions.periods)
 	for _, g := range recorded.Gaps {
 		if !g.DenialsOnly {

@@ -162,3 +162,16 @@ func TestCapacityPlanAgreesWithTheDenialsReport(t *testing.T) {
 		t.Errorf("%d of %d retries are ambiguous; the test needs both kinds", p.AmbiguousRetries, p.Retries)
 	}
 }
+
+func TestCapacityPlanForAProductLeavesOutTheGapsOfOtherVendors(t *testing.T) {
+	s := newEmptySite(t)
+	s.mirror("acme", "27000@one", map[string]int{"cad": 5})
+	s.mirror("omega", "27000@two", map[string]int{"fea": 5})
+	s.Apply(lease.SetProducts{Tenant: lease.DefaultTenant, Changes: []lease.ProductChange{{Vendor: "acme", Name: "Design", Features: []string{"cad"}}}})
+	s.pass(30 * time.Minute)
+	var vendors []string
+	for _, gap := range s.plan(&pb.PlanRequest{Feature: "cad"}).Coverage.ExternalGaps {
+		vendors = append(vendors, gap.Vendor)
+	}
+	s.want("[acme]", vendors)
+}
