@@ -144,6 +144,7 @@ func testRenewalPage(t *testing.T, p *page, s *testCluster) {
 		p.do(typeInto("price", price), chromedp.KeyEvent(kb.Enter))
 	}
 	p.open("renewal")
+	p.fill("show", "features")
 	// A few seconds of usage history are too little to show that a pool is unused.
 	p.waitForCell("Pools", "Unused/#1", "Last use", "unknown")
 	p.waitForCell("Pools", "units", "Peak", "10")
@@ -168,7 +169,7 @@ func testRenewalPage(t *testing.T, p *page, s *testCluster) {
 	p.press("Unused/#1")
 	p.waitForCell("Seats by feature", "Unused/#1", "In use", "0 of 50")
 	p.waitForReports()
-	p.open("renewal?days=dates&from=2020-01-01&to=2020-03-31")
+	p.open("renewal?days=dates&from=2020-01-01&to=2020-03-31&show=columns")
 	p.waitForCell("Pools", "cad", "Peak", "unknown")
 	p.waitForCell("Pools", "cad", "Last use", "unknown")
 }
@@ -240,6 +241,7 @@ func TestDashboardReportsPointOutMissingDataAndSampleData(t *testing.T) {
 	p.checkLightAndDark("gaps-usage")
 
 	p.open("renewal")
+	p.fill("show", "columns")
 	p.waitForText(".coverage", gap)
 	p.waitForCell("Pools", "hpc", "Hours at capacity", "unknown")
 	p.waitForCell("Cost by month and group", "design", "Total", "30.25")
@@ -336,8 +338,11 @@ func TestDashboardShowsTheDataBehindEachLicenseRenewalRecommendation(t *testing.
 	runaway.LowerBound = true
 	runaway.Warnings = []string{"The user <b>ci</b> caused 297 of the 297 denials."}
 	weekend := &pb.RenewalPool{Tenant: "default", Vendor: "omega", Feature: "post", Seats: 10, ObservedDays: 2, NoRecommendation: "Too few days."}
+	runaway.Features = []string{"SIM_BASE", "SIM_HPC"}
+	base := &pb.RenewalPool{Tenant: "default", Vendor: "acme", Feature: "SIM_BASE", PaidBy: "sim", Warnings: runaway.Warnings}
+	hpc := &pb.RenewalPool{Tenant: "default", Vendor: "acme", Feature: "SIM_HPC", PaidBy: "sim", Warnings: []string{"Sessions may share seats."}}
 	report := &pb.RenewalResponse{From: "2020-01-15T00:00:00Z", To: "2021-01-15T00:00:00Z", Coverage: &pb.Coverage{},
-		Pools: []*pb.RenewalPool{row("cad", "27000@eu", 7, 7), waiting, weekend, runaway}}
+		Pools: []*pb.RenewalPool{row("cad", "27000@eu", 7, 7), waiting, weekend, runaway, base, hpc}}
 	for month := range 13 {
 		report.Costs = append(report.Costs, &pb.RenewalCost{Month: fmt.Sprintf("%d-%02d", 2020+month/12, 1+month%12), Key: "structural engineering", Cost: 1234567.89})
 	}
@@ -349,9 +354,22 @@ func TestDashboardShowsTheDataBehindEachLicenseRenewalRecommendation(t *testing.
 	p.waitForCell("Pools", "cad acme · 27000@us", "Recommended", "6–8")
 	p.waitForCell("Pools", "cad acme · 27000@us", "Waits", "40 (12.5 h)")
 	p.waitForCell("Pools", "sim", "Recommended", "90 see the warning")
+	p.waitForCell("Pools", "sim", "Warning", runaway.Warnings[0])
+	p.waitForText(".notes", "Warning for SIM_HPC: Sessions may share seats.")
+	p.waitForCount(".notes li", "caused", 0)
+	p.waitForCount("[aria-label=Pools] tbody tr", "", 4)
+	p.waitForCount("[aria-label=Pools] th", "Days of data", 0)
+	p.waitFor("the whole table", `((table) => table.scrollWidth <= table.clientWidth)(document.querySelector('[aria-label=Pools]'))`)
+	if csv := p.download(); !strings.Contains(strings.ReplaceAll(csv, `"`, ""), ",SIM_BASE,") {
+		t.Errorf("the file lacks the rows of features: %s", csv)
+	}
+	p.checkLightAndDark("renewal-purchases")
+	p.fill("show", "columns")
 	p.waitForCell("Pools", "post", "Days of data", "2")
 	p.waitForCell("Pools", "post", "Last use", "unknown")
-	p.waitForText(".notes", "Warning for sim · 27000@eu: The user <b>ci</b> caused")
+	p.waitForCount("[aria-label=Pools] tbody tr", "", 4)
+	p.fill("show", "features")
+	p.waitForCell("Pools", "SIM_BASE", "Recommended", "see sim")
 	p.waitForText("[aria-label='Annual saving'] .value", "500")
 	p.waitForText("[aria-label='Annual saving']", "Excludes 1 pool with a warning")
 	p.waitFor("the vendor of the log", `Boolean(document.querySelector('#vendor option[value=omega]'))`)

@@ -17,6 +17,9 @@ import { priceField } from './price-field.js';
 
 const SHOWN = 500;
 const MIN_DAYS = 21; // of data for a recommendation
+const VIEWS = { '': 'Main columns', columns: 'All columns', features: 'All columns and features' };
+// DETAILS has the sort keys of the columns that are shown only on request.
+const DETAILS = new Set(['p95', 'hours_at_capacity', 'users', 'checkouts', 'seat_hours', 'last_use', 'observed_days']);
 
 /** rowKey tells apart the rows of one feature on several servers, and its editions. @param {Pool} p */
 export const rowKey = (p) => JSON.stringify([versionKey(p), p.variant, p.server, p.features.length]);
@@ -36,9 +39,20 @@ function recommendation(p) {
   return `${p.lower_bound && !p.warnings.length ? '≥ ' : ''}${number(recommended)}`; // with a warning, it may also be too high
 }
 
-/** warningsOf returns a sentence for each row that has a warning. @param {Pool[]} pools */
-export const warningsOf = (pools) => pools.filter((p) => p.warnings.length && !p.paid_by)
-  .map((p) => `Warning for ${joined(p.feature, p.variant, p.server)}: ${[...p.warnings, p.no_recommendation].join(' ').trim()}`);
+/** payersOf returns the rows that pay for a row. A purchase has none. @param {Pool} p @param {Pool[]} pools */
+const payersOf = (p, pools) => (p.paid_by ? pools.filter((q) => q !== p && q.tenant === p.tenant && (q.feature === p.paid_by || q.features.includes(p.feature))) : []);
+
+/** @param {Pool} p */
+const doubtOf = (p, warnings = p.warnings) => [...warnings, p.no_recommendation].join(' ').trim();
+
+/**
+ * warningsOf returns a sentence for each of the rows that has a warning, unless a row that pays for it has the same one.
+ * @param {Pool[]} rows @param {Pool[]} pools all rows of the report
+ */
+export const warningsOf = (rows, pools = rows) => rows.flatMap((p) => {
+  const own = p.warnings.filter((text) => !payersOf(p, pools).some((q) => q.warnings.includes(text)));
+  return own.length ? [`Warning for ${joined(p.feature, p.variant, p.server)}: ${doubtOf(p, own)}`] : [];
+});
 
 /**
  * figures returns the columns that describe the use of a pool.
@@ -66,7 +80,7 @@ export function figures(anyData) {
       level: (p) => p.observed_days < MIN_DAYS && 'warn' },
     { name: 'Recommended', kind: 'num strong stacked', by: 'recommended', value: (p) => p.recommended ?? -1, text: recommendation,
       detail: (p) => (p.warnings.length && !p.paid_by ? 'see the warning' : ''), level: (p) => p.warnings.length > 0 && !p.paid_by && 'warn',
-      hint: (p) => [...p.warnings, p.no_recommendation].join(' ').trim() },
+      hint: (p) => doubtOf(p) },
   ];
 }
 
@@ -85,8 +99,12 @@ function expiry(app, p, unknown, removed) {
   return p.expiry || p.seats || p.packaged_seats || p.uncounted ? lastDay(p.expiry, zone) : removed;
 }
 
-/** @param {App} app @param {() => Api.RenewalResponse} shown @param {() => Record<string, string>} dates @returns {Column<Pool>[]} */
-function columns(app, shown, dates) {
+/**
+ * @param {App} app @param {() => Api.RenewalResponse} shown @param {() => Record<string, string>} dates
+ * @param {() => boolean} detailed reports whether all columns are requested
+ * @returns {Column<Pool>[]}
+ */
+function columns(app, shown, dates, detailed) {
   const expires = (/** @type {Pool} */ p) => expiry(app, p, UNKNOWN, 'no license');
   const seats = (/** @type {Pool} */ p) => (p.seats_unknown ? UNKNOWN : number(p.seats));
   return [
@@ -95,10 +113,11 @@ function columns(app, shown, dates) {
     { name: 'Seats', kind: 'num strong', by: 'seats', value: (p) => (p.uncounted ? Infinity : p.seats), text: (p) => (p.uncounted ? 'uncounted' : seats(p)),
       detail: (p) => (p.packaged_seats ? `+ ${number(p.packaged_seats)} in packages` : '') },
     { name: 'Expires', by: 'expires', value: expires, text: expires },
-    ...figures(() => hasData(shown())),
+    ...figures(() => hasData(shown())).map((c) => (DETAILS.has(c.by ?? '') ? { ...c, shown: detailed } : c)),
     { name: 'Price per seat', kind: 'num', by: 'price', value: (p) => p.price ?? -1,
       ...(app.may('POST /v1/prices') ? { make: () => priceField(app, () => shown().pools) } : { text: (p) => (p.price === undefined ? '' : money(p.price)) }) },
     ...AMOUNTS.map((c) => ({ ...c, optional: false })), // a column that appears would interrupt the entry of prices
+    { name: 'Warning', kind: 'text', optional: true, text: (p) => (p.warnings.length && !p.paid_by ? doubtOf(p) : '') },
   ];
 }
 
@@ -129,16 +148,17 @@ function totals() {
 export function renewal(app) {
   const days = period(365);
   const vendor = choice('vendor', { '': 'All vendors' });
+  const view = choice('show', VIEWS);
   const by = choice('cost', COST_BY, 'group');
   const users = searchField('exclude', 'e.g. ci, build');
   const [first, last] = ['exclude-from', 'exclude-to'].map((id) => h('input', { type: 'date', id, max: '9999-12-31' }));
-  const fields = { ...days.fields, Vendor: vendor, 'Divide cost by': by, 'Exclude users': users, 'Exclude days from': first, 'Exclude days to': last };
+  const fields = { ...days.fields, Vendor: vendor, Show: view, 'Divide cost by': by, 'Exclude users': users, 'Exclude days from': first, 'Exclude days to': last };
   /** @type {Set<string>} */
   const reported = new Set(); // a vendor that only a debug log has is not in the status
   const filters = new Filters(fields, () => { remember(); list.load(); });
   /** @type {Api.RenewalResponse} */
   let shown;
-  const table = new Table('Pools', columns(app, () => shown, days.params), { key: rowKey, sorted() { remember(); table.set(shown.pools, SHOWN); } });
+  const table = new Table('Pools', columns(app, () => shown, days.params, () => Boolean(view.value)), { key: rowKey, sorted() { remember(); table.set(rows(), SHOWN); } });
   table.el.classList.add('dense');
   const [summary, divided, notes] = [totals(), costs(app), h('ul', { class: 'notes' })];
   const dates = h('span', { class: 'muted' });
@@ -150,6 +170,9 @@ export function renewal(app) {
   const list = reader(app, { call: 'GET /v1/usage/renewal', ask, draw }, summary.el, table.el, notes, divided.el);
 
   function remember() { app.address({ ...filters.params(), ...table.params() }); }
+
+  // rows returns one row for each purchase, and on request the features that the purchases pay for.
+  function rows() { return shown.pools.filter((p) => view.value === 'features' || !payersOf(p, shown.pools).length); }
 
   /** @param {AbortSignal} signal */
   function ask(signal) {
@@ -170,16 +193,18 @@ export function renewal(app) {
   function draw(answer) {
     shown = answer;
     summary.set(answer);
-    table.set(answer.pools, SHOWN);
+    const listed = rows();
+    table.set(listed, SHOWN);
     divided.set(answer, by.value);
     for (const p of answer.pools) reported.add(p.vendor);
     offerVendors();
-    notes.replaceChildren(...[...warningsOf(answer.pools), ...answer.notes].map((text) => h('li', { text })));
+    const warnings = warningsOf(answer.pools.filter((p) => p.paid_by), answer.pools); // the table has those of the purchases
+    notes.replaceChildren(...[...warnings, ...answer.notes].map((text) => h('li', { text })));
     setText(dates, answer.from === answer.to ? '' : daysOf(answer).join(' to ')); // the period may precede the cluster
     tools.hidden = summary.el.hidden = !answer.pools.length;
     if (!answer.pools.length) return 'No pool was licensed or used in this period.';
     return [
-      answer.pools.length > SHOWN && `${number(answer.pools.length - SHOWN)} more pools are in the CSV file.`,
+      listed.length > SHOWN && `${number(listed.length - SHOWN)} more pools are in the CSV file.`,
       answer.pools.every((p) => p.price === undefined)
         && `${app.may('POST /v1/prices') ? 'Enter' : 'A manager or an operator can enter'} the annual price of a seat to see the saving and the cost by month.`,
     ].filter(Boolean).join(' ');

@@ -28,8 +28,9 @@ func renewalCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "renewal",
 		Short: "Compare licensed seats with their use, and recommend how many to renew",
-		Long: `Prints one row for each pool, package and product on each server, including
-unused ones. The default period is the last 365 days. The columns include:
+		Long: `Prints one row for each pool, package and product that you buy from a server,
+including unused ones. Add -o wide to also see the features that they pay for.
+The default period is the last 365 days. The columns include:
 
     P95       seats that were enough for 95% of the time in which any was in use
     HRS_FULL  hours in which all licensed seats were in use
@@ -271,11 +272,21 @@ func notesOf(p *pb.RenewalPool) []string {
 	return slices.DeleteFunc(append(slices.Clip(p.Warnings), p.NoRecommendation), func(text string) bool { return text == "" })
 }
 
-// drawPools draws one table for each vendor and server, because licenses are renewed in that way.
 func (v *renewal) drawPools(t *cli.Table) {
+	v.drawPurchases(t)
+	t.Text("")
+	if len(v.Pools) == 0 {
+		t.Text("No pool is licensed, and none was used in this period.")
+		return
+	}
+	v.drawSummary(t)
+}
+
+// drawVendors draws one table for each vendor and server, because licenses are renewed in that way.
+func (v *renewal) drawVendors(t *cli.Table, pools []*pb.RenewalPool) {
 	byVendor := map[[3]string][]*pb.RenewalPool{}
 	var vendors [][3]string
-	for _, p := range v.Pools {
+	for _, p := range pools {
 		key := [3]string{p.Tenant, p.Vendor, p.Server}
 		if byVendor[key] == nil {
 			vendors = append(vendors, key)
@@ -288,18 +299,12 @@ func (v *renewal) drawPools(t *cli.Table) {
 		if key[2] != "" {
 			heading += ", server " + key[2]
 		}
-		if vendors[0][0] != vendors[len(vendors)-1][0] {
+		if v.Pools[0].Tenant != v.Pools[len(v.Pools)-1].Tenant {
 			heading += ", tenant " + key[0]
 		}
 		t.Text("\n%s", cli.Printable(heading))
 		v.drawVendor(t, byVendor[key])
 	}
-	t.Text("")
-	if len(v.Pools) == 0 {
-		t.Text("No pool is licensed, and none was used in this period.")
-		return
-	}
-	v.drawSummary(t)
 }
 
 // rowNames returns the names of rows, with the version and the edition where those tell them apart.
@@ -334,7 +339,7 @@ func (v *renewal) drawVendor(t *cli.Table, pools []*pb.RenewalPool) {
 		rows = append(rows, []any{names[i], c.seats, c.expires, c.peak, c.p95, c.hoursFull, c.users, c.denials, c.lastUse, c.recommended,
 			c.cost, c.saving, c.days, c.waits, c.hoursWaited})
 	}
-	if priced && len(pools) > 1 {
+	if priced && len(pools) > 1 && slices.ContainsFunc(pools, func(p *pb.RenewalPool) bool { return p.PaidBy == "" }) {
 		sum := slices.Repeat([]any{" "}, len(rows[0]))
 		sum[0] = "Total"
 		sum[costColumn] = total(pools, annualCost)
@@ -368,12 +373,12 @@ func (v *renewal) drawVendor(t *cli.Table, pools []*pb.RenewalPool) {
 }
 
 func (v *renewal) drawSummary(t *cli.Table) {
-	var paid []string
 	unpriced, doubtful := 0, 0
 	for _, p := range v.Pools {
 		if p.PaidBy != "" {
-			paid = append(paid, p.Feature+" by "+p.PaidBy)
-		} else if p.AnnualCost == nil {
+			continue
+		}
+		if p.AnnualCost == nil {
 			unpriced++
 		} else if p.AnnualSaving == nil && p.Seats > 0 {
 			doubtful++
@@ -390,9 +395,6 @@ func (v *renewal) drawSummary(t *cli.Table) {
 	}
 	drawNote(t, "RENEW is the recommended number of seats. P95 seats were enough for 95%% of the time in which any seat was in use.")
 	drawNote(t, "HRS_FULL counts the hours in which all seats were in use. DENIALS counts requests that more seats would have served.")
-	if len(paid) > 0 {
-		drawNote(t, "Paid for by license tokens, a suite, a package or a product, whose row has the recommendation: %s.", strings.Join(slices.Compact(paid), ", "))
-	}
 }
 
 func annualCost(p *pb.RenewalPool) *float64   { return p.AnnualCost }
