@@ -74,6 +74,7 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		if costs != nil {
 			answer.Notes = append(answer.Notes, costNotes(rows, to-costs.from)...)
 			answer.Costs, err = costs.finish()
+			answer.Notes = append(answer.Notes, costs.groupNotes(r, rows, history.Dates(q.From, to))...)
 		}
 		return err
 	})

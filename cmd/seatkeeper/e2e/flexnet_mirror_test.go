@@ -97,6 +97,7 @@ func TestMirrorCheckCommandValidatesStatusOutputOfALicenseServer(t *testing.T) {
 		{[]string{writeTempFile(t, "list", "ann ws1 flow 1\nbob flow\n")}, 1, "line 2: expected USER HOST"},
 		{[]string{config("")}, cli.ExitUsage, "is a config file"},
 		{[]string{"--config", config("command: [sh, -c, '" + header + "; exit 241']")}, 0, "unlisted"},
+		{[]string{"--config", config("command: [sh, -c, '" + header + "']")}, 0, "the cluster was not checked"},
 		{[]string{"--config", config("command: [sh, -c, '" + header + "; echo ann']")}, 1, "line 2 is not understood"},
 		{[]string{"--config", config("format: list, command: [sh, -c, 'echo a b flow 1; echo broken >&2; exit 3']")}, 1, "exit status 3: broken"},
 		{[]string{"--config", config("every: 1s, stale: 3s, command: [sh, -c, 'sleep 600; true']")}, 1, "timed out"},

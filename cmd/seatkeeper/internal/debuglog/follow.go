@@ -260,6 +260,9 @@ func (f *follower) warnOfSettings() {
 	if f.r.summary.UnknownEncoding > 0 {
 		warn("encoding", "names in the debug log may be misspelled, because their code page is unknown; set mirror.debug_log_encoding")
 	}
+	if f.r.summary.NoGroups {
+		warn("groups", "the policy defines no groups; to report by group, apply a policy with groups, and import the log again with seatkeeper usage import --replace")
+	}
 	for _, d := range f.r.daemons {
 		if p := d.Parallel; p != nil {
 			warn("sharing "+d.Vendor, "one user has many checkouts on one host; if they share a seat, set mirror.debug_log_sharing",

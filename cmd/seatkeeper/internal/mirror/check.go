@@ -13,9 +13,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 var mirrorSection = lazyregexp.New(`(?m)^mirror:\s`)
@@ -30,7 +33,8 @@ func checkCommand(a *cli.App) *cobra.Command {
 		Short: "Show how the mirror interprets a license server report (- for stdin)",
 		Long: `Shows how the mirror interprets each line of a saved report, such as the output
 of "lmstat -a". Without FILE, it runs mirror.command from the config file once
-and checks the output. It does not need a cluster.
+and checks the output. If the settings name a cluster, it then also checks that
+the mirror can connect to it. A saved report is checked without a cluster.
 
 A line is "counted" if it adds seats, and "skipped" if it does not. A skipped
 line can still name the server or the date, as the text after it explains.
@@ -39,12 +43,16 @@ After the lines, it lists each pool with its holders, server, vendor, version,
 expiry, reserved seats and queued requests.
 
 Exits with 1 if a line is not understood, if the report says that a server or
-vendor daemon is down, or if the report is empty or unusable.`,
+vendor daemon is down, or if the report is empty or unusable. Exits with the
+usual codes if the cluster is unreachable or refuses the access token.`,
 		Example: `  seatkeeper mirror check --config mirror.yaml
   lmstat -a | seatkeeper mirror check -`,
-		Annotations: cli.Traits(cli.Offline),
+		Annotations: cli.Traits(cli.PerTenant, cli.Query, cli.OwnSettings),
 		Args:        cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := loadSettings(cmd, a, len(args) == 0); err != nil {
+				return err
+			}
 			data, form, err := reportToCheck(cmd.Context(), a, args)
 			if err != nil {
 				return err
@@ -62,11 +70,50 @@ vendor daemon is down, or if the report is empty or unusable.`,
 			if guessed := len(args) > 0 && format == ""; guessed && parseErr == nil && len(r.Lines) == 0 {
 				return errors.New("the report is empty; if it is a list with no seats in use, add --format list")
 			}
-			return cmp.Or(parseErr, incomplete(r))
+			if err := cmp.Or(parseErr, incomplete(r)); err != nil || len(args) > 0 {
+				return err
+			}
+			return checkCluster(cmd.Context(), a)
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "", "report format: lmstat, rlmstat or list (default: detected from FILE)")
 	return cmd
+}
+
+// loadSettings loads the settings as the mirror does, which never falls back to a node's admin.yaml.
+func loadSettings(cmd *cobra.Command, a *cli.App, connects bool) (err error) {
+	var cfg *config.Loaded
+	a.FindConfigFile(false)
+	if connects {
+		cfg, err = a.LoadClientSettings(a.ConfigFile)
+	} else {
+		a.IgnoreFlags(cmd, "a saved report is checked without a cluster", slices.Concat(cli.ConnectionFlags, []string{"tenant", "timeout"})...)
+		cfg, err = config.Load(a.ConfigFile, a.LookupEnv, a.Flags)
+	}
+	if err != nil {
+		return err
+	}
+	return a.Use(cfg)
+}
+
+// checkCluster returns an error if a mirror with these settings could not update the cluster. It changes nothing.
+func checkCluster(ctx context.Context, a *cli.App) error {
+	if c := a.Cfg.Client; a.Cfg.Origin["client.addr"] == "" && c.Token == "" && c.CACert == "" {
+		a.Warnf("the connection to the cluster was not checked, because client.addr is not set")
+		return nil
+	}
+	return a.WithConn(func(conn *cli.Conn) error {
+		me, err := conn.Client.Access().WhoAmI(ctx, &pb.WhoAmIRequest{})
+		switch {
+		case err != nil:
+			return cli.APIError(err)
+		case !auth.MayCall(me, pb.Mirrors_MirrorUpdate_FullMethodName):
+			return cli.Exitf(cli.ExitNotAllowed, "the role %s cannot run a mirror: set client.token to an access token from `seatkeeper token create --role mirror`", me.Role)
+		case me.Tenant != "" && !a.TenantIsDefault() && me.Tenant != a.Cfg.Client.Tenant:
+			return cli.Exitf(cli.ExitNotAllowed, "the access token is scoped to the tenant %s: correct client.tenant, or remove it", me.Tenant)
+		}
+		return nil
+	})
 }
 
 func reportToCheck(ctx context.Context, a *cli.App, args []string) (data []byte, format report.Format, err error) {

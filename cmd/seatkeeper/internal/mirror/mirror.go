@@ -27,6 +27,10 @@ then also work for that server's licenses.
 
 Pass a config file like this one with --config:
 
+    client:
+      addr: https://node-1.example.com:7800
+      cacert: /etc/seatkeeper/ca.pem
+      token: TOKEN
     mirror:
       name: old
       command: [/opt/flexnet/lmutil, lmstat, -a, -i, -c, 27000@old.example.com]

@@ -142,7 +142,7 @@ const someSession = "00112233445566778899aabbccddeeff"
 var tenantUsedOtherwise = []string{
 	"agent", "bench aggressors", "bench cycle", "bench fleet", "bench heartbeat", "borrow list", "borrow renew", "borrow verify",
 	"config show", "connection-string", "debug bundle", "doctor", "gate kubernetes", "license apply", "license import", "mirror", "return", "token list", "top",
-	"usage import", "scheduler sync",
+	"usage import", "scheduler sync", "mirror check",
 }
 
 func TestNoCommandSilentlyIgnoresTheTenantFlag(t *testing.T) {
