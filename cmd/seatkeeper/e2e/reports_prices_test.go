@@ -82,5 +82,16 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		s.expect(t, cli.ExitOK, "price import "+sheet, "read as a company", "32000.00", "replaces the product")
 		s.waitForReportRows(t, "price products --tenant default", columns, "'=Mesh Suite|flex|6|1299.50", "'=Mesh Suite|flex|2|9.00",
 			"Mesher|flex|20|1300.00", "Plastics|flex|2|3000.00", "Mesher|zeta|7|", "Solver|Omega|1|")
+
+		const byServer = "Daemon,Product,Features,Quantity,Server\nflex,Plastics,plastics,1,lic1\n"
+		s.expect(t, cli.ExitOK, "price import --dry-run "+file(byServer), "vendor flex, server none", "price remove-product")
+		s.expect(t, cli.ExitOK, "price import "+file(byServer+"flex,Plastics,plastics,1,lic2\n"), "replaces the product")
+		s.waitForReportRows(t, "price products --tenant default", columns, "'=Mesh Suite|flex|6|1299.50", "'=Mesh Suite|flex|2|9.00",
+			"Mesher|flex|20|1300.00", "Plastics|flex|1|3000.00", "Plastics|flex|1|3000.00", "Mesher|zeta|7|", "Solver|Omega|1|")
+	})
+
+	t.Run("an order that has expired is not added to its renewal silently", func(t *testing.T) {
+		orders := writeTempFile(t, "orders.csv", "Daemon,Product,Quantity,Renewal\nflex,topo,5,2020-03-31\nflex,topo,5,2099-03-31\n")
+		s.expect(t, cli.ExitOK, "price import --dry-run "+orders, "line 2", "2020-03-31", "delete the row")
 	})
 }

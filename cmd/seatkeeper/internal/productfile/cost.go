@@ -22,11 +22,13 @@ func isTotalPrice(header string) bool {
 }
 
 // hasTotalPrices reports whether each price is that of all seats of its row. If the header does not say, another column or a
-// total row decides. Otherwise it is the price of one seat, and the file gets a warning.
+// total row decides. Otherwise it is the price of one seat, and the file gets a warning. A "price" is always that of one
+// seat, and gets the warning only if the file's figures contradict that.
 func (f *File) hasTotalPrices(products, totals []record, numbers *numberStyle) bool {
 	t := f.table
 	header := t.cell(t.header, Price)
-	if t.totalPrices || !costWord.MatchString(header) || unitWord.MatchString(header) {
+	isCost := costWord.MatchString(header)
+	if t.totalPrices || header == "" || unitWord.MatchString(header) {
 		return t.totalPrices
 	}
 	amount := func(r record, at int) float64 {
@@ -61,12 +63,13 @@ func (f *File) hasTotalPrices(products, totals []record, numbers *numberStyle) b
 		return slices.ContainsFunc(totals, func(r record) bool { return amount(r, t.columns[Price]) == sum })
 	}
 	result := fmt.Sprintf(", which makes the yearly total %.2f", asUnits/100)
+	looksLikeTotals := len(divided) > 0 || hasTotal(asTotals)
 	switch {
-	case asUnits == asTotals && lacksSeats:
+	case asUnits == asTotals && lacksSeats && isCost:
 		result = ""
-	case asUnits == asTotals, len(multiplied) > 0, hasTotal(asUnits):
+	case asUnits == asTotals, len(multiplied) > 0, hasTotal(asUnits), !isCost && !looksLikeTotals:
 		return false
-	case len(divided) > 0, hasTotal(asTotals):
+	case isCost && looksLikeTotals:
 		f.Notes = append(f.Notes, fmt.Sprintf(`the column %q was read as the cost of all seats of a row, because the file's own figures agree with that; `+
 			`the yearly total is %.2f. If it is the price of one seat, name it "Unit cost"`, header, asTotals/100))
 		return true

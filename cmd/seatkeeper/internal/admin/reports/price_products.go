@@ -98,7 +98,25 @@ func (c *catalog) productsOf(file *productfile.File, vendor string) (products []
 	for i, p := range products {
 		c.warnOfUnknownFeatures(file.Rows[i].Line, p)
 	}
+	c.warnOfExpiredOrders(file, products)
 	return products, nil
+}
+
+// warnOfExpiredOrders warns of each order whose renewal date has passed if the product has a later order, which may be its
+// renewal.
+func (c *catalog) warnOfExpiredOrders(file *productfile.File, orders []*pb.Product) {
+	product := func(p *pb.Product) [3]string { return [3]string{p.Vendor, p.Server, p.Name} }
+	latest := map[[3]string]string{}
+	for _, p := range orders {
+		latest[product(p)] = max(latest[product(p)], p.Renewal)
+	}
+	today := time.Now().Format(time.DateOnly)
+	for i, p := range orders {
+		if p.Renewal != "" && p.Renewal < min(today, latest[product(p)]) {
+			c.a.Warnf("line %d: the seats of this order of %q are added to those of a later order, although it was due on %s; "+
+				"if the later order renews it, delete the row and import the file again", file.Rows[i].Line, p.Name, p.Renewal)
+		}
+	}
 }
 
 // vendorOfProduct returns the only vendor that has all known features of a product. If the features do not decide, a

@@ -64,12 +64,19 @@ func (c *catalog) resolveCompanies(file *productfile.File, products []*pb.Produc
 	}
 }
 
-// replacedBy returns the stored products that an earlier import put under a wrong vendor. Their successors inherit what the
-// file leaves empty. It warns of other stored products that the file seems to repeat.
+// replacedBy returns the stored products that an earlier import put under a wrong vendor, or stored without their servers.
+// Their successors inherit what the file leaves empty. It warns of other stored products that the file seems to repeat.
 func (c *catalog) replacedBy(products []*pb.Product) (replaced []*pb.Product) {
 	for _, old := range c.products {
 		sameName := func(p *pb.Product) bool { return p.Name == old.Name && p.Server == old.Server }
 		if slices.ContainsFunc(products, func(p *pb.Product) bool { return sameName(p) && p.Vendor == old.Vendor }) {
+			continue
+		}
+		if parts := dividedAmongServers(old, products); parts != nil {
+			for _, p := range parts {
+				inherit(p, old)
+			}
+			replaced = append(replaced, old)
 			continue
 		}
 		for _, p := range products {
@@ -80,14 +87,14 @@ func (c *catalog) replacedBy(products []*pb.Product) (replaced []*pb.Product) {
 			wrongVendor := sameName(p) && !c.knows(old.Vendor) && c.knows(p.Vendor)
 			if wrongVendor && (c.mayBeCompany(old.Vendor) || old.Seats != nil && old.GetSeats() == p.GetSeats()) {
 				p.Seats = cmp.Or(p.Seats, old.Seats)
-				p.Price = cmp.Or(p.Price, old.Price)
-				p.Renewal = cmp.Or(p.Renewal, old.Renewal)
+				inherit(p, old)
 				replaced = append(replaced, old)
 				break
 			}
 			samePlace := p.Vendor == old.Vendor && (p.Server == old.Server || p.Server == "" || old.Server == "")
 			if wrongVendor || samePlace && slices.Equal(slices.Sorted(slices.Values(p.Features)), old.Features) {
-				c.a.Warnf("%q may repeat the stored product %q from %s; if so, remove that with `seatkeeper price remove-product`", p.Name, old.Name, old.Vendor)
+				c.a.Warnf("%q may repeat the stored product %s; if so, remove that with `seatkeeper price remove-product PRODUCT --vendor VENDOR --server SERVER`",
+					p.Name, identify(old))
 				break
 			}
 		}
@@ -95,15 +102,40 @@ func (c *catalog) replacedBy(products []*pb.Product) (replaced []*pb.Product) {
 	return replaced
 }
 
+// dividedAmongServers returns the rows that give each seat of a stored product a server. It returns nil if the product has
+// a server, or if the seats differ, because the rows may then be a further purchase.
+func dividedAmongServers(old *pb.Product, products []*pb.Product) (parts []*pb.Product) {
+	var seats int64
+	for _, p := range products {
+		if p.Name == old.Name && p.Vendor == old.Vendor {
+			parts = append(parts, p)
+			seats += int64(p.GetSeats())
+		}
+	}
+	if old.Server != "" || seats != int64(old.GetSeats()) {
+		return nil
+	}
+	return parts
+}
+
+func inherit(p, old *pb.Product) {
+	p.Price = cmp.Or(p.Price, old.Price)
+	p.Renewal = cmp.Or(p.Renewal, old.Renewal)
+}
+
+func identify(p *pb.Product) string {
+	return fmt.Sprintf("%q (vendor %s, server %s)", p.Name, p.Vendor, cmp.Or(p.Server, noServer))
+}
+
 // removeReplaced runs after the successors have been stored, so that a failure loses nothing.
 func (c *catalog) removeReplaced(ctx context.Context, replaced []*pb.Product, dryRun bool) error {
 	for _, p := range replaced {
 		if !dryRun {
 			if _, err := c.client.ProductRemove(ctx, &pb.ProductRemoveRequest{Tenant: p.Tenant, Vendor: p.Vendor, Server: p.Server, Name: p.Name}); err != nil {
-				return fmt.Errorf("failed to remove %q from the wrong vendor %s; import the file again: %w", p.Name, p.Vendor, cli.APIError(err))
+				return fmt.Errorf("failed to remove the replaced product %s; import the file again: %w", identify(p), cli.APIError(err))
 			}
 		}
-		printNotes(c.a, []string{fmt.Sprintf("%q replaces the product of that name from the unknown vendor %q", p.Name, p.Vendor)})
+		printNotes(c.a, []string{"the file replaces the product " + identify(p)})
 	}
 	return nil
 }
