@@ -8,7 +8,8 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo deve
 # Package versions must start with a digit. v1.2.3 becomes 1.2.3, and any other version sorts before 0.0.1.
 PACKAGE_VERSION = $(patsubst v%,%,$(if $(filter v0% v1% v2% v3% v4% v5% v6% v7% v8% v9%,$(VERSION)),$(VERSION),v0.0.0-git.$(VERSION)))
 # The timestamp of all files in packages and images. It is the commit date, so that builds are reproducible.
-SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
+# Without Git, it is the start of 1981, because a zip file cannot hold much earlier dates.
+export SOURCE_DATE_EPOCH := $(or $(SOURCE_DATE_EPOCH),$(shell git log -1 --format=%ct 2>/dev/null),347155200)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # Builds, tests and tools use the same flags, so that they share the build cache. The tag makes Raft and
 # memberlist use hashicorp/go-metrics instead of the abandoned armon/go-metrics.
@@ -179,13 +180,13 @@ packages: build third-party $(TOOLS)/nfpm ## build Debian and RPM packages for a
 	@bin/seatkeeper completion bash > bin/packages/completion/seatkeeper.bash
 	@bin/seatkeeper completion zsh > bin/packages/completion/_seatkeeper
 	@bin/seatkeeper completion fish > bin/packages/completion/seatkeeper.fish
-	@SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) bin/seatkeeper man bin/packages/man && gzip -n9 bin/packages/man/*.1
+	@bin/seatkeeper man bin/packages/man && gzip -n9 bin/packages/man/*.1
 	@deploy/stage-manual.sh docs bin/packages/manual
 	@for arch in $(ARCHITECTURES); do \
 	  mkdir -p bin/packages/$$arch && \
 	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -ldflags '$(LDFLAGS)' -o bin/packages/$$arch/seatkeeper ./cmd/seatkeeper && \
 	  for kind in deb rpm; do \
-	    SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) ARCH=$$arch VERSION=$(PACKAGE_VERSION) $(TOOLS)/nfpm package --config deploy/nfpm.yaml --packager $$kind --target bin/packages || exit 1; \
+	    ARCH=$$arch VERSION=$(PACKAGE_VERSION) $(TOOLS)/nfpm package --config deploy/nfpm.yaml --packager $$kind --target bin/packages || exit 1; \
 	  done || exit 1; \
 	done
 
@@ -353,7 +354,7 @@ cross-build: ## compile the binary and the Go SDK for every platform
 	  CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} go build "$${flags[@]}" ./cmd/seatkeeper ./rpc/client; \
 	done
 
-include jepsen/jepsen.mk sdk/sdk.mk
+include jepsen/jepsen.mk sdk/sdk.mk deploy/release.mk
 
 # Former names of targets. "make help" does not list them.
 .PHONY: arrows chart crash-points cross drill fmt kubernetes next sim-ruled slurm stories

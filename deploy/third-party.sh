@@ -2,6 +2,7 @@
 # Usage: third-party.sh [BUILD-FLAG...] PACKAGE...
 # Prints the license texts of Go and of all modules that are linked into the packages. It fails if a
 # module has no license text, because that module could not be redistributed.
+# SYSTEMS lists the operating systems to cover, and NOTICE_FILES the licenses of other software to add.
 set -eu
 export LC_ALL=C
 
@@ -20,7 +21,9 @@ texts() {
   done
 }
 
-modules=$(go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' "$@")
+modules=$(for system in ${SYSTEMS:-$(go env GOOS)}; do
+  GOOS=$system go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' "$@" || exit
+done)
 echo 'Seatkeeper contains the software below, unchanged. To get the source of a module:'
 echo 'go mod download -json MODULE@VERSION'
 printf '\n======== %s: LICENSE\n\n' "$(go env GOVERSION)"
@@ -28,4 +31,8 @@ printf '\n======== %s: LICENSE\n\n' "$(go env GOVERSION)"
 cat "$(go env GOROOT)/LICENSE" 2>/dev/null || cat "$(go env GOROOT)/src/vendor/golang.org/x/sys/LICENSE"
 echo "$modules" | sort -u | while read -r module dir; do
   [ -z "$module" ] || texts "$module" "$dir"
+done
+for file in ${NOTICE_FILES:-}; do
+  printf '\n======== %s: %s\n\n' "$(basename "$(dirname "$file")")" "$(basename "$file")"
+  cat "$file"
 done

@@ -36,8 +36,12 @@ bundle = $(foreach p,$(CLIENT_PLATFORMS),to=$(subst %,$(word $1,$(names.$p)),$2)
 .PHONY: sdk sdk-python sdk-node sdk-java sdk-dotnet sdk-lint sdk-test sdk-test-installs wheels always
 sdk: sdk-c sdk-python sdk-node sdk-java sdk-dotnet ## build the C/C++, Python, Node, Java and .NET packages into bin/clients (to build only one, use sdk-c, sdk-python, ...)
 
-$(NOTICES): go.mod
-	@mkdir -p $(@D) && deploy/third-party.sh ./rpc/client > $@.new && mv $@.new $@
+# The library for Windows contains the runtime of MinGW-w64 and its POSIX threads.
+MINGW_NOTICE ?= $(wildcard /usr/share/doc/mingw-w64-common/copyright)
+
+$(NOTICES): always
+	@mkdir -p $(@D) && SYSTEMS='$(sort $(foreach p,$(CLIENT_PLATFORMS),$(call os,$p)))' \
+	  NOTICE_FILES='$(if $(filter windows-%,$(CLIENT_PLATFORMS)),$(MINGW_NOTICE))' deploy/third-party.sh ./rpc/client > $@.new && mv $@.new $@
 
 sdk-python: sdk-c $(PYTHON_TOOLS)/wheel
 	@$(MAKE) --no-print-directory --assume-old=sdk-c wheels
@@ -82,13 +86,14 @@ sdk-java: sdk-c
 	@$(call stage,java,src) && rm -f $(CLIENTS)/*.jar
 	@$(call bundle,3,$(STAGE)/java/src/main/resources/%) cp $(NOTICES) $(STAGE)/java/src/main/resources
 	@sed 's/>0.0.0</>$(CLIENT_VERSION)</' sdk/java/pom.xml > $(STAGE)/java/pom.xml
-	@cd $(STAGE)/java && $(MAVEN) compile jar:jar dependency:copy-dependencies
+	@cd $(STAGE)/java && $(MAVEN) -Dproject.build.outputTimestamp=$(SOURCE_DATE_EPOCH) compile jar:jar dependency:copy-dependencies
 	@cp $(STAGE)/java/target/{,dependency/}*.jar $(CLIENTS) && ls $(CLIENTS)/*.jar
 
 sdk-dotnet: sdk-c $(DOTNET)
 	@$(call stage,dotnet,src Directory.Build.props) && rm -f $(CLIENTS)/*.nupkg
 	@$(call bundle,4,$(STAGE)/dotnet/runtimes/%/native)
-	@$(DOTNET_ENV) $(DOTNET) pack $(STAGE)/dotnet/src --disable-build-servers -v quiet -p:Version=$(CLIENT_VERSION) -o $(CLIENTS) && ls $(CLIENTS)/*.nupkg
+	@$(DOTNET_ENV) $(DOTNET) pack $(STAGE)/dotnet/src --disable-build-servers -v quiet -p:Version=$(CLIENT_VERSION) \
+	  -p:PathMap=$(CURDIR)=. -o $(CLIENTS) && ls $(CLIENTS)/*.nupkg
 
 # TypeScript, Java and C# are type-checked and analyzed by their compilers, as part of "make sdk".
 sdk-lint: sdk-c-lint $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/staticcheck ## check the formatting, lint rules and types of the non-Go SDKs
@@ -104,7 +109,7 @@ sdk-lint: sdk-c-lint $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/stat
 # Verbose output includes the measurements and the skipped platforms. Without it, a failure is easier to find.
 SDK_TEST_FLAGS ?= -v
 
-sdk-test: build sdk ## install each SDK package and run the conformance suite against a three-node cluster (Linux)
+sdk-test: build sdk $(addprefix archive-,$(filter windows-%,$(CLIENT_PLATFORMS))) ## install each SDK package and run the conformance suite against a three-node cluster (Linux)
 	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -vet=off -count=1 -timeout 20m -parallel 4 $(SDK_TEST_FLAGS) . -platforms '$(CLIENT_PLATFORMS)'
 
 sdk-test-installs: build sdk-python ## install the Python and Node SDKs from the last git commit, and build a program with PyInstaller (Linux)

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -75,14 +76,7 @@ func TestReadmeCommandsPrintDocumentedOutput(t *testing.T) {
 		}
 	}
 	printed := runPageCommands(t, commands.String())
-	wantPrinted(t, printed, 1, "LEASE")
-	// Session IDs, secrets, fencing tokens and remaining times differ from run to run.
-	normalize := func(text string) string {
-		text = regexp.MustCompile(`(?m)^exit code .*$`).ReplaceAllString(text, "")
-		text = regexp.MustCompile(`\b[0-9a-f]{32}\b|\d+ +active +\S+`).ReplaceAllString(text, "N")
-		return strings.Join(strings.Fields(text), " ")
-	}
-	if normalize(printed) != normalize(shown.String()) {
+	if shown.Len() == 0 || !slices.Equal(strings.Fields(printed), strings.Fields(shown.String())) {
 		t.Errorf("the README shows\n%s\nbut its commands print\n%s", &shown, printed)
 	}
 
