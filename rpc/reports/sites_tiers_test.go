@@ -15,8 +15,8 @@ func purchase(name string, seats, price int64, features ...string) lease.Product
 	return lease.ProductChange{Vendor: "acme", Name: name, Features: features, Seats: &seats, Cents: new(100 * price)}
 }
 
-// buy enters products, and returns February's rows by name.
-func (s *site) buy(products ...lease.ProductChange) map[string]*pb.RenewalPool {
+// buyAll enters products, and returns February's rows by name.
+func (s *site) buyAll(products ...lease.ProductChange) map[string]*pb.RenewalPool {
 	s.t.Helper()
 	if refusal := s.Apply(lease.SetProducts{Tenant: lease.DefaultTenant, Changes: products}).Refusal; refusal != nil {
 		s.t.Fatal(refusal)
@@ -37,7 +37,7 @@ func TestLowerTierGetsTheSeatsThatHigherTiersDoNotCover(t *testing.T) {
 	s.importFebruary(l)
 	// With 8 seats of the lower tier, an idle seat of the higher one serves the ninth user.
 	for _, seats := range []int64{15, 8} {
-		rows := s.buy(purchase("Standard", seats, 1200, "cad"), purchase("Professional", 5, 2400, "cad", "cadpro"))
+		rows := s.buyAll(purchase("Standard", seats, 1200, "cad"), purchase("Professional", 5, 2400, "cad", "cadpro"))
 		standard, professional := rows["Standard"], rows["Professional"]
 		s.want(fmt.Sprint("9 9 ", (seats-9)*1200, " []"), standard.Peak, standard.GetRecommended(), standard.GetAnnualSaving(), standard.Warnings)
 		s.want("3 3 3 4800 []", professional.Peak, professional.Users, professional.GetRecommended(), professional.GetAnnualSaving(), professional.Warnings)
@@ -48,9 +48,9 @@ func TestLowerTierGetsTheSeatsThatHigherTiersDoNotCover(t *testing.T) {
 	costs := roundedCosts(s) // only the users of its own feature pay for the higher tier
 	s.want(`[2026-02 "user0" 400; 2026-02 "user1" 400; 2026-02 "user2" 400;]`, costs[:3])
 
-	rows := s.buy(purchase("Premium", 2, 3600, "cad", "cadpro", "unknown"))
+	rows := s.buyAll(purchase("Premium", 2, 3600, "cad", "cadpro", "unknown"))
 	wantWarning(t, rows["Premium"].Warnings, "sets it apart")
-	wantWarning(t, s.buy(purchase("Standard", 2, 1200, "cad"))["Standard"].Warnings, "above the 2 licensed seats")
+	wantWarning(t, s.buyAll(purchase("Standard", 2, 1200, "cad"))["Standard"].Warnings, "above the 2 licensed seats")
 }
 
 func TestUnusedProductIsASavingIfTheLogListsItsFeature(t *testing.T) {
@@ -62,7 +62,7 @@ func TestUnusedProductIsASavingIfTheLogListsItsFeature(t *testing.T) {
 		batch.From, batch.To = batch.To, batch.To+history.Day
 		batch.ID = must(s.store.AppendLog(t.Context(), batch))
 	}
-	rows := s.buy(purchase("Plastics", 2, 3000, "plastics"), purchase("Misspelled", 2, 3000, "polymers"))
+	rows := s.buyAll(purchase("Plastics", 2, 3000, "plastics"), purchase("Misspelled", 2, 3000, "polymers"))
 	row := rows["Plastics"]
 	s.want("27000@lic 0 6000 [] 3", row.Server, row.GetRecommended(), row.GetAnnualSaving(), row.Warnings, len(rows))
 	wantWarning(t, rows["Misspelled"].Warnings, "Check their spelling")
@@ -91,7 +91,7 @@ func TestRecommendedSeatsOfTiersMatchTheTrueNeedOfSimulatedUsers(t *testing.T) {
 				tasks = slices.DeleteFunc(tasks, func(task) bool { return rnd.IntN(5) < 3 })
 			}
 			s.importFebruary(l)
-			rows := s.buy(products...)
+			rows := s.buyAll(products...)
 			covered := 0
 			for i, p := range slices.Backward(products) {
 				need := max(needs[i]-covered, 0)

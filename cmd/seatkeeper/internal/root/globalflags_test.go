@@ -125,3 +125,12 @@ func TestGlobalFlagsCanPrecedeAFlexNetCompatibleSubcommand(t *testing.T) {
 		t.Errorf("exit code %d, stdout %q, stderr %q", code, stdout, stderr)
 	}
 }
+
+func TestRevokingTheTokensOfAUserRefusesAnEmptyTenant(t *testing.T) {
+	for _, tenant := range []string{"", " "} {
+		code, _, stderr := clitest.Run(t, nil, "token", "revoke", "--user", "ann", "--tenant", tenant, "--addr", "127.0.0.1:1", "--timeout", "1ms")
+		if code != cli.ExitUsage || !strings.Contains(stderr, "--tenant is empty") {
+			t.Errorf("tenant %q: exit code %d, want %d; stderr: %s", tenant, code, cli.ExitUsage, stderr)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package tokens
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -33,6 +34,10 @@ With --all, it revokes all tokens that are scoped to the tenant in --tenant.`,
 		Aliases:     []string{"rm", "delete"},
 		Annotations: cli.Traits(cli.PerTenant),
 		Args: func(cmd *cobra.Command, args []string) error {
+			// This check must precede RunE, because empty global flags have been discarded by then.
+			if (all || user != "") && cmd.Flags().Changed("tenant") && strings.TrimSpace(a.TenantFlag()) == "" {
+				return cli.Usagef("--tenant is empty: give the name of a tenant")
+			}
 			if all && (len(args) > 0 || user != "" || a.TenantFlag() == "") {
 				return cli.Usagef("--all needs --tenant, and cannot be combined with an ID or --user")
 			}
@@ -45,9 +50,6 @@ With --all, it revokes all tokens that are scoped to the tenant in --tenant.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if user != "" && cmd.Flags().Changed("tenant") && a.TenantFlag() == "" {
-				return cli.Usagef("--tenant is empty: give a value, or omit the flag")
-			}
 			if all {
 				return a.WithConn(func(c *cli.Conn) error { return revokeAll(cmd.Context(), a, c, a.TenantFlag()) })
 			}

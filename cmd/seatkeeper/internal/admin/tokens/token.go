@@ -116,6 +116,8 @@ determines what it can do:
     manager   install licenses, apply policies, revoke leases, enter prices,
               and give users access; no power over the cluster
     vendor    install and remove licenses, and read their usage
+    mirror    report the seats of other license servers, and import their logs
+    scheduler book seats for jobs
     admin     do everything
     join      add a node with "seatkeeper join"; expires after one hour,
               or after --expires-in, which can be up to 24h
