@@ -29,12 +29,13 @@ libs.windows := -lpthread
 # With -Bsymbolic, the library's functions call each other even if another copy was loaded first.
 shared.linux := -s -Wl,-soname,$(SONAME),-z,nodelete,-z,defs,-z,now,-Bsymbolic
 shared.darwin := -Wl,-install_name,@rpath/libseatkeeper.dylib '-Wl,-exported_symbol,_seatkeeper_*'
-shared.windows := -s -static -Wl,--out-implib,libseatkeeper.dll.a
+shared.windows := -s -static -Wl,--no-insert-timestamp,--out-implib,libseatkeeper.dll.a
 sources.linux := posix.c signals.c threads.c linux_memory.c linux_runtime.c linux_watcher.c
 sources.darwin := posix.c signals.c threads.c
 sources.windows := windows.c
 # The Go runtime's calls to these functions go to seatkeeper_go_NAME in sdk/c/src instead.
-REDIRECTED := mmap pthread_create pthread_attr_getstacksize sigaction setenv unsetenv res_search
+redirected.linux := mmap pthread_create pthread_attr_getstacksize sigaction setenv unsetenv res_search
+redirected.windows := SetErrorMode SetProcessPriorityBoost WerSetFlags
 # On Linux, the library depends on internals of the Go runtime. Add a version after "make sdk-test" has passed with it.
 TESTED_GO := go1.26
 
@@ -47,6 +48,9 @@ library = $(CLIENTS)/$1/lib/libseatkeeper.$(suffix.$(call os,$1))
 c_sources = $(addprefix $(CURDIR)/sdk/c/src/,seatkeeper.c $(sources.$(call os,$1)))
 C_FLAGS = -std=gnu11 -D_GNU_SOURCE -O2 -fPIC -Wall -Wextra -DSEATKEEPER_VERSION='"$(VERSION)"'
 API_FUNCTIONS = $(shell grep ^SEATKEEPER_API sdk/c/include/seatkeeper.h | grep -o 'seatkeeper_[a-z_]*[^a-z_ ]' | tr -cd 'a-z_\n')
+
+# A version resource has room only for numbers, such as 1,2,3 for the version 1.2.3-rc.1.
+VERSION_NUMBERS = $(shell echo $(firstword $(subst -, ,$(subst +, ,$(PACKAGE_VERSION)))).0.0 | cut -d. -f1-3 | tr . ,)
 
 # $(call objects,PLATFORM,FLAGS) compiles the C part in the current directory. On Linux, it combines the result and the Go
 # part into one object in which only the API is global. A plug-in therefore neither exports the Go runtime nor calls the
@@ -64,18 +68,28 @@ sysroot-%: always
 	  micromamba create --quiet --yes --prefix $(SYSROOT)/$* --channel conda-forge $(firstword $(conda.$*))=$(GLIBC_VERSION) && \
 	  touch $(SYSROOT)/$*/glibc-$(GLIBC_VERSION); }
 
+# $(call adapt.OS,PLATFORM) turns go.a in the current directory into core.a. The debug information is removed, because it names
+# directories of the build machine.
+adapt = $(cross.$1)objcopy --strip-debug --enable-deterministic-archives \
+  $(foreach f,$(redirected.$(call os,$1)),--redefine-sym $f=seatkeeper_go_$f)
+adapt.darwin = cp go.a core.a
+adapt.windows = $(adapt) go.a core.a
 # On Linux, remove the Go runtime's constructor, because the library starts the runtime itself. See src/linux_runtime.c.
 # Older versions of glibc name res_search with two underscores.
+adapt.linux = $(cross.$1)objcopy --redefine-sym __res_search=res_search go.a && \
+  NM=$(cross.$1)nm $(CURDIR)/sdk/c/check-runtime.sh go.a $(call arch,$1) '$(TESTED_GO)' $(redirected.linux) && \
+  $(adapt) --remove-section .init_array \
+  --redefine-sym runtime.sigtable=seatkeeper_core_signals --globalize-symbol seatkeeper_core_signals \
+  --redefine-sym _rt0_$(call arch,$1)_linux_lib=seatkeeper_core_start --globalize-symbol seatkeeper_core_start go.a core.a
+
+# Go's build id is left empty, because it depends on the path of the sysroot.
 core-%: sysroot-% always
 	@cd sdk/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*)$(call sysroot,$*),CC='$(call compiler,$*)') \
-	  go build -buildmode=c-archive -buildvcs=false -ldflags=-w -o $(CURDIR)/$(STAGE)/$*/go.a ./core
-	@cd $(STAGE)/$* && $(if $(filter linux-%,$*),$(cross.$*)objcopy --redefine-sym __res_search=res_search go.a && \
-	  NM=$(cross.$*)nm $(CURDIR)/sdk/c/check-runtime.sh go.a $(call arch,$*) '$(TESTED_GO)' $(REDIRECTED) && \
-	  $(cross.$*)objcopy --remove-section .init_array $(foreach f,$(REDIRECTED),--redefine-sym $f=seatkeeper_go_$f) \
-	  --redefine-sym runtime.sigtable=seatkeeper_core_signals --globalize-symbol seatkeeper_core_signals \
-	  --redefine-sym _rt0_$(call arch,$*)_linux_lib=seatkeeper_core_start --globalize-symbol seatkeeper_core_start,cp) go.a core.a
+	  go build -buildmode=c-archive -buildvcs=false -ldflags='-w -buildid=' -o $(CURDIR)/$(STAGE)/$*/go.a ./core
+	@cd $(STAGE)/$* && $(call adapt.$(call os,$*),$*)
 
 # On Linux, libseatkeeper.so is a link to the versioned file. Linkers use it, and so do programs from earlier releases.
+# On Windows, seatkeeper.lib is the import library under the name that MSVC expects.
 library-%: core-% $(NOTICES)
 	@rm -rf $(CLIENTS)/$* && mkdir -p $(CLIENTS)/$*/{include,lib/pkgconfig,lib/cmake/Seatkeeper}
 	@cp sdk/{c,cpp}/include/* $(CLIENTS)/$*/include
@@ -83,11 +97,15 @@ library-%: core-% $(NOTICES)
 	@for file in pkgconfig/seatkeeper.pc cmake/Seatkeeper/SeatkeeperConfig{,Version}.cmake; do \
 	  sed 's/@VERSION@/$(CLIENT_VERSION)/; s/@LIBS@/$(libs.$(call os,$*))/' sdk/c/$${file##*/}.in > $(CLIENTS)/$*/lib/$$file; done
 	@$(if $(filter linux-%,$*),,cp $(STAGE)/$*/core.a $(CLIENTS)/$*/lib/libseatkeeper.a)
-	@cd $(STAGE)/$* && $(call objects,$*) && $(cross.$*)ar rcs $(CURDIR)/$(CLIENTS)/$*/lib/libseatkeeper.a *.o
+	@cd $(STAGE)/$* && $(call objects,$*) && $(cross.$*)ar rcs$(if $(filter darwin-%,$*),,D) $(CURDIR)/$(CLIENTS)/$*/lib/libseatkeeper.a *.o
 	@cd $(STAGE)/$* && $(call objects,$*,-DSEATKEEPER_SHARED)
+	@$(if $(filter windows-%,$*),sed 's/@VERSION@/$(VERSION)/; s/@NUMBERS@/$(VERSION_NUMBERS)/' sdk/c/version.rc.in | \
+	  $(cross.$*)windres --input-format rc --output $(STAGE)/$*/version.o)
 	@cd $(CLIENTS)/$*/lib && $(call compiler,$*) -shared $(shared.$(call os,$*)) -o $(notdir $(call library,$*)) \
 	  $(CURDIR)/$(STAGE)/$*/*.o $(if $(filter linux-%,$*),,$(CURDIR)/$(STAGE)/$*/core.a) $(libs.$(call os,$*))
 	@$(if $(filter linux-%,$*),cd $(CLIENTS)/$*/lib && mv libseatkeeper.so $(SONAME) && ln -s $(SONAME) libseatkeeper.so)
+	@$(if $(filter windows-%,$*),cd $(CLIENTS)/$*/lib && cp libseatkeeper.dll.a seatkeeper.lib && \
+	  printf '%s\r\n' 'LIBRARY libseatkeeper.dll' EXPORTS $(API_FUNCTIONS) > seatkeeper.def)
 	@echo $(CLIENTS)/$*
 
 sdk-c-lint: $(CLIENT_PLATFORMS:%=sysroot-%)

@@ -28,8 +28,10 @@ type language struct {
 	ownTests            []string // language-specific test programs that install.sh builds
 }
 
+var wine = language{name: "wine", platform: "windows-amd64", emulator: "wine"}
+
 var languages = []language{
-	{name: "wine", platform: "windows-amd64", emulator: "wine"},
+	wine,
 	{name: "dotnet", platform: native, allowsNUL: true, hasStrainCommand: true, hasInterruptCommand: true, bundlesLibrary: true},
 	{name: "java", platform: native, allowsNUL: true, hasStrainCommand: true, hasInterruptCommand: true, bundlesLibrary: true},
 	{name: "node", platform: native, allowsNUL: true, hasStrainCommand: true, hasInterruptCommand: true, bundlesLibrary: true},
@@ -37,6 +39,12 @@ var languages = []language{
 	{name: "c", platform: native, ownTests: []string{"library_test", "footprint"}},
 	{name: "cpp", platform: native, allowsNUL: true},
 	{name: "qemu", platform: "linux-arm64", emulator: "qemu-aarch64"},
+}
+
+func (l language) skipUnlessRunnable(t *testing.T) {
+	if _, err := exec.LookPath(l.emulator); l.emulator != "" && (err != nil || l.platform == native || !strings.Contains(*platforms, l.platform)) {
+		t.Skipf("%s is NOT emulated: that needs its cross compiler and %s", l.platform, l.emulator)
+	}
 }
 
 func exampleWorks(m *machine) {
@@ -190,9 +198,7 @@ func TestEverySDKPassesTheConformanceScenarios(t *testing.T) {
 	}
 	for _, l := range languages {
 		t.Run(l.name, func(t *testing.T) {
-			if _, err := exec.LookPath(l.emulator); l.emulator != "" && (err != nil || l.platform == native || !strings.Contains(*platforms, l.platform)) {
-				t.Skipf("%s is NOT emulated: that needs its cross compiler and %s", l.platform, l.emulator)
-			}
+			l.skipUnlessRunnable(t)
 			t.Parallel()
 			m := &machine{language: l, folder: install(t, l), cluster: startCluster(t)}
 			for _, step := range scenarios {

@@ -72,6 +72,7 @@ wine)
   [ -e $random ] || x86_64-w64-mingw32-gcc -shared -o $random "$sdk/c/test/wine_prng.c"
   launcher example "${wine[@]}" wine "$PWD/example.exe"
   launcher driver "${wine[@]}" wine "$PWD/driver.exe"
+  launcher start "${wine[@]}" wine
   launcher reg "${wine[@]}" wine reg
   ;;
 qemu)

@@ -1,4 +1,4 @@
-/* Startup, exit and console events for Windows, where the loader starts the Go runtime. */
+/* Startup, exit, console events and host settings for Windows, where the loader starts Go. */
 #include "platform.h"
 
 #include <signal.h>
@@ -68,4 +68,24 @@ void seatkeeper_close_on_signal(int number) {
         ctrl_c_ends_process = true;
         seatkeeper_platform_hook_signals();
     }
+}
+
+/*
+ * At startup, the Go runtime turns off the error dialogs, the crash reports and the priority boost
+ * of the whole process. library.mk makes it call the following functions instead of the system's.
+ */
+
+UINT WINAPI seatkeeper_go_SetErrorMode(UINT mode) {
+    (void)mode;
+    return GetErrorMode();
+}
+
+HRESULT WINAPI seatkeeper_go_WerSetFlags(DWORD flags) {
+    (void)flags;
+    return S_OK;
+}
+
+BOOL WINAPI seatkeeper_go_SetProcessPriorityBoost(HANDLE process, BOOL disable) {
+    (void)process, (void)disable;
+    return TRUE;
 }
