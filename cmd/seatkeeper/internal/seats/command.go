@@ -22,8 +22,11 @@ func findCommand(name string) (string, error) {
 	switch {
 	case err == nil:
 		return path, nil
-	case errors.Is(err, exec.ErrDot) && runtime.GOOS != "windows":
-		// The user has put a relative directory into PATH. Windows searches the working directory without being asked.
+	case errors.Is(err, exec.ErrDot) && runtime.GOOS == "windows":
+		// LookPath searches the working directory first, as cmd.exe does.
+		return filepath.Abs(path)
+	case errors.Is(err, exec.ErrDot):
+		// The user has put a relative directory into PATH.
 		return "./" + filepath.Clean(path), nil
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, fs.ErrNotExist):
 		return "", cli.Exitf(cli.ExitNotFound, "%s: command not found", name)
