@@ -67,7 +67,7 @@ wheel-%: always
 # worker's addons when the worker exits, which must not unload the Go runtime.
 addon.linux := -s -Wl,-z,nodelete,--exclude-libs,ALL
 addon.darwin := -undefined dynamic_lookup '-Wl,-exported_symbol,_napi_*' '-Wl,-exported_symbol,_node_api_*'
-addon.windows := -s -static
+addon.windows := -s -static -Wl,--no-insert-timestamp
 addon_sources = $(addprefix sdk/node/addon/,bindings.c environment.c $(if $(filter windows-%,$1),windows.c))
 ADDON_FLAGS := -std=gnu11 -O2 -fPIC -fvisibility=hidden -Wall -Wextra -Isdk/c/include -isystem sdk/node/node_modules/node-api-headers/include
 

@@ -7,10 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // workstation is a Windows machine on which the release's archive is unpacked.
@@ -63,23 +61,17 @@ func TestWindowsUserConnectsRunsBorrowsAndReturnsWithTheReleasedProgram(t *testi
 	w.expectExit(69, "unreachable", w.seatkeeper(offline, "run", "cad", "--", "cad"))
 }
 
-// releasedWindowsProgram returns the content of seatkeeper.exe in the archive that was built last.
+// releasedWindowsProgram returns the content of seatkeeper.exe in the release's archive.
 func releasedWindowsProgram(t *testing.T) []byte {
 	archives, err := filepath.Glob("../../bin/archives/seatkeeper-*-windows-amd64.zip")
 	must(t, err)
-	if len(archives) == 0 {
-		t.Fatal("bin/archives has no archive for Windows: run make archive-windows-amd64")
+	if len(archives) != 1 {
+		t.Fatalf("the archives for Windows are %v, want one: run make archive-windows-amd64", archives)
 	}
-	written := func(path string) time.Time {
-		info, err := os.Stat(path)
-		must(t, err)
-		return info.ModTime()
-	}
-	newest := slices.MaxFunc(archives, func(a, b string) int { return written(a).Compare(written(b)) })
-	archive, err := zip.OpenReader(newest)
+	archive, err := zip.OpenReader(archives[0])
 	must(t, err)
 	defer archive.Close()
-	program, err := fs.ReadFile(archive, strings.TrimSuffix(filepath.Base(newest), ".zip")+"/seatkeeper.exe")
+	program, err := fs.ReadFile(archive, strings.TrimSuffix(filepath.Base(archives[0]), ".zip")+"/seatkeeper.exe")
 	must(t, err)
 	return program
 }

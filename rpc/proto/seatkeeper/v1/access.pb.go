@@ -276,6 +276,7 @@ func (x *AclBootstrapResponse) GetSecret() string {
 type TokenCreateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The token's role: "client", "viewer", "operator", "manager", "vendor", "mirror", "scheduler", "join" or "admin". Required.
+	// The role "manager" is refused until the cluster is at log version 7.
 	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
 	// If set, the token may act only for this tenant.
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -289,8 +290,7 @@ type TokenCreateRequest struct {
 	TokenId string `protobuf:"bytes,6,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	// The SHA-256 digest of the generated token, as in `AclBootstrapRequest`. Optional.
 	TokenDigest []byte `protobuf:"bytes,7,opt,name=token_digest,json=tokenDigest,proto3" json:"token_digest,omitempty"`
-	// If set, the token may see and change only this vendor's licenses and usage. It needs the role "vendor" and log
-	// version 5. A node of an earlier release may ignore this field, so check `vendor` in the response.
+	// If set, the token may see and change only this vendor's licenses and usage. It needs the role "vendor".
 	Vendor        string `protobuf:"bytes,8,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

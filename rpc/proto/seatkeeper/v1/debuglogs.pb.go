@@ -443,7 +443,7 @@ type DebugLogStateResponse struct {
 	Open []*DebugLogCheckout `protobuf:"bytes,7,rep,name=open,proto3" json:"open,omitempty"`
 	// The import that ends at `resume_ms`, if it can be continued. Otherwise 0.
 	ImportId int64 `protobuf:"varint,8,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
-	// True if the cluster stores the `shared_seat` of a checkout. Earlier releases ignore that field.
+	// True if the cluster stores the `shared_seat` of a checkout.
 	StoresSharedSeats bool `protobuf:"varint,9,opt,name=stores_shared_seats,json=storesSharedSeats,proto3" json:"stores_shared_seats,omitempty"`
 	// True if the tenant's policy defines no groups of users, so that the imported records will have none.
 	NoGroups      bool `protobuf:"varint,10,opt,name=no_groups,json=noGroups,proto3" json:"no_groups,omitempty"`

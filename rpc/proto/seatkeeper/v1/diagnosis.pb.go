@@ -125,7 +125,7 @@ type ExamineResponse struct {
 	TrustedKeys []string `protobuf:"bytes,23,rep,name=trusted_keys,json=trustedKeys,proto3" json:"trusted_keys,omitempty"`
 	// The result of the identity provider test. Set only if `probe` was set and single sign-on is configured.
 	IdentityProvider *ProviderProbe `protobuf:"bytes,24,opt,name=identity_provider,json=identityProvider,proto3" json:"identity_provider,omitempty"`
-	// The node's automatic backups. Not set by older releases.
+	// The node's automatic backups.
 	Backups *BackupStatus `protobuf:"bytes,40,opt,name=backups,proto3" json:"backups,omitempty"`
 	// The number of voters that the cluster should have.
 	WantedVoters uint32 `protobuf:"varint,41,opt,name=wanted_voters,json=wantedVoters,proto3" json:"wanted_voters,omitempty"`
@@ -783,7 +783,7 @@ type RaftState struct {
 	Heard bool `protobuf:"varint,9,opt,name=heard,proto3" json:"heard,omitempty"`
 	// The members of the Raft group.
 	Members []*RaftMember `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
-	// The node's `raft.timeout` setting, in milliseconds. Older releases report 0.
+	// The node's `raft.timeout` setting, in milliseconds.
 	TimeoutMs     uint32 `protobuf:"varint,11,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1150,8 +1150,7 @@ type DiskProbe struct {
 	Fsyncs uint32 `protobuf:"varint,6,opt,name=fsyncs,proto3" json:"fsyncs,omitempty"`
 	// Why the test failed. Empty if it succeeded.
 	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
-	// True if the node considers the disk nearly full. Older releases omit this field and use a fixed threshold of 10%
-	// free space.
+	// True if the node considers the disk nearly full.
 	NearlyFull    *bool `protobuf:"varint,8,opt,name=nearly_full,json=nearlyFull,proto3,oneof" json:"nearly_full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -35,10 +35,9 @@ type Price struct {
 	// The current price, in any currency, with at most two decimal places. In a request, an absent price removes the price
 	// with its history.
 	Price *float64 `protobuf:"fixed64,5,opt,name=price,proto3,oneof" json:"price,omitempty"`
-	// The licensed variant. Empty means every variant that has no price of its own. It needs log version 6.
+	// The licensed variant. Empty means every variant that has no price of its own.
 	Variant string `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
-	// The past, current and future prices, oldest first. Set only in responses. Empty if the only price was set before log
-	// version 6.
+	// The past, current and future prices, oldest first. Set only in responses. Empty if the only price has no date.
 	History       []*DatedValue `protobuf:"bytes,7,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -126,7 +125,7 @@ func (x *Price) GetHistory() []*DatedValue {
 // DatedValue is a price or a seat count that applies from a date on. The oldest value also applies to all earlier time.
 type DatedValue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The start, in RFC 3339. Empty for a price that was set before log version 6.
+	// The start, in RFC 3339. Empty if the date was not recorded.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	// The price or the seat count.
 	Value float64 `protobuf:"fixed64,2,opt,name=value,proto3" json:"value,omitempty"`
@@ -287,7 +286,7 @@ type PriceSetRequest struct {
 	// The prices to set or remove. Required.
 	Prices []*Price `protobuf:"bytes,2,rep,name=prices,proto3" json:"prices,omitempty"`
 	// The time from which the prices apply, in RFC 3339. They replace all entries from that time on. If it is empty, the
-	// prices take effect now, and future entries remain. It needs log version 6.
+	// prices take effect now, and future entries remain.
 	From          string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -393,7 +392,7 @@ type Product struct {
 	Server string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
 	// The name of the product, which may contain spaces. Required.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// The features. Products can share features, as tiers do. Required.
+	// The features. From log version 7, products can share features, as tiers do. Required.
 	Features []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
 	// The renewal date, such as "2027-03-31". In a request, an empty date leaves the stored date unchanged.
 	Renewal string `protobuf:"bytes,6,opt,name=renewal,proto3" json:"renewal,omitempty"`

@@ -223,8 +223,7 @@ type QueuePlace struct {
 	Aside bool `protobuf:"varint,12,opt,name=aside,proto3" json:"aside,omitempty"`
 	// The user's display or terminal.
 	Display string `protobuf:"bytes,180,opt,name=display,proto3" json:"display,omitempty"`
-	// A short number that identifies the entry to people and in `QueueCancel`. It is 0 until all nodes run a release that
-	// supports it.
+	// A short number that identifies the entry to people and in `QueueCancel`.
 	Handle uint32 `protobuf:"varint,13,opt,name=handle,proto3" json:"handle,omitempty"`
 	// The ID of the booking that is waiting. Empty if the entry is a checkout.
 	Books string `protobuf:"bytes,14,opt,name=books,proto3" json:"books,omitempty"`

@@ -641,7 +641,7 @@ type StatusResponse struct {
 	Vendor string `protobuf:"bytes,14,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	// The log version that the cluster uses. All members support it.
 	LogVersion uint32 `protobuf:"varint,130,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
-	// The cluster's public key, which a license can be bound to. Empty before log version 3.
+	// The cluster's public key, which a license can be bound to.
 	ClusterKey string `protobuf:"bytes,13,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
 	// The same alarms as in `alarms`, with their kinds and subjects.
 	Raised []*Alarm `protobuf:"bytes,190,rep,name=raised,proto3" json:"raised,omitempty"`
@@ -1022,7 +1022,7 @@ type PoolStatus struct {
 	// The number of leases that have missed their heartbeat and are in their grace period.
 	Expiring int32 `protobuf:"varint,9,opt,name=expiring,proto3" json:"expiring,omitempty"`
 	// The number of seats that anyone could check out now. It excludes seats that are in use, reserved, booked or claimed
-	// by waiting requests, and seats for which too few license tokens are free. Older releases omit it.
+	// by waiting requests, and seats for which too few license tokens are free.
 	Free *int32 `protobuf:"varint,60,opt,name=free,proto3,oneof" json:"free,omitempty"`
 	// The pool's tenant.
 	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -2693,7 +2693,7 @@ type UsageResponse struct {
 	NextPageToken string `protobuf:"bytes,80,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The periods for which the report has no data.
 	Coverage *Coverage `protobuf:"bytes,81,opt,name=coverage,proto3" json:"coverage,omitempty"`
-	// True if the pages are ordered oldest first. An older server ignores `oldest_first` and leaves this field false.
+	// True if the pages are ordered oldest first.
 	OldestFirst   bool `protobuf:"varint,82,opt,name=oldest_first,json=oldestFirst,proto3" json:"oldest_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

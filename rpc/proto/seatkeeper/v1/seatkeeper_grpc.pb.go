@@ -434,8 +434,7 @@ type ClusterClient interface {
 	ConfirmDate(ctx context.Context, in *ConfirmDateRequest, opts ...grpc.CallOption) (*ConfirmDateResponse, error)
 	// LicenseApply verifies and installs a signed license file.
 	LicenseApply(ctx context.Context, in *LicenseApplyRequest, opts ...grpc.CallOption) (*LicenseApplyResponse, error)
-	// LicenseCheck shows what `LicenseApply` with `replace` would change, without changing anything. It is a separate
-	// call because an older leader would ignore a dry-run field and install the file.
+	// LicenseCheck shows what `LicenseApply` with `replace` would change, without changing anything.
 	LicenseCheck(ctx context.Context, in *LicenseCheckRequest, opts ...grpc.CallOption) (*LicenseCheckResponse, error)
 	// LicenseList lists the installed licenses.
 	LicenseList(ctx context.Context, in *LicenseListRequest, opts ...grpc.CallOption) (*LicenseListResponse, error)
@@ -622,8 +621,7 @@ type ClusterServer interface {
 	ConfirmDate(context.Context, *ConfirmDateRequest) (*ConfirmDateResponse, error)
 	// LicenseApply verifies and installs a signed license file.
 	LicenseApply(context.Context, *LicenseApplyRequest) (*LicenseApplyResponse, error)
-	// LicenseCheck shows what `LicenseApply` with `replace` would change, without changing anything. It is a separate
-	// call because an older leader would ignore a dry-run field and install the file.
+	// LicenseCheck shows what `LicenseApply` with `replace` would change, without changing anything.
 	LicenseCheck(context.Context, *LicenseCheckRequest) (*LicenseCheckResponse, error)
 	// LicenseList lists the installed licenses.
 	LicenseList(context.Context, *LicenseListRequest) (*LicenseListResponse, error)

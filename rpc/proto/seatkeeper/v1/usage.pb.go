@@ -510,7 +510,7 @@ type Denial struct {
 	Groups []string `protobuf:"bytes,19,rep,name=groups,proto3" json:"groups,omitempty"`
 	// The feature whose license tokens or suite seats were lacking, if any.
 	PaidBy string `protobuf:"bytes,20,opt,name=paid_by,json=paidBy,proto3" json:"paid_by,omitempty"`
-	// The policy rule that caused the denial, in words. Omitted if no rule did, or before log version 6.
+	// The policy rule that caused the denial, in words. Omitted if no rule did, or if the rule was not recorded.
 	Rule *string `protobuf:"bytes,21,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
 	// The variant that the client requested, if any.
 	Variant       string `protobuf:"bytes,22,opt,name=variant,proto3" json:"variant,omitempty"`
@@ -716,7 +716,7 @@ type DenialsResponse struct {
 	Totals *DenialTotals `protobuf:"bytes,4,opt,name=totals,proto3,oneof" json:"totals,omitempty"`
 	// The periods for which the report has no data.
 	Coverage *Coverage `protobuf:"bytes,5,opt,name=coverage,proto3" json:"coverage,omitempty"`
-	// True if the pages are ordered oldest first. An older server ignores `oldest_first` and leaves this field false.
+	// True if the pages are ordered oldest first.
 	OldestFirst   bool `protobuf:"varint,6,opt,name=oldest_first,json=oldestFirst,proto3" json:"oldest_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
