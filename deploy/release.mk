@@ -19,10 +19,11 @@ archive-%: always
 	  deploy/stage-manual.sh docs $$stage/$$name/manual && \
 	  deploy/pack.sh $$stage $(ARCHIVES)/$$name.$(call archive_suffix,$*)
 
+# The umask is fixed, because npm and Maven store the modes of the files that they pack.
 .PHONY: release release-requirements release-check
 release: release-requirements ## build everything that a vendor hands out into bin/release; VERSION=v1.2.3 sets its version (Linux; needs the tools of "make sdk" and its cross compilers)
 	@rm -rf $(RELEASE) $(ARCHIVES)
-	@$(MAKE) --no-print-directory CLIENT_PLATFORMS='$(RELEASE_CLIENT_PLATFORMS)' packages image sdk $(subst /,-,$(PLATFORMS:%=archive-%))
+	@umask 022 && $(MAKE) --no-print-directory CLIENT_PLATFORMS='$(RELEASE_CLIENT_PLATFORMS)' packages image sdk $(subst /,-,$(PLATFORMS:%=archive-%))
 	@$(call restage,release) && cp $(ARCHIVES)/* bin/packages/*.{deb,rpm} $(CLIENTS)/*.{whl,tgz,jar,nupkg} $$stage
 	@$(foreach a,$(ARCHITECTURES),cp bin/image/seatkeeper-$(VERSION)-linux-$a.tar $(RELEASE_STAGE)/release/seatkeeper-image-$(VERSION)-linux-$a.tar;)
 	@$(foreach p,$(RELEASE_CLIENT_PLATFORMS),$(call restage,c); cp -a $(CLIENTS)/$p $$stage/libseatkeeper-$(VERSION)-$p; \

@@ -28,7 +28,8 @@ DOTNET_ENV := DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_SYSTEM_GLOBAL
   DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=true DOTNET_GENERATE_ASPNET_CERTIFICATE=false
 
 # $(call stage,LANGUAGE,FILES) copies the files to a clean staging directory.
-stage = rm -rf $(STAGE)/$1 && mkdir -p $(STAGE)/$1 && cp -R $(addprefix sdk/$1/,README.md $2) $(NOTICES) $(STAGE)/$1
+stage = rm -rf $(STAGE)/$1 && mkdir -p $(STAGE)/$1 && cp -R $(addprefix sdk/$1/,README.md $2) $(NOTICES) $(STAGE)/$1 && \
+  chmod -R u=rwX,go=rX $(STAGE)/$1
 # $(call bundle,COLUMN,DIR) copies each platform's library to DIR. A % in DIR is replaced with the platform's name
 # from that column of names.*.
 bundle = $(foreach p,$(CLIENT_PLATFORMS),to=$(subst %,$(word $1,$(names.$p)),$2); mkdir -p $$to; cp $(call library,$p) $$to;)
