@@ -208,13 +208,6 @@ func (k demandKind) generate(rnd *rand.Rand, start lease.Date, days int) (tasks 
 	return tasks
 }
 
-// importLog imports simulated events into the usage history, as if they came from the debug log of a third-party license server.
-// The import has the right sharing rule.
-func (s *site) importLog(source history.Source, feature string, events []simEvent, from, to lease.Date) {
-	s.t.Helper()
-	s.importRecords(source, logRecords(feature, events, true), from, to)
-}
-
 func logRecords(feature string, events []simEvent, withRule bool) (records []lease.Event) {
 	var seat uint32
 	taken := map[lease.Date]bool{}
