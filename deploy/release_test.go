@@ -200,7 +200,7 @@ func (m *machine) waitForVoters(n int) {
 	defer tick.Stop()
 	for deadline := time.Now().Add(installTimeout); ; <-tick.C {
 		status, _ := m.command("root", "seatkeeper", "status", "-o", "json").CombinedOutput()
-		if len(regexp.MustCompile(`"voter": *true`).FindAll(status, -1)) == n {
+		if len(regexp.MustCompile(`"role": *"(leader|follower)"`).FindAll(status, -1)) == n {
 			return
 		}
 		if time.Now().After(deadline) {
