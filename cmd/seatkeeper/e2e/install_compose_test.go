@@ -153,7 +153,7 @@ func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 	page.mockProgram("docker", `echo "$@" >> `+filepath.Join(dir, "docker.log"))
 	page.run(replaceAll(blocks[0], moved))
 	page.run(replaceAll(blocks[1], moved))
-	if told, err := os.ReadFile(filepath.Join(dir, "docker.log")); err != nil || string(told) != "load -i seatkeeper-v0.1.0-linux-amd64.tar\ncompose up -d --wait\n" {
+	if told, err := os.ReadFile(filepath.Join(dir, "docker.log")); err != nil || string(told) != "load -i seatkeeper-image-v0.1.0-linux-amd64.tar\ncompose up -d --wait\n" {
 		t.Errorf("docker was called with %q (%v)", told, err)
 	}
 	variables := map[string]string{}
