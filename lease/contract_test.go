@@ -208,6 +208,16 @@ var correctedInVersion7 = []contractCase{
 		c.install("a", variant("premium", feature("cad", 5)))
 		return c.startMany(5, "cad")
 	}, 2},
+	{"an edition is traded for more license tokens", func(c *customer) any {
+		basic := variant("basic", tokens("cad", 1, "units"))
+		premium := variant("premium", tokens("cad", 1, "units"))
+		premium.Uncounted = false
+		premium.Count = 2
+		c.install("a", feature("units", 5), basic, premium)
+		c.start("ann", lease.Item{Feature: "cad", Count: 1, Accept: lease.Accept{Variant: "basic"}})
+		c.install("a", feature("units", 8), premium)
+		return c.startMany(2, "cad")
+	}, 1},
 
 	{"overdraft beside paid seats", func(c *customer) any {
 		c.install("first", withOverdraft(feature("cad", 3), 2))

@@ -116,6 +116,12 @@ func (ld *Ledger) replaceVariants(tenant string, trade tradeIn) {
 			successors[anyVariant(k)] = new(p.Variant)
 		}
 	}
+	for _, i := range trade.pools {
+		p := ld.pools.At(i)
+		if k := anyVariant(p.family()); successors[k] == nil && ld.gainedTokens(i, trade) {
+			successors[k] = new(p.Variant)
+		}
+	}
 	changed := false
 	for _, i := range trade.pools {
 		p := ld.pools.At(i)
@@ -134,6 +140,15 @@ func (ld *Ledger) replaceVariants(tenant string, trade tradeIn) {
 	if changed {
 		ld.groupFamilies(tenant)
 	}
+}
+
+// gainedTokens reports whether a pool has a valid price in license tokens that a trade-in has added to.
+func (ld *Ledger) gainedTokens(pool poolSlot, trade tradeIn) bool {
+	p := ld.pools.At(pool)
+	if p.Draw.Of == "" || p.Draw.Suite || !ld.poolIndex.valid(pool) {
+		return false
+	}
+	return slices.ContainsFunc(ld.payers(p), func(payer poolSlot) bool { return trade.gained[ld.pools.At(payer).family()] })
 }
 
 // tradedPool lists the holders of a pool that lacks seats, in the order in which they move to another product.
