@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -102,9 +103,11 @@ func compareWithLedger(t *testing.T, r *rand.Rand, signer, key string) (outcome 
 		}
 		lines = append(lines, floating.Lines()...)
 	}
+	var clock atomic.Int64
+	clock.Store(wall.UnixNano())
 	c, err := New(Config{LicensePath: dir, VendorKeys: []string{key}, MarkFile: filepath.Join(dir, "clusters.json"),
-		Clock:   func() Instant { return Instant(wall.UnixNano()) },
-		machine: thisMachine{func(string) (string, error) { return code, nil }, func() time.Time { return wall }, dir}})
+		Clock:   func() Instant { return Instant(clock.Load()) },
+		machine: thisMachine{func(string) (string, error) { return code, nil }, func() time.Time { return time.Unix(0, clock.Load()).UTC() }, dir}})
 	must(err)
 	defer c.Close(t.Context())
 	s, err := c.OpenSession(t.Context(), SessionConfig{})
@@ -138,7 +141,9 @@ func compareWithLedger(t *testing.T, r *rand.Rand, signer, key string) (outcome 
 		t.Fatalf("got version %s of %+v, want version %s of %+v", l.Version(), have, granted.Version, *granted.Origin)
 	}
 
+	l.h.stopKeeping() // the test reloads the seat itself
 	wall = wall.Add(time.Duration(r.IntN(15*24)) * time.Hour)
+	clock.Store(wall.UnixNano())
 	t.Log("running until", wall)
 	ledger.Advance(2, lease.DateOf(wall))
 	apply(lease.Tick{Agreed: lease.DateOf(wall)})
