@@ -138,7 +138,7 @@ func TestDocumentedKubernetesInstallationWorksWithTheImage(t *testing.T) {
 	p.mockCommand("kubectl", `[ "$1 $2 $3 $4 $5" = "-n licenses create secret generic" ] || exit 0
 name=$6; shift 6
 for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*=}" "cluster/$name/${from%%=*}"; done`)
-	p.mockCommand("helm", `[ "$1 $2 $3 $4 $5" = "install seatkeeper seatkeeper-chart-0.1.0.tgz --namespace licenses" ] && [ "$6 $7" = "--values values.yaml" ]`)
+	p.mockCommand("helm", `[ "$1 $2 $3 $4 $5" = "install seatkeeper ./seatkeeper-chart-0.1.0.tgz --namespace licenses" ] && [ "$6 $7" = "--values values.yaml" ]`)
 	p.run(p.blocks[0])
 	p.run(p.blocks[1])
 	values, err := os.ReadFile(filepath.Join(dir, "values.yaml"))
