@@ -169,6 +169,8 @@ func sell(docs []*document, today day) []*line {
 		case today <= e.expiry, today <= e.expiry+e.grace && l.renewed == 0:
 			l.seats = l.count
 			l.overdraft = e.overdraft
+		case today <= e.expiry+e.grace && l.count == uncounted && l.renewed < uncounted:
+			l.seats = uncounted // renewing a number of seats leaves an unlimited number
 		case today <= e.expiry+e.grace:
 			l.seats = l.count - l.renewed
 		}
