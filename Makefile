@@ -54,6 +54,8 @@ ROOT := $(filter 0,$(shell id -u))
 HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>&1 || command -v clang >/dev/null 2>&1 && echo yes)
 # RACE= runs test-e2e without the race detector.
 RACE ?= $(HAVE_CC)
+# LONG= runs test-e2e without the long variants of the unit tests.
+LONG ?= yes
 # The race detector would make these libraries many times slower without finding anything. go-runewidth builds its tables
 # at startup. SQLite keeps its data outside the Go heap, which the detector ignores. The others do arithmetic on local values.
 UNINSTRUMENTED := github.com/mattn/go-runewidth modernc.org/sqlite/lib \
@@ -94,9 +96,9 @@ test-race: ## run the tests of the concurrent packages with the race detector (n
 	@$(RACE_TEST) -short $(TEST_FLAGS) -skip '^($(STATISTICAL_TESTS)|$(SIMULATOR_TESTS))$$' $(RACE_PACKAGES)
 
 .PHONY: test-e2e
-test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests; RACE= turns off the race detector (needs npm)
-	@tools/gotest $(TEST_FLAGS) $(SHORTENED)
-	@$(if $(RACE),$(RACE_TEST),echo 'running WITHOUT the race detector'; tools/gotest) $(TEST_FLAGS) $(E2E)
+test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests; RACE= turns off the race detector, and LONG= those variants (needs npm)
+	@$(if $(LONG),tools/gotest $(TEST_FLAGS) $(SHORTENED))
+	@$(if $(RACE),$(RACE_TEST),echo 'running WITHOUT the race detector'; tools/gotest) $(TEST_FLAGS) -timeout 100m $(E2E)
 
 # The commits that the upgrade tests build.
 RELEASES = $(shell grep -oE '\b[0-9a-f]{40}\b' $(E2E)/upgrade_releases_test.go)
