@@ -283,8 +283,8 @@ func (x *row) poolTime(m month) float64 {
 	return x.use.seatTime(m, x.licensed, x.use.usedUnrecorded)
 }
 
-// seatTime returns the recorded seats multiplied by their milliseconds in a month. From the date "since", unless it is 0, the
-// assumed seats count until the first record. A recorded number of seats lasts until the next one, even through a gap.
+// seatTime returns the recorded seats multiplied by their milliseconds in a month. From the month of the date "since", unless it
+// is 0, the assumed seats count until the first record. A recorded number of seats lasts until the next one, even through a gap.
 func (u *poolUse) seatTime(m month, assumed int, since lease.Date) (total float64) {
 	add := func(seats int64, from, to lease.Date) {
 		total += float64(max(seats, 0)) * float64(max(min(to, m.to)-max(from, m.from), 0))
@@ -294,8 +294,8 @@ func (u *poolUse) seatTime(m month, assumed int, since lease.Date) (total float6
 		add(p.seats, p.from, end)
 		end = p.from
 	}
-	if since != 0 {
-		add(int64(assumed), since, end)
+	if since != 0 && since < m.to {
+		add(int64(assumed), m.from, end)
 	}
 	return total
 }

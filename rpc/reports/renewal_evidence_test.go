@@ -444,6 +444,20 @@ func TestCostReportIncludesUnusedAndRarelyUsedPoolsOfThirdPartyServers(t *testin
 	})
 }
 
+func TestCostOfALoggedMonthDoesNotDependOnWhereThePeriodBegins(t *testing.T) {
+	s := newEmptySite(t)
+	s.license("a", "acme", "cad", "1.0", 1)
+	s.price("cad", 1200_00)
+	l := s.unmirrored("acme", "")
+	l.use("cad", "ann", february-2*history.Day, hour)
+	l.use("cad", "ann", february+2*history.Day, hour)
+	s.importRecords(l.Source, l.records, february-3*history.Day, march)
+	s.eachSource(func() {
+		s.want(`[2026-02 "ann" 100;]`, s.costs(inFebruary(&pb.RenewalRequest{})))
+		s.want(`[2026-01 "ann" 100; 2026-02 "ann" 100;]`, s.costs(&pb.RenewalRequest{From: "2026-01-01T00:00:00Z", To: "2026-03-01T00:00:00Z"}))
+	})
+}
+
 func TestNewPriceDoesNotChangeTheCostsOfAPastMonth(t *testing.T) {
 	s := newEmptySite(t)
 	s.license("a", "acme", "cad", "1.0", 1)
