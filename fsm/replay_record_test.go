@@ -19,7 +19,7 @@ import (
 )
 
 // lastRecordedVersion is the latest released log version.
-const lastRecordedVersion = 6
+const lastRecordedVersion = 7
 
 var recordSeeds = flag.Int("record", 0, "record this many mixed logs of the latest released log version; existing files are kept")
 

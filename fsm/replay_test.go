@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // A recording is a gzipped text file that a released build wrote. Its lines are inputs, each followed
@@ -80,6 +81,7 @@ func TestRecordedLogsCoverTheFeaturesOfEachLogVersion(t *testing.T) {
 		"final file": 5, "revocation": 5, "end at expiry": 5, "accepted keys": 5, "accepted variant": 5,
 		"mirror report": 5, "job booking": 5, "shrinking booking": 5,
 		"verified user": 6, "policy text": 6, "price of a variant": 6, "product": 6, "log import": 6, "disputed date": 6, "confirmed date": 6,
+		"manager token": 7,
 	}
 	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
 		seen := recordedSubjects(t, version)
@@ -155,6 +157,8 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 		for _, change := range c.Changes {
 			add("price of a variant", change.Variant != "")
 		}
+	case fsm.CreateToken:
+		add("manager token", c.Token.Role == access.Manager)
 	case lease.SetProducts:
 		add("product", true)
 	case lease.RecordLogImports:

@@ -139,3 +139,11 @@ func TestParseReadsAConnectionStringOfLogVersion6(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
+
+func TestParseReadsASavedProxyOfLogVersion7(t *testing.T) {
+	const released = "skc_ChRodHRwOi8vMTAuMC4wLjE6NzgwMDIZaHR0cDovL3Byb3h5LmV4YW1wbGU6MzEyOKZnvaQ"
+	want := String{Addresses: []string{"http://10.0.0.1:7800"}, Proxy: "http://proxy.example:3128"}
+	if got, err := Parse(released); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}

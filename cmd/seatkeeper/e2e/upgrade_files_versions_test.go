@@ -5,13 +5,16 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -161,4 +164,61 @@ func (s *testCluster) logImports(t *testing.T) []listedImport {
 		t.Fatal(err)
 	}
 	return list.Imports
+}
+
+// The archive holds a machine license for the machine with this ID, and the public key that verifies it.
+const (
+	releasedMachineID      = "0123456789abcdef0123456789abcdef"
+	releasedMachineLicense = "machine.lic"
+	releasedMachineKey     = "machine.verifier.key"
+)
+
+// writeVersion7 stores the kinds of data that log version 7 added. readVersion7 checks that they are still there.
+func (s *testCluster) writeVersion7(t *testing.T) {
+	key := newKeyPair(t, "tau")
+	document := func(day int, version string) string {
+		const text = "seatkeeper-license/1\nlicense: T-1\nvendor: tau\ntenant: default\ncluster: any\nissued: 2026-01-%02d\n\n" +
+			"feature: weld\nversion: %s\nserial: 1\nexpiry: never\ncount: 1\n"
+		return fmt.Sprintf(text, day, version)
+	}
+	applyVersion := func(day int, version string) {
+		order := document(day, version) + "overdraft: 1\nshare: none\nprofile: " + formatProfile(releasedProfile) + "\n"
+		file := filepath.Join(t.TempDir(), "weld.lic")
+		s.mustSucceed(t, "license", "sign", writeTempFile(t, "order.txt", order), "--key", key.signerFile, "--out", file)
+		s.mustSucceed(t, "license", "apply", "--replace", "--trust", key.public, file)
+	}
+	applyVersion(1, "1")
+	s.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", releasedPolicy+"max_overdraft:\n  - {feature: weld, seats: 1}\n"))
+	s.mustSucceed(t, "checkout", "weld", "--user", "lea", "--host", "ws-6")
+	s.mustSucceed(t, "checkout", "weld", "--user", "max", "--host", "ws-7")
+	applyVersion(2, "2") // the paid seat and the overdraft seat move to the new version
+
+	s.mustSucceed(t, "price", "import", writeTempFile(t, "tiers.csv", "product,features,seats,price,vendor\nFlow Basic,imported,3,900,flex\n"))
+
+	s.mustSucceed(t, "license", "sign", writeTempFile(t, "order.txt", document(1, "1")), "--key", key.signerFile,
+		"--for", license.MachineCode(releasedMachineID, "tau"), "--out", filepath.Join(s.Dir, releasedMachineLicense))
+	if err := os.WriteFile(filepath.Join(s.Dir, releasedMachineKey), []byte(key.public), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *testCluster) readVersion7(t *testing.T) {
+	s.checkJSONContains(t, map[string][]string{"price products": {`"Flow Suite"`, `"Flow Basic"`}})
+	var held []string
+	for _, l := range s.leases(t, "weld") {
+		held = append(held, fmt.Sprintf("%s has version %s, overdraft %t", l.User, l.Version, l.GetOverdraft()))
+	}
+	slices.Sort(held)
+	if want := []string{"lea has version 2, overdraft false", "max has version 2, overdraft true"}; !slices.Equal(held, want) {
+		t.Errorf("got the leases %q, want %q", held, want)
+	}
+	if code, _, stderr := s.cli(t, "checkout", "weld", "--user", "ned", "--host", "ws-8"); code == cli.ExitOK {
+		t.Errorf("a checkout beyond the overdraft succeeded: %s", stderr)
+	}
+
+	key := string(readAll(t, filepath.Join(s.Dir, releasedMachineKey)))
+	l, err := license.Verify(readAll(t, filepath.Join(s.Dir, releasedMachineLicense)), []string{key})
+	if code := license.MachineCode(releasedMachineID, "tau"); err != nil || !slices.Contains(l.Machines, code) {
+		t.Errorf("the machine license is for %q, but the machine now has the code %s: %v", l.Machines, code, err)
+	}
 }
