@@ -225,7 +225,12 @@ func (k seatChecker) followRenames(c *change) {
 func (k seatChecker) followMoves(c *change) {
 	for _, old := range c.before.leases {
 		l := c.after.byID[old.ID]
-		if l == nil || l.pool == old.pool || l.pool.Source.Mirror != "" {
+		if l == nil || l.pool.Source.Mirror != "" {
+			continue
+		}
+		// A restore can return a lease to its earlier pool, from which it moves again to other seats of the same renewal.
+		movedAgain := slices.ContainsFunc(c.events, func(e lease.Event) bool { return e.Kind == lease.Moved && e.Lease.ID == l.ID })
+		if l.pool == old.pool && !movedAgain {
 			continue
 		}
 		if b, known := k.beliefs[l.Ref]; known {
