@@ -41,6 +41,8 @@ func TestWindowsUserConnectsRunsBorrowsAndReturnsWithTheReleasedProgram(t *testi
 	// As in cmd.exe, this variable turns off the search in the current directory.
 	w.expectExit(127, "command not found", w.seatkeeper([]string{"NoDefaultCurrentDirectoryInExePath=1"}, "run", "cad", "--", "cad.exe"))
 
+	w.checkBatchFileGetsItsArguments()
+
 	w.expectExit(0, "the role client, for user ann", w.seatkeeper(nil, "doctor"))
 	offline := []string{unreachableServerEnv(t)}
 	w.expectExit(69, "nothing is listening", w.seatkeeper(offline, "doctor"))
@@ -112,6 +114,19 @@ func (w workstation) runFor(user, name string) {
 		w.t.Fatalf("%s prints %q, want %q", name, got, want)
 	}
 	w.finish(cad)
+	w.awaitFreeSeat()
+}
+
+// checkBatchFileGetsItsArguments passes text that has a meaning in cmd.exe through a launcher script to a program.
+// It leaves out percent signs, because Wine's cmd.exe expands them again inside every batch file.
+func (w workstation) checkBatchFileGetsItsArguments() {
+	w.t.Helper()
+	w.compileForWindows("arguments.exe", windowsPrograms+"/arguments.c")
+	must(w.t, os.WriteFile(filepath.Join(w.folder, "my launcher.BAT"), []byte("@arguments.exe %*\r\n"), 0o700))
+	arguments := []string{`C:\R&D\part.dwg`, "a|b>c", "(1)^2", `C:\My Files\`, "", "--size=3"}
+	run := w.seatkeeper(nil, append([]string{"run", "cad", "--", "my launcher"}, arguments...)...)
+	w.expectExit(7, "["+strings.Join(arguments, "][")+"]", run)
+	w.expectExit(126, "line break", w.seatkeeper(nil, "run", "cad", "--", "my launcher", "a\necho b"))
 	w.awaitFreeSeat()
 }
 

@@ -25,6 +25,9 @@ const maxListed = 4096
 type treeSystem struct{ job windows.Handle }
 
 func (t *Tree) start(cmd *exec.Cmd) (err error) {
+	if err := quoteForBatchFile(cmd); err != nil {
+		return err
+	}
 	// This fails only inside a job that forbids nested jobs. The command must still run there.
 	if t.system.job, err = joinNewJob(); err != nil {
 		fmt.Fprintf(cmd.Stderr, "seatkeeper: cannot track the processes that the command starts: job object: %v\n", err)
