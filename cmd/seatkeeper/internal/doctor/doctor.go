@@ -122,6 +122,8 @@ type Doctor struct {
 	client config.Client
 	// defaultTenant is true if no setting has selected a tenant.
 	defaultTenant bool
+	// defaultAddress is true if there is no config file, and no setting or saved connection has an address.
+	defaultAddress bool
 	// Server is the config of the node on this host, or nil if none was given.
 	Server *config.Loaded
 	// savedMembers holds the addresses in client.Addr that the node on this host has saved.

@@ -92,6 +92,7 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 	}
 	d.tokenHint = a.TokenHint()
 	d.defaultTenant = a.TenantIsDefault()
+	d.defaultAddress = cfg.Origin["client.addr"] == "" && a.ConfigFile == ""
 	return d, nil
 }
 

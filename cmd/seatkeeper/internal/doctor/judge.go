@@ -43,6 +43,10 @@ func (d *Doctor) checkVisits() {
 			continue
 		case v.dialErr != nil:
 			what, do := explainDialError(v, d.isLocalNode(v))
+			if d.defaultAddress && len(d.visits) == 1 {
+				what += "; no cluster is configured"
+				do = "on a workstation, run `seatkeeper connect STRING` with the connection string from your administrator; on a server, run seatkeeper doctor --config FILE"
+			}
 			if d.raftReachable(v.address) {
 				what += "; the other nodes can reach its Raft port, so the process is running"
 			}
