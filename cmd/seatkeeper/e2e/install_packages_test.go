@@ -126,7 +126,7 @@ func TestKubernetesInstallGuideCreatesTheSecretsThatTheChartMounts(t *testing.T)
 	page.mockProgram("kubectl", `[ "$3" = create ] || exit 0
 name=$6; shift 6
 for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*=}" "cluster/$name/${from%%=*}"; done`)
-	page.mockProgram("helm", `[ "$1 $2 $3" = "install seatkeeper seatkeeper-chart-0.1.0.tgz" ] && ls "$7" >/dev/null`)
+	page.mockProgram("helm", `[ "$1 $2 $3" = "install seatkeeper ./seatkeeper-chart-0.1.0.tgz" ] && ls "$7" >/dev/null`)
 	page.run(blocks[0])
 	page.run(blocks[1])
 	for _, name := range []string{"seatkeeper-tls/tls.key", "seatkeeper-tls/ca.crt", "seatkeeper-gossip/gossip.key"} {
