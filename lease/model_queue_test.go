@@ -163,11 +163,12 @@ func (s *queueStep) checkNoOvertaking(g lease.Event, own lease.QueueEntry, pool 
 	afterGrant := false
 	for _, e := range s.events {
 		// Granting seats to a session can cancel an earlier queued request of that session. The grant may then use the
-		// canceled request's position in the queue. The same applies to a waiter that expired only after it was overtaken.
+		// canceled request's position in the queue. The same applies to a waiter that expired or was canceled only after it
+		// was overtaken.
 		x, waited := s.before.entry(e.Ticket)
 		invalidated := waited && e.Kind == lease.Dequeued && e.Reason == lease.Invalid && e.Session == g.Session
-		expired := waited && e.Kind == lease.Dequeued && e.Reason == lease.NoSeats && afterGrant
-		if (invalidated || expired) && !x.Aside && servedBefore(x, own) && s.mayNeedSeatsOf(x, g) {
+		leftLater := waited && e.Kind == lease.Dequeued && (e.Reason == lease.NoSeats || e.Reason == lease.Invalid) && afterGrant
+		if (invalidated || leftLater) && !x.Aside && servedBefore(x, own) && s.mayNeedSeatsOf(x, g) {
 			own = x
 		}
 		afterGrant = afterGrant || e.Kind == lease.Granted && e.Lease.ID == g.Lease.ID
