@@ -122,7 +122,7 @@ type Doctor struct {
 	client config.Client
 	// defaultTenant is true if no setting has selected a tenant.
 	defaultTenant bool
-	// defaultAddress is true if there is no config file, and no setting or saved connection has an address.
+	// defaultAddress is true if doctor found neither a configuration file nor an address in a setting or saved connection.
 	defaultAddress bool
 	// Server is the config of the node on this host, or nil if none was given.
 	Server *config.Loaded
