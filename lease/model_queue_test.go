@@ -233,7 +233,8 @@ func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 func (s *queueStep) mayNeedSeatsOf(x lease.QueueEntry, g lease.Event) bool {
 	return slices.ContainsFunc(slices.Concat(s.before.leases, s.after.leases), func(l lease.Lease) bool {
 		return l.Session == g.Session && l.ID != g.Lease.ID && slices.ContainsFunc(queueFeatures, func(pool string) bool {
-			return cost(l.Feature, 1, pool) > 0 && s.after.wants(x, pool) > 0
+			// If x belongs to the same session, a grant in this command can have reduced its need.
+			return cost(l.Feature, 1, pool) > 0 && max(s.before.wants(x, pool), s.after.wants(x, pool)) > 0
 		})
 	})
 }
