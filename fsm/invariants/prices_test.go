@@ -1,6 +1,7 @@
 package invariants
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/internal/proptest"
@@ -40,6 +41,7 @@ func datedPrices(r *run) {
 	today := func() lease.Date { return c.clock.Date() / (24 * 3600_000) }
 	firstDay := today()
 	firstDays := map[lease.PriceKey]lease.Date{{Vendor: "acme", Feature: "cad"}: firstDay}
+	oldest := map[lease.PriceKey]lease.Date{{Vendor: "acme", Feature: "cad"}: c.clock.Date()}
 	backdated := false
 	closed := map[lease.Date][3]int64{} // the seat count and prices of each past month, keyed by the month's end date
 	for range r.Steps(30) {
@@ -74,8 +76,11 @@ func datedPrices(r *run) {
 		if r.version >= 7 && (firstDays[key] == today() || firstDay == today()) {
 			clear(closed)
 		}
-		if firstDays[key] == 0 {
-			firstDays[key] = today()
+		if start := cmp.Or(from, now); oldest[key] == 0 || start < oldest[key] { // the first entry is the one with the earliest date
+			oldest[key] = start
+			if from == 0 {
+				firstDays[key] = today()
+			}
 		}
 		set(key, value, from)
 		if r.version >= 7 && firstDay == today() && !backdated {
