@@ -84,8 +84,12 @@ func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
 		}
 	}
 	available := ld.availableWith(u.pool, req, booked)
+	paid := available - ld.overdraft(u.pool)
+	if paid < min(seats, available) && ld.familyOverused(u.pool) && ld.applies(overdraftIsRecorded) {
+		available = min(available, max(0, paid, ld.roomOf(u.pool))) // the overdraft may cover kept seats of another pool
+	}
 	if seats <= available {
-		beyondCount := u.seats > u.booked && seats > available-ld.overdraft(u.pool)
+		beyondCount := u.seats > u.booked && seats > paid
 		return denial{overdraft: beyondCount && ld.applies(poolsAreOrderedByCost)}
 	}
 	d := denial{Refusal: ld.refuseReserved(u.pool, req.who, seats, booked, available)}

@@ -441,6 +441,8 @@ func (ld *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) 
 	who := req.who.Principal
 	shares := ld.shares(x.Share.By, who)
 	switch {
+	case x.Draw.Suite && shares && ld.planLeavingSuiteOverdraft(p, req, earlier):
+		return nil
 	case x.Draw.Suite && shares:
 		return ld.planSuiteSharing(p, req.slot, who, earlier)
 	case x.Draw.Suite:
@@ -450,7 +452,7 @@ func (ld *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) 
 	lingers := ld.lingeringFor(p.pool, req)
 	if lingers != 0 && (!booked || ld.bookedPart(lingers).Number != 0) {
 		p.lingers = lingers
-		if ld.charges.At(ld.leases.At(lingers).Charge).Shared {
+		if ld.charges.At(ld.leases.At(lingers).Charge).Shared && !ld.lingersOnNeedlessOverdraft(lingers) {
 			p.charge = ld.leases.At(lingers).Charge
 		}
 		return nil

@@ -567,3 +567,51 @@ func TestGrantIsOverdraftWhileAnExcessSeatCountsAgainstOverdraft(t *testing.T) {
 	c.equal("granted seats", c.startMany(2, "cad"), 1)
 	c.equal("overdraft leases", c.overdraftLeases(), 2)
 }
+
+func TestLingeringOverdraftIsReusedOnlyIfNoPaidSeatIsFree(t *testing.T) {
+	sharedTokens := tokens("paint", 1, "units")
+	sharedTokens.Share = lease.DefaultShareRule
+	unsharedSuite := studio(2)
+	unsharedSuite.Share = lease.ShareRule{}
+	for name, entries := range map[string][]lease.Entitlement{
+		"unshared seats": {feature("paint", 2)},
+		"shared seats":   {shared("paint", 2, 4)},
+		"license tokens": {feature("units", 2), sharedTokens},
+		"unshared suite": {unsharedSuite},
+		"shared suite":   {studio(2)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := &customer{world: newWorld(t)}
+			entries[0].Overdraft = 1
+			c.install("a", entries...)
+			overdraft := lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: entries[0].Feature, Seats: 1}
+			c.policy(overdraft, lease.Rule{Kind: lease.RuleLinger, Who: user("ann"), Time: time.Hour})
+			c.startMany(2, "paint")
+			c.start("ann", seatOf("paint"))
+			restart := func() lease.Lease {
+				c.exit(c.sessions)
+				c.sessions++
+				return c.must(checkoutBy(c.sessions, "ann", "paint", 1)).Leases[0]
+			}
+			c.equal("overdraft while all paid seats are in use", restart().Overdraft, true)
+			c.exit(1)
+			c.equal("overdraft after a paid seat became free", restart().Overdraft, false)
+			c.equal("seats in use", c.used(entries[0].Feature), 2)
+		})
+	}
+}
+
+func TestOverdraftThatCoversARunningProgramIsNotGrantedAgain(t *testing.T) {
+	c := &customer{world: newWorld(t)}
+	old := next(feature("cad", 2))
+	old.EndAtExpiry = true
+	c.install("old", old)
+	c.start("ann", lease.Item{Feature: "cad", Count: 2})
+	c.install("new", feature("cad", 1), withOverdraft(next(feature("cad", 1)), 1))
+	c.policy(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "cad", Seats: 1})
+	c.must(lease.RemoveLicense{Tenant: "default", ID: "old"})
+	c.equal("leases after a heartbeat", len(c.must(lease.Renew{Session: session(1)}).Leases), 1)
+	c.equal("granted seats", c.startMany(1, "cad"), 0)
+	c.exit(1)
+	c.equal("granted seats after the exit", c.startMany(4, "cad"), 3)
+}

@@ -71,6 +71,41 @@ func (ld *Ledger) roomToHoldBack(pool poolSlot) (seats int) {
 	return min(seats, heldBack)
 }
 
+// isNeedlessOverdraft reports whether a charge or draw was granted as overdraft, and would now fit into the paid seats.
+func (ld *Ledger) isNeedlessOverdraft(x groupInPool) bool {
+	return x.pool != 0 && ld.applies(overdraftIsRecorded) && ld.grantedAsOverdraft(x.group) && int(ld.pools.At(x.pool).Charged) <= ld.paidSeats(x.pool)
+}
+
+// lingersOnNeedlessOverdraft reports whether a request should free the seats of a lingering lease and take paid ones, instead of
+// joining its charge. Otherwise a user who restarts a program would be billed overdraft while paid seats are idle.
+func (ld *Ledger) lingersOnNeedlessOverdraft(slot leaseSlot) bool {
+	groups := ld.groupsOf(slot)
+	return ld.lingerSeats(slot) > 0 && slices.ContainsFunc(groups[:], ld.isNeedlessOverdraft)
+}
+
+// planLeavingSuiteOverdraft does the same for shared suite seats on which only the user's own leases linger. It reports whether the
+// item takes over such seats.
+func (ld *Ledger) planLeavingSuiteOverdraft(p *plan, req *request, earlier []plan) bool {
+	if ld.lingering.empty() || len(earlier) > 0 {
+		return false
+	}
+	for _, payer := range ld.payers(ld.pools.At(p.pool)) {
+		found, _ := ld.findDrawFor(payer, req.slot, req.who.Principal, nil)
+		draw := found.group.draw()
+		if draw == 0 {
+			continue
+		}
+		mustStay := func(slot leaseSlot) bool { return ld.inUse(slot) || ld.holderOf(slot) != req.who.Principal }
+		if !ld.isNeedlessOverdraft(groupInPool{payer, found.group}) || slices.ContainsFunc(ld.leasesOn(draw), mustStay) {
+			return false
+		}
+		p.draw.takesOver = draw
+		p.draw.freed = ld.lingeringOn(draw, p.pool)
+		return true
+	}
+	return false
+}
+
 func (ld *Ledger) grantedAsOverdraft(g seatGroup) bool {
 	if draw := g.draw(); draw != 0 {
 		return ld.draws.At(draw).overdraft
