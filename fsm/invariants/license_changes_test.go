@@ -170,11 +170,26 @@ type poolSums struct {
 	// excess is the number of seats in use beyond the limits of their pools. spare is the number of unused seats in the pools
 	// that are below their limits.
 	excess, spare int
+	// paid is the number of allowed seats without overdraft.
+	paid  int
+	pools []lease.PoolStatus
+}
+
+// onlyCoveringOverdraftIsLeft reports whether all paid seats are taken, and one of them is held back for a program of a higher
+// version. That program is then covered by overdraft, which cannot be granted again.
+func (n *poolSums) onlyCoveringOverdraftIsLeft() bool {
+	return n.inUse >= n.paid && slices.ContainsFunc(n.pools, func(low lease.PoolStatus) bool {
+		return low.HeldBack > 0 && slices.ContainsFunc(n.pools, func(high lease.PoolStatus) bool {
+			return high.OverUse > 0 && versionNumber(high.Version) > versionNumber(low.Version)
+		})
+	})
 }
 
 func (n *poolSums) add(p lease.PoolStatus) {
 	allowed := p.Total + p.OverdraftAllowed
 	n.allowed += allowed
+	n.paid += p.Total
+	n.pools = append(n.pools, p)
 	n.inUse += p.InUse
 	n.reserved += p.Reserved
 	n.heldBack += p.HeldBack
@@ -202,7 +217,8 @@ func (e *editions) checkPools(s result) {
 			// A checkout may be refused despite free seats if those seats are kept for a queued request, even for one that left
 			// the queue during this command.
 			claimed := n.queued > 0 || slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Dequeued })
-			require(!anySeat || n.inUse >= n.allowed || claimed || n.reserved > 0, "a request for any seat was refused with %d of %d in use", n.inUse, n.allowed)
+			full := n.inUse >= n.allowed || r.version >= 7 && n.onlyCoveringOverdraftIsLeft()
+			require(!anySeat || full || claimed || n.reserved > 0, "a request for any seat was refused with %d of %d in use", n.inUse, n.allowed)
 		}
 		r.Note("seats held back", n.heldBack > 0)
 		r.Note("another variant is overused", overused && n.excess == 0 && n.spare > 0)
