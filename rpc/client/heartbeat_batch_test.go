@@ -172,14 +172,14 @@ func TestSessionsWithBatchedHeartbeatsSurviveAnOutageWithinTheGracePeriod(t *tes
 		f := newFake(t, "a:1")
 		leases := f.openMany(t, 20)
 		f.set(func() { f.nodes["a:1"].down, f.leader = true, "" })
-		time.Sleep(150 * time.Second)
+		// The last renewal can be one heartbeat interval old, and the client needs time to retry after the outage.
+		recovery := 2 * DefaultRetryInterval
+		time.Sleep(f.ttl + f.grace - f.ttl/lease.HeartbeatFraction - recovery)
 		for _, l := range leases {
-			if !l.Valid() {
-				t.Fatalf("the lease was lost during its grace period: %s", l.Reason())
-			}
+			wantState(t, l, Expiring)
 		}
 		f.set(func() { f.nodes["a:1"].down, f.leader = false, "a:1" })
-		time.Sleep(10 * time.Second)
+		time.Sleep(recovery)
 		for _, l := range leases {
 			wantState(t, l, Active)
 		}
