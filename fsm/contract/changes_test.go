@@ -60,7 +60,8 @@ func (c *contract) trades() (trades []trade) {
 					continue
 				}
 				possible, certain := c.adds(file, to)
-				possible = possible || c.widens(file, old.key.product, to)
+				// Files that change at the same moment count as one, so another file may be the one that widens.
+				possible = possible || c.widens(file, old.key.product, to) || c.widens(nil, old.key.product, to)
 				if to.tokens != "" {
 					tokensPossible, tokensCertain := c.adds(file, to.payment())
 					possible = possible || tokensPossible
@@ -76,7 +77,7 @@ func (c *contract) trades() (trades []trade) {
 }
 
 // widens reports whether a file adds seats for the holders of one product by giving the existing seats of another their
-// version or their feature.
+// version or their feature. If file is nil, all licenses count.
 func (c *contract) widens(file *document, from, to product) bool {
 	for _, p := range c.pools {
 		if p.product != from && p.product.payment() != from {
