@@ -347,6 +347,20 @@ func TestClockThatIsSetBackIsRefusedUntilANewFileIsSigned(t *testing.T) {
 	})
 }
 
+// Programs of different releases share the clock records, so their names and contents must not change.
+func TestClockRecordOfAnEarlierReleaseIsRead(t *testing.T) {
+	const record = "license-clock/ffc72f4d1a1a51387cb4b39f887a0d045cfbf44aed6e1b91190de8fd83d4c902-1583884800000"
+	onWorkstation(t, func(t *testing.T, w *workstation) {
+		w.save("a.lic", w.sign("a", trial...))
+		path := filepath.Join(w.home, record)
+		w.must(os.MkdirAll(filepath.Dir(path), 0o700))
+		w.must(os.WriteFile(path, []byte("2020-03-08T00:00:00Z\n"), 0o600))
+		w.wantRefusal(client.ErrNotStarted)
+		w.jump(7 * day)
+		w.start()
+	})
+}
+
 func TestSettingTheClockBackInSmallStepsGainsAtMostADay(t *testing.T) {
 	onWorkstation(t, func(t *testing.T, w *workstation) {
 		w.save("a.lic", w.sign("a", trial...))
