@@ -52,7 +52,7 @@ gossip:
   # The key that encrypts gossip, which must be the same on all nodes. Generate it with `openssl
   # rand -base64 32`. It is required if gossip traffic leaves the host. To rotate it, run
   # `seatkeeper operator gossip rotate-key`.
-  key: JtxCeDbv5ePpyyeV/nM+aI4hTU93J73SY4cXHCRGWHU=
+  key: sRfxvBABmUDrW7FQ+BtG/gHJoUE/5a1ToPA8+uue/Lg=
   # A list of up to three keys, which replaces `gossip.key` while you rotate the gossip key. The
   # node encrypts with the first key and can decrypt with any of them. See
   # docs/deploy/tls.md#rotate-the-gossip-key-by-configuration.
