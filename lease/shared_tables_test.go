@@ -217,6 +217,15 @@ func TestLogVersion6KeepsItsLimitsOnLicensesAndPolicies(t *testing.T) {
 	apply(t, ld, hostedPolicy("new"))
 }
 
+func TestLogVersion7RaisesTheLimitOnFinalLicenses(t *testing.T) {
+	for version, want := range map[uint32]int{6: 100_000, 7: 500_000} {
+		ld := ledgerWithLicenses(t, version, 1, 1)
+		if got := tableUse(ld, "final or revoked licenses").Limit; got != want {
+			t.Errorf("log version %d has the limit %d, want %d", version, got, want)
+		}
+	}
+}
+
 func TestViewExplainsAPolicyWithOnlyTheHoldersOfItsTenant(t *testing.T) {
 	w := newWorld(t)
 	for n, tenant := range []string{"other", "default"} {
