@@ -98,7 +98,7 @@ var tenantless = map[string]bool{
 }
 
 // createToken adds an access token directly to the node's table and returns the token's text.
-func (n *fakeNode) createToken(t *testing.T, x access.Token) string {
+func (n *fakeNode) createToken(t testing.TB, x access.Token) string {
 	t.Helper()
 	n.mu.Lock()
 	first := !n.tokens.Enforced()

@@ -4,14 +4,20 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	sdk "github.com/seatkeeper/seatkeeper/rpc/client"
@@ -167,4 +173,46 @@ func BenchmarkRenew(b *testing.B) {
 type seatsCaller interface {
 	Checkout(ctx context.Context, r *pb.CheckoutRequest, opts ...grpc.CallOption) (*pb.CheckoutResponse, error)
 	Checkin(ctx context.Context, r *pb.CheckinRequest, opts ...grpc.CallOption) (*pb.CheckinResponse, error)
+}
+
+// BenchmarkCalls measures single calls with an access token, including the client and one ledger.
+func BenchmarkCalls(b *testing.B) {
+	node := newFakeNode(b)
+	node.createToken(b, access.Token{Role: access.Admin})
+	token := node.createToken(b, access.Token{Role: access.Client, Tenant: lease.DefaultTenant})
+	ctx := withToken(b.Context(), token)
+	a := startAPI(b, node, nil)
+	conn := a.dial(b)
+	const session = "0123456789abcdef0123456789abcdef"
+	calls := []struct {
+		name, method, route string
+		request, response   proto.Message
+	}{
+		{"checkout", pb.Seats_Checkout_FullMethodName, "/v1/checkout",
+			&pb.CheckoutRequest{Feature: "cad", User: "ann", Host: "ws", SessionId: session, SessionSecret: session, Seq: 1}, &pb.CheckoutResponse{}},
+		{"heartbeat", pb.Seats_Renew_FullMethodName, "/v1/renew", &pb.RenewRequest{SessionId: session, SessionSecret: session}, &pb.RenewResponse{}},
+	}
+	for _, c := range calls {
+		b.Run(c.name+"/grpc", func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				if err := conn.Invoke(ctx, c.method, c.request, c.response); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+		b.Run(c.name+"/json", func(b *testing.B) {
+			b.ReportAllocs()
+			body := protojson.Format(c.request)
+			for b.Loop() {
+				r := httptest.NewRequest(http.MethodPost, c.route, strings.NewReader(body))
+				r.Header.Set("Authorization", "Bearer "+token)
+				w := httptest.NewRecorder()
+				a.http.Handler.ServeHTTP(w, r)
+				if w.Code != http.StatusOK {
+					b.Fatal(w.Body)
+				}
+			}
+		})
+	}
 }

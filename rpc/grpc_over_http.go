@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 )
@@ -56,9 +54,6 @@ func (w *timedWriter) Flush() {
 	_ = w.conn.Flush()
 }
 
-// messagePrefix is the size of the compression flag and the length that precede each gRPC message.
-const messagePrefix = 5
-
 // pacedBody is the request body of a gRPC call that net/http serves. grpc.Server.ServeHTTP reads a body into memory as
 // fast as the client sends it, without flow control. pacedBody restores the flow control by releasing one message for
 // each one that the handler asks for.
@@ -74,7 +69,7 @@ type pacedBodyKey struct{}
 
 func newPacedBody(body io.ReadCloser) *pacedBody {
 	b := &pacedBody{body: body, credit: make(chan struct{}, 2), closed: make(chan struct{})}
-	// A unary call reads its message and then the end of the body, without passing through withReadCredit.
+	// A unary call reads its message and then the end of the body, without calling grantReadCredit.
 	b.grant()
 	b.grant()
 	return b
@@ -108,7 +103,7 @@ func (b *pacedBody) Read(p []byte) (int, error) {
 	}
 	size := binary.BigEndian.Uint32(p[1:])
 	if size > gateway.MaxBody {
-		return n, io.EOF // gRPC refuses the message when it sees the length
+		return n, io.EOF // the server refuses the message when it sees the length
 	}
 	b.left = int(size)
 	return n, nil
@@ -119,20 +114,9 @@ func (b *pacedBody) Close() error {
 	return b.body.Close()
 }
 
-// withReadCredit makes each RecvMsg of a stream release a message from its pacedBody, if it has one.
-func withReadCredit(stream grpc.ServerStream) grpc.ServerStream {
-	if body, ok := stream.Context().Value(pacedBodyKey{}).(*pacedBody); ok {
-		return &pacedStream{stream, body}
+// grantReadCredit releases the next message of a stream from its pacedBody, if it has one.
+func grantReadCredit(ctx context.Context) {
+	if body, ok := ctx.Value(pacedBodyKey{}).(*pacedBody); ok {
+		body.grant()
 	}
-	return stream
-}
-
-type pacedStream struct {
-	grpc.ServerStream
-	body *pacedBody
-}
-
-func (s *pacedStream) RecvMsg(m any) error {
-	s.body.grant()
-	return s.ServerStream.RecvMsg(m)
 }

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -31,7 +32,7 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 	mux.Handle(console.Path, console.New(mux, s.stopping))
 	mux.Handle("/{$}", gateway.ReadOnly(http.HandlerFunc(console.Redirect)))
 	mux.Handle("/ui", gateway.ReadOnly(http.HandlerFunc(console.Redirect)))
-	return gateway.Bounded(s.rejectCrossSite(console.Refusals(gateway.OneSlash(gateway.ForwardByDefault(mux, s.ownAddress))))), nil
+	return gateway.Bounded(s.claimJSON, s.rejectCrossSite(console.Refusals(gateway.OneSlash(gateway.ForwardByDefault(mux, s.ownAddress))))), nil
 }
 
 // handWrittenRoutes returns the API's routes that have no gRPC method, by path. proto/openapi.base.yaml describes them.
@@ -83,12 +84,16 @@ func (s *Server) ownAddress() string {
 // other call.
 func withMetadata(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		md := metadata.MD{}
-		for _, key := range []string{"authorization", auth.ForwardKey, auth.ForwardedForKey} {
-			md.Set(key, r.Header.Values(key)...)
-		}
-		next.ServeHTTP(w, r.WithContext(metadata.NewIncomingContext(r.Context(), md)))
+		next.ServeHTTP(w, r.WithContext(contextWithMetadata(r)))
 	})
+}
+
+func contextWithMetadata(r *http.Request) context.Context {
+	md := metadata.MD{}
+	for _, key := range []string{"authorization", auth.ForwardKey, auth.ForwardedForKey} {
+		md.Set(key, r.Header.Values(key)...)
+	}
+	return metadata.NewIncomingContext(r.Context(), md)
 }
 
 // withRole wraps a handler so that it requires the same permissions as the given API method.

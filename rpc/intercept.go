@@ -109,7 +109,12 @@ func (s *Server) interceptStream(service any, stream grpc.ServerStream, info *gr
 	conn := listener.PeerOf(stream.Context())
 	conn.Begin()
 	defer conn.End()
-	stream = withReadCredit(stream)
+	claiming, err := s.newClaimingStream(stream, info)
+	defer claiming.end()
+	if err != nil {
+		return err
+	}
+	stream = claiming
 	defer func() {
 		if bug := recover(); bug != nil {
 			err = s.reportPanic(info.FullMethod, bug, debug.Stack())

@@ -244,24 +244,31 @@ func (p *pipeline) receive() error {
 		if n := len(r.GetCalls()); n == 0 || n > pipeWindow {
 			return apierror.Invalid("a message must contain 1 to 256 calls")
 		}
-		if !p.startCalls(r.GetCalls(), now) {
+		open, valid := p.startCalls(r.GetCalls(), now)
+		if !open {
 			return nil
+		}
+		if !valid {
+			r = &pb.PipelineRequest{} // reusing the message would keep lists that exceed their limits in memory
 		}
 	}
 }
 
-// startCalls starts the calls of one message. It returns false if the stream has closed.
-func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) bool {
+// startCalls starts the calls of one message. It reports whether the stream is still open, and whether all calls
+// were valid.
+func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) (open, valid bool) {
+	valid = true
 	list := make([]pipelineCall, len(calls))
 	var b callGroup
 	for i, c := range calls {
 		x := &list[i]
 		x.began = now
 		x.read(p, c)
+		valid = valid && x.err == nil
 		if !p.enterWindow(x, false) {
 			b = p.flush(b)
 			if !p.enterWindow(x, true) {
-				return false
+				return false, valid
 			}
 		}
 		switch {
@@ -274,7 +281,7 @@ func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) bool {
 		}
 	}
 	p.flush(b)
-	return true
+	return true, valid
 }
 
 // enterWindow counts a call toward the stream's limit on calls in flight, and reports whether it succeeded. If the

@@ -135,39 +135,6 @@ func (h *seatsService) await(ctx context.Context, x *waitingCheckout, applied cl
 	}
 }
 
-// tenantLimit limits one kind of long request on this node, such as waiting checkouts or reports. One tenant may use at
-// most three quarters of the limit, so that it cannot lock out the others.
-type tenantLimit struct {
-	most int
-
-	mu  sync.Mutex
-	all int
-	of  map[string]int
-}
-
-func newTenantLimit(most int) *tenantLimit { return &tenantLimit{most: most, of: map[string]int{}} }
-
-func (w *tenantLimit) enter(tenant string) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.all >= w.most || w.of[tenant] >= (3*w.most+3)/4 {
-		return false
-	}
-	w.all++
-	w.of[tenant]++
-	return true
-}
-
-func (w *tenantLimit) leave(tenant string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.all--
-	w.of[tenant]--
-	if w.of[tenant] == 0 {
-		delete(w.of, tenant)
-	}
-}
-
 // abandon handles a caller that disconnected while it was waiting. If the caller never learned its session ID, it
 // cannot resume the wait, so its queue entry is removed. A caller that knows its session ID keeps its queue entry until
 // the TTL and grace period have passed.

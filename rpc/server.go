@@ -20,14 +20,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	"github.com/seatkeeper/seatkeeper/rpc/manage"
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
-	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 	"github.com/seatkeeper/seatkeeper/rpc/reports"
 	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
@@ -43,6 +41,8 @@ type Server struct {
 	statusPeers      *peerConns // separate connections for status requests, which close them on a timeout
 	waiters          *tenantLimit
 	openReports      *tenantLimit
+	requestMemory    *tenantLimit
+	unverifiedMemory *tenantLimit
 	queueWatch       *queueWatch
 	pipelines        atomic.Int64
 	clusterID        atomic.Pointer[clusterIDCopy]
@@ -102,6 +102,8 @@ func New(cfg Config) (*Server, error) {
 		statusPeers:      newPeerConns(cfg.PeerTLS),
 		waiters:          newTenantLimit(cfg.Waiters),
 		openReports:      newTenantLimit(maxReports),
+		requestMemory:    newTenantLimit(requestMemory),
+		unverifiedMemory: newTenantLimit(unverifiedMemory),
 		queueWatch:       newQueueWatch(cfg.Node),
 		streamedRenewals: semaphore.NewWeighted(maxStreamedRenewals),
 		pipelineTimes:    defaultPipelineTimes,
@@ -131,7 +133,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	local := gateway.NewInProcess(s.intercept)
 	signIn := signin.New(cfg.SignIn, cfg.Node, auth.CallerOf, cfg.Logger)
-	for _, r := range []grpc.ServiceRegistrar{s.grpc, s.grpcOverHTTP, local} {
+	for _, r := range []grpc.ServiceRegistrar{claimingServer{s.grpc, s}, claimingServer{s.grpcOverHTTP, s}, local} {
 		pb.RegisterSeatsServer(r, &seatsService{s: s})
 		pb.RegisterSignInServer(r, signIn)
 		pb.RegisterBorrowingServer(r, &borrowingService{s: s})
@@ -222,11 +224,10 @@ func (s *Server) SetLimits(l admission.Limits) error {
 
 func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 	g := grpc.NewServer(append(options,
-		grpc.ForceServerCodecV2(wire.NewCodec(decode.ChecksUTF8)),
+		grpc.ForceServerCodecV2(requestCodec),
 		grpc.UnaryInterceptor(s.intercept),
 		grpc.StreamInterceptor(s.interceptStream),
 		grpc.UnknownServiceHandler(s.unknownMethod),
-		grpc.MaxRecvMsgSize(gateway.MaxBody),
 		grpc.MaxHeaderListSize(MaxHeader),
 		grpc.MaxConcurrentStreams(MaxStreams),
 		grpc.ConnectionTimeout(listener.HandshakeTimeout),
@@ -240,7 +241,7 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
 			MinTime: grpcMinPing, PermitWithoutStream: true}),
 	)...)
-	healthpb.RegisterHealthServer(g, &healthService{s: s})
+	healthpb.RegisterHealthServer(claimingServer{g, s}, &healthService{s: s})
 	reflection.Register(g)
 	return g
 }

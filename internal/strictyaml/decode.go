@@ -1,7 +1,6 @@
 package strictyaml
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -65,7 +64,7 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 	case ast.ScalarNode, *ast.SequenceNode:
 		return nil, &Problem{Message: "the file contains no \"key: value\" pairs: check that it is the right file"}
 	}
-	if err := yaml.NewDecoder(bytes.NewReader(data), yaml.Strict()).Decode(into); err != nil {
+	if err := yaml.NodeToValue(body, into, yaml.Strict()); err != nil {
 		return nil, wrong(err)
 	}
 	return body, nil

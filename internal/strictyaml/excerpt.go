@@ -28,6 +28,7 @@ func Excerpt(tk *token.Token, of reflect.Type) string {
 	var line strings.Builder
 	open := openKeys(of)
 	shown := open == nil
+	width := 0
 	for t := first; t != nil && t.Position.Line == tk.Position.Line && t.Type != token.CommentType; t = t.Next {
 		text, _, _ := strings.Cut(strings.TrimSpace(t.Origin), "\n")
 		switch {
@@ -42,7 +43,9 @@ func Excerpt(tk *token.Token, of reflect.Type) string {
 		case !shown || t.Type == token.InvalidType:
 			text = hidden
 		}
-		line.WriteString(strings.Repeat(" ", max(0, t.Position.Column-1-utf8.RuneCountInString(line.String()))) + text)
+		text = strings.Repeat(" ", max(0, t.Position.Column-1-width)) + text
+		line.WriteString(text)
+		width += utf8.RuneCountInString(text)
 	}
 	head := fmt.Sprintf("> %2d | ", tk.Position.Line)
 	return head + line.String() + "\n" + strings.Repeat(" ", len(head)+tk.Position.Column-1) + "^"

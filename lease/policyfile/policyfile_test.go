@@ -1,6 +1,7 @@
 package policyfile
 
 import (
+	"fmt"
 	"os"
 	"reflect"
 	"strings"
@@ -115,12 +116,26 @@ func TestUntrustedPolicyFileIsLimitedInSizeNestingAndYAMLAliases(t *testing.T) {
 	if _, wrong := ReadUntrusted(everyRule); wrong != nil {
 		t.Error(wrong.Message)
 	}
+	var manyKeys, densest strings.Builder
+	for i := range 20_000 {
+		fmt.Fprintf(&manyKeys, "k%d: 1\n", i)
+	}
+	densest.WriteString("max: [")
+	for range lease.MaxPolicyRules {
+		densest.WriteString("{feature: f,vendor: v,group: g,per: user,seats: 1},")
+	}
+	if _, wrong := ReadUntrusted(densest.String() + "]"); wrong != nil {
+		t.Errorf("a policy with the most rules and keys: %s", wrong.Message)
+	}
 	for text, want := range map[string]string{
-		"max: " + strings.Repeat("[", 100):   "nested too deeply",
-		"max:\n" + strings.Repeat("- ", 100): "nested too deeply",
-		"max: &a []\nreserve: *a":            "aliases",
-		strings.Repeat("k", 100) + ": []":    "the key is too long",
-		strings.Repeat("#", 300<<10):         "at most 256 KiB",
+		"max: [" + strings.Repeat("{},", 80_000) + "]": "too many keys or entries",
+		"max:\n" + strings.Repeat("-\n", 80_000):       "too many keys or entries",
+		manyKeys.String():                              "too many keys or entries",
+		"max: " + strings.Repeat("[", 100):             "nested too deeply",
+		"max:\n" + strings.Repeat("- ", 100):           "nested too deeply",
+		"max: &a []\nreserve: *a":                      "aliases",
+		strings.Repeat("k", 100) + ": []":              "the key is too long",
+		strings.Repeat("#", 300<<10):                   "at most 256 KiB",
 	} {
 		if _, wrong := ReadUntrusted(text); wrong == nil || !strings.Contains(wrong.Message, want) {
 			t.Errorf("%.20q: %v, want %s", text, wrong, want)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -161,6 +162,22 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		return who, a.checkUnknownOrigin(req)
 	}
 	return who, nil
+}
+
+// Screen identifies a caller before its request is read, and returns an error if the caller may only make calls that are
+// open to everyone. verified is false if the decision needs the leader or the request.
+func (a *Authenticator) Screen(ctx context.Context) (who Caller, verified bool, err error) {
+	who, err = a.Authenticate(ctx, pb.Access_WhoAmI_FullMethodName, nil)
+	if err == nil || who.Token != nil {
+		return who, true, nil
+	}
+	if _, undecided := errors.AsType[*cluster.NotLeaderError](err); undecided {
+		return who, false, nil
+	}
+	if table, _ := a.Node.Access(); !hasAuthorization(ctx) && a.hasExemptSessions(table.Enforced()) {
+		return who, false, nil
+	}
+	return who, false, err
 }
 
 func projectOf(req any) string {

@@ -23,9 +23,10 @@ func hasAuthorization(ctx context.Context) bool {
 // mayOpenPipeline reports whether a caller without an access token may open a pipeline. Each call on the stream is
 // authenticated separately, and a follower only redirects the caller.
 func (a *Authenticator) mayOpenPipeline(enforced bool) bool {
-	if !a.Node.Leading() {
-		return true
-	}
+	return !a.Node.Leading() || a.hasExemptSessions(enforced)
+}
+
+func (a *Authenticator) hasExemptSessions(enforced bool) bool {
 	var needed bool
 	a.Node.ReadStale(func(ld *lease.Ledger) {
 		sessions, _ := ld.Counts()

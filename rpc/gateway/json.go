@@ -104,6 +104,9 @@ func plainQueryError(err error) error {
 // NewDecoder implements runtime.Marshaler. The Bounded middleware has already read the body and limited its size.
 func (c JsonCodec) NewDecoder(r io.Reader) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error {
+		if body, ok := r.(*readBody); ok {
+			return c.Unmarshal(body.data, v)
+		}
 		data, err := io.ReadAll(r)
 		if err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
@@ -24,28 +25,64 @@ const (
 	writePiece = 64 << 10
 )
 
-// Bounded wraps a handler so that each request body is read in advance, with a size limit and a timeout. Writing the
-// response also has a timeout.
-func Bounded(next http.Handler) http.Handler {
+// Bounded wraps a handler so that each request body is read in advance, with a size limit and a timeout. The request keeps
+// a claim on its memory until the handler returns. Writing the response also has a timeout.
+func Bounded(claimFor func(*http.Request) (Claim, error), next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn := http.NewResponseController(w)
 		// Reading and writing have separate deadlines, because a timeout on the whole request would cut off checkouts
 		// that wait for seats.
 		_ = conn.SetReadDeadline(time.Now().Add(BodyTimeout))
 		_ = conn.SetWriteDeadline(time.Now().Add(BodyTimeout + WriteTimeout)) // covers writing "100 Continue"
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxBody))
-		if err != nil {
-			refuseBody(w, err)
-			return
+		body := &readBody{}
+		if r.ContentLength != 0 {
+			claim, err := claimFor(r)
+			defer claim.Release()
+			limited := http.MaxBytesReader(w, r.Body, MaxBody)
+			if err == nil {
+				err = body.fill(limited, claim)
+			}
+			if err != nil {
+				*body = readBody{} // the rest of the upload may take long
+				claim.Release()
+				refuseBody(w, r, limited, err)
+				return
+			}
 		}
 		_ = conn.SetReadDeadline(time.Time{})
 		_ = conn.SetWriteDeadline(time.Time{})
-		r.Body = io.NopCloser(bytes.NewReader(body))
+		r.Body = body
 		next.ServeHTTP(&deadlineWriter{w, conn}, r)
 	})
 }
 
-func refuseBody(w http.ResponseWriter, err error) {
+// readBody is a request body that is already in memory.
+type readBody struct {
+	bytes.Reader
+	data []byte
+}
+
+func (b *readBody) fill(r io.Reader, claim Claim) (err error) {
+	b.data, err = ReadClaimed(r, claim)
+	if err != nil {
+		return err
+	}
+	b.Reset(b.data)
+	return claim.Add(itemMemory(b.data))
+}
+
+func (*readBody) Close() error { return nil }
+
+// refuseBody responds to a request whose body could not be read, or whose claim was refused.
+func refuseBody(w http.ResponseWriter, r *http.Request, rest io.Reader, err error) {
+	if _, refused := status.FromError(err); refused {
+		if r.ProtoMajor == 1 {
+			// Closing the connection during an upload would make the client lose the response.
+			_, _ = io.Copy(io.Discard, rest)
+		}
+		WriteError(w, r, err)
+		return
+	}
 	var tooLarge *http.MaxBytesError
 	if errors.As(err, &tooLarge) {
 		message := fmt.Sprintf("the body is too large: at most %d bytes are allowed", tooLarge.Limit)

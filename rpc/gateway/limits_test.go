@@ -35,7 +35,7 @@ func TestSlowReaderOfALargeResponseIsNotDisconnected(t *testing.T) {
 		near, far := net.Pipe()
 		defer near.Close()
 		l.conn <- far
-		s := &http.Server{Handler: Bounded(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(make([]byte, size)) }))}
+		s := &http.Server{Handler: Bounded(nil, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(make([]byte, size)) }))}
 		go func() { _ = s.Serve(l) }()
 		defer s.Close()
 		if _, err := io.WriteString(near, "GET / HTTP/1.1\r\nHost: n1\r\n\r\n"); err != nil {

@@ -17,7 +17,8 @@ type Peer struct {
 	net.Addr
 	InFlight  atomic.Int64 // calls that are subject to admission control
 	Pipelines atomic.Int64
-	Accepted  atomic.Bool // true once a call on the connection has been authenticated
+	Anonymous atomic.Int64 // open calls that began before Accepted was set
+	Accepted  atomic.Bool  // true once a call on the connection has been authenticated
 
 	// These fields are set before the first request.
 	IP      string            // from the socket or from a trusted proxy's PROXY header; empty if it is not an IP address

@@ -50,6 +50,11 @@ func (h *clusterService) installable(ctx context.Context, file []byte, extraKey 
 }
 
 func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckRequest) (*pb.LicenseCheckResponse, error) {
+	endTurn, err := h.s.takeTurn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
 	l, view, err := h.installable(ctx, r.GetFile(), r.GetTrustKey())
 	if err != nil {
 		return nil, err
@@ -81,10 +86,17 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 }
 
 func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
+	endTurn, err := h.s.takeTurn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
 	l, view, err := h.installable(ctx, r.GetFile(), "")
 	if err != nil {
 		return nil, err
 	}
+	warnings := view.InstallWarnings(&l)
+	endTurn()
 	applied, err := h.s.cfg.Replicate(ctx, lease.InstallLicense{Licence: l, Replace: r.GetReplace(), By: h.s.author(ctx)})
 	if err != nil {
 		return nil, err
@@ -93,7 +105,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 		License:   encode.License(l, nil, view.Header().Calendar),
 		RaftIndex: applied.Index,
 		Term:      applied.Term,
-		Warnings:  view.InstallWarnings(&l),
+		Warnings:  warnings,
 	}, nil
 }
 

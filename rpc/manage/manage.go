@@ -80,13 +80,16 @@ type Config struct {
 
 // Services are the management services of one node.
 type Services struct {
-	cfg Config
+	cfg     Config
+	parsing admission.Turns // see takeTurn
 	// creatingToken is held while a manager creates an access token, so that concurrent calls cannot exceed the quota.
 	creatingToken sync.Mutex
 }
 
 // New creates the management services.
-func New(cfg Config) *Services { return &Services{cfg: cfg} }
+func New(cfg Config) *Services {
+	return &Services{cfg: cfg, parsing: admission.Turns{AtOnce: 1}}
+}
 
 // Register adds all management services to a gRPC server or to the JSON gateway.
 func (s *Services) Register(r grpc.ServiceRegistrar) {

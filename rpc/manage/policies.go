@@ -35,6 +35,11 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 	p = lease.SitePolicy(p)
 	answer := &pb.PolicyGetResponse{Policy: encode.Policy(p), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if r.GetWithText() {
+		endTurn, err := h.s.takeTurn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer endTurn()
 		text, err := policyfile.Write(p)
 		if err != nil {
 			return nil, err
@@ -62,6 +67,11 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	if err != nil {
 		return nil, err
 	}
+	endTurn, err := h.s.takeTurn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
 	if refusal := view.CheckPolicySize(&p); refusal != nil {
 		return nil, refusal
 	}
@@ -70,6 +80,8 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	if errors.Is(lost, policyfile.ErrOtherPolicy) {
 		return nil, apierror.Invalid("text and policy describe different policies; send the policy that /v1/policy/check returns for the text")
 	}
+	findings := view.ExplainPolicy(p)
+	endTurn()
 	applied, stored, err := h.editHiddenRules(ctx, p.Tenant, func(old lease.Policy) (lease.ApplyPolicy, error) { return keepHiddenRules(old, cmd) })
 	if errors.Is(err, errNoHiddenRules) {
 		if applied, err = h.s.cfg.Replicate(ctx, cmd); err == nil {
@@ -90,8 +102,7 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	if lost != nil {
 		answer.CommentsLost = lost.Error()
 	}
-	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { view = fsm.Freeze(ld) }) // this node has just applied the policy
-	for _, f := range view.ExplainPolicy(p) {
+	for _, f := range findings {
 		if f.Severity == lease.FindingWarning {
 			answer.Warnings = append(answer.Warnings, encode.Finding(f))
 		}
@@ -116,9 +127,18 @@ func commentsOf(sent *string, p, previous lease.Policy, logVersion uint32) (text
 }
 
 func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckRequest) (*pb.PolicyCheckResponse, error) {
+	endTurn, err := h.s.takeTurn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
 	if r.Text != nil {
 		return h.checkText(ctx, r)
 	}
+	return h.checkPolicy(ctx, r)
+}
+
+func (h *policyService) checkPolicy(ctx context.Context, r *pb.PolicyCheckRequest) (*pb.PolicyCheckResponse, error) {
 	p, err := decode.Policy(r, r.GetPolicy())
 	if err != nil {
 		return nil, err
@@ -150,7 +170,7 @@ func (h *policyService) checkText(ctx context.Context, r *pb.PolicyCheckRequest)
 		return &pb.PolicyCheckResponse{Findings: []*pb.PolicyFinding{f}}, nil
 	}
 	policy := encode.Policy(src.Policy)
-	answer, err := h.PolicyCheck(ctx, &pb.PolicyCheckRequest{Policy: policy, Tenant: r.GetTenant()})
+	answer, err := h.checkPolicy(ctx, &pb.PolicyCheckRequest{Policy: policy, Tenant: r.GetTenant()})
 	if err != nil {
 		return nil, err
 	}

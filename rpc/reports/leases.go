@@ -157,10 +157,10 @@ func (s *Service) Leases(ctx context.Context, r *pb.LeasesRequest, f lease.Filte
 // eachLease runs the callback for each lease that matches the filter. It releases the state machine's lock after each
 // page, so that log entries can be applied in between.
 func (s *Service) eachLease(ctx context.Context, f lease.Filter, visit func(*lease.Lease)) error {
-	if err := s.leaseSlots.take(ctx, f.Tenant); err != nil {
-		return err
+	if !s.leaseSlots.Take(ctx, f.Tenant) {
+		return errBusy
 	}
-	defer s.leaseSlots.release(f.Tenant)
+	defer s.leaseSlots.Release(f.Tenant)
 	for cursor := uint64(0); ctx.Err() == nil; {
 		var page []lease.Lease
 		s.node.ReadStale(func(ld *lease.Ledger) { page, cursor = ld.Leases(f, cursor, decode.MaxPage) })

@@ -12,6 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
@@ -19,11 +20,13 @@ import (
 )
 
 const (
-	// maxAtOnce limits concurrent reports of each kind, to leave CPU time and memory for checkouts; see slots.
+	// maxAtOnce limits concurrent reports of each kind, to leave CPU time and memory for checkouts.
 	maxAtOnce = 2
 	// maxGaps limits the gaps that a response lists.
 	maxGaps = 1000
 )
+
+var errBusy = apierror.Overloaded("this node is busy with other reports; try again, or use another node")
 
 // Node is the part of a cluster node that reports use. rpc.Node documents its methods.
 type Node interface {
@@ -42,14 +45,20 @@ type Service struct {
 
 	node Node
 	// Pages of records and lease listings have their own slots, so that they do not wait behind long reports.
-	historySlots, pageSlots, leaseSlots slots
+	historySlots, pageSlots, leaseSlots admission.Turns
 	plans                               planner
 	maxRows                             int // of one response of UsageSums
 }
 
 // New creates the report service for a node.
 func New(node Node) *Service {
-	return &Service{node: node, maxRows: maxSums}
+	return &Service{
+		node:         node,
+		maxRows:      maxSums,
+		historySlots: admission.Turns{AtOnce: maxAtOnce},
+		pageSlots:    admission.Turns{AtOnce: maxAtOnce},
+		leaseSlots:   admission.Turns{AtOnce: maxAtOnce},
+	}
 }
 
 // reader reads the history for one request.
@@ -60,14 +69,14 @@ type reader struct {
 }
 
 // read runs a function on this node's history, once one of the given slots is free for the tenant.
-func (s *Service) read(ctx context.Context, slots *slots, tenant string, fn func(reader) error) error {
+func (s *Service) read(ctx context.Context, slots *admission.Turns, tenant string, fn func(reader) error) error {
 	if !slices.ContainsFunc(s.node.Peers(), func(p cluster.Peer) bool { return p.ID == s.node.ID() }) {
 		return &cluster.NotLeaderError{} // the history of a node that is not a member is meaningless
 	}
-	if err := slots.take(ctx, tenant); err != nil {
-		return err
+	if !slots.Take(ctx, tenant) {
+		return errBusy
 	}
-	defer slots.release(tenant)
+	defer slots.Release(tenant)
 	err := history.ErrUnavailable
 	if store := s.node.History(); store != nil {
 		_, led := s.node.Leader()

@@ -21,6 +21,8 @@ var limitRows = map[string]string{
 	"gateway.MaxBody":           "Size of a request body",
 	"manage.MaxJoinTokenLife":   "Lifetime of a join token",
 	"connection.MaxBytes":       "Length of a connection string",
+	"rpc.requestMemory":         "Memory of all [large requests](#large-requests) on a node",
+	"rpc.anonymousCalls":        "Open calls on a connection that has made no authenticated call",
 	"rpc.MaxHeader":             "Size of a request's headers",
 	"rpc.MaxStreams":            "Calls in flight on one gRPC connection",
 	"listener.MaxProxies":       "Entries in `trusted_proxies`",

@@ -72,13 +72,20 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 
 // Unmarshal decodes data into a message, which must be empty. The message keeps no reference to the input buffer.
 func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error {
-	m, ok := v.(Fast)
-	if !ok || c.reads != nil && !c.reads(m) {
+	if _, ok := v.(Fast); !ok {
 		return c.library.Unmarshal(data, v)
 	}
 	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buf.Free()
-	return m.UnmarshalVT(buf.ReadOnlyData())
+	return c.Decode(buf, v)
+}
+
+// Decode is like Unmarshal, for data in one buffer.
+func (c *Codec) Decode(data mem.Buffer, v any) error {
+	if m, ok := v.(Fast); ok && (c.reads == nil || c.reads(m)) {
+		return m.UnmarshalVT(data.ReadOnlyData())
+	}
+	return proto.Unmarshal(data.ReadOnlyData(), v.(proto.Message))
 }
 
 // Size returns the encoded size of a message in bytes.

@@ -1,4 +1,4 @@
-package reports
+package admission
 
 import (
 	"context"
@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 )
 
-func TestTenantsTakeTurnsAtRunningReports(t *testing.T) {
+func TestTenantsTakeTurnsAtExpensiveJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s slots
+		s := Turns{AtOnce: 2}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		started := make(chan string, 100)
@@ -28,7 +28,7 @@ func TestTenantsTakeTurnsAtRunningReports(t *testing.T) {
 		request := func(ctx context.Context, tenant string, reports int) {
 			for range reports {
 				go func() {
-					if s.take(ctx, tenant) == nil {
+					if s.Take(ctx, tenant) {
 						started <- tenant
 					}
 				}()
@@ -37,7 +37,7 @@ func TestTenantsTakeTurnsAtRunningReports(t *testing.T) {
 		}
 		finish := func(tenant string) {
 			running[tenant]--
-			s.release(tenant)
+			s.Release(tenant)
 		}
 		request(ctx, "a", 20)
 		want(map[string]int{"a": 2})

@@ -1,0 +1,20 @@
+package manage
+
+import (
+	"context"
+	"sync"
+
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+)
+
+// takeTurn waits until the caller may parse, print or evaluate a policy or a license file. A node does that for one call
+// at a time, because it can take a second and a hundred times the memory of the text. The caller must call end, and may
+// do so more than once. It must not wait for a commit before that.
+func (s *Services) takeTurn(ctx context.Context) (end func(), err error) {
+	tenant := auth.CallerOf(ctx).Tenant()
+	if !s.parsing.Take(ctx, tenant) {
+		return nil, apierror.Overloaded("this node is busy with other policies and license files; try again")
+	}
+	return sync.OnceFunc(func() { s.parsing.Release(tenant) }), nil
+}

@@ -1,0 +1,42 @@
+package rpc
+
+import "sync"
+
+// tenantLimit limits one resource on this node, such as waiting checkouts, reports or memory. One tenant may use at most
+// three quarters of the limit, so that it cannot lock out the others.
+type tenantLimit struct {
+	most int
+
+	mu  sync.Mutex
+	all int
+	of  map[string]int
+}
+
+func newTenantLimit(most int) *tenantLimit { return &tenantLimit{most: most, of: map[string]int{}} }
+
+// share returns the most that one tenant may use.
+func (w *tenantLimit) share() int { return (3*w.most + 3) / 4 }
+
+func (w *tenantLimit) enter(tenant string) bool { return w.add(tenant, 1) }
+func (w *tenantLimit) leave(tenant string)      { w.remove(tenant, 1) }
+
+func (w *tenantLimit) add(tenant string, n int) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.all+n > w.most || w.of[tenant]+n > w.share() {
+		return false
+	}
+	w.all += n
+	w.of[tenant] += n
+	return true
+}
+
+func (w *tenantLimit) remove(tenant string, n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.all -= n
+	w.of[tenant] -= n
+	if w.of[tenant] == 0 {
+		delete(w.of, tenant)
+	}
+}
