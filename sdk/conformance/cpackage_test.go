@@ -55,6 +55,7 @@ var cReleases = []cRelease{
 	{"0cf3ca9d417dd584b947f5d3483467eed705d94d", "rpc/client/c", "libseatkeeper.so"}, // the release with Raft log version 4
 	{"1526bf820668ca23c4b666708eb107a81da94235", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 5
 	{"e89d3bf1c88bd546c8eae0d0c24c2e36dc4593ac", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 6
+	{"dc7398cebdf2bbbaf6ed18a4a59e159df0cec397", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 7
 }
 
 // file returns a source file of the released library.

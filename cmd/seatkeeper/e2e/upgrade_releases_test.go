@@ -20,13 +20,14 @@ const (
 	version4Release = "0cf3ca9d417dd584b947f5d3483467eed705d94d"
 	version5Release = "1526bf820668ca23c4b666708eb107a81da94235"
 	version6Release = "e89d3bf1c88bd546c8eae0d0c24c2e36dc4593ac"
-	latestRelease   = version6Release
+	version7Release = "dc7398cebdf2bbbaf6ed18a4a59e159df0cec397"
+	latestRelease   = version7Release
 
-	latestReleaseLogVersion = 6
+	latestReleaseLogVersion = 7
 )
 
 // sdkReleases are the releases whose SDKs the tests link into vendors' programs.
-var sdkReleases = []string{version4Release, version5Release, latestRelease}
+var sdkReleases = []string{version4Release, version5Release, version6Release, latestRelease}
 
 // releasedSource unpacks the source of a release from the history of this repository. If the
 // commit is missing, as in a shallow clone, the test is skipped. CI sets
@@ -100,6 +101,12 @@ func TestRollingUpgradeFromLatestReleaseKeepsWaitersAndSeatsHeldForJobs(t *testi
 	skipIfShort(t)
 	t.Parallel()
 	startRelease(t, latestRelease).rollingUpgradeWithWaitersFrom(t, latestReleaseLogVersion)
+}
+
+func TestRollingUpgradeFromLogVersion6KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	startRelease(t, version6Release).rollingUpgradeWithWaitersFrom(t, 6)
 }
 
 func TestRollingUpgradeFromLogVersion5KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
