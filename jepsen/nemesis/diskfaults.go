@@ -5,6 +5,7 @@ package nemesis
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -112,7 +113,7 @@ type change struct {
 }
 
 // damage stops a node, corrupts one of its files and restarts it. When the fault ends, the file is repaired,
-// except for bytes that the server has overwritten since.
+// except for pages that the server has overwritten since.
 func (a *attempt) damage(pattern string, do func(*attempt, string) (change, error)) (*active, error) {
 	// The nodes write their first snapshots at different times.
 	a.free = slices.DeleteFunc(a.free, func(x *node.Node) bool { return len(dataFiles(x, pattern)) == 0 })
@@ -156,7 +157,7 @@ func (a *attempt) damage(pattern string, do func(*attempt, string) (change, erro
 		if err := x.Disk.Unmount(); err != nil {
 			return stopped, proof, err
 		}
-		err := c.repair(!stopped)
+		err := c.repair()
 		if err == nil {
 			err = x.Start()
 		}
@@ -205,26 +206,29 @@ func truncate(_ *attempt, path string) (change, error) {
 		return change{}, err
 	}
 	half := int64(len(used(data)) / 2)
-	return change{path: path, was: data, length: int64(len(data)), description: fmt.Sprintf("%s truncated from %d to %d bytes", filepath.Base(path), len(data), half)},
+	return change{path: path, was: data, is: data[:half], length: int64(len(data)), description: fmt.Sprintf("%s truncated from %d to %d bytes", filepath.Base(path), len(data), half)},
 		os.Truncate(path, half)
 }
 
-// repair undoes the damage. If the server has run with the damaged file, repair restores only the bytes that the server
-// has not changed.
-func (c change) repair(ran bool) error {
-	if !ran {
+// pageSize is the unit in which the server writes its log files.
+const pageSize = 4096
+
+// repair undoes the damage, and keeps what the server has written since. It compares whole pages, because a single byte
+// of a new record can happen to equal the damaged byte that it replaced.
+func (c change) repair() error {
+	now, err := os.ReadFile(c.path)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return nil // the server has replaced the snapshot with a newer one
+	case err != nil:
+		return err
+	case bytes.Equal(now, c.is):
 		return os.WriteFile(c.path, c.was, 0o600)
 	}
-	if c.is == nil {
-		return nil // the server has continued from the truncated file
-	}
-	now, err := os.ReadFile(c.path)
-	if err != nil {
-		return err
-	}
-	for i := range min(len(now), len(c.is)) {
-		if c.is[i] != c.was[i] && now[i] == c.is[i] {
-			now[i] = c.was[i]
+	for from := 0; from < len(c.is); from += pageSize {
+		to := min(from+pageSize, len(c.is))
+		if to <= len(now) && bytes.Equal(now[from:to], c.is[from:to]) {
+			copy(now[from:to], c.was[from:to])
 		}
 	}
 	return os.WriteFile(c.path, now, 0o600)

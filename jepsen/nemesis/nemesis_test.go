@@ -3,7 +3,9 @@
 package nemesis
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -117,35 +119,61 @@ func TestFaultRecordSaysWhetherTheFaultCausesQuorumLoss(t *testing.T) {
 	}
 }
 
-func TestUndoingInjectedBitFlipsKeepsBytesThatTheServerOverwrote(t *testing.T) {
-	a := attemptOn(t, 1, 3)
+func TestUndoingInjectedBitFlipsKeepsEveryPageThatTheServerWrote(t *testing.T) {
+	const page = 4096
 	path := filepath.Join(t.TempDir(), "file")
-	before := []byte("abcdefghijklmnopqrstuvwxyz")
+	before := bytes.Repeat([]byte("a"), 3*page+page/2)
 	if err := os.WriteFile(path, before, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, err := flipBits(a, path)
-	if err != nil || slices.Equal(c.is, before) {
-		t.Fatalf("%+v, %v", c, err)
+	c, err := flipBits(attemptOn(t, 1, 3), path)
+	if err != nil {
+		t.Fatal(err)
 	}
-	ran := slices.Clone(c.is)
-	at := 0
-	for i := range ran {
-		if ran[i] != before[i] {
-			at = i
+	for damaged := range slices.Chunk(c.is, page) {
+		if bytes.Count(damaged, []byte("a")) == len(damaged) {
+			t.Fatal("the test needs damage in every page")
 		}
 	}
-	ran[at] = '!' // simulate the server overwriting a damaged byte
-	if err := os.WriteFile(path, ran, 0o600); err != nil {
+	// The server writes a record to the second page. The record happens to have the damaged values at the damaged offsets.
+	record := bytes.ReplaceAll(c.is[page:2*page], []byte("a"), []byte("z"))
+	if err := os.WriteFile(path, slices.Concat(c.is[:page], record, c.is[2*page:]), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.repair(true); err != nil {
+	if err := c.repair(); err != nil {
 		t.Fatal(err)
 	}
-	want := slices.Clone(before)
-	want[at] = '!'
-	if got, _ := os.ReadFile(path); !slices.Equal(got, want) {
-		t.Errorf("after the repair %q, want %q", got, want)
+	got, err := os.ReadFile(path)
+	if err != nil || len(got) != len(before) {
+		t.Fatalf("%d bytes, %v", len(got), err)
+	}
+	if !bytes.Equal(got[page:2*page], record) {
+		t.Error("the repair changed the server's new record")
+	}
+	if !bytes.Equal(got[:page], before[:page]) || !bytes.Equal(got[2*page:], before[2*page:]) {
+		t.Error("the repair left damage in a page that the server has not written")
+	}
+}
+
+func TestTruncatedFileIsRestoredOnlyIfTheServerHasNotWrittenToIt(t *testing.T) {
+	for found, want := range map[string]string{"abcd": "abcdefgh", "abcdXY": "abcdXY", "ab": "ab"} {
+		path := filepath.Join(t.TempDir(), "file")
+		if err := os.WriteFile(path, []byte("abcdefgh"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, err := truncate(nil, path)
+		if err := errors.Join(err, os.WriteFile(path, []byte(found), 0o600), c.repair()); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := os.ReadFile(path); string(got) != want {
+			t.Errorf("the repair changed %q to %q, want %q", found, got, want)
+		}
+	}
+}
+
+func TestFileThatTheServerHasDeletedNeedsNoRepair(t *testing.T) {
+	if err := (change{path: filepath.Join(t.TempDir(), "deleted", "state.bin")}).repair(); err != nil {
+		t.Error(err)
 	}
 }
 
