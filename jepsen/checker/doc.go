@@ -20,6 +20,7 @@
 //	C11  cluster time advances, never goes backward, and never runs faster than real time
 //	C12  a read reflects every operation that completed before it started
 //	C13  a healthy holder never loses its seat (only in a run with Test.Steady)
+//	C14  every node comes back after a fault (listed only if it fails)
 //
 // A run of the "rules" workload (Test.Ruled) has six more checkers:
 //

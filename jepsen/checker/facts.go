@@ -26,6 +26,8 @@ type Test struct {
 	Steady   Steady  `json:"steady,omitzero"`
 	Limits   Limits  `json:"limits"`
 	Require  Require `json:"require"`
+	// LostNodes describes the nodes that did not come back after a fault, which ended the faults early.
+	LostNodes string `json:"lost_nodes,omitempty"`
 }
 
 // Steady describes the clients that must keep their seats for the whole run. It is zero if the run has none.

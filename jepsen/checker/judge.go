@@ -56,7 +56,7 @@ func (r *Report) Of(name string) *Verdict {
 var plainOnly = []string{"C2", "C5", "C10"}
 
 // Judge runs the checkers. The activity check (C0) runs last, because its verdict lists the other checkers that were
-// inconclusive. The report still shows C0 first.
+// inconclusive. The report still shows C0 first, unless a node was lost (C14).
 func Judge(r *Run, o Options) Report {
 	var rep Report
 	asked := func(name string) bool { return len(o.Only) == 0 || slices.Contains(o.Only, name) }
@@ -81,6 +81,11 @@ func Judge(r *Run, o Options) Report {
 	}
 	if asked("C0") {
 		rep.enough(r)
+	}
+	if r.LostNodes != "" && asked("C14") { // listed first, because it is the likely cause of other failures
+		vb := newVerdictBuilder("C14", "every node comes back after a fault")
+		vb.violation("%s", r.LostNodes)
+		rep.Verdicts = slices.Insert(rep.Verdicts, 0, vb.done("no further faults were injected"))
 	}
 	rep.Result = Valid
 	for _, x := range rep.Verdicts {

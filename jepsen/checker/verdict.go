@@ -17,7 +17,7 @@ const maxEvidence = 20
 
 // Verdict is the result of one checker, with its evidence.
 type Verdict struct {
-	Name    string `json:"name"`  // C0 … C13
+	Name    string `json:"name"`  // C0 … C14
 	Title   string `json:"title"` // a short description of the guarantee
 	Result  Result `json:"result"`
 	Summary string `json:"summary"`

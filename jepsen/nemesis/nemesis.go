@@ -93,6 +93,7 @@ type Nemesis struct {
 	events []Event
 	busy   map[string]int // number of faults that target each node
 	down   map[string]int // number of faults that keep each node out of the cluster
+	lost   string         // see Lost
 }
 
 // New returns a Nemesis whose random choices are determined by the seed.
@@ -126,9 +127,12 @@ func (n *Nemesis) record(f history.F, fault history.Fault) {
 // healWait is the timeout for undoing a fault.
 const healWait = 60 * time.Second
 
-// begin injects one fault of the given kind, and returns a function that undoes it. Both results are nil if there
-// was no suitable target.
-func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func() bool, err error) {
+// begin injects one fault of the given kind, and returns a function that undoes it and returns its record. Both
+// results are nil if there was no suitable target, or if a node has been lost.
+func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func() history.Fault, err error) {
+	if n.Lost() != "" {
+		return nil, nil
+	}
 	n.mu.Lock()
 	n.next++
 	name := fmt.Sprintf("f%d-%s", n.next, f.Name)
@@ -153,7 +157,7 @@ func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func
 	n.w.Log("%s begins: %s", name, strings.Join(append(fault.Nodes, fault.CutOff...), " "))
 	invoked := n.w.Rec.Invoked()
 	made := a.make(ctx)
-	return func() bool {
+	return func() history.Fault {
 		n.awaitOperations(invoked)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healWait)
 		defer cancel()
@@ -179,7 +183,7 @@ func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func
 			outcome += ", and could not be undone"
 		}
 		n.w.Progress("%-20s %s", f.Name, outcome)
-		return bit
+		return fault
 	}, nil
 }
 
@@ -232,12 +236,12 @@ const recoverWait = 40 * time.Second
 const loadWait = 90 * time.Second
 
 // Once injects one fault of each kind in sequence, and waits for the cluster to recover after each fault. A fault that
-// has no effect is tried up to three times.
+// has no effect is tried up to three times. Once stops if a node does not come back.
 func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 	const tries = 3
 	var errs []error
 	for _, f := range families {
-		if ctx.Err() != nil {
+		if n.stopped(ctx) {
 			break
 		}
 		if f.needsLoad {
@@ -253,7 +257,7 @@ func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 				errs = append(errs, err)
 				n.Note("%v", err)
 			}
-			if bit || ctx.Err() != nil {
+			if bit || n.stopped(ctx) {
 				break
 			}
 		}
@@ -291,11 +295,11 @@ func (n *Nemesis) one(ctx context.Context, f Family) (bit bool, err error) {
 		return false, err
 	}
 	workload.Sleep(ctx, f.For)
-	bit = end()
-	if err := n.w.Probe.WaitHealthy(ctx, recoverWait, n.w.Cluster.Nodes...); err != nil {
-		return bit, err
+	fault := end()
+	if err := n.awaitCluster(ctx, "fault "+fault.ID); err != nil {
+		return fault.Bit, err
 	}
-	return bit, n.waitServed(ctx)
+	return fault.Bit, n.waitServed(ctx)
 }
 
 // waitServed waits until a client gets a new response and every steady holder has renewed its lease, so that the
@@ -317,8 +321,8 @@ func (n *Nemesis) waitServed(ctx context.Context) error {
 	return nil
 }
 
-// Mixed injects random faults until ctx is done, with at most atOnce faults active at a time. Mixed undoes all of the
-// faults before it returns.
+// Mixed injects random faults until ctx is done or a node does not come back, with at most atOnce faults active at a
+// time. Mixed undoes all of the faults before it returns.
 func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) error {
 	families = slices.DeleteFunc(slices.Clone(families), func(f Family) bool {
 		why := f.missing(n.w)
@@ -331,7 +335,7 @@ func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) erro
 	slots := make(chan struct{}, atOnce)
 	var mu sync.Mutex
 	var errs []error
-	for ctx.Err() == nil && len(families) > 0 {
+	for !n.stopped(ctx) && len(families) > 0 {
 		f := families[n.rng.IntN(len(families))]
 		seed, pause := n.rng.Uint64(), time.Duration(500+n.rng.IntN(3000))*time.Millisecond
 		last := f.For/2 + time.Duration(n.rng.Int64N(int64(f.For)))
@@ -351,26 +355,34 @@ func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) erro
 			if endsWithin(ctx, minFaultDuration) {
 				return
 			}
-			end, err := n.begin(ctx, f, rand.New(rand.NewPCG(seed, 0)))
-			if err != nil {
+			if err := n.oneOfMany(ctx, f, rand.New(rand.NewPCG(seed, 0)), last); err != nil {
 				mu.Lock()
 				errs = append(errs, err)
 				mu.Unlock()
 				n.Note("%v", err)
-			}
-			if end == nil {
-				return
-			}
-			workload.Sleep(ctx, last)
-			end()
-			if f.Alone {
-				_ = n.w.Probe.WaitHealthy(ctx, recoverWait, n.w.Cluster.Nodes...)
 			}
 		})
 		workload.Sleep(ctx, pause)
 	}
 	wg.Wait()
 	return errors.Join(errs...)
+}
+
+// oneOfMany injects one fault of a mixed run for the given time, and waits for its nodes to come back.
+func (n *Nemesis) oneOfMany(ctx context.Context, f Family, rng *rand.Rand, last time.Duration) error {
+	end, err := n.begin(ctx, f, rng)
+	if end == nil {
+		return err
+	}
+	workload.Sleep(ctx, last)
+	fault := end()
+	if !f.Alone {
+		return n.awaitTargets(ctx, fault)
+	}
+	if err := n.awaitCluster(ctx, "fault "+fault.ID); ctx.Err() == nil {
+		return err
+	}
+	return nil // the time for faults is over, and Heal waits for the cluster
 }
 
 // minFaultDuration is the time that must remain in the fault phase for a new fault to start. A shorter fault might
@@ -389,7 +401,7 @@ func (n *Nemesis) Heal(ctx context.Context) error {
 	for _, x := range n.w.Cluster.Nodes {
 		errs = append(errs, heal(x))
 	}
-	errs = append(errs, n.w.Probe.WaitHealthy(ctx, recoverWait, n.w.Cluster.Nodes...))
+	errs = append(errs, n.awaitCluster(ctx, "all faults had ended"))
 	return errors.Join(errs...)
 }
 

@@ -183,7 +183,7 @@ func (n *Node) moveUptime() error {
 func (n *Node) ended(p *process, state *os.ProcessState) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	e := Exit{At: time.Now(), Wanted: !n.wanted, LastLine: lastLine(n.Log)}
+	e := Exit{At: time.Now(), Wanted: !n.wanted, LastLine: n.LastLogLine()}
 	if state != nil {
 		e.Code = state.ExitCode()
 		if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
@@ -213,8 +213,9 @@ func (n *Node) restartIfWanted() {
 	}
 }
 
-func lastLine(path string) string {
-	f, err := os.Open(path)
+// LastLogLine returns the last line of the server's log, or "" if the log cannot be read.
+func (n *Node) LastLogLine() string {
+	f, err := os.Open(n.Log)
 	if err != nil {
 		return ""
 	}

@@ -377,7 +377,8 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 
 // store stops the servers and writes the remaining files of the run.
 func (w *world) store(nem *nemesis.Nemesis) error {
-	errs := []error{w.writer.Flush(), w.file.Close()}
+	w.test.LostNodes = nem.Lost()
+	errs := []error{w.writer.Flush(), w.file.Close(), writeJSON(w.cfg.Dir, testFile, &w.test)}
 	var events []any
 	for _, e := range nem.Events() {
 		events = append(events, e)

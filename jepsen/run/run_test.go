@@ -161,3 +161,22 @@ func TestEveryMutantNamesACheckerThatRunsInItsScenario(t *testing.T) {
 		}
 	}
 }
+
+func TestReportOfARunThatLostANodeBeginsWithThatNode(t *testing.T) {
+	const lost = "n1 did not come back after fault f3-kill"
+	dir := storedRun(t, "")
+	if err := os.WriteFile(dir+"/"+testFile, []byte(`{"nodes": ["n1"], "lost_nodes": "`+lost+`"}`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	report, err := Judge(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if first := report.Verdicts[0]; report.Exit() != checker.ExitInvalid || !slices.Equal(first.Evidence, []string{lost}) {
+		t.Errorf("the run is %s, and its first verdict is %+v", report.Result, first)
+	}
+	page, err := os.ReadFile(dir + "/index.html")
+	if header, _, _ := strings.Cut(string(page), "</header>"); !strings.Contains(header, lost) {
+		t.Errorf("the header of the page does not name the node: %v", err)
+	}
+}

@@ -69,7 +69,7 @@ func Judge(dir string) (*checker.Report, error) {
 // judge runs the named checkers, or all checkers if none are named.
 func judge(r *checker.Run, dir string, only []string) (*checker.Report, error) {
 	report := checker.Judge(r, checker.Options{Dir: dir, Only: only})
-	return &report, errors.Join(writeJSON(dir, resultsFile, &report), page.WriteFile(dir, r, &report, page.Extra{}))
+	return &report, errors.Join(writeJSON(dir, resultsFile, &report), page.WriteFile(dir, r, &report, page.Extra{Problem: r.LostNodes}))
 }
 
 // load reads the files of a run.
