@@ -48,34 +48,59 @@ func TestSlowLookupOutlastsCallersThatGiveUp(t *testing.T) {
 	})
 }
 
-func TestLastKnownAddressIsUsedOnlyWhileDNSFailsOrIsSlow(t *testing.T) {
+func TestLastKnownAddressIsUsedAfterAnyFailedOrSlowLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var next atomic.Pointer[response]
 		r := mockResolver(&next)
 		failure := response{err: &net.DNSError{IsTemporary: true}}
+		notFound := response{err: &net.DNSError{IsNotFound: true}}
 		for _, step := range []struct {
 			name string
 			response
-			want []string
+			want    []string
+			wantErr bool
 		}{
-			{"the first lookup", response{ip: "192.0.2.1"}, []string{"192.0.2.1"}},
-			{"a changed record", response{ip: "192.0.2.2"}, []string{"192.0.2.2"}},
-			{"a failure", failure, []string{"192.0.2.2"}},
-			{"no response", response{delay: time.Hour}, []string{"192.0.2.2"}},
-			{"a slow response", response{delay: 5 * time.Second, ip: "192.0.2.3"}, []string{"192.0.2.2"}},
-			{"a failure after a slow response", failure, []string{"192.0.2.3"}},
-			{"a deleted record", response{err: &net.DNSError{IsNotFound: true}}, nil},
-			{"a failure after the deletion", failure, nil},
+			{"a failure without a known address", failure, nil, true},
+			{"the first lookup", response{ip: "192.0.2.1"}, []string{"192.0.2.1"}, false},
+			{"a changed record", response{ip: "192.0.2.2"}, []string{"192.0.2.2"}, false},
+			{"a failure", failure, []string{"192.0.2.2"}, false},
+			{"no response", response{delay: time.Hour}, []string{"192.0.2.2"}, false},
+			{"a slow response", response{delay: 5 * time.Second, ip: "192.0.2.3"}, []string{"192.0.2.2"}, false},
+			{"a failure after a slow response", failure, []string{"192.0.2.3"}, false},
+			{"no such host", notFound, []string{"192.0.2.3"}, true},
+			{"no such host, slowly", response{delay: 5 * time.Second, err: notFound.err}, []string{"192.0.2.3"}, true},
+			{"an error of another type", response{err: errors.New("failed")}, []string{"192.0.2.3"}, false},
+			{"a restored record", response{ip: "192.0.2.4"}, []string{"192.0.2.4"}, false},
 		} {
 			next.Store(&step.response)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			if ips, err := r.lookup(ctx, "node"); !slices.Equal(ips, step.want) || (err == nil) != (step.want != nil) {
-				t.Errorf("%s: got %v and %v, want %v", step.name, ips, err, step.want)
+			if ips, err := r.lookup(ctx, "node"); !slices.Equal(ips, step.want) || (err != nil) != step.wantErr {
+				t.Errorf("%s: got %v and %v, want %v and an error: %v", step.name, ips, err, step.want, step.wantErr)
 			}
 			time.Sleep(2 * lookupTimeout)
 		}
 	})
+}
+
+func TestDialConnectsToTheLastKnownAddressOfANameThatIsNotFound(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	var next atomic.Pointer[response]
+	defer func(r *resolver) { system = r }(system)
+	system = mockResolver(&next)
+	_, port, _ := net.SplitHostPort(listener.Addr().String())
+	for _, r := range []response{{ip: "127.0.0.1"}, {err: &net.DNSError{IsNotFound: true}}} {
+		next.Store(&r)
+		conn, err := Dial(t.Context(), &net.Dialer{}, "node:"+port)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.Close()
+	}
 }
 
 func TestDialPassesOverAddressesThatFailOrAreSilent(t *testing.T) {

@@ -2,7 +2,7 @@
 //
 // A resolver typically waits five seconds for a silent name server before it tries the next one. That is longer than most
 // of our timeouts, so a lookup continues when its caller gives up, and the next caller shares it. The process also
-// remembers the last addresses of each name, and uses them while DNS does not respond.
+// remembers the last addresses of each name, and uses them while DNS is slow or fails.
 package dns
 
 import (
@@ -40,6 +40,7 @@ var system = &resolver{latest: map[string]*lookup{}, query: func(ctx context.Con
 type lookup struct {
 	began     time.Time
 	lastKnown []string
+	lastErr   error // of the previous lookup
 	done      chan struct{}
 	// These fields are set before done is closed. If DNS has failed, ips is lastKnown.
 	ips []string
@@ -47,7 +48,8 @@ type lookup struct {
 }
 
 // Lookup returns the IP addresses of a host, which the caller must not modify. If DNS fails or is slow, it returns the
-// last known addresses. A name is forgotten once DNS says that it does not exist.
+// last known addresses. If DNS says that the name does not exist, Lookup returns them together with the error, because
+// Go reports the same error for a short name while the zone of its search domain is down.
 func Lookup(ctx context.Context, host string) ([]string, error) { return system.lookup(ctx, host) }
 
 // Refresh looks up the host of a host:port address in the background.
@@ -73,12 +75,9 @@ func (r *resolver) lookup(ctx context.Context, host string) ([]string, error) {
 	}
 	select {
 	case <-l.done:
-		if l.ips == nil {
-			return nil, l.err
-		}
-		return l.ips, nil
+		return l.ips, l.err
 	case <-slow:
-		return l.lastKnown, nil
+		return l.lastKnown, l.lastErr
 	case <-ctx.Done():
 		return nil, &net.DNSError{Name: host, Err: "no response from DNS", UnwrapErr: ctx.Err(), IsTimeout: true}
 	}
@@ -93,6 +92,7 @@ func (r *resolver) start(host string) *lookup {
 		select {
 		case <-previous.done:
 			l.lastKnown = previous.ips
+			l.lastErr = previous.err
 		default:
 			return previous
 		}
@@ -112,8 +112,10 @@ func (r *resolver) run(l *lookup, host string) {
 	for _, ip := range found {
 		l.ips = append(l.ips, ip.String())
 	}
-	l.err = err
-	if failure, ok := errors.AsType[*net.DNSError](err); ok && !failure.IsNotFound {
+	if err != nil {
 		l.ips = l.lastKnown
+	}
+	if failure, ok := errors.AsType[*net.DNSError](err); l.ips == nil || ok && failure.IsNotFound {
+		l.err = err
 	}
 }
