@@ -337,6 +337,29 @@ func TestTransferLeadershipToANamedVoter(t *testing.T) {
 	})
 }
 
+func TestProposalForOneEpochFailsAfterLeadershipWasLostAndRegained(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		epoch, _ := leader.Leader()
+		ctx := OnlyInEpoch(t.Context(), epoch)
+		if _, err := leader.Propose(ctx, lease.Tick{}); err != nil {
+			t.Fatal(err)
+		}
+		other := others(nodes, leader)[0]
+		for _, step := range [][2]*Node{{leader, other}, {other, leader}} {
+			if err := step[0].TransferLeadership(t.Context(), step[1].Name()); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, "the target leads", step[1].Leading)
+		}
+		if _, err := leader.Propose(ctx, lease.Tick{}); !errors.As(err, new(*NotLeaderError)) {
+			t.Errorf("got %v, want a NotLeaderError", err)
+		}
+		propose(t, leader)
+	})
+}
+
 func TestNodeKeepsItsIDAcrossRestartsUnlessItsDataIsWiped(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "data")

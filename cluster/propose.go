@@ -23,6 +23,8 @@ func (n *Node) Propose(ctx context.Context, cmd lease.Command) (applied Applied,
 		err = ErrStopped
 	case e == nil:
 		err = cmp.Or(n.upgrades.checkLeaderUnderstands(cmd), errEpochOver)
+	case !allowsEpoch(ctx, e.Index):
+		err = errEpochOver
 	default:
 		applied, err = e.proposer.submit(ctx, cmd)
 	}
@@ -31,6 +33,19 @@ func (n *Node) Propose(ctx context.Context, cmd lease.Command) (applied Applied,
 	}
 	n.metrics.done.Inc()
 	return applied, nil
+}
+
+type epochKey struct{}
+
+// OnlyInEpoch returns a context with which Propose fails in any other epoch. It protects a command that depends on an
+// earlier check, which another leader could have outdated.
+func OnlyInEpoch(ctx context.Context, e fsm.Epoch) context.Context {
+	return context.WithValue(ctx, epochKey{}, e.Index)
+}
+
+func allowsEpoch(ctx context.Context, index uint64) bool {
+	only, limited := ctx.Value(epochKey{}).(uint64)
+	return !limited || only == index
 }
 
 // ProposeAsync queues commands consecutively, so that they usually share a log entry, and returns

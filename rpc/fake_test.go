@@ -55,6 +55,10 @@ type fakeNode struct {
 	failAsync     error         // if set, each command from ProposeAsync fails with this error
 	maxAsyncBatch int           // the most commands that one call of ProposeAsync accepts; 0 means no limit
 
+	// delay may return a channel. The command is then applied once that channel is closed, even if its caller has given up.
+	delay   func(lease.Command) <-chan struct{}
+	delayed sync.WaitGroup
+
 	staleReads int
 	tokens     *access.Table
 }
@@ -88,6 +92,30 @@ func testLicense() lease.License {
 }
 
 func (n *fakeNode) Propose(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
+	var released <-chan struct{}
+	n.set(func() {
+		if n.delay != nil {
+			released = n.delay(cmd)
+		}
+	})
+	if released == nil {
+		return n.commit(ctx, cmd)
+	}
+	outcome := make(chan cluster.Proposed, 1)
+	n.delayed.Go(func() {
+		<-released
+		applied, err := n.commit(ctx, cmd)
+		outcome <- cluster.Proposed{Applied: applied, Err: err}
+	})
+	select {
+	case p := <-outcome:
+		return p.Applied, p.Err
+	case <-ctx.Done():
+		return cluster.Applied{}, cluster.ErrUnknown
+	}
+}
+
+func (n *fakeNode) commit(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
 	n.mu.Lock()
 	if _, ok := cmd.(lease.Checkout); (ok || n.holdAll) && n.hold != nil {
 		hold := n.hold

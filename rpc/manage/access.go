@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
@@ -139,8 +141,9 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 	}
 	hasQuota := isManager(auth.CallerOf(ctx))
 	if hasQuota {
-		h.s.creatingToken.Lock()
-		defer h.s.creatingToken.Unlock()
+		quota := &h.s.quotaLocks[byte(crc32.ChecksumIEEE([]byte(x.Tenant)))]
+		quota.Lock()
+		defer quota.Unlock()
 	}
 	if err := h.dropExpired(ctx, &x, hasQuota && h.checkQuota(&x) != nil); err != nil {
 		return nil, "", err
@@ -152,7 +155,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 	}
 	ask.Token = x
 	ask.By = auth.CallerOf(ctx).Name
-	if _, err := h.s.cfg.Replicate(ctx, ask); err != nil {
+	if err := h.commitToken(ctx, ask); err != nil {
 		return nil, "", err
 	}
 	table, today := h.s.cfg.Node.Access()
@@ -160,6 +163,25 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 		x = *kept // the stored copy has the creation date
 	}
 	return tokenPB(x, today), text, nil
+}
+
+// commitToken replicates a new access token, unless the caller's own token has been revoked since the call began.
+func (h *accessService) commitToken(ctx context.Context, ask fsm.CreateToken) error {
+	h.s.creatingTokens.RLock()
+	defer h.s.creatingTokens.RUnlock()
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("%w (%w)", cluster.ErrNotApplied, err)
+	}
+	epoch, _ := h.s.cfg.Node.Leader()
+	table, _ := h.s.cfg.Node.Access()
+	if own := auth.CallerOf(ctx).Token; own != nil {
+		if current := table.Find(own.ID); current == nil || *current != *own { // an ID can be used again
+			return apierror.BadToken("the access token has been revoked")
+		}
+	}
+	// A caller that gives up must not release the lock, because its command could still be committed.
+	_, err := h.s.cfg.Replicate(cluster.OnlyInEpoch(context.WithoutCancel(ctx), epoch), ask)
+	return err
 }
 
 var hexID = lazyregexp.New(`^[0-9a-f]{16}$`)

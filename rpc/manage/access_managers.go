@@ -93,12 +93,26 @@ func (h *accessService) revokeSeveral(ctx context.Context, r *pb.TokenRevokeRequ
 	if err != nil {
 		return nil, err
 	}
+	answer := &pb.TokenRevokeResponse{}
+	for again := true; again; {
+		if again, err = h.revokeListed(ctx, r, tenant, answer); err != nil {
+			return nil, err
+		}
+	}
+	return answer, nil
+}
+
+// revokeListed lists the access tokens once, and revokes those that the request covers. It returns true if one of them
+// could have created others in the meantime.
+func (h *accessService) revokeListed(ctx context.Context, r *pb.TokenRevokeRequest, tenant string, answer *pb.TokenRevokeResponse) (again bool, err error) {
+	h.s.creatingTokens.Lock() // waits for the tokens that are being committed
 	table, today, err := h.currentTokens(ctx)
+	h.s.creatingTokens.Unlock()
 	if err != nil {
-		return nil, err
+		return false, err
 	}
 	caller := auth.CallerOf(ctx)
-	answer := &pb.TokenRevokeResponse{}
+	answer.Remaining = 0
 	tokens := tokensOf(table, tenant, !r.GetAll())
 	slices.SortFunc(tokens, access.CompareAges) // a manager goes before the tokens that it has created
 	for _, x := range tokens {
@@ -111,15 +125,16 @@ func (h *accessService) revokeSeveral(ctx context.Context, r *pb.TokenRevokeRequ
 			}
 			continue
 		}
+		again = again || len(x.ManagedRoles()) > 0
 		revoked, err := h.revokeIfKnown(ctx, fsm.RevokeToken{ID: x.ID, By: caller.Name})
 		if err != nil {
-			return nil, err
+			return false, err
 		}
 		if revoked {
 			answer.Revoked = append(answer.Revoked, tokenPB(*x, today))
 		}
 	}
-	return answer, nil
+	return again, nil
 }
 
 // revokeIfKnown revokes an access token. It returns false if another caller has just revoked it.

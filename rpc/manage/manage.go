@@ -82,8 +82,10 @@ type Config struct {
 type Services struct {
 	cfg     Config
 	parsing admission.Turns // see takeTurn
-	// creatingToken is held while a manager creates an access token, so that concurrent calls cannot exceed the quota.
-	creatingToken sync.Mutex
+	// quotaLocks keep the concurrent calls of managers from exceeding a tenant's quota. A hash of the tenant selects one.
+	quotaLocks [256]sync.Mutex
+	// creatingTokens is read-locked from the last check of a caller until its new access token is committed.
+	creatingTokens sync.RWMutex
 }
 
 // New creates the management services.
