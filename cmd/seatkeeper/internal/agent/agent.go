@@ -62,7 +62,7 @@ log.level, agent.on_exit, agent.trusted_users and the limits take effect
 immediately, and other changes need a restart. See docs/integrate/agent.md.`,
 		Example: `  seatkeeper agent
   seatkeeper agent --socket /run/seatkeeper-agent/agent.sock --socket-mode 0666`,
-		Annotations: cli.Traits(cli.PerTenant, cli.Service),
+		Annotations: cli.Traits(cli.PerTenant, cli.Service, cli.LongRunning),
 		Args:        cobra.NoArgs,
 		RunE:        func(cmd *cobra.Command, _ []string) error { return runAgent(cmd.Context(), a) },
 	}
@@ -97,6 +97,7 @@ func runAgent(ctx context.Context, a *cli.App) error {
 	var level slog.LevelVar
 	level.Set(cli.SlogLevel(a.Cfg.Log.Level))
 	log := cli.AgentLogger(a.Cfg.Log.Format, a.Stderr, &level)
+	a.ReportDroppedLines(log.Error)
 	served, err := startAgent(a, log)
 	if err != nil {
 		return err

@@ -69,6 +69,7 @@ type App struct {
 
 // RunLine runs one command line and returns the exit code.
 func (a *App) RunLine(ctx context.Context, root *cobra.Command, args []string) int {
+	defer a.flushLog()
 	defer a.removeStdinCopy()
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
@@ -120,6 +121,9 @@ func (a *App) Prepare(cmd *cobra.Command) error {
 	a.started = true
 	if cmd.Name() == "help" || strings.HasPrefix(cmd.Name(), cobra.ShellCompRequestCmd) {
 		return nil
+	}
+	if LongRunning.Of(cmd) && a.Stderr == os.Stderr {
+		a.queueLog()
 	}
 	if err := a.CheckFlags(cmd); err != nil {
 		return err

@@ -9,7 +9,9 @@ import (
 
 // Logger returns the logger for a client command that runs as a service, such as "mirror" or "gate".
 func Logger(a *App) *slog.Logger {
-	return AgentLogger(a.Cfg.Log.Format, a.Stderr, SlogLevel(a.Cfg.Log.Level))
+	log := AgentLogger(a.Cfg.Log.Format, a.Stderr, SlogLevel(a.Cfg.Log.Level))
+	a.ReportDroppedLines(log.Error)
+	return log
 }
 
 // AgentLogger returns a logger that writes to w. The format is "json" or plain text.

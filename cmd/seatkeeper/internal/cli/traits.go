@@ -33,6 +33,8 @@ const (
 	NoConfig Trait = "no-config"
 	// Service commands print only a log. For them, -o json selects the JSON log format.
 	Service Trait = "service"
+	// LongRunning commands keep working if their standard error is closed or blocked.
+	LongRunning Trait = "long-running"
 	// TextOnly commands ignore -o and --json.
 	TextOnly Trait = "text-only"
 	// Wrapper commands pass their arguments and standard input on to another program.

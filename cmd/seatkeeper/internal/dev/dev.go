@@ -80,7 +80,7 @@ If a busy machine causes unwanted elections, set SEATKEEPER_RAFT_TIMEOUT=1s.`,
 		Example: `  seatkeeper dev
   seatkeeper dev --sample-history
   seatkeeper dev --nodes 5 --port 9800 --data-dir cluster`,
-		Annotations: cli.Traits(cli.LocalNode),
+		Annotations: cli.Traits(cli.LocalNode, cli.LongRunning),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)

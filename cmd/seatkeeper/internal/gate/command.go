@@ -52,7 +52,7 @@ evictions need further permissions. Inside a pod, the command uses the pod's
 service account. To run more than one replica, set --leader-election, which
 needs permissions for Leases. See docs/integrate/kubernetes.md.`,
 		Example:     `  seatkeeper gate kubernetes --name farm --namespace cad,solver`,
-		Annotations: cli.Traits(cli.PerTenant, cli.Service),
+		Annotations: cli.Traits(cli.PerTenant, cli.Service, cli.LongRunning),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("leader-election") { // an empty value must not turn the election off

@@ -40,7 +40,7 @@ A second process with the same config file runs as a standby. If no process
 delivers a report for the time set in mirror.stale, the cluster stops granting
 the mirrored seats. See docs/flexnet/mirror.md.`,
 		Example:     `  seatkeeper mirror --config mirror.yaml`,
-		Annotations: cli.Traits(cli.PerTenant, cli.Service),
+		Annotations: cli.Traits(cli.PerTenant, cli.Service, cli.LongRunning),
 		Args:        cobra.NoArgs,
 		RunE:        func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), a) },
 	}

@@ -51,7 +51,7 @@ At startup, the node waits until its data disk is mounted, its network addresses
 are available, its DNS name resolves, and its certificate is valid according to
 the system clock.`,
 		Example:     `  seatkeeper server --config /etc/seatkeeper/seatkeeper.yaml`,
-		Annotations: cli.Traits(cli.LocalNode, cli.OwnSettings, cli.Service),
+		Annotations: cli.Traits(cli.LocalNode, cli.OwnSettings, cli.Service, cli.LongRunning),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := localnode.LoadServerConfig(a, nil)
@@ -81,6 +81,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	}
 
 	log := NewLogger(l.Log, a.Stderr)
+	a.ReportDroppedLines(log.Error)
 	logs := logbuffer.New(log.GetLevel())
 	log.RegisterSink(logs)
 	if runtime.GOOS != "linux" {
