@@ -97,6 +97,8 @@ type AuditCommand struct {
 	Policy *AuditPolicy `json:"policy,omitempty"`
 	// LogImports lists the imports of a record_log_imports command.
 	LogImports []AuditLogImport `json:"log_imports,omitempty"`
+	// Omitted is "refused" or "unchanged" if the command's content is left out because the command changed nothing.
+	Omitted string `json:"omitted,omitempty"`
 	// Events lists, in order, all changes that the command made to leases and queue entries. The list is omitted if
 	// the Result field already shows every change. For example, the list is present if the command also reclaimed
 	// seats or granted them to a waiter.
@@ -270,6 +272,7 @@ func Audit(l *raft.Log, e *logv1.Entry, o Outcome, ld *lease.Ledger, events []le
 		a.Commands[i] = auditCommand(fromCommand(pb))
 		if i < len(o.Replies) {
 			a.Commands[i].Result = auditResult(&o.Replies[i])
+			a.Commands[i].omitIneffective(&o.Replies[i])
 			for k, x := range o.Replies[i].Renewed {
 				r := &a.Commands[i].Renewals[k]
 				r.Reason = string(x.Reason)

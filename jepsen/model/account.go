@@ -198,7 +198,9 @@ func (acc *Account) applyPolicyAndCancellations(c *history.Command) {
 	case history.KindExpireBooking:
 		maps.DeleteFunc(acc.Bookings, func(_ string, x *Booking) bool { return x.number == c.Ticket })
 	case history.KindPolicy:
-		acc.Policy = c.Policy
+		if c.Policy != nil { // the audit log omits a policy that is unchanged
+			acc.Policy = c.Policy
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
 // auditVerdict is the result of "audit verify" for one file.
@@ -68,8 +69,9 @@ func short(hash string) string { return hash[:min(12, len(hash))] }
 // entry in memory.
 func verifyAudits(a *cli.App, names []string) ([]auditVerdict, error) {
 	type seenEntry struct {
-		sum  [sha256.Size]byte
-		file string
+		sum, outline [sha256.Size]byte
+		omits        bool // see fsm.AuditOutline
+		file         string
 	}
 	entries := map[uint64]seenEntry{}
 	var out []auditVerdict
@@ -79,11 +81,16 @@ func verifyAudits(a *cli.App, names []string) ([]auditVerdict, error) {
 			return nil, err
 		}
 		r, err := records.VerifyAudit(f, func(index uint64, object []byte) error {
-			sum := sha256.Sum256(object)
-			if before, known := entries[index]; known && before.sum != sum {
+			outline, omits := fsm.AuditOutline(object)
+			e := seenEntry{sha256.Sum256(object), sha256.Sum256(outline), omits, name}
+			before, known := entries[index]
+			same := before.sum == e.sum || before.omits != e.omits && before.outline == e.outline
+			if known && !same {
 				return fmt.Errorf("entry %d differs from the same entry in %s", index, before.file)
 			}
-			entries[index] = seenEntry{sum, name}
+			if !known || !omits { // keep the content, to compare it with further files
+				entries[index] = e
+			}
 			return nil
 		})
 		f.Close()
