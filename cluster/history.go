@@ -52,8 +52,7 @@ func (h *historyLink) headroom() int64 {
 	if err != nil || total == 0 {
 		return math.MaxInt64
 	}
-	low := n.space.thresholds()
-	return int64(free) - int64(historyMargin*min(float64(low.MiB)*(1<<20), float64(low.Percent)/100*float64(total)))
+	return n.space.thresholds().above(historyMargin, free, total)
 }
 
 // updateAlarms raises or clears the alarms about this node's history, and updates its metrics.

@@ -76,6 +76,11 @@ func (l LowSpace) Lacks(free, total uint64) bool {
 	return l.classify(hasSpace, free, total) != hasSpace
 }
 
+// above returns by how many bytes a disk's free space exceeds a multiple of the low-space threshold.
+func (l LowSpace) above(multiple float64, free, total uint64) int64 {
+	return int64(free) - int64(multiple*min(float64(l.MiB)*(1<<20), float64(l.Percent)/100*float64(total)))
+}
+
 // ErrDiskFull means that a command was refused because it takes seats while the disks are nearly full.
 var ErrDiskFull = errors.New("the disks are nearly full")
 

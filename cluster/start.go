@@ -58,7 +58,7 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 	}
 	parts.history = &historyLink{}
 	parts.history.inventories.Store(new(storage.ReadInventories[history.Inventory](cfg.DataDir)))
-	if parts.FSM, parts.recorder, err = startMachine(cfg, dir, parts.history.config(cfg), opened); err != nil {
+	if parts.FSM, parts.recorder, err = startMachine(cfg, dir, parts.history, opened); err != nil {
 		return nil, err
 	}
 	parts.history.store = parts.recorder.History
@@ -160,9 +160,15 @@ func (c *closers) Close() error {
 // startMachine creates the state machine of a real node. The state machine reports its applied index to the log store,
 // and passes its results to the usage history and the log files. If an entry cannot be applied safely, the process
 // exits.
-func startMachine(cfg Config, dir *storage.Dir, usage history.Config, opened *closers) (*fsm.FSM, *records.Recorder, error) {
-	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, History: usage, AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
-		NodeID: dir.ID, Version: cfg.Version, Logger: cfg.Logger})
+func startMachine(cfg Config, dir *storage.Dir, link *historyLink, opened *closers) (*fsm.FSM, *records.Recorder, error) {
+	headroom := func(path string) int64 {
+		if n := link.node.Load(); n != nil { // a reload can change the thresholds
+			return logHeadroom(&cfg, n.space.thresholds(), path)
+		}
+		return logHeadroom(&cfg, cfg.LowSpace, path)
+	}
+	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, History: link.config(cfg), AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
+		LogHeadroom: headroom, NodeID: dir.ID, Version: cfg.Version, Logger: cfg.Logger})
 	if err != nil {
 		return nil, nil, err
 	}

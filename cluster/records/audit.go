@@ -35,22 +35,23 @@ type auditLog struct {
 	health    auditHealth
 
 	// Only the write method uses the following fields.
+	space  spaceGuard
 	run    map[string]string // fields of the run line
 	last   chain             // chain hash of the last line
 	failed bool              // the last write failed
 	lost   int               // dropped lines that are not yet reported in the file
 }
 
-func openAuditLog(path, id, version string, log hclog.Logger) (*auditLog, error) {
+func openAuditLog(path, id, version string, headroom func(string) int64, log hclog.Logger) (*auditLog, error) {
 	f, last, err := openChained(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot open the audit log: %w", err)
 	}
-	a := &auditLog{file: f, disk: f, log: log, last: last,
+	a := &auditLog{file: f, disk: f, log: log, last: last, space: spaceGuard{path: path, headroom: headroom},
 		run: map[string]string{"node": id, "version": version, "started": time.Now().UTC().Format(time.RFC3339Nano)}}
 	a.health.opened(f)
+	a.storeRunLine()
 	a.out = startSpool(auditBuffer, 0, a.write) // no delay, so that a killed process loses little
-	a.addLine(a.runLine())
 	return a, nil
 }
 
@@ -68,9 +69,13 @@ func openChained(path string) (f *os.File, last chain, err error) {
 	return f, last, err
 }
 
-func (a *auditLog) runLine() []byte {
+// storeRunLine writes the run line, even if space is low. It precedes the count of any lines that were dropped earlier.
+func (a *auditLog) storeRunLine() {
 	line, _ := json.Marshal(map[string]any{"run": a.run}) // marshaling strings cannot fail
-	return line
+	lost := a.lost
+	a.lost = 0
+	a.store(append(line, '\n'))
+	a.lost += lost
 }
 
 // reopen makes the writer check, before it writes the next line, whether the file was rotated.
@@ -99,7 +104,7 @@ func (a *auditLog) followRotation() {
 	a.disk = f
 	a.health.opened(f)
 	a.last = last
-	a.store(append(a.runLine(), '\n'))
+	a.storeRunLine()
 	a.log.Info("audit log reopened", "file", path)
 }
 
@@ -149,7 +154,16 @@ func (a *auditLog) write(b batch[[]byte]) {
 		a.health.overflowed()
 		lines = fmt.Appendf(lines, droppedLine, b.dropped)
 	}
-	a.store(lines)
+	if a.space.admits(len(lines)) {
+		a.store(lines)
+		return
+	}
+	a.lost += countLines(lines)
+	if b.sync { // the log is closing, so this is the last chance to record the count
+		a.store(nil)
+		return
+	}
+	a.noteResult(errLowSpace)
 }
 
 // store appends lines to the audit log file. Lines that cannot be written are dropped, and the next successful write
@@ -160,6 +174,11 @@ func (a *auditLog) store(lines []byte) {
 	}
 	left, err := a.writeChained(lines)
 	a.lost = countLines(left)
+	a.noteResult(err)
+}
+
+// noteResult logs when writing stops or resumes, and updates the alarm.
+func (a *auditLog) noteResult(err error) {
 	switch {
 	case err != nil && !a.failed:
 		a.log.Error("failed to write the audit log; lines are being dropped", "file", a.file.Name(), "error", err)

@@ -18,7 +18,7 @@ func writeAuditRuns(t *testing.T, runs ...[]string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "applied.jsonl")
 	for _, lines := range runs {
-		a, err := openAuditLog(path, "node-1", "v1", hclog.NewNullLogger())
+		a, err := openAuditLog(path, "node-1", "v1", nil, hclog.NewNullLogger())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +137,7 @@ func TestAuditLogDropsATornLastLineWhenOpened(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
 		must(t, os.WriteFile(path, []byte(c.was), 0o600))
-		a, err := openAuditLog(path, "n", "v", hclog.NewNullLogger())
+		a, err := openAuditLog(path, "n", "v", nil, hclog.NewNullLogger())
 		must(t, err)
 		a.close()
 		have, err := os.ReadFile(path)
@@ -158,7 +158,7 @@ func TestAuditLogCountsDroppedLines(t *testing.T) {
 
 func TestAuditLogRotationLosesNoLinesAndContinuesTheHashChain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "applied.jsonl")
-	a, err := openAuditLog(path, "node-1", "v1", hclog.NewNullLogger())
+	a, err := openAuditLog(path, "node-1", "v1", nil, hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestAuditLogRotationLosesNoLinesAndContinuesTheHashChain(t *testing.T) {
 
 func TestAuditLogReportsAFullDiskUntilItHasSpaceAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
-	a, err := openAuditLog(path, "n", "v", hclog.NewNullLogger())
+	a, err := openAuditLog(path, "n", "v", nil, hclog.NewNullLogger())
 	must(t, err)
 	defer a.close()
 	a.out.flush(false)

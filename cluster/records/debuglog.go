@@ -47,6 +47,8 @@ type debugLog struct {
 	savedAt time.Time
 	tail    []byte // file content after the saved position, left by a crash
 	failed  bool
+	space   spaceGuard
+	gap     bool // lines were dropped for lack of space, and the log has not been reconciled since
 }
 
 // debugPlace is the write position that is saved in debuglog.place.
@@ -69,7 +71,7 @@ type debugItem struct {
 	placeOnly bool // only advance the saved position to index
 }
 
-func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (*debugLog, error) {
+func openDebugLog(path, dataDir string, zone *time.Location, headroom func(string) int64, log hclog.Logger) (*debugLog, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o640)
 	if err == nil {
 		err = cutTornLine(f)
@@ -77,7 +79,7 @@ func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (
 	if err != nil {
 		return nil, fmt.Errorf("cannot open the debug log: %w", err)
 	}
-	d := &debugLog{log: log, placePath: filepath.Join(dataDir, debugPlaceFile), file: f}
+	d := &debugLog{log: log, placePath: filepath.Join(dataDir, debugPlaceFile), file: f, space: spaceGuard{path: path, headroom: headroom}}
 	if data, err := os.ReadFile(d.placePath); err == nil && json.Unmarshal(data, &d.place) != nil {
 		d.place = debugPlace{} // treat the log as new; the first snapshot reconciles it
 	}
@@ -146,6 +148,11 @@ func (d *debugLog) write(b batch[debugItem]) {
 	for i := range b.items {
 		d.writeItem(&b.items[i])
 	}
+	if d.gap && d.space.admits(0) {
+		d.mu.Lock()
+		d.behind = true
+		d.mu.Unlock()
+	}
 	if b.sync {
 		if err := d.file.Sync(); err != nil {
 			d.logFailure(err)
@@ -166,6 +173,10 @@ func (d *debugLog) noticeRotation() {
 }
 
 func (d *debugLog) writeItem(it *debugItem) {
+	if d.gap && !it.balance {
+		return
+	}
+	d.gap = false
 	d.noticeRotation()
 	switch {
 	case it.placeOnly:
@@ -176,7 +187,9 @@ func (d *debugLog) writeItem(it *debugItem) {
 		// in the file.
 		d.writeLines(d.text.lines(it.date, it.events, len(d.tail) == 0))
 	}
-	d.place.Index = it.index
+	if !d.gap { // after a restart, the dropped entries are replayed or reconciled
+		d.place.Index = it.index
+	}
 }
 
 // writeLines appends lines, skipping any that were already written before a crash.
@@ -197,6 +210,12 @@ func (d *debugLog) writeLines(lines []byte) {
 		}
 	}
 	if len(lines) == 0 {
+		return
+	}
+	if !d.space.admits(len(lines)) {
+		d.gap = true
+		d.text.started = false // a dropped line may have given the date
+		d.log.Error("the debug log is paused until space is freed", "file", d.file.Name(), "error", errLowSpace)
 		return
 	}
 	n, err := d.file.Write(lines)

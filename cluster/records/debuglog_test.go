@@ -29,7 +29,7 @@ type testDebugLog struct {
 func openTestDebugLog(t *testing.T, dir string, zone *time.Location) *testDebugLog {
 	t.Helper()
 	path := filepath.Join(dir, "debug.log")
-	d, err := openDebugLog(path, dir, zone, hclog.NewNullLogger())
+	d, err := openDebugLog(path, dir, zone, nil, hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}

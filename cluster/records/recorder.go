@@ -20,6 +20,9 @@ type Config struct {
 	AuditLog, DebugLog string // file paths; empty disables the log
 	NodeID, Version    string // written to the audit log's run line
 	Logger             hclog.Logger
+	// LogHeadroom returns how many more bytes the audit log or the debug log at a path may take. If it is nil, the logs
+	// grow until their disk is full.
+	LogHeadroom func(path string) int64
 	// History configures the usage history. Its directory and logger are set from the fields above.
 	History history.Config
 }
@@ -41,10 +44,10 @@ func Open(cfg Config) (r *Recorder, err error) {
 	cfg.History.Logger = cfg.Logger.Named("history")
 	r = &Recorder{History: history.Open(cfg.History)}
 	if cfg.AuditLog != "" {
-		r.audit, err = openAuditLog(cfg.AuditLog, cfg.NodeID, cfg.Version, cfg.Logger.Named("audit"))
+		r.audit, err = openAuditLog(cfg.AuditLog, cfg.NodeID, cfg.Version, cfg.LogHeadroom, cfg.Logger.Named("audit"))
 	}
 	if err == nil && cfg.DebugLog != "" {
-		r.debug, err = openDebugLog(cfg.DebugLog, cfg.DataDir, time.Local, cfg.Logger.Named("debuglog"))
+		r.debug, err = openDebugLog(cfg.DebugLog, cfg.DataDir, time.Local, cfg.LogHeadroom, cfg.Logger.Named("debuglog"))
 	}
 	if err != nil {
 		return nil, errors.Join(err, r.Close())
