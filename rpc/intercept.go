@@ -226,6 +226,7 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 	if err := s.auth.CheckSessions(who, req); err != nil {
 		return nil, err
 	}
+	decode.HideCredentials(req)
 	var resp any
 	if row.Report {
 		resp, err = s.serveReport(a, req, next)

@@ -117,6 +117,7 @@ func (x *pipelineCall) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth
 	if x.err != nil {
 		return
 	}
+	decode.HideCredentials(r)
 	var cmd lease.Checkout
 	cmd, x.minted, x.err = p.s.checkoutOf(&admittedCall{Context: p.ctx, caller: who}, r)
 	if x.err != nil {

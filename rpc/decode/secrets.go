@@ -1,0 +1,49 @@
+package decode
+
+import (
+	"reflect"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+)
+
+// credential matches an access token, a connection string or a join token. It is stricter than connection.Redact,
+// because a false match would change a real name, such as "riskc_model_validation_2026".
+var credential = lazyregexp.New(`skt_[0-9a-f]{16}_[0-9a-f]{32,}|\bsk[cj]_[\w-]{64,}`)
+
+// minCredential is the length of the shortest match of credential.
+const minCredential = 53
+
+// HideCredentials replaces the credentials that a caller has put into a request's text fields by mistake, so that they
+// are never stored. It uses package reflect, which unlike protoreflect does not allocate.
+func HideCredentials(req any) { hideIn(reflect.ValueOf(req)) }
+
+func hideIn(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.String:
+		if text := v.String(); len(text) >= minCredential && strings.Contains(text, "sk") && credential.MatchString(text) {
+			v.SetString(credential.ReplaceAllStringFunc(text, connection.Redact))
+		}
+	case reflect.Pointer, reflect.Interface:
+		hideIn(v.Elem())
+	case reflect.Slice:
+		if kind := v.Type().Elem().Kind(); kind == reflect.String || kind == reflect.Pointer {
+			for i := range v.Len() {
+				hideIn(v.Index(i))
+			}
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if field := v.Field(i); field.CanSet() && !isSessionSecret(v, i) {
+				hideIn(field)
+			}
+		}
+	}
+}
+
+// isSessionSecret reports whether a field holds a session's secret. It may be any text, and only its digest is stored.
+func isSessionSecret(message reflect.Value, i int) bool {
+	field := message.Field(i)
+	return field.Kind() == reflect.String && field.Len() >= minCredential && message.Type().Field(i).Name == "SessionSecret"
+}
