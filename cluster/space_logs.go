@@ -7,9 +7,10 @@ import (
 
 // The audit log and the debug log stop when free space falls to logMargin times the low-space threshold, plus
 // logReserve. The margin exceeds historyMargin, so that one tenant's requests cannot displace the usage history of all.
-// On a small disk, the reserve leaves room for the Raft log to grow until its next snapshot.
+// The rest is for the Raft log, which can grow by 512 MiB if its entries are large. That much fits above the threshold
+// on a disk of 8 GB. On a small disk, the reserve lets the Raft log reach its next snapshot.
 const (
-	logMargin  = 1.5
+	logMargin  = 1.8
 	logReserve = 16 << 20
 )
 

@@ -83,13 +83,13 @@ func (n *loggingNode) verify() records.AuditReport {
 
 func TestAuditLogStopsBeforeItCostsHistoryOrCheckoutsAndResumes(t *testing.T) {
 	t.Parallel()
-	n := startLoggingNode(t, 33, false)
+	n := startLoggingNode(t, 36, false)
 	members := make([]string, 2000)
 	for i := range members {
 		members[i] = fmt.Sprintf("%0120d", i)
 	}
 	var last uint64
-	for i := range 100 { // 24 MiB in the audit log
+	for i := range 110 { // 27 MiB in the audit log
 		group := lease.PolicyGroup{Name: fmt.Sprint("g", i), Members: members}
 		last = n.apply(lease.ApplyPolicy{Policy: lease.Policy{Tenant: "loud", Groups: []lease.PolicyGroup{group}}, Expected: lease.AnyVersion})
 	}
