@@ -239,7 +239,7 @@ func TestPackageIncludesTheFilesForTheAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, file := range []string{"deploy/systemd/seatkeeper-agent.service", "deploy/systemd/seatkeeper-agent.user.service",
-		"deploy/examples/client.sh", "deploy/examples/sidecar.yaml"} {
+		"deploy/examples/client.sh", "deploy/examples/sidecar.yaml", "deploy/examples/logrotate.conf"} {
 		if !strings.Contains(string(text), file) {
 			t.Errorf("nfpm.yaml does not include %s", file)
 		}

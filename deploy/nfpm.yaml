@@ -90,6 +90,7 @@ contents:
   - {src: bin/packages/manual, dst: /usr/share/doc/seatkeeper, type: tree}
   - {src: deploy/examples/client.sh, dst: /usr/share/doc/seatkeeper/examples/client.sh, file_info: {mode: 0755}}
   - {src: deploy/examples/client.py, dst: /usr/share/doc/seatkeeper/examples/client.py, file_info: {mode: 0755}}
+  - {src: deploy/examples/logrotate.conf, dst: /usr/share/doc/seatkeeper/examples/logrotate.conf, file_info: {mode: 0644}}
   - {src: deploy/examples/sidecar.yaml, dst: /usr/share/doc/seatkeeper/examples/sidecar.yaml, file_info: {mode: 0644}}
   - {dst: /usr/share/doc/seatkeeper/examples/load-balancers, type: dir}
   - {src: deploy/load-balancers/*, dst: /usr/share/doc/seatkeeper/examples/load-balancers/, file_info: {mode: 0644}}

@@ -161,6 +161,7 @@ var inPackages = map[string]string{
 	"usr/share/doc/seatkeeper/grafana.json": "0644", "usr/share/doc/seatkeeper/prometheus-rules.yml": "0644",
 	"usr/share/doc/seatkeeper/examples/client.sh": "0755", "usr/share/doc/seatkeeper/examples/client.py": "0755",
 	"usr/share/doc/seatkeeper/examples/sidecar.yaml":    "0644",
+	"usr/share/doc/seatkeeper/examples/logrotate.conf":  "0644",
 	"usr/share/seatkeeper/jobs.sh":                      "0644",
 	"usr/lib/systemd/system/seatkeeper-extend@.service": "0644", "usr/lib/systemd/system/seatkeeper-extend@.timer": "0644",
 	"usr/lib/systemd/system/seatkeeper-slurm-sync.service": "0644", "usr/lib/systemd/system/seatkeeper-slurm-sync.timer": "0644",

@@ -69,6 +69,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestCheckoutProducesOneTraceFromClientToStateMachine", "Traces leak secrets"},
 	{"TestSupportBundleRedactsSecrets", "A support bundle leaks secrets"},
 	{"TestErrorsFindingsLogsAndBundlesHideEveryKindOfSecret", "An error quotes a secret that was put in the wrong setting"},
+	{"TestAccessTokenPassedAsANameIsNeverProposed", "A caller passes a secret as a user, project, feature or other name"},
 	{"TestSessionFileIsReadableOnlyByItsOwnerAndSurvivesReopeningTheStore", "A local user reads session secrets from the agent's state directory"},
 	{"TestNoAssetTurnsStringsIntoHTMLOrCode", "A user or host name injects HTML or a spreadsheet formula"},
 	{"TestCSVOutputPreventsSpreadsheetFormulaInjection", "A user or host name injects HTML or a spreadsheet formula"},
