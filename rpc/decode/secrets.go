@@ -6,18 +6,25 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // credential matches an access token, a connection string or a join token. It is stricter than connection.Redact,
-// because a false match would change a real name, such as "riskc_model_validation_2026".
-var credential = lazyregexp.New(`skt_[0-9a-f]{16}_[0-9a-f]{32,}|\bsk[cj]_[\w-]{64,}`)
+// because a false match would change a real name, such as "riskc_model_validation_2026", or the random
+// text of a borrow token.
+var credential = lazyregexp.New(`skt_[0-9a-f]{16}_[0-9a-f]{32,}|(?:^|[^\w.-])sk[cj]_[\w-]{64,}`)
 
 // minCredential is the length of the shortest match of credential.
 const minCredential = 53
 
 // HideCredentials replaces the credentials that a caller has put into a request's text fields by mistake, so that they
 // are never stored. It uses package reflect, which unlike protoreflect does not allocate.
-func HideCredentials(req any) { hideIn(reflect.ValueOf(req)) }
+func HideCredentials(req any) {
+	if _, ok := req.(*pb.TokenRevokeRequest); ok {
+		return // its handler explains the mistake
+	}
+	hideIn(reflect.ValueOf(req))
+}
 
 func hideIn(v reflect.Value) {
 	switch v.Kind() {

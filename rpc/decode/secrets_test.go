@@ -20,6 +20,11 @@ func TestOnlyCredentialsAreHidden(t *testing.T) {
 	if HideCredentials(got); !proto.Equal(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}
+	random := "x-skc_" + strings.Repeat("aB-9", 30) + ".skj_" + strings.Repeat("aB-9", 30)
+	borrowed := &pb.ReturnBorrowRequest{Token: random}
+	if HideCredentials(borrowed); borrowed.Token != random {
+		t.Errorf("a borrow token became %q", borrowed.Token)
+	}
 }
 
 func TestHidingCredentialsAllocatesNothingForCheckoutsAndHeartbeats(t *testing.T) {
