@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -410,6 +411,7 @@ func TestPolicyChecksRunOneAtATimeAndAWaitingCheckCanBeCanceled(t *testing.T) {
 	a := startAPI(t, node.fakeNode, func(c *Config) {
 		c.Node = node
 		c.RequestTimeout = testTimeout
+		c.AdmitWait = testTimeout
 	})
 	defer close(node.proceed)
 	policies := pb.NewPoliciesClient(a.dial(t))
@@ -437,6 +439,22 @@ func TestPolicyChecksRunOneAtATimeAndAWaitingCheckCanBeCanceled(t *testing.T) {
 	node.proceed <- struct{}{}
 	if tenant := <-node.entered; tenant != "other" {
 		t.Errorf("the next check is that of %q, want that of the other tenant", tenant)
+	}
+}
+
+func TestRequestThatGetsNoTurnIsRefusedAsOverloadedBeforeItsDeadline(t *testing.T) {
+	node := slowReader{newFakeNode(t), make(chan string, 100), make(chan struct{})}
+	a := startAPI(t, node.fakeNode, func(c *Config) {
+		c.Node = node
+		c.RequestTimeout = time.Hour
+		c.AdmitWait = 10 * time.Millisecond
+	})
+	defer close(node.proceed)
+	policies := pb.NewPoliciesClient(a.dial(t))
+	go func() { _, _ = policies.PolicyCheck(t.Context(), &pb.PolicyCheckRequest{Text: new("{}")}) }()
+	<-node.entered
+	if r := a.post(t, "/v1/licenses", `{"file":"AAAA"}`); r.status != http.StatusTooManyRequests {
+		t.Errorf("%d %s, want overloaded", r.status, r.text)
 	}
 }
 

@@ -168,6 +168,7 @@ func (s *Server) newManagement() *manage.Services {
 		Version:        s.cfg.Version,
 		PeerName:       s.cfg.PeerName,
 		TokensRequired: s.cfg.TokensRequired,
+		AdmitWait:      s.cfg.AdmitWait,
 		ConfirmReset:   s.cfg.ConfirmReset,
 		Enrollment:     s.cfg.Enrollment,
 		Logger:         s.cfg.Logger,

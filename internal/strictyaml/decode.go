@@ -9,7 +9,9 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
 )
 
 // Problem is one error in a configuration. The key and the file position are optional.
@@ -41,15 +43,19 @@ func (e *Error) Error() string { return e.Problems[0].Line(e.File) }
 // tree, so that callers can look up positions. The tree is nil if the file has only comments. Decode accepts the
 // encodings that Windows editors produce, and the no-break spaces of text that was copied from a web page.
 func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
+	text := Text(data)
+	return decodeTokens(text, lexer.Tokenize(text), into)
+}
+
+func decodeTokens[T any](text string, tokens token.Tokens, into *T) (ast.Node, *Problem) {
 	wrong := func(err error) *Problem {
 		p := yamlProblem(err, reflect.TypeFor[T]())
 		return &p
 	}
-	data = []byte(Text(data))
-	if p := checkEncoding(string(data)); p != nil {
+	if p := checkEncoding(text); p != nil {
 		return nil, p
 	}
-	tree, err := parser.ParseBytes(data, 0)
+	tree, err := parser.Parse(tokens, 0)
 	if err != nil {
 		return nil, wrong(err)
 	}

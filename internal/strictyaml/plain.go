@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/token"
 )
@@ -21,15 +22,24 @@ const (
 	maxNodes = 40_000
 )
 
-// CheckPlain rejects text that would be expensive to decode. Servers call it before Decode.
-func CheckPlain(text string) *Problem {
-	if len(text) > maxPlainBytes || !utf8.ValidString(text) {
-		return &Problem{Message: fmt.Sprintf("the text must be valid UTF-8 and at most %d KiB", maxPlainBytes>>10)}
+// DecodePlain is like Decode, but first rejects text that would be expensive to decode. Servers use it.
+func DecodePlain[T any](data []byte, into *T) (ast.Node, *Problem) {
+	if len(data) > maxPlainBytes || !utf8.Valid(data) {
+		return nil, &Problem{Message: fmt.Sprintf("the text must be valid UTF-8 and at most %d KiB", maxPlainBytes>>10)}
 	}
+	text := Text(data)
+	tokens := lexer.Tokenize(text)
+	if p := checkPlain(tokens); p != nil {
+		return nil, p
+	}
+	return decodeTokens(text, tokens, into)
+}
+
+func checkPlain(tokens token.Tokens) *Problem {
 	brackets := 0
 	nodes := 0
 	keys := map[string]bool{}
-	for _, t := range lexer.Tokenize(Text([]byte(text))) { // the same text that Decode parses
+	for _, t := range tokens {
 		wrong := ""
 		indent := 0
 		switch t.Type {

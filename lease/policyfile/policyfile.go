@@ -119,6 +119,10 @@ type Place struct {
 // Read decodes a policy file. It rejects unknown keys and invalid values with a *strictyaml.Error that includes
 // the line, the column and an excerpt.
 func Read(name string, data []byte) (*Source, error) {
+	return read(name, data, strictyaml.Decode[policyFile])
+}
+
+func read(name string, data []byte, decode func([]byte, *policyFile) (ast.Node, *strictyaml.Problem)) (*Source, error) {
 	fail := func(p strictyaml.Problem) error {
 		return &strictyaml.Error{File: name, Problems: []strictyaml.Problem{p}}
 	}
@@ -126,7 +130,7 @@ func Read(name string, data []byte) (*Source, error) {
 		return nil, fail(strictyaml.Problem{Message: fmt.Sprintf("the file is larger than %d bytes, the limit for a policy", MaxBytes)})
 	}
 	var doc policyFile
-	body, wrong := strictyaml.Decode(data, &doc)
+	body, wrong := decode(data, &doc)
 	if wrong != nil {
 		return nil, fail(*withOptionsHint(wrong, strictyaml.Text(data)))
 	}
@@ -202,10 +206,7 @@ func (s *Source) PlaceOf(rule, group int) Place {
 
 // ReadUntrusted is like Read but first rejects text that would be expensive to decode. Use it for network input.
 func ReadUntrusted(text string) (*Source, *strictyaml.Problem) {
-	if wrong := strictyaml.CheckPlain(text); wrong != nil {
-		return nil, withOptionsHint(wrong, text)
-	}
-	s, err := Read("", []byte(text))
+	s, err := read("", []byte(text), strictyaml.DecodePlain[policyFile])
 	var wrong *strictyaml.Error
 	if errors.As(err, &wrong) {
 		return nil, &wrong.Problems[0]
@@ -244,7 +245,9 @@ func noteTokens(path string, node ast.Node, places map[string]*token.Token) {
 		noteTokens(key, n.Value, places)
 	case *ast.SequenceNode:
 		for i, v := range n.Values {
-			noteTokens(fmt.Sprintf("%s[%d]", path, i), v, places)
+			if _, scalar := v.(ast.ScalarNode); !scalar {
+				noteTokens(fmt.Sprintf("%s[%d]", path, i), v, places)
+			}
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 // credential matches an access token, a connection string or a join token. It is stricter than connection.Redact,
 // because a false match would change a real name, such as "riskc_model_validation_2026", or the random
 // text of a borrow token.
-var credential = lazyregexp.New(`skt_[0-9a-f]{16}_[0-9a-f]{32,}|(?:^|[^\w.-])sk[cj]_[\w-]{64,}`)
+var credential = lazyregexp.New(`(?i)skt_[0-9a-f]{16}_[0-9a-f]{32,}|(?:^|[^\w.-])sk[cj]_[\w-]{64,}`)
 
 // minCredential is the length of the shortest match of credential.
 const minCredential = 53
@@ -29,7 +29,7 @@ func HideCredentials(req any) {
 func hideIn(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.String:
-		if text := v.String(); len(text) >= minCredential && strings.Contains(text, "sk") && credential.MatchString(text) {
+		if text := v.String(); len(text) >= minCredential && strings.Contains(text, "_") && credential.MatchString(text) {
 			v.SetString(credential.ReplaceAllStringFunc(text, connection.Redact))
 		}
 	case reflect.Pointer, reflect.Interface:

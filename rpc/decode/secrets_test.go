@@ -20,6 +20,10 @@ func TestOnlyCredentialsAreHidden(t *testing.T) {
 	if HideCredentials(got); !proto.Equal(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}
+	upper := &pb.CheckoutRequest{User: strings.ToUpper(token)}
+	if HideCredentials(upper); upper.User != "SKT_(hidden)" {
+		t.Errorf("a token in upper case became %q", upper.User)
+	}
 	random := "x-skc_" + strings.Repeat("aB-9", 30) + ".skj_" + strings.Repeat("aB-9", 30)
 	borrowed := &pb.ReturnBorrowRequest{Token: random}
 	if HideCredentials(borrowed); borrowed.Token != random {

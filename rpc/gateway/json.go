@@ -105,7 +105,9 @@ func plainQueryError(err error) error {
 func (c JsonCodec) NewDecoder(r io.Reader) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error {
 		if body, ok := r.(*readBody); ok {
-			return c.Unmarshal(body.data, v)
+			data := body.data
+			*body = readBody{} // a request that waits keeps only its decoded form
+			return c.Unmarshal(data, v)
 		}
 		data, err := io.ReadAll(r)
 		if err != nil {

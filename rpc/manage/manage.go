@@ -53,6 +53,7 @@ type Config struct {
 	Version        string
 	PeerName       string
 	TokensRequired bool
+	AdmitWait      time.Duration
 	ConfirmReset   func(tokenID string, digest []byte) error
 	Enrollment     Enrollment
 	Logger         hclog.Logger

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -15,6 +16,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
+
+// largeText is the size from which parsing a policy can take more memory than all other requests together.
+const largeText = 128 << 10
 
 // policyService implements the Policies service. A policy controls who may use a tenant's seats, and how many.
 type policyService struct {
@@ -132,6 +136,9 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 		return nil, err
 	}
 	defer endTurn()
+	if len(r.GetText()) > largeText {
+		defer runtime.GC() // the collector's next goal would otherwise assume that the parser's memory is still in use
+	}
 	if r.Text != nil {
 		return h.checkText(ctx, r)
 	}

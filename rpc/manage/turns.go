@@ -13,6 +13,8 @@ import (
 // do so more than once. It must not wait for a commit before that.
 func (s *Services) takeTurn(ctx context.Context) (end func(), err error) {
 	tenant := auth.CallerOf(ctx).Tenant()
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.AdmitWait) // a client that waits longer concludes that the node is down
+	defer cancel()
 	if !s.parsing.Take(ctx, tenant) {
 		return nil, apierror.Overloaded("this node is busy with other policies and license files; try again")
 	}

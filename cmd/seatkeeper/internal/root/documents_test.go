@@ -81,6 +81,9 @@ func checkCommandLine(root *cobra.Command, words []string) error {
 	return nil
 }
 
+// logrotateOwner names a user and a group, but looks like a command line.
+const logrotateOwner = "su seatkeeper seatkeeper"
+
 // documents returns the text of the README, the manual, the contributor guides and the deployment examples, by path.
 func documents(t *testing.T) map[string]string {
 	t.Helper()
@@ -95,7 +98,7 @@ func documents(t *testing.T) map[string]string {
 			if err != nil {
 				t.Fatal(err)
 			}
-			pages[strings.TrimPrefix(filepath.ToSlash(page), "../../../../")] = string(text)
+			pages[strings.TrimPrefix(filepath.ToSlash(page), "../../../../")] = strings.ReplaceAll(string(text), logrotateOwner, "")
 		}
 	}
 	return pages
