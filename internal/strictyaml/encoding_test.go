@@ -33,3 +33,21 @@ func TestDecodeHandlesLegacyEncodingsAndLineEndings(t *testing.T) {
 		}
 	}
 }
+
+func TestDecodeResolvesAnchorsAndMergeKeys(t *testing.T) {
+	type section struct {
+		Name string `yaml:"name"`
+		Size int    `yaml:"size"`
+	}
+	var doc struct {
+		First  section `yaml:"first"`
+		Second section `yaml:"second"`
+		Third  section `yaml:"third"`
+	}
+	if _, problem := Decode([]byte("first: &a {name: ann}\nsecond: *a\nthird:\n  <<: *a\n  size: 2\n"), &doc); problem != nil {
+		t.Fatal(problem.Message)
+	}
+	if doc.Second != (section{Name: "ann"}) || doc.Third != (section{Name: "ann", Size: 2}) {
+		t.Errorf("got %+v", doc)
+	}
+}
