@@ -89,6 +89,8 @@ type Terms struct {
 	NoBorrowReclaim bool
 	// EndAtExpiry ends running leases when their license expires, or when it is revoked, removed or reduced.
 	EndAtExpiry bool
+	// NamedUsers makes the seat count a number of people, whom the policy's INCLUDE rules name.
+	NamedUsers bool
 	// Variant lets a vendor put otherwise equal entitlements into separate pools, as FlexNet does for
 	// VENDOR_STRING, PLATFORMS and similar keywords.
 	Variant string
@@ -144,7 +146,8 @@ func compareTerms(t, u *Terms) int {
 		compareBool(t.Draw.Suite, u.Draw.Suite), cmp.Compare(t.Draw.Cost, u.Draw.Cost), cmp.Compare(t.Draw.Per, u.Draw.Per),
 		cmp.Compare(t.BorrowHours, u.BorrowHours), cmp.Compare(t.LingerMin, u.LingerMin),
 		cmp.Compare(t.IdleFloor, u.IdleFloor), cmp.Compare(t.MinCheckout, u.MinCheckout), cmp.Compare(t.Variant, u.Variant),
-		cmp.Compare(t.MaxLeaseTime, u.MaxLeaseTime), compareBool(t.NoBorrowReclaim, u.NoBorrowReclaim), compareBool(t.EndAtExpiry, u.EndAtExpiry))
+		cmp.Compare(t.MaxLeaseTime, u.MaxLeaseTime), compareBool(t.NoBorrowReclaim, u.NoBorrowReclaim), compareBool(t.EndAtExpiry, u.EndAtExpiry),
+		compareBool(t.NamedUsers, u.NamedUsers))
 }
 
 // compareBool orders false before true.

@@ -11,7 +11,7 @@ import (
 // switch at the same point in the log.
 
 // LatestLogVersion is the highest log version that this package implements. A new ledger uses it.
-const LatestLogVersion = 7
+const LatestLogVersion = 8
 
 // ruleChange names one change of the rules. Its value is the first log version that has the change.
 type ruleChange uint32
