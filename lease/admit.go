@@ -57,6 +57,11 @@ func (ld *Ledger) admit(req *request, u usage, earlier []plan) denial {
 			return denial{Refusal: r}
 		}
 	}
+	if ld.pools.At(u.pool).hasNamedSeats() {
+		if r := ld.refuseUnnamed(req, u); r != nil {
+			return denial{Refusal: r}
+		}
+	}
 	if req.borrow > 0 {
 		if r := ld.refuseBorrow(req, u); r != nil {
 			return denial{Refusal: r}

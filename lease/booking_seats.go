@@ -58,20 +58,26 @@ func (ld *Ledger) bookable(tenant string, it Item) ([]poolSlot, *Refusal) {
 	if r != nil {
 		return nil, r
 	}
-	suite := ld.pools.At(pools[0]).Draw.Of
+	first := ld.pools.At(pools[0])
 	largest := 0
-	pools = slices.DeleteFunc(pools, func(i poolSlot) bool { return ld.pools.At(i).Draw.Suite })
+	pools = slices.DeleteFunc(pools, func(i poolSlot) bool { return ld.pools.At(i).belongsToHolder() })
+	if len(pools) == 0 && first.hasNamedSeats() {
+		return nil, refuse(Invalid, "feature %s cannot be booked, because it is licensed to named users; let the job check it out under the name of its owner", it.Feature)
+	}
 	if len(pools) == 0 {
-		return nil, refuse(Invalid, "feature %s cannot be booked, because it is a component of the suite %s, and a suite seat belongs to the user who checks it out; let the job wait for it instead (wait_ms, --wait)", it.Feature, suite)
+		return nil, refuse(Invalid, "feature %s cannot be booked, because it is a component of the suite %s, and a suite seat belongs to the user who checks it out; let the job wait for it instead (wait_ms, --wait)", it.Feature, first.Draw.Of)
 	}
 	for _, i := range pools {
 		largest = max(largest, ld.largestCheckout(i))
 	}
 	if it.Count > largest {
-		return nil, refuse(TooManyRequested, "feature %s: requested %s, but at most %d can be booked, because the seats of a suite cannot be booked", it.Feature, seatsText(it.Count), largest)
+		return nil, refuse(TooManyRequested, "feature %s: requested %s, but at most %d can be booked, because the seats of a suite or of named users cannot be booked", it.Feature, seatsText(it.Count), largest)
 	}
 	return pools, nil
 }
+
+// belongsToHolder reports whether a pool's seats cannot be booked, because a booking has no holder yet.
+func (k *PoolKey) belongsToHolder() bool { return k.Draw.Suite || k.NamedUsers }
 
 // bookingOf returns the slot of the booking that a checkout refers to. The checkout is refused if the booking does not
 // exist or is for another user, host or project.

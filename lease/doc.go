@@ -73,6 +73,7 @@
 //	booking*           seats that are held for a scheduler's jobs
 //	license*, pool*    licenses and their changes, and the pools of seats that they add up to
 //	policy*            the administrator's rules: access, caps, reservations and lease settings
+//	named*             licenses for named users: who has a place
 //	mirror*            seats of third-party license servers
 //	tenant             the counters and limits of each tenant
 //	shared_tables      the limits that all tenants share

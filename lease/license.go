@@ -186,7 +186,7 @@ func (e Entitlement) Check() *Refusal {
 	case e.Share.Total != 0 && (e.Share.By == 0 || !between(e.Share.Total, e.Share.MaxSessions, MaxShareTotal)):
 		return refuse(Invalid, "feature %s: a total session limit of %d is not valid; it needs a share rule, and must be between the sessions per seat and %d", e.Feature, e.Share.Total, MaxShareTotal)
 	}
-	if r := e.checkTerms(); r != nil {
+	if r := cmp.Or(e.checkTerms(), e.checkNamedUsers()); r != nil {
 		return r
 	}
 	return checkName("serial", e.Serial, false)

@@ -34,9 +34,26 @@ type previewSide struct {
 
 // effectWarnings lists the seats and the policy rules that a tenant loses if it installs a license.
 func (v *View) effectWarnings(x *License) []string {
+	if len(v.t.licensesOf(x.Tenant)) == 0 {
+		return nil
+	}
+	p := v.previewOf(x)
+	if p == nil {
+		return nil
+	}
+	before, after := p.count(&p.before, v.t.Calendar), p.count(&p.after, v.t.Calendar)
+	list := p.seatWarnings(before, after)
+	if policy := v.t.policyOf(x.Tenant); policy != nil {
+		list = append(list, p.ruleWarnings(policy, before, after)...)
+	}
+	return list
+}
+
+// previewOf returns the preview of the entitlements that a license can affect, or nil if it cannot be installed.
+func (v *View) previewOf(x *License) *preview {
 	installed := v.t.licensesOf(x.Tenant)
 	cutoffs, refusal := v.t.cutoffsAfter(x)
-	if len(installed) == 0 || refusal != nil {
+	if refusal != nil {
 		return nil
 	}
 	whole := preview{
@@ -53,13 +70,7 @@ func (v *View) effectWarnings(x *License) []string {
 	for i := range changed {
 		names[changed[i].Feature] = true
 	}
-	p := whole.narrowedTo(names)
-	before, after := p.count(&p.before, v.t.Calendar), p.count(&p.after, v.t.Calendar)
-	list := p.seatWarnings(before, after)
-	if policy := v.t.policyOf(x.Tenant); policy != nil {
-		list = append(list, p.ruleWarnings(policy, before, after)...)
-	}
-	return list
+	return whole.narrowedTo(names)
 }
 
 func linksIn(licenses []*License) map[string][]string {

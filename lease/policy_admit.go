@@ -295,6 +295,9 @@ func (x *poolRules) countsUnder(share capShare, who Principal) bool {
 // tokens or suite seats that pay for a lease.
 func (ld *Ledger) post(pool poolSlot, n int, who matched, booking bool) {
 	x := ld.rulesOf(pool)
+	if x.list != nil {
+		x.postNamed(n, who.User)
+	}
 	for _, rule := range x.rules[RuleMax] {
 		if who.is.has(x.tenant.who[rule]) && (!booking || x.tenant.capCountsBooking(rule, who)) {
 			k := x.tenant.capShareOf(rule, &who.Principal)
@@ -336,7 +339,7 @@ func (ld *Ledger) settleReservations() {
 
 // countsHolders reports whether the policy needs to know who holds the seats of a pool.
 func (x *poolRules) countsHolders() bool {
-	return x != nil && len(x.rules[RuleMax])+len(x.rules[RuleReserve]) > 0
+	return x != nil && (x.list != nil || len(x.rules[RuleMax])+len(x.rules[RuleReserve]) > 0)
 }
 
 // postCharge adds a charge to the counters of MAX limits and reservations (sign 1), or subtracts it (sign -1). Code

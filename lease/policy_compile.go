@@ -40,6 +40,8 @@ type tenantRules struct {
 	reserved  map[reservedName]*reservations
 	// priorities lists the groups that have a queue priority.
 	priorities []groupPriority
+	// users holds the case-sensitive and the case-insensitive names, once a named pool needs them.
+	users [2]*userNames
 }
 
 // capShare identifies one counter of a MAX rule. A rule has a single counter, or one for each user or host if
@@ -74,6 +76,8 @@ type poolRules struct {
 	overdraft int              // seats that may be used beyond the total
 	keeps     class            // the reservations that can get seats from this pool
 	underCaps map[capShare]int // seats counted toward each MAX limit; shared by the feature's pools
+	list      *namedList       // nil unless the pool has named seats
+	ofUser    map[string]int   // the named seats of each user
 	*reservations
 }
 
@@ -165,6 +169,7 @@ func (ld *Ledger) compilePools(tenant string) {
 		}
 	}
 	ld.sizeReservations(t)
+	ld.assignPlaces(t)
 }
 
 // recompilePolicy updates a tenant's compiled policy after its license lines have changed.
@@ -269,6 +274,10 @@ func comparePoolRules(have, want *poolRules) error {
 		return fmt.Errorf("feature %s: the rules %v apply, but %v are compiled", want.feature, *want.rules, *have.rules)
 	case !maps.Equal(have.underCaps, want.underCaps):
 		return fmt.Errorf("feature %s: the seats under caps are %v, but the counters have %v", want.feature, want.underCaps, have.underCaps)
+	case !maps.Equal(have.ofUser, want.ofUser):
+		return fmt.Errorf("feature %s: the named seats are %v, but the counters have %v", want.feature, want.ofUser, have.ofUser)
+	case want.list != nil && (have.list.places != want.list.places || !slices.Equal(have.list.placed, want.list.placed)):
+		return fmt.Errorf("feature %s: the places of the named users are out of date", want.feature)
 	case !slices.Equal(have.want, want.want):
 		return fmt.Errorf("feature %s: the reserved seats are %v, but the counters have %v", want.feature, want.want, have.want)
 	case !maps.Equal(have.held, want.held):
@@ -283,6 +292,8 @@ func comparePoolRules(have, want *poolRules) error {
 // for the feature precedes one for its package, its vendor or all features. A rule that names a user, host or group
 // precedes a rule for everybody. Ties go to the first rule in the policy.
 type ruleLists [lastRuleKind + 1][]uint16
+
+var noRules ruleLists
 
 // ruleSet is a set of the rules of one policy.
 type ruleSet [MaxPolicyRules / 64]uint64
@@ -333,10 +344,16 @@ func (c *poolCompiler) compile(pool poolSlot) *poolRules {
 		}
 	}
 	rules := c.join(c.listsOf(&own), c.listsOf(&inherited))
-	if rules == nil {
+	if rules == nil && !p.hasNamedSeats() {
 		return nil
 	}
+	if rules == nil {
+		rules = &noRules
+	}
 	x := &poolRules{tenant: t, feature: p.Feature, rules: rules}
+	if p.hasNamedSeats() {
+		x.ofUser = map[string]int{}
+	}
 	if len(rules[RuleMax]) > 0 {
 		if t.underCaps[p.Feature] == nil {
 			t.underCaps[p.Feature] = map[capShare]int{}

@@ -94,6 +94,7 @@ type Finding struct {
 }
 
 // ExplainPolicy describes each group and rule of a policy, and its effect on the current licenses and leases.
+// One finding for each product with named users comes first.
 // ApplyPolicy would refuse a policy that has a finding of severity FindingError. ExplainPolicy scans all
 // leases, so a server should call View.ExplainPolicy instead, which needs no lock.
 func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
@@ -107,6 +108,7 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 	wrong := slices.ContainsFunc(list, func(f Finding) bool { return f.Severity == FindingError })
 	e := explainer{ld: ld, p: &p, used: map[string]bool{}}
 	var denied map[*Rule]map[string]bool
+	var named []Finding
 	if !wrong {
 		if r := cmp.Or(ld.checkGroupNamesV4(&p), ld.checkPolicySize(&p)); r != nil {
 			return []Finding{{Rule: -1, Group: -1, Severity: FindingError, Means: "the whole policy", Now: r.Message}}
@@ -115,6 +117,7 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 		trial := ld.withPolicy(e.t)
 		e.count(trial)
 		denied = trial.deniedHolders()
+		named = trial.namedFindings(p.Tenant)
 	}
 	for i := range p.Rules {
 		if w := p.Rules[i].Who; w.Type >= SubjectGroup {
@@ -134,7 +137,7 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 			f.warnOfDenied(denied[&p.Rules[f.Rule]])
 		}
 	}
-	return list
+	return append(named, list...)
 }
 
 // explainer works out how a policy would affect the current licenses and leases.
@@ -292,11 +295,14 @@ func (e *explainer) reachesSeats(rule int) bool {
 func (e *explainer) whyUnmatched(rule int) string {
 	list, licensed := e.reachOf(rule)
 	s := e.t.selectors[rule]
+	named := func(i poolSlot) bool { return e.ld.pools.At(i).NamedUsers }
 	switch {
 	case !licensed:
 		return fmt.Sprintf("no license of tenant %s has the feature %s", e.p.Tenant, s.name)
 	case len(list) > 0:
 		return ""
+	case e.p.Rules[rule].Kind == RuleReserve && slices.ContainsFunc(e.ld.poolIndex.ofFeature(featureKey{e.p.Tenant, s.name}), named):
+		return fmt.Sprintf("%s is licensed to named users, whose seats cannot be reserved", s.name)
 	case s.keyed:
 		return fmt.Sprintf("no license of tenant %s has %s with %s %s", e.p.Tenant, s.name, s.key, s.value)
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // This file finds the current holders whom a policy would deny if they checked their seats out again.
@@ -67,10 +66,7 @@ func (f *Finding) warnOfDenied(holders map[string]bool) {
 		return
 	}
 	names := slices.Sorted(maps.Keys(holders))
-	list := strings.Join(names[:min(len(names), namedHolders)], ", ")
-	if len(names) > namedHolders {
-		list += fmt.Sprintf(" and %d more", len(names)-namedHolders)
-	}
+	list := someOf(names[:min(len(names), namedHolders)], len(names))
 	now := fmt.Sprintf("the policy would deny the next checkout of %s (%s)", countText(len(names), "current holder"), list)
 	if f.Severity == FindingWarning {
 		now += "; " + f.Now

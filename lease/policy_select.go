@@ -162,6 +162,8 @@ func (ld *Ledger) ruleApplies(t *tenantRules, rule uint16, pool poolSlot) (reach
 	switch {
 	case r.Vendor != "" && r.Vendor != p.Vendor:
 		return false, 0
+	case r.Kind == RuleReserve && p.NamedUsers: // a reservation that is meant for floating seats would lock out a named user
+		return false, 0
 	case r.Feature == "", s.name == p.Feature && s.matchesTerms(p.Vendor, p.Version, p.Variant):
 		return true, 0
 	case !ld.applies(rulesSelectLines), s.name != p.Feature && p.Draw.Suite && r.Kind.appliesToSuiteSeats():

@@ -69,11 +69,12 @@ func (ld *Ledger) preferenceOf(pool poolSlot, a Accept, version, position int) p
 	p := ld.pools.At(pool)
 	paid := p.Draw.Of != ""
 	listed := ld.poolIndex.listing(pool)
-	major := oneIf(!ld.isBound(pool)) // a customer who has paid must not get a seat of a leftover trial
+	major := oneIf(!ld.isBound(pool))       // a customer who has paid must not get a seat of a leftover trial
+	major = major<<1 | oneIf(!p.NamedUsers) // nobody else can use the seat of a named user
 	major = major<<1 | oneIf(paid)
 	major = major<<2 | ld.rulesOf(pool).openness()
 	major = major<<rankBits | uint64(version)
-	major <<= 40
+	major <<= 39
 	if a.Keys != "" { // the program takes the seats that the fewest other programs can use
 		major |= uint64(ld.signatures(pool))<<32 | uint64(^uint32(p.Partition))
 	}

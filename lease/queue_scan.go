@@ -212,7 +212,7 @@ func (ld *Ledger) claimedPayment(payer poolSlot, paid []paidPool, x *want, scan 
 // fits reports whether a pool could serve an item if all of its seats were free, leaving the policy aside.
 func (ld *Ledger) fits(pool poolSlot, d demand) bool {
 	p := ld.pools.At(pool)
-	if p.Feature != d.Feature || d.books && p.Draw.Suite || d.Count > ld.largestCheckout(pool) {
+	if p.Feature != d.Feature || d.books && p.belongsToHolder() || d.Count > ld.largestCheckout(pool) {
 		return false
 	}
 	return ld.licenseFit(pool, d.Item) == fitting && ld.hasSeats(pool)

@@ -242,6 +242,9 @@ func (ld *Ledger) sessionsInOtherPools(pool poolSlot, who Principal) (n int) {
 // sessionsExceeded returns the refusal for a user who already has as many sessions as the license allows. The last
 // argument is the earliest time when one of the user's sessions can be replaced.
 func (ld *Ledger) sessionsExceeded(pool poolSlot, who Principal, n int, stays Time) *Refusal {
+	if ld.lacksPlace(pool, who.User) { // closing a session would not help
+		return refuse(NotIncluded, "%s", ld.noPlaceText(pool, who))
+	}
 	until := ""
 	if stays < Never {
 		until = fmt.Sprintf(" (a crashed session still counts for another %v)", stays.Sub(ld.Now()).Round(time.Second))

@@ -14,6 +14,8 @@ var avoidable = flag.Int("avoidable", 0, "print the share of avoidable denials i
 func TestProperties(t *testing.T) {
 	proptest.Test(t, "go test ./fsm/contract", []proptest.Property{
 		{Name: "TheLedgerGrantsWhatWasSold", Run: setup{logVersion: lease.LatestLogVersion}.run, Seeds: 3000},
+		{Name: "NamedSeatsGoToTheUsersWithAPlace", Run: playNamedHistory, Seeds: 3000,
+			Cases: []string{"a grant from a named pool", "a denial of a user with a place", "a booking of a floating seat"}},
 	})
 }
 

@@ -34,6 +34,7 @@
 //	avoidable  the search for an assignment that would have avoided a denial
 //	vendor     random purchases
 //	history    random users and dates
+//	named      histories of named users, and the checks of their places
 //	site       the ledger under test
 //	report     the description of a failed history
 //	contract   the tests

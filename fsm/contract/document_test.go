@@ -62,6 +62,7 @@ type terms struct {
 	lingerHours int
 	borrow      bool
 	endAtExpiry bool
+	named       bool
 }
 
 // leaseGrace is different for each set of terms, so that a new lease shows the terms under which it was granted.
@@ -72,6 +73,9 @@ func (t terms) leaseGrace() time.Duration {
 	}
 	if t.endAtExpiry {
 		seconds += 2
+	}
+	if t.named {
+		seconds += 4
 	}
 	return time.Duration(seconds) * time.Second
 }
@@ -154,7 +158,9 @@ func (e entry) fields() (fields []string) {
 	add(true, "expiry: %s", e.expiry)
 	add(e.grace > 0, "grace: %d days", int(e.grace))
 	add(len(e.supersedes) > 0, "supersedes: %s", strings.Join(e.supersedes, " "))
-	add(true, "share: %s", e.share)
+	add(!e.named, "share: %s", e.share)
+	add(e.named, "share: %s total %d", e.share, e.share.max)
+	add(e.named, "named-users: yes")
 	add(e.lingerHours > 0, "linger: %dh", e.lingerHours)
 	add(e.borrow, "borrow: 168h")
 	add(e.endAtExpiry, "end-at-expiry: yes")

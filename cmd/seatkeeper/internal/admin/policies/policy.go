@@ -308,13 +308,15 @@ func checkPolicy(a *cli.App, command *cobra.Command, src *policyfile.Source, acc
 	}
 	type key struct{ line, column int }
 	findingAt := map[key]*pb.PolicyFinding{}
+	var list []checkResult
 	for _, f := range findings {
 		at := placeOf(src, f)
-		if old := findingAt[key{at.Line, at.Column}]; old == nil || old.Severity == string(lease.FindingOK) {
+		if f.Rule < 0 && f.Group < 0 && f.Severity != string(lease.FindingError) { // a product with named users
+			list = append(list, checkResult{at.Line, at.Column, f.Severity, "", f.Means, f.Now})
+		} else if old := findingAt[key{at.Line, at.Column}]; old == nil || old.Severity == string(lease.FindingOK) {
 			findingAt[key{at.Line, at.Column}] = f
 		}
 	}
-	var list []checkResult
 	for _, l := range account {
 		x := checkResult{l.Line, l.Column, string(lease.FindingOK), l.Text, l.Becomes, ""}
 		switch l.Fate {

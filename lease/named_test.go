@@ -1,0 +1,146 @@
+package lease_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func namedFeature(name string, count int) lease.Entitlement {
+	e := feature(name, count)
+	e.Serial += "-named"
+	e.NamedUsers = true
+	e.Share = lease.ShareRule{By: lease.MaskUser, MaxSessions: 2, Total: 2}
+	return e
+}
+
+func naming(feature string, users ...string) (rules []lease.Rule) {
+	for _, name := range users {
+		rules = append(rules, lease.Rule{Kind: lease.RuleInclude, Feature: feature, Who: lease.Subject{Type: lease.SubjectUser, Name: name}})
+	}
+	return rules
+}
+
+func (w *world) mustDeny(reason lease.Reason, phrase string, c lease.Command) {
+	w.t.Helper()
+	if r := w.do(c).Refusal; r == nil || r.Reason != reason || !strings.Contains(r.Message, phrase) {
+		w.t.Fatalf("got %v, want %s with %q", r, reason, phrase)
+	}
+}
+
+func TestDenialOfANamedSeatSaysWhyTheUserHasNoPlace(t *testing.T) {
+	w := newWorld(t, namedFeature("cad", 2))
+	w.mustDeny(lease.NotIncluded, "names nobody", checkoutBy(1, "ann", "cad", 1))
+	w.policy(append(naming("cad", "*"), naming("", "ann")...)...)
+	w.mustDeny(lease.NotIncluded, "names nobody", checkoutBy(1, "ann", "cad", 1))
+	w.policy(naming("cad", "ann", "bob", "ann", "cy")...)
+	w.mustDeny(lease.NotIncluded, "cy is number 3 on the policy's list, but the license has only 2 places", checkoutBy(1, "cy", "cad", 1))
+	w.mustDeny(lease.NotIncluded, "is not on the policy's list", checkoutBy(1, "dee", "cad", 1))
+	w.mustDeny(lease.MaxReached, "only one seat", checkoutBy(1, "ann", "cad", 2))
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(checkoutBy(2, "bob", "cad", 1))
+}
+
+func TestOtherSpellingOfANamedUserTakesNoSecondSeat(t *testing.T) {
+	w := newWorld(t, namedFeature("cad", 2))
+	w.must(lease.ApplyPolicy{Policy: lease.Policy{FoldCase: true, Rules: naming("cad", "ann", "bob")}, Expected: lease.AnyVersion})
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.mustDeny(lease.MaxReached, "already has a named seat", checkoutBy(2, "ANN", "cad", 1))
+	w.must(checkoutBy(3, "bob", "cad", 1))
+}
+
+func TestNamedUserTakesTheOwnSeatBeforeAFloatingOneAndReservationsSkipIt(t *testing.T) {
+	floating := feature("cad", 2)
+	floating.Version = "1.0" // lower versions would otherwise come first
+	w := newWorld(t, floating, namedFeature("cad", 1))
+	reserved := lease.Rule{Kind: lease.RuleReserve, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "boss"}, Seats: 1}
+	w.policy(append(naming("cad", "ann", "*"), reserved)...)
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(checkoutBy(2, "bob", "cad", 1))
+	w.mustRefuse(lease.ReservedForOthers, checkoutBy(3, "cy", "cad", 1))
+	w.must(checkoutBy(4, "boss", "cad", 1))
+}
+
+func TestSuccessorWaitsForTheSeatOfAFormerNameWhoCannotExtendItsLoan(t *testing.T) {
+	cad := namedFeature("cad", 1)
+	cad.BorrowHours = 100
+	w := newWorld(t, cad)
+	w.must(lease.RotateBorrowKey{Kid: "key", Public: [32]byte{1}, Seed: [32]byte{2}})
+	w.policy(naming("cad", "ann")...)
+	ann := checkoutBy(1, "ann", "cad", 1)
+	loan := w.must(lease.Borrow{Session: ann.Session, Principal: ann.Principal, Item: ann.Items[0], For: time.Hour}).Leases[0]
+	w.policy(naming("cad", "bob")...)
+	w.mustRefuse(lease.NotIncluded, lease.RenewBorrow{Ref: loan.Ref, For: 2 * time.Hour})
+	w.mustRefuse(lease.NotIncluded, checkoutBy(2, "ann", "cad", 1))
+	bob := checkoutBy(3, "bob", "cad", 1)
+	bob.Wait = 2 * time.Hour
+	w.mustRefuse(lease.InQueue, bob)
+	w.must(lease.ReturnEarly{Ref: loan.Ref})
+	w.must(bob)
+}
+
+func TestTermsThatWouldServeMorePeopleThanAreNamedAreRefused(t *testing.T) {
+	for want, change := range map[string]func(*lease.Entitlement){
+		"uncounted":      func(e *lease.Entitlement) { e.Uncounted, e.Count = true, 0 },
+		"overdraft":      func(e *lease.Entitlement) { e.Overdraft = 1 },
+		"license tokens": func(e *lease.Entitlement) { e.Draw = lease.Draw{Of: "credits", Cost: 1, Per: 1} },
+		"use a suite":    func(e *lease.Entitlement) { e.Package.Components = []lease.Component{{Feature: "paint", Count: 1}} },
+		"max 8 total 8":  func(e *lease.Entitlement) { e.Share.Total = 0 },
+		"share: user":    func(e *lease.Entitlement) { e.Share.By |= lease.MaskHost },
+	} {
+		e := namedFeature("cad", 2)
+		e.Profile = lease.DefaultProfile
+		e.Version = "1.0"
+		change(&e)
+		if r := e.Check(); r == nil || !strings.Contains(r.Message, want) {
+			t.Errorf("got %v, want a refusal with %q", r, want)
+		}
+	}
+}
+
+func TestSmallerRenewalNamesTheUsersWhoLoseTheirPlaceWhenTheOldSeatsEnd(t *testing.T) {
+	old := namedFeature("cad", 3)
+	w := newWorld(t)
+	old.Expiry = w.Calendar() + lease.Date(10*day/time.Millisecond)
+	w.must(lease.InstallLicense{Licence: license("old", old)})
+	w.policy(naming("cad", "ann", "bob", "cy")...)
+	renewal := namedFeature("cad", 2)
+	renewal.Serial = "renewal"
+	renewal.Start = old.Expiry
+	x := license("renewal", renewal)
+	var got []string
+	for _, f := range w.Freeze().NamedUserFindings(&x) {
+		got = append(got, fmt.Sprintf("%s: %s: %s", f.Severity, f.Means, f.Now))
+	}
+	w.equal("the findings", strings.Join(got, "\n"), strings.Join([]string{
+		"ok: cad is licensed for 3 named users: 3 named (ann, bob, cy), 0 free",
+		"warning: from " + old.Expiry.Time().Format(time.DateOnly) + ", cad is licensed for 2 named users: 2 named (ann, bob), 0 free; no place is left for cy",
+	}, "\n"))
+}
+
+// BenchmarkNamedLists applies a policy that gives each of 1,000 features a list of 20,000 users.
+func BenchmarkNamedLists(b *testing.B) {
+	p := lease.Policy{Groups: []lease.PolicyGroup{{Name: "all"}}}
+	for i := range 20_000 {
+		p.Groups[0].Members = append(p.Groups[0].Members, fmt.Sprint("u", i))
+	}
+	var entries []lease.Entitlement
+	for i := range 1000 {
+		name := fmt.Sprint("f", i)
+		entries = append(entries, namedFeature(name, 20_000))
+		p.Rules = append(p.Rules, lease.Rule{Kind: lease.RuleInclude, Feature: name, Who: lease.Subject{Type: lease.SubjectGroup, Name: "all"}})
+	}
+	ld := lease.NewLedger()
+	if r := ld.Apply(1, lease.InstallLicense{Licence: license("named", entries...)}).Refusal; r != nil {
+		b.Fatal(r)
+	}
+	for b.Loop() {
+		p.FoldCase = !p.FoldCase
+		if r := ld.Apply(2, lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion}).Refusal; r != nil {
+			b.Fatal(r)
+		}
+	}
+}
