@@ -11,7 +11,7 @@ import (
 
 func namedFeature(name string, count int) lease.Entitlement {
 	e := feature(name, count)
-	e.Serial += "-named"
+	e.Serial = "named-" + name
 	e.NamedUsers = true
 	e.Share = lease.ShareRule{By: lease.MaskUser, MaxSessions: 2, Total: 2}
 	return e

@@ -71,11 +71,11 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 		return nil, refusal
 	}
 	answer := &pb.LicenseCheckResponse{
-		License:  encode.License(l, standings, now),
-		Before:   encode.Pools(before),
-		After:    encode.Pools(after),
-		Warnings: view.InstallWarnings(&l),
+		License: encode.License(l, standings, now),
+		Before:  encode.Pools(before),
+		After:   encode.Pools(after),
 	}
+	answer.Warnings, answer.Notes = remarksOn(ctx, view, &l)
 	installed, current := view.LicensesOf(l.Tenant)
 	for i, old := range installed {
 		if old.Vendor == l.Vendor && old.ID == l.ID {
@@ -95,7 +95,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 	if err != nil {
 		return nil, err
 	}
-	warnings := view.InstallWarnings(&l)
+	warnings, notes := remarksOn(ctx, view, &l)
 	endTurn()
 	applied, err := h.s.cfg.Replicate(ctx, lease.InstallLicense{Licence: l, Replace: r.GetReplace(), By: h.s.author(ctx)})
 	if err != nil {
@@ -106,7 +106,24 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 		RaftIndex: applied.Index,
 		Term:      applied.Term,
 		Warnings:  warnings,
+		Notes:     notes,
 	}, nil
+}
+
+// remarksOn returns what the caller should know before a license is installed.
+func remarksOn(ctx context.Context, view *lease.View, l *lease.License) (warnings, notes []string) {
+	warnings = view.InstallWarnings(l)
+	if token := auth.CallerOf(ctx).Token; token != nil && auth.Rules[pb.Policies_PolicyGet_FullMethodName].Authorize(token, false) != nil {
+		return warnings, nil
+	}
+	for _, f := range view.NamedUserFindings(l) {
+		if text := f.Means + ": " + f.Now; f.Severity == lease.FindingWarning {
+			warnings = append(warnings, text)
+		} else {
+			notes = append(notes, text)
+		}
+	}
+	return warnings, notes
 }
 
 // licenseRefusal converts an error in a license file to a refusal with the matching reason.

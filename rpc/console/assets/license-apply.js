@@ -56,7 +56,7 @@ async function review(app, file) {
   confirm(app, { id: 'apply', title: `Apply license ${id}?`, yes: replace ? 'Replace license' : 'Apply', danger, run },
     facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Starts later': later.join('; '),
       Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` }),
-    h('ul', { class: 'notes' }, check.warnings.map((text) => h('li', { 'data-level': 'warn', text: `Warning: ${text}` }))),
+    h('ul', { class: 'notes' }, check.warnings.map((text) => h('li', { 'data-level': 'warn', text: `Warning: ${text}` })), check.notes.map((text) => h('li', { text }))),
     table.el, !changes.length && h('p', { text: 'The current seat counts and expiry dates do not change.' }),
     changes.some((c) => c.used > c.will.total) && h('p', { text: 'Leases above the new seat count remain valid until they are released.' }));
 }

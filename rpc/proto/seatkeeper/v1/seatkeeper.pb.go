@@ -3243,8 +3243,10 @@ type LicenseApplyResponse struct {
 	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	// The Raft term of that log entry.
 	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	// Messages about later changes by the vendor that this file undoes.
-	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The effects of the file that are probably not intended.
+	Warnings []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Who has the places of named users, unless that needs a warning. Only callers who may read the policy get either.
+	Notes         []string `protobuf:"bytes,5,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3303,6 +3305,13 @@ func (x *LicenseApplyResponse) GetTerm() uint64 {
 func (x *LicenseApplyResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *LicenseApplyResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
 	}
 	return nil
 }
@@ -3373,8 +3382,10 @@ type LicenseCheckResponse struct {
 	Before []*PoolStatus `protobuf:"bytes,3,rep,name=before,proto3" json:"before,omitempty"`
 	// The tenant's pools as they would be with the file installed. They show no usage.
 	After []*PoolStatus `protobuf:"bytes,4,rep,name=after,proto3" json:"after,omitempty"`
-	// Messages about later changes by the vendor that this file would undo.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The effects that the file would have, and that are probably not intended.
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Who has the places of named users, unless that needs a warning. Only callers who may read the policy get either.
+	Notes         []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3440,6 +3451,13 @@ func (x *LicenseCheckResponse) GetAfter() []*PoolStatus {
 func (x *LicenseCheckResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *LicenseCheckResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
 	}
 	return nil
 }
@@ -4596,22 +4614,24 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bcalendar\x18\x03 \x01(\tR\bcalendar\"C\n" +
 	"\x13LicenseApplyRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x18\n" +
-	"\areplace\x18\x02 \x01(\bR\areplace\"\x97\x01\n" +
+	"\areplace\x18\x02 \x01(\bR\areplace\"\xad\x01\n" +
 	"\x14LicenseApplyResponse\x120\n" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"F\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12\x14\n" +
+	"\x05notes\x18\x05 \x03(\tR\x05notes\"F\n" +
 	"\x13LicenseCheckRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x1b\n" +
-	"\ttrust_key\x18\x02 \x01(\tR\btrustKey\"\x8e\x02\n" +
+	"\ttrust_key\x18\x02 \x01(\tR\btrustKey\"\xa4\x02\n" +
 	"\x14LicenseCheckResponse\x120\n" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x127\n" +
 	"\breplaces\x18\x02 \x01(\v2\x16.seatkeeper.v1.LicenseH\x00R\breplaces\x88\x01\x01\x121\n" +
 	"\x06before\x18\x03 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x06before\x12/\n" +
 	"\x05after\x18\x04 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x05after\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarningsB\v\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12\x14\n" +
+	"\x05notes\x18\x06 \x03(\tR\x05notesB\v\n" +
 	"\t_replaces\"\xb3\x02\n" +
 	"\aLicense\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +

@@ -105,6 +105,7 @@ func applyLicense(ctx context.Context, a *cli.App, name string, file []byte, o a
 		if len(shown) == 0 {
 			warnAll(a, answer.Warnings)
 		}
+		printNotes(a, answer.Notes)
 		return a.Print(answer, func(t *cli.Table) { view.DrawFeatures(t, []*pb.License{answer.License}) })
 	})
 }
@@ -123,6 +124,12 @@ func confirmFinal(ctx context.Context, a *cli.App, c *cli.Conn, file []byte) ([]
 func warnAll(a *cli.App, warnings []string) {
 	for _, text := range warnings {
 		a.Warnf("%s", text)
+	}
+}
+
+func printNotes(a *cli.App, notes []string) {
+	for _, text := range notes {
+		fmt.Fprintln(a.Stderr, cli.Printable(text))
 	}
 }
 
@@ -168,6 +175,7 @@ func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licens
 			return err
 		}
 		warnAll(a, answer.Warnings)
+		printNotes(a, answer.Notes)
 	}
 	if err != nil {
 		return err
