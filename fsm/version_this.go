@@ -22,7 +22,9 @@ import (
 //	6  corrected rules for features with several pools and for licenses that shrink; leases that are counted
 //	   under the owner of a job; disputing and confirming the date; sessions that are exempt from authentication;
 //	   retired nodes; the periods and removals of imported debug logs; prices with dates and variants; products
-//	7  corrected rules for grace days, renewals, trade-ins, overdraft and the order of pools
+//	7  corrected rules for grace days, renewals, trade-ins, overdraft and the order of pools; the manager role;
+//	   larger tables for many tenants; products that share features; the correction of a first price
+//	8  corrected rules for lingering seats after a reduction or a renewal; licenses for named users
 const LatestVersion = lease.LatestLogVersion
 
 func toNext(lease.Command) *logv1.Command   { return nil }
