@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -13,6 +14,9 @@ func (ld *Ledger) Check() error {
 	l.checkRecords()
 	if l.err != nil {
 		return l.err
+	}
+	if ld.queue.claimsOutdated() { // a read would update them, although it holds only the shared lock
+		return errors.New("the last command left the claims of the wait queue outdated")
 	}
 	if err := ld.checkIndexes(); err != nil {
 		return err
