@@ -181,6 +181,7 @@ type AuditEntitlement struct {
 	ShareBy          uint32 `json:"share_by"`
 	ShareMaxSessions int64  `json:"share_max_sessions"`
 	ShareTotal       int64  `json:"share_total,omitempty"`
+	NamedUsers       bool   `json:"named_users,omitempty"`
 }
 
 // AuditResult is the result of a command. An empty Reason means that the command succeeded.
@@ -467,7 +468,7 @@ func auditLicense(x *lease.License) *AuditLicense {
 		a.Entitlements = append(a.Entitlements, AuditEntitlement{
 			Feature: e.Feature, Version: e.Version, Count: int64(e.Count), StartMS: int64(e.Start), ExpiryMS: int64(e.Expiry), Serial: e.Serial,
 			LifespanNS: int64(e.Profile.Lifespan), GraceNS: int64(e.Profile.Grace),
-			ShareBy: uint32(e.Share.By), ShareMaxSessions: int64(e.Share.MaxSessions), ShareTotal: int64(e.Share.Total),
+			ShareBy: uint32(e.Share.By), ShareMaxSessions: int64(e.Share.MaxSessions), ShareTotal: int64(e.Share.Total), NamedUsers: e.NamedUsers,
 		})
 	}
 	return a

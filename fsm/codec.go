@@ -385,6 +385,8 @@ func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 		return fromInstall(k.InstallLicenceV3)
 	case *logv1.Command_InstallLicenceV5:
 		return fromInstall(k.InstallLicenceV5)
+	case *logv1.Command_InstallLicenceV8:
+		return fromInstall(k.InstallLicenceV8)
 	case *logv1.Command_DisputeDate:
 		return lease.DisputeDate{Date: lease.Date(k.DisputeDate.GetDate())}
 	case *logv1.Command_FenceLostGrants:

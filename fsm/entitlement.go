@@ -17,6 +17,8 @@ import (
 func toInstall(c lease.InstallLicense) *logv1.Command {
 	x := &logv1.InstallLicence{Licence: toLicense(&c.Licence), Replace: c.Replace, By: c.By}
 	switch {
+	case slices.ContainsFunc(c.Licence.Entitlements, func(e lease.Entitlement) bool { return e.NamedUsers }):
+		return &logv1.Command{Kind: &logv1.Command_InstallLicenceV8{InstallLicenceV8: x}}
 	case c.Licence.Final, c.Licence.Revoked, c.Licence.Partition != 0, len(c.Licence.Files()) > 1, slices.ContainsFunc(c.Licence.Entitlements, lineNeedsVersion5):
 		return &logv1.Command{Kind: &logv1.Command_InstallLicenceV5{InstallLicenceV5: x}}
 	case c.By != "", slices.ContainsFunc(c.Licence.Entitlements, lineNeedsVersion4):
@@ -83,7 +85,7 @@ func toTerms(t *lease.Terms) *logv1.Terms {
 	x := &logv1.Terms{
 		Uncounted: t.Uncounted, BorrowHours: int64(t.BorrowHours), LingerMin: int64(t.LingerMin),
 		IdleFloor: int64(t.IdleFloor), MinCheckout: int64(t.MinCheckout), Variant: t.Variant, Suite: t.Suite,
-		MaxLeaseTime: int64(t.MaxLeaseTime), NoBorrowReclaim: t.NoBorrowReclaim, EndAtExpiry: t.EndAtExpiry,
+		MaxLeaseTime: int64(t.MaxLeaseTime), NoBorrowReclaim: t.NoBorrowReclaim, EndAtExpiry: t.EndAtExpiry, NamedUsers: t.NamedUsers,
 	}
 	if d := t.Draw; d != (lease.Draw{}) {
 		x.Draw = &logv1.Draw{Of: d.Of, Cost: int64(d.Cost), Per: int64(d.Per), Suite: d.Suite, Version: d.Version}
@@ -96,6 +98,7 @@ func fromTerms(x *logv1.Terms) lease.Terms {
 		Uncounted: x.GetUncounted(), BorrowHours: int(x.GetBorrowHours()), LingerMin: time.Duration(x.GetLingerMin()),
 		IdleFloor: time.Duration(x.GetIdleFloor()), MinCheckout: time.Duration(x.GetMinCheckout()), Variant: x.GetVariant(), Suite: x.GetSuite(),
 		MaxLeaseTime: time.Duration(x.GetMaxLeaseTime()), NoBorrowReclaim: x.GetNoBorrowReclaim(), EndAtExpiry: x.GetEndAtExpiry(),
+		NamedUsers: x.GetNamedUsers(),
 	}
 	if d := x.GetDraw(); d != nil {
 		t.Draw = lease.Draw{Of: d.Of, Cost: int(d.Cost), Per: int(d.Per), Suite: d.Suite, Version: d.Version}

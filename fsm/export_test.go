@@ -66,6 +66,13 @@ func EveryCommand() []lease.Command {
 			raise.Version = FirstVersion // a higher version could stop the node that applies it
 		}
 		out = append(out, v.Interface().(lease.Command))
+		if install, ok := c.(*lease.InstallLicense); ok { // also add the command without the field of log version 8
+			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
+			for i := range install.Licence.Entitlements {
+				install.Licence.Entitlements[i].NamedUsers = false
+			}
+			out = append(out, *install)
+		}
 		if install, ok := c.(*lease.InstallLicense); ok { // also add the command without the fields of log version 5
 			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
 			for i := range install.Licence.Entitlements {

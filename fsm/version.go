@@ -82,6 +82,7 @@ var since = map[protowire.Number]uint32{
 	211: 6, // set_products
 	212: 6, // apply_policy_with_text
 	230: 7, // create_token_v7
+	240: 8, // install_licence_v8
 }
 
 // Needs returns the log version that a cluster must have before the command may be proposed. If the command is missing

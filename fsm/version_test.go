@@ -75,6 +75,9 @@ func TestEveryKindOfCommandDeclaresItsMinimumLogVersion(t *testing.T) {
 			if c.Licence.Entitlements[0].MaxLeaseTime != 0 {
 				want = 5
 			}
+			if c.Licence.Entitlements[0].NamedUsers {
+				want = 8
+			}
 		}
 		if strings.Contains(fmt.Sprintf("%+v", cmd), "Bound:true") {
 			want = fsm.AcceptVersion

@@ -80,14 +80,15 @@
 //	max-lease-time    The upper bound on a lease's TTL plus grace period. It overrides any policy.
 //	borrow-reclaim    "off" stops operators from freeing a borrowed seat before its term ends.
 //	end-at-expiry     "yes" ends running leases when the license no longer covers their seats.
+//	named-users       "yes" makes the count a number of people, whom the customer's policy names.
 //	issued            The issue date of this block, if it differs from the file's.
 //	supersedes        Names of features of the same vendor and tenant. Once this block starts, it
 //	                  replaces their entitlements that have an earlier issue date.
 //	variant           Free text. Seats of different variants are kept in separate pools.
 //	#@attribute       KEY=value, which policy rules can use to select the block. Repeatable.
 //
-// In a signed file, the keys max-lease-time, borrow-reclaim, end-at-expiry and final have the prefix "#@", so that
-// earlier SDKs skip them as comments. Sign adds the prefix.
+// In a signed file, the keys max-lease-time, borrow-reclaim, end-at-expiry, named-users and final have the prefix "#@",
+// so that earlier SDKs skip them as comments. Sign adds the prefix.
 //
 // # Dates
 //

@@ -99,6 +99,7 @@ func formatTerms(e *lease.Entitlement, line func(key, value string)) {
 	some(e.MaxLeaseTime != 0, termPrefix+maxLeaseTimeKey, formatSpan(e.MaxLeaseTime))
 	some(e.NoBorrowReclaim, termPrefix+borrowReclaimKey, offWord)
 	some(e.EndAtExpiry, termPrefix+endAtExpiryKey, yesWord)
+	some(e.NamedUsers, termPrefix+namedUsersKey, yesWord)
 	some(e.Issued != 0, "issued", formatDay(e.Issued))
 	some(len(e.Supersedes) > 0, "supersedes", strings.Join(e.Supersedes, " "))
 	some(e.Variant != "", "variant", e.Variant)

@@ -96,7 +96,7 @@ func TestMachineLicenseHasOnlyTermsThatNeedNoServer(t *testing.T) {
 		"revocation":         document[:strings.Index(document, "feature:")] + "revoked: yes\n",
 	}
 	for _, term := range []string{"profile: lan", "share: none", "tokens: 1 of units", "overdraft: 1", "borrow: 1h", "linger: 1m", "idle-floor: 1m",
-		"min-checkout: 1m", "max-lease-time: 1h", "#@borrow-reclaim: off", "issued: 2026-01-01", "supersedes: draw"} {
+		"min-checkout: 1m", "max-lease-time: 1h", "#@borrow-reclaim: off", "issued: 2026-01-01", "supersedes: draw", "named-users: yes"} {
 		refused[term] = document + term + "\n"
 	}
 	for name, text := range refused {

@@ -23,13 +23,14 @@ const (
 	maxLeaseTimeKey  = "max-lease-time"
 	borrowReclaimKey = "borrow-reclaim"
 	endAtExpiryKey   = "end-at-expiry"
+	namedUsersKey    = "named-users"
 	finalKey         = "final"
 
 	// revokedKey has no prefix, because a revocation never reaches an SDK, and an earlier server must refuse it.
 	revokedKey = "revoked"
 )
 
-var prefixedTerms = []string{maxLeaseTimeKey, borrowReclaimKey, endAtExpiryKey, finalKey}
+var prefixedTerms = []string{maxLeaseTimeKey, borrowReclaimKey, endAtExpiryKey, namedUsersKey, finalKey}
 
 // termOf returns the key of a line that starts with one of prefixedTerms. It returns "" for any other line, including
 // a line that already has the "#@" prefix.
@@ -123,6 +124,7 @@ var featureKeys = []key[lease.Entitlement]{
 	}},
 	{name: borrowReclaimKey, optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.NoBorrowReclaim, err = parseIsOff(v); return err }},
 	{name: endAtExpiryKey, optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.EndAtExpiry, err = parseYes(v); return err }},
+	{name: namedUsersKey, optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.NamedUsers, err = parseYes(v); return err }},
 	{name: "issued", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Issued, err = ParseDay(v); return err }},
 	{name: "supersedes", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Supersedes, err = parseNames(v); return err }},
 	{name: attributeKey, optional: true, repeated: true, set: addAttribute},

@@ -70,3 +70,46 @@ func TestInvalidMaxLeaseTimeAndBorrowReclaimTermsAreRejected(t *testing.T) {
 		}
 	}
 }
+
+func namedDocument(heading string, lines ...string) []byte {
+	header, _, _ := strings.Cut(withVendorTerms, "feature:")
+	return []byte(header + heading + "\nversion: 1\nexpiry: never\nserial: s\nnamed-users: yes\n" + strings.Join(lines, "\n") + "\n")
+}
+
+func TestSignWritesNamedUsersAsAComment(t *testing.T) {
+	private, public, err := GenerateKey("acme")
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := Sign(namedDocument("suite: studio", "count: 5", "share: user max 8 total 8", "component: paint"), private)
+	if err != nil || !strings.Contains(string(file), "\n#@named-users: yes\n") {
+		t.Fatalf("%v:\n%s", err, file)
+	}
+	if l, err := Verify(file, []string{public}); err != nil || !l.Entitlements[0].NamedUsers {
+		t.Errorf("%v: %+v", err, l)
+	}
+}
+
+func TestSignRefusesNamedUsersWithTermsThatWouldServeMorePeople(t *testing.T) {
+	private, _, err := GenerateKey("acme")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const share = "share: user max 8 total 8"
+	for _, c := range []struct {
+		document []byte
+		advice   string
+	}{
+		{namedDocument("feature: cad", "count: 5"), "share: user max"},
+		{namedDocument("feature: cad", "count: 5", "share: user max 8"), "share: user max"},
+		{namedDocument("feature: cad", "count: 5", "share: user max 4 total 8"), "share: user max"},
+		{namedDocument("feature: cad", "count: 5", share, "tokens: 1 of units"), "tokens"},
+		{namedDocument("feature: cad", "count: 5", share, "overdraft: 1"), "overdraft"},
+		{namedDocument("feature: cad", "count: uncounted", share), "uncounted"},
+		{namedDocument("package: office", "count: 5", share, "component: paint"), "package"},
+	} {
+		if _, err := Sign(c.document, private); err == nil || !strings.Contains(err.Error(), c.advice) || !strings.Contains(err.Error(), "named") {
+			t.Errorf("got %v, want an error with %q for:\n%s", err, c.advice, c.document)
+		}
+	}
+}

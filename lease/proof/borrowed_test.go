@@ -119,3 +119,16 @@ func TestVerifierAddsUpLicenseEntriesThatOldServersPutIntoOnePool(t *testing.T) 
 	s.take("ann")
 	s.want("the second seat", s.take("bob"), genuine)
 }
+
+// A server of log version 7 puts named and floating entries into one pool.
+func TestVerifierAddsUpNamedAndFloatingEntries(t *testing.T) {
+	s := newSite(t)
+	const entry = "feature: cad; count: 1; share: user max 2 total 2"
+	s.install(vendor, "a", entry, entry+"; named-users: yes")
+	l := s.ledger.Licenses("")[0]
+	l.Entitlements = []lease.Entitlement{l.Entitlements[0], l.Entitlements[1]}
+	l.Entitlements[1].NamedUsers = false
+	s.apply(lease.InstallLicense{Licence: l, Replace: true})
+	s.take("ann")
+	s.want("the second seat", s.take("bob"), genuine)
+}

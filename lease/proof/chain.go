@@ -130,6 +130,7 @@ func pooledTerms(t lease.Terms) lease.Terms {
 	t.MaxLeaseTime = 0
 	t.NoBorrowReclaim = false
 	t.EndAtExpiry = false
+	t.NamedUsers = false
 	return t
 }
 

@@ -25,7 +25,7 @@ func License(l lease.License, standings []lease.Standing, now lease.Date) *pb.Li
 			GraceMs: Millis(e.Profile.Grace), Share: license.FormatShare(e.Share), State: state.String(),
 			Uncounted: e.Uncounted, GraceDays: uint32(e.GraceDays), Overdraft: int32(e.Overdraft), BorrowHours: uint32(e.BorrowHours),
 			LingerMs: Millis(e.LingerMin), IdleFloorMs: Millis(e.IdleFloor), MinCheckoutMs: Millis(e.MinCheckout),
-			MaxLeaseTimeMs: Millis(e.MaxLeaseTime), NoBorrowReclaim: e.NoBorrowReclaim, EndAtExpiry: e.EndAtExpiry,
+			MaxLeaseTimeMs: Millis(e.MaxLeaseTime), NoBorrowReclaim: e.NoBorrowReclaim, EndAtExpiry: e.EndAtExpiry, NamedUsers: e.NamedUsers,
 			Lineage: &pb.LicenseLineage{Issued: Date(e.Issued), Supersedes: e.Supersedes, Tz: license.FormatZone(e.Zone), Variant: e.Variant, Attributes: e.Attributes},
 		}
 		if e.GraceDays > 0 {

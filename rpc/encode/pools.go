@@ -58,7 +58,7 @@ func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
 	}
 	out.Terms = &pb.PoolTerms{
 		Variant: p.Variant, LingerMs: Millis(p.LingerMin), IdleFloorMs: Millis(p.IdleFloor), MinCheckoutMs: Millis(p.MinCheckout), Suite: p.Suite,
-		MaxLeaseTimeMs: Millis(p.MaxLeaseTime), NoBorrowReclaim: p.NoBorrowReclaim, EndAtExpiry: p.EndAtExpiry,
+		MaxLeaseTimeMs: Millis(p.MaxLeaseTime), NoBorrowReclaim: p.NoBorrowReclaim, EndAtExpiry: p.EndAtExpiry, NamedUsers: p.NamedUsers,
 	}
 	for _, x := range p.Provenances {
 		out.Terms.SignedBy = append(out.Terms.SignedBy, strings.Fields(x.Keys)...)

@@ -43,6 +43,8 @@ const (
 	CollidingNames
 	// WrongClocks makes the leader's wall clock jump.
 	WrongClocks
+	// NamedUsers adds license lines for named users, and include rules that name those users.
+	NamedUsers
 	// Malformed sets single fields of commands to values that no correct client sends.
 	Malformed
 
@@ -82,6 +84,8 @@ type Generator struct {
 	variants []string
 	// collidingNames selects the licenses of CollidingNames for the whole program.
 	collidingNames bool
+	// named lists the features and suites that are usually licensed for named users.
+	named []string
 	// busy programs have fewer seats and slower time, so that more requests are refused or wait.
 	busy bool
 	// customer is nil unless the program has one of the scopes in purchases.go.
@@ -119,6 +123,7 @@ func New(r *proptest.Run, cluster Cluster, scope Scope, tenants ...string) *Gene
 	g.busy = g.customer != nil || r.OneIn(2)
 	g.features = g.chooseFeatures()
 	g.variants = g.chooseVariants()
+	g.named = g.chooseNamed()
 	for _, kind := range stepKinds {
 		if g.has(kind.needs) {
 			g.kinds = append(g.kinds, kind)

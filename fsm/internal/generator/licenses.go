@@ -270,6 +270,7 @@ func (g *Generator) license(t *tenant, id string) lease.InstallLicense {
 	}
 	for i := range l.Entitlements {
 		l.Entitlements[i].Serial = fmt.Sprint(t.name, "-", id, "-", i)
+		g.sometimesNamed(&l.Entitlements[i])
 		if g.has(Editions) {
 			l.Entitlements[i].Attributes = []string{"SN=" + id}
 		}

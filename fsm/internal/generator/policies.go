@@ -40,6 +40,7 @@ func (g *Generator) applyPolicy(t *tenant) lease.Command {
 		p.Rules = g.purchaseRules()
 		most = 2
 	}
+	p.Rules = append(p.Rules, g.namingRules()...)
 	for range r.Between(0, most) {
 		p.Rules = append(p.Rules, g.rule())
 	}

@@ -10,6 +10,9 @@ import (
 // forVersion removes from a command what a log version does not support. It returns false if a leader still could
 // not propose the command.
 func forVersion(cmd lease.Command, version uint32) (lease.Command, bool) {
+	if install, ok := cmd.(lease.InstallLicense); ok && version < 8 {
+		cmd = editLines(install, func(e *lease.Entitlement) { e.NamedUsers = false })
+	}
 	if checkout, ok := cmd.(lease.Checkout); ok && version < 6 {
 		checkout.UserVerified = false
 		cmd = checkout

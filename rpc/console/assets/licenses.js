@@ -67,7 +67,7 @@ async function saveRequest(app) {
 const columns = (app) => [
   { name: 'Feature', text: (l) => l.feature, detail: (l) => l.version, link: (l) => featurePage(app.status, { ...l, vendor: l.license.vendor }) },
   tenantColumn(app),
-  { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'uncounted') },
+  { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'uncounted'), detail: (l) => (l.named_users ? 'named users' : '') },
   { name: 'Expires', kind: 'ends', text: (l) => lastDay(l.expiry, l.lineage?.tz), level: (l) => l.level },
   { name: 'State', level: (l) => l.level,
     text: (l) => (l.level && l.state === 'valid' ? `expires ${howSoon(l.expiry, l.lineage?.tz ?? '', today(app.status))}` : words(l.state)) },

@@ -65,7 +65,7 @@ function columns(app, charted) {
   };
   return [
     { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => featurePage(app.status, p),
-      detail: (p) => joined(poolVersion(p), multiTenant(app.status) && p.tenant, p.vendor) },
+      detail: (p) => joined(poolVersion(p), multiTenant(app.status) && p.tenant, p.vendor, p.terms?.named_users && 'named users') },
     { name: 'Server', kind: 'name', optional: true, text: (p) => serverName(p.external), detail: staleness, level: (p) => (p.external?.stale ? 'warn' : '') },
     { name: 'Paid with', optional: true, text: payment, link: (p) => (p.draw ? featurePage(app.status, { ...p, feature: p.draw.feature }) : '') },
     { name: 'Utilization', kind: 'wide', by: 'use', value: fullness, make: bar },

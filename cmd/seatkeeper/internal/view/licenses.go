@@ -103,6 +103,7 @@ func featureTerms(l *pb.License, f *pb.LicenseFeature) string {
 		terms = append(terms, fmt.Sprintf("%d of %s a seat", k.Cost, k.Feature))
 	}
 	line := f.Lineage
+	addIf(f.NamedUsers, "named users")
 	addIf(f.GraceDays > 0, "%s of grace", cli.Plural(f.GraceDays, "day"))
 	addIf(f.Overdraft > 0, "overdraft %d", f.Overdraft)
 	addIf(f.BorrowHours > 0, "borrow %dh", f.BorrowHours)
@@ -146,6 +147,7 @@ func poolNotes(p *pb.PoolStatus, all []*pb.PoolStatus) string {
 		addIf(first.Seats < p.Total, "%d end after %s", first.Seats, ExpiryOf(first.At, first.Tz))
 	}
 	addIf(p.GetTerms().GetSuite(), "suite")
+	addIf(p.GetTerms().GetNamedUsers(), "named users")
 	if d := p.Draw; d != nil && d.Suite {
 		notes = append(notes, "with suite "+d.Feature)
 	} else if d != nil {

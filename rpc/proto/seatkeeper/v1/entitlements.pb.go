@@ -384,7 +384,9 @@ type PoolTerms struct {
 	// The IDs of the keys that signed the pool's licenses.
 	SignedBy []string `protobuf:"bytes,9,rep,name=signed_by,json=signedBy,proto3" json:"signed_by,omitempty"`
 	// True if the pool has a license that is bound to the cluster's key.
-	Bound         bool `protobuf:"varint,10,opt,name=bound,proto3" json:"bound,omitempty"`
+	Bound bool `protobuf:"varint,10,opt,name=bound,proto3" json:"bound,omitempty"`
+	// True if the seats are only for the users whom the policy's `include` rules name.
+	NamedUsers    bool `protobuf:"varint,11,opt,name=named_users,json=namedUsers,proto3" json:"named_users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -485,6 +487,13 @@ func (x *PoolTerms) GetSignedBy() []string {
 func (x *PoolTerms) GetBound() bool {
 	if x != nil {
 		return x.Bound
+	}
+	return false
+}
+
+func (x *PoolTerms) GetNamedUsers() bool {
+	if x != nil {
+		return x.NamedUsers
 	}
 	return false
 }
@@ -676,7 +685,7 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x12\n" +
 	"\x04cost\x18\x02 \x01(\x05R\x04cost\x12\x10\n" +
 	"\x03per\x18\x03 \x01(\x05R\x03per\x12\x14\n" +
-	"\x05suite\x18\x04 \x01(\bR\x05suite\"\xd2\x02\n" +
+	"\x05suite\x18\x04 \x01(\bR\x05suite\"\xf3\x02\n" +
 	"\tPoolTerms\x12\x18\n" +
 	"\avariant\x18\x01 \x01(\tR\avariant\x12\x1b\n" +
 	"\tlinger_ms\x18\x02 \x01(\rR\blingerMs\x12\"\n" +
@@ -688,7 +697,9 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"\rend_at_expiry\x18\b \x01(\bR\vendAtExpiry\x12\x1b\n" +
 	"\tsigned_by\x18\t \x03(\tR\bsignedBy\x12\x14\n" +
 	"\x05bound\x18\n" +
-	" \x01(\bR\x05bound\"x\n" +
+	" \x01(\bR\x05bound\x12\x1f\n" +
+	"\vnamed_users\x18\v \x01(\bR\n" +
+	"namedUsers\"x\n" +
 	"\aPoolEnd\x12\x14\n" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\tR\x02at\x12\x0e\n" +

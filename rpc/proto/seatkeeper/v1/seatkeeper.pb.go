@@ -3646,7 +3646,9 @@ type LicenseFeature struct {
 	// True if operators may not free a borrowed seat before its borrow period expires.
 	NoBorrowReclaim bool `protobuf:"varint,51,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
 	// True if running leases end when the entry expires, or is revoked, removed or reduced.
-	EndAtExpiry   bool `protobuf:"varint,52,opt,name=end_at_expiry,json=endAtExpiry,proto3" json:"end_at_expiry,omitempty"`
+	EndAtExpiry bool `protobuf:"varint,52,opt,name=end_at_expiry,json=endAtExpiry,proto3" json:"end_at_expiry,omitempty"`
+	// True if `count` is a number of people, whom the policy's `include` rules name.
+	NamedUsers    bool `protobuf:"varint,53,opt,name=named_users,json=namedUsers,proto3" json:"named_users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3838,6 +3840,13 @@ func (x *LicenseFeature) GetNoBorrowReclaim() bool {
 func (x *LicenseFeature) GetEndAtExpiry() bool {
 	if x != nil {
 		return x.EndAtExpiry
+	}
+	return false
+}
+
+func (x *LicenseFeature) GetNamedUsers() bool {
+	if x != nil {
+		return x.NamedUsers
 	}
 	return false
 }
@@ -4645,7 +4654,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x05final\x18\t \x01(\bR\x05final\x12\x18\n" +
 	"\arevoked\x18\n" +
 	" \x01(\bR\arevoked\x12\x1b\n" +
-	"\tsigned_by\x18\v \x03(\tR\bsignedBy\"\x92\x06\n" +
+	"\tsigned_by\x18\v \x03(\tR\bsignedBy\"\xb3\x06\n" +
 	"\x0eLicenseFeature\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -4672,7 +4681,9 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\alineage\x181 \x01(\v2\x1d.seatkeeper.v1.LicenseLineageR\alineage\x12)\n" +
 	"\x11max_lease_time_ms\x182 \x01(\rR\x0emaxLeaseTimeMs\x12*\n" +
 	"\x11no_borrow_reclaim\x183 \x01(\bR\x0fnoBorrowReclaim\x12\"\n" +
-	"\rend_at_expiry\x184 \x01(\bR\vendAtExpiry\"j\n" +
+	"\rend_at_expiry\x184 \x01(\bR\vendAtExpiry\x12\x1f\n" +
+	"\vnamed_users\x185 \x01(\bR\n" +
+	"namedUsers\"j\n" +
 	"\x12LicenseListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +

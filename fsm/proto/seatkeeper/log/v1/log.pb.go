@@ -216,6 +216,7 @@ type Command struct {
 	//	*Command_RaiseVersion
 	//	*Command_SetNote
 	//	*Command_InstallLicenceV5
+	//	*Command_InstallLicenceV8
 	//	*Command_CancelWaiter
 	//	*Command_LiftFence
 	//	*Command_SetPrices
@@ -615,6 +616,15 @@ func (x *Command) GetInstallLicenceV5() *InstallLicence {
 	return nil
 }
 
+func (x *Command) GetInstallLicenceV8() *InstallLicence {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_InstallLicenceV8); ok {
+			return x.InstallLicenceV8
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetCancelWaiter() *CancelWaiter {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_CancelWaiter); ok {
@@ -988,6 +998,11 @@ type Command_InstallLicenceV5 struct {
 	InstallLicenceV5 *InstallLicence `protobuf:"bytes,150,opt,name=install_licence_v5,json=installLicenceV5,proto3,oneof"`
 }
 
+type Command_InstallLicenceV8 struct {
+	// Installs a license for named users. It needs log version 8.
+	InstallLicenceV8 *InstallLicence `protobuf:"bytes,240,opt,name=install_licence_v8,json=installLicenceV8,proto3,oneof"`
+}
+
 type Command_CancelWaiter struct {
 	CancelWaiter *CancelWaiter `protobuf:"bytes,151,opt,name=cancel_waiter,json=cancelWaiter,proto3,oneof"`
 }
@@ -1162,6 +1177,8 @@ func (*Command_RaiseVersion) isCommand_Kind() {}
 func (*Command_SetNote) isCommand_Kind() {}
 
 func (*Command_InstallLicenceV5) isCommand_Kind() {}
+
+func (*Command_InstallLicenceV8) isCommand_Kind() {}
 
 func (*Command_CancelWaiter) isCommand_Kind() {}
 
@@ -3294,12 +3311,14 @@ type Terms struct {
 	Draw        *Draw                  `protobuf:"bytes,7,opt,name=draw,proto3" json:"draw,omitempty"`
 	// Set if the seats belong to a suite.
 	Suite bool `protobuf:"varint,8,opt,name=suite,proto3" json:"suite,omitempty"`
-	// This field and the following ones were added in log version 5.
+	// This field and the next two were added in log version 5.
 	MaxLeaseTime    int64 `protobuf:"varint,9,opt,name=max_lease_time,json=maxLeaseTime,proto3" json:"max_lease_time,omitempty"`
 	NoBorrowReclaim bool  `protobuf:"varint,10,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
 	EndAtExpiry     bool  `protobuf:"varint,11,opt,name=end_at_expiry,json=endAtExpiry,proto3" json:"end_at_expiry,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Added in log version 8.
+	NamedUsers    bool `protobuf:"varint,12,opt,name=named_users,json=namedUsers,proto3" json:"named_users,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Terms) Reset() {
@@ -3405,6 +3424,13 @@ func (x *Terms) GetNoBorrowReclaim() bool {
 func (x *Terms) GetEndAtExpiry() bool {
 	if x != nil {
 		return x.EndAtExpiry
+	}
+	return false
+}
+
+func (x *Terms) GetNamedUsers() bool {
+	if x != nil {
+		return x.NamedUsers
 	}
 	return false
 }
@@ -5474,7 +5500,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xf4 \n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xc8!\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5514,7 +5540,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x0fapply_policy_by\x18h \x01(\v2\x1e.seatkeeper.log.v1.ApplyPolicyH\x00R\rapplyPolicyBy\x12G\n" +
 	"\rraise_version\x18\x82\x01 \x01(\v2\x1f.seatkeeper.log.v1.RaiseVersionH\x00R\fraiseVersion\x125\n" +
 	"\bset_note\x18\x8c\x01 \x01(\v2\x17.seatkeeper.log.v1.NoteH\x00R\asetNote\x12R\n" +
-	"\x12install_licence_v5\x18\x96\x01 \x01(\v2!.seatkeeper.log.v1.InstallLicenceH\x00R\x10installLicenceV5\x12G\n" +
+	"\x12install_licence_v5\x18\x96\x01 \x01(\v2!.seatkeeper.log.v1.InstallLicenceH\x00R\x10installLicenceV5\x12R\n" +
+	"\x12install_licence_v8\x18\xf0\x01 \x01(\v2!.seatkeeper.log.v1.InstallLicenceH\x00R\x10installLicenceV8\x12G\n" +
 	"\rcancel_waiter\x18\x97\x01 \x01(\v2\x1f.seatkeeper.log.v1.CancelWaiterH\x00R\fcancelWaiter\x12>\n" +
 	"\n" +
 	"lift_fence\x18\x98\x01 \x01(\v2\x1c.seatkeeper.log.v1.LiftFenceH\x00R\tliftFence\x12>\n" +
@@ -5711,7 +5738,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"components\x12\x1e\n" +
 	"\n" +
 	"attributes\x180 \x03(\tR\n" +
-	"attributes\"\xfc\x02\n" +
+	"attributes\"\x9d\x03\n" +
 	"\x05Terms\x12\x1c\n" +
 	"\tuncounted\x18\x01 \x01(\bR\tuncounted\x12!\n" +
 	"\fborrow_hours\x18\x02 \x01(\x03R\vborrowHours\x12\x1d\n" +
@@ -5726,7 +5753,9 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x0emax_lease_time\x18\t \x01(\x03R\fmaxLeaseTime\x12*\n" +
 	"\x11no_borrow_reclaim\x18\n" +
 	" \x01(\bR\x0fnoBorrowReclaim\x12\"\n" +
-	"\rend_at_expiry\x18\v \x01(\bR\vendAtExpiry\"l\n" +
+	"\rend_at_expiry\x18\v \x01(\bR\vendAtExpiry\x12\x1f\n" +
+	"\vnamed_users\x18\f \x01(\bR\n" +
+	"namedUsers\"l\n" +
 	"\x04Draw\x12\x0e\n" +
 	"\x02of\x18\x01 \x01(\tR\x02of\x12\x12\n" +
 	"\x04cost\x18\x02 \x01(\x03R\x04cost\x12\x10\n" +
@@ -6007,68 +6036,69 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	52, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
 	22, // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
 	15, // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
-	54, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
-	55, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
-	59, // 41: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	63, // 42: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
-	64, // 43: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
-	65, // 44: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
-	66, // 45: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
-	47, // 46: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
-	47, // 47: seatkeeper.log.v1.Command.create_token_v7:type_name -> seatkeeper.log.v1.CreateToken
-	7,  // 48: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
-	17, // 49: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
-	42, // 50: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
-	44, // 51: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
-	56, // 52: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
-	50, // 53: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
-	7,  // 54: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
-	26, // 55: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
-	28, // 56: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
-	27, // 57: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
-	49, // 58: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
-	57, // 59: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
-	59, // 60: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
-	61, // 61: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
-	36, // 62: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
-	3,  // 63: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 64: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 65: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 66: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 67: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 68: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 69: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 70: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 71: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31, // 72: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 73: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 74: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 75: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 76: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 77: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32, // 78: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33, // 79: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35, // 80: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34, // 81: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37, // 82: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38, // 83: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39, // 84: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 85: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 86: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 87: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43, // 88: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 89: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42, // 90: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	51, // 91: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	53, // 92: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58, // 93: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
-	60, // 94: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	62, // 95: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
-	96, // [96:96] is the sub-list for method output_type
-	96, // [96:96] is the sub-list for method input_type
-	96, // [96:96] is the sub-list for extension type_name
-	96, // [96:96] is the sub-list for extension extendee
-	0,  // [0:96] is the sub-list for field type_name
+	15, // 39: seatkeeper.log.v1.Command.install_licence_v8:type_name -> seatkeeper.log.v1.InstallLicence
+	54, // 40: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
+	55, // 41: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
+	59, // 42: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
+	63, // 43: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	64, // 44: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	65, // 45: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	66, // 46: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	47, // 47: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
+	47, // 48: seatkeeper.log.v1.Command.create_token_v7:type_name -> seatkeeper.log.v1.CreateToken
+	7,  // 49: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
+	17, // 50: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
+	42, // 51: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
+	44, // 52: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
+	56, // 53: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
+	50, // 54: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
+	7,  // 55: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
+	26, // 56: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
+	28, // 57: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
+	27, // 58: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
+	49, // 59: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
+	57, // 60: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
+	59, // 61: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
+	61, // 62: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
+	36, // 63: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
+	3,  // 64: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 65: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 66: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 67: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 68: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 69: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 70: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 71: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 72: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	31, // 73: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 74: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 75: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 76: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 77: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 78: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	32, // 79: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	33, // 80: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	35, // 81: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	34, // 82: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	37, // 83: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	38, // 84: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	39, // 85: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 86: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 87: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 88: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43, // 89: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 90: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	42, // 91: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	51, // 92: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	53, // 93: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	58, // 94: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
+	60, // 95: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	62, // 96: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	97, // [97:97] is the sub-list for method output_type
+	97, // [97:97] is the sub-list for method input_type
+	97, // [97:97] is the sub-list for extension type_name
+	97, // [97:97] is the sub-list for extension extendee
+	0,  // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -6115,6 +6145,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_RaiseVersion)(nil),
 		(*Command_SetNote)(nil),
 		(*Command_InstallLicenceV5)(nil),
+		(*Command_InstallLicenceV8)(nil),
 		(*Command_CancelWaiter)(nil),
 		(*Command_LiftFence)(nil),
 		(*Command_SetPrices)(nil),
