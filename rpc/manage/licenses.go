@@ -3,6 +3,7 @@ package manage
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -59,6 +60,11 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 	if err != nil {
 		return nil, err
 	}
+	if cmd, err := fsm.EncodeCommand(lease.InstallLicense{Licence: l}); err != nil {
+		return nil, err
+	} else if err := h.s.cfg.Node.CheckVersion("this license", cmd.Needs()); err != nil {
+		return nil, err
+	}
 	var before []lease.PoolStatus
 	now := view.Header().Calendar
 	// A local read is up to date here, because the license check above has just done a linearizable read.
@@ -97,7 +103,8 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 	}
 	warnings, notes := remarksOn(ctx, view, &l)
 	endTurn()
-	applied, err := h.s.cfg.Replicate(ctx, lease.InstallLicense{Licence: l, Replace: r.GetReplace(), By: h.s.author(ctx)})
+	replace := r.GetReplace() || installedWithOtherTerms(view, &l)
+	applied, err := h.s.cfg.Replicate(ctx, lease.InstallLicense{Licence: l, Replace: replace, By: h.s.author(ctx)})
 	if err != nil {
 		return nil, err
 	}
@@ -124,6 +131,15 @@ func remarksOn(ctx context.Context, view *lease.View, l *lease.License) (warning
 		}
 	}
 	return warnings, notes
+}
+
+// installedWithOtherTerms reports whether an older leader installed the same document, and skipped terms that it did not know.
+func installedWithOtherTerms(view *lease.View, l *lease.License) bool {
+	sameTerms := func(a, b lease.Entitlement) bool { return a.Terms == b.Terms }
+	installed, _ := view.LicensesOf(l.Tenant)
+	return slices.ContainsFunc(installed, func(old lease.License) bool {
+		return old.SameDocument(l) && !slices.EqualFunc(old.Entitlements, l.Entitlements, sameTerms)
+	})
 }
 
 // licenseRefusal converts an error in a license file to a refusal with the matching reason.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
@@ -196,6 +197,9 @@ func checkLicense(ctx context.Context, c *cli.Conn, l lease.License, file []byte
 	case answer.Replaces == nil:
 		return answer, "would be installed", nil
 	case installedCopy(ctx, c, l) != nil:
+		if !slices.EqualFunc(answer.Replaces.Features, answer.License.GetFeatures(), sameEntry) {
+			return answer, "would get the terms that an older release skipped", nil
+		}
 		return answer, "is already installed", nil
 	case addsSignature(ctx, c, l):
 		return answer, "would get another signature", nil
@@ -204,6 +208,8 @@ func checkLicense(ctx context.Context, c *cli.Conn, l lease.License, file []byte
 	}
 	return answer, "", cli.Refusal(lease.Invalid, fmt.Sprintf("a different license with the ID %s is already installed: add --replace to update it", l.ID), true)
 }
+
+func sameEntry(a, b *pb.LicenseFeature) bool { return proto.Equal(a, b) }
 
 // drawPoolChanges prints one row for each feature, version, vendor and variant, with its seats and expiry before and
 // after a change. The variant's column is left out if no pool has one.

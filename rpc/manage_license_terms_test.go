@@ -1,0 +1,53 @@
+package rpc
+
+import (
+	"encoding/base64"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+)
+
+// namedLicense returns a signed license for named users, and the body of a request that has its file.
+func namedLicense(t *testing.T, signer, key string) (lease.License, string) {
+	file, err := license.Sign([]byte("seatkeeper-license/1\nlicense: named\nvendor: acme\ntenant: default\ncluster: any\nissued: 2020-01-01\n\n"+
+		"feature: render\nversion: 1\ncount: 2\nexpiry: never\nserial: r1\nshare: user max 2 total 2\nnamed-users: yes\n"), signer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := license.Verify(file, []string{key})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l, `{"file":"` + base64.StdEncoding.EncodeToString(file) + `"}`
+}
+
+func TestLicenseCheckRefusesATermThatNeedsAHigherLogVersion(t *testing.T) {
+	a, signer, key := startAPIWithVendorKey(t, 7, true)
+	_, request := namedLicense(t, signer, key)
+	if got := a.post(t, "/v1/licenses/check", request); !strings.Contains(got.text, string(apierror.NotUpgraded)) || !strings.Contains(got.text, "needs log version 8") {
+		t.Error(got.text)
+	}
+	if got := a.post(t, "/v1/licenses/check", fileRequest(t, signer, "")); got.status != http.StatusOK {
+		t.Errorf("a license without the term: %s", got.text)
+	}
+}
+
+func TestApplyingAFileAgainInstallsTheTermsThatAnOlderLeaderSkipped(t *testing.T) {
+	a, signer, key := startAPIWithVendorKey(t, 8, true)
+	l, request := namedLicense(t, signer, key)
+	l.Entitlements[0].NamedUsers = false
+	if refusal := a.node.ledger.Apply(1, lease.InstallLicense{Licence: l}).Refusal; refusal != nil {
+		t.Fatal(refusal)
+	}
+	if got := a.post(t, "/v1/licenses", request); got.status != http.StatusOK {
+		t.Fatal(got.text)
+	}
+	if list := a.get(t, "/v1/licenses?id=named"); dig(list.body, "licenses", 0, "features", 0, "named_users") != true {
+		t.Errorf("the license lacks the term: %s", list.text)
+	}
+	wantRefusal(t, a.post(t, "/v1/licenses", request), http.StatusBadRequest, lease.Invalid, "already installed")
+}
