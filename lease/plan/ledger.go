@@ -77,6 +77,7 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Ledger, error) {
 		}
 		id := strconv.Itoa(i)
 		p.Terms.Uncounted = false
+		p.NamedUsers = false // a replay measures concurrent use, and today's list says nothing about the past
 		p.Draw = lease.Draw{}
 		setup = append(setup, lease.InstallLicense{Licence: lease.License{ID: id, Vendor: p.Vendor, Tenant: lease.DefaultTenant,
 			Entitlements: []lease.Entitlement{{

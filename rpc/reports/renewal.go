@@ -90,6 +90,8 @@ func renewalNotes(s *survey, rows []*row) (notes []string) {
 	notes = append(notes, s.exclusions.describe()...)
 	note(func(x *row) bool { return x.PaidBy == "" && x.observed < minObserved },
 		fmt.Sprintf("No seats are recommended for rows that have less than %d days of usage data in the period.", minObserved/history.Day))
+	note(func(x *row) bool { return x.NoRecommendation == namedSeats },
+		"No seats are recommended for rows that have seats for named users, because concurrent use does not show how many people need one.")
 	note(func(x *row) bool { return x.GetRecommendedLow() < x.GetRecommendedHigh() },
 		"A range means that the records can be read in several ways, which the row's warning explains. A saving is that of the likely reading.")
 	note(func(x *row) bool { return x.Recommended != nil && len(x.Warnings) > 0 }, "A row whose warning puts the recommendation itself in doubt has no saving, and is left out of the total saving.")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,6 +94,40 @@ func TestRenewalReportKeepsUsagePerVendorAfterAFeatureVersionUpgrade(t *testing.
 	s.Pass(time.Hour)
 	rows, answer := s.renewal(&pb.RenewalRequest{})
 	s.want("2 4 2 1 3", len(answer.Pools), rows["acme/hpc/2.0"].Seats, rows["acme/hpc/2.0"].Peak, rows["acme/hpc/2.0"].GetHoursAtCapacity(), rows["zenith/hpc/1.0"].Peak)
+}
+
+// Five people who never work at the same time still need five named seats.
+func TestReportsRecommendNoSeatsForNamedUsers(t *testing.T) {
+	s := newEmptySite(t)
+	named := lease.Entitlement{Feature: "cad", Version: "1.0", Serial: "cad", Count: 5,
+		Share: lease.ShareRule{By: lease.MaskUser, MaxSessions: 2, Total: 2}, Terms: lease.Terms{NamedUsers: true}}
+	suite := named
+	suite.Feature, suite.Serial = "studio", "studio"
+	suite.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}}}
+	s.apply(lease.InstallLicense{Licence: lease.License{ID: "floating", Vendor: "acme", Tenant: lease.DefaultTenant,
+		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "2.0", Serial: "floating", Count: 3, Profile: lease.DefaultProfile}}}})
+	if refusal := s.Install(lease.License{ID: "named", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{named, suite}}); refusal != nil {
+		t.Fatal(refusal)
+	}
+	s.apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant,
+		Rules: []lease.Rule{{Kind: lease.RuleInclude, Feature: "studio", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}}}}})
+	s.price("cad", 100_00)
+	release := s.hold("paint", "ann", "")
+	s.Pass(time.Hour)
+	release()
+	s.Pass(fourWeeks)
+
+	rows, answer := s.renewal(&pb.RenewalRequest{})
+	s.want("true", strings.Contains(strings.Join(answer.Notes, " "), "named users"))
+	for _, name := range []string{"acme/cad/1.0", "acme/studio/1.0"} {
+		if p := rows[name]; p.Recommended != nil || p.AnnualSaving != nil || !strings.Contains(p.NoRecommendation, "named users") {
+			t.Errorf("%s: %v", name, p)
+		}
+	}
+	s.want("500 300", rows["acme/cad/1.0"].GetAnnualCost(), rows["acme/cad/2.0"].GetAnnualSaving())
+	if p := s.plan(&pb.PlanRequest{Feature: "paint"}); !strings.Contains(p.NoRecommendation, "named users") {
+		t.Errorf("the plan gives no warning: %v", p)
+	}
 }
 
 // erlangB returns the fewest seats with which the Erlang B formula predicts at most 1% refusals for the given load.

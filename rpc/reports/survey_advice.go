@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
 )
 
@@ -18,6 +19,9 @@ const (
 	// A row is a lower bound if its denials are unknown for more than this share of its time.
 	notableShare = 0.02
 )
+
+// namedSeats is the reason why a row with seats for named users has no recommendation.
+const namedSeats = "It has seats for named users. Concurrent use does not show how many people need one."
 
 // evaluate fills in the figures of a row, and says how far they can be trusted. The row's parts must have been evaluated.
 func (s *survey) evaluate(x *row, r reader, c history.Coverage, period history.Range) error {
@@ -32,6 +36,9 @@ func (s *survey) evaluate(x *row, r reader, c history.Coverage, period history.R
 	if x.observed < minObserved {
 		x.withheld = fmt.Sprintf("A recommendation needs %d days of usage data, and the period has %g.", plan.MinObservedDays, x.ObservedDays)
 	}
+	if slices.ContainsFunc(x.ownPools(), s.hasNamedSeats) {
+		x.withheld = namedSeats
+	}
 	x.recommend(x.need)
 	for _, p := range x.parts {
 		if x.product == nil && p.PaidBy == "" { // the component also has seats that are bought separately
@@ -39,6 +46,17 @@ func (s *survey) evaluate(x *row, r reader, c history.Coverage, period history.R
 		}
 	}
 	return nil
+}
+
+// hasNamedSeats reports whether the row of a pool has seats for named users. A row without a version has all versions.
+func (s *survey) hasNamedSeats(x *row) bool {
+	return slices.ContainsFunc(s.rules[x.Tenant].Pools, func(p lease.PoolStatus) bool {
+		if !p.NamedUsers || p.Feature != x.Feature || !x.feature.has(&p) {
+			return false
+		}
+		replaced := p.Total == 0 && x.licensed != 0
+		return !replaced && (x.Version == "" || p.Version == x.Version && p.Variant == x.Variant)
+	})
 }
 
 func (x *row) recommend(need plan.Recommendation) {
