@@ -54,13 +54,7 @@ func TestUpgradedLeaderRejectsRequestsThatOldFollowersDoNotSupport(t *testing.T)
 	_, version, _ := run(t, nil, "version")
 	upgraded := s.nodesLeaderLast(t)[0]
 	s.upgradeNode(t, upgraded, programUnderTest(t), strings.Fields(version)[1], currentLogVersion)
-	eventually(t, "the upgraded node leads", func() error {
-		if s.leader(t) == upgraded {
-			return nil
-		}
-		_, _, stderr := s.cli(t, "operator", "raft", "transfer-leader", upgraded.Name)
-		return fmt.Errorf("not yet: %s", stderr)
-	})
+	s.transferLeadership(t, upgraded)
 	s.expect(t, cli.ExitError1, "run cad --variant pro -- true", string(client.NotUpgraded))
 	// A checkout that names a vendor must work, because every program that has vendor keys sends such checkouts.
 	s.expect(t, 0, "run cad --vendor "+s.Vendor.VerifierKey+" -- true")
@@ -68,6 +62,17 @@ func TestUpgradedLeaderRejectsRequestsThatOldFollowersDoNotSupport(t *testing.T)
 
 	document := "seatkeeper-license/1\nlicense: terms\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n" + unsharedEntry("mesh", 1, newTerms)
 	s.expect(t, cli.ExitError1, "license apply "+s.signDocument(t, writeTempFile(t, "terms.txt", document)), string(client.NotUpgraded))
+}
+
+func (s *testCluster) transferLeadership(t *testing.T, to *dev.Node) {
+	t.Helper()
+	eventually(t, to.Name+" leads", func() error {
+		if s.leader(t) == to {
+			return nil
+		}
+		_, _, stderr := s.cli(t, "operator", "raft", "transfer-leader", to.Name)
+		return fmt.Errorf("not yet: %s", stderr)
+	})
 }
 
 // checkInKeepsABorrowedSeat checks that a check-in does not release borrowed seats. It needs 10 free seats of cad.
