@@ -81,11 +81,10 @@ func (h *namedHistory) sell() {
 	d.id += "-" + d.tenant
 	h.site.logf("install %s", d)
 	key := vendorKeys()[d.vendor]
-	file, err := license.Sign([]byte(strings.ReplaceAll(d.text(), "named-users: yes\n", "")), key.private)
+	file, err := license.Sign([]byte(d.text()), key.private)
 	must(err)
 	verified, err := license.Verify(file, []string{key.public})
 	must(err)
-	verified.Entitlements[0].NamedUsers = d.entries[0].named // TEMP
 	announced := h.site.ledger.Freeze().NamedUserFindings(&verified)
 	h.site.mustApply(lease.InstallLicense{Licence: verified, Replace: slices.ContainsFunc(h.docs, d.sameLicense)})
 	h.update(append(without(h.docs, d.sameLicense), d), h.today)

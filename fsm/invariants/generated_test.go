@@ -15,9 +15,9 @@ import (
 const (
 	// accountScope is limited to the random scenarios in which the tests can track who holds each seat (account_test.go).
 	accountScope = generator.LateExpiry | generator.Editions | generator.Lifecycle | generator.Mirrors
-	// listingScope adds changing license terms, all policy rules, faulty clients and disasters to the random scenarios of
-	// accountScope.
-	listingScope = accountScope | generator.ChangingTerms | generator.AllRules | generator.FaultyClients | generator.Disasters
+	// listingScope adds changing license terms, all policy rules, named users, faulty clients and disasters to the random
+	// scenarios of accountScope.
+	listingScope = accountScope | generator.ChangingTerms | generator.AllRules | generator.FaultyClients | generator.Disasters | generator.NamedUsers
 )
 
 // generatedCases lists the outcomes that every property test in this file must reach at least once.
@@ -76,7 +76,7 @@ func purchases(r *run) {
 		products.check(s)
 	}
 	scope := pick(r, purchaseSubjects...) | generator.LateExpiry | generator.Editions | generator.Lifecycle
-	scope |= pick(r, 0, generator.ChangingTerms|generator.AllRules)
+	scope |= pick(r, 0, generator.ChangingTerms|generator.AllRules|generator.NamedUsers)
 	g := generator.New(r.Run, c, scope, generator.Tenants...)
 	for range r.Steps(200) {
 		g.Step()

@@ -60,9 +60,11 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 	if err != nil {
 		return nil, err
 	}
-	if cmd, err := fsm.EncodeCommand(lease.InstallLicense{Licence: l}); err != nil {
+	cmd, err := fsm.EncodeCommand(lease.InstallLicense{Licence: l})
+	if err != nil {
 		return nil, err
-	} else if err := h.s.cfg.Node.CheckVersion("this license", cmd.Needs()); err != nil {
+	}
+	if err := h.s.cfg.Node.CheckVersion("this license", cmd.Needs()); err != nil {
 		return nil, err
 	}
 	var before []lease.PoolStatus

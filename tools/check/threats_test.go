@@ -59,6 +59,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestAgentHoldsAndReleasesSeatsForItsHTTPClients", "A local user takes another user's seats through the agent, or floods the agent"},
 
 	{"TestLeaderServesClientsWithBoundedMemoryDuringATrafficFlood", "An attacker sends floods, malformed data, huge requests or very slow requests"},
+	{"TestFloodOfExpensiveRequestsUsesBoundedMemoryAndSparesOtherTenants", "An attacker sends small requests that are expensive to decode"},
 	{"TestUnknownTenantsDoNotSlowDownAKnownTenant", "An attacker invents tenant names to get more capacity"},
 	{"TestLedgerStoresALimitedNumberOfSessionsThatNeverGotASeat", "An attacker creates many sessions with checkouts that are refused"},
 	{"TestConnectionLimitEvictsTheOldestUnusedConnection", "An attacker opens many connections and leaves them unused"},
