@@ -63,13 +63,8 @@ func (u *userNames) add(subject uint16, name string) {
 	u.ofSubject[subject] = append(u.ofSubject[subject], n)
 }
 
-// userNamesFor returns the numbering for the products of a vendor.
-func (t *tenantRules) userNamesFor(vendor string) *userNames {
+func (t *tenantRules) userNames(fold bool) *userNames {
 	p := t.policy
-	fold := p.foldsFor(vendor)
-	if u := t.users[oneIf(fold)]; u != nil {
-		return u
-	}
 	u := &userNames{fold: fold, number: map[string]int{}, ofSubject: map[uint16][]int{}}
 	for _, g := range p.Groups {
 		if g.Hosts {
@@ -85,7 +80,6 @@ func (t *tenantRules) userNamesFor(vendor string) *userNames {
 			u.add(t.who[i], r.Who.Name)
 		}
 	}
-	t.users[oneIf(fold)] = u
 	return u
 }
 
@@ -145,8 +139,13 @@ func (ld *Ledger) namedProducts(tenant string) map[familyKey][]poolSlot {
 
 // assignPlaces gives each named pool the list of its product, after the rules of all pools have been compiled.
 func (ld *Ledger) assignPlaces(t *tenantRules) {
+	users := map[bool]*userNames{}
 	for product, pools := range ld.namedProducts(t.policy.Tenant) { // the products are independent, so the map order does not matter
-		l := &namedList{users: t.userNamesFor(product.vendor)}
+		fold := t.policy.foldsFor(product.vendor)
+		if users[fold] == nil {
+			users[fold] = t.userNames(fold)
+		}
+		l := &namedList{users: users[fold]}
 		var rules []uint16
 		for _, i := range pools {
 			ld.rulesOf(i).list = l

@@ -40,8 +40,6 @@ type tenantRules struct {
 	reserved  map[reservedName]*reservations
 	// priorities lists the groups that have a queue priority.
 	priorities []groupPriority
-	// users holds the case-sensitive and the case-insensitive names, once a named pool needs them.
-	users [2]*userNames
 }
 
 // capShare identifies one counter of a MAX rule. A rule has a single counter, or one for each user or host if

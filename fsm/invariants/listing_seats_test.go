@@ -332,8 +332,9 @@ func checkNothingLeaks(c *cluster) {
 			uncounted[[2]string{p.Tenant, p.Feature}] = true
 		}
 	}
+	// Without a policy, nobody can use the seats of named users. Package contract checks that they are granted.
 	exhaustible := func(p lease.PoolStatus) bool {
-		return p.Draw.Of == "" && !p.Suite && !uncounted[[2]string{p.Tenant, p.Feature}]
+		return p.Draw.Of == "" && !p.Suite && !p.NamedUsers && !uncounted[[2]string{p.Tenant, p.Feature}]
 	}
 	n := 1_000_000
 	for _, p := range pools {
