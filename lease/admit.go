@@ -20,6 +20,8 @@ type usage struct {
 	reused int
 	// group identifies the seats in use that the item will share or already holds, or is 0.
 	group seatGroup
+	// lingering identifies the lingering seats that the item reuses, even if it does not share them.
+	lingering seatGroup
 	// accept is the item's restriction on pools.
 	accept Accept
 	// pays is true if the seats are license tokens or suite seats that pay for another feature. held is true if the

@@ -183,12 +183,14 @@ func (ld *Ledger) grant(index uint64, session sessionSlot, who matched, p *plan,
 
 // freeLingeringFor frees the lingering seats that a plan reuses, so that the new lease can take them.
 func (ld *Ledger) freeLingeringFor(p *plan) {
+	ld.excess.reusing = ld.applies(coveredIdleSeatsAreReused)
 	if p.lingers != 0 && p.charge == 0 {
 		ld.release(p.lingers, ReleasedLingerOver)
 	}
 	for _, slot := range ld.leasesOn(p.draw.takesOver) {
 		ld.release(slot, ReleasedLingerOver)
 	}
+	ld.excess.reusing = false
 }
 
 // writeLease stores a new lease with its seats, their payment and its fencing token.

@@ -294,6 +294,7 @@ func (ld *Ledger) mustReplace(p *plan) bool {
 func (ld *Ledger) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
 	own := usage{pool: p.pool, accept: p.item.Accept, group: seatGroup(p.charge), reused: min(p.item.Count, ld.reusedSeats(p))}
 	own.seats = p.item.Count - own.reused
+	own.lingering = ld.lingeringCharge(p)
 	left, tokens := ld.planBooked(p, line)
 	if !tokens {
 		own.booked = p.takeBooked(left, own)
@@ -440,6 +441,7 @@ func (ld *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) 
 	x := ld.pools.At(p.pool)
 	who := req.who.Principal
 	shares := ld.shares(x.Share.By, who)
+	req.scan.work += ld.workOfReuse(p.pool, who)
 	switch {
 	case x.Draw.Suite && shares && ld.planLeavingSuiteOverdraft(p, req, earlier):
 		return nil
@@ -499,7 +501,7 @@ func (ld *Ledger) lingeringFor(pool poolSlot, req *request) (found leaseSlot) {
 		if payer := ld.payerOf(charge); payer != 0 && !ld.poolIndex.valid(payer) {
 			continue
 		}
-		if !ld.mayReuse(usage{pool: pool, reused: int(ld.leases.At(slot).Count), group: seatGroup(charge)}) {
+		if !ld.mayReuse(usage{pool: pool, reused: int(ld.leases.At(slot).Count), group: seatGroup(charge)}) || !ld.mayReusePayment(ld.drawOf(charge)) {
 			continue
 		}
 		switch booking := ld.bookedPart(slot).booking(); {
@@ -532,7 +534,7 @@ func (ld *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
 	}
 	for _, payer := range payers {
 		for _, slot := range ld.lingering.of(payer, req.who.Principal) {
-			if draw := ld.drawOf(ld.leases.At(slot).Charge); !slices.ContainsFunc(ld.leasesOn(draw), ld.inUse) {
+			if draw := ld.drawOf(ld.leases.At(slot).Charge); !slices.ContainsFunc(ld.leasesOn(draw), ld.inUse) && ld.mayReusePayment(draw) {
 				p.draw.takesOver = draw
 				p.draw.freed = ld.lingeringOn(draw, p.pool)
 				return

@@ -26,7 +26,7 @@ const (
 	// rankPaysForExcess is for license tokens and suite seats that pay only for excess seats.
 	rankPaysForExcess = rankSilent + 1
 	// rankIdle is for a seat that no program uses, such as a lingering one. Idle seats are never kept while their
-	// family is overused.
+	// family is overused, but some can be reused; see coversIdle.
 	rankIdle = rankSilent + 2
 	// rankSpared is for a seat that a new log version has put in excess. EndAtExpiry ends its leases only after the tenant's
 	// licenses have changed again, so that an upgrade stops no program.
@@ -186,6 +186,13 @@ func (ld *Ledger) mayReuse(u usage) bool {
 	if mirrored != nil { // the third-party server may have granted an idle seat to someone else
 		return ld.overUse(u.pool) == 0 && !ld.grantsNothing(mirrored)
 	}
+	if ld.overUse(u.pool) > 0 && ld.applies(coveredIdleSeatsAreReused) {
+		g := cmp.Or(u.group, u.lingering)
+		if g == 0 { // an earlier item of the request was admitted to this suite seat
+			return true
+		}
+		return ld.coversIdle(u.pool, g) && (!u.accept.verifies() || ld.provable(u.pool, g))
+	}
 	seats := u.reused
 	if u.group != 0 {
 		seats = len(ld.seatsAt(u.group))
@@ -326,7 +333,7 @@ func (ld *Ledger) keepWhatFits(family []poolSlot) {
 			room = ld.roomIn(family)
 		}
 	}
-	if !ld.familyOverused(family[0]) {
+	if !ld.familyOverused(family[0]) && !ld.excess.reusing {
 		for _, pool := range family {
 			ld.keepAll(pool)
 		}

@@ -33,6 +33,8 @@ type excessIndex struct {
 	idled []groupInPool
 	// unsettled lists one pool of each family in which the current command may have made room.
 	unsettled []poolSlot
+	// reusing is true while a grant frees the lingering seats that it takes again. Their family only seems to have room.
+	reusing bool
 }
 
 // hasIdle reports whether a pool has idle seats that are not kept.

@@ -37,12 +37,13 @@ func (ld *Ledger) moveKeptSeats(family []poolSlot) (moved bool) {
 		if len(renewals) == 0 {
 			continue
 		}
+		overdraft := ld.overdraftGrantsIn(renewals)
 		for _, above := range slices.Compact([]int{ld.ownSeats(pool), 0}) { // seats with numbers beyond the count come first
 			if surplus() <= 0 {
 				break
 			}
 			for _, g := range ld.groupsAbove(pool, above, surplus()+maxUnmovable, kept) {
-				if surplus() > 0 && ld.moveGroup(g, renewals) {
+				if surplus() > 0 && ld.moveGroup(g, renewals, overdraft) {
 					moved = true
 				}
 			}
@@ -61,8 +62,9 @@ func (ld *Ledger) moveIdleSeats(family []poolSlot) (moved bool) {
 		if len(renewals) == 0 {
 			continue
 		}
+		overdraft := ld.overdraftGrantsIn(renewals)
 		for _, g := range ld.idleGroups(pool) {
-			if ld.shortage(pool) > 0 && len(ld.seatsAt(g)) <= ld.roomOf(pool) && ld.moveGroup(g, renewals) {
+			if ld.shortage(pool) > 0 && len(ld.seatsAt(g)) <= ld.roomOf(pool) && ld.moveGroup(g, renewals, overdraft) {
 				moved = true
 			}
 		}
@@ -126,9 +128,34 @@ func (ld *Ledger) chargesOf(g seatGroup) []chargeSlot {
 }
 
 // moveGroup moves a charge or draw to the first of some pools that can hold it. Only overdraft moves to overdraft, because
-// other seats would use it without being reported.
-func (ld *Ledger) moveGroup(g seatGroup, renewals []poolSlot) (moved bool) {
-	return ld.moveWithin(ld.sparePaid, g, renewals) || ld.grantedAsOverdraft(g) && ld.moveWithin(ld.spare, g, renewals)
+// other seats would use it without being reported. The overdraft seats that a pool already has take no room from paid ones.
+func (ld *Ledger) moveGroup(g seatGroup, renewals []poolSlot, overdraft map[poolSlot]int) (moved bool) {
+	if ld.moveWithin(ld.sparePaid, g, renewals) {
+		return true
+	}
+	if ld.grantedAsOverdraft(g) {
+		return ld.moveWithin(ld.spare, g, renewals)
+	}
+	besideOverdraft := func(pool poolSlot) int {
+		return max(0, ld.balance(pool)-max(0, ld.policyOverdraft(pool)-overdraft[pool]))
+	}
+	return len(overdraft) > 0 && ld.moveWithin(besideOverdraft, g, renewals)
+}
+
+// overdraftGrantsIn counts the seats of some pools that were granted as overdraft.
+func (ld *Ledger) overdraftGrantsIn(pools []poolSlot) map[poolSlot]int {
+	seats := map[poolSlot]int{}
+	for _, pool := range pools {
+		if ld.policyOverdraft(pool) == 0 || !ld.applies(overdraftLeavesPaidRoom) {
+			continue
+		}
+		for _, seat := range ld.pools.At(pool).EachSeat {
+			if g := seat.group(); g != 0 && ld.grantedAsOverdraft(g) {
+				seats[pool]++
+			}
+		}
+	}
+	return seats
 }
 
 func (ld *Ledger) moveWithin(roomIn func(poolSlot) int, g seatGroup, renewals []poolSlot) (moved bool) {

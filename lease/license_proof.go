@@ -115,7 +115,11 @@ func (ld *Ledger) backing(pool poolSlot, seats []uint32, pin *Pin) Backing {
 // provable reports whether the proof for a new lease on seats that are in use would pass verification.
 func (ld *Ledger) provable(pool poolSlot, g seatGroup) bool {
 	highest := ld.poolIndex.highestSeat(pool)
-	return int(slices.Max(ld.seatsAt(g))) <= highest || ld.keptSeats(pool) <= highest && !ld.hasHadOtherSigners(pool)
+	licensed := highest
+	if ld.applies(coveredIdleSeatsAreReused) && ld.rankOf(g) == rankIdle { // license tokens and suite seats have their own proof
+		licensed = ld.capacity(pool)
+	}
+	return int(slices.Max(ld.seatsAt(g))) <= highest || ld.keptSeats(pool) <= licensed && !ld.hasHadOtherSigners(pool)
 }
 
 func (ld *Ledger) borrowedDuring(pool poolSlot, pin *Pin) []BorrowedSeats {

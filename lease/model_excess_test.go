@@ -51,7 +51,26 @@ func (m *model) mayJoin(p *modelPool, charge string) bool {
 	if !m.idle(p, charge) || !slices.ContainsFunc(m.family(p), overused) {
 		return true
 	}
-	return !overused(p) && len(p.charges[charge]) <= m.room(p)
+	if !overused(p) {
+		return len(p.charges[charge]) <= m.room(p)
+	}
+	return slices.Contains(m.coveredIdle(p), charge)
+}
+
+// coveredIdle returns the idle groups of shared seats that fit into an overused pool. Those that end last come first.
+func (m *model) coveredIdle(p *modelPool) (covered []string) {
+	leases := slices.DeleteFunc(slices.Clone(m.leases), func(l *modelLease) bool { return l.pool != p || !m.idle(p, l.charge) })
+	slices.SortFunc(leases, func(x, y *modelLease) int {
+		return cmp.Or(cmp.Compare(y.replacedUntil, x.replacedUntil), cmp.Compare(y.ID, x.ID))
+	})
+	room := min(m.unused(p), m.room(p))
+	for _, l := range leases {
+		if seats := len(p.charges[l.charge]); seats <= room && !slices.Contains(covered, l.charge) {
+			covered = append(covered, l.charge)
+			room -= seats
+		}
+	}
+	return covered
 }
 
 // room returns how many more seats of a pool the licenses could cover. A license covers its own version and lower ones.

@@ -25,10 +25,11 @@ const (
 	// commands can share one log entry.
 	backlogWork = serveWork / 64
 
-	workOfRequest = 4  // looking up a waiter and matching it against the policy
-	workOfAdmit   = 3  // planning an item in one pool
-	workOfGrant   = 70 // granting an item, and removing it from its waitlists
-	wantsPerWork  = 16 // passing over wants on a waitlist
+	workOfRequest  = 4  // looking up a waiter and matching it against the policy
+	workOfAdmit    = 3  // planning an item in one pool
+	workOfGrant    = 70 // granting an item, and removing it from its waitlists
+	workOfIdleSeat = 6  // comparing an idle seat of an overused pool with a user's own
+	wantsPerWork   = 16 // passing over wants on a waitlist
 )
 
 // retry records why a queue entry is scheduled. A snapshot stores it together with the entry's slot.

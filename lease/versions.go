@@ -277,6 +277,15 @@ const (
 	// firstPriceCanBeCorrected lets a change on the day of the first price or seat count replace that entry. Before log
 	// version 7, the first entry remained in force for all closed months.
 	firstPriceCanBeCorrected ruleChange = 7
+
+	// Log version 8: lingering seats.
+
+	// coveredIdleSeatsAreReused lets users reuse as many lingering seats of an overused pool as its licenses cover. Before log
+	// version 8, none of them could be reused.
+	coveredIdleSeatsAreReused ruleChange = 8
+	// overdraftLeavesPaidRoom lets a paid seat move to a renewal even if an overdraft seat has moved there first. Before log
+	// version 8, the overdraft seat took the paid seat's room.
+	overdraftLeavesPaidRoom ruleChange = 8
 )
 
 // mechanisms holds the parts of the ledger that a log version has replaced as a whole.
@@ -354,7 +363,7 @@ func (ld *Ledger) SetLogVersion(v uint32) error {
 	}
 	if begins(seatsFollowTheirProduct) {
 		ld.migrateSeatsV6()
-	} else {
+	} else if !before.applies(seatsFollowTheirProduct) { // choosing again would end the leases on spared seats
 		ld.chooseAllExcess()
 	}
 	ld.rebook() // older rules may have left bookings in pools without a license
