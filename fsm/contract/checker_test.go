@@ -12,6 +12,7 @@ type rule string
 const (
 	grantsFit       rule = "a grant must fit the seats sold"
 	noNeedlessDeny  rule = "a request that a seat can serve must be granted"
+	ownersReturn    rule = "a lingering seat that is not in excess must serve its owner"
 	overdraftIsLast rule = "overdraft must be used only if no paid seat is free"
 	coveredContinue rule = "a program that the contract covers must keep its seat"
 	uncoveredEnd    rule = "end-at-expiry must end a program that no license covers"

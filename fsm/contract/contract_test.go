@@ -3,6 +3,7 @@ package contract
 import (
 	"flag"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/internal/proptest"
@@ -13,9 +14,10 @@ var avoidable = flag.Int("avoidable", 0, "print the share of avoidable denials i
 
 func TestProperties(t *testing.T) {
 	proptest.Test(t, "go test ./fsm/contract", []proptest.Property{
-		{Name: "TheLedgerGrantsWhatWasSold", Run: setup{logVersion: lease.LatestLogVersion}.run, Seeds: 3000},
-		{Name: "NamedSeatsGoToTheUsersWithAPlace", Run: playNamedHistory, Seeds: 3000,
+		{Name: "NamedSeatsGoToTheUsersWithAPlace", Run: playNamedHistory, Seeds: 1500, Weight: 2,
 			Cases: []string{"a grant from a named pool", "a denial of a user with a place", "a booking of a floating seat"}},
+		{Name: "TheLedgerGrantsWhatWasSold", Run: setup{logVersion: lease.LatestLogVersion}.run, Seeds: 3000, Weight: 4},
+		{Name: "AHigherVersionChangesNoAnswer", Run: setup{logVersion: lease.LatestLogVersion}.runTwins, Seeds: 1500},
 	})
 }
 
@@ -33,6 +35,7 @@ func TestCheckerFindsFaults(t *testing.T) {
 		broken []rule
 	}{
 		"log version 6":     {setup{logVersion: 6}, []rule{grantsFit, noNeedlessDeny, overdraftIsLast, seatsMove}},
+		"log version 7":     {setup{logVersion: 7}, []rule{ownersReturn}},
 		"one seat too many": {setup{logVersion: lease.LatestLogVersion, extraSeats: 1}, []rule{grantsFit}},
 		"one seat too few":  {setup{logVersion: lease.LatestLogVersion, extraSeats: -1}, []rule{noNeedlessDeny, coveredContinue}},
 	} {
@@ -48,6 +51,25 @@ func TestCheckerFindsFaults(t *testing.T) {
 				t.Errorf("no history broke these rules: %q", missing)
 			}
 		})
+	}
+}
+
+func TestTwinsDifferAtLogVersion7(t *testing.T) {
+	twins := proptest.Property{Run: setup{logVersion: 7}.runTwins}
+	for seed := uint64(1); seed <= 1000; seed++ {
+		if failure := twins.Try(seed); failure != nil && strings.Contains(failure.String(), twinsDiffer) {
+			return
+		}
+	}
+	t.Error("the twins agree in every history")
+}
+
+func TestTwinsMayDifferBecauseOfSeatNumbers(t *testing.T) {
+	twins := proptest.Property{Run: setup{logVersion: lease.LatestLogVersion}.runTwins}
+	for name, seed := range map[string]uint64{"a user has two suite seats": 7101131, "another lease is overdraft": 7204623} {
+		if failure := twins.Try(seed); failure != nil {
+			t.Errorf("%s: %s", name, failure)
+		}
 	}
 }
 

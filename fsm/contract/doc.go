@@ -12,7 +12,10 @@
 //
 // It also checks overdraft, end-at-expiry, seat sharing and the moves of seats after a change. The pool that a
 // lease lists is a claim, which the checker verifies at the grant and at every move. Where the manual leaves the
-// ledger a choice, such as which seats are in excess, every choice passes.
+// ledger a choice, such as which seats are in excess, every choice passes. Each history ends with all users restarting
+// their programs, which shows whether the ledger has chosen more lingering seats than are in excess.
+//
+// A second property needs no checker: a history gives the same answers whether its renewals keep the version or raise it.
 //
 // # Running the tests
 //
@@ -31,6 +34,8 @@
 //	guesses    the pools that a lease can be in, where its listing leaves that open
 //	requests   the checks of grants and denials
 //	changes    the checks of moves, trade-ins and end-at-expiry
+//	restarts   the check of owners who return to their lingering seats
+//	twin       two ledgers whose renewals differ only in the version
 //	avoidable  the search for an assignment that would have avoided a denial
 //	vendor     random purchases
 //	history    random users and dates

@@ -16,7 +16,7 @@ var events = []string{
 	"a suite seat", "a seat for license tokens", "several seats", "a named edition", "a shared or reused seat",
 	"a second feature in one session", "a lingering seat", "a borrowed seat", "a returned seat", "overdraft", "a denial",
 	"a seat that moves within its product", "a seat that is traded in", "a program of a traded edition",
-	"a lease that end-at-expiry ends",
+	"a lease that end-at-expiry ends", "a lingering seat in excess",
 }
 
 // A history is a random sequence of what vendors, users and the calendar do to a site.
@@ -50,6 +50,7 @@ func playHistory(r *proptest.Run, s *site) {
 			actions[r.Weighted(weights)]()
 		}
 	}
+	h.restartAll()
 	s.verify()
 }
 
