@@ -1,6 +1,9 @@
 package invariants
 
 import (
+	"testing"
+	"time"
+
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -53,6 +56,7 @@ func (k *productChecker) check(s result) {
 	}
 	inUse := map[holder]int{}
 	older := map[holder]int{} // the part that is not due to this command's grants
+	grantedTo := map[holder]lease.Principal{}
 	for _, l := range after.leases {
 		old := before.byID[l.ID]
 		k.run.Note("seat is traded in", old != nil && old.pool.Draw.Of != l.pool.Draw.Of)
@@ -60,6 +64,8 @@ func (k *productChecker) check(s result) {
 			inUse[h] = max(inUse[h], seats)
 			if old != nil {
 				older[h] = max(older[h], seats)
+			} else {
+				grantedTo[h] = l.Principal
 			}
 		}
 	}
@@ -68,7 +74,7 @@ func (k *productChecker) check(s result) {
 		total[h.soldProduct] += seats
 	}
 	for h, seats := range inUse {
-		if seats > older[h] && !k.reuses(s, before, h) {
+		if seats > older[h] && !reuses(s, before, h, grantedTo[h], seats) {
 			sold := k.sold(h.soldProduct)
 			require(total[h.soldProduct] <= sold, "%d seats of %v are in use after a grant, but the licenses sell %d", total[h.soldProduct], h.soldProduct, sold)
 			k.run.Note("last seat of a product", total[h.soldProduct] == sold)
@@ -76,15 +82,19 @@ func (k *productChecker) check(s result) {
 	}
 }
 
-// reuses reports whether a holder took over from a lease that the command has ended, as when a lingering seat is reused.
-func (k *productChecker) reuses(s result, before *listing, h holder) bool {
+// reuses reports whether a holder took over the seats of a lingering lease that the command has ended. That lease must have had
+// at least as many seats, and the same user or one who may share them: "A holder is one session, or the sessions that share a seat."
+func reuses(s result, before *listing, h holder, who lease.Principal, seats int) bool {
 	for _, e := range s.events {
 		old := before.byID[e.Lease.ID]
 		if e.Kind != lease.Ended || old == nil || e.Release != lease.ReleasedLingerOver {
 			continue
 		}
-		for ended := range holdersOf(old) {
-			if ended.soldProduct == h.soldProduct {
+		if old.Principal.User != who.User && !mayShare(old.pool.Share, old.Principal, who) {
+			continue
+		}
+		for ended, had := range holdersOf(old) {
+			if ended.soldProduct == h.soldProduct && seats <= had {
 				return true
 			}
 		}
@@ -112,5 +122,27 @@ func (k *productChecker) recordConfiguration(cmd lease.Command) {
 	case fsm.Restore:
 		saved := k.run.backups[c.Sum]
 		k.configuration = saved.clone()
+	}
+}
+
+func TestAnotherUserOfTheHostMayReuseASeatThatIsSharedByHost(t *testing.T) {
+	program := func(r *run) {
+		c := r.newClusterWith(consistencyChecks | listingChecks)
+		products := &productChecker{cluster: c, before: c.listings.last}
+		c.observe = products.check
+		line := seats("cad", 2)
+		line.Share = lease.ShareRule{By: lease.MaskHost, MaxSessions: 1}
+		line.LingerMin = time.Hour
+		c.must(install(tenant, "acme", "a", line))
+		for n, who := range []lease.Principal{{User: "ann", Host: "h1"}, {User: "bob", Host: "h2"}} {
+			c.must(client{n, tenant, who}.checkout(cad(1)))
+			c.must(client{n, tenant, who}.checkIn())
+		}
+		line.Count = 1
+		c.must(install(tenant, "acme", "a", line))
+		c.must(client{2, tenant, lease.Principal{User: "cy", Host: "h2"}}.checkout(cad(1)))
+	}
+	if failure := (property{program: program}).at(fsm.LatestVersion).Try(1); failure != nil {
+		t.Error(failure)
 	}
 }
