@@ -116,6 +116,9 @@ func (ld *Ledger) usageText(req *request, count int, pools []poolSlot) string {
 	waiting := 0
 	paid := ""
 	for _, i := range pools {
+		if ld.lacksPlace(i, req.who.User) {
+			continue
+		}
 		p := ld.pools.At(i)
 		used += int(p.Charged)
 		total = min(total+ld.poolIndex.total(i), MaxSeats)

@@ -45,7 +45,7 @@ func (ld *Ledger) coversIdle(pool poolSlot, g seatGroup) bool {
 		if ld.storedRank(other) == rankKept { // a policy that withdraws overdraft changes no rank
 			room += len(ld.seatsAt(other))
 		}
-		if x := ld.idleSeatOf(other); compareIdle(x, own) < 0 {
+		if x := ld.idleSeatOf(other); compareIdle(x, own) < 0 && ld.mayBeWanted(pool, other) {
 			ahead = append(ahead, x)
 			seatsAhead += x.seats
 		}
@@ -60,6 +60,14 @@ func (ld *Ledger) coversIdle(pool poolSlot, g seatGroup) bool {
 		}
 	}
 	return own.seats <= room
+}
+
+// mayBeWanted reports whether anybody can reuse an idle charge or draw. Nobody can reuse a killed lease, or the seat of a user
+// who has lost a place.
+func (ld *Ledger) mayBeWanted(pool poolSlot, g seatGroup) bool {
+	return slices.ContainsFunc(ld.leasesOfGroup(g), func(slot leaseSlot) bool {
+		return ld.lingers(slot) && !ld.lacksPlace(pool, ld.holderOf(slot).User)
+	})
 }
 
 // workOfReuse returns the queue work of calling coversIdle for a user's lingering seats in a pool.

@@ -144,3 +144,34 @@ func BenchmarkNamedLists(b *testing.B) {
 		}
 	}
 }
+
+func TestSeatThatNobodyCanReuseTakesNoRoomFromOwnersAfterAReduction(t *testing.T) {
+	for name, leave := range map[string]func(*world, lease.Ref){
+		"a former name has exited last": func(w *world, _ lease.Ref) { w.must(lease.CheckIn{Session: session(3), Close: true}) },
+		"a former name was killed":      func(w *world, last lease.Ref) { w.must(lease.Kill{Refs: []lease.Ref{last}}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, lingering(namedFeature("cad", 3)))
+			w.policy(naming("cad", "ann", "bob", "cy")...)
+			var last lease.Ref
+			for i, user := range []string{"ann", "bob", "cy"} {
+				last = w.must(checkoutBy(byte(i+1), user, "cad", 1)).Leases[0].Ref
+			}
+			w.must(lease.CheckIn{Session: session(1), Close: true})
+			w.must(lease.CheckIn{Session: session(2), Close: true})
+			w.wait(time.Minute)
+			w.policy(naming("cad", "ann", "bob")...)
+			leave(w, last)
+			w.replaceLicense(lingering(namedFeature("cad", 2)))
+			w.must(checkoutBy(4, "ann", "cad", 1))
+			w.must(checkoutBy(5, "bob", "cad", 1))
+		})
+	}
+}
+
+func TestDenialCountsOnlyTheSeatsThatTheUserCouldHave(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), namedFeature("cad", 2))
+	w.policy(naming("cad", "ann", "*")...)
+	w.must(checkoutBy(1, "bob", "cad", 1))
+	w.mustDeny(lease.NoSeats, "(1 of 1 in use)", checkoutBy(2, "cy", "cad", 1))
+}

@@ -137,7 +137,7 @@ func anyHost(id string) bool {
 var flexVariant = map[string]string{
 	"HOSTID":        "Seatkeeper does not lock seats to a machine, but a policy rule can (INCLUDE feature HOST name)",
 	"FLOAT_OK":      "Seatkeeper does not support dongles, so these are floating seats",
-	"USER_BASED":    "Seatkeeper does not assign seats to named users, but a policy rule can (INCLUDE feature GROUP name)",
+	"USER_BASED":    "the import does not assign seats to named users, but a policy rule can (INCLUDE feature GROUP name)",
 	"HOST_BASED":    "Seatkeeper does not assign seats to named hosts, but a policy rule can (INCLUDE feature HOST_GROUP name)",
 	"PLATFORMS":     "Seatkeeper does not check the client's platform",
 	"VM_PLATFORMS":  "Seatkeeper does not detect virtual machines",
