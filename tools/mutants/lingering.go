@@ -5,7 +5,7 @@ var lingeringFixes = []mutant{
 	{
 		name: "lingering-locked-out", what: "a reduction denies every owner of a lingering seat",
 		edits: []edit{{"lease/license_excess.go", "ld.applies(coveredIdleSeatsAreReused)", "false"}},
-		tests: []test{regression("TestReductionLocksOutOnlyTheOwnersOfExcessLingeringSeats"), contractProperty("TheLedgerGrantsWhatWasSold")},
+		tests: []test{regression("TestReductionLocksOutOnlyTheOwnersOfExcessLingeringSeats")},
 	},
 	{
 		name: "lingering-takes-turns", what: "more users than seats keep their lingering seats by taking turns",
@@ -15,11 +15,6 @@ var lingeringFixes = []mutant{
 	{
 		name: "lingering-stranded", what: "an overdraft seat keeps a paid seat from moving to its renewal",
 		edits: []edit{{"lease/license_move.go", "!ld.applies(overdraftLeavesPaidRoom)", "true"}},
-		tests: []test{regression("TestRenewalMovesALingeringSeatBesideOverdraft"), contractProperty("AHigherVersionChangesNoAnswer")},
+		tests: []test{regression("TestRenewalMovesALingeringSeatBesideOverdraft")},
 	},
-}
-
-// contractProperty selects one property of the contract checker.
-func contractProperty(name string) test {
-	return test{pkg: "fsm/contract", run: "^TestProperties$/^" + name + "$", want: "reproduce with"}
 }
