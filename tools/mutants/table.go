@@ -122,8 +122,8 @@ var single = []mutant{
 		name: "held", what: "returned seats still count against caps and reservations",
 		edits: []edit{{
 			"lease/policy_admit.go",
-			"x := ld.rulesOf(pool)\n\tfor _, rule := range x.rules[RuleMax] {",
-			"if n < 0 { return }\nx := ld.rulesOf(pool)\nfor _, rule := range x.rules[RuleMax] {",
+			"x.postNamed(n, who.User)\n\t}",
+			"x.postNamed(n, who.User)\n}\nif n < 0 { return }",
 		}},
 		tests: []test{policies},
 	},
