@@ -70,6 +70,7 @@ func TestInstallNamesTheSeatsThatAreLost(t *testing.T) {
 	revocation := newOrder("base")
 	revocation.Revoked = true
 	const check = "; check that this is what you ordered"
+	const noPost = "\nthis file leaves no seats of post" + check
 
 	checkWarnings(t, map[string]warningCase{
 		"a superseded order": {twoOrders, newOrder("next", supersedingName("cad", cad(10))), "this file reduces cad from 14 to 10 seats" + check},
@@ -82,17 +83,17 @@ func TestInstallNamesTheSeatsThatAreLost(t *testing.T) {
 		"a revocation":         {only(cad(5)), revocation, "this file reduces cad from 5 to 0 seats" + check},
 		"a count for the site": {only(unlimited), newOrder("base", cad(5)), "this file reduces cad from unlimited to 5 seats" + check},
 		"a smaller suite":      {only(studioSuite(3)), newOrder("base", studioSuite(2)), "this file reduces the suite studio from 3 to 2 seats" + check},
-		"a dropped component":  {only(studioSuite(3)), newOrder("base", paintOnly), "this file removes post from the suite studio" + check},
+		"a dropped component":  {only(studioSuite(3)), newOrder("base", paintOnly), "this file removes post from the suite studio" + check + noPost},
 		"fewer license tokens": {only(feature("units", 90), tokenPriced("fea", 40)), newOrder("base", feature("units", 60), tokenPriced("fea", 40)),
 			"this file reduces units from 90 to 60 license tokens" + check},
 		"a trade-in for a suite": {only(feature("paint", 3)), newOrder("suite", supersedingName("paint", studioSuite(3))),
-			"this file is a trade-in: it reduces paint from 3 to 0 seats, and running programs move to the suite studio"},
+			"this file reduces paint from 3 to 0 seats, and adds 3 seats of the suite studio" + check},
 		"a trade-in of a suite": {only(studioSuite(3)), newOrder("base", feature("paint", 3)),
-			"this file is a trade-in: it reduces the suite studio from 3 to 0 seats, and running programs move to separate seats of paint"},
+			"this file reduces the suite studio from 3 to 0 seats, and adds 3 seats of paint" + check + noPost},
 		"a trade-in for license tokens": {only(feature("fea", 2)), newOrder("base", feature("units", 90), tokenPriced("fea", 40)),
-			"this file is a trade-in: it reduces fea from 2 to 0 seats, and running programs move to license tokens from units"},
+			"this file reduces fea from 2 to 0 seats, and adds seats of fea for license tokens from units" + check},
 		"a suite of a lower version": {only(inVersion(feature("paint", 3), "2027.0")), newOrder("base", studioSuite(3)),
-			"this file reduces paint from 3 to 0 seats" + check},
+			"this file reduces paint from 3 to 0 seats, and adds 3 seats of the suite studio" + check},
 		"a top-up during the grace days": {inGrace, newOrder("more", cad(2)),
 			"this file renews 2 of the 10 seats of cad that are in their grace days, and does not add to them; the total becomes 10"},
 
@@ -188,7 +189,7 @@ func TestInstallWarnsOfAReplacementWithWorseVersionsDatesOrTerms(t *testing.T) {
 			"on 2026-03-31, this file reduces cad from 10 to 0 seats" + check},
 		"fewer seats until the same expiry": {only(cad(0, 30, 10)), base(cad(0, 30, 5)), "this file reduces cad from 10 to 5 seats" + check},
 		"a trade-in for a smaller suite": {only(feature("paint", 10)), newOrder("suite", supersedingName("paint", studioSuite(3))),
-			"this file is a trade-in: it reduces paint from 10 to 0 seats, and running programs move to the suite studio; fewer seats are added than removed, so some programs may be in excess"},
+			"this file reduces paint from 10 to 0 seats, and adds 3 seats of the suite studio; check that this is what you ordered"},
 		"stricter terms": {only(generous), base(strict), "this file removes borrowing from cad" + check +
 			"\nthis file removes the grace days from cad" + check + "\nthis file adds end-at-expiry to cad" + check},
 
@@ -220,7 +221,7 @@ func TestInstallPrintsFewWarningsForAThousandFeatures(t *testing.T) {
 
 func TestInstallNamesThePolicyRulesThatStopApplying(t *testing.T) {
 	installed := []lease.License{oldOrder("base", withTwoGraceWeeks(validBetween(0, 5, feature("cad", 3))))}
-	upgraded := inVersion(feature("cad", 3), "2027.0")
+	upgraded := withTwoGraceWeeks(inVersion(feature("cad", 3), "2027.0"))
 	const subject = `the policy rule "user ann may use cad where VERSION is 2026.0; anyone not included is denied" `
 	const later = subject + "does not apply to the seats of this file, so it stops applying when the installed seats end; update the policy"
 
@@ -229,7 +230,7 @@ func TestInstallNamesThePolicyRulesThatStopApplying(t *testing.T) {
 			subject + "stops applying, because no license of tenant default has cad with VERSION 2026.0; update the policy"},
 		"a renewal in advance":          {installed, newOrder("next", validBetween(5, 370, upgraded)), later},
 		"a supersession in advance":     {installed, newOrder("next", supersedingName("cad", validBetween(3, 370, upgraded))), later},
-		"a renewal of the same version": {installed, newOrder("next", validBetween(5, 370, feature("cad", 3))), ""},
+		"a renewal of the same version": {installed, newOrder("next", withTwoGraceWeeks(validBetween(5, 370, feature("cad", 3)))), ""},
 		"another feature":               {installed, newOrder("next", feature("mesh", 3)), ""},
 		"a second purchase":             {[]lease.License{oldOrder("base", feature("cad", 3))}, newOrder("next", upgraded), ""},
 	}, rule(lease.RuleInclude, "cad:VERSION=2026.0", user("ann"), 0), rule(lease.RuleMax, "cad", user("bob"), 1), rule(lease.RuleMax, "absent", user("bob"), 1))
@@ -291,6 +292,82 @@ func BenchmarkInstallWarnings(b *testing.B) {
 			view := ledger.Freeze()
 			for b.Loop() {
 				view.InstallWarnings(&x)
+			}
+		})
+	}
+}
+
+func TestInstallWarnsOfEndedProgramsAndOmittedFeatures(t *testing.T) {
+	ending := func(e lease.Entitlement) lease.Entitlement {
+		e.EndAtExpiry = true
+		return e
+	}
+	only := func(ents ...lease.Entitlement) []lease.License { return []lease.License{oldOrder("base", ents...)} }
+	expiring := func(name string) lease.Entitlement { return validBetween(0, 22, feature(name, 3)) }
+	renewal := func(name string) lease.Entitlement {
+		return validBetween(22, 387, inVersion(feature(name, 3), "2027.0"))
+	}
+	creator := studioSuite(2)
+	creator.Feature = "creator"
+	creator.Package.Components = creator.Package.Components[:1]
+	const check = "; check that this is what you ordered"
+	const ended = " that lose their seat end at their next heartbeat, because of end-at-expiry"
+	omits := func(seats string) string {
+		return "this file does not renew the seats of " + seats + " that expire on 2026-03-23" + check
+	}
+	pro := expiring("a")
+	pro.Variant = "pro"
+
+	checkWarnings(t, map[string]warningCase{
+		"a new suite without a component": {only(ending(studioSuite(2))), newOrder("base", ending(creator)),
+			"this file reduces the suite studio from 2 to 0 seats, and adds 2 seats of the suite creator" + check +
+				"\nthis file leaves no seats of post" + check + "\nprograms of paint, post" + ended},
+		"the previous version again": {only(ending(inVersion(feature("paint", 3), "2027.0"))), newOrder("base", ending(feature("paint", 3))),
+			"this file lowers seats of paint from version 2027.0 to 2026.0; requests for the higher version cannot use them, and running programs may be in excess" +
+				"\nprograms of paint" + ended},
+		"a renewal without a feature": {only(expiring("a"), expiring("b"), expiring("c")), newOrder("next", renewal("a"), renewal("b")), omits("c (3)")},
+		"a suite that follows separate seats": {only(ending(expiring("paint"))), newOrder("next", validBetween(22, 387, studioSuite(3))),
+			omits("paint (3)") + "\nprograms of paint" + ended},
+		"a renewal without the variant": {only(pro), newOrder("next", renewal("a")), omits(`a (variant "pro") (3)`)},
+		"a name in another case":        {only(expiring("a")), newOrder("next", renewal("A")), omits("a (3)")},
+		"a forgotten top-up": {append(only(expiring("a")), oldOrder("more", expiring("a"))), newOrder("base", validBetween(0, 387, feature("a", 3))),
+			"with this file, the renewal covers only 3 of the 6 seats of a that expire on 2026-03-23" + check},
+		"a date that was not edited": {only(expiring("a"), expiring("b")), newOrder("base", validBetween(0, 387, feature("a", 3)), expiring("b")),
+			"with this file, the renewal covers only 0 of the 3 seats of b that expire on 2026-03-23" + check},
+		"stricter terms in advance": {only(withTwoGraceWeeks(expiring("a"))), newOrder("next", ending(renewal("a"))),
+			"this file removes the grace days from a" + check + "\nthis file adds end-at-expiry to a" + check},
+
+		"a feature that expires on another day": {only(expiring("a"), validBetween(0, 90, feature("c", 3))), newOrder("next", renewal("a")), ""},
+		"a higher version":                      {only(ending(feature("paint", 3))), newOrder("base", ending(inVersion(feature("paint", 3), "2027.0"))), ""},
+	})
+}
+
+// BenchmarkPreview renews every second feature of a tenant whose features expire on many days.
+func BenchmarkPreview(b *testing.B) {
+	for _, features := range []int{200, 2000} {
+		b.Run(fmt.Sprint(features), func(b *testing.B) {
+			var installed, renewed []lease.Entitlement
+			for i := range features {
+				e := feature(fmt.Sprint("f", i), 3)
+				last := 10 + i/2%50
+				installed = append(installed, validBetween(0, last, e))
+				if i%2 == 0 {
+					renewed = append(renewed, validBetween(last, 400, e))
+				}
+			}
+			ld := lease.NewLedger()
+			if err := ld.SetLogVersion(lease.LatestLogVersion); err != nil {
+				b.Fatal(err)
+			}
+			ld.Advance(0, startDate)
+			if r := ld.Apply(1, lease.InstallLicense{Licence: oldOrder("base", installed...)}).Refusal; r != nil {
+				b.Fatal(r)
+			}
+			view := ld.Freeze()
+			next := newOrder("next", renewed...)
+			for b.Loop() {
+				view.InstallWarnings(&next)
+				view.Changes(&next)
 			}
 		})
 	}

@@ -23,6 +23,8 @@ type preview struct {
 	// links connects the names whose seats depend on each other: a feature with its license tokens, a package with its
 	// components, and an entitlement with what it supersedes.
 	links map[string][]string
+	// shrinking collects the editions that can keep fewer programs, today or later.
+	shrinking map[editionKey]bool
 }
 
 // previewSide holds the licenses and cutoffs of one tenant.
@@ -37,30 +39,37 @@ func (v *View) effectWarnings(x *License) []string {
 	if len(v.t.licensesOf(x.Tenant)) == 0 {
 		return nil
 	}
-	p := v.previewOf(x)
-	if p == nil {
+	whole, names := v.wholePreview(x)
+	if whole == nil {
 		return nil
 	}
-	before, after := p.count(&p.before, v.t.Calendar), p.count(&p.after, v.t.Calendar)
-	list := p.seatWarnings(before, after)
+	p := whole.narrowedTo(names)
+	moments := p.moments()
+	list := p.seatWarnings(moments[0].before, moments[0].after)
+	list = append(list, p.unusableWarnings(moments)...)
+	list = append(list, whole.omissionWarnings()...)
+	list = append(list, v.endingWarnings(p, moments)...)
+	list = append(list, v.promiseWarnings(p, moments)...)
 	if policy := v.t.policyOf(x.Tenant); policy != nil {
-		list = append(list, p.ruleWarnings(policy, before, after)...)
+		list = append(list, p.ruleWarnings(policy, moments)...)
 	}
 	return list
 }
 
-// previewOf returns the preview of the entitlements that a license can affect, or nil if it cannot be installed.
-func (v *View) previewOf(x *License) *preview {
+// wholePreview returns the preview of all entitlements of a license's tenant, and the names that the license changes. The
+// preview is nil if the license cannot be installed.
+func (v *View) wholePreview(x *License) (*preview, map[string]bool) {
 	installed := v.t.licensesOf(x.Tenant)
 	cutoffs, refusal := v.t.cutoffsAfter(x)
 	if refusal != nil {
-		return nil
+		return nil, nil
 	}
-	whole := preview{
-		license: x,
-		before:  previewSide{v.t.Header, installed, v.t.cutoffsOf(x.Tenant)},
-		after:   previewSide{v.t.Header, withLicense(installed, x), cutoffs},
-		links:   linksIn(slices.Concat(installed, []*License{x})),
+	whole := &preview{
+		license:   x,
+		before:    previewSide{v.t.Header, installed, v.t.cutoffsOf(x.Tenant)},
+		after:     previewSide{v.t.Header, withLicense(installed, x), cutoffs},
+		shrinking: map[editionKey]bool{},
+		links:     linksIn(slices.Concat(installed, []*License{x})),
 	}
 	changed := x.Entitlements
 	if old := v.t.findLicense(x); old != nil {
@@ -70,7 +79,7 @@ func (v *View) previewOf(x *License) *preview {
 	for i := range changed {
 		names[changed[i].Feature] = true
 	}
-	return whole.narrowedTo(names)
+	return whole, names
 }
 
 func linksIn(licenses []*License) map[string][]string {
@@ -98,6 +107,14 @@ func linksIn(licenses []*License) map[string][]string {
 
 // narrowedTo returns a preview that has only the entitlements that are linked to some names, and so is faster to count.
 func (p preview) narrowedTo(names map[string]bool) *preview {
+	linked := p.linkedTo(names)
+	p.before.licenses = withOnly(linked, p.before.licenses)
+	p.after.licenses = withOnly(linked, p.after.licenses)
+	return &p
+}
+
+// linkedTo returns some names, and all names that are linked to them.
+func (p *preview) linkedTo(names map[string]bool) map[string]bool {
 	linked := maps.Clone(names)
 	pending := slices.Collect(maps.Keys(names)) // the order does not affect the result
 	for i := 0; i < len(pending); i++ {
@@ -108,9 +125,7 @@ func (p preview) narrowedTo(names map[string]bool) *preview {
 			}
 		}
 	}
-	p.before.licenses = withOnly(linked, p.before.licenses)
-	p.after.licenses = withOnly(linked, p.after.licenses)
-	return &p
+	return linked
 }
 
 // withOnly returns copies of the licenses that have only the entitlements with some names.
@@ -147,10 +162,30 @@ func (p *preview) count(side *previewSide, date Date) *Ledger {
 	return ld
 }
 
-// laterSupersessions returns one entitlement for each future date on which the license supersedes others, earliest first.
-func (p *preview) laterSupersessions() (list []*Entitlement) {
+// moment holds the counts of one date, without and with the license.
+type moment struct {
+	before, after *Ledger
+	prefix        string // begins a warning about the date; empty for today
+}
+
+// moments returns the counts of today, and of the first later dates on which the license starts.
+func (p *preview) moments() []moment {
+	list := []moment{{p.count(&p.before, p.before.Calendar), p.count(&p.after, p.after.Calendar), ""}}
+	later := p.startingLater(func(*Entitlement) bool { return true })
+	for _, e := range later[:min(len(later), maxPreviewDates)] {
+		list = append(list, moment{p.count(&p.before, e.Start), p.count(&p.after, e.Start), "on " + e.startText() + ", "})
+	}
+	return list
+}
+
+func (p *preview) laterSupersessions() []*Entitlement {
+	return p.startingLater(func(e *Entitlement) bool { return len(e.Supersedes) > 0 })
+}
+
+// startingLater returns one of the selected entitlements for each future date on which they start, earliest first.
+func (p *preview) startingLater(selected func(*Entitlement) bool) (list []*Entitlement) {
 	for i := range p.license.Entitlements {
-		if e := &p.license.Entitlements[i]; len(e.Supersedes) > 0 && e.Start > p.before.Calendar {
+		if e := &p.license.Entitlements[i]; selected(e) && e.Start > p.before.Calendar {
 			list = append(list, e)
 		}
 	}
@@ -193,7 +228,11 @@ func (p *preview) seatWarnings(before, after *Ledger) []string {
 	}
 	list = append(list, p.dateWarnings(before, after, today, reported)...)
 	list = firstWarnings(list, "this file also causes %s; compare the seats before and after the change", "other reduction")
-	list = append(list, today.termWarnings()...)
+	renewed := *today
+	if date := p.takeoverDate(); date > after.Calendar() {
+		renewed.after, _ = p.count(&p.after, date).productsOf(p.license.Tenant)
+	}
+	list = append(list, renewed.termWarnings(p.license)...)
 	if len(later) > maxPreviewDates {
 		list = append(list, fmt.Sprintf("this file supersedes entries on %d dates, and those from %s on were not fully checked",
 			len(later), later[maxPreviewDates].startText()))
@@ -207,12 +246,16 @@ func (e *Entitlement) startText() string {
 }
 
 // ruleWarnings describes the rules that apply to seats today, but not after the installation, or not after the seats that
-// the license renews have ended. The last two arguments are today's counts.
-func (p *preview) ruleWarnings(policy *Policy, before, after *Ledger) (list []string) {
+// the license renews have ended. It also describes the reservations that stop protecting their seats.
+func (p *preview) ruleWarnings(policy *Policy, moments []moment) (list []string) {
 	date := p.takeoverDate()
-	was, now := newExplainer(before, policy), newExplainer(after, policy)
+	var explainers [][2]*explainer
+	for _, m := range moments {
+		explainers = append(explainers, [2]*explainer{newExplainer(m.before, policy), newExplainer(m.after, policy)})
+	}
+	was, now := explainers[0][0], explainers[0][1]
 	later := now
-	if date > after.Calendar() {
+	if date > p.after.Calendar {
 		later = newExplainer(p.count(&p.after, date), policy)
 	}
 	provided := map[string]bool{}
@@ -224,14 +267,22 @@ func (p *preview) ruleWarnings(policy *Policy, before, after *Ledger) (list []st
 	})
 	for i := range policy.Rules {
 		r := &policy.Rules[i]
-		if r.Feature == "" || !was.reachesSeats(i) {
-			continue
-		}
+		applies := r.Feature != "" && was.reachesSeats(i)
 		sameVendor := r.Vendor == "" || r.Vendor == p.license.Vendor
-		if why := now.whyUnmatched(i); why != "" {
-			list = append(list, fmt.Sprintf("the policy rule %q stops applying, because %s; update the policy", r.Explain(), why))
-		} else if sameVendor && provided[was.t.selectors[i].name] && !later.reachesSeats(i) {
-			list = append(list, fmt.Sprintf("the policy rule %q does not apply to the seats of this file, so it stops applying when the installed seats end; update the policy", r.Explain()))
+		text := ""
+		switch {
+		case applies && now.whyUnmatched(i) != "":
+			text = fmt.Sprintf("the policy rule %q stops applying, because %s; update the policy", r.Explain(), now.whyUnmatched(i))
+		case applies && sameVendor && provided[was.t.selectors[i].name] && !later.reachesSeats(i):
+			text = fmt.Sprintf("the policy rule %q does not apply to the seats of this file, so it stops applying when the installed seats end; update the policy", r.Explain())
+		}
+		for n := 0; text == "" && r.Kind == RuleReserve && n < len(moments); n++ {
+			if why := whyUnprotected(i, was, explainers[n][0], explainers[n][1]); why != "" {
+				text = fmt.Sprintf("%sthe policy rule %q stops protecting its seats, because %s", moments[n].prefix, r.Explain(), why)
+			}
+		}
+		if text != "" {
+			list = append(list, text)
 		}
 	}
 	return firstWarnings(list, "this file also affects %s; check the policy", "other policy rule")

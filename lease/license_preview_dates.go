@@ -118,6 +118,7 @@ func sumEnds(sums map[Date]End, ends []End) {
 // arguments are today's counts and their comparison.
 func (p *preview) dateWarnings(before, after *Ledger, today *seatChange, reported map[familyKey]int) (list []string) {
 	all, order := p.timelines(before, after)
+	renewed := p.renewedDates()
 	changes := map[string]*seatChange{} // by the text of their date, which sorts like the date
 	for _, k := range order {
 		tl := all[k]
@@ -129,12 +130,14 @@ func (p *preview) dateWarnings(before, after *Ledger, today *seatChange, reporte
 			if changes[date] == nil {
 				changes[date] = &seatChange{before: map[familyKey]productSeats{}, after: map[familyKey]productSeats{}, tokens: today.tokens}
 			}
+			p.shrinking[k.editionKey] = true
 			c := changes[date]
 			c.order = append(c.order, k)
 			c.before[k] = productSeats{signed: loss.before, uncounted: loss.before == MaxSeats}
 			c.after[k] = productSeats{signed: loss.after}
 		} else if tl.first != nil && k.payer == "" && reported[k] == 0 && today.after[k].inGrace >= today.before[k].inGrace {
-			if text := tl.renewalFault(k, today, after.Calendar()); text != "" {
+			if text := cmp.Or(tl.renewalFault(k, today, after.Calendar()), tl.shortfall(k, today, after.Calendar(), renewed)); text != "" {
+				p.shrinking[k.editionKey] = true
 				list = append(list, text+checkTheOrder)
 			}
 		}
@@ -188,12 +191,7 @@ func (tl *timeline) renewalFault(k familyKey, today *seatChange, now Date) strin
 		renews = true
 		// Seats that start before the last day of the expiring ones count as a renewal too, but may be meant as a top-up.
 		if end.Seats > 0 && tl.lastStart >= at-msPerDay {
-			count := strconv.Itoa(expiring)
-			if expiring >= MaxSeats {
-				count = "unlimited"
-			}
-			return fmt.Sprintf("with this file, the renewal covers only %d of the %s %ss of %s that expire on %s",
-				renewed, count, today.unit(k), k.name(), calendarDate{at - 1, end.Zone})
+			return today.partialRenewalText(k, renewed, expiring, calendarDate{at - 1, end.Zone})
 		}
 	}
 	// If other seats remain, only the same count suggests a renewal rather than a top-up.
@@ -211,4 +209,33 @@ func (tl *timeline) renewalFault(k familyKey, today *seatChange, now Date) strin
 		return fmt.Sprintf("this file does not renew %s that expire on %s, because it has the lower version %s", seats, calendarDate{last.At - 1, last.Zone}, tl.first.Version)
 	}
 	return ""
+}
+
+// shortfall describes the first of some future dates on which fewer seats remain with the license than there were before it.
+func (tl *timeline) shortfall(k familyKey, today *seatChange, now Date, dates map[Date]bool) string {
+	was, will, expiring, starting := 0, 0, 0, 0
+	for i, s := range tl.steps {
+		was += s.before
+		will += s.after
+		expiring -= min(s.before, 0)
+		starting += max(s.before, 0)
+		if i < len(tl.steps)-1 && tl.steps[i+1].at == s.at {
+			continue
+		}
+		missing := min(was+expiring-starting, MaxSeats) - will
+		if dates[s.at] && s.at > now && s.at >= tl.first.Start && expiring > 0 && missing > 0 {
+			return today.partialRenewalText(k, max(0, min(expiring, MaxSeats)-missing), expiring, calendarDate{s.at - 1, s.zone})
+		}
+		expiring = 0
+		starting = 0
+	}
+	return ""
+}
+
+func (c *seatChange) partialRenewalText(k familyKey, renewed, expiring int, last calendarDate) string {
+	count := strconv.Itoa(expiring)
+	if expiring >= MaxSeats {
+		count = "unlimited"
+	}
+	return fmt.Sprintf("with this file, the renewal covers only %d of the %s %ss of %s that expire on %s", renewed, count, c.unit(k), k.name(), last)
 }

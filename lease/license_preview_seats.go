@@ -1,8 +1,8 @@
 package lease
 
 import (
-	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 )
@@ -15,17 +15,17 @@ const checkTheOrder = "; check that this is what you ordered"
 type productSeats struct {
 	// signed is the count of the license lines. usable is lower if the license tokens or suite seats cannot pay for that many.
 	signed, usable, inGrace int
+	price                   int // the highest, in license tokens
 	uncounted               bool
-	lowest, highest         string // versions
-	provenances             []Provenance
+	highest                 string // version
 	versions                []versionSeats
 	// Each of these is true if it holds for any license line.
 	borrowable, hasGrace, permanent, outlivesLicense bool
 }
 
 type versionSeats struct {
-	version string
-	seats   int
+	version          string
+	seats, overdraft int
 }
 
 // productsOf returns the seats of a tenant's families, and the families in the order of the licenses.
@@ -40,18 +40,17 @@ func (ld *Ledger) productsOf(tenant string) (seats map[familyKey]productSeats, o
 		if !known {
 			order = append(order, p.family())
 		}
-		if !known || !p.covers(sum.lowest) {
-			sum.lowest = p.Version
-			sum.provenances = st.provenances
-		}
 		if p.covers(sum.highest) {
 			sum.highest = p.Version
 		}
 		sum.signed = min(sum.signed+st.signed, MaxSeats)
 		sum.usable = min(sum.usable+st.total, MaxSeats)
 		sum.inGrace = min(sum.inGrace+st.inGrace, MaxSeats)
+		if p.Draw.costsTokens() {
+			sum.price = max(sum.price, p.Draw.Cost)
+		}
 		sum.uncounted = sum.uncounted || p.Uncounted
-		sum.versions = append(sum.versions, versionSeats{p.Version, min(st.signed, MaxSeats)})
+		sum.versions = append(sum.versions, versionSeats{p.Version, min(st.signed, MaxSeats), st.overdraft})
 		sum.borrowable = sum.borrowable || p.BorrowHours > 0
 		sum.hasGrace = sum.hasGrace || slices.ContainsFunc(st.lines, func(e *Entitlement) bool { return e.GraceDays > 0 && e.Expiry != 0 })
 		sum.permanent = sum.permanent || st.expiry == 0
@@ -67,18 +66,17 @@ type seatChange struct {
 	order         []familyKey // the keys of before
 	// tokens has the keys, without a variant, of the features that are license tokens.
 	tokens map[familyKey]bool
-	// successors describes the products to which a trade-in moves running programs. The components of a suite, and the
-	// features that cost license tokens, are also listed under their payer.
-	successors map[familyKey][]string
-	// cramped has the keys of successors that lose more seats than their successors gain.
-	cramped map[familyKey]bool
+	// added describes the seats that other products of the same feature gain, for each product that loses some. The components
+	// of a suite, and the features that cost license tokens, are also listed under their payer.
+	added map[familyKey][]string
 }
 
 // compareSeats compares the counts of one date. The last argument is nil for today, and otherwise has the count just before
 // that date.
 func (p *preview) compareSeats(before, after, previous *Ledger) *seatChange {
-	c := &seatChange{tokens: map[familyKey]bool{}, successors: map[familyKey][]string{}, cramped: map[familyKey]bool{}}
+	c := &seatChange{tokens: map[familyKey]bool{}, added: map[familyKey][]string{}}
 	c.before, c.order = before.productsOf(p.license.Tenant)
+	unchanged := maps.Clone(c.before)
 	if previous != nil {
 		c.addExpiring(previous, p.license, p.supersededOn(after.Calendar()))
 	}
@@ -89,9 +87,7 @@ func (p *preview) compareSeats(before, after, previous *Ledger) *seatChange {
 			c.tokens[k.payerKey()] = true
 		}
 	}
-	if after.applies(seatsFollowTheirProduct) {
-		c.findSuccessors(order, p.license.Provenance())
-	}
+	c.findAdditions(order, unchanged)
 	return c
 }
 
@@ -125,39 +121,39 @@ func (k familyKey) payerKey() familyKey {
 	return familyKey{editionKey: payer}
 }
 
-// findSuccessors finds the trade-ins. The arguments are the families after the change, and the provenance of the license.
-func (c *seatChange) findSuccessors(families []familyKey, provenance Provenance) {
-	gained := map[editionKey][]familyKey{}
+// findAdditions finds what a license gives in return for the seats that it removes. The arguments are the families after the
+// change, and their seats without the license.
+func (c *seatChange) findAdditions(families []familyKey, without map[familyKey]productSeats) {
+	gained := map[vendorFeature][]string{}
 	for _, k := range families {
-		if c.after[k].usable > c.before[k].usable && len(gained[k.editionKey]) < maxWarningsOfAKind {
-			gained[k.editionKey] = append(gained[k.editionKey], k)
+		name := vendorFeature{k.tenant, k.vendor, k.feature}
+		if c.after[k].usable > without[k].usable && c.after[k].usable >= c.before[k].usable && len(gained[name]) < maxWarningsOfAKind {
+			gained[name] = append(gained[name], c.gainText(k, without))
 		}
-	}
-	locksOut := func(was Provenance) bool {
-		was.Bound = was.Bound || provenance.Bound
-		return !provenance.extends(was)
 	}
 	for _, k := range c.order {
-		old := c.before[k]
-		if c.after[k].usable >= old.usable || slices.ContainsFunc(old.provenances, locksOut) {
-			continue
-		}
-		missing := old.usable - c.after[k].usable
-		for _, next := range gained[k.editionKey] {
-			if CompareVersions(c.after[next].highest, old.lowest) < 0 {
-				continue
-			}
-			missing -= c.after[next].usable - c.before[next].usable
-			c.successors[k] = append(c.successors[k], next.seatsName())
-			if k.payer != "" {
-				c.successors[k.payerKey()] = append(c.successors[k.payerKey()], next.seatsName())
-			}
-		}
-		if missing > 0 && len(c.successors[k]) > 0 {
-			c.cramped[k] = true
-			c.cramped[k.payerKey()] = true
+		if c.after[k].usable < c.before[k].usable {
+			list := gained[vendorFeature{k.tenant, k.vendor, k.feature}]
+			c.added[k] = append(c.added[k], list...)
+			c.added[k.payerKey()] = append(c.added[k.payerKey()], list...)
 		}
 	}
+}
+
+func (c *seatChange) gainText(k familyKey, without map[familyKey]productSeats) string {
+	if k.paidBySuite && c.after[k.payerKey()].signed <= without[k.payerKey()].signed {
+		return k.name() + " to the suite " + k.payer
+	}
+	if k.paidBySuite {
+		k = k.payerKey()
+	}
+	switch {
+	case k.payer != "":
+		return "seats of " + k.name() + " for license tokens from " + k.payer
+	case c.after[k].uncounted:
+		return "unlimited seats of " + k.name()
+	}
+	return countText(c.after[k].signed-without[k].signed, c.unit(k)) + " of " + k.name()
 }
 
 // warnings describes the products that lose seats. It skips a loss that is no larger than the one in reported, and records
@@ -190,7 +186,7 @@ func (c *seatChange) warnings(reported map[familyKey]int) (list []string) {
 func loweredVersion(before, after []versionSeats) (from, to string, found bool) {
 	changes := slices.Clone(after)
 	for _, v := range before {
-		changes = append(changes, versionSeats{v.version, -v.seats})
+		changes = append(changes, versionSeats{version: v.version, seats: -v.seats})
 	}
 	slices.SortStableFunc(changes, func(x, y versionSeats) int { return CompareVersions(y.version, x.version) })
 	higher, gain := 0, 0
@@ -212,11 +208,12 @@ func loweredVersion(before, after []versionSeats) (from, to string, found bool) 
 }
 
 // termWarnings describes the terms that become stricter for all seats of a product.
-func (c *seatChange) termWarnings() (list []string) {
+func (c *seatChange) termWarnings(x *License) (list []string) {
+	provided := x.families()
 	warn := func(change string, applies func(was, now productSeats) bool) {
 		var names []string
 		for _, k := range c.order {
-			if now, remains := c.after[k]; remains && !k.paidBySuite && applies(c.before[k], now) {
+			if now, remains := c.after[k]; remains && provided[k] && !k.paidBySuite && applies(c.before[k], now) {
 				names = append(names, k.name())
 			}
 		}
@@ -227,6 +224,7 @@ func (c *seatChange) termWarnings() (list []string) {
 	warn("removes borrowing from", func(was, now productSeats) bool { return was.borrowable && !now.borrowable })
 	warn("removes the grace days from", func(was, now productSeats) bool { return was.hasGrace && !now.hasGrace && !now.permanent })
 	warn("adds end-at-expiry to", func(was, now productSeats) bool { return was.outlivesLicense && !now.outlivesLicense })
+	warn("raises the price in license tokens of", func(was, now productSeats) bool { return now.price > was.price })
 	return list
 }
 
@@ -250,12 +248,8 @@ func (c *seatChange) lossText(k familyKey) string {
 	case k.payer != "":
 		loss += " that license tokens from " + k.payer + " can pay for"
 	}
-	if to := c.successors[k]; len(to) > 0 {
-		text := fmt.Sprintf("this file is a trade-in: it %s, and running programs move to %s", loss, nameList(to))
-		if c.cramped[k] {
-			text += "; fewer seats are added than removed, so some programs may be in excess"
-		}
-		return text
+	if added := c.added[k]; len(added) > 0 {
+		loss += ", and adds " + nameList(added)
 	}
 	return "this file " + loss + checkTheOrder
 }
@@ -274,15 +268,4 @@ func (k editionKey) name() string {
 		return "the suite " + editionText(k.feature, k.variant)
 	}
 	return editionText(k.feature, k.variant)
-}
-
-// seatsName names the product that provides a family's seats.
-func (k familyKey) seatsName() string {
-	switch {
-	case k.paidBySuite || k.suite:
-		return "the suite " + cmp.Or(k.payer, k.feature)
-	case k.payer != "":
-		return "license tokens from " + k.payer
-	}
-	return "separate seats of " + k.feature
 }

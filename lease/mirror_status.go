@@ -163,7 +163,7 @@ func (ld *Ledger) reservedExternally(pool poolSlot) (list []Reservation) {
 	left := ld.keptByMirror(pool)
 	for _, r := range ld.externalReservations(g) {
 		if seats := min(left, r.Seats); seats > 0 && r.For.Type != Everybody {
-			list = append(list, Reservation{r.For, seats, r.Seats})
+			list = append(list, Reservation{For: r.For, Seats: seats, Of: r.Seats})
 			left -= seats
 		}
 	}

@@ -74,10 +74,11 @@ func (v *View) NamedUserFindings(x *License) (list []Finding) {
 	if !named(x) && !slices.ContainsFunc(v.t.licensesOf(x.Tenant), named) {
 		return nil
 	}
-	p := v.previewOf(x)
-	if p == nil {
+	whole, names := v.wholePreview(x)
+	if whole == nil {
 		return nil
 	}
+	p := whole.narrowedTo(names)
 	policy := cmp.Or(v.t.policyOf(x.Tenant), &Policy{Tenant: x.Tenant})
 	findingsOn := func(date Date) []Finding {
 		ld := p.count(&p.after, date)

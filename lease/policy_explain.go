@@ -382,10 +382,8 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 				return FindingWarning, fmt.Sprintf("other users currently hold %s, so no free seat can be reserved until they check in", seatsText(charged-held))
 			}
 			return FindingWarning, fmt.Sprintf("other users currently hold %s, so only %d of %d can be reserved until they check in", seatsText(charged-held), total-charged, r.Seats)
-		case x.draw.Suite:
-			return FindingWarning, fmt.Sprintf("this does not reserve seats of the suite %s, which others can use up with any component; reserve %s instead", x.draw.Of, x.draw.Of)
-		case x.draw.Of != "":
-			return FindingWarning, fmt.Sprintf("this does not reserve the license tokens that %s costs, which others can spend on any feature; also reserve %d of %s", name, x.draw.cost(r.Seats), x.draw.Of)
+		case x.draw.Of != "" && !e.p.reservesPayment(i, x.draw):
+			return FindingWarning, x.draw.reservationAdvice(name, r.Seats)
 		}
 		return FindingOK, fmt.Sprintf("matching users currently hold %s, so %d more would be kept free for them", seatsText(held), max(0, r.Seats-held))
 	case RuleMax:

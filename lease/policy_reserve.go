@@ -448,7 +448,7 @@ func (ld *Ledger) ownReserved(x *poolRules, who matched, n int) int {
 // unfilledReservations returns the owner and the unused seats of each reservation that can get seats from the pool.
 func (x *poolRules) unfilledReservations() (list []Reservation) {
 	for n := range x.keeps.each {
-		list = append(list, Reservation{x.tenant.policy.Rules[x.reserve[n]].Who, x.settled().unfilled[n], x.want[n]})
+		list = append(list, Reservation{For: x.tenant.policy.Rules[x.reserve[n]].Who, Seats: x.settled().unfilled[n], Of: x.want[n]})
 	}
 	return list
 }
@@ -540,6 +540,8 @@ type Reservation struct {
 	For Subject
 	// Seats is how many free seats the reservation currently holds. The Of field is the full size of the reservation.
 	Seats, Of int
+	// Unprotected is true if the seats cost suite seats or license tokens that others can use up.
+	Unprotected bool
 }
 
 // reserved returns the reservations that are holding free seats of a pool, in policy order.
@@ -554,7 +556,10 @@ func (ld *Ledger) reserved(pool poolSlot) (list []Reservation) {
 	seats[x.keeps] += left
 	for n, still := range fill(x.want, seats) {
 		if seatsKept := min(left, lack[n]-still); seatsKept > 0 {
-			list = append(list, Reservation{x.tenant.policy.Rules[x.reserve[n]].Who, seatsKept, x.want[n]})
+			policy := x.tenant.policy
+			price := ld.pools.At(pool).Draw
+			unprotected := price.Of != "" && !policy.reservesPayment(int(x.reserve[n]), price)
+			list = append(list, Reservation{policy.Rules[x.reserve[n]].Who, seatsKept, x.want[n], unprotected})
 			left -= seatsKept
 		}
 	}

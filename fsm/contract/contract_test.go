@@ -17,6 +17,7 @@ func TestProperties(t *testing.T) {
 		{Name: "NamedSeatsGoToTheUsersWithAPlace", Run: playNamedHistory, Seeds: 1500, Weight: 2,
 			Cases: []string{"a grant from a named pool", "a denial of a user with a place", "a booking of a floating seat"}},
 		{Name: "TheLedgerGrantsWhatWasSold", Run: setup{logVersion: lease.LatestLogVersion}.run, Seeds: 3000, Weight: 4},
+		{Name: "WarningsAgreeWithWhatAFileDoes", Run: playChange, Seeds: 3000, Weight: 2, Cases: changeCases},
 		{Name: "AHigherVersionChangesNoAnswer", Run: setup{logVersion: lease.LatestLogVersion}.runTwins, Seeds: 1500},
 	})
 }

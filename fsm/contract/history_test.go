@@ -28,7 +28,7 @@ type history struct {
 	sessions int
 }
 
-func playHistory(r *proptest.Run, s *site) {
+func newHistory(r *proptest.Run, s *site) *history {
 	h := &history{Run: r, site: s, accounts: []account{{"default", "acme"}}}
 	h.vendor = &vendor{Run: r, note: s.note, editions: []string{""}, tokenTerms: map[int]terms{}, components: map[string][]component{}}
 	if r.OneIn(3) {
@@ -37,6 +37,11 @@ func playHistory(r *proptest.Run, s *site) {
 	if r.OneIn(5) {
 		h.accounts = append(h.accounts, proptest.Pick(r, account{"default", "zeta"}, account{"lab", "acme"}))
 	}
+	return h
+}
+
+func (h *history) play(steps int) {
+	r, s := h.Run, h.site
 	for range r.Steps(2) {
 		h.purchase()
 	}
@@ -45,7 +50,7 @@ func playHistory(r *proptest.Run, s *site) {
 	}
 	actions := []func(){h.start, h.exit, h.sell, h.passDays, h.purchase, h.borrow, h.addFeature, h.remove, h.applyPolicy, s.passHours}
 	weights := []int{46, 14, 13, 11, 3, 5, 4, 1, 1, 2}
-	for range r.Steps(80) {
+	for range r.Steps(steps) {
 		if !s.gaveUp() {
 			actions[r.Weighted(weights)]()
 		}
@@ -67,19 +72,28 @@ func (h *history) sell() {
 		h.purchase()
 		return
 	}
-	d := proptest.Pick(h, h.site.docs...).clone()
+	h.install(h.nextSale())
+}
+
+// nextSale returns a random change of an installed license.
+func (h *history) nextSale() (event string, d *document) {
+	d = proptest.Pick(h, h.site.docs...).clone()
 	d.issued = h.site.today
 	s := proptest.Pick(h, sales...)
 	s.edit(h.vendor, d)
-	h.install(s.name, d)
+	return s.name, d
 }
 
-// install skips the files that a server refuses before they reach the ledger.
-func (h *history) install(event string, d *document) {
+// installable completes a file, and reports false if a server would refuse it before it reaches the ledger.
+func (h *history) installable(d *document) bool {
 	h.vendor.finish(d)
 	usable := func(e entry) bool { return e.expiry+e.grace >= h.site.today }
 	invalid := func(e entry) bool { return e.start > e.expiry }
-	if slices.ContainsFunc(d.entries, usable) && !slices.ContainsFunc(d.entries, invalid) {
+	return slices.ContainsFunc(d.entries, usable) && !slices.ContainsFunc(d.entries, invalid)
+}
+
+func (h *history) install(event string, d *document) {
+	if h.installable(d) {
 		h.site.note(event, true)
 		h.site.install(event, d)
 	}

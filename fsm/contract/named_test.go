@@ -8,7 +8,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/internal/proptest"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
 // A namedHistory is a random sequence of licenses for named users, policies and requests. It checks the section "Named
@@ -80,11 +79,7 @@ func (h *namedHistory) sell() {
 	d := &document{account: proptest.Pick(h, h.accounts...), id: proptest.Pick(h, "a", "b", "c"), issued: h.today, entries: []entry{h.newEntry()}}
 	d.id += "-" + d.tenant
 	h.site.logf("install %s", d)
-	key := vendorKeys()[d.vendor]
-	file, err := license.Sign([]byte(d.text()), key.private)
-	must(err)
-	verified, err := license.Verify(file, []string{key.public})
-	must(err)
+	verified := d.signed()
 	announced := h.site.ledger.Freeze().NamedUserFindings(&verified)
 	h.site.mustApply(lease.InstallLicense{Licence: verified, Replace: slices.ContainsFunc(h.docs, d.sameLicense)})
 	h.update(append(without(h.docs, d.sameLicense), d), h.today)

@@ -31,15 +31,21 @@ type setup struct {
 type site struct {
 	setup
 	evaluator
-	ledger *lease.Ledger
-	index  uint64
-	now    lease.Time
-	wall   time.Time
-	refs   map[uint64]lease.Ref
-	log    []string
+	ledger  *lease.Ledger
+	index   uint64
+	now     lease.Time
+	wall    time.Time
+	refs    map[uint64]lease.Ref
+	log     []string
+	applied []applied
 }
 
 func (u setup) run(r *proptest.Run) {
+	s := u.newSite(r)
+	newHistory(r, s).play(80)
+}
+
+func (u setup) newSite(r *proptest.Run) *site {
 	s := &site{setup: u, ledger: lease.NewLedger(), wall: day(0).time(), refs: map[uint64]lease.Ref{}}
 	s.evaluator = newEvaluator(1, func(event string, occurred bool) {
 		if occurred && u.onEvent != nil {
@@ -50,13 +56,14 @@ func (u setup) run(r *proptest.Run) {
 	must(s.ledger.SetLogVersion(u.logVersion))
 	s.ledger.Advance(s.now, lease.DateOf(s.wall))
 	s.mustApply(lease.RotateBorrowKey{Kid: "key", Public: [32]byte{1}, Seed: [32]byte{2}})
-	playHistory(r, s)
+	return s
 }
 
 func must(err error) { proptest.Require(err == nil, "unexpected error: %v", err) }
 
 func (s *site) apply(cmd lease.Command) lease.Reply {
 	s.index++
+	s.applied = append(s.applied, applied{cmd, s.now, s.wall})
 	return s.ledger.Apply(s.index, cmd)
 }
 
@@ -88,12 +95,7 @@ func (s *site) install(event string, d *document) {
 	s.logf("install %s: %s", event, d)
 	given := d.clone()
 	given.each(func(e *entry) { e.resize(s.extraSeats) })
-	key := vendorKeys()[d.vendor]
-	file, err := license.Sign([]byte(given.text()), key.private)
-	must(err)
-	verified, err := license.Verify(file, []string{key.public})
-	must(err)
-	s.mustApply(lease.InstallLicense{Licence: verified, Replace: slices.ContainsFunc(s.docs, d.sameLicense)})
+	s.mustApply(lease.InstallLicense{Licence: given.signed(), Replace: slices.ContainsFunc(s.docs, d.sameLicense)})
 	s.change(append(without(s.docs, d.sameLicense), d), s.today)
 }
 

@@ -43,6 +43,7 @@ type vendor struct {
 	today    day
 	editions []string
 	orders   int
+	strict   bool // most entries have end-at-expiry
 	// The list of leases names license tokens only by their version, so a version always has the same terms.
 	tokenTerms map[int]terms
 	// A version of a suite always has the same components.
@@ -85,7 +86,7 @@ func (d *document) add(entries []entry) {
 }
 
 func (v *vendor) terms() terms {
-	t := terms{share: shareRules[v.Weighted([]int{6, 1, 1, 1})], borrow: !v.OneIn(4), endAtExpiry: v.OneIn(5)}
+	t := terms{share: shareRules[v.Weighted([]int{6, 1, 1, 1})], borrow: !v.OneIn(4), endAtExpiry: v.OneIn(5) || v.strict && v.OneIn(2)}
 	if v.OneIn(5) {
 		t.lingerHours = proptest.Pick(v, 1, 24)
 	}

@@ -33,9 +33,28 @@ func Pools(pools []lease.PoolStatus) []*pb.PoolStatus {
 		if p.External != nil {
 			out[i].External.IdleHeadroom = int32(p.IdleHeadroom())
 		}
-		for _, e := range p.Ends {
-			out[i].Ends = append(out[i].Ends, &pb.PoolEnd{Seats: int32(e.Seats), At: Date(e.At), Tz: license.FormatZone(e.Zone), GraceEnd: Date(e.GraceEnd)})
-		}
+		out[i].Ends = poolEnds(p.Ends)
+	}
+	return out
+}
+
+func poolEnds(ends []lease.End) (out []*pb.PoolEnd) {
+	for _, e := range ends {
+		out = append(out, &pb.PoolEnd{Seats: int32(e.Seats), At: Date(e.At), Tz: license.FormatZone(e.Zone), GraceEnd: Date(e.GraceEnd)})
+	}
+	return out
+}
+
+// Changes converts the table of what a license changes.
+func Changes(rows []lease.EditionChange) (out []*pb.EditionChange) {
+	seats := func(s lease.EditionSeats) *pb.EditionSeats {
+		return &pb.EditionSeats{Versions: s.Versions, Seats: int32(s.Seats), Uncounted: s.Uncounted, Paid: int32(s.Paid), Ends: poolEnds(s.Ends)}
+	}
+	for _, c := range rows {
+		out = append(out, &pb.EditionChange{
+			Feature: c.Feature, Variant: c.Variant, Suite: c.Suite, Before: seats(c.Before), After: seats(c.After),
+			From: Date(c.From), Tz: license.FormatZone(c.Zone), InUse: int32(c.InUse), Omitted: c.Omitted,
+		})
 	}
 	return out
 }
@@ -71,7 +90,7 @@ func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
 func poolReservations(list []lease.Reservation) []*pb.PoolReservation {
 	var out []*pb.PoolReservation
 	for _, x := range list {
-		out = append(out, &pb.PoolReservation{WhoType: x.For.Type.String(), Who: x.For.Name, Seats: int32(x.Seats), Of: int32(x.Of)})
+		out = append(out, &pb.PoolReservation{WhoType: x.For.Type.String(), Who: x.For.Name, Seats: int32(x.Seats), Of: int32(x.Of), Unprotected: x.Unprotected})
 	}
 	return out
 }

@@ -82,6 +82,7 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 		License: encode.License(l, standings, now),
 		Before:  encode.Pools(before),
 		After:   encode.Pools(after),
+		Changes: encode.Changes(view.Changes(&l)),
 	}
 	answer.Warnings, answer.Notes = remarksOn(ctx, view, &l)
 	installed, current := view.LicensesOf(l.Tenant)

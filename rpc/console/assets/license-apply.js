@@ -2,7 +2,6 @@
 import { h, setText, setAttr, button, facts } from './dom.js';
 import { dayIn, lastDay, number, plural } from './format.js';
 import { Problem, post } from './api.js';
-import { grouped, sum, versionKey } from './pools.js';
 import { Table } from './table.js';
 import { confirm } from './dialog.js';
 /** @import { App } from './app.js' */
@@ -16,49 +15,47 @@ async function encode(file) {
   return btoa(Array.from(new Uint8Array(bytes), (b) => String.fromCharCode(b)).join(''));
 }
 
-/** terms describes the seats and expiry dates of the pools of one feature version. @param {Api.PoolStatus[]} pools */
-function terms(pools = []) {
-  const total = sum(pools, (p) => p.total);
-  const ends = pools.flatMap((p) => p.ends.map((e) => (e.seats < total && !p.uncounted ? `${number(e.seats)} until ` : 'until ') + lastDay(e.at, e.tz)));
-  const seats = pools.some((p) => p.uncounted) ? 'uncounted' : plural(total, 'seat');
-  return { total, text: total ? [seats, ...ends].join(', ') : 'no seats' };
+/** terms describes the seats of an edition, with their versions and last days. @param {Api.EditionSeats | null} [edition] */
+function terms(edition) {
+  if (!edition?.seats) return 'no seats';
+  const { seats, uncounted, versions, paid, ends } = edition;
+  return [
+    uncounted ? 'uncounted' : plural(seats, 'seat'),
+    `version ${versions.join(' and ')}`,
+    paid && `${number(paid)} shared with other features`,
+    ...ends.map((e) => (e.seats < seats && !uncounted ? `${number(e.seats)} until ` : 'until ') + lastDay(e.at, e.tz)),
+    !ends.length && 'permanent',
+  ].filter(Boolean).join(', ');
 }
 
-/** @param {Api.LicenseCheckResponse} check */
-function changesOf(check) {
-  const [before, after] = [grouped(check.before, versionKey), grouped(check.after, versionKey)];
-  return [...grouped([...check.after, ...check.before], versionKey)]
-    .map(([key, [pool]]) => ({ pool, was: terms(before.get(key)), will: terms(after.get(key)), used: sum(before.get(key) ?? [], (p) => p.in_use) }))
-    .filter((c) => c.was.text !== c.will.text);
-}
+/** @param {Api.EditionChange} c */
+const loses = (c) => (c.after?.seats ?? 0) < (c.before?.seats ?? 0);
 
 /** @param {App} app @param {string} file in base64 */
 async function review(app, file) {
   const check = await post('/v1/licenses/check', { file });
   const { id, vendor, tenant, customer, issued, features } = /** @type {Api.License} */ (check.license);
-  const changes = changesOf(check);
-  /** @type {Table<typeof changes[0]>} */
+  /** @type {Table<Api.EditionChange>} */
   const table = new Table('Changes', [
-    { name: 'Feature', text: (c) => c.pool.feature, detail: (c) => c.pool.version },
-    { name: 'Before', kind: 'text', text: (c) => c.was.text },
-    { name: 'After', kind: 'text strong', text: (c) => c.will.text, level: (c) => c.will.total < c.was.total && 'bad' },
-    { name: 'In use', kind: 'num', text: (c) => number(c.used) },
+    { name: 'Feature', text: (c) => c.feature, detail: (c) => [c.variant, c.suite && 'suite'].filter(Boolean).join(', ') },
+    { name: 'Before', kind: 'text', text: (c) => terms(c.before) },
+    { name: 'After', kind: 'text strong', text: (c) => (c.omitted ? 'not renewed: ' : '') + terms(c.after), level: (c) => loses(c) && 'bad' },
+    { name: 'From', text: (c) => (c.from ? dayIn(Date.parse(c.from), c.tz) : 'now') },
+    { name: 'In use', kind: 'num', text: (c) => number(c.in_use) },
   ]);
-  table.set(changes);
-  const later = features.filter((l) => l.state === 'not_started')
-    .map((l) => `${l.feature} ${l.version} (${l.count ? plural(l.count, 'seat') : 'uncounted'}) on ${dayIn(Date.parse(l.start), l.lineage?.tz)}`);
+  table.set(check.changes);
+  const later = new Set(features.filter((l) => l.state === 'not_started').map((l) => dayIn(Date.parse(l.start), l.lineage?.tz)));
   const replace = Boolean(check.replaces);
-  const danger = check.warnings.length > 0 || changes.some((c) => c.will.total < c.was.total);
+  const danger = check.warnings.length > 0 || check.changes.some(loses);
   async function run() {
     await post('/v1/licenses', { file, replace });
     return `Applied license ${id} from ${vendor} for tenant ${tenant}`;
   }
   confirm(app, { id: 'apply', title: `Apply license ${id}?`, yes: replace ? 'Replace license' : 'Apply', danger, run },
-    facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Starts later': later.join('; '),
+    facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Starts later': [...later].sort().join(', '),
       Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` }),
     h('ul', { class: 'notes' }, check.warnings.map((text) => h('li', { 'data-level': 'warn', text: `Warning: ${text}` })), check.notes.map((text) => h('li', { text }))),
-    table.el, !changes.length && h('p', { text: 'The current seat counts and expiry dates do not change.' }),
-    changes.some((c) => c.used > c.will.total) && h('p', { text: 'Leases above the new seat count remain valid until they are released.' }));
+    table.el, !check.changes.length && h('p', { text: 'The seat counts, versions and expiry dates do not change.' }));
 }
 
 /** @param {App} app */

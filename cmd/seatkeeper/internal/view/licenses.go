@@ -224,7 +224,13 @@ func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 func DrawReserved(t *cli.Table, pools []*pb.PoolStatus) {
 	for _, p := range pools {
 		for _, r := range p.ReservedFor {
-			t.Text("reserved: %d of %d seats of %s for %s %s", r.Seats, r.Of, PoolName(p), strings.ReplaceAll(r.WhoType, "_", " "), r.Who)
+			owner := strings.ReplaceAll(r.WhoType, "_", " ") + " " + r.Who
+			if r.Unprotected {
+				t.Text("not protected: the reservation of %s for %s, because others can use up %s; run `seatkeeper policy check`",
+					PoolName(p), owner, p.GetDraw().GetFeature())
+			} else {
+				t.Text("reserved: %d of %d seats of %s for %s", r.Seats, r.Of, PoolName(p), owner)
+			}
 		}
 	}
 }

@@ -975,7 +975,9 @@ type PoolReservation struct {
 	// The number of free seats that the reservation currently withholds from others.
 	Seats int32 `protobuf:"varint,3,opt,name=seats,proto3" json:"seats,omitempty"`
 	// The total number of seats that the rule reserves.
-	Of            int32 `protobuf:"varint,4,opt,name=of,proto3" json:"of,omitempty"`
+	Of int32 `protobuf:"varint,4,opt,name=of,proto3" json:"of,omitempty"`
+	// True if the seats cost suite seats or license tokens that are not reserved, so that others can still use them up.
+	Unprotected   bool `protobuf:"varint,5,opt,name=unprotected,proto3" json:"unprotected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1036,6 +1038,13 @@ func (x *PoolReservation) GetOf() int32 {
 		return x.Of
 	}
 	return 0
+}
+
+func (x *PoolReservation) GetUnprotected() bool {
+	if x != nil {
+		return x.Unprotected
+	}
+	return false
 }
 
 var File_seatkeeper_v1_policy_proto protoreflect.FileDescriptor
@@ -1127,12 +1136,13 @@ const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"\x05means\x18\x04 \x01(\tR\x05means\x12\x10\n" +
 	"\x03now\x18\x05 \x01(\tR\x03now\x12\x17\n" +
 	"\x04line\x18\x06 \x01(\x05H\x00R\x04line\x88\x01\x01B\a\n" +
-	"\x05_line\"d\n" +
+	"\x05_line\"\x86\x01\n" +
 	"\x0fPoolReservation\x12\x19\n" +
 	"\bwho_type\x18\x01 \x01(\tR\awhoType\x12\x10\n" +
 	"\x03who\x18\x02 \x01(\tR\x03who\x12\x14\n" +
 	"\x05seats\x18\x03 \x01(\x05R\x05seats\x12\x0e\n" +
-	"\x02of\x18\x04 \x01(\x05R\x02of2\xe2\x02\n" +
+	"\x02of\x18\x04 \x01(\x05R\x02of\x12 \n" +
+	"\vunprotected\x18\x05 \x01(\bR\vunprotected2\xe2\x02\n" +
 	"\bPolicies\x12N\n" +
 	"\tPolicyGet\x12\x1f.seatkeeper.v1.PolicyGetRequest\x1a .seatkeeper.v1.PolicyGetResponse\x12T\n" +
 	"\vPolicyApply\x12!.seatkeeper.v1.PolicyApplyRequest\x1a\".seatkeeper.v1.PolicyApplyResponse\x12Z\n" +

@@ -3385,7 +3385,9 @@ type LicenseCheckResponse struct {
 	// The effects that the file would have, and that are probably not intended.
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Who has the places of named users, unless that needs a warning. Only callers who may read the policy get either.
-	Notes         []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
+	// The vendor's editions that the file changes, or that it omits from a renewal. Those that lose seats come first.
+	Changes       []*EditionChange `protobuf:"bytes,7,rep,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3462,6 +3464,213 @@ func (x *LicenseCheckResponse) GetNotes() []string {
 	return nil
 }
 
+func (x *LicenseCheckResponse) GetChanges() []*EditionChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+// EditionChange compares one edition of a feature or suite before and after a license is installed.
+type EditionChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature or suite.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The edition's variant, if it has one.
+	Variant string `protobuf:"bytes,2,opt,name=variant,proto3" json:"variant,omitempty"`
+	// True if the edition is a suite.
+	Suite bool `protobuf:"varint,3,opt,name=suite,proto3" json:"suite,omitempty"`
+	// The seats that are valid today.
+	Before *EditionSeats `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`
+	// The seats that are valid with the file, once it has started and the seats that it renews have ended.
+	After *EditionSeats `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	// The instant that `after` describes (RFC 3339). Empty means today.
+	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
+	// The UTC offset in which the day of `from` is defined, such as "+05:30". Empty means UTC.
+	Tz string `protobuf:"bytes,7,opt,name=tz,proto3" json:"tz,omitempty"`
+	// The number of seats that are in use now.
+	InUse int32 `protobuf:"varint,8,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
+	// True if the edition expires together with seats that the file renews, and no seat of it remains.
+	Omitted       bool `protobuf:"varint,9,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EditionChange) Reset() {
+	*x = EditionChange{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EditionChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EditionChange) ProtoMessage() {}
+
+func (x *EditionChange) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EditionChange.ProtoReflect.Descriptor instead.
+func (*EditionChange) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *EditionChange) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *EditionChange) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+func (x *EditionChange) GetSuite() bool {
+	if x != nil {
+		return x.Suite
+	}
+	return false
+}
+
+func (x *EditionChange) GetBefore() *EditionSeats {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *EditionChange) GetAfter() *EditionSeats {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *EditionChange) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *EditionChange) GetTz() string {
+	if x != nil {
+		return x.Tz
+	}
+	return ""
+}
+
+func (x *EditionChange) GetInUse() int32 {
+	if x != nil {
+		return x.InUse
+	}
+	return 0
+}
+
+func (x *EditionChange) GetOmitted() bool {
+	if x != nil {
+		return x.Omitted
+	}
+	return false
+}
+
+// EditionSeats sums up the valid seats of an edition.
+type EditionSeats struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The versions of the seats, in ascending order.
+	Versions []string `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
+	// The number of seats.
+	Seats int32 `protobuf:"varint,2,opt,name=seats,proto3" json:"seats,omitempty"`
+	// True if the number of seats is unlimited.
+	Uncounted bool `protobuf:"varint,3,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
+	// How many of the seats cost suite seats or license tokens, which other features can also use.
+	Paid int32 `protobuf:"varint,4,opt,name=paid,proto3" json:"paid,omitempty"`
+	// When the seats expire, earliest first. The remaining seats are permanent.
+	Ends          []*PoolEnd `protobuf:"bytes,5,rep,name=ends,proto3" json:"ends,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EditionSeats) Reset() {
+	*x = EditionSeats{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EditionSeats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EditionSeats) ProtoMessage() {}
+
+func (x *EditionSeats) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EditionSeats.ProtoReflect.Descriptor instead.
+func (*EditionSeats) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *EditionSeats) GetVersions() []string {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *EditionSeats) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *EditionSeats) GetUncounted() bool {
+	if x != nil {
+		return x.Uncounted
+	}
+	return false
+}
+
+func (x *EditionSeats) GetPaid() int32 {
+	if x != nil {
+		return x.Paid
+	}
+	return 0
+}
+
+func (x *EditionSeats) GetEnds() []*PoolEnd {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
 // License describes a signed license file.
 type License struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3493,7 +3702,7 @@ type License struct {
 
 func (x *License) Reset() {
 	*x = License{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3505,7 +3714,7 @@ func (x *License) String() string {
 func (*License) ProtoMessage() {}
 
 func (x *License) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3518,7 +3727,7 @@ func (x *License) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use License.ProtoReflect.Descriptor instead.
 func (*License) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *License) GetId() string {
@@ -3655,7 +3864,7 @@ type LicenseFeature struct {
 
 func (x *LicenseFeature) Reset() {
 	*x = LicenseFeature{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3667,7 +3876,7 @@ func (x *LicenseFeature) String() string {
 func (*LicenseFeature) ProtoMessage() {}
 
 func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3680,7 +3889,7 @@ func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseFeature.ProtoReflect.Descriptor instead.
 func (*LicenseFeature) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LicenseFeature) GetFeature() string {
@@ -3868,7 +4077,7 @@ type LicenseListRequest struct {
 
 func (x *LicenseListRequest) Reset() {
 	*x = LicenseListRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3880,7 +4089,7 @@ func (x *LicenseListRequest) String() string {
 func (*LicenseListRequest) ProtoMessage() {}
 
 func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3893,7 +4102,7 @@ func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListRequest.ProtoReflect.Descriptor instead.
 func (*LicenseListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LicenseListRequest) GetTenant() string {
@@ -3937,7 +4146,7 @@ type LicenseListResponse struct {
 
 func (x *LicenseListResponse) Reset() {
 	*x = LicenseListResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3949,7 +4158,7 @@ func (x *LicenseListResponse) String() string {
 func (*LicenseListResponse) ProtoMessage() {}
 
 func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3962,7 +4171,7 @@ func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListResponse.ProtoReflect.Descriptor instead.
 func (*LicenseListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{35}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LicenseListResponse) GetLicenses() []*License {
@@ -3994,7 +4203,7 @@ type LicenseRemoveRequest struct {
 
 func (x *LicenseRemoveRequest) Reset() {
 	*x = LicenseRemoveRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4006,7 +4215,7 @@ func (x *LicenseRemoveRequest) String() string {
 func (*LicenseRemoveRequest) ProtoMessage() {}
 
 func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4019,7 +4228,7 @@ func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveRequest.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{36}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LicenseRemoveRequest) GetTenant() string {
@@ -4058,7 +4267,7 @@ type LicenseRemoveResponse struct {
 
 func (x *LicenseRemoveResponse) Reset() {
 	*x = LicenseRemoveResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4070,7 +4279,7 @@ func (x *LicenseRemoveResponse) String() string {
 func (*LicenseRemoveResponse) ProtoMessage() {}
 
 func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4083,7 +4292,7 @@ func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveResponse.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{37}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LicenseRemoveResponse) GetRaftIndex() uint64 {
@@ -4119,7 +4328,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4340,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4353,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{38}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -4165,7 +4374,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4386,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[39]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4190,7 +4399,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{39}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TransferLeadershipResponse) GetLeader() string {
@@ -4213,7 +4422,7 @@ type RemovePeerRequest struct {
 
 func (x *RemovePeerRequest) Reset() {
 	*x = RemovePeerRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4225,7 +4434,7 @@ func (x *RemovePeerRequest) String() string {
 func (*RemovePeerRequest) ProtoMessage() {}
 
 func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[40]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4238,7 +4447,7 @@ func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
 func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{40}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RemovePeerRequest) GetId() string {
@@ -4266,7 +4475,7 @@ type RemovePeerResponse struct {
 
 func (x *RemovePeerResponse) Reset() {
 	*x = RemovePeerResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[41]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4278,7 +4487,7 @@ func (x *RemovePeerResponse) String() string {
 func (*RemovePeerResponse) ProtoMessage() {}
 
 func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[41]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4291,7 +4500,7 @@ func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
 func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{41}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RemovePeerResponse) GetId() string {
@@ -4633,15 +4842,32 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x05notes\x18\x05 \x03(\tR\x05notes\"F\n" +
 	"\x13LicenseCheckRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x1b\n" +
-	"\ttrust_key\x18\x02 \x01(\tR\btrustKey\"\xa4\x02\n" +
+	"\ttrust_key\x18\x02 \x01(\tR\btrustKey\"\xdc\x02\n" +
 	"\x14LicenseCheckResponse\x120\n" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x127\n" +
 	"\breplaces\x18\x02 \x01(\v2\x16.seatkeeper.v1.LicenseH\x00R\breplaces\x88\x01\x01\x121\n" +
 	"\x06before\x18\x03 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x06before\x12/\n" +
 	"\x05after\x18\x04 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x05after\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12\x14\n" +
-	"\x05notes\x18\x06 \x03(\tR\x05notesB\v\n" +
-	"\t_replaces\"\xb3\x02\n" +
+	"\x05notes\x18\x06 \x03(\tR\x05notes\x126\n" +
+	"\achanges\x18\a \x03(\v2\x1c.seatkeeper.v1.EditionChangeR\achangesB\v\n" +
+	"\t_replaces\"\x96\x02\n" +
+	"\rEditionChange\x12\x18\n" +
+	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
+	"\avariant\x18\x02 \x01(\tR\avariant\x12\x14\n" +
+	"\x05suite\x18\x03 \x01(\bR\x05suite\x123\n" +
+	"\x06before\x18\x04 \x01(\v2\x1b.seatkeeper.v1.EditionSeatsR\x06before\x121\n" +
+	"\x05after\x18\x05 \x01(\v2\x1b.seatkeeper.v1.EditionSeatsR\x05after\x12\x12\n" +
+	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02tz\x18\a \x01(\tR\x02tz\x12\x15\n" +
+	"\x06in_use\x18\b \x01(\x05R\x05inUse\x12\x18\n" +
+	"\aomitted\x18\t \x01(\bR\aomitted\"\x9e\x01\n" +
+	"\fEditionSeats\x12\x1a\n" +
+	"\bversions\x18\x01 \x03(\tR\bversions\x12\x14\n" +
+	"\x05seats\x18\x02 \x01(\x05R\x05seats\x12\x1c\n" +
+	"\tuncounted\x18\x03 \x01(\bR\tuncounted\x12\x12\n" +
+	"\x04paid\x18\x04 \x01(\x05R\x04paid\x12*\n" +
+	"\x04ends\x18\x05 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04ends\"\xb3\x02\n" +
 	"\aLicense\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -4748,7 +4974,7 @@ func file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_seatkeeper_proto_rawDescData
 }
 
-var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*PreviewRequest)(nil),             // 0: seatkeeper.v1.PreviewRequest
 	(*PreviewResponse)(nil),            // 1: seatkeeper.v1.PreviewResponse
@@ -4782,123 +5008,129 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*LicenseApplyResponse)(nil),       // 29: seatkeeper.v1.LicenseApplyResponse
 	(*LicenseCheckRequest)(nil),        // 30: seatkeeper.v1.LicenseCheckRequest
 	(*LicenseCheckResponse)(nil),       // 31: seatkeeper.v1.LicenseCheckResponse
-	(*License)(nil),                    // 32: seatkeeper.v1.License
-	(*LicenseFeature)(nil),             // 33: seatkeeper.v1.LicenseFeature
-	(*LicenseListRequest)(nil),         // 34: seatkeeper.v1.LicenseListRequest
-	(*LicenseListResponse)(nil),        // 35: seatkeeper.v1.LicenseListResponse
-	(*LicenseRemoveRequest)(nil),       // 36: seatkeeper.v1.LicenseRemoveRequest
-	(*LicenseRemoveResponse)(nil),      // 37: seatkeeper.v1.LicenseRemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 38: seatkeeper.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 39: seatkeeper.v1.TransferLeadershipResponse
-	(*RemovePeerRequest)(nil),          // 40: seatkeeper.v1.RemovePeerRequest
-	(*RemovePeerResponse)(nil),         // 41: seatkeeper.v1.RemovePeerResponse
-	(*Item)(nil),                       // 42: seatkeeper.v1.Item
-	(*Accept)(nil),                     // 43: seatkeeper.v1.Accept
-	(*Lease)(nil),                      // 44: seatkeeper.v1.Lease
-	(*Alarm)(nil),                      // 45: seatkeeper.v1.Alarm
-	(*PoolReservation)(nil),            // 46: seatkeeper.v1.PoolReservation
-	(*PoolDraw)(nil),                   // 47: seatkeeper.v1.PoolDraw
-	(*PoolTerms)(nil),                  // 48: seatkeeper.v1.PoolTerms
-	(*PoolEnd)(nil),                    // 49: seatkeeper.v1.PoolEnd
-	(*ExternalPool)(nil),               // 50: seatkeeper.v1.ExternalPool
-	(*LeaseDraw)(nil),                  // 51: seatkeeper.v1.LeaseDraw
-	(*ExternalLease)(nil),              // 52: seatkeeper.v1.ExternalLease
-	(*Coverage)(nil),                   // 53: seatkeeper.v1.Coverage
-	(*LicenseTokens)(nil),              // 54: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 55: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 56: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 57: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 58: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 59: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 60: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 61: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 62: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 63: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 64: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 65: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 66: seatkeeper.v1.CheckinResponse
+	(*EditionChange)(nil),              // 32: seatkeeper.v1.EditionChange
+	(*EditionSeats)(nil),               // 33: seatkeeper.v1.EditionSeats
+	(*License)(nil),                    // 34: seatkeeper.v1.License
+	(*LicenseFeature)(nil),             // 35: seatkeeper.v1.LicenseFeature
+	(*LicenseListRequest)(nil),         // 36: seatkeeper.v1.LicenseListRequest
+	(*LicenseListResponse)(nil),        // 37: seatkeeper.v1.LicenseListResponse
+	(*LicenseRemoveRequest)(nil),       // 38: seatkeeper.v1.LicenseRemoveRequest
+	(*LicenseRemoveResponse)(nil),      // 39: seatkeeper.v1.LicenseRemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 40: seatkeeper.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 41: seatkeeper.v1.TransferLeadershipResponse
+	(*RemovePeerRequest)(nil),          // 42: seatkeeper.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),         // 43: seatkeeper.v1.RemovePeerResponse
+	(*Item)(nil),                       // 44: seatkeeper.v1.Item
+	(*Accept)(nil),                     // 45: seatkeeper.v1.Accept
+	(*Lease)(nil),                      // 46: seatkeeper.v1.Lease
+	(*Alarm)(nil),                      // 47: seatkeeper.v1.Alarm
+	(*PoolReservation)(nil),            // 48: seatkeeper.v1.PoolReservation
+	(*PoolDraw)(nil),                   // 49: seatkeeper.v1.PoolDraw
+	(*PoolTerms)(nil),                  // 50: seatkeeper.v1.PoolTerms
+	(*PoolEnd)(nil),                    // 51: seatkeeper.v1.PoolEnd
+	(*ExternalPool)(nil),               // 52: seatkeeper.v1.ExternalPool
+	(*LeaseDraw)(nil),                  // 53: seatkeeper.v1.LeaseDraw
+	(*ExternalLease)(nil),              // 54: seatkeeper.v1.ExternalLease
+	(*Coverage)(nil),                   // 55: seatkeeper.v1.Coverage
+	(*LicenseTokens)(nil),              // 56: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 57: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 58: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 59: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 60: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 61: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 62: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 63: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 64: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 65: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 66: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 67: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 68: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
-	42, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
-	43, // 1: seatkeeper.v1.PreviewRequest.accept:type_name -> seatkeeper.v1.Accept
+	44, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
+	45, // 1: seatkeeper.v1.PreviewRequest.accept:type_name -> seatkeeper.v1.Accept
 	2,  // 2: seatkeeper.v1.PreviewResponse.items:type_name -> seatkeeper.v1.PreviewItem
-	44, // 3: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
+	46, // 3: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
 	8,  // 4: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
 	9,  // 5: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
-	45, // 6: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
-	45, // 7: seatkeeper.v1.StatusResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
+	47, // 6: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
+	47, // 7: seatkeeper.v1.StatusResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
 	7,  // 8: seatkeeper.v1.StatusResponse.omitted:type_name -> seatkeeper.v1.StatusOmitted
-	46, // 9: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	47, // 10: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	48, // 11: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	49, // 12: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
-	50, // 13: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
+	48, // 9: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	49, // 10: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	50, // 11: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	51, // 12: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	52, // 13: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
 	14, // 14: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	51, // 15: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
-	52, // 16: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
+	53, // 15: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
+	54, // 16: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
 	16, // 17: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
 	18, // 18: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
 	20, // 19: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	53, // 20: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	55, // 20: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
 	16, // 21: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	32, // 22: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	32, // 23: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	32, // 24: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	34, // 22: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	34, // 23: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	34, // 24: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
 	9,  // 25: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
 	9,  // 26: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	33, // 27: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	54, // 28: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	55, // 29: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	56, // 30: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	32, // 31: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	32, // 32: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
-	57, // 33: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	58, // 34: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	59, // 35: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	60, // 36: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	61, // 37: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 38: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 39: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 40: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	10, // 41: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	12, // 42: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	15, // 43: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	19, // 44: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	22, // 45: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	24, // 46: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	26, // 47: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
-	28, // 48: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	30, // 49: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	34, // 50: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	36, // 51: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	38, // 52: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	40, // 53: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	62, // 54: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	63, // 55: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	64, // 56: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	65, // 57: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	66, // 58: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 59: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 60: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 61: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	11, // 62: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	13, // 63: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	17, // 64: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	21, // 65: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	23, // 66: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	25, // 67: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	27, // 68: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
-	29, // 69: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	31, // 70: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	35, // 71: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	37, // 72: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	39, // 73: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	41, // 74: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	54, // [54:75] is the sub-list for method output_type
-	33, // [33:54] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	32, // 27: seatkeeper.v1.LicenseCheckResponse.changes:type_name -> seatkeeper.v1.EditionChange
+	33, // 28: seatkeeper.v1.EditionChange.before:type_name -> seatkeeper.v1.EditionSeats
+	33, // 29: seatkeeper.v1.EditionChange.after:type_name -> seatkeeper.v1.EditionSeats
+	51, // 30: seatkeeper.v1.EditionSeats.ends:type_name -> seatkeeper.v1.PoolEnd
+	35, // 31: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	56, // 32: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	57, // 33: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	58, // 34: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	34, // 35: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	34, // 36: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
+	59, // 37: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	60, // 38: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	61, // 39: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	62, // 40: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	63, // 41: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 42: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 43: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 44: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	10, // 45: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	12, // 46: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	15, // 47: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	19, // 48: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	22, // 49: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	24, // 50: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	26, // 51: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
+	28, // 52: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	30, // 53: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	36, // 54: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	38, // 55: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	40, // 56: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	42, // 57: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	64, // 58: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	65, // 59: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	66, // 60: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	67, // 61: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	68, // 62: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 63: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 64: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 65: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	11, // 66: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	13, // 67: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	17, // 68: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	21, // 69: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	23, // 70: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	25, // 71: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	27, // 72: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
+	29, // 73: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	31, // 74: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	37, // 75: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	39, // 76: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	41, // 77: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	43, // 78: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	58, // [58:79] is the sub-list for method output_type
+	37, // [37:58] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }
@@ -4925,7 +5157,7 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_seatkeeper_proto_rawDesc), len(file_seatkeeper_v1_seatkeeper_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   42,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -106,9 +106,9 @@ code to --for. You can also pass a file that contains the code, such as a
 request, an email or an error message. Repeat --for for up to four machines.
 
 For a renewal or an additional order, name the customer's earlier files with
---previous. The command then warns if the new file replaces a license but drops
-one of its keys, its variants or its cluster binding, if it gives one pool
-different attributes, or if its license tokens do not add up with earlier ones.
+--previous. The command then prints the warnings that the customer would get
+for those files, such as of lost seats, omitted features or a dropped key. It
+also warns if the new seats add to expiring ones instead of renewing them.
 
 ` + exampleDocument,
 		Example: `  seatkeeper license sign acme.txt --key acme.signer.key --out acme.lic
@@ -201,8 +201,7 @@ func signingWarnings(a *cli.App, signed []byte, requests int, earlierFiles []str
 			continue
 		case old.Vendor != l.Vendor || old.Tenant != l.Tenant:
 			warnings = append(warnings, fmt.Sprintf("%s is for vendor %s and tenant %s, so this file does not affect it", name, old.Vendor, old.Tenant))
-		case old.ID == l.ID && old.Issued > l.Issued:
-			warnings = append(warnings, fmt.Sprintf("%s has a later issue date, so a cluster warns of this file, or refuses it if that one is final", name))
+			continue
 		}
 		earlier = append(earlier, &old)
 	}
@@ -215,10 +214,11 @@ func signingWarnings(a *cli.App, signed []byte, requests int, earlierFiles []str
 	if l.Cluster == "" && !l.Revoked {
 		warnings = append(warnings, "the license is not bound, so it works on any number of clusters; to bind it, add --for with the customer's license request")
 	}
+	now := lease.DateOf(time.Now())
 	if len(earlier) == 0 {
-		warnings = append(warnings, supersededVariants(&l)...)
+		return slices.Concat(warnings, supersededVariants(&l), l.Warnings(nil, now)), nil
 	}
-	return append(warnings, l.Warnings(earlier, lease.DateOf(time.Now()))...), nil
+	return append(warnings, l.SigningWarnings(earlier, now)...), nil
 }
 
 // supersededVariants warns if the entry of a variant supersedes its feature, because that also removes the other variants.

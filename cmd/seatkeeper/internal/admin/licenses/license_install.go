@@ -172,7 +172,11 @@ func installedDocument(ctx context.Context, c *cli.Conn, l lease.License) (*pb.L
 func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.License, file []byte, o applyOptions) error {
 	answer, outcome, err := checkLicense(ctx, c, l, file, o)
 	if answer != nil {
-		if err := a.Print(answer, func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }); err != nil {
+		draw := func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }
+		if len(answer.Changes) > 0 && cli.IsTerminal(a.Stdout) && a.Cfg.Client.Format != "csv" { // scripts read the pools
+			draw = func(t *cli.Table) { view.DrawChanges(t, answer.Changes) }
+		}
+		if err := a.Print(answer, draw); err != nil {
 			return err
 		}
 		warnAll(a, answer.Warnings)

@@ -1,0 +1,216 @@
+package lease
+
+import (
+	"fmt"
+	"slices"
+)
+
+// This file warns of what a license takes from those who rely on a seat: running programs, reservations and bookings. It names
+// conditions instead of counting programs, because only the ledger's own choice of excess seats could tell how many end.
+
+// unusableWarnings names the features that lose their last seat together with a suite or license tokens, or to a higher price.
+// Separate seats have a warning of their own.
+func (p *preview) unusableWarnings(moments []moment) (list []string) {
+	named := map[editionKey]bool{}
+	for _, m := range moments {
+		left := m.after.editionsOf(p.license)
+		var names []string
+		for k, seats := range m.before.editionsOf(p.license) { // nameList sorts the names
+			if seats.Paid > 0 && left[k].Seats == 0 && !named[k] {
+				named[k] = true
+				names = append(names, k.name())
+			}
+		}
+		if len(names) > 0 {
+			list = append(list, m.prefix+"this file leaves no seats of "+nameList(names)+checkTheOrder)
+		}
+	}
+	return list
+}
+
+// noteShrinking records the products that can keep fewer programs with the license.
+func (p *preview) noteShrinking(m moment) {
+	before, order := m.before.productsOf(p.license.Tenant)
+	after, _ := m.after.productsOf(p.license.Tenant)
+	for _, k := range order {
+		if was, now := before[k], after[k]; now.usable < was.usable || now.price > was.price || keepsFewer(was.versions, now.versions) {
+			p.shrinking[k.editionKey] = true
+		}
+	}
+}
+
+// keepsFewer reports whether fewer seats, including overdraft, cover some version.
+func keepsFewer(before, after []versionSeats) bool {
+	changes := slices.Clone(after)
+	for _, v := range before {
+		changes = append(changes, versionSeats{v.version, -v.seats, -v.overdraft})
+	}
+	slices.SortStableFunc(changes, func(x, y versionSeats) int { return CompareVersions(y.version, x.version) })
+	gain := 0
+	for _, v := range changes { // within a version, the gains come first
+		gain += v.seats + v.overdraft
+		if gain < 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// endingWarnings names the shrinking products whose programs EndAtExpiry can end.
+func (v *View) endingWarnings(p *preview, moments []moment) []string {
+	for _, m := range moments {
+		p.noteShrinking(m)
+	}
+	x := p.license
+	ends := map[string]bool{}
+	priced := map[familyKey]bool{}
+	note := func(k PoolKey) {
+		ends[k.Feature] = ends[k.Feature] || k.EndAtExpiry
+		if k.Draw.Of != "" {
+			priced[k.family()] = true
+		}
+	}
+	for _, l := range slices.Concat(p.before.licenses, []*License{x}) {
+		if l.Vendor == x.Vendor {
+			l.eachLine(func(line *Entitlement, _ string) { note(l.poolKey(line)) })
+		}
+	}
+	for _, i := range v.pools.Of(x.Tenant) { // programs can outlast their license
+		if pool := v.t.pools.At(i); pool.Vendor == x.Vendor && pool.Charged > 0 {
+			note(pool.PoolKey)
+		}
+	}
+	payers := map[string]bool{}
+	for k := range priced { // a payer has no price of its own, so the map order does not matter
+		payers[k.payer] = true
+		ends[k.feature] = ends[k.feature] || ends[k.payer]
+		if p.shrinking[k.payerKey().editionKey] {
+			p.shrinking[k.editionKey] = true
+		}
+	}
+	var names []string
+	inUse := 0
+	seats := v.seatsInUse(x.Tenant)
+	for k := range p.shrinking { // nameList sorts the names
+		if ends[k.feature] && !payers[k.feature] {
+			names = append(names, k.name())
+			inUse += seats[k]
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	text := "programs of " + nameList(names) + " that lose their seat end at their next heartbeat, because of end-at-expiry"
+	if inUse > 0 {
+		text += fmt.Sprintf("; %s %s in use now", seatsText(inUse), isOrAre(inUse))
+	}
+	return []string{text}
+}
+
+// protectedSeats returns how many seats of a RESERVE rule nobody else can take, and the price of any others that it applies to.
+func (e *explainer) protectedSeats(rule int) (seats int, price Draw) {
+	list, _ := e.reachOf(rule)
+	for _, x := range list {
+		for _, i := range x.valid {
+			if draw := e.ld.pools.At(i).Draw; draw.Of == "" || e.p.reservesPayment(rule, draw) {
+				seats += e.ld.poolIndex.total(i)
+			} else {
+				price = draw
+			}
+		}
+	}
+	return min(seats, e.p.Rules[rule].Seats*len(list)), price
+}
+
+// reservesPayment reports whether the owner of a reservation also has enough reserved suite seats or license tokens.
+func (p *Policy) reservesPayment(rule int, price Draw) bool {
+	own := &p.Rules[rule]
+	seats := 0
+	for i := range p.Rules {
+		if r := &p.Rules[i]; r.Kind == RuleReserve && r.Who == own.Who && selectorOf(r.Feature).name == price.Of {
+			seats += r.Seats
+		}
+	}
+	return seats >= price.cost(own.Seats)
+}
+
+// whyUnprotected explains why a reservation protects fewer seats after a change. It returns "" if it does not, or if its seats
+// are merely reduced. The arguments explain today, and the date of the change without and with it.
+func whyUnprotected(rule int, today, was, now *explainer) string {
+	current, _ := today.protectedSeats(rule)
+	before, _ := was.protectedSeats(rule)
+	after, price := now.protectedSeats(rule)
+	feature := was.t.selectors[rule].name
+	switch {
+	case after < max(before, current) && price.Of != "":
+		return price.reservationAdvice(feature, was.p.Rules[rule].Seats)
+	case after < before && after == 0:
+		return "it applies to no seat of " + feature
+	}
+	return ""
+}
+
+// reservationAdvice explains why a reservation of seats with this price is not enough.
+func (d Draw) reservationAdvice(feature string, seats int) string {
+	if d.Suite {
+		return fmt.Sprintf("this does not reserve seats of the suite %s, which others can use up with any component; reserve %s instead", d.Of, d.Of)
+	}
+	return fmt.Sprintf("this does not reserve the license tokens that %s costs, which others can spend on any feature; also reserve %d of %s", feature, d.cost(seats), d.Of)
+}
+
+// promiseWarnings counts the bookings that could not be made with the license, and names the booked or reserved features that
+// lose seats or already have too few. Call it after endingWarnings, which completes the shrinking editions.
+func (v *View) promiseWarnings(p *preview, moments []moment) (list []string) {
+	tenant := p.license.Tenant
+	promised := map[string]bool{}
+	if policy := v.t.policyOf(tenant); policy != nil {
+		for _, r := range policy.Rules {
+			if r.Kind == RuleReserve && (r.Vendor == "" || r.Vendor == p.license.Vendor) {
+				promised[selectorOf(r.Feature).name] = true
+			}
+		}
+	}
+	bookings := map[Item]int{}
+	var items []Item
+	v.t.eachBooking(func(_ bookingSlot, r *BookingRecord) bool {
+		for i := 0; r.Tenant == tenant && i < len(r.Lines); i++ {
+			it := r.Lines[i].Item
+			if bookings[it] == 0 {
+				items = append(items, it)
+			}
+			bookings[it]++
+			promised[it.Feature] = true
+		}
+		return true
+	})
+	for _, it := range items {
+		for _, m := range moments {
+			_, anyway := m.before.bookable(tenant, it)
+			_, refusal := m.after.bookable(tenant, it)
+			if anyway == nil && refusal != nil && m.after.Calendar() <= v.t.Calendar+Date(MaxBooking.Milliseconds()) {
+				list = append(list, fmt.Sprintf("%s%s of %s will hold no seats: %s", m.prefix, countText(bookings[it], "booking"), it.Feature, refusal.Message))
+				break
+			}
+		}
+	}
+	list = firstWarnings(list, "this file also affects %s", "other booked item")
+	var names []string
+	for k := range p.shrinking { // nameList sorts the names
+		if promised[k.feature] {
+			names = append(names, k.feature)
+		}
+	}
+	today := moments[0].before
+	for _, i := range v.pools.Of(tenant) {
+		pool := v.t.pools.At(i)
+		if counted := today.findPool(pool.PoolKey); counted != 0 && promised[pool.Feature] && pool.Vendor == p.license.Vendor {
+			if st := &today.poolIndex.states[counted]; int(pool.Charged) > st.total+st.overdraft {
+				names = append(names, pool.Feature)
+			}
+		}
+	}
+	if len(names) > 0 {
+		list = append(list, "reserved or booked seats of "+nameList(names)+" are not available if running programs hold all seats that remain")
+	}
+	return list
+}
