@@ -66,7 +66,7 @@ func (c *change) arrivals() map[product]int {
 	twoChanges := (installs || removes) && c.before.now != c.after.now
 	arrived := map[product]int{}
 	for _, l := range c.after.leases {
-		old := c.before.byID[l.ID]
+		old := cmp.Or(c.before.byID[l.ID], movedAndReusedBy(l, c.events, c.before))
 		if old == nil || old.pool == l.pool && drawnBy(old.Lease).Version == drawnBy(l.Lease).Version {
 			continue
 		}
@@ -79,6 +79,23 @@ func (c *change) arrivals() map[product]int {
 		}
 	}
 	return arrived
+}
+
+// movedAndReusedBy returns the lingering lease that a command has moved, and whose seats a waiting request of the same holder has
+// then reused for a new lease, or else nil. "A seat that has moved is a seat of its new pool for every purpose."
+func movedAndReusedBy(l *listedLease, events []lease.Event, before *listing) *listedLease {
+	for i, e := range events {
+		old := before.byID[e.Lease.ID]
+		if e.Kind != lease.Ended || e.Release != lease.ReleasedLingerOver || old == nil || old.Charge != l.Charge || old.Count < l.Count {
+			continue
+		}
+		moved := func(m lease.Event) bool { return m.Kind == lease.Moved && m.Lease.ID == old.ID }
+		sameHolder := old.Principal.User == l.Principal.User || mayShare(l.pool.Share, old.Principal, l.Principal)
+		if sameHolder && slices.ContainsFunc(events[:i], moved) {
+			return old
+		}
+	}
+	return nil
 }
 
 type seat struct {

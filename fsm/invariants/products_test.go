@@ -1,6 +1,7 @@
 package invariants
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -58,7 +59,7 @@ func (k *productChecker) check(s result) {
 	older := map[holder]int{} // the part that is not due to this command's grants
 	grantedTo := map[holder]lease.Principal{}
 	for _, l := range after.leases {
-		old := before.byID[l.ID]
+		old := cmp.Or(before.byID[l.ID], movedAndReusedBy(l, s.events, before))
 		k.run.Note("seat is traded in", old != nil && old.pool.Draw.Of != l.pool.Draw.Of)
 		for h, seats := range holdersOf(l) {
 			inUse[h] = max(inUse[h], seats)
@@ -141,6 +142,45 @@ func TestAnotherUserOfTheHostMayReuseASeatThatIsSharedByHost(t *testing.T) {
 		line.Count = 1
 		c.must(install(tenant, "acme", "a", line))
 		c.must(client{2, tenant, lease.Principal{User: "cy", Host: "h2"}}.checkout(cad(1)))
+	}
+	if failure := (property{program: program}).at(fsm.LatestVersion).Try(1); failure != nil {
+		t.Error(failure)
+	}
+}
+
+func TestAWaiterReusesItsLingeringSeatAsSoonAsATradeInCoversIt(t *testing.T) {
+	program := func(r *run) {
+		c := r.newClusterWith(consistencyChecks | listingChecks)
+		products := &productChecker{cluster: c, before: c.listings.last}
+		c.observe = products.check
+		separate := func(version string, count int) lease.Entitlement {
+			line := seats("cad", count)
+			line.Version = version
+			line.LingerMin = time.Hour
+			return line
+		}
+		office := func(version string) lease.Entitlement {
+			line := separate(version, 1)
+			line.Feature = "office"
+			line.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "cad", Count: 1}}}
+			return line
+		}
+		c.must(install(tenant, "acme", "a", separate("2", 2)))
+		c.must(install(tenant, "acme", "b", office("2")))
+		bob := lease.Principal{User: "bob", Host: "h2"}
+		c.must(client{0, tenant, lease.Principal{User: "ann", Host: "h1"}}.checkout(cad(2)))
+		c.must(client{1, tenant, bob}.checkout(cad(1)))
+		c.must(client{1, tenant, bob}.checkIn())
+		c.must(install(tenant, "acme", "a", separate("1", 1)))
+		c.must(install(tenant, "acme", "b", office("1")))
+		waits := client{2, tenant, bob}.checkout(cad(1))
+		waits.Wait = time.Minute
+		c.do(waits)
+		require(len(c.listings.last.leases) == 2, "the request did not wait")
+		c.must(install(tenant, "acme", "b", separate("2", 1)))
+		for _, l := range c.listings.last.leases {
+			require(l.State == lease.Active, "the lease of %s is %v", l.Principal.User, l.State)
+		}
 	}
 	if failure := (property{program: program}).at(fsm.LatestVersion).Try(1); failure != nil {
 		t.Error(failure)
