@@ -28,12 +28,13 @@ func (p *preview) unusableWarnings(moments []moment) (list []string) {
 	return list
 }
 
-// noteShrinking records the products that can keep fewer programs with the license.
-func (p *preview) noteShrinking(m moment) {
-	before, order := m.before.productsOf(p.license.Tenant)
-	after, _ := m.after.productsOf(p.license.Tenant)
+// noteShrinking records the selected products that can keep fewer programs in the second count than in the first.
+func (p *preview) noteShrinking(first, second *Ledger, selected func(k familyKey, was, now productSeats) bool) {
+	before, order := first.productsOf(p.license.Tenant)
+	after, _ := second.productsOf(p.license.Tenant)
 	for _, k := range order {
-		if was, now := before[k], after[k]; now.usable < was.usable || now.price > was.price || keepsFewer(was.versions, now.versions) {
+		was, now := before[k], after[k]
+		if selected(k, was, now) && (now.usable < was.usable || now.price > was.price || keepsFewer(was.versions, now.versions)) {
 			p.shrinking[k.editionKey] = true
 		}
 	}
@@ -58,8 +59,13 @@ func keepsFewer(before, after []versionSeats) bool {
 
 // endingWarnings names the shrinking products whose programs EndAtExpiry can end.
 func (v *View) endingWarnings(p *preview, moments []moment) []string {
+	seats := v.seatsInUse(p.license.Tenant)
 	for _, m := range moments {
-		p.noteShrinking(m)
+		p.noteShrinking(m.before, m.after, func(familyKey, productSeats, productSeats) bool { return true })
+		// Holders whose own license has expired meanwhile can move to the new seats, and be ended there or displace others.
+		p.noteShrinking(moments[0].before, m.after, func(k familyKey, was, now productSeats) bool {
+			return was.outlivesLicense || seats[k.editionKey] > now.usable
+		})
 	}
 	x := p.license
 	ends := map[string]bool{}
@@ -80,6 +86,11 @@ func (v *View) endingWarnings(p *preview, moments []moment) []string {
 			note(pool.PoolKey)
 		}
 	}
+	for k := range priced { // the programs of a shrinking feature can crowd its payer
+		if p.shrinking[k.editionKey] {
+			p.shrinking[k.payerKey().editionKey] = true
+		}
+	}
 	payers := map[string]bool{}
 	for k := range priced { // a payer has no price of its own, so the map order does not matter
 		payers[k.payer] = true
@@ -90,7 +101,6 @@ func (v *View) endingWarnings(p *preview, moments []moment) []string {
 	}
 	var names []string
 	inUse := 0
-	seats := v.seatsInUse(x.Tenant)
 	for k := range p.shrinking { // nameList sorts the names
 		if ends[k.feature] && !payers[k.feature] {
 			names = append(names, k.name())

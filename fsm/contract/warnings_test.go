@@ -26,7 +26,7 @@ type change struct {
 }
 
 var changeCases = []string{
-	"a feature loses all seats", "a program is ended", "a reservation stops holding", "a booking stops holding",
+	"a change", "a feature loses all seats", "a program is ended", "a reservation stops holding", "a booking stops holding",
 	"a stated reduction", "a stated addition", "a feature that nobody can start", "a full renewal", "an omitted feature", "a row that changes later",
 }
 
@@ -51,6 +51,7 @@ func playChange(r *proptest.Run) {
 	if !h.installable(c.doc) {
 		return
 	}
+	c.Note("a change", true)
 	c.reserveAndBook()
 	x := c.doc.signed()
 	view := c.with.Freeze()
