@@ -66,6 +66,7 @@ type program struct {
 	pool, tokens *pool // tokens is nil unless the pool has a price
 	endAtExpiry  bool  // it was checked out under that term
 	moved        bool  // the last command moved it within its product
+	tokensMoved  bool  // the last command moved its license tokens within their product
 	traded       bool  // the last change moved it to another product
 	overdraft    bool  // it was granted as overdraft
 	anyVersion   bool  // its product has lost seats that could serve it

@@ -116,3 +116,12 @@ func TestAvoidableDenials(t *testing.T) {
 			version, avoided, denials, 100*float64(avoided)/float64(denials), faulty, *avoidable)
 	}
 }
+
+// In this history, other license tokens move into a pool while a lingering lease is reused. The reuse is no new grant: "If several
+// pools can serve a request, the cluster uses a seat that the request can share or reuse".
+func TestLicenseTokensMayMoveWhileASeatIsReused(t *testing.T) {
+	history := proptest.Property{Run: setup{logVersion: lease.LatestLogVersion}.run}
+	if failure := history.Try(821002397); failure != nil {
+		t.Error(failure)
+	}
+}

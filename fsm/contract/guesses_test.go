@@ -122,6 +122,7 @@ func (e *evaluator) outcomes(check func(*checker)) iter.Seq[*checker] {
 // locate chooses the pool of a program among those that match its listing. The other arguments are the programs
 // that have been located already, the whole list, and the trade-ins of this step.
 func (c *checker) locate(p *program, located []*program, list []listing, trades []trade) bool {
+	paidFrom := p.tokens
 	p.tokens = nil
 	for _, in := range c.pools {
 		if in.version == p.listed.payerVersion && in.product == (product{account: account{p.tenant, p.listed.vendor}, name: p.listed.payer}) {
@@ -135,6 +136,7 @@ func (c *checker) locate(p *program, located []*program, list []listing, trades 
 	}
 	chosen := candidates[c.choices.choose(len(candidates))]
 	p.moved = p.pool != nil && p.pool.product == chosen.product && p.pool != chosen
+	p.tokensMoved = paidFrom != nil && p.tokens != nil && paidFrom.product == p.tokens.product && paidFrom != p.tokens
 	p.pool = chosen
 	return true
 }

@@ -44,13 +44,16 @@ func (c *checker) granted(q request, id uint64, list []listing) {
 	c.note("a borrowed seat", q.borrow)
 }
 
-// arrived returns the seats that the last command has moved into a pool.
+// arrived returns the seats or license tokens that the last command has moved into a pool.
 func (p *pool) arrived() (seats int) {
 	for _, h := range p.holders {
 		most := 0
 		for _, user := range h.programs {
 			if user.moved && user.pool == p {
 				most = max(most, user.seats)
+			}
+			if user.tokensMoved && user.tokens == p {
+				most = h.seats
 			}
 		}
 		seats += most
