@@ -116,6 +116,32 @@ func (s *featureState) unfilled(who lease.Principal, n int) (left int) {
 	return len(slots) - filled
 }
 
+// covers reports whether a lingering lease fits beside the other leases. "In a reduced pool, they cover the lingering leases that
+// end last."
+func (s *featureState) covers(own lease.Lease) bool {
+	room := s.capacity
+	var idle []lease.Lease
+	for _, l := range s.leases {
+		if l.State == lease.Lingering {
+			idle = append(idle, l)
+		} else {
+			room -= l.Count
+		}
+	}
+	slices.SortFunc(idle, func(x, y lease.Lease) int {
+		return cmp.Or(cmp.Compare(y.Deadline, x.Deadline), cmp.Compare(y.ID, x.ID))
+	})
+	for _, l := range idle {
+		if l.ID == own.ID {
+			break
+		}
+		if l.Count <= room {
+			room -= l.Count
+		}
+	}
+	return own.Count <= room
+}
+
 // expectedReason returns the reason for which a checkout of n seats by the principal must be refused, or "" if it must be
 // granted.
 func (s *featureState) expectedReason(who lease.Principal, n int) lease.Reason {
@@ -127,8 +153,8 @@ func (s *featureState) expectedReason(who lease.Principal, n int) lease.Reason {
 		charged += c.seats
 	}
 	asked, without := n, *s
-	for _, l := range s.leases { // a user gets back seats that linger after the user's check-in, unless the pool is overused
-		if l.State == lease.Lingering && l.Principal == who && charged <= s.capacity {
+	for _, l := range s.leases { // a user gets back seats that linger after the user's check-in, unless they are in excess
+		if l.State == lease.Lingering && l.Principal == who && s.covers(l) {
 			n = max(0, n-s.charges[l.Charge].seats)
 			without.charges = maps.Clone(s.charges)
 			without.charges[l.Charge] = charge{who, s.charges[l.Charge].seats - (asked - n)}
@@ -155,7 +181,7 @@ func (s *featureState) expectedReason(who lease.Principal, n int) lease.Reason {
 		}
 	}
 	switch {
-	case charged+n > s.capacity:
+	case n > 0 && charged+n > s.capacity:
 		return lease.NoSeats
 	case n > 0 && charged+n+after > max(s.capacity, charged+before):
 		return lease.ReservedForOthers

@@ -109,3 +109,10 @@ func describeCommandPart(part any) string {
 	}
 	return ""
 }
+
+// In this program, a policy withdraws the overdraft, and a user reuses the one of two lingering seats that is still covered.
+func TestModelReusesACoveredLingeringSeat(t *testing.T) {
+	if failure := (proptest.Property{Run: runPolicyProgram}).Try(1798729664097711532); failure != nil {
+		t.Error(failure)
+	}
+}
