@@ -174,7 +174,7 @@ func (ld *Ledger) assignPlaces(t *tenantRules) {
 	}
 }
 
-// namingRules returns the INCLUDE rules that name the pool's feature. A rule for all features names nobody, or a site-wide
+// namingRules returns the INCLUDE rules that name the pool's feature. A rule for all features names no users, or a site-wide
 // rule for all staff would take every place.
 func (x *poolRules) namingRules() []uint16 {
 	rules := x.rules[RuleInclude]
@@ -193,7 +193,7 @@ func (x *poolRules) postNamed(n int, user string) {
 	}
 }
 
-// lacksPlace reports whether a pool has named seats that a user may not take. Without a policy, nobody has a place.
+// lacksPlace reports whether a pool has named seats that a user may not take. Without a policy, no user has a place.
 func (ld *Ledger) lacksPlace(pool poolSlot, user string) bool {
 	x := ld.rulesOf(pool)
 	return ld.pools.At(pool).hasNamedSeats() && (x == nil || !x.list.hasPlace(user))
@@ -240,7 +240,7 @@ func (x *poolRules) whyNoPlace(who Principal) string {
 		}
 	}
 	if position == 0 {
-		return "the policy names nobody yet"
+		return "the policy names no users yet"
 	}
 	return nameOf(who) + " is not on the policy's list"
 }

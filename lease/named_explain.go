@@ -49,7 +49,7 @@ func (l *namedList) describe(feature string) (Severity, string) {
 	}
 	switch {
 	case count == 0:
-		return FindingWarning, "nobody is named, so nobody can use these seats; name the users in an include rule for " + feature
+		return FindingWarning, "no users are named, so these seats cannot be used; name the users in an include rule for " + feature
 	case count > l.places:
 		return FindingWarning, fmt.Sprintf("%d named (%s), 0 free; no place is left for %s", l.places, someOf(placed, l.places), someOf(rest, count-l.places))
 	}

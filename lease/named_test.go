@@ -33,9 +33,9 @@ func (w *world) mustDeny(reason lease.Reason, phrase string, c lease.Command) {
 
 func TestDenialOfANamedSeatSaysWhyTheUserHasNoPlace(t *testing.T) {
 	w := newWorld(t, namedFeature("cad", 2))
-	w.mustDeny(lease.NotIncluded, "names nobody", checkoutBy(1, "ann", "cad", 1))
+	w.mustDeny(lease.NotIncluded, "names no users", checkoutBy(1, "ann", "cad", 1))
 	w.policy(append(naming("cad", "*"), naming("", "ann")...)...)
-	w.mustDeny(lease.NotIncluded, "names nobody", checkoutBy(1, "ann", "cad", 1))
+	w.mustDeny(lease.NotIncluded, "names no users", checkoutBy(1, "ann", "cad", 1))
 	w.policy(naming("cad", "ann", "bob", "ann", "cy")...)
 	w.mustDeny(lease.NotIncluded, "cy is number 3 on the policy's list, but the license has only 2 places", checkoutBy(1, "cy", "cad", 1))
 	w.mustDeny(lease.NotIncluded, "is not on the policy's list", checkoutBy(1, "dee", "cad", 1))

@@ -70,7 +70,7 @@ func (ld *Ledger) preferenceOf(pool poolSlot, a Accept, version, position int) p
 	paid := p.Draw.Of != ""
 	listed := ld.poolIndex.listing(pool)
 	major := oneIf(!ld.isBound(pool))       // a customer who has paid must not get a seat of a leftover trial
-	major = major<<1 | oneIf(!p.NamedUsers) // nobody else can use the seat of a named user
+	major = major<<1 | oneIf(!p.NamedUsers) // only its named user can use such a seat
 	major = major<<1 | oneIf(paid)
 	major = major<<2 | ld.rulesOf(pool).openness()
 	major = major<<rankBits | uint64(version)

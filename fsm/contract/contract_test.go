@@ -117,7 +117,7 @@ func TestAvoidableDenials(t *testing.T) {
 	}
 }
 
-// In this history, other license tokens move into a pool while a lingering lease is reused. The reuse is no new grant: "If several
+// In this history, other license tokens move into a pool while a lingering lease is reused. The reuse is not a new grant: "If several
 // pools can serve a request, the cluster uses a seat that the request can share or reuse".
 func TestLicenseTokensMayMoveWhileASeatIsReused(t *testing.T) {
 	history := proptest.Property{Run: setup{logVersion: lease.LatestLogVersion}.run}

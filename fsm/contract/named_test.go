@@ -74,7 +74,7 @@ func (h *namedHistory) newEntry() entry {
 	return e
 }
 
-// sell installs or replaces a license, and compares what the ledger has announced with the places afterward.
+// sell installs or replaces a license, and compares the ledger's announcements with the places afterward.
 func (h *namedHistory) sell() {
 	d := &document{account: proptest.Pick(h, h.accounts...), id: proptest.Pick(h, "a", "b", "c"), issued: h.today, entries: []entry{h.newEntry()}}
 	d.id += "-" + d.tenant
@@ -172,7 +172,7 @@ func (h *namedHistory) requireFinding(command string, findings []lease.Finding, 
 	placed := names[:min(places, len(names))]
 	want := fmt.Sprintf("%d named (%s), %d free", len(placed), strings.Join(placed, ", "), places-len(placed))
 	if len(names) == 0 {
-		want = "nobody is named"
+		want = "no users are named"
 	}
 	found := slices.ContainsFunc(findings, func(f lease.Finding) bool {
 		about := strings.HasPrefix(f.Means, of.name) && strings.Contains(f.Means, fmt.Sprintf("is licensed for %d named user", places))

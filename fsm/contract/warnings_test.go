@@ -27,7 +27,7 @@ type change struct {
 
 var changeCases = []string{
 	"a change", "a feature loses all seats", "a program is ended", "a reservation stops holding", "a booking stops holding",
-	"a stated reduction", "a stated addition", "a feature that nobody can start", "a full renewal", "an omitted feature", "a row that changes later",
+	"a stated reduction", "a stated addition", "a stated loss of all seats", "a full renewal", "an omitted feature", "a row that changes later",
 }
 
 // playChange plays a purchase history, and then one more file.
@@ -210,7 +210,7 @@ func (c *change) checkStatements(date day) {
 			}
 		}
 		if m := statedLoss.FindStringSubmatch(text); m != nil {
-			c.Note("a feature that nobody can start", true)
+			c.Note("a stated loss of all seats", true)
 			for name := range strings.SplitSeq(m[1], ", ") {
 				proptest.Require(!c.startable(c.with)[name], "%s has seats, but a warning says: %s", name, text)
 			}

@@ -349,7 +349,7 @@ func checkNothingLeaks(c *cluster) {
 			uncounted[[2]string{p.Tenant, p.Feature}] = true
 		}
 	}
-	// Without a policy, nobody can use the seats of named users. Package contract checks that they are granted.
+	// Without a policy, the seats of named users cannot be used. Package contract checks that they are granted.
 	exhaustible := func(p lease.PoolStatus) bool {
 		return p.Draw.Of == "" && !p.Suite && !p.NamedUsers && !uncounted[[2]string{p.Tenant, p.Feature}]
 	}

@@ -213,7 +213,7 @@ func truncate(_ *attempt, path string) (change, error) {
 // pageSize is the unit in which the server writes its log files.
 const pageSize = 4096
 
-// repair undoes the damage, and keeps what the server has written since. It compares whole pages, because a single byte
+// repair undoes the damage, and keeps the server's later writes. It compares whole pages, because a single byte
 // of a new record can happen to equal the damaged byte that it replaced.
 func (c change) repair() error {
 	now, err := os.ReadFile(c.path)
