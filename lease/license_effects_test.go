@@ -372,3 +372,24 @@ func BenchmarkPreview(b *testing.B) {
 		})
 	}
 }
+
+func TestAnotherVendorsLicenseTokensDoNotProtectAReservation(t *testing.T) {
+	for vendor, want := range map[string]bool{"": false, "acme": false, "zeta": true} {
+		w := newWorld(t, feature("units", 90), tokenPriced("fea", 40))
+		w.replace(ofZeta(license("other", feature("units", 90))))
+		tokens := rule(lease.RuleReserve, "units", user("ann"), 40)
+		tokens.Vendor = vendor
+		w.policy(rule(lease.RuleReserve, "fea", user("ann"), 1), tokens)
+		var got []bool
+		for _, p := range w.Pools("") {
+			if p.Feature == "fea" {
+				for _, r := range p.ReservedFor {
+					got = append(got, r.Unprotected)
+				}
+			}
+		}
+		advice := fmt.Sprint(w.ExplainPolicy(w.Policy(lease.DefaultTenant)))
+		w.equal("advice with the license tokens of vendor "+vendor, strings.Contains(advice, "also reserve 40 of units"), want)
+		w.equal("unprotected with the license tokens of vendor "+vendor, fmt.Sprint(got), fmt.Sprint([]bool{want}))
+	}
+}

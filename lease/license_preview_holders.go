@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -122,7 +123,7 @@ func (e *explainer) protectedSeats(rule int) (seats int, price Draw) {
 	list, _ := e.reachOf(rule)
 	for _, x := range list {
 		for _, i := range x.valid {
-			if draw := e.ld.pools.At(i).Draw; draw.Of == "" || e.p.reservesPayment(rule, draw) {
+			if draw := e.ld.pools.At(i).Draw; draw.Of == "" || e.p.reservesPayment(rule, e.ld.pools.At(i).Vendor, draw) {
 				seats += e.ld.poolIndex.total(i)
 			} else {
 				price = draw
@@ -132,12 +133,13 @@ func (e *explainer) protectedSeats(rule int) (seats int, price Draw) {
 	return min(seats, e.p.Rules[rule].Seats*len(list)), price
 }
 
-// reservesPayment reports whether the owner of a reservation also has enough reserved suite seats or license tokens.
-func (p *Policy) reservesPayment(rule int, price Draw) bool {
+// reservesPayment reports whether the owner of a reservation also has enough reserved suite seats or license tokens of a vendor.
+func (p *Policy) reservesPayment(rule int, vendor string, price Draw) bool {
 	own := &p.Rules[rule]
 	seats := 0
 	for i := range p.Rules {
-		if r := &p.Rules[i]; r.Kind == RuleReserve && r.Who == own.Who && selectorOf(r.Feature).name == price.Of {
+		r := &p.Rules[i]
+		if r.Kind == RuleReserve && r.Who == own.Who && cmp.Or(r.Vendor, vendor) == vendor && selectorOf(r.Feature).name == price.Of {
 			seats += r.Seats
 		}
 	}

@@ -234,6 +234,7 @@ type reach struct {
 	maxLeaseTime                     time.Duration // the lowest limit in the licenses, or 0
 	valid                            []poolSlot    // the pools that currently have seats
 	draw                             Draw          // the cost of a seat, if another pool pays for any of these pools
+	drawVendor                       string
 }
 
 // reachKey holds the fields of a rule that determine which pools the rule applies to.
@@ -270,7 +271,10 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 				x.total += e.ld.poolIndex.total(i)
 				x.overdraft += e.ld.poolIndex.licensedOverdraft(i)
 				x.charged += int(p.Charged)
-				x.draw = cmp.Or(x.draw, p.Draw)
+				if x.draw.Of == "" {
+					x.draw = p.Draw
+					x.drawVendor = p.Vendor
+				}
 				x.linger = max(x.linger, p.LingerMin)
 				x.minCheckout = max(x.minCheckout, p.MinCheckout)
 				x.maxLeaseTime = StricterBound(x.maxLeaseTime, p.MaxLeaseTime)
@@ -382,7 +386,7 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 				return FindingWarning, fmt.Sprintf("other users currently hold %s, so no free seat can be reserved until they check in", seatsText(charged-held))
 			}
 			return FindingWarning, fmt.Sprintf("other users currently hold %s, so only %d of %d can be reserved until they check in", seatsText(charged-held), total-charged, r.Seats)
-		case x.draw.Of != "" && !e.p.reservesPayment(i, x.draw):
+		case x.draw.Of != "" && !e.p.reservesPayment(i, x.drawVendor, x.draw):
 			return FindingWarning, x.draw.reservationAdvice(name, r.Seats)
 		}
 		return FindingOK, fmt.Sprintf("matching users currently hold %s, so %d more would be kept free for them", seatsText(held), max(0, r.Seats-held))

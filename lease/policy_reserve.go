@@ -558,7 +558,7 @@ func (ld *Ledger) reserved(pool poolSlot) (list []Reservation) {
 		if seatsKept := min(left, lack[n]-still); seatsKept > 0 {
 			policy := x.tenant.policy
 			price := ld.pools.At(pool).Draw
-			unprotected := price.Of != "" && !policy.reservesPayment(int(x.reserve[n]), price)
+			unprotected := price.Of != "" && !policy.reservesPayment(int(x.reserve[n]), ld.pools.At(pool).Vendor, price)
 			list = append(list, Reservation{policy.Rules[x.reserve[n]].Who, seatsKept, x.want[n], unprotected})
 			left -= seatsKept
 		}
