@@ -146,7 +146,7 @@ func TestDashboardSignInExplainsRejectedTokens(t *testing.T) {
 	s := startCluster(t, withFeatures(sampleFeature("cad", 3, longTTLProfile)))
 	defer p.leave()
 	at := s.follower(t)
-	short, viewer := s.newToken(t, "--role", "viewer", "--expires-in", "1s"), s.newToken(t, "--role", "viewer")
+	short, viewer := briefToken(t, s.envFor(nil), "--role", "viewer"), s.newToken(t, "--role", "viewer")
 	eventually(t, "the token to expire", func() error {
 		if code, _, stderr := run(t, s.envWithToken(short), "leases"); code == 0 || !strings.Contains(stderr, "expired") {
 			return errors.New(stderr)

@@ -82,6 +82,21 @@ func (s *testCluster) newToken(t testing.TB, flags ...string) string {
 	return strings.TrimSpace(s.mustSucceed(t, append([]string{"token", "create", "--timeout", waitTimeout.String()}, flags...)...))
 }
 
+// briefToken creates an access token that expires after a second. On a busy machine, that second can pass before the token
+// is committed, and the cluster then refuses it.
+func briefToken(t testing.TB, env map[string]string, flags ...string) (token string) {
+	t.Helper()
+	eventually(t, "an access token that lasts a second", func() error {
+		code, stdout, stderr := run(t, env, append([]string{"token", "create", "--expires-in", "1s"}, flags...)...)
+		if code != 0 {
+			return errors.New(stderr)
+		}
+		token = strings.TrimSpace(stdout)
+		return nil
+	})
+	return token
+}
+
 // seatCommand matches the command lines that users run to get and release their own seats.
 var seatCommand = regexp.MustCompile(`^(checkout|renew|checkin|run|preview|verify|borrow|return) `)
 

@@ -32,7 +32,7 @@ func TestJoinCommandRejectsInvalidJoinTokens(t *testing.T) {
 	first.replaceInConfig("acl:", "audit: {file: "+first.file("audit")+"}\nacl:")
 	first.start()
 	first.waitForTolerance(0)
-	expired := first.runAsAdmin("token", "create", "--role", "join", "--expires-in", "1s")
+	expired := briefToken(t, nil, "--role", "join", "--config", first.file("admin.yaml"))
 	var revoked struct{ ID, Token string }
 	if err := json.Unmarshal([]byte(first.runAsAdmin("token", "create", "--role", "join", "--json")), &revoked); err != nil {
 		t.Fatal(err)
