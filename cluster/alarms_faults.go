@@ -32,6 +32,7 @@ const (
 	FaultHeldBack     = "held_back"
 	FaultOverwritten  = "overwritten"
 	FaultAudit        = "audit"
+	FaultDiskFilling  = "disk_filling"
 )
 
 var faultTexts = map[string]string{
@@ -42,6 +43,7 @@ var faultTexts = map[string]string{
 	FaultDataDir:      "its data directory is missing, so it will lose all its data when it restarts",
 	FaultMTU:          "large packets from it do not reach another node (MTU mismatch)",
 	FaultAudit:        "it is not writing its audit log",
+	FaultDiskFilling:  "its disk is filling up",
 	FaultNotify:       "it cannot deliver notifications",
 	FaultHistory:      "it cannot write its usage history, or found it damaged or incomplete",
 	FaultHistorySpace: "it has deleted usage history early for lack of space",
@@ -160,7 +162,7 @@ func (f *faults) alarms() (out []lease.Alarm) {
 	for _, id := range slices.Sorted(maps.Keys(said)) {
 		for _, kind := range said[id].Faults {
 			if text, known := faultTexts[kind]; known {
-				out = append(out, nodeAlarm(kind, id, text+"; see seatkeeper doctor"))
+				out = append(out, nodeAlarm(kind, id, text))
 			}
 		}
 		if keys := said[id].KeysID; keys != "" {
@@ -171,7 +173,7 @@ func (f *faults) alarms() (out []lease.Alarm) {
 	}
 	if len(configs) > 1 && len(byKeys) > 1 {
 		out = append(out, lease.Alarm{Kind: AlarmTrustedKeys,
-			Text: fmt.Sprintf("trusted_keys differ on %s, so whether a license is accepted depends on which node is the leader; see seatkeeper doctor",
+			Text: fmt.Sprintf("trusted_keys differ on %s, so whether a license is accepted depends on which node is the leader",
 				strings.Join(smallestGroup(byKeys), ", "))})
 	}
 	return out

@@ -55,7 +55,7 @@ func (f *faults) settingsAlarms() []lease.Alarm {
 	if len(differences) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("the voters have different settings, so the cluster's behavior depends on which node is the leader (%s); see seatkeeper doctor",
+	text := fmt.Sprintf("the voters have different settings, so the cluster's behavior depends on which node is the leader (%s)",
 		strings.Join(differences, "; "))
 	return []lease.Alarm{{Kind: AlarmSettings, Text: text}}
 }

@@ -27,6 +27,8 @@ const (
 	MaxLowMiB = 1 << 30
 	// reserveFraction is the share of the low-space threshold that is reserved for heartbeats and check-ins.
 	reserveFraction = 0.25
+	// fillingMultiple is the multiple of the low-space threshold below which a disk is announced as filling up.
+	fillingMultiple = 2
 	// spaceHysteresis is the factor by which free space must exceed a threshold to clear the alarm. The margin keeps
 	// the alarm from flapping.
 	spaceHysteresis = 1.2
@@ -74,6 +76,14 @@ func (l LowSpace) classify(was fullness, free, total uint64) fullness {
 // Lacks reports whether a disk is nearly full.
 func (l LowSpace) Lacks(free, total uint64) bool {
 	return l.classify(hasSpace, free, total) != hasSpace
+}
+
+// Filling reports whether a disk is close to being nearly full, or worse. The was argument is the previous result.
+func (l LowSpace) Filling(was bool, free, total uint64) bool {
+	if was {
+		return l.above(fillingMultiple*spaceHysteresis, free, total) < 0
+	}
+	return l.above(fillingMultiple, free, total) < 0
 }
 
 // above returns by how many bytes a disk's free space exceeds a multiple of the low-space threshold.
@@ -166,12 +176,17 @@ func (sm *spaceMonitor) run(ctx context.Context) {
 	}
 }
 
-// updateAlarm raises or clears this node's disk alarm.
+// updateAlarm raises or clears this node's disk alarms.
 func (sm *spaceMonitor) updateAlarm(free, total uint64) {
 	n := sm.node
 	share := float64(free) / float64(total)
 	n.metrics.diskFree.Set(share)
 	low := sm.thresholds()
+	var filling error
+	if low.Filling(n.faults.ofSelf()[FaultDiskFilling] != "", free, total) {
+		filling = fmt.Errorf("%s has %d MiB free of %d MiB", n.cfg.DataDir, free>>20, total>>20)
+	}
+	n.SetFault(FaultDiskFilling, filling)
 	was := sm.own()
 	is := low.classify(was, free, total)
 	sm.level.Store(int32(is))

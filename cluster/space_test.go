@@ -330,3 +330,23 @@ func TestHungDiskSpaceCheckDoesNotBlockShutdown(t *testing.T) {
 		}
 	})
 }
+
+func TestFillingDiskRaisesAnAlarmWhileCheckoutsStillWork(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var disk fakeDisk
+		disk.freePercent.Store(50)
+		n := newTestClusterWith(t, 1, 0, func(c *Config) { c.DataDir, c.DiskSpace = "d", disk.measure }).nodes[0]
+		leaderOf(t, n)
+		for _, step := range []struct {
+			freePercent int64
+			alarms      int
+		}{{21, 0}, {19, 1}, {21, 1}, {11, 1}, {25, 0}} {
+			disk.freePercent.Store(step.freePercent)
+			time.Sleep(2 * spaceInterval)
+			if got := n.Raised(); len(got) != step.alarms || len(got) == 1 && got[0].Kind != "disk_filling" {
+				t.Errorf("%d%% free: got %v, want %d alarms of the kind disk_filling", step.freePercent, got, step.alarms)
+			}
+		}
+	})
+}

@@ -12,6 +12,13 @@ type Alarm struct {
 	// Subject is a server ID, a tenant, or begins with TENANT/FEATURE. It is empty for an alarm about the whole cluster.
 	Subject string
 	Text    string
+	// Tenant, Feature and Variant say what the alarm is about. Each is empty if it is not about exactly one.
+	Tenant, Feature, Variant string
+}
+
+// featureAlarm returns an alarm about one feature of a tenant.
+func featureAlarm(kind, tenant, feature, text string) Alarm {
+	return Alarm{Kind: kind, Subject: tenant + "/" + feature, Text: text, Tenant: tenant, Feature: feature}
 }
 
 // The kinds of alarms that the ledger raises.
@@ -46,8 +53,10 @@ func (ld *Ledger) Raised(tenant string) (out []Alarm) {
 	out = append(out, ld.softAlarms(tenant)...)
 	out = append(out, ld.poolAlarms(tenant, "")...)
 	for _, o := range ld.Overdrawn(tenant) {
-		out = append(out, Alarm{AlarmRevoked, fmt.Sprintf("%s/%s/%d", o.Tenant, o.Feature, o.ID),
-			fmt.Sprintf("feature %s: borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.Feature, o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))})
+		text := fmt.Sprintf("feature %s: borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.Feature, o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))
+		a := featureAlarm(AlarmRevoked, o.Tenant, o.Feature, text)
+		a.Subject += fmt.Sprintf("/%d", o.ID)
+		out = append(out, a)
 	}
 	out = append(out, ld.bookingAlarms(tenant)...)
 	return append(out, ld.mirrorAlarms(tenant)...)

@@ -556,7 +556,7 @@ func (ld *Ledger) bookingAlarms(tenant string) (list []Alarm) {
 			}
 		}
 		if count > 0 {
-			list = append(list, Alarm{AlarmBookingUnused, name, unusedBookingsText(name, oldest, count)})
+			list = append(list, Alarm{Kind: AlarmBookingUnused, Tenant: name, Subject: name, Text: unusedBookingsText(name, oldest, count)})
 		}
 	}
 	slices.SortFunc(list, func(x, y Alarm) int { return cmp.Compare(x.Subject, y.Subject) })

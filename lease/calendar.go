@@ -136,10 +136,10 @@ func (ld *Ledger) confirmDate(c ConfirmDate) Reply {
 func (ld *Ledger) calendarAlarms() []Alarm {
 	switch {
 	case ld.Disputed != 0:
-		return []Alarm{{AlarmCalendar, "", fmt.Sprintf("the clocks jumped to %s while the nodes were running, so the cluster keeps its own date; correct the clocks, or run seatkeeper operator confirm-date",
+		return []Alarm{{Kind: AlarmCalendar, Text: fmt.Sprintf("the clocks jumped to %s while the nodes were running, so the cluster keeps its own date; correct the clocks, or run seatkeeper operator confirm-date",
 			dayText(ld.Disputed))}}
 	case ld.HeldSince != 0:
-		return []Alarm{{AlarmCalendar, "", "the leader's wall clock has jumped ahead, so license dates follow cluster time for now; check the clock"}}
+		return []Alarm{{Kind: AlarmCalendar, Text: "the leader's wall clock has jumped ahead, so license dates follow cluster time for now; check the clock"}}
 	}
 	return nil
 }

@@ -352,7 +352,7 @@ func (ld *Ledger) fenceAlarms(tenant string) (list []Alarm) {
 		if ld.FenceUntil <= ld.Now() {
 			what += " of " + namesText(fenced)
 		}
-		list = append(list, Alarm{AlarmRestored, "", fmt.Sprintf("%s, so %s are blocked for up to %v", ld.fenceCause(), what, left)})
+		list = append(list, Alarm{Kind: AlarmRestored, Text: fmt.Sprintf("%s, so %s are blocked for up to %v", ld.fenceCause(), what, left)})
 	}
 	for _, name := range slices.Sorted(maps.Keys(lifted)) {
 		list = append(list, ld.liftedAlarm(name, lifted[name]))
@@ -375,6 +375,6 @@ func (ld *Ledger) liftedAlarm(tenant string, lifted []FenceRecord) Alarm {
 		subject = tenant + "/"
 		scope = namesText(features) + " of tenant " + tenant
 	}
-	return Alarm{AlarmFenceLifted, subject, fmt.Sprintf("%s lifted the fence for %s after a restore or recovery, so seats may be in use twice for another %v",
+	return Alarm{Kind: AlarmFenceLifted, Tenant: tenant, Subject: subject, Text: fmt.Sprintf("%s lifted the fence for %s after a restore or recovery, so seats may be in use twice for another %v",
 		namesText(admins), scope, end.Sub(ld.Now()).Round(time.Second))}
 }

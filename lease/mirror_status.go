@@ -242,7 +242,7 @@ func (ld *Ledger) mirrorAlarms(tenant string) (list []Alarm) {
 			ld.findPoolProblems(record, problems)
 		}
 		for _, key := range slices.Sorted(maps.Keys(problems)) {
-			list = append(list, Alarm{AlarmMirror, m.Tenant + "/" + m.Name + "/" + key, "mirror " + m.Name + ": " + problems[key]})
+			list = append(list, Alarm{Kind: AlarmMirror, Tenant: m.Tenant, Subject: m.Tenant + "/" + m.Name + "/" + key, Text: "mirror " + m.Name + ": " + problems[key]})
 		}
 	}
 	return list

@@ -143,8 +143,8 @@ func (ld *Ledger) softAlarms(tenant string) (list []Alarm) {
 			}
 			for _, x := range inUse[k] {
 				if x.seats > r.Seats {
-					list = append(list, Alarm{AlarmSoftLimit, name + "/" + x.feature,
-						fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", x.feature, name, seatsText(x.seats), r.Seats)})
+					list = append(list, featureAlarm(AlarmSoftLimit, name, x.feature,
+						fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", x.feature, name, seatsText(x.seats), r.Seats)))
 				}
 			}
 		}

@@ -201,13 +201,19 @@ func (ld *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
 			continue
 		}
 		for _, text := range ld.oversoldAlarms(i, p, used) {
-			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
+			out = append(out, p.alarm(AlarmOverUse, text))
 		}
 		if st := &ld.poolIndex.states[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= ld.Header.Calendar { // no alarm if the seats have been renewed
-			out = append(out, Alarm{AlarmGrace, p.Tenant + "/" + p.Feature, st.graceAlarm(p)})
+			out = append(out, p.alarm(AlarmGrace, st.graceAlarm(p)))
 		}
 	}
 	return out
+}
+
+func (p *PoolRecord) alarm(kind, text string) Alarm {
+	a := featureAlarm(kind, p.Tenant, p.Feature, text)
+	a.Variant = p.Variant
+	return a
 }
 
 // graceAlarm returns the alarm text for seats whose license has expired but is still in its grace days.

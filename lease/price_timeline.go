@@ -149,21 +149,28 @@ func checkDate(what string, date Date) *Refusal {
 // checkTimelines refuses prices and products that have too many dates.
 func checkTimelines(prices []*Price, products []*Product) *Refusal {
 	const tooLong = "%s has reached the limit of %d dates; enter a start date to replace the later ones, or remove it first"
-	total := 0
 	for _, p := range prices {
 		if len(p.History) > MaxDates {
 			return refuse(Invalid, tooLong, "the price of "+p.Feature, MaxDates)
 		}
-		total += len(p.History)
 	}
 	for _, p := range products {
 		if max(len(p.Seats), len(p.Price)) > MaxDates {
 			return refuse(Invalid, tooLong, "the product "+p.Name, MaxDates)
 		}
-		total += len(p.Seats) + len(p.Price)
 	}
-	if total > MaxAllDates {
+	if countDates(prices, products) > MaxAllDates {
 		return refuse(Invalid, "the limit of %d dates for all prices and products has been reached; remove a price or a product first", MaxAllDates)
 	}
 	return nil
+}
+
+func countDates(prices []*Price, products []*Product) (total int) {
+	for _, p := range prices {
+		total += len(p.History)
+	}
+	for _, p := range products {
+		total += len(p.Seats) + len(p.Price)
+	}
+	return total
 }

@@ -26,8 +26,8 @@ type TableUse struct {
 	Used, Limit int
 }
 
-// SharedTables returns the use of every table that all tenants share, in constant time. An expired note counts until any
-// note is set or removed.
+// SharedTables returns the use of every table that all tenants share. An expired note counts until any note is set or
+// removed.
 func (ld *Ledger) SharedTables() []TableUse {
 	licenses := TableUse{"licenses", ld.licenses.Len(), MaxLicenses}
 	policies := TableUse{"policies", ld.policyUse.places, MaxPolicies}
@@ -43,6 +43,7 @@ func (ld *Ledger) SharedTables() []TableUse {
 		{"final or revoked licenses", ld.cutoffs.Len(), ld.maxAllCutoffs()},
 		{"prices", len(ld.prices), MaxAllPrices},
 		{"products", len(ld.products), MaxAllProducts},
+		{"price dates", countDates(ld.prices, ld.products), MaxAllDates},
 		{"notes", len(ld.notes), MaxAllNotes},
 		{"mirrors", len(ld.mirrors), MaxMirrors},
 	}

@@ -111,7 +111,7 @@ groups:
           summary: "The wait queue for {{ $labels.feature }} ({{ $labels.tenant }}) has not been empty for 30 minutes"
           action: "Run seatkeeper queue to list the waiting requests. Consider more seats, a cap per user or a shorter linger time. See docs/operate/troubleshooting.md#all-seats-are-in-use"
       - alert: SeatkeeperLicenceEndsSoon
-        expr: max by (job, namespace, cluster, tenant, feature, subject) (seatkeeper_alarms_active{kind=~"licence_ends|licence_expired"})
+        expr: max by (job, namespace, cluster, tenant, feature, subject) (seatkeeper_alarms_active{kind=~"licence_ends|licence_expired", severity!="info"})
         labels: {severity: warning}
         annotations:
           summary: "A license expires within 30 days or has expired: {{ $labels.subject }}"

@@ -157,7 +157,7 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 func TestReadersHearOnlyAboutTheAccessTokensOfTheirScope(t *testing.T) {
 	var all []access.Token
 	for i, x := range [][2]string{{"own", "a"}, {"colleague", "a"}, {"other", "b"}, {"shared", ""}} {
-		all = append(all, token(fmt.Sprintf("%016x", i), x[1], -day, day))
+		all = append(all, token(fmt.Sprintf("%016x", i), x[1], -90*day, day))
 		all[i].Description = x[0]
 		all[i].Digest = access.Digest{1}
 	}

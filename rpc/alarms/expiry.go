@@ -1,16 +1,14 @@
 package alarms
 
 import (
-	"cmp"
+	"crypto/x509"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -23,6 +21,8 @@ const (
 	urgent = 7 * day
 	// ExpiredTokenNotice is how long an expired access token is reported, because clients may still be trying to use it.
 	ExpiredTokenNotice = 7 * day
+	// expiredNotice is how long expired seats stay critical if their license cannot be removed.
+	expiredNotice = 30 * day
 	// maxNamed limits how many features, products, nodes or access tokens one alarm names.
 	maxNamed = 10
 )
@@ -30,6 +30,10 @@ const (
 // An expiry is announced when each of these times is left. The subject names the stage, so that each stage has its own
 // notification.
 var stages = []time.Duration{day, urgent, Notice}
+
+// NoticeFor returns how far in advance the expiry of a certificate or an access token is announced. Automatic renewals
+// usually happen when a third of the lifetime is left, so they cause no alarm.
+func NoticeFor(start, end time.Time) time.Duration { return min(Notice, end.Sub(start)/4) }
 
 // announced reports whether an expiry is in the future, and close enough for an alarm.
 func announced(end, now time.Time) bool { return end.After(now) && end.Sub(now) <= Notice }
@@ -82,9 +86,7 @@ func (g *groups) add(a Alarm, name string) {
 		g.alarms = append(g.alarms, a)
 		g.names = append(g.names, nil)
 	}
-	if g.alarms[at].Feature != a.Feature {
-		g.alarms[at].Feature = ""
-	}
+	g.alarms[at].narrowTo(a)
 	g.names[at] = append(g.names[at], name)
 }
 
@@ -126,13 +128,15 @@ func (f *Facts) seatsEnd(p *pb.PoolStatus, e *pb.PoolEnd) (a Alarm, found bool) 
 	}
 	if expired && graceEnd.After(f.Today) {
 		a = newAlarm(lease.AlarmGrace, p.Tenant+"/"+p.Feature, "")
+		a.Feature = p.Feature
+		a.Variant = p.Terms.GetVariant()
 		if graceEnd.Sub(f.Today) <= urgent {
 			a.Severity = Critical
 		}
 		return a, true
 	}
 	zone, _ := license.ParseZone(e.Tz) // UTC if there is none
-	last := end.Add(-time.Second).In(time.FixedZone("", zone*60)).Format(time.DateOnly)
+	last := lastDay(end, zone)
 	subject := p.Tenant + "/" + p.Vendor + "/" + last
 	event := "has expired"
 	if expired {
@@ -146,10 +150,56 @@ func (f *Facts) seatsEnd(p *pb.PoolStatus, e *pb.PoolEnd) (a Alarm, found bool) 
 		a.Advice = "ask the vendor for a new license, and install it on " + server
 		event = "on " + server + " " + event
 	}
+	if expired {
+		a.sayHowItEnds(f.Removable[a.Subject], slices.MaxFunc([]time.Time{end, graceEnd}, time.Time.Compare), f.Today)
+	}
 	a.Tenant = p.Tenant
 	a.Feature = p.Feature
+	a.Variant = p.Terms.GetVariant()
 	a.Text = fmt.Sprintf("a license from vendor %s for tenant %s %s (last valid day %s): ", p.Vendor, p.Tenant, event, last)
 	return a, true
+}
+
+// sayHowItEnds completes the alarm about expired seats for a site that does not renew them. Such a site can remove a license
+// that has nothing else, but it cannot edit a signed file.
+func (a *Alarm) sayHowItEnds(removable string, ended, today time.Time) {
+	harmlessFrom := ended.Add(expiredNotice)
+	switch {
+	case removable != "":
+		a.Advice += fmt.Sprintf("; if the seats are no longer needed, remove the license %q with seatkeeper license remove", removable)
+	case today.Before(harmlessFrom):
+		a.Advice += "; if the seats are no longer needed, wait, because the alarm is only for information from " + harmlessFrom.UTC().Format(time.DateOnly)
+		a.Lapses = harmlessFrom
+	default:
+		a.Advice = "no action is needed unless you want these seats again; then " + a.Advice
+		a.Severity = Info
+	}
+}
+
+func lastDay(end time.Time, zone int) string {
+	return end.Add(-time.Second).In(time.FixedZone("", zone*60)).Format(time.DateOnly)
+}
+
+// removableLicenses returns the value of Facts.Removable for the tenants of some pools.
+func removableLicenses(ld *lease.Ledger, pools []lease.PoolStatus) map[string]string {
+	removable := map[string]string{}
+	seen := map[string]bool{}
+	valid := func(e lease.Entitlement) bool { return e.Expiry == 0 || e.GraceEnd() > ld.Calendar() }
+	for _, p := range pools {
+		if len(p.Ends) == 0 || p.Ends[0].At > ld.Calendar() || seen[p.Tenant] {
+			continue
+		}
+		seen[p.Tenant] = true
+		for _, x := range ld.Licenses(p.Tenant) {
+			if slices.ContainsFunc(x.Entitlements, valid) {
+				continue
+			}
+			for _, e := range x.Entitlements {
+				removable[x.Tenant+"/"+x.Vendor+"/"+lastDay(e.Expiry.Time(), e.Zone)] = x.ID
+			}
+		}
+	}
+	return removable
 }
 
 func seatsOf(p *pb.PoolStatus, e *pb.PoolEnd) string {
@@ -175,6 +225,20 @@ func (f *Facts) dueRenewals() []Alarm {
 		all.add(a, p.Name)
 	}
 	return all.list()
+}
+
+// DueCertificates returns the certificates, by their use, whose expiry is close enough for an alarm. A node reports only
+// these, because the other members do not know their lifetimes.
+func DueCertificates(byUse map[string][]*x509.Certificate, now time.Time) map[string][]*x509.Certificate {
+	due := map[string][]*x509.Certificate{}
+	for use, list := range byUse {
+		for _, c := range list {
+			if c.NotAfter.Sub(now) <= NoticeFor(c.NotBefore, c.NotAfter) {
+				due[use] = append(due[use], c)
+			}
+		}
+	}
+	return due
 }
 
 // expiringCertificates reports the certificates of all members. Nodes that use the same certificate share an alarm.
@@ -209,75 +273,4 @@ func (f *Facts) certificateEnd(c cluster.CertificateEnd) Alarm {
 	}
 	a.Text = fmt.Sprintf("%s %s; it is used by ", name, event)
 	return a
-}
-
-// TokenNeedsAttention reports whether an access token expires soon or has expired recently. Tokens that are meant to be
-// short-lived do not count.
-func TokenNeedsAttention(t *access.Token, today time.Time) bool {
-	if t.Expires == 0 || t.Role == access.Join || t.FromSignIn() || t.Expires.Time().Sub(t.Created.Time()) <= day+creationDelay {
-		return false
-	}
-	left := t.Expires.Time().Sub(today)
-	return left <= Notice && left > -ExpiredTokenNotice
-}
-
-// creationDelay allows for the difference between the clocks that set a token's expiry and its creation time.
-const creationDelay = 10 * time.Minute
-
-// expiringTokens returns one alarm for each tenant, and one for the access tokens that have no tenant.
-func (f *Facts) expiringTokens() (list []Alarm) {
-	byTenant := map[string][]access.Token{}
-	for _, t := range f.Tokens {
-		if TokenNeedsAttention(&t, f.Today) {
-			byTenant[t.Tenant] = append(byTenant[t.Tenant], t)
-		}
-	}
-	for _, tenant := range slices.Sorted(maps.Keys(byTenant)) {
-		list = append(list, f.tokensEnd(tenant, byTenant[tenant]))
-	}
-	return list
-}
-
-// tokensEnd returns the alarm about a tenant's access tokens. Its subject follows the next expiry, or else the last one.
-func (f *Facts) tokensEnd(tenant string, tokens []access.Token) Alarm {
-	slices.SortFunc(tokens, func(a, b access.Token) int {
-		return cmp.Or(cmp.Compare(a.Expires, b.Expires), strings.Compare(a.ID, b.ID))
-	})
-	expired := 0
-	for expired < len(tokens) && tokens[expired].Expired(lease.DateOf(f.Today)) {
-		expired++
-	}
-	end := tokens[min(expired, len(tokens)-1)].Expires.Time()
-	subject := tenant + "/" + end.Format(time.DateOnly)
-	a := newAlarm(TokenEnds, subject+"/expired", "")
-	a.Lapses = end.Add(ExpiredTokenNotice)
-	var parts []string
-	if expired < len(tokens) {
-		a = announcement(TokenEnds, subject, end, f.Today)
-		parts = append(parts, tokensText(tokens[expired:], tenant, "expires "+within(end, f.Today), "expire soon, the first "+within(end, f.Today)))
-	}
-	if expired > 0 {
-		parts = append(parts, tokensText(tokens[:expired], tenant, "has expired, so its requests are rejected", "have expired, so their requests are rejected"))
-	}
-	a.Tenant = tenant
-	a.Text = strings.Join(parts, "; ")
-	return a
-}
-
-func tokensText(tokens []access.Token, tenant, ofOne, ofSeveral string) string {
-	var names []string
-	for _, t := range tokens {
-		purpose := ""
-		if text := cmp.Or(t.User, t.Description); text != "" {
-			purpose = fmt.Sprintf(" for %.40q", text)
-		}
-		names = append(names, fmt.Sprintf("%s (role %s%s, %s)", t.ID, t.Role, purpose, t.Expires.Time().Format(time.DateOnly)))
-	}
-	if tenant != "" {
-		tenant = " of tenant " + tenant
-	}
-	if len(tokens) == 1 {
-		return fmt.Sprintf("an access token%s %s: %s", tenant, ofOne, names[0])
-	}
-	return fmt.Sprintf("%d access tokens%s %s: %s", len(tokens), tenant, ofSeveral, listed(names))
 }

@@ -15,7 +15,8 @@ const (
 	Info     = "info"
 )
 
-var severities = []string{Critical, Warning, Info}
+// Severities lists the severities, the most urgent first.
+var Severities = []string{Critical, Warning, Info}
 
 // The kinds of alarms that this package detects. Packages cluster and lease define the others.
 const (
@@ -64,6 +65,7 @@ const (
 	backupPage     = "operate/backups.md#back-up-the-cluster"
 	fullPage       = troublePage + "#all-seats-are-in-use"
 	licensePage    = troublePage + "#a-license-must-be-replaced"
+	diskPage       = troublePage + "#a-disk-is-full-slow-or-failing"
 	clockPage      = troublePage + "#a-clock-is-wrong"
 	rotatePage     = "deploy/tls.md#rotate-certificates"
 )
@@ -95,7 +97,7 @@ var Kinds = []Kind{
 	legacy(cluster.AlarmName, Critical, referencePage,
 		"stop the newer node, remove it (seatkeeper operator raft remove-peer ID), and start it with a unique name and an empty data directory"),
 	legacy(cluster.AlarmLedger, Critical, troublePage+"#the-state-of-a-node-has-diverged", "find the node whose state has diverged and replace it"),
-	legacy(cluster.AlarmDisk, Critical, troublePage+"#a-disk-is-full-slow-or-failing", "check whether the disk is full, slow or failing"),
+	legacy(cluster.AlarmDisk, Critical, diskPage, "free space or enlarge the disk"),
 	{Name: CertificateExpired, Severity: Critical, Page: rotatePage, Advice: RenewCertAdvice},
 	{Name: NoLeader, Severity: Critical, Page: troublePage + "#no-leader", Delay: lossDelay,
 		Advice: "start enough of the stopped nodes to restore the quorum, or run seatkeeper doctor to find the cause"},
@@ -109,11 +111,13 @@ var Kinds = []Kind{
 		"do not restart the node yet; install a matching certificate and key that the server's user can read (chown seatkeeper: FILES), then run systemctl reload seatkeeper"),
 	legacy(cluster.FaultConfig, Critical, referencePage,
 		"do not restart the node yet; fix the errors that seatkeeper config validate FILE reports, then run systemctl reload seatkeeper"),
-	legacy(cluster.AlarmClock, Warning, clockPage, "check the clocks of the nodes"),
+	{Name: cluster.FaultDiskFilling, Severity: Warning, Page: diskPage, Delay: faultDelay,
+		Advice: "free space or enlarge the disk, because checkouts stop if the disks of all nodes become nearly full"},
+	legacy(cluster.AlarmClock, Warning, clockPage, "correct the clocks of the nodes, for example with NTP"),
 	legacy(lease.AlarmCalendar, Warning, clockPage, "correct the clocks of the nodes; if the alarm remains, run seatkeeper operator confirm-date"),
 	legacy(cluster.AlarmJoin, Warning, troublePage+"#two-clusters-share-their-gossip",
 		"if the node belongs to another cluster, separate the two clusters' gossip; otherwise replace the node"),
-	legacy(cluster.AlarmVersion, Warning, "operate/upgrades.md#upgrade-a-cluster", "run seatkeeper operator upgrade to see which node to upgrade next"),
+	legacy(cluster.AlarmVersion, Warning, "operate/upgrades.md#upgrade-a-cluster", "upgrade the remaining nodes; run seatkeeper operator upgrade to see which one is next"),
 	legacy(cluster.FaultBootstrap, Warning, referencePage, "set bootstrap_expect to the number of voters, list the other nodes in join, and restart the node"),
 	legacy(cluster.AlarmTrustedKeys, Warning, referencePage,
 		"run seatkeeper license trust KEY for each key that a node lacks, or set the same trusted_keys in every node's config and run systemctl reload seatkeeper"),
@@ -122,13 +126,13 @@ var Kinds = []Kind{
 	legacy(cluster.FaultBackup, Warning, backupPage,
 		"on every node, make sure that backups.dir exists, has free space and is writable by the server's user (with systemd, also add it to ReadWritePaths=); until then, back up with seatkeeper snapshot save FILE"),
 	{Name: BackupOverdue, Severity: Warning, Page: backupPage, Delay: faultDelay,
-		Advice: "read the leader's log for the cause; until it is fixed, back up with seatkeeper snapshot save FILE"},
+		Advice: "check whether backups.dir responds, and read the leader's log; the alarm clears with the next automatic backup, and until then, back up with seatkeeper snapshot save FILE"},
 	{Name: cluster.FaultAudit, Severity: Warning, Page: referencePage, Delay: faultDelay,
 		Advice: "make sure that the disk of audit.file has free space and responds; if the file was moved or deleted, run systemctl reload seatkeeper"},
 	legacy(cluster.FaultHistory, Warning, "reports/history.md",
-		"check the node's disk; leases are not affected, and the node fetches lost records from the other nodes"),
+		"run seatkeeper doctor for the cause, and then repair the node's disk, delete the .damaged file or import the lost log again; leases are not affected"),
 	legacy(cluster.FaultHistorySpace, Warning, "reports/history.md#limit-the-disk-space",
-		"raise history.usage_mib or history.denials_mib, lower history.record_days, or free some disk space"),
+		"raise history.usage_mib or history.denials_mib, lower history.record_days, or free some disk space; the alarm clears two days after the last early deletion"),
 	legacy(cluster.FaultNotify, Warning, "operate/notifications.md",
 		"fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"),
 	legacy(cluster.AlarmRehearsal, Warning, recoveryPage+"#rehearse-a-recovery", "delete this cluster when the test is over"),
@@ -136,21 +140,22 @@ var Kinds = []Kind{
 		Advice: "remove the entries that are no longer needed, or put new tenants on a second cluster"},
 	{Name: CertificateEnds, Severity: Warning, Page: rotatePage, Advice: RenewCertAdvice},
 	{Name: TokenEnds, Severity: Warning, Page: "deploy/authentication.md#manage-access-tokens", Delay: faultDelay,
-		Advice: "give their users new tokens and revoke the old ones, under Access tokens in the dashboard, or with seatkeeper token list and seatkeeper token revoke ID"},
+		Advice: "give their users new tokens and revoke the old ones, under Access tokens in the dashboard, or with seatkeeper token list and seatkeeper token revoke ID; an expired token stops counting after a week"},
 
 	legacy(lease.AlarmRestored, Warning, recoveryPage+"#fences-after-a-restore-or-recovery",
 		"wait, because seats that were granted before may still be in use; each feature resumes when its own fence expires"),
 	legacy(lease.AlarmFenceLifted, Warning, recoveryPage+"#lift-a-fence-early",
 		"make sure that the programs which got seats before the restore or recovery have stopped; the alarm clears when the fence would have expired"),
-	legacy(lease.AlarmMirror, Warning, "flexnet/mirror.md#failures-and-alarms", "read the mirror's log, and run seatkeeper mirror check with the mirror's config file"),
+	legacy(lease.AlarmMirror, Warning, "flexnet/mirror.md#failures-and-alarms",
+		"fix the cause that the mirror's log or seatkeeper mirror check reports; if the mirror is no longer needed, run seatkeeper mirror remove NAME"),
 	{Name: LicenseExpired, Severity: Critical, Page: licensePage, Delay: faultDelay, Advice: RenewLicenseAdvice},
 	legacy(lease.AlarmOverUse, Critical, fullPage, "wait until the excess seats are released, or revoke their leases"),
 	legacy(lease.AlarmReclaimed, Warning, referencePage,
 		"stop the programs whose leases were revoked; the alarm clears at their next heartbeat, or when their leases would have expired"),
-	legacy(lease.AlarmRevoked, Warning, referencePage, "wait for the borrow period to expire, or confirm that the borrower has stopped using the seat"),
-	{Name: Overdraft, Severity: Warning, Page: fullPage, Delay: longDelay, Advice: "check who holds the seats, because the vendor may bill the overdraft"},
-	{Name: PoolFull, Severity: Info, Page: fullPage, Delay: longDelay, Advice: "check who holds the seats"},
-	legacy(lease.AlarmSoftLimit, Warning, fullPage, "run seatkeeper leases to see who holds the seats"),
+	legacy(lease.AlarmRevoked, Warning, referencePage, "make sure that the borrower has stopped using the seat; the alarm clears when the borrow period expires"),
+	{Name: Overdraft, Severity: Warning, Page: fullPage, Delay: longDelay, Advice: "check who holds the seats, because the vendor may bill the overdraft; the alarm clears when the extra seats are released"},
+	{Name: PoolFull, Severity: Info, Page: fullPage, Delay: longDelay, Advice: "check who holds the seats; the alarm clears when a seat is free"},
+	legacy(lease.AlarmSoftLimit, Warning, fullPage, "run seatkeeper leases to see who holds the seats; the alarm clears when enough of them are released, or when you raise the limit in the policy"),
 	legacy(lease.AlarmBookingUnused, Warning, "integrate/bookings.md#find-unused-bookings",
 		"check why the jobs do not check out their seats, and cancel the jobs that cannot start"),
 	legacy(lease.AlarmGrace, Warning, licensePage, RenewLicenseAdvice),

@@ -29,6 +29,8 @@ type Facts struct {
 
 	Pools    []*pb.PoolStatus
 	Products []lease.Product
+	// Removable has the IDs of the licenses whose entries have all expired, by the subjects of the alarms that they cause.
+	Removable map[string]string
 	// Denied reports whether a request for a feature was denied recently. It may be nil.
 	Denied func(tenant, feature string) bool
 	Tokens []access.Token
@@ -69,15 +71,10 @@ func newAlarm(kind, subject, text string) Alarm {
 // described completes the alarms that the ledger and the node have raised.
 func described(raised []lease.Alarm) (list []Alarm) {
 	for _, x := range raised {
-		a := newAlarm(x.Kind, x.Subject, strings.TrimSuffix(x.Text, "; see seatkeeper doctor"))
-		tenant, rest, _ := strings.Cut(x.Subject, "/")
-		switch x.Kind {
-		case lease.AlarmGrace, lease.AlarmOverUse, lease.AlarmSoftLimit, lease.AlarmReclaimed, lease.AlarmRevoked:
-			a.Tenant = tenant
-			a.Feature, _, _ = strings.Cut(rest, "/")
-		case lease.AlarmMirror, lease.AlarmBookingUnused, lease.AlarmFenceLifted:
-			a.Tenant = tenant
-		}
+		a := newAlarm(x.Kind, x.Subject, x.Text)
+		a.Tenant = x.Tenant
+		a.Feature = x.Feature
+		a.Variant = x.Variant
 		list = append(list, a)
 	}
 	return list
@@ -97,13 +94,14 @@ func ordered(all []Alarm) (list []Alarm) {
 		if a.Text != "" {
 			known.Text += "; " + a.Text
 		}
-		if rank(a.Severity) < rank(known.Severity) {
+		known.narrowTo(a)
+		if Rank(a.Severity) < Rank(known.Severity) {
 			known.Severity = a.Severity
 		}
 	}
 	slices.SortStableFunc(list, func(a, b Alarm) int {
 		if a.Severity != b.Severity {
-			return rank(a.Severity) - rank(b.Severity)
+			return Rank(a.Severity) - Rank(b.Severity)
 		}
 		if a.Kind != b.Kind {
 			return positionOf(a.Kind) - positionOf(b.Kind)
@@ -113,7 +111,18 @@ func ordered(all []Alarm) (list []Alarm) {
 	return list
 }
 
-func rank(severity string) int { return slices.Index(severities, severity) }
+// narrowTo clears the feature and the edition of an alarm unless another one, which it now includes, has the same.
+func (a Alarm) narrowTo(other Alarm) {
+	if a.Feature != other.Feature {
+		a.Feature = ""
+	}
+	if a.Feature == "" || a.Variant != other.Variant {
+		a.Variant = ""
+	}
+}
+
+// Rank orders the severities. The most urgent one has the lowest rank.
+func Rank(severity string) int { return slices.Index(Severities, severity) }
 
 // Messages returns the API messages of alarms.
 func Messages(list []Alarm) (messages []*pb.Alarm) {
@@ -126,6 +135,9 @@ func Messages(list []Alarm) (messages []*pb.Alarm) {
 // LegacyMessages returns the values of the API fields "alarms" and "raised".
 func LegacyMessages(raised []lease.Alarm) (texts []string, messages []*pb.Alarm) {
 	for _, a := range Legacy(raised) {
+		if cluster.IsFault(a.Kind) || a.Kind == cluster.AlarmSettings || a.Kind == cluster.AlarmTrustedKeys {
+			a.Text += "; see seatkeeper doctor" // these fields have no advice
+		}
 		texts = append(texts, a.Text)
 		messages = append(messages, &pb.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text})
 	}

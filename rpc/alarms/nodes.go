@@ -74,7 +74,7 @@ func (f *Facts) missingVoters() []Alarm {
 	a := newAlarm(VotersMissing, "", fmt.Sprintf("only %d of %d voters %s joined the cluster", len(f.Peers), f.WantedVoters, verb))
 	if len(f.Peers) >= f.WantedVoters {
 		a.Text = fmt.Sprintf("the cluster has only %d of %d voters, because other members have not been promoted", voters, f.WantedVoters)
-		a.Advice = "run seatkeeper operator autopilot state to see why"
+		a.Advice = "run seatkeeper operator autopilot state to see why; the alarm clears when those members are healthy and have been promoted"
 	}
 	return []Alarm{a}
 }

@@ -39,6 +39,7 @@ func poolAlarm(kind string, p *pb.PoolStatus, words string) Alarm {
 	a.Text += " of tenant " + p.Tenant + " " + words
 	a.Tenant = p.Tenant
 	a.Feature = p.Feature
+	a.Variant = p.Terms.GetVariant()
 	return a
 }
 
@@ -172,6 +173,7 @@ func (x *feature) fullAlarm(p *pb.PoolStatus) Alarm {
 	if p.InUse == 0 && p.Reserved > 0 {
 		a.Advice = "run seatkeeper status to see who the seats are reserved for"
 	}
+	a.Advice += "; the alarm clears when a seat is free"
 	if x.wanted() {
 		a.Severity = Warning
 	}

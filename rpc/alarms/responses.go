@@ -2,6 +2,7 @@ package alarms
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
@@ -86,7 +87,16 @@ func OfNode(w *pb.ExamineResponse, now time.Time) []*pb.Alarm {
 // raisedIn returns the alarms in the legacy fields. The oldest releases send only the text of each alarm.
 func raisedIn(messages []*pb.Alarm, texts []string) (raised []lease.Alarm) {
 	for _, a := range messages {
-		raised = append(raised, lease.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text})
+		x := lease.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text}
+		tenant, rest, _ := strings.Cut(a.Subject, "/") // these servers send the tenant and the feature only in the subject
+		switch a.Kind {
+		case lease.AlarmGrace, lease.AlarmOverUse, lease.AlarmSoftLimit, lease.AlarmReclaimed, lease.AlarmRevoked:
+			x.Tenant = tenant
+			x.Feature, _, _ = strings.Cut(rest, "/")
+		case lease.AlarmMirror, lease.AlarmBookingUnused, lease.AlarmFenceLifted:
+			x.Tenant = tenant
+		}
+		raised = append(raised, x)
 	}
 	if len(messages) > 0 {
 		return raised

@@ -56,15 +56,9 @@ func (s Scope) tokens(table *access.Table, today lease.Date) (list []access.Toke
 		return []access.Token{*s.Reader}
 	}
 	add := func(x *access.Token) {
-		if !TokenNeedsAttention(x, today.Time()) {
-			return
+		if TokenNeedsAttention(x, today.Time()) {
+			list = append(list, *x)
 		}
-		t := *x
-		if s.Reader != nil && !s.Reader.Manages(x) {
-			t.User = ""
-			t.Description = ""
-		}
-		list = append(list, t)
 	}
 	if s.Tenant == "" && s.wide() {
 		for x := range table.Expiring() {
@@ -73,16 +67,22 @@ func (s Scope) tokens(table *access.Table, today lease.Date) (list []access.Toke
 			}
 			add(x)
 		}
-		return list
 	}
 	if s.Tenant != "" {
 		for x := range table.OfTenant(s.Tenant) {
 			add(x)
 		}
 	}
-	if s.wide() {
+	if s.Tenant != "" && s.wide() {
 		for x := range table.OfTenant("") {
 			add(x)
+		}
+	}
+	list = withoutReplaced(list, table)
+	for i := range list {
+		if s.Reader != nil && !s.Reader.Manages(&list[i]) {
+			list[i].User = ""
+			list[i].Description = ""
 		}
 	}
 	return list
@@ -96,11 +96,12 @@ func (s Scope) hidesNodes() bool { return s.HideNodes && !s.wide() }
 // Reading is what the rules need from the ledger.
 type Reading struct {
 	// Pools has the pools of the scope.
-	Pools    []lease.PoolStatus
-	scope    Scope
-	today    lease.Date
-	raised   []lease.Alarm
-	products []lease.Product
+	Pools     []lease.PoolStatus
+	scope     Scope
+	today     lease.Date
+	raised    []lease.Alarm
+	products  []lease.Product
+	removable map[string]string
 	// tables is nil if the reader may not know about other tenants.
 	tables     []lease.TableUse
 	logVersion uint32
@@ -115,6 +116,7 @@ func Read(ld *lease.Ledger, scope Scope) Reading {
 		r.raised = ld.RaisedFor(scope.Tenant, scope.Vendor)
 		r.Pools = slices.DeleteFunc(r.Pools, func(p lease.PoolStatus) bool { return p.Vendor != scope.Vendor })
 	}
+	r.removable = removableLicenses(ld, r.Pools)
 	if scope.readsState() {
 		r.products = ld.Products(scope.Tenant)
 	}
@@ -141,7 +143,7 @@ func ReadFaults(ld *lease.Ledger, reader *access.Token) Reading {
 
 // Facts adds what the node knows to a reading of its ledger.
 func (s Source) Facts(r Reading) *Facts {
-	f := &Facts{Today: r.today.Time(), Now: time.Now(), Raised: r.raised, Pools: encode.Pools(r.Pools), Products: r.products}
+	f := &Facts{Today: r.today.Time(), Now: time.Now(), Raised: r.raised, Pools: encode.Pools(r.Pools), Products: r.products, Removable: r.removable}
 	n := s.Node
 	if n == nil {
 		return f

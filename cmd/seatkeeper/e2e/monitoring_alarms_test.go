@@ -51,6 +51,17 @@ type troubledNode struct {
 	backups      *pb.BackupStatus
 	moreVoters   int
 	leaderless   bool
+	oldToken     *access.Token
+}
+
+func (n *troubledNode) Access() (*access.Table, lease.Date) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	table, today := n.Node.Access()
+	if n.oldToken != nil {
+		table, _ = access.Load(append(table.List(), *n.oldToken)) // without the token, its alarm is missing
+	}
+	return table, today
 }
 
 func (n *troubledNode) Raised() []lease.Alarm {
@@ -150,8 +161,10 @@ func alarmCases() map[string]alarmCase {
 		alarms.VotersMissing:      {words: "only 1 of 3 voters", setter: func(n *troubledNode) { n.moreVoters = 2 }},
 		alarms.CertificateEnds:    {words: "(tls.api_cert) expires within 2 days", setter: certificate("api", 2*day)},
 		alarms.CertificateExpired: {words: "(tls.cert) expired on", setter: certificate("node", -day)},
-		alarms.TokenEnds: {words: "an access token expires within 3 days", cause: func(n *troubledNode) {
-			n.createToken(access.Token{Role: access.Client, Expires: dateIn(3*day - time.Hour)}, false)
+		alarms.TokenEnds: {words: "an access token expires within a day", cause: func(n *troubledNode) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.oldToken = &access.Token{ID: "0123456789abcdef", Digest: access.Digest{1}, Role: access.Client, Created: dateIn(-90 * day), Expires: dateIn(12 * time.Hour)}
 		}},
 		alarms.LicenseEnds:    {words: "1 of 1 seats of ending 1", cause: func(n *troubledNode) { n.install(lease.Entitlement{Feature: "ending", Expiry: dateIn(10 * day)}, 0) }},
 		alarms.LicenseExpired: {words: "1 of 1 seats of expired 1", cause: func(n *troubledNode) { n.install(lease.Entitlement{Feature: "expired", Expiry: dateIn(-day)}, 0) }},
@@ -171,7 +184,7 @@ func alarmCases() map[string]alarmCase {
 			n.apply(lease.SetProducts{Tenant: "default", Changes: []lease.ProductChange{{Vendor: "acme", Name: "Studio", Features: []string{"full"}, Renewal: renewal}}})
 		}},
 	}
-	for kind := range strings.FieldsSeq(`audit backup booking_unused bootstrap calendar certificate clock config data_dir disk fence_lifted grace held_back
+	for kind := range strings.FieldsSeq(`audit backup booking_unused bootstrap calendar certificate clock config data_dir disk disk_filling fence_lifted grace held_back
 		history history_space join ledger mirror mtu name notify over_use overwritten reclaimed rehearsal restored retired revoked settings
 		soft_limit trusted_keys unreachable version`) {
 		cases[kind] = detectedFault(kind)
@@ -217,7 +230,7 @@ func startAlarmSurfaces(t *testing.T) *alarmSurfaces {
 		s.notified.Store(new(*s.notified.Load() + notice.Kind + ": " + notice.Text + "\n"))
 	}))
 	t.Cleanup(hook.Close)
-	notifier := notify.New(s.node, s.node.backupStatus, "test", func() config.Notify { return config.Notify{URL: hook.URL} }, hclog.NewNullLogger())
+	notifier := notify.New(s.node, s.node.backupStatus, "test", func() *config.Config { return &config.Config{Notify: config.Notify{URL: hook.URL}} }, hclog.NewNullLogger())
 	notifier.Delay = func(string) time.Duration { return 0 }
 	go notifier.Run(t.Context())
 	return s

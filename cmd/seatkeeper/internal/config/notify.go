@@ -13,6 +13,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/payload"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 // maxHeaderBytes limits the total size of notify.headers. Web servers reject larger headers.
@@ -35,6 +36,8 @@ type Notify struct {
 	Resolved bool `yaml:"resolved"`
 	// Repeat is the interval at which the notification about an unresolved problem is sent again.
 	Repeat string `yaml:"repeat"`
+	// MinSeverity is the lowest severity that is sent. If it is empty, all alarms are sent.
+	MinSeverity string `yaml:"min_severity"`
 }
 
 // HeaderLines holds HTTP headers in the form "Name: value".
@@ -132,6 +135,9 @@ func (n Notify) validate(bad func(key, format string, args ...any)) {
 	}
 	if u, err := url.Parse(n.URL); n.URL != "" && (err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https") {
 		bad("notify.url", "must be a URL that starts with http:// or https://")
+	}
+	if n.MinSeverity != "" && !slices.Contains(alarms.Severities, n.MinSeverity) {
+		bad("notify.min_severity", "must be one of %s", strings.Join(alarms.Severities, ", "))
 	}
 	if n.URL != "" && len(n.Command) > 0 {
 		bad("notify.command", "set either notify.url or notify.command, not both")

@@ -19,6 +19,7 @@ var alarmChecks = map[string]string{
 	cluster.FaultBackup:       "backup",
 	cluster.FaultBootstrap:    "config/bootstrap",
 	cluster.FaultDataDir:      "disk/gone",
+	cluster.FaultDiskFilling:  "disk/space",
 	cluster.FaultMTU:          "reach/mtu",
 	cluster.FaultNotify:       "notify",
 	cluster.FaultUnreachable:  "reach/raft",
@@ -133,7 +134,7 @@ func (d *Doctor) checkStatusAlarms(st *pb.StatusResponse) {
 			continue
 		}
 		x.Node = a.Feature
-		if slices.Contains(failingTenantAlarms, a.Kind) {
+		if slices.Contains(failingTenantAlarms, a.Kind) && a.Severity != alarms.Info {
 			x.Level = LevelFail
 		}
 		if me != nil {

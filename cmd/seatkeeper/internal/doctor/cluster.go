@@ -45,10 +45,6 @@ const (
 	silentWarn = 2 * time.Second
 )
 
-// spaceWarn is the free disk space below which doctor warns. By default, a node treats its disk as nearly full at half
-// of that amount.
-var spaceWarn = cluster.LowSpace{Percent: 2 * cluster.DefaultLowPercent, MiB: 2 * cluster.DefaultLowMiB}
-
 // checkCluster evaluates what the nodes report about themselves and each other.
 func (d *Doctor) checkCluster() {
 	nodes := d.nodes()

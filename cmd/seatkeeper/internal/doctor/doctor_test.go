@@ -319,7 +319,10 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "disk/space", what: "20.0 GiB free of 100.0 GiB (20 %)", do: "free space", code: 1},
 	{name: "disk that is filling up", plant: func(w *doctorWorld) {
 		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.NearlyFull = 7<<30, proto.Bool(false)
-	}, level: doctor.LevelWarn, check: "disk/space", what: "7.0 GiB free of 100.0 GiB (7 %)", do: "free space"},
+		filling := w.nodes[1].response
+		filling.Faults = map[string]string{"disk_filling": "/d has 7168 MiB free of 102400 MiB"}
+		filling.Raised = []*pb.Alarm{{Kind: "disk_filling", Subject: filling.Id, Text: "its disk is filling up"}}
+	}, level: doctor.LevelWarn, check: "disk/space", what: "7168 MiB free of 102400 MiB", do: "free space"},
 	{name: "disk that hangs", plant: func(w *doctorWorld) {
 		w.nodes[1].response.Disk.Error = "the disk did not respond within 3s and may be hung"
 	},

@@ -193,7 +193,7 @@ func (d *Doctor) checkDates(check, node, what string, c *x509.Certificate, do st
 		d.Fail(check, node, fmt.Sprintf("%s is not valid before %s", what, from.Format(time.RFC3339)), "check the clock of this machine; if it is correct, "+do)
 	case left <= 0:
 		d.Fail(check, node, fmt.Sprintf("%s expired on %s", what, to.Format(time.DateOnly)), do)
-	case left < alarms.Notice:
+	case left < alarms.NoticeFor(from, to):
 		what = fmt.Sprintf("%s expires in %s, on %s", what, days(left), to.Format(time.DateOnly))
 		d.add(Finding{Level: LevelWarn, Check: check, Node: node, What: what, Do: do, expiring: fingerprint})
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
@@ -24,8 +25,7 @@ func (d *Doctor) checkDisk(node string, p *pb.DiskProbe) {
 	case p.TotalBytes == 0:
 	case low:
 		d.Fail("disk/space", node, space+"; new checkouts are denied unless another node has more space", do)
-	case spaceWarn.Lacks(p.FreeBytes, p.TotalBytes):
-		d.warn("disk/space", node, space, do)
+	case slices.ContainsFunc(d.List, func(x Finding) bool { return x.Alarm == cluster.FaultDiskFilling && x.Node == node }):
 	default:
 		d.ok("disk/space", node, "%s", space)
 	}

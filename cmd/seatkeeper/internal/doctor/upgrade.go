@@ -53,6 +53,6 @@ func (d *Doctor) silentMembers(nodes []*Visit) (ids []string) {
 func (d *Doctor) checkTokens(nodes []*Visit) {
 	required := slices.ContainsFunc(nodes, func(v *Visit) bool { return v.Who.TokensRequired })
 	if required && !d.hasReported(alarms.TokenEnds) {
-		d.ok("token/dates", "", "no access token expires within %s", days(alarms.Notice))
+		d.ok("token/dates", "", "no access token needs to be replaced soon")
 	}
 }

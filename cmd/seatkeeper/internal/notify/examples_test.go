@@ -170,9 +170,12 @@ func TestAlertmanagerTemplateFiresAndResolvesAlerts(t *testing.T) {
 		return alerts
 	}
 	n := problem()
+	n.Severity = alarms.Warning
+	n.Tenant = "lab"
 	for range 2 { // a repeated notification must extend the existing alert, not create a second one
 		earliest := timestamp().Add(17 * time.Minute)
 		if got := activeAfter(n); len(got) != 1 || got[0].Labels["cluster"] != "prod" || got[0].Labels["subject"] != hostile ||
+			got[0].Labels["severity"] != alarms.Warning || got[0].Labels["tenant"] != "lab" ||
 			got[0].Annotations["summary"] != hostile+" (cluster prod)" || !got[0].StartsAt.Equal(n.Time) || got[0].EndsAt.Before(earliest) {
 			t.Fatalf("active alerts: %+v", got)
 		}

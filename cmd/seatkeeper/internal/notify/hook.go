@@ -33,6 +33,11 @@ type Notice struct {
 	Subject string    `json:"subject"`
 	Text    string    `json:"text"`
 	Time    time.Time `json:"time"`
+	// The following four fields are as in the API message Alarm. A notification that an older release stored lacks them.
+	Severity string `json:"severity,omitempty"`
+	Tenant   string `json:"tenant,omitempty"`
+	Advice   string `json:"advice,omitempty"`
+	Page     string `json:"page,omitempty"`
 	// Status is sent only if notify.resolved is set, because a receiver may reject fields that it does not know.
 	Status string `json:"status,omitempty"`
 	// In a resolution, Resolves and Started are the ID and the time of the notification about the problem.
@@ -44,7 +49,7 @@ type Notice struct {
 // discard it as a duplicate.
 func (n Notice) resolution(at time.Time) Notice {
 	return Notice{ID: digest(n.ID, payload.Resolved), Cluster: n.Cluster, Kind: n.Kind, Subject: n.Subject, Text: "resolved: " + n.Text, Time: at,
-		Status: payload.Resolved, Resolves: n.ID, Started: n.Time}
+		Severity: n.Severity, Tenant: n.Tenant, Status: payload.Resolved, Resolves: n.ID, Started: n.Time}
 }
 
 // encode returns the body of a request, or the input of a command.
@@ -58,7 +63,8 @@ func (n Notice) encode(hook config.Notify) ([]byte, error) {
 	}
 	repeat, _ := hook.RepeatEvery() // the config has been validated
 	body, err := payload.Render(hook.Template, payload.Fields{ID: n.ID, ProblemID: cmp.Or(n.Resolves, n.ID), Cluster: n.Cluster, Kind: n.Kind,
-		Subject: n.Subject, Text: n.Text, Status: n.Status, Time: n.Time, Started: cmp.Or(n.Started, n.Time)}, repeat)
+		Subject: n.Subject, Text: n.Text, Status: n.Status, Time: n.Time, Started: cmp.Or(n.Started, n.Time),
+		Severity: n.Severity, Tenant: n.Tenant, Advice: n.Advice, Page: n.Page}, repeat)
 	if err != nil {
 		return nil, fmt.Errorf("notify.template: %w", err)
 	}
@@ -70,7 +76,11 @@ func (n Notice) encode(hook config.Notify) ([]byte, error) {
 func Deliver(ctx context.Context, hook config.Notify, n Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
-	n.Text, n.Status = fmt.Sprintf("%s (cluster %s)", n.Text, n.Cluster), cmp.Or(n.Status, payload.Firing)
+	n.Status = cmp.Or(n.Status, payload.Firing)
+	n.Text += fmt.Sprintf(" (cluster %s)", n.Cluster)
+	if n.Advice != "" { // chat services show only the text
+		n.Text += fmt.Sprintf(". Severity: %s. What to do: %s (see %s)", n.Severity, n.Advice, n.Page)
+	}
 	body, err := n.encode(hook)
 	if err != nil {
 		return err
@@ -90,7 +100,8 @@ func runCommand(ctx context.Context, line []string, n Notice, body []byte) error
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "SEATKEEPER_") }) // these variables may hold the node's secrets
 	cmd.Env = append(cmd.Env, "SEATKEEPER_NOTICE_ID="+n.ID, "SEATKEEPER_NOTICE_KIND="+n.Kind, "SEATKEEPER_NOTICE_TEXT="+n.Text,
-		"SEATKEEPER_NOTICE_CLUSTER="+n.Cluster, "SEATKEEPER_NOTICE_STATUS="+n.Status)
+		"SEATKEEPER_NOTICE_CLUSTER="+n.Cluster, "SEATKEEPER_NOTICE_STATUS="+n.Status, "SEATKEEPER_NOTICE_SEVERITY="+n.Severity,
+		"SEATKEEPER_NOTICE_TENANT="+n.Tenant, "SEATKEEPER_NOTICE_ADVICE="+n.Advice, "SEATKEEPER_NOTICE_PAGE="+n.Page)
 	stderr := child.Head{Limit: maxQuotedBytes}
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(body), &stderr
 	cmd.WaitDelay = time.Second // a subprocess, for example of a mail program, may keep the pipe open

@@ -28,10 +28,12 @@ const (
 	resolveAfter = 5 * time.Minute
 	// recountAfter is the shortest time between two notifications that count the unsent alarms of one kind.
 	recountAfter = 24 * time.Hour
-	// maxText and maxSubject limit a notification's text and subject, in bytes of JSON. The limits keep a notification
-	// small enough to store in the replicated state.
-	maxText    = 1200
-	maxSubject = 400
+	// These constants limit the parts of a notification, in bytes of JSON, so that it fits in the replicated state.
+	// recordOverhead is for the fields that a record has in addition to those that noticeOf sets.
+	maxText        = 1200
+	maxSubject     = 400
+	maxAdvice      = 350
+	recordOverhead = 160
 	// stateTimeout limits one read or write of the replicated state. A failed read or write is retried at the next
 	// poll.
 	stateTimeout = 10 * time.Second
@@ -80,43 +82,46 @@ type Notifier struct {
 	// Delay returns how long an alarm of a kind must last before a notification is sent.
 	Delay func(kind string) time.Duration
 
-	node    Node
-	source  alarms.Source
-	cluster string
-	hook    func() config.Notify
-	deliver func(context.Context, config.Notify, Notice) error
-	log     hclog.Logger
+	node     Node
+	source   alarms.Source
+	cluster  string
+	settings func() *config.Config
+	deliver  func(context.Context, config.Notify, Notice) error
+	log      hclog.Logger
 
 	since, gone map[string]time.Time // when each problem appeared or disappeared, by its key in the replicated state
 	sentGone    map[string]time.Time // when the problem behind an entry of the sentSet disappeared
 	tried       map[string]attempts  // by notification ID
 	pause       receiverPause
+	lastSent    time.Time // when the last attempt at a first delivery ended
 	outage      outage
 }
 
 // New returns a Notifier. The Notifier gets the current settings from the callback on every poll.
-func New(node Node, backups func() *pb.BackupStatus, clusterName string, hook func() config.Notify, log hclog.Logger) *Notifier {
+func New(node Node, backups func() *pb.BackupStatus, clusterName string, settings func() *config.Config, log hclog.Logger) *Notifier {
 	source := alarms.Source{Node: node, Backups: backups}
 	delay := func(kind string) time.Duration { return alarms.KindOf(kind).Delay }
-	return &Notifier{Delay: delay, node: node, source: source, cluster: clusterName, hook: hook, deliver: Deliver, log: log, tried: map[string]attempts{}}
+	return &Notifier{Delay: delay, node: node, source: source, cluster: clusterName, settings: settings, deliver: Deliver, log: log, tried: map[string]attempts{}}
 }
 
 // Run checks for problems and delivers notifications until ctx is canceled.
 func (n *Notifier) Run(ctx context.Context) {
+	ticks := time.Tick(pollInterval)
 	for {
 		select {
-		case <-time.After(pollInterval):
-			n.poll(ctx, n.hook())
+		case <-ticks:
+			n.poll(ctx, n.settings())
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (n *Notifier) poll(ctx context.Context, hook config.Notify) {
+func (n *Notifier) poll(ctx context.Context, settings *config.Config) {
+	hook := settings.Notify
 	outageFailing := n.reportOutage(ctx, hook)
 	if hook.Wanted() && n.node.Leading() {
-		if err := n.lead(ctx, hook); err != nil && ctx.Err() == nil {
+		if err := n.lead(ctx, settings); err != nil && ctx.Err() == nil {
 			n.log.Warn("failed to read or store notifications in the replicated state; retrying", "error", err)
 		}
 	} else {
@@ -128,12 +133,14 @@ func (n *Notifier) poll(ctx context.Context, hook config.Notify) {
 	}
 }
 
-func (n *Notifier) lead(ctx context.Context, hook config.Notify) error {
+func (n *Notifier) lead(ctx context.Context, settings *config.Config) error {
+	hook := settings.Notify
 	sent := sentSet{}
 	active, records, st, err := n.observe(ctx, sent)
 	if err != nil {
 		return err
 	}
+	active = slices.DeleteFunc(active, func(a alarms.Alarm) bool { return !wanted(a, settings) })
 	if err := n.raise(ctx, active, records, sent, st); err != nil {
 		return err
 	}
@@ -141,6 +148,22 @@ func (n *Notifier) lead(ctx context.Context, hook config.Notify) error {
 		return err
 	}
 	return n.sendDue(ctx, hook, records)
+}
+
+// wanted reports whether the leader sends an alarm. A notification about failed deliveries could not arrive until
+// deliveries work again, and reportOutage sends the one about a missing leader.
+func wanted(a alarms.Alarm, settings *config.Config) bool {
+	lowest := settings.Notify.MinSeverity
+	onlyForTenant := a.Tenant != "" && slices.Contains([]string{alarms.PoolFull, alarms.TokenEnds, alarms.RenewalDue}, a.Kind)
+	switch {
+	case a.Kind == cluster.FaultNotify, a.Kind == alarms.NoLeader:
+		return false
+	case lowest == "":
+		return true
+	case onlyForTenant && settings.Access.HideNodeAlarms: // the hook belongs to a vendor that hosts its customers
+		return false
+	}
+	return alarms.Rank(a.Severity) <= alarms.Rank(lowest)
 }
 
 // The observe method returns the active alarms, and the stored notifications by their keys in the replicated state.
@@ -167,10 +190,7 @@ func (n *Notifier) observe(ctx context.Context, sent sentSet) ([]alarms.Alarm, m
 			sent[note.Key] = note.Text
 		}
 	}
-	// A notification about failed deliveries could not arrive until deliveries work again. reportOutage sends the one
-	// about a missing leader.
-	active := slices.DeleteFunc(n.source.Facts(reading).List(), func(a alarms.Alarm) bool { return a.Kind == cluster.FaultNotify || a.Kind == alarms.NoLeader })
-	return active, records, st, nil
+	return n.source.Facts(reading).List(), records, st, nil
 }
 
 // The raise method stores a notification for each problem that has lasted long enough and has not been reported yet. If
@@ -196,7 +216,16 @@ func (n *Notifier) raise(ctx context.Context, active []alarms.Alarm, records map
 	for i, c := range active {
 		key := keys[i]
 		var err error
-		if _, known := records[key]; !known && !sent.has(key) {
+		r, known := records[key]
+		if known && r.Severity != c.Severity && r.Resolved.IsZero() { // repetitions have the current severity
+			updated := recordOf(c, r.OneTime)
+			updated.ID = r.ID
+			updated.Time = r.Time
+			updated.Done = r.Done
+			records[key] = updated
+			err = n.store(ctx, key, updated, lease.MaxNoteTime)
+		}
+		if !known && !sent.has(key) {
 			n.since[countKey(c.Kind)] = time.Now() // the count stays unresolved while a new leader waits for the delay
 			switch {
 			case time.Since(n.since[key]) < n.Delay(c.Kind):
@@ -222,7 +251,7 @@ func (n *Notifier) raise(ctx context.Context, active []alarms.Alarm, records map
 		if known && (last.pending() || last.Text == text || time.Since(last.Time) < recountAfter) {
 			continue
 		}
-		if err := add(countKey(kind), record{Notice: Notice{Kind: kind, Subject: "more", Text: text}}); err != nil {
+		if err := add(countKey(kind), record{Notice: Notice{Kind: kind, Subject: "more", Text: text, Severity: list[0].Severity, Page: list[0].Page}}); err != nil {
 			return err
 		}
 	}
@@ -230,7 +259,16 @@ func (n *Notifier) raise(ctx context.Context, active []alarms.Alarm, records map
 }
 
 func recordOf(a alarms.Alarm, oneTime bool) record {
-	return record{Notice: Notice{Kind: a.Kind, Subject: shorten(a.Subject, maxSubject), Text: shorten(a.Text, maxText)}, Lapses: a.Lapses, OneTime: oneTime}
+	return record{Notice: noticeOf(a), Lapses: a.Lapses, OneTime: oneTime}
+}
+
+// noticeOf returns the notification about an alarm, without an ID or a time. The text gets the room that the other
+// fields leave.
+func noticeOf(a alarms.Alarm) Notice {
+	n := Notice{Kind: a.Kind, Subject: shorten(a.Subject, maxSubject), Severity: a.Severity, Tenant: a.Tenant, Advice: shorten(a.Advice, maxAdvice), Page: a.Page}
+	others, _ := json.Marshal(n) // cannot fail for plain data
+	n.Text = shorten(a.Text, min(maxText, lease.MaxNoteText-recordOverhead-len(others)))
+	return n
 }
 
 // The resolve method handles the problems that have been gone long enough. It marks their stored notifications as
@@ -254,43 +292,6 @@ func (n *Notifier) resolve(ctx context.Context, hook config.Notify, records map[
 			err = n.store(ctx, key, r, lease.MaxNoteTime)
 		}
 		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// sendDue delivers the notifications that are due, starting with those that have waited longest. sendDue stops when the
-// next poll is due, so that an unresponsive webhook cannot delay the detection of new problems.
-func (n *Notifier) sendDue(ctx context.Context, hook config.Notify, records map[string]record) error {
-	tried, ids := map[string]attempts{}, map[string]string{}
-	for key, r := range records {
-		ids[key] = r.outgoing().ID
-		a := n.tried[ids[key]]
-		a.done = a.done || !r.pending()
-		tried[ids[key]] = a
-	}
-	n.tried = tried
-	keys := slices.Sorted(maps.Keys(records))
-	slices.SortStableFunc(keys, func(a, b string) int { return records[a].Time.Compare(records[b].Time) })
-	slices.SortStableFunc(keys, func(a, b string) int { return tried[ids[a]].next.Compare(tried[ids[b]].next) })
-	began := time.Now()
-	for _, key := range keys {
-		if time.Since(began) > pollInterval || !n.node.Leading() {
-			break
-		}
-		r, a := records[key], tried[ids[key]]
-		n.tryDeliver(ctx, hook, r.outgoing(), &a)
-		tried[ids[key]] = a
-		if !a.done || !r.pending() {
-			continue
-		}
-		keep := lease.MaxNoteTime
-		r.Done = true
-		if !r.Resolved.IsZero() || r.OneTime {
-			r, keep = record{}, 0
-		}
-		if err := n.store(ctx, key, r, keep); err != nil {
 			return err
 		}
 	}

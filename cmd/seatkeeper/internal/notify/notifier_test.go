@@ -25,6 +25,9 @@ const (
 	poolFullDelay = 10 * time.Minute
 )
 
+// unpaced is a hook that gets any number of notifications in one poll.
+var unpaced = config.Notify{Command: config.CommandLine{"true"}}
+
 // world is the test environment: two nodes that share a real ledger and a mock webhook, running on virtual time.
 type world struct {
 	t            *testing.T
@@ -35,9 +38,12 @@ type world struct {
 	alarms       []lease.Alarm
 	health       cluster.Autopilot
 	certificates []cluster.CertificateEnd
+	tokens       *access.Table
+	denied       bool             // whether requests for every feature were denied recently
 	faults       map[string]error // the errors that the notifiers report, keyed by node name
 
 	hook                 config.Notify
+	access               config.Access
 	hookErr              error
 	duringHook           func()
 	attempted, delivered []Notice
@@ -55,10 +61,10 @@ func (n node) Autopilot() (cluster.Autopilot, error) { return n.health, nil }
 func (n node) Raised() []lease.Alarm                 { return n.alarms }
 func (n node) SetFault(_ string, err error)          { n.faults[n.id] = err }
 
-func (node) Access() (*access.Table, lease.Date)            { return nil, 0 }
-func (node) WantedVoters() int                              { return 0 }
-func (n node) CertificateEnds() []cluster.CertificateEnd    { return n.certificates }
-func (node) DeniedRecently(string, string, lease.Date) bool { return false }
+func (n node) Access() (*access.Table, lease.Date)            { return n.tokens, 0 }
+func (node) WantedVoters() int                                { return 0 }
+func (n node) CertificateEnds() []cluster.CertificateEnd      { return n.certificates }
+func (n node) DeniedRecently(string, string, lease.Date) bool { return n.denied }
 
 func (n node) Peers() []cluster.Peer {
 	return []cluster.Peer{{ID: "a", Health: "alive"}, {ID: "b", Health: "alive"}}
@@ -119,7 +125,7 @@ func (w *world) pass(d, step time.Duration) {
 		time.Sleep(step)
 		w.ledger.Advance(w.ledger.Now().Add(step), lease.DateOf(time.Now()))
 		for _, n := range w.notifiers {
-			n.poll(w.t.Context(), w.hook)
+			n.poll(w.t.Context(), &config.Config{Notify: w.hook, Access: w.access})
 		}
 	}
 }
@@ -252,9 +258,10 @@ func TestUnreachableNodeOrMissingLeaderIsNotifiedAfterAMinute(t *testing.T) {
 func TestFloodOfOneAlarmKindDoesNotSuppressOtherNotifications(t *testing.T) {
 	inWorld(t, func(w *world) {
 		long := strings.Repeat("<ü", 1000)
+		w.hook = unpaced
 		w.hook.Resolved = true
 		for i := range lease.MaxNotes {
-			w.alarms = append(w.alarms, lease.Alarm{Kind: lease.AlarmSoftLimit, Subject: fmt.Sprint(long, i), Text: long})
+			w.alarms = append(w.alarms, lease.Alarm{Kind: lease.AlarmSoftLimit, Subject: fmt.Sprint(long, i), Text: long, Tenant: strings.Repeat("<", lease.MaxNameLen)})
 		}
 		w.expect(20*time.Second, append(slices.Repeat([]string{"…"}, maxPerKind), "not sent: 924 ")...)
 		w.alarms = append(w.alarms, backupAlarm("fails")...)

@@ -65,6 +65,8 @@ func (n *Notifier) newOutageNotice() Notice {
 	if o.count > 1 {
 		id = digest(id, o.count)
 	}
-	return Notice{ID: id, Kind: alarms.NoLeader, Time: o.since.UTC().Truncate(time.Second),
-		Text: alarms.WithoutLeader(n.node.ID(), n.node.Peers()).Text + "; run `seatkeeper doctor`"}
+	notice := noticeOf(alarms.WithoutLeader(n.node.ID(), n.node.Peers()))
+	notice.ID = id
+	notice.Time = o.since.UTC().Truncate(time.Second)
+	return notice
 }

@@ -37,6 +37,7 @@ func (w *world) received(phrase string) int {
 
 func TestEveryTenantGetsItsUrgentExpiryWarningsOnce(t *testing.T) {
 	inWorld(t, func(w *world) {
+		w.hook = unpaced
 		const tenants = 768
 		end := time.Now().Add(10 * day)
 		for i := range tenants {
@@ -73,13 +74,14 @@ func TestEveryTenantGetsItsUrgentExpiryWarningsOnce(t *testing.T) {
 
 func floodOf(tenant, kind string, n int) (list []lease.Alarm) {
 	for i := range n {
-		list = append(list, lease.Alarm{Kind: kind, Subject: fmt.Sprint(tenant, "/f", i), Text: "alarm of " + tenant})
+		list = append(list, lease.Alarm{Kind: kind, Tenant: tenant, Subject: fmt.Sprint(tenant, "/f", i), Text: "alarm of " + tenant})
 	}
 	return list
 }
 
 func TestAlarmsOfOneTenantDoNotSuppressThoseOfAnother(t *testing.T) {
 	inWorld(t, func(w *world) {
+		w.hook = unpaced
 		kinds := []string{lease.AlarmOverUse, lease.AlarmSoftLimit, lease.AlarmGrace, lease.AlarmReclaimed, lease.AlarmRevoked, lease.AlarmMirror}
 		for _, kind := range kinds {
 			w.alarms = append(w.alarms, floodOf("noisy", kind, 300)...)
@@ -98,6 +100,7 @@ func TestAlarmsOfOneTenantDoNotSuppressThoseOfAnother(t *testing.T) {
 
 func TestUnsentAlarmsAreCountedAgainOnlyIfTheyChangeAndAtMostDaily(t *testing.T) {
 	inWorld(t, func(w *world) {
+		w.hook = unpaced
 		w.alarms = floodOf("lab", lease.AlarmSoftLimit, maxPerKind+20)
 		w.expect(time.Minute, append(slices.Repeat([]string{"alarm of lab"}, maxPerKind), "not sent: 20 (tenants: lab)")...)
 		w.leader = "b"

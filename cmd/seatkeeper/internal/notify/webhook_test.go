@@ -123,6 +123,7 @@ func TestInvalidNotificationSettingsAreRefusedWithoutShowingSecrets(t *testing.T
 		{template(""), "not valid JSON"},
 		{url + "template: missing.tmpl", "missing.tmpl"},
 		{url + "repeat: 1s", "notify.repeat"},
+		{url + "min_severity: page", "critical, warning, info"},
 		{url + `headers: {"A B": SECRET}`, "notify.headers"},
 		{url + `headers: {A: "SECRET\nB: c"}`, "notify.headers"},
 		{url + `headers: {A: ""}`, "notify.headers"},

@@ -35,6 +35,7 @@ const (
 // Fields are the values that a template can use. Users' templates refer to them by name, so never rename one.
 type Fields struct {
 	ID, ProblemID, Cluster, Kind, Subject, Text, Status string
+	Severity, Tenant, Advice, Page                      string
 	Time, Started                                       time.Time
 }
 
@@ -61,7 +62,8 @@ func Check(file string, repeat time.Duration) error {
 	const text = `sample "text"`
 	for _, status := range []string{Firing, Resolved} {
 		id := strings.Repeat("f", 32)
-		sample := Fields{ID: id, ProblemID: id, Cluster: text, Kind: "test", Subject: text, Text: text, Status: status, Time: time.Now(), Started: time.Now()}
+		sample := Fields{ID: id, ProblemID: id, Cluster: text, Kind: "test", Subject: text, Text: text, Status: status,
+			Severity: "warning", Tenant: text, Advice: text, Page: text, Time: time.Now(), Started: time.Now()}
 		if _, err := Render(file, sample, repeat); err != nil {
 			return err
 		}

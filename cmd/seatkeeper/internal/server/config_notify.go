@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 func testNotifyCommand(a *cli.App) *cobra.Command {
@@ -27,7 +28,7 @@ func testNotifyCommand(a *cli.App) *cobra.Command {
 			if !l.Notify.Wanted() {
 				return cli.Exitf(cli.ExitConfig, "%s has no destination for notifications: set notify.url or notify.command", l.File)
 			}
-			notice := notify.Notice{ID: rand.Text(), Cluster: l.ClusterName, Kind: "test", Time: time.Now().UTC().Truncate(time.Second),
+			notice := notify.Notice{ID: rand.Text(), Cluster: l.ClusterName, Kind: "test", Severity: alarms.Info, Time: time.Now().UTC().Truncate(time.Second),
 				Text: fmt.Sprintf("test notification from node %s: no action is needed", l.Name)}
 			if err := notify.Deliver(cmd.Context(), l.Notify, notice); err != nil {
 				return cli.Exitf(cli.ExitError1, "%w", err)

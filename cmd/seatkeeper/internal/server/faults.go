@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/internal/dns"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
 // These constants configure a node's periodic checks of its files and network. Without the checks, some problems would
@@ -72,7 +73,7 @@ func fileChecker(node *cluster.Node, dataDir string, keys *certs.Files) func() {
 	check := func() (any, error) {
 		if keys != nil {
 			node.SetFault(cluster.FaultCertificate, keys.Check())
-			node.SetCertificates(keys.Shown())
+			node.SetCertificates(alarms.DueCertificates(keys.Shown(), time.Now()))
 		}
 		node.SetFault(cluster.FaultDataDir, storage.CheckPresent(dataDir, node.ID()))
 		return nil, nil

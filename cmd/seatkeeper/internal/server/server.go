@@ -140,7 +140,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		served.PeerTLS = keys.DialNode
 		served.PeerName = l.TLS.NodeName()
 		served.Diagnosis.Certificates = keys.Shown
-		node.SetCertificates(keys.Shown())
+		served.Diagnosis.CheckFiles()
 		served.Enrollment = &enrollment{node, keys, running.Load}
 	}
 	var backups *backupScheduler
@@ -160,7 +160,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	node.SetSharedSettings(l.SharedFingerprints(), l.ProxiesFingerprint())
 	node.SetSettingsInUse(l.SettingsInUse())
 	watchFaults(watching, node, served.Diagnosis.CheckFiles, l.BootstrapExpect)
-	go notify.New(production{node}, backups.status, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
+	go notify.New(production{node}, backups.status, l.ClusterName, func() *config.Config { return &running.Load().Config }, log.Named("notify")).Run(watching)
 	if backups != nil {
 		go backups.run(watching)
 	}

@@ -549,7 +549,9 @@ type Alarm struct {
 	// The tenant that the alarm is about, if any.
 	Tenant string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The feature that the alarm is about, if it is about exactly one.
-	Feature       string `protobuf:"bytes,8,opt,name=feature,proto3" json:"feature,omitempty"`
+	Feature string `protobuf:"bytes,8,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The edition of that feature, if the alarm is about exactly one.
+	Variant       string `protobuf:"bytes,9,opt,name=variant,proto3" json:"variant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -636,6 +638,13 @@ func (x *Alarm) GetTenant() string {
 func (x *Alarm) GetFeature() string {
 	if x != nil {
 		return x.Feature
+	}
+	return ""
+}
+
+func (x *Alarm) GetVariant() string {
+	if x != nil {
+		return x.Variant
 	}
 	return ""
 }
@@ -1801,7 +1810,7 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
 	"\x0freported_issuer\x18\x03 \x01(\tR\x0ereportedIssuer\x12\x1c\n" +
 	"\tuntrusted\x18\x04 \x01(\bR\tuntrusted\x12 \n" +
-	"\vunreachable\x18\x05 \x01(\bR\vunreachable\"\xc3\x01\n" +
+	"\vunreachable\x18\x05 \x01(\bR\vunreachable\"\xdd\x01\n" +
 	"\x05Alarm\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -1810,7 +1819,8 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\x06advice\x18\x05 \x01(\tR\x06advice\x12\x12\n" +
 	"\x04page\x18\x06 \x01(\tR\x04page\x12\x16\n" +
 	"\x06tenant\x18\a \x01(\tR\x06tenant\x12\x18\n" +
-	"\afeature\x18\b \x01(\tR\afeature\"H\n" +
+	"\afeature\x18\b \x01(\tR\afeature\x12\x18\n" +
+	"\avariant\x18\t \x01(\tR\avariant\"H\n" +
 	"\bTokenEnd\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x18\n" +
