@@ -84,7 +84,14 @@ automatically, and you can no longer downgrade to a release that lacks it.`,
 					return cli.APIError(err)
 				}
 				s := upgradeStateOf(st)
-				return a.Print(s, func(t *cli.Table) { drawUpgrade(t, s) })
+				if err := a.Print(s, func(t *cli.Table) { drawUpgrade(t, s) }); err != nil {
+					return err
+				}
+				if s.Next > s.LogVersion && a.Tabular() {
+					a.Warnf("after the last node is upgraded, you can downgrade only by restoring an earlier backup; " +
+						"take one first with `seatkeeper snapshot save before-upgrade.snap`")
+				}
+				return nil
 			})
 		},
 	}
