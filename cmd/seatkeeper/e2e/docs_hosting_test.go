@@ -73,9 +73,23 @@ func startHostedSite(t *testing.T) *hostedSite {
 		s.sh.run(fmt.Sprintf("export %s='%s'", name, value))
 	}
 	s.sh.run("seatkeeper license keygen acme" + shellBlocks(sectionOf(t, hostingPage, "Prepare the cluster"))[0])
+	// The shop runs on a machine of its own, which has none of the administrator's settings.
+	for name := range s.adminEnv() {
+		s.sh.run("unset " + name)
+	}
 	s.sh.run(shellBlocks(sectionOf(t, hostingPage, "The shop's tasks"))[0])
-	goBuild(t, "../../..", "-o", filepath.Join(s.sh.dir, "draw"), filepath.Join(s.sh.dir, "main.go"))
+	s.sh.run(`: "${SEATKEEPER_ADDR:?the page gives the shop no address}"`)
 	return s
+}
+
+func (s *hostedSite) buildProgram(t *testing.T) {
+	goBuild(t, "../../..", "-o", filepath.Join(s.sh.dir, "draw"), filepath.Join(s.sh.dir, "main.go"))
+}
+
+// newKey returns a new activation key for a tenant.
+func (s *hostedSite) newKey(t *testing.T, tenant string) string {
+	s.sh.run("seatkeeper connection-string --new-token --tenant " + tenant + " > new.key")
+	return s.file(t, "new.key")
 }
 
 // task returns the commands of one of the shop's tasks.
@@ -94,9 +108,9 @@ func (s *hostedSite) as(key string) map[string]string {
 	return map[string]string{"SEATKEEPER_ADDR": key}
 }
 
-// draw runs the page's program with the given text as its input.
-func (s *hostedSite) draw(typed string) string {
-	return s.sh.run(fmt.Sprintf("echo '%s' | env -i HOME=$PWD ./draw 2>&1 || true", typed))
+// draw runs the page's program with the given text as its input. The variables have the form NAME=VALUE.
+func (s *hostedSite) draw(typed string, variables ...string) string {
+	return s.sh.run(fmt.Sprintf("echo '%s' | env -i HOME=$PWD %s ./draw 2>&1 || true", typed, strings.Join(variables, " ")))
 }
 
 func (s *hostedSite) seats(t *testing.T, key string) (total int32) {
@@ -121,9 +135,10 @@ func TestShopDoesEveryTaskOfTheHostingPageWithItsManagerToken(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startHostedSite(t)
+	s.buildProgram(t)
 	s.sh.run(s.task(t, "A trial")[0])
 	key := s.file(t, "miller.key")
-	wantWords(t, "the first start", s.draw(key), "Activation key: ", "licensed until")
+	wantWords(t, "the first start", s.draw(key), "Activation key", "licensed until")
 	if out := s.draw(""); !strings.HasPrefix(out, "licensed until") {
 		t.Errorf("the second start prints %q", out)
 	}
@@ -144,7 +159,7 @@ func TestShopDoesEveryTaskOfTheHostingPageWithItsManagerToken(t *testing.T) {
 
 	s.sh.run(s.task(t, "A sale")[0])
 	if s.file(t, "orders/miller/order.lic") != sold {
-		t.Error("a repeated order was signed again")
+		t.Error("a repeated order changed the license file")
 	}
 
 	s.sh.run("rm -r orders" + strings.Join(s.task(t, "A renewal"), "")) // the shop has moved to another host
@@ -164,7 +179,7 @@ func TestShopDoesEveryTaskOfTheHostingPageWithItsManagerToken(t *testing.T) {
 	s.sh.run(strings.Replace(s.task(t, "A leaked string")[0], "5f2c81d09ab34e67", leaked, 1))
 	s.refuses(t, key)
 	key = s.file(t, "miller.key")
-	wantWords(t, "a start with a revoked string", s.draw(key), "Activation key: ", "licensed until")
+	wantWords(t, "a start with a revoked string", s.draw(key), "Activation key", "licensed until")
 
 	laptop, err := client.Checkout(t.Context(), "draw", client.WithConfig(client.Config{Addresses: []string{ann}}))
 	if err != nil {
@@ -202,7 +217,112 @@ func TestShopDoesEveryTaskOfTheHostingPageWithItsManagerToken(t *testing.T) {
 	if err != nil || len(rows) != 3 || !slices.Contains(rows[1], "baker") || !slices.Contains(rows[2], "miller") {
 		t.Errorf("the bill is %q (%v), want one row for each customer", rows, err)
 	}
+	wantWords(t, "the checkouts of all tenants", s.sh.run(s.task(t, "A runaway program")[0]), "CHECKOUTS", "baker", "miller")
 	s.checkNodeAlarmsAreHidden(t, baker.ConnectionString)
+}
+
+// issue runs the page's script, which must succeed, and checks how many seats the tenant then has.
+func (s *hostedSite) issue(t *testing.T, seats int32, tenant, order string) {
+	t.Helper()
+	if out := s.sh.run("bash issue.sh " + tenant + " " + order + " || echo FAILED"); strings.Contains(out, "FAILED") {
+		t.Errorf("the order %q of %s fails: %s", order, tenant, out)
+	}
+	if got := s.seats(t, s.newKey(t, tenant)); got != seats {
+		t.Errorf("%s has %d seats after the order %q, want %d", tenant, got, order, seats)
+	}
+}
+
+// newManager returns the settings of a customer's manager.
+func (s *hostedSite) newManager(t *testing.T, tenant string) map[string]string {
+	return s.envWithToken(s.newToken(t, "--role", "manager", "--tenant", tenant))
+}
+
+func TestRepeatedOrdersMakeARestoredClusterMatchThem(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startHostedSite(t)
+	s.issue(t, 1, "baker", "never draw=1")
+	s.issue(t, 1, "carter", "never draw=1")
+	backup := filepath.Join(t.TempDir(), "backup.snap")
+	s.mustSucceed(t, "snapshot", "save", backup)
+	laterOrders := func() {
+		s.issue(t, 5, "baker", "never draw=5")
+		s.issue(t, 0, "carter", "revoked")
+		s.issue(t, 2, "dyer", "never draw=2")
+	}
+	laterOrders()
+	s.mustSucceed(t, "snapshot", "restore", backup, "--yes")
+	laterOrders()
+}
+
+func TestRepeatedOrderInstallsALicenseThatTheCustomerHasRemoved(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startHostedSite(t)
+	s.issue(t, 3, "miller", "never draw=3")
+	runExpecting(t, cli.ExitOK, s.newManager(t, "miller"), "license", "remove", "miller", "--yes")
+	s.issue(t, 3, "miller", "never draw=3")
+}
+
+func TestCustomerCannotAvoidARevocationByRemovingItsLicense(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startHostedSite(t)
+	s.issue(t, 1, "miller", "never draw=1")
+	s.issue(t, 3, "miller", "never draw=3")
+	saved := writeTempFile(t, "saved.lic", s.file(t, "orders/miller/order.lic")+"\n")
+	manager := s.newManager(t, "miller")
+	runExpecting(t, cli.ExitOK, manager, "license", "remove", "miller", "--yes")
+	s.issue(t, 0, "miller", "revoked")
+	runExpecting(t, cli.ExitNotAllowed, manager, "license", "apply", "--replace", saved)
+}
+
+func TestOrderIsInstalledIfTheShopHasOnlyAnOldCopyOfItsFiles(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startHostedSite(t)
+	s.issue(t, 1, "miller", "never draw=1")
+	s.sh.run("cp -r orders copy")
+	s.issue(t, 3, "miller", "never draw=3")
+	s.sh.run("rm -r orders; mv copy orders")
+	s.issue(t, 1, "miller", "never draw=1")
+}
+
+// Each change on one day moves the issue date a day ahead, and the cluster refuses a date that is more than a month ahead.
+func TestRepeatedAndRefusedOrdersDoNotUseUpIssueDates(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startHostedSite(t)
+	s.sh.run("for i in $(seq 35); do bash issue.sh miller never draw=1; done")
+	key := s.newKey(t, "miller")
+	s.sh.run(`for i in $(seq 35); do
+		if SEATKEEPER_ADDR=` + key + ` SEATKEEPER_TOKEN= bash issue.sh miller never draw=1$i; then exit 1; fi
+	done`)
+	s.issue(t, 0, "miller", "revoked")
+}
+
+func TestHostingScriptRefusesTheDefaultTenant(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startHostedSite(t)
+	wantWords(t, "the script", s.sh.run("bash issue.sh default never draw=1 || echo exit code $?"), "not valid", "exit code 2")
+}
+
+func TestHostedProgramAcceptsAWrappedKeyAndPrefersItToTheEnvironment(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startHostedSite(t)
+	s.buildProgram(t)
+	s.issue(t, 1, "miller", "never draw=1")
+	key := s.newKey(t, "miller")
+	withoutLicense := "SEATKEEPER_ADDR=" + s.newKey(t, "other")
+
+	wantWords(t, "a start with a wrapped key", s.draw(key[:60]+"\r\n"+key[60:]+"\r\n", withoutLicense), "licensed until")
+	s.sh.run("rm -rf .config")
+	wantWords(t, "the first start", s.draw(key, withoutLicense), "licensed until")
+	if out := s.draw("", withoutLicense); !strings.HasPrefix(out, "licensed until") {
+		t.Errorf("the second start prints %q", out)
+	}
 }
 
 // checkCustomerCannotReportUsage tries the commands with which a tenant's admin can replace its recorded usage.
