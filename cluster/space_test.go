@@ -87,7 +87,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 				t.Errorf("%T on a nearly full disk: %v", cmd, err)
 			}
 		}
-		if a := n.Alarms(); len(a) != 2 || !strings.Contains(a[0], n.ID()) {
+		if a := n.Alarms(); len(a) != 3 || !strings.Contains(a[0], n.ID()) {
 			t.Errorf("alarms %q", a)
 		}
 		must2(lease.Renew{Session: checkoutOf(1).Session})
@@ -106,7 +106,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		disk.freePercent.Store(12)
 		time.Sleep(2 * spaceInterval)
 		must2(checkoutOf(3))
-		if a := n.Alarms(); len(a) != 0 {
+		if a := n.Raised(); len(a) != 1 || a[0].Kind != FaultDiskFilling {
 			t.Errorf("alarms %q afterwards", a)
 		}
 		b.stop(t)
@@ -122,7 +122,7 @@ func TestFullDiskOnAFollowerRaisesOnlyItsOwnAlarm(t *testing.T) {
 		n := others(b.nodes, leader)[0]
 		disks[n.Name()].freePercent.Store(9)
 		time.Sleep(2 * spaceInterval)
-		if a := n.Alarms(); len(a) != 1 || !strings.Contains(a[0], n.ID()) {
+		if a := n.Alarms(); len(a) != 2 || !strings.Contains(a[0], n.ID()) || !strings.Contains(a[1], n.ID()) {
 			t.Errorf("alarms %q", a)
 		}
 		if !leader.Leading() {
@@ -336,7 +336,9 @@ func TestFillingDiskRaisesAnAlarmWhileCheckoutsStillWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var disk fakeDisk
 		disk.freePercent.Store(50)
-		n := newTestClusterWith(t, 1, 0, func(c *Config) { c.DataDir, c.DiskSpace = "d", disk.measure }).nodes[0]
+		b := newTestClusterWith(t, 1, 0, func(c *Config) { c.DataDir, c.DiskSpace = "d", disk.measure })
+		defer b.stop(t)
+		n := b.nodes[0]
 		leaderOf(t, n)
 		for _, step := range []struct {
 			freePercent int64

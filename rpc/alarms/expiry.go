@@ -147,10 +147,10 @@ func (f *Facts) seatsEnd(p *pb.PoolStatus, e *pb.PoolEnd) (a Alarm, found bool) 
 	}
 	if server := serverOf(p); server != "" {
 		a.Subject += "/" + server
-		a.Advice = "ask the vendor for a new license, and install it on " + server
+		a.Advice = strings.Replace(a.Advice, RenewLicenseAdvice, "ask the vendor for a new license, and install it on "+server, 1)
 		event = "on " + server + " " + event
 	}
-	if expired {
+	if expired && f.Removable != nil {
 		a.sayHowItEnds(f.Removable[a.Subject], slices.MaxFunc([]time.Time{end, graceEnd}, time.Time.Compare), f.Today)
 	}
 	a.Tenant = p.Tenant

@@ -157,3 +157,13 @@ func TestPriceDatesAreASharedTable(t *testing.T) {
 		t.Errorf("got %v, want table_filling for the price dates", got)
 	}
 }
+
+func TestAdviceSaysToSelectTheTenantUnlessTheReaderHasOne(t *testing.T) {
+	ld := ledgerWith(t, []lease.Entitlement{{Feature: "cad", Expiry: in(day)}})
+	for tenant, want := range map[string]bool{"": true, "t": false} {
+		got := Source{}.Facts(Read(ld, Scope{Tenant: "t", Reader: &access.Token{Role: access.Manager, Tenant: tenant}})).List()
+		if len(got) != 1 || strings.Contains(got[0].Advice, "--tenant") != want {
+			t.Errorf("a reader of the tenant %q gets %v", tenant, got)
+		}
+	}
+}

@@ -158,8 +158,8 @@ var Kinds = []Kind{
 	legacy(lease.AlarmSoftLimit, Warning, fullPage, "run seatkeeper leases to see who holds the seats; the alarm clears when enough of them are released, or when you raise the limit in the policy"),
 	legacy(lease.AlarmBookingUnused, Warning, "integrate/bookings.md#find-unused-bookings",
 		"check why the jobs do not check out their seats, and cancel the jobs that cannot start"),
-	legacy(lease.AlarmGrace, Warning, licensePage, RenewLicenseAdvice),
-	{Name: LicenseEnds, Severity: Warning, Page: licensePage, Advice: RenewLicenseAdvice},
+	legacy(lease.AlarmGrace, Warning, licensePage, RenewLicenseAdvice+"; if you no longer need these seats, this alarm ends with the grace days"),
+	{Name: LicenseEnds, Severity: Warning, Page: licensePage, Advice: RenewLicenseAdvice + "; if you no longer need these seats, this alarm ends when they expire"},
 	{Name: RenewalDue, Severity: Warning, Page: "reports/renewal.md",
 		Advice: "run seatkeeper usage renewal to see how many seats you need, and enter the next renewal date after you have ordered"},
 }

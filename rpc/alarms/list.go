@@ -30,12 +30,15 @@ type Facts struct {
 	Pools    []*pb.PoolStatus
 	Products []lease.Product
 	// Removable has the IDs of the licenses whose entries have all expired, by the subjects of the alarms that they cause.
+	// It is nil if the licenses are unknown.
 	Removable map[string]string
 	// Denied reports whether a request for a feature was denied recently. It may be nil.
 	Denied func(tenant, feature string) bool
 	Tokens []access.Token
 	// Tables has the tables that all tenants share.
 	Tables []lease.TableUse
+	// SelectsTenant is true if the reader's commands can be about any tenant.
+	SelectsTenant bool
 
 	Node         string // the ID of the node that reports
 	Leaderless   bool
@@ -54,8 +57,14 @@ func (f *Facts) List() []Alarm {
 	if at := slices.IndexFunc(f.Raised, func(a lease.Alarm) bool { return a.Kind == cluster.FaultRetired }); at >= 0 {
 		return described(f.Raised[at : at+1]) // a retired node's view of the cluster is outdated
 	}
-	return ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(), f.fillingTables(),
+	list := ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(), f.fillingTables(),
 		f.expiringCertificates(), f.expiringTokens(), f.expiringSeats(), f.dueRenewals(), f.overdrafts(), f.fullPools()))
+	for _, a := range list {
+		if f.SelectsTenant && a.Tenant != "" && a.Tenant != lease.DefaultTenant {
+			a.Advice += "; in commands, select the tenant with --tenant"
+		}
+	}
+	return list
 }
 
 // raised reports whether the ledger or the node has detected a fault.

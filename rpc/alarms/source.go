@@ -143,7 +143,8 @@ func ReadFaults(ld *lease.Ledger, reader *access.Token) Reading {
 
 // Facts adds what the node knows to a reading of its ledger.
 func (s Source) Facts(r Reading) *Facts {
-	f := &Facts{Today: r.today.Time(), Now: time.Now(), Raised: r.raised, Pools: encode.Pools(r.Pools), Products: r.products, Removable: r.removable}
+	f := &Facts{Today: r.today.Time(), Now: time.Now(), Raised: r.raised, Pools: encode.Pools(r.Pools), Products: r.products, Removable: r.removable,
+		SelectsTenant: r.scope.wide()}
 	n := s.Node
 	if n == nil {
 		return f

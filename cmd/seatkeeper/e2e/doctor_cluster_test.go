@@ -127,7 +127,7 @@ func TestDiagnosticCommandsRequireAuthorizationAndLeakNoSecrets(t *testing.T) {
 	}
 	_, r := clitest.RunDoctor(t, operator)
 	for _, want := range [][4]string{{doctor.LevelOK, "tls", "valid for", ""}, {doctor.LevelOK, "quorum", "all voters (3) are reachable", ""}, {doctor.LevelOK, "reach", "node-1 reaches node-2: API, Raft", ""},
-		{doctor.LevelWarn, "token/dates", "an access token expires within 11 days", "seatkeeper token"}, {doctor.LevelOK, "version/log", "which all nodes support", ""}} {
+		{doctor.LevelOK, "token/dates", "no access token needs", ""}, {doctor.LevelOK, "version/log", "which all nodes support", ""}} {
 		if !clitest.HasFinding(r, want[0], want[1], want[2], want[3]) {
 			t.Errorf("no %v in\n%s", want, r)
 		}

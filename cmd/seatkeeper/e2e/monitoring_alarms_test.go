@@ -323,7 +323,7 @@ func TestEveryKindOfAlarmAppearsOnEverySurface(t *testing.T) {
 }
 
 // The leader cannot see another node's certificate or audit log, so that node has to tell it.
-func TestProblemsOfAFollowerAndOfAccessTokensReachTheRightReaders(t *testing.T) {
+func TestProblemsOfAFollowerReachTheLeader(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t)
@@ -331,6 +331,7 @@ func TestProblemsOfAFollowerAndOfAccessTokensReachTheRightReaders(t *testing.T) 
 	follower := s.follower(t)
 	hourly := s.envWithToken(s.newToken(t, "--role", "client", "--expires-in", "1h"))
 	s.mustSucceed(t, "token", "create", "--role", "join", "--expires-in", "24h")
+	s.mustSucceed(t, "token", "create", "--role", "client", "--user", "ann", "--expires-in", "720h")
 	eventually(t, "a healthy cluster to have no alarm", func() error {
 		if active := s.status(t).ActiveAlarms; len(active) > 0 {
 			return fmt.Errorf("%v", active)
@@ -341,7 +342,8 @@ func TestProblemsOfAFollowerAndOfAccessTokensReachTheRightReaders(t *testing.T) 
 		t.Errorf("doctor warns about an access token that was issued for an hour:\n%s", report)
 	}
 
-	caPEM, caKey, err := certs.MintCA("api.example.com", 48*time.Hour, time.Now())
+	issued := time.Now().Add(-28 * 24 * time.Hour)
+	caPEM, caKey, err := certs.MintCA("api.example.com", 365*24*time.Hour, issued)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -349,7 +351,7 @@ func TestProblemsOfAFollowerAndOfAccessTokensReachTheRightReaders(t *testing.T) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	certPEM, keyPEM, err := certs.MintCert(ca, key, certs.Kind{Name: "api", Hosts: []string{"api.example.com"}}, 47*time.Hour, time.Now())
+	certPEM, keyPEM, err := certs.MintCert(ca, key, certs.Kind{Name: "api", Hosts: []string{"api.example.com"}}, 30*24*time.Hour, issued)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -377,20 +379,29 @@ func TestProblemsOfAFollowerAndOfAccessTokensReachTheRightReaders(t *testing.T) 
 		t.Fatal(err)
 	}
 	waitForAlarm("it is not writing its audit log")
+}
 
-	ann := s.envWithToken(s.newToken(t, "--role", "client", "--tenant", "lab", "--user", "ann", "--expires-in", "72h"), leader)
-	readers := map[string]struct {
-		env  map[string]string
-		want bool
+func TestAlarmAboutAnAccessTokenReachesTheRightReaders(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startAlarmSurfaces(t)
+	old := access.Token{Role: access.Client, Tenant: "lab", User: "ann", Created: dateIn(-90 * 24 * time.Hour), Expires: dateIn(72 * time.Hour)}
+	ann := auth.Mint(&old)
+	s.node.mu.Lock()
+	s.node.oldToken = &old
+	s.node.mu.Unlock()
+	for name, reader := range map[string]struct {
+		token string
+		want  bool
 	}{
 		"its user":               {ann, true},
-		"its tenant's viewer":    {s.envWithToken(s.newToken(t, "--role", "viewer", "--tenant", "lab"), leader), true},
-		"a colleague":            {s.envWithToken(s.newToken(t, "--role", "client", "--tenant", "lab"), leader), false},
-		"another tenant's admin": {s.envWithToken(s.newToken(t, "--role", "admin", "--tenant", "shop"), leader), false},
-	}
-	for name, reader := range readers {
-		if status := statusOf(reader.env); strings.Contains(status, "an access token of tenant lab expires") != reader.want || !strings.Contains(status, "leader") {
-			t.Errorf("%s sees:\n%s", name, status)
+		"its tenant's viewer":    {s.node.createToken(access.Token{Role: access.Viewer, Tenant: "lab"}, false), true},
+		"a colleague":            {s.node.createToken(access.Token{Role: access.Client, Tenant: "lab"}, false), false},
+		"another tenant's admin": {s.node.createToken(access.Token{Role: access.Admin, Tenant: "shop"}, false), false},
+	} {
+		_, status, _ := clitest.Run(t, map[string]string{"SEATKEEPER_ADDR": s.env["SEATKEEPER_ADDR"], "SEATKEEPER_TOKEN": reader.token}, "status")
+		if strings.Contains(status, "an access token of tenant lab expires") != reader.want || !strings.Contains(status, "leader") {
+			t.Errorf("%s must see the alarm: %v\n%s", name, reader.want, status)
 		}
 	}
 }

@@ -46,6 +46,7 @@ func TestConfigInitTemplateIsValidAndMatchesTheDefaults(t *testing.T) {
 		t.Error("an omitted mirror.headroom_seats must mean 0")
 	}
 	want.Mirror.HeadroomSeats = 1
+	want.Notify.MinSeverity = "warning"
 	plain := func(c config.Config) string {
 		var b strings.Builder
 		for _, f := range (&config.Loaded{Config: c}).Fields() {

@@ -102,7 +102,7 @@ var plantedFaults = []plantedFault{
 		w.enableTLS(pair)
 	}, level: doctor.LevelFail, check: "tls/dates", what: "expired on", do: "tls cert renew", code: 1},
 	{name: "certificate that is about to expire", plant: func(w *doctorWorld) {
-		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "soon"}, 240*time.Hour+time.Minute, time.Now())
+		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "soon"}, 90*24*time.Hour+time.Minute, time.Now().Add(-80*24*time.Hour))
 		w.enableTLS(pair)
 	}, level: doctor.LevelWarn, check: "tls/dates", what: "expires in 10 days", do: "tls cert renew"},
 	{name: "certificate that is not valid yet", plant: func(w *doctorWorld) {

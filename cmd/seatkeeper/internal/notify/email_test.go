@@ -55,7 +55,7 @@ func TestEmailExampleOfTheManualDeliversTheNotification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := Notice{Cluster: "prod", Kind: "backup", Severity: "warning", Advice: "repair it", Page: "docs/x.md", Text: hostile + "\n.\n" + strings.Repeat("long ", 300)}
+	n := Notice{Cluster: "prod", Kind: "backup", Severity: "warning", Advice: "repair it", Page: "docs/operate/backups.md", Text: hostile + "\n.\n" + strings.Repeat("long ", 300)}
 	if err := Deliver(t.Context(), l.Notify, n); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestEmailExampleOfTheManualDeliversTheNotification(t *testing.T) {
 		t.Fatal(err)
 	}
 	body, _ := io.ReadAll(m.Body) // the reader is a string
-	want := strings.Fields(n.Text + " (cluster prod). Severity: warning. What to do: repair it (see docs/x.md)")
+	want := strings.Fields(n.Text + " (cluster prod). Severity: warning. What to do: repair it (see docs/operate/backups.md)")
 	if subject := m.Header.Get("Subject"); subject != "Seatkeeper warning: backup (firing)" || !slices.Equal(strings.Fields(string(body)), want) {
 		t.Errorf("subject %q, body %q", subject, body)
 	}

@@ -31,7 +31,7 @@ func TestNotificationSaysHowUrgentItIsWhomItConcernsAndWhatToDo(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := <-bodies
-		if got["severity"] != "critical" || got["tenant"] != "default" || got["advice"] != alarms.RenewLicenseAdvice || !strings.HasPrefix(got["page"], "docs/operate/") {
+		if got["severity"] != "critical" || got["tenant"] != "default" || !strings.HasPrefix(got["advice"], alarms.RenewLicenseAdvice) || !strings.HasPrefix(got["page"], "docs/operate/") {
 			t.Errorf("template %q: got %q", template, got)
 		}
 		if !strings.Contains(got["text"], "critical") || !strings.Contains(got["text"], got["advice"]) {
