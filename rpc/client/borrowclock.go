@@ -2,7 +2,9 @@ package client
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease/offline"
@@ -21,6 +23,9 @@ type countdown struct {
 	token string  // the borrow token that is measured, or "" if there is none
 	end   Instant // the seat's NotAfter on the client's clock
 }
+
+// running reports whether the seat has been verified. Trouble with its files then does not end it.
+func (c countdown) running() bool { return c.token != "" }
 
 // countFrom sets the deadline of a verified seat, given the current wall clock time. The caller must hold mu.
 func (s *BorrowedSeat) countFrom(now time.Time) {
@@ -70,7 +75,7 @@ func (s *BorrowedSeat) checkTime(c offline.Claims, now time.Time) error {
 			}
 			f.Seen = later(f.Seen, now)
 		})
-		if err != nil {
+		if err != nil && (!counted.running() || errors.Is(err, fs.ErrNotExist)) {
 			return &offline.Error{
 				Code:    offline.Unreadable,
 				Message: "cannot use the borrowed seat, because the current time cannot be saved to its file: " + err.Error(),

@@ -2,6 +2,9 @@ package client
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -115,5 +118,49 @@ func TestCheckoutRenewsABorrowedSeatWhoseRecordedTimeIsFarAhead(t *testing.T) {
 	}
 	if _, err := LookForBorrowed(dir, cad(), Here("")); err != nil {
 		t.Errorf("the next program gets %v", err)
+	}
+}
+
+// A name that leaves no room for the suffix of a temporary file makes every write fail, even for root.
+func TestSeatThatCannotBeWrittenLastsForRunningProgramsButStartsNoOther(t *testing.T) {
+	for _, setBack := range []bool{false, true} {
+		m := newLaptop(t)
+		program := m.start()
+		m.wantRestOfPeriod(program)
+		long := filepath.Join(m.dir, strings.Repeat("x", 254-len(seatSuffix))+seatSuffix)
+		if err := os.Rename(program.path, long); err != nil {
+			t.Fatal(err)
+		}
+		program.path = long
+		m.elapsed = reloadEvery
+		if err := m.start().reload(Here("")); offline.CodeOf(err) != offline.Unreadable {
+			t.Errorf("a new program gets %v", err)
+		}
+		for ; m.elapsed <= time.Hour; m.elapsed += reloadEvery {
+			if setBack {
+				m.wrongBy = -m.elapsed
+			}
+			m.wantRestOfPeriod(program)
+		}
+	}
+}
+
+func TestRunningProgramKeepsItsSeatWithoutThePublicKeysButNotAfterARevocation(t *testing.T) {
+	m := newLaptop(t)
+	program, other := m.start(), m.start()
+	m.wantRestOfPeriod(program)
+	keys := filepath.Join(m.dir, keysFile)
+	for _, fault := range []func() error{func() error { return os.Remove(keys) }, func() error { return os.Mkdir(keys, 0o700) }} {
+		if err := fault(); err != nil {
+			t.Fatal(err)
+		}
+		m.elapsed += reloadEvery
+		m.wantRestOfPeriod(program)
+	}
+	if err := other.amend(func(f *savedSeat) { f.Revoked = true }); err != nil {
+		t.Fatal(err)
+	}
+	if err := program.reload(Here("")); offline.CodeOf(err) != offline.Revoked {
+		t.Errorf("after the revocation: %v", err)
 	}
 }

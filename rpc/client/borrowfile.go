@@ -313,6 +313,9 @@ func findBorrowed(dir string, examiner *proofcheck.Examiner, it Item, take func(
 			}
 		}
 	}
+	if errors.Is(err, fs.ErrNotExist) {
+		err = cmp.Or(unreadableSeat(dir), err)
+	}
 	return nil, err
 }
 
@@ -369,28 +372,60 @@ func (s *BorrowedSeat) release() {
 	s.using = nil
 }
 
+func seatFilesIn(dir string) ([]string, error) {
+	return filepath.Glob(filepath.Join(escapeGlob(dir), "*"+seatSuffix))
+}
+
+// readKeys returns the public keys in dir. It returns none if the file is missing, or if the examiner replaces them.
+func readKeys(dir string, examiner *proofcheck.Examiner) (keys offline.Keys, err error) {
+	path := filepath.Join(dir, keysFile)
+	data, err := disk.Read(path, maxSeatFile)
+	switch {
+	case examiner != nil, errors.Is(err, fs.ErrNotExist):
+		return keys, nil
+	case err != nil:
+		return keys, err
+	}
+	if keys, err = offline.ParseKeys(data); err != nil {
+		return keys, fmt.Errorf("%s: %w", path, err)
+	}
+	return keys, nil
+}
+
+func readSaved(path string) (saved savedSeat, err error) {
+	data, err := disk.Read(path, maxSeatFile)
+	if err == nil && (json.Unmarshal(data, &saved) != nil || saved.Version != borrowVersion) {
+		err = fmt.Errorf("%s is damaged", path)
+	}
+	return saved, err
+}
+
+// unreadableSeat returns an error if the system cannot read one of the seat files in dir.
+func unreadableSeat(dir string) error {
+	names, _ := seatFilesIn(dir) // readSeats has accepted the name of the directory
+	for _, name := range names {
+		if _, err := disk.Read(name, maxSeatFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return &offline.Error{Code: offline.Unreadable, Message: "cannot read a borrowed seat: " + err.Error()}
+		}
+	}
+	return nil
+}
+
 // readSeats reads all seat files in dir. If examiner is not nil, it ignores the public keys in dir.
 func readSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, error) {
-	names, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*"+seatSuffix))
+	names, err := seatFilesIn(dir)
 	if err != nil {
 		return nil, err
 	}
-	var keys offline.Keys
-	data, err := disk.Read(filepath.Join(dir, keysFile), maxSeatFile)
-	switch {
-	case examiner != nil, errors.Is(err, fs.ErrNotExist):
-	case err != nil:
+	keys, err := readKeys(dir, examiner)
+	if err != nil {
 		return nil, err
-	default:
-		if keys, err = offline.ParseKeys(data); err != nil {
-			return nil, fmt.Errorf("%s: %w", filepath.Join(dir, keysFile), err)
-		}
 	}
 	var seats []*BorrowedSeat
 	for _, name := range names {
 		s := newSeat(name, keys)
 		s.examiner = examiner
-		if data, err := disk.Read(name, maxSeatFile); err != nil || json.Unmarshal(data, &s.saved) != nil || s.saved.Version != borrowVersion {
+		if s.saved, err = readSaved(name); err != nil {
 			continue
 		}
 		if s.saved.Token == "" {
@@ -406,23 +441,29 @@ func readSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, erro
 	return seats, nil
 }
 
-// reload reads the seat's file again to pick up changes by other programs, and then verifies the seat.
+// reload reads the seat's files again to pick up changes by other programs, and then verifies the seat. A seat that is in
+// use keeps what it knows about a file that cannot be read.
 func (s *BorrowedSeat) reload(h offline.Holder) error {
 	seatFiles.Lock()
-	all, err := readSeats(filepath.Dir(s.path), s.examiner)
-	i := slices.IndexFunc(all, func(x *BorrowedSeat) bool { return x.path == s.path })
-	same := i >= 0 && all[i].ref() == s.ref()
-	if same {
-		s.mu.Lock()
-		s.saved, s.keys = all[i].saved, all[i].keys
-		s.mu.Unlock()
+	saved, err := readSaved(s.path)
+	keys, keysErr := readKeys(filepath.Dir(s.path), s.examiner)
+	claims, _ := offline.Peek(saved.Token)
+	gone := errors.Is(err, fs.ErrNotExist) || err == nil && claims.Ref() != s.ref()
+	s.mu.Lock()
+	inUse := s.countdown.running()
+	if err == nil && !gone {
+		s.saved = saved
 	}
+	if len(keys.Keys) > 0 {
+		s.keys = keys
+	}
+	s.mu.Unlock()
 	seatFiles.Unlock()
-	switch {
-	case err != nil:
-		return &offline.Error{Code: offline.Unreadable, Message: err.Error()}
-	case !same:
+	switch err := cmp.Or(err, keysErr); {
+	case gone:
 		return &offline.Error{Code: offline.Expired, Message: "the borrowed seat of " + s.Feature() + " was returned"}
+	case err != nil && !inUse:
+		return &offline.Error{Code: offline.Unreadable, Message: err.Error()}
 	}
 	return s.Verify(h)
 }
@@ -454,10 +495,10 @@ func (s *BorrowedSeat) amend(note func(*savedSeat)) error {
 	fresh := s.saved
 	s.mu.Unlock()
 	data, err := disk.Read(s.path, maxSeatFile)
-	if errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		return err
 	}
-	if err == nil && json.Unmarshal(data, &fresh) == nil {
+	if json.Unmarshal(data, &fresh) == nil {
 		note(&fresh)
 	}
 	return fresh.save(s.path)

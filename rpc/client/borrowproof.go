@@ -3,6 +3,7 @@ package client
 import (
 	"encoding/json"
 	"errors"
+	"io/fs"
 
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
@@ -30,11 +31,17 @@ type savedProof struct {
 // are empty if the seat was borrowed without a proof. Keep the token secret, because anyone who has it can
 // return the seat.
 func (s *BorrowedSeat) Proof() (token string, p proof.Proof) {
-	var saved savedProof
-	if data, err := disk.Read(s.path+proofSuffix, maxProofFile); err != nil || json.Unmarshal(data, &saved) != nil {
-		return "", proof.Proof{}
-	}
+	saved, _ := s.readProof()
 	return saved.Token, saved.Proof
+}
+
+func (s *BorrowedSeat) readProof() (savedProof, error) {
+	var saved savedProof
+	data, err := disk.Read(s.path+proofSuffix, maxProofFile)
+	if err != nil || json.Unmarshal(data, &saved) != nil {
+		return savedProof{}, err
+	}
+	return saved, nil
 }
 
 func (s *BorrowedSeat) saveProof(token string, p proof.Proof) error {
@@ -57,13 +64,18 @@ func (s *BorrowedSeat) readToken() (offline.Claims, error) {
 	token := s.saved.Token
 	keys := s.keys
 	was := s.Claims
+	inUse := s.countdown.running()
 	s.mu.Unlock()
 	var c offline.Claims
 	var seat proof.Seat
 	var err error
 	if s.examiner == nil {
 		c, err = offline.Read(token, keys)
-	} else if c, seat, err = s.examiner.Borrowed(s.Proof()); err != nil {
+	} else if saved, unread := s.readProof(); saved.Token == "" && inUse {
+		return was, nil
+	} else if unread != nil && !errors.Is(unread, fs.ErrNotExist) {
+		err = &offline.Error{Code: offline.Unreadable, Message: "cannot read the proof of the borrowed seat: " + unread.Error()}
+	} else if c, seat, err = s.examiner.Borrowed(saved.Token, saved.Proof); err != nil {
 		err = proofError(err)
 	} else if c.Ref() != was.Ref() || !covers(c, Item{Feature: was.Feature, Version: was.Version, Count: was.Count}) {
 		err = proofError(errors.New("the proof of the borrowed seat of " + was.Feature + " belongs to a different seat: borrow the seat again"))

@@ -75,9 +75,7 @@ func New(cfg Config) (*Client, error) {
 	if path, err := filepath.Abs(cfg.LicensePath); err == nil {
 		cfg.LicensePath = path // the program may change its directory
 	}
-	if cfg.machine.code == nil {
-		cfg.machine = thisMachine{code: MachineCode, wall: wallClock}
-	}
+	cfg.machine = cfg.machine.orSystem()
 	noCluster := &Error{Reason: Unreachable, Message: "no license server is configured"}
 	c, err := newClient(cfg)
 	if broken, ok := errors.AsType[*Error](cmp.Or(cfg.found.failure, err)); ok {

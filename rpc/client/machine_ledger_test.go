@@ -18,7 +18,8 @@ import (
 func pickOne[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 
 // randomDocuments returns up to three documents without their headers. It avoids the cases in which a machine counts
-// differently: an edition and version has one set of terms, and all entries have the same grace days.
+// differently: an edition and version has one set of terms, and all entries have the same grace days. With an issue date a year
+// earlier, no entry is a trial.
 func randomDocuments(r *rand.Rand, date func(days int) string) (documents []string) {
 	grace := pickOne(r, "", "grace: 3 days\n")
 	terms := map[string]string{}
@@ -90,7 +91,7 @@ func compareWithLedger(t *testing.T, r *rand.Rand, signer, key string) (outcome 
 	code := license.MachineCode("own", "acme")
 	var lines []lease.Entitlement
 	for i, entries := range randomDocuments(r, func(days int) string { return first.AddDate(0, 0, days).Format(time.DateOnly) }) {
-		header := fmt.Sprintf("seatkeeper-license/1\nlicense: l%d\nvendor: acme\ntenant: default\ncluster: any\nissued: 2020-03-01\n", i)
+		header := fmt.Sprintf("seatkeeper-license/1\nlicense: l%d\nvendor: acme\ntenant: default\ncluster: any\nissued: 2019-03-01\n", i)
 		t.Log(header + entries)
 		file, err := license.Sign([]byte(header+"machine: "+code+"\n"+entries), signer)
 		must(err)

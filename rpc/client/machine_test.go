@@ -380,12 +380,12 @@ func TestSettingTheClockBackInSmallStepsGainsAtMostADay(t *testing.T) {
 	})
 }
 
-func TestPermanentMachineLicenseNeedsNeitherAClockNorAHomeDirectory(t *testing.T) {
+func TestMachineLicenseNeedsNoHomeDirectoryAndAPermanentOneNoClock(t *testing.T) {
 	onWorkstation(t, func(t *testing.T, w *workstation) {
 		w.save("a.lic", w.sign("a", trial...))
 		w.home = filepath.Join(w.licenses, "a.lic") // even root cannot write below a file
 		state := client.WithSession(client.SessionConfig{StateFile: filepath.Join(w.home, "session.json")})
-		w.wantRefusal(client.ErrInvalid, state)
+		w.must(w.start(state).Close())
 		w.save("b.lic", w.sign("b"))
 		l := w.start(state)
 		w.jump(-10_000 * day)

@@ -3,7 +3,6 @@ package client
 import (
 	"bytes"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -19,9 +18,10 @@ import (
 // date records the latest time at which the license was used. A new document therefore starts without a record, and a time
 // after the expiry is never recorded.
 type clockRecords struct {
-	dir     string // empty if the user has no configuration directory
-	now     func() Instant
-	checked map[string]clockCheck // by file name
+	dir      string // empty if the user has no configuration directory
+	readOnly bool
+	now      func() Instant
+	checked  map[string]clockCheck // by file name
 }
 
 // clockCheck is the latest time that a check has found, and when it did.
@@ -30,15 +30,15 @@ type clockCheck struct {
 	at     Instant
 }
 
-func (c *Client) clockRecords() clockRecords {
-	r := clockRecords{now: c.now, checked: map[string]clockCheck{}}
-	if marks := c.cfg.markFile(); marks != "" {
+func (c Config) clockRecords(now func() Instant) clockRecords {
+	r := clockRecords{now: now, checked: map[string]clockCheck{}}
+	if marks := c.markFile(); marks != "" {
 		r.dir = filepath.Join(filepath.Dir(marks), "license-clock")
 	}
 	return r
 }
 
-// check records the time, and reports whether the clock is plausible. The line must be valid at that time.
+// check records the time where it can, and reports whether the clock is plausible. The line must be valid at that time.
 func (r *clockRecords) check(l machineLine, wall time.Time, unfit *misfits) bool {
 	if l.Expiry == 0 {
 		return true
@@ -58,12 +58,9 @@ func (r *clockRecords) check(l machineLine, wall time.Time, unfit *misfits) bool
 			l.name, least.UTC().Format(time.RFC3339), wall.UTC().Format(time.RFC3339), l.file.Vendor).Detail = string(offline.ClockBack)
 		return false
 	}
-	if latest.Sub(recorded) > seenStep {
-		// On Windows, the write can fail because another program is recording the time as well.
-		if err := r.write(name, latest); err != nil && !running && latest.Sub(r.read(name)) > reloadEvery {
-			unfit.add(lease.Invalid, "%s has an expiry date, but the current time cannot be recorded: %v", l.name, err)
-			return false
-		}
+	if latest.Sub(recorded) > seenStep && r.dir != "" && !r.readOnly {
+		// A failure is ignored, because a user who can prevent the record can also delete it.
+		_ = disk.WriteLine(filepath.Join(r.dir, name), []byte(latest.UTC().Format(time.RFC3339)), atomicfile.NoSync)
 	}
 	r.checked[name] = clockCheck{latest, r.now()}
 	return true
@@ -72,14 +69,10 @@ func (r *clockRecords) check(l machineLine, wall time.Time, unfit *misfits) bool
 // read returns the zero time if the record is missing or damaged.
 func (r *clockRecords) read(name string) time.Time {
 	const maxRecord = 64
+	if r.dir == "" {
+		return time.Time{}
+	}
 	data, _ := disk.Read(filepath.Join(r.dir, name), maxRecord)
 	t, _ := time.Parse(time.RFC3339, string(bytes.TrimSpace(data)))
 	return t
-}
-
-func (r *clockRecords) write(name string, t time.Time) error {
-	if r.dir == "" {
-		return errors.New("the user has no configuration directory, so set HOME to a writable directory")
-	}
-	return disk.WriteLine(filepath.Join(r.dir, name), []byte(t.UTC().Format(time.RFC3339)), atomicfile.NoSync)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,55 +39,77 @@ type machineLine struct {
 	name string // of the file
 }
 
-// machineLines returns the lines of a feature in the genuine licenses for this machine.
-func (c *Client) machineLines(feature string, unfit *misfits) (lines []machineLine) {
-	for _, path := range licenseFiles(c.cfg.LicensePath, unfit) {
-		name := filepath.Base(path)
-		data, err := disk.Read(path, maxLicenseFileBytes)
-		if err != nil {
-			unfit.add(lease.NoFeature, "%v", err)
-			continue
+// readLines returns the lines of the requested feature in the genuine licenses for this machine. If a file is still there but
+// cannot be read or verified, its last good content counts, so that trouble with a file costs a running program no seat.
+func (m *machineSeat) readLines(unfit *misfits) (lines []machineLine) {
+	cfg := &m.c.cfg
+	paths, err := licenseFiles(cfg.LicensePath, unfit)
+	if err != nil {
+		unfit.add(lease.NoFeature, "%v", err)
+		paths = slices.Collect(maps.Keys(m.files))
+	}
+	known := m.files
+	m.files = map[string]*lease.License{}
+	for _, path := range paths {
+		if file := cmp.Or(readLicense(path, cfg.VendorKeys, unfit), known[path]); file != nil {
+			m.files[path] = file
+			offered := slices.DeleteFunc(file.Lines(), func(e lease.Entitlement) bool { return e.Feature != m.item.Feature })
+			lines = append(lines, cfg.machine.linesOf(file, filepath.Base(path), offered, unfit)...)
 		}
-		file, err := license.Verify(data, c.cfg.VendorKeys)
-		if license.CodeOf(err) == license.UntrustedKey {
-			err = errors.New("it is not signed with this program's vendor key")
-		}
-		if err != nil {
-			unfit.add(NotGenuine, "%s: %v", name, err)
-			continue
-		}
-		offered := slices.DeleteFunc(file.Lines(), func(e lease.Entitlement) bool { return e.Feature != feature })
-		code, noCode := c.cfg.machine.code(file.Vendor)
-		switch {
-		case len(file.Machines) == 0:
-			unfit.add(lease.NoFeature, "%s must be installed on a license server", name)
-		case len(offered) == 0:
-			unfit.add(lease.NoFeature, "%s does not include this feature", name)
-		case noCode != nil: // the end of the message has the reason
-			unfit.add(NotGenuine, "%s cannot be matched with this machine", name)
-		case !slices.Contains(file.Machines, code):
-			unfit.add(NotGenuine, "%s is for another machine", name)
-		default:
-			for _, e := range offered {
-				lines = append(lines, machineLine{e, &file, name})
-			}
+	}
+	return lines
+}
+
+// readLicense returns nil if a file is not a genuine license.
+func readLicense(path string, keys []string, unfit *misfits) *lease.License {
+	data, err := disk.Read(path, maxLicenseFileBytes)
+	if err != nil {
+		unfit.add(lease.NoFeature, "%v", err)
+		return nil
+	}
+	file, err := license.Verify(data, keys)
+	if license.CodeOf(err) == license.UntrustedKey {
+		err = errors.New("it is not signed with this program's vendor key")
+	}
+	if err != nil {
+		unfit.add(NotGenuine, "%s: %v", filepath.Base(path), err)
+		return nil
+	}
+	return &file
+}
+
+// linesOf returns the offered lines of a license if it is for this machine.
+func (t thisMachine) linesOf(file *lease.License, name string, offered []lease.Entitlement, unfit *misfits) (lines []machineLine) {
+	code, noCode := t.code(file.Vendor)
+	switch {
+	case len(file.Machines) == 0:
+		unfit.add(lease.NoFeature, "%s must be installed on a license server", name)
+	case len(offered) == 0:
+		unfit.add(lease.NoFeature, "%s does not include this feature", name)
+	case noCode != nil: // the end of the message has the reason
+		unfit.add(NotGenuine, "%s cannot be matched with this machine", name)
+	case !slices.Contains(file.Machines, code):
+		unfit.add(NotGenuine, "%s is for another machine", name)
+	default:
+		for _, e := range offered {
+			lines = append(lines, machineLine{e, file, name})
 		}
 	}
 	return lines
 }
 
 // licenseFiles returns the path itself, or the license files in it if it is a directory.
-func licenseFiles(path string, unfit *misfits) (files []string) {
+func licenseFiles(path string, unfit *misfits) (files []string, err error) {
 	info, err := os.Stat(path)
 	if err == nil && !info.IsDir() {
-		return []string{path}
+		return []string{path}, nil
 	}
 	var entries []fs.DirEntry
 	if err == nil {
 		entries, err = os.ReadDir(path)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		unfit.add(lease.NoFeature, "%v", err)
+		return nil, err
 	}
 	for _, entry := range entries {
 		if strings.EqualFold(filepath.Ext(entry.Name()), ".lic") {
@@ -97,9 +120,9 @@ func licenseFiles(path string, unfit *misfits) (files []string) {
 	}
 	if len(files) > maxLicenseFiles {
 		unfit.add(lease.Invalid, "only the first %d of %d license files are read, so remove old ones", maxLicenseFiles, len(files))
-		return files[:maxLicenseFiles]
+		return files[:maxLicenseFiles], nil
 	}
-	return files
+	return files, nil
 }
 
 // misfits lists why files or their lines cannot serve a checkout.
@@ -116,7 +139,7 @@ func (m *misfits) add(reason lease.Reason, format string, args ...any) *Error {
 }
 
 // refusal combines the reasons into one error.
-func (m misfits) refusal(feature, path string) *Error {
+func (m misfits) refusal() *Error {
 	if len(m) == 0 {
 		m.add(lease.NoFeature, "no file there has a name that ends in .lic")
 	}
@@ -131,7 +154,7 @@ func (m misfits) refusal(feature, path string) *Error {
 		reasons = append(reasons, fmt.Sprintf("%d more do not fit", len(m)-maxMisfits))
 	}
 	e := *m[0]
-	e.Message = fmt.Sprintf("no usable machine license for %s in %s: %s", feature, path, strings.Join(slices.Compact(reasons), "; "))
+	e.Message = strings.Join(slices.Compact(reasons), "; ")
 	return &e
 }
 
@@ -141,6 +164,10 @@ func (c *Client) withMachineRefusal(err error, refusal *Error) error {
 	e, ok := err.(*Error)
 	if !ok || refusal == nil || e.Reason == Closed {
 		return err
+	}
+	var ignored misfits
+	if files, trouble := licenseFiles(c.cfg.LicensePath, &ignored); e.Reason == lease.NoSeats && trouble == nil && len(files)+len(ignored) == 0 {
+		return err // this site uses floating seats
 	}
 	both := *e
 	both.Message += "; " + refusal.Message

@@ -1,10 +1,9 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"math"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -27,14 +26,22 @@ type thisMachine struct {
 	locks string // see slots.Set.Dir
 }
 
+func (t thisMachine) orSystem() thisMachine {
+	if t.code == nil {
+		return thisMachine{code: MachineCode, wall: wallClock}
+	}
+	return t
+}
+
 // machineSeat is the localSeat of a machine license. Only the checkout and then reload use the fields other than until and
 // slots.
 type machineSeat struct {
-	c *Client
-	// item is the request. Its Version rises to that of the line, because a seat never moves to a lower version.
+	c    *Client
 	item Item
 	line machineLine
-	// endAtExpiry is true if the seat has ever been on a line with that term. end is then its last date, or 0 for none.
+	// files has the licenses that were read last, by path.
+	files map[string]*lease.License
+	// endAtExpiry is true if the seat has been on a line of its edition with that term. end is then its last date, or 0 for none.
 	endAtExpiry bool
 	end         lease.Date
 	until       atomic.Int64 // an Instant
@@ -62,7 +69,7 @@ func (s *Session) fromMachineLicense(it Item) (*Lease, *Error) {
 		return nil, &Error{Reason: lease.Invalid, Message: "the version must be a decimal number such as 2026.0, and the count must not be negative", Final: true}
 	}
 	it.Count = max(1, it.Count)
-	seat := &machineSeat{c: s.c, item: it, slots: slots.Set{Dir: s.c.cfg.machine.locks}, clock: s.c.clockRecords()}
+	seat := &machineSeat{c: s.c, item: it, slots: slots.Set{Dir: s.c.cfg.machine.locks}, clock: s.c.cfg.clockRecords(s.c.now)}
 	if refusal := seat.take(); refusal != nil {
 		return nil, refusal
 	}
@@ -72,27 +79,12 @@ func (s *Session) fromMachineLicense(it Item) (*Lease, *Error) {
 // take reads the licenses, and puts the seat on the first line that has room. If there is none, the seat is unchanged.
 func (m *machineSeat) take() *Error {
 	wall := m.c.cfg.machine.wall()
-	now := lease.DateOf(wall)
 	var unfit misfits
-	var current, upcoming []machineLine
-	for _, l := range m.c.machineLines(m.item.Feature, &unfit) {
-		if !m.suits(l, now, &unfit) {
-			continue
-		}
-		switch l.StandingAt(now) {
-		case lease.NotYet:
-			unfit.add(lease.NotStarted, "%s starts on %s, and this machine's date is %s", l.name, l.day(l.Start), l.day(now))
-			upcoming = append(upcoming, l)
-		case lease.Expired:
-			unfit.add(lease.LicenseExpired, "%s expired after %s, and this machine's date is %s", l.name, l.day(l.Expiry-1), l.day(now))
-		default:
-			if m.clock.check(l, wall, &unfit) {
-				current = append(current, l)
-			}
-		}
+	current, upcoming := m.usable(m.readLines(&unfit), wall, &unfit)
+	current = inOrder(current, lease.DateOf(wall))
+	if m.line.file != nil {
+		current = forRunning(current, m.line)
 	}
-	current = withoutReplaced(current)
-	sortLikePools(current, now)
 	for _, l := range current {
 		switch err := m.lock(l); {
 		case err == nil:
@@ -104,16 +96,55 @@ func (m *machineSeat) take() *Error {
 			unfit.add(lease.Invalid, "the seats of %s cannot be locked: %v", l.name, err)
 		}
 	}
-	return unfit.refusal(m.item.Feature, m.c.cfg.LicensePath)
+	refusal := unfit.refusal()
+	refusal.Message = fmt.Sprintf("no usable machine license for %s in %s: %s", m.item.Feature, m.c.cfg.LicensePath, refusal.Message)
+	return refusal
 }
 
-// suits compares a line with the request, apart from its dates. A seat that has been granted keeps its vendor and edition.
+// usable returns the lines that suit the request and are valid now, and those that start later.
+func (m *machineSeat) usable(lines []machineLine, wall time.Time, unfit *misfits) (current, upcoming []machineLine) {
+	now := lease.DateOf(wall)
+	for _, l := range lines {
+		if !m.suits(l, now, unfit) {
+			continue
+		}
+		today := fmt.Sprintf("this machine's date is %s in the license's time zone %s", l.day(now), l.local(now).Format("-07:00"))
+		switch l.StandingAt(now) {
+		case lease.NotYet:
+			unfit.add(lease.NotStarted, "%s starts on %s, and %s", l.name, l.day(l.Start), today)
+			upcoming = append(upcoming, l)
+		case lease.Expired:
+			unfit.add(lease.LicenseExpired, "%s expired after %s, and %s", l.name, l.day(l.Expiry-1), today)
+		default:
+			if m.clock.check(l, wall, unfit) {
+				current = append(current, l)
+			}
+		}
+	}
+	return current, upcoming
+}
+
+// CheckMachineLicense returns nil if a program with this configuration could use a feature of a verified machine license now.
+// Otherwise it returns the program's reasons. It takes no seat and writes nothing.
+func CheckMachineLicense(cfg Config, file *lease.License) error {
+	cfg.machine = cfg.machine.orSystem()
+	m := machineSeat{clock: cfg.clockRecords(SystemClock)}
+	m.clock.readOnly = true
+	var unfit misfits
+	lines := cfg.machine.linesOf(file, "license "+file.ID, file.Lines(), &unfit)
+	if current, _ := m.usable(lines, cfg.machine.wall(), &unfit); len(current) > 0 {
+		return nil
+	}
+	return unfit.refusal()
+}
+
+// suits compares a line with the request, apart from its dates.
 func (m *machineSeat) suits(l machineLine, now lease.Date, unfit *misfits) bool {
 	accept := m.item.Accept
 	accept.Bound = false // a machine license is bound more tightly than to a cluster
 	accepted := accept.Matches(l.file.Vendor, l.Variant) && accept.Allows(l.file.Vendor, l.file.Provenance())
 	switch {
-	case !accepted, m.line.file != nil && !l.sameProduct(m.line):
+	case !accepted:
 		unfit.add(lease.NoFeature, "%s is for another vendor or variant than the requested one", l.name)
 	case lease.CompareVersions(l.Version, m.item.Version) < 0:
 		unfit.add(lease.BadVersion, "%s covers only versions up to %s", l.name, l.Version)
@@ -136,53 +167,10 @@ func (l machineLine) seats() int {
 	return l.Count
 }
 
-// day formats a date in the line's time zone.
-func (l machineLine) day(d lease.Date) string {
-	return d.Time().In(time.FixedZone("", l.Zone*60)).Format(time.DateOnly)
-}
+// local returns a date in the line's time zone.
+func (l machineLine) local(d lease.Date) time.Time { return d.Time().In(time.FixedZone("", l.Zone*60)) }
 
-// withoutReplaced removes the lines of files that a later file with the same license ID replaces.
-func withoutReplaced(lines []machineLine) []machineLine {
-	latest := map[[2]string]lease.Date{}
-	id := func(l machineLine) [2]string { return [2]string{l.file.Vendor, l.file.ID} }
-	for _, l := range lines {
-		latest[id(l)] = max(latest[id(l)], l.file.Issued)
-	}
-	return slices.DeleteFunc(lines, func(l machineLine) bool { return l.file.Issued < latest[id(l)] })
-}
-
-// sortLikePools sorts lines in the order in which a cluster takes their pools. Within an edition and version, the line that
-// expires last comes first. Unlike on a cluster, the latest file comes first, because no other user needs the better seat.
-// Lines in their grace days come after all others, so that a renewal takes over.
-func sortLikePools(lines []machineLine, now lease.Date) {
-	slices.SortStableFunc(lines, func(x, y machineLine) int { return cmp.Compare(x.file.ID, y.file.ID) })
-	type rank struct{ counted, entry, first int }
-	ranks := map[[2]string]rank{}
-	listed := map[[2]string][]string{} // the editions of each file and version
-	for i, l := range lines {
-		in, edition := [2]string{l.name, l.Version}, [2]string{l.Version, l.Variant}
-		if !slices.Contains(listed[in], l.Variant) {
-			listed[in] = append(listed[in], l.Variant)
-		}
-		r := cmp.Or(ranks[edition], rank{counted: 1, first: i + 1})
-		r.entry = max(r.entry, slices.Index(listed[in], l.Variant))
-		if l.Uncounted {
-			r.counted = 0
-		}
-		ranks[edition] = r
-	}
-	slices.SortStableFunc(lines, func(x, y machineLine) int {
-		rx, ry := ranks[[2]string{x.Version, x.Variant}], ranks[[2]string{y.Version, y.Variant}]
-		return cmp.Or(
-			cmp.Compare(x.StandingAt(now), y.StandingAt(now)),
-			cmp.Compare(y.file.Issued, x.file.Issued),
-			lease.CompareVersions(x.Version, y.Version),
-			cmp.Compare(rx.counted, ry.counted),
-			cmp.Compare(rx.entry, ry.entry),
-			cmp.Compare(rx.first, ry.first),
-			cmp.Compare(cmp.Or(y.Expiry, math.MaxInt64), cmp.Or(x.Expiry, math.MaxInt64)))
-	})
-}
+func (l machineLine) day(d lease.Date) string { return l.local(d).Format(time.DateOnly) }
 
 // lock takes the seats of a line. All lines of a product use the same slots, so that a renewal adds none.
 func (m *machineSeat) lock(l machineLine) error {
@@ -196,7 +184,7 @@ func (m *machineSeat) lock(l machineLine) error {
 // moveTo puts the seat on a line and sets its deadline, which the other lines can postpone.
 func (m *machineSeat) moveTo(l machineLine, others []machineLine, wall time.Time) {
 	var end lease.Date
-	m.endAtExpiry = m.endAtExpiry || l.EndAtExpiry
+	m.endAtExpiry = l.EndAtExpiry || m.endAtExpiry && l.sameProduct(m.line)
 	if m.endAtExpiry {
 		end = l.GraceEnd()
 	}
@@ -215,19 +203,19 @@ func (m *machineSeat) moveTo(l machineLine, others []machineLine, wall time.Time
 		until = min(until, m.deadline()) // setting the clock back gains no time
 	}
 	m.line = l
-	m.item.Version = l.Version
 	m.end = end
 	m.until.Store(int64(until))
 }
 
 // reload moves the seat to a renewal if there is one. As on a cluster, a seat that no license covers any more ends only under
-// end-at-expiry.
+// end-at-expiry. Trouble with the lock files or the directory, which has the reason Invalid, ends no seat.
 func (m *machineSeat) reload(offline.Holder) error {
 	refusal := m.take()
+	ends := refusal != nil && m.endAtExpiry && refusal.Reason != lease.Invalid
 	switch {
-	case refusal != nil && m.endAtExpiry && refusal.Detail == string(offline.ClockBack):
+	case ends && refusal.Detail == string(offline.ClockBack):
 		return &offline.Error{Code: offline.ClockBack, Message: refusal.Message}
-	case refusal != nil && m.endAtExpiry, !m.Valid():
+	case ends, !m.Valid():
 		return &Error{Reason: lease.LicenseExpired}
 	}
 	m.changed()

@@ -101,6 +101,7 @@ var scenarios = []struct {
 		d.exit()
 	}},
 	{"a machine license works without a server", machineLicenseWorks},
+	{"a paid seat survives trials, purchases and trouble with its files", paidSeatsKeepWorking},
 	{"a server with a forged license is refused", func(m *machine) {
 		// This new vendor key is a forgery: it has the same name as the key that the server trusts.
 		d := m.startWith(sessionOptions{key: m.newVendor("acme").key})

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
+	"time"
 )
 
 const (
@@ -98,6 +99,65 @@ func machineLicenseWorks(m *machine) {
 	d.exit()
 }
 
+// paidSeatsKeepWorking takes a minute, because a running program rereads its files only that often.
+func paidSeatsKeepWorking(m *machine) {
+	t := m.t
+	borrowed := t.TempDir()
+	inFolder := "SEATKEEPER_BORROW_FOLDER=" + borrowed
+	traveler := m.start(inFolder)
+	traveler.do("take draw", "borrow draw")
+	traveler.exit()
+	traveler = m.start(inFolder)
+	traveler.do("take draw")
+	files, _ := filepath.Glob(filepath.Join(borrowed, "*.seat.json"))
+	if len(files) != 1 {
+		t.Fatalf("the borrowed seats are %q", files)
+	}
+	seatFile := files[0]
+	must(t, os.Rename(seatFile, seatFile+".away"))
+	must(t, os.Mkdir(seatFile, 0o700))
+
+	// A file in place of the directory prevents clock records. Under Wine, they are elsewhere.
+	records := filepath.Join(m.folder, "seatkeeper", "license-clock")
+	must(t, os.RemoveAll(records))
+	must(t, os.MkdirAll(filepath.Dir(records), 0o700))
+	must(t, os.WriteFile(records, nil, 0o600))
+	defer os.Remove(records)
+
+	directory := filepath.Join(m.folder, licenseDirectory)
+	must(t, os.RemoveAll(directory))
+	must(t, os.Mkdir(directory, 0o700))
+	defer os.RemoveAll(directory)
+	buyer := m.startOnMachine(m.machineID("buyer"))
+	code := buyer.machineCode("acme")
+	today := time.Now().UTC()
+	trialEnd := today.AddDate(0, 0, 30)
+	save := func(id, version, expiry, edition string) {
+		line := strings.Replace(entry("sketch", id, 2, expiry, "variant: "+edition, "end-at-expiry: yes"), "version: 1.0", "version: "+version, 1)
+		must(t, os.WriteFile(filepath.Join(directory, id+".lic"), m.signAs(id, today.Format(time.DateOnly), m.SignerFile, code, line), 0o600))
+	}
+	save("order", "1.0", trialEnd.Format(time.DateOnly), "demo")
+	buyer.do("licensed sketch")
+	save("order", "1.0", "2099-06-30", "pro")
+	today = today.AddDate(0, 0, 1)
+	save("next", "2.0", trialEnd.Format(time.DateOnly), "eval")
+	const paid = "acme/pro/2099/none"
+	eventually(t, "the running program uses the purchase", func() bool {
+		buyer.send("terms sketch")
+		return buyer.read() == paid
+	})
+	buyer.expect("valid sketch", "true")
+	buyer.do("checkin sketch", "licensed sketch")
+	buyer.expect("terms sketch", paid)
+	buyer.exit()
+
+	traveler.expect("valid draw", "true") // it started first, so it has tried to read its file
+	must(t, os.Remove(seatFile))
+	must(t, os.Rename(seatFile+".away", seatFile))
+	traveler.do("return draw")
+	traveler.exit()
+}
+
 // machineID returns an ID that differs for each name, test and checkout of the repository. It stays the same between runs, so
 // that lock files do not accumulate.
 func (m *machine) machineID(name string) string {
@@ -162,8 +222,12 @@ func (m *machine) requestMachineCode(id string) string {
 
 // signForMachine returns a machine license of the vendor acme.
 func (m *machine) signForMachine(signerFile, code, entry string) []byte {
+	return m.signAs("single", "2020-01-01", signerFile, code, entry)
+}
+
+func (m *machine) signAs(id, issued, signerFile, code, entry string) []byte {
 	file := filepath.Join(m.t.TempDir(), "license")
-	header := "seatkeeper-license/1\nlicense: single\nvendor: acme\ncustomer: " + customer + "\ntenant: default\ncluster: any\nissued: 2020-01-01\n"
+	header := "seatkeeper-license/1\nlicense: " + id + "\nvendor: acme\ncustomer: " + customer + "\ntenant: default\ncluster: any\nissued: " + issued + "\n"
 	must(m.t, os.WriteFile(file, []byte(header+entry), 0o600))
 	m.command("license", "sign", file, "--key", signerFile, "--for", code, "--out", file+".lic")
 	signed, err := os.ReadFile(file + ".lic")

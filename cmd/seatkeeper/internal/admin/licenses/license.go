@@ -238,8 +238,8 @@ func licenseVerifyCommand(a *cli.App) *cobra.Command {
 		Short: "Check that a license file is signed by a trusted vendor and unmodified",
 		Long: `Verifies the signature of a license file with the public keys given by --key, or
 with trusted_keys from the config file if --key is not set. It also checks the
-license dates against this host's clock. For a machine license, it checks that
-the file is for this machine.
+license dates against this host's clock. For a machine license, it applies the
+program's own checks of the machine and the clock, and writes nothing.
 
 The command works offline. To check a file against the keys that the cluster
 trusts, run "license apply FILE --dry-run".`,

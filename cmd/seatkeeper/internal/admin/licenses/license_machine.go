@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/machine"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -35,6 +36,9 @@ func checkOnThisHost(l lease.License, now lease.Date) error {
 	code, err := machine.Code(l.Vendor)
 	if err == nil {
 		err = license.CheckMachine(l, code, now)
+	}
+	if slices.Contains(l.Machines, code) { // the program's own check decides about the dates
+		err = client.CheckMachineLicense(client.Config{}, &l)
 	}
 	if err != nil {
 		return fmt.Errorf("the signature is valid, but %w", err)

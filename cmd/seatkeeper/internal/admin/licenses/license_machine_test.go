@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
@@ -71,6 +72,10 @@ func TestMachineLicenseIsRequestedSignedAndVerifiedWithoutACluster(t *testing.T)
 
 	run("verify both.lic --key acme.verifier.key", 0, "is valid on this machine")
 	run("verify old.lic --key acme.verifier.key", 1, "expired after 2020-12-31")
+	ahead := time.Now().AddDate(0, 0, 3).Format(time.DateOnly)
+	writeFile(t, "ahead.txt", strings.Replace(machineOrder, "2020-01-01", ahead, 1)+"2099-12-31\n")
+	run("sign ahead.txt --key acme.signer.key --out ahead.lic --for request.json", 0)
+	run("verify ahead.lic --key acme.verifier.key", 1, "correct the clock")
 	run("verify other.lic --key acme.verifier.key", 1, "signature is valid", "another machine", code)
 	run("inspect both.lic -o json", 0, `"machines"`, code, other, `"feature": "draw"`)
 	if output := run("inspect both.lic", 0, code, other, "draw"); strings.Contains(output, "cluster") || strings.Contains(output, "SHARE") {
