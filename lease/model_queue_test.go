@@ -216,7 +216,13 @@ func (s *queueStep) inReach(x lease.QueueEntry, pool string) bool {
 	for _, it := range x.Items {
 		whole += cost(it.Feature, it.Count, pool)
 	}
-	if whole > left {
+	reserved := 0 // "too many seats are borrowed, lingering or reserved for other users"
+	for _, r := range s.after.policy.Rules {
+		if r.Kind == lease.RuleReserve && r.Feature == pool && !matchesSubject(x.Principal, r.Who) {
+			reserved += r.Seats
+		}
+	}
+	if whole > left-reserved {
 		return false
 	}
 	for _, l := range slices.Concat(s.before.leases, s.after.leases) {

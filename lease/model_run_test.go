@@ -116,3 +116,10 @@ func TestModelReusesACoveredLingeringSeat(t *testing.T) {
 		t.Error(failure)
 	}
 }
+
+// In this program, a new reservation leaves too few license tokens for a waiting request of two items, and a later request is served.
+func TestModelLetsARequestOvertakeOneThatAReservationRulesOut(t *testing.T) {
+	if failure := (proptest.Property{Run: runQueueProgram}).Try(1798735300472740756); failure != nil {
+		t.Error(failure)
+	}
+}
