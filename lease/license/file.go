@@ -96,6 +96,10 @@ func split(text string) (document string, sigs []*signature, err error) {
 	if !ok || !strings.HasSuffix(document, "\n") {
 		return "", nil, failAt(BadSyntax, line, 1, "the signature must follow the document after one empty line: get the file again")
 	}
+	if i := strings.Index(text[at:], formatName); i >= 0 {
+		line, column := lineAndColumn(text, at+i)
+		return "", nil, failAt(BadSyntax, line, column, "a second license starts here: save each license in its own file")
+	}
 	for signed := range strings.Lines(text[at:]) {
 		rest, ok := strings.CutPrefix(signed, signatureMark)
 		if !ok {

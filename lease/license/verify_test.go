@@ -3,6 +3,7 @@ package license
 import (
 	"bytes"
 	"encoding/base64"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -295,5 +296,29 @@ func TestInspectReadsALicenseWithoutVerifyingItsSignature(t *testing.T) {
 		if _, _, err := Inspect(bad); CodeOf(err) != BadSyntax {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestTwoLicensesInOneFileAreToldApartFromStrayText(t *testing.T) {
+	signer, _ := keyPair(t, "acme")
+	file := string(signed(t, sample, signer))
+	lines := strings.Count(file, "\n")
+	for name, c := range map[string]struct {
+		first string
+		line  int
+	}{
+		"directly appended":       {file, lines + 1},
+		"after a note":            {file + "\nThe add-on:\n", lines + 3},
+		"with a byte order mark":  {file + utf8BOM, lines + 1},
+		"without a final newline": {strings.TrimSuffix(file, "\n"), lines},
+	} {
+		_, _, err := Inspect([]byte(c.first + file))
+		wantCode(t, err, BadSyntax)
+		if text := err.Error(); !strings.Contains(text, "its own file") || !strings.Contains(text, fmt.Sprintf("line %d,", c.line)) {
+			t.Errorf("%s: %v, want the advice to split the file at line %d", name, err, c.line)
+		}
+	}
+	if _, _, err := Inspect([]byte(file + "Kind regards\n")); err == nil || !strings.Contains(err.Error(), "remove everything below") {
+		t.Errorf("stray text: %v", err)
 	}
 }
