@@ -24,7 +24,7 @@ archive-%: always
 release: release-requirements ## build everything that a vendor hands out into bin/release; VERSION=v1.2.3 sets its version (Linux; needs the tools of "make sdk" and its cross compilers)
 	@rm -rf $(RELEASE) $(ARCHIVES)
 	@umask 022 && $(MAKE) --no-print-directory CLIENT_PLATFORMS='$(RELEASE_CLIENT_PLATFORMS)' packages image sdk $(subst /,-,$(PLATFORMS:%=archive-%))
-	@$(call restage,release) && cp $(ARCHIVES)/* bin/packages/*.{deb,rpm} $(CLIENTS)/*.{whl,tgz,jar,nupkg} $$stage
+	@$(call restage,release) && cp $(ARCHIVES)/* bin/packages/*.{deb,rpm} $(CLIENTS)/*.{whl,tgz,jar,zip,nupkg} $$stage
 	@$(foreach a,$(ARCHITECTURES),cp bin/image/seatkeeper-$(VERSION)-linux-$a.tar $(RELEASE_STAGE)/release/seatkeeper-image-$(VERSION)-linux-$a.tar;)
 	@$(foreach p,$(RELEASE_CLIENT_PLATFORMS),$(call restage,c); cp -a $(CLIENTS)/$p $$stage/libseatkeeper-$(VERSION)-$p; \
 	  deploy/pack.sh $$stage $(RELEASE_STAGE)/release/libseatkeeper-$(VERSION)-$p.$(call archive_suffix,$p);)

@@ -85,6 +85,7 @@ func TestReleaseHasExactlyTheDocumentedFilesWithOneVersion(t *testing.T) {
 		"seatkeeper-chart-*.tgz":            "seatkeeper/Chart.yaml",
 		"seatkeeper-[0-9]*.tgz":             "package/package.json",
 		"seatkeeper-*.jar":                  "META-INF/maven/*/*/pom.properties",
+		"seatkeeper-*-java-sources.zip":     "META-INF/maven/*/*/pom.properties",
 		"Seatkeeper.*.nupkg":                "Seatkeeper.nuspec",
 		"seatkeeper-*-win_amd64.whl":        "*.dist-info/METADATA",
 		"libseatkeeper-*-windows-amd64.zip": "*/lib/libseatkeeper.dll",

@@ -58,7 +58,7 @@ wheels: sdk-c
 wheel-%: always
 	@$(call stage,python,src)
 	@sed 's/"0.0.0"/"$(PYTHON_VERSION)"/' sdk/python/pyproject.toml > $(STAGE)/python/pyproject.toml
-	@cp $(call library,$*) $(NOTICES) $(STAGE)/python/src/seatkeeper
+	@cp $(call library,$*) $(NOTICES) sdk/python/README.md $(STAGE)/python/src/seatkeeper
 	@tag=$(firstword $(names.$*)); \
 	  $(if $(filter linux-%,$*),minor=$$({ $(cross.$*)objdump -p $(call library,$*); echo $(if $(SYSROOT),GLIBC_$(GLIBC_VERSION)); } | grep -o 'GLIBC_2\.[0-9]*' | cut -d. -f2 | sort -n | tail -1); tag=$${tag/GLIBC/2_$$minor};) \
 	  cd $(STAGE)/python && '$(WHEEL_PYTHON)' -m flit_core.wheel >/dev/null && \
@@ -83,12 +83,14 @@ sdk-node: $(CLIENT_PLATFORMS:%=addon-%)
 	@cd sdk/node && node_modules/.bin/tsc --outDir $(CURDIR)/$(STAGE)/node/dist
 	@cd $(STAGE)/node && npm pack --loglevel error --pack-destination $(CURDIR)/$(CLIENTS)
 
+# The sources are not named *.jar, because javac would compile them into every program whose class path is DIRECTORY/*.
 sdk-java: sdk-c
-	@$(call stage,java,src) && rm -f $(CLIENTS)/*.jar
-	@$(call bundle,3,$(STAGE)/java/src/main/resources/%) cp $(NOTICES) $(STAGE)/java/src/main/resources
+	@$(call stage,java,src) && rm -f $(CLIENTS)/*.{jar,zip}
+	@$(call bundle,3,$(STAGE)/java/src/main/resources/%) cp $(NOTICES) sdk/java/README.md $(STAGE)/java/src/main/resources
 	@sed 's/>0.0.0</>$(CLIENT_VERSION)</' sdk/java/pom.xml > $(STAGE)/java/pom.xml
-	@cd $(STAGE)/java && $(MAVEN) -Dproject.build.outputTimestamp=$(SOURCE_DATE_EPOCH) compile jar:jar dependency:copy-dependencies
-	@cp $(STAGE)/java/target/{,dependency/}*.jar $(CLIENTS) && ls $(CLIENTS)/*.jar
+	@cd $(STAGE)/java && $(MAVEN) -Dproject.build.outputTimestamp=$(SOURCE_DATE_EPOCH) compile jar:jar jar:jar@sources dependency:copy-dependencies
+	@mv $(STAGE)/java/target/*-sources.jar $(CLIENTS)/seatkeeper-$(CLIENT_VERSION)-java-sources.zip
+	@cp $(STAGE)/java/target/{,dependency/}*.jar $(CLIENTS) && ls $(CLIENTS)/*.{jar,zip}
 
 sdk-dotnet: sdk-c $(DOTNET)
 	@$(call stage,dotnet,src Directory.Build.props) && rm -f $(CLIENTS)/*.nupkg

@@ -41,7 +41,8 @@ const file = join(__dirname, "../native", platform, "seatkeeper.node");
 if (!existsSync(file)) {
   throw new SeatkeeperError(
     "system",
-    `this package has no native library for ${platform}: build it with "make sdk" on that platform`,
+    `the native library ${file} is missing: if you use a bundler, mark the package "seatkeeper" as external; ` +
+      `if the package has no library for ${platform}, build it with "make sdk" on that platform`,
   );
 }
 
