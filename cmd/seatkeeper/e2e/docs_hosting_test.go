@@ -325,6 +325,58 @@ func TestHostedProgramAcceptsAWrappedKeyAndPrefersItToTheEnvironment(t *testing.
 	}
 }
 
+// connectToOwnCluster saves the connection to a customer's own cluster, whose only seat expires in 2090, and returns its
+// connection string. A second site plays that cluster.
+func (s *hostedSite) connectToOwnCluster(t *testing.T) string {
+	own := startHostedSite(t)
+	own.sh.run("cp " + filepath.Join(s.sh.dir, "acme.*.key") + " .")
+	own.mustSucceed(t, "license", "trust", filepath.Join(s.sh.dir, "acme.verifier.key"))
+	own.sh.run(`sed -i 's/ "min-checkout: 5m"//' issue.sh`)
+	own.issue(t, 1, "miller", "2090-06-15 draw=1")
+	key := own.newKey(t, "miller")
+	s.sh.run(`env -i HOME=$PWD "$(command -v seatkeeper)" connect --vendor acme ` + key)
+	return key
+}
+
+func TestHostedProgramAsksForNoKeyOnAConnectedWorkstation(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startHostedSite(t)
+	s.buildProgram(t)
+	own := s.connectToOwnCluster(t)
+	if out := s.draw(""); !strings.HasPrefix(out, "licensed until 2090") {
+		t.Errorf("a start with a free seat prints %q", out)
+	}
+
+	colleague, err := client.Checkout(t.Context(), "draw", client.WithConfig(client.Config{Addresses: []string{own}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer colleague.Close()
+	if out := s.draw(""); !strings.Contains(out, "no_seats") || strings.Contains(out, "Activation key") {
+		t.Errorf("a start without a free seat prints %q", out)
+	}
+}
+
+func TestHostedCustomerMovesToItsOwnCluster(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startHostedSite(t)
+	s.buildProgram(t)
+	s.issue(t, 1, "miller", "2080-06-15 draw=1")
+	wantWords(t, "the hosted program", s.draw(s.newKey(t, "miller")), "licensed until 2080")
+
+	s.connectToOwnCluster(t)
+	s.sh.run(s.task(t, "A customer who leaves")[0])
+	if out := s.draw(""); !strings.HasPrefix(out, "licensed until 2090") {
+		t.Errorf("the first start after the move prints %q", out)
+	}
+	stopNode(s.Nodes[0])
+	if out := s.draw(""); !strings.HasPrefix(out, "licensed until 2090") {
+		t.Errorf("a start without the vendor's cluster prints %q", out)
+	}
+}
+
 // checkCustomerCannotReportUsage tries the commands with which a tenant's admin can replace its recorded usage.
 func checkCustomerCannotReportUsage(t *testing.T, manager map[string]string) {
 	day := time.Now().UTC().Format("1/2/2006")
