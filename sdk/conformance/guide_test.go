@@ -39,7 +39,9 @@ func TestExampleProgramsOfTheVendorGuideBuildAndRun(t *testing.T) {
 			}
 			g.exercise(last)
 			if program.name == "python" {
-				t.Run("trial", func(t *testing.T) { g.t = t; g.offerTrial() })
+				g.subtest("trial", func(*machine) { g.offerTrial() })
+				g.subtest("test with a cluster", func(*machine) { g.testWithCluster() })
+				g.subtest("test with a machine license", func(*machine) { g.testWithMachineLicense() })
 			}
 		})
 	}
@@ -53,10 +55,54 @@ func TestExampleProgramsOfTheVendorGuideBuildAndRun(t *testing.T) {
 func (g *guide) offerTrial() {
 	id := g.machineID("home")
 	blocks := g.read("integrate/vendors.md", "## Trials and single users")
-	out, err := g.offline(g.bash(strings.Join(blocks, "\n")), id).CombinedOutput()
+	home := "HOME=" + g.t.TempDir()
+	out, err := g.offline(g.bash(strings.Join(blocks, "\n"), home), id).CombinedOutput()
 	want := regexp.MustCompile(`(?s)^no license: .*` + g.requestMachineCode(id) + `.*\nlicensed to Ann Miller until 2`)
 	if err != nil || !want.Match(out) {
 		g.t.Fatalf("the program must print its machine's code, and then run: %v\n%s", err, out)
+	}
+
+	for name, script := range map[string]string{
+		"from another directory": `cd / && "$OLDPWD/venv/bin/python" "$OLDPWD/sketch.py"`,
+		// The added line opens a second window while the first has its seat.
+		"with two windows": `sed -E '/with seatkeeper.checkout/{p;s/with (.*) as seat:/    second = \1/}' sketch.py >windows.py
+			grep -q 'second = ' windows.py
+			venv/bin/python windows.py`,
+	} {
+		out, err := g.offline(g.bash(script, home), id).CombinedOutput()
+		if err != nil || !strings.HasPrefix(string(out), "licensed to Ann Miller") {
+			g.t.Errorf("the program must run %s: %v\n%s", name, err, out)
+		}
+	}
+}
+
+// testWithCluster runs a vendor's test under the guide's script, on a machine that has only a loopback interface and no ID.
+func (g *guide) testWithCluster() {
+	g.read("integrate/vendors.md", "## 3. Sign a license") // restores order.txt
+	g.read("integrate/vendors.md", "## Test in any language")
+	const test = `venv/bin/python -u draw.py 2>&1 | {
+		head -n 1
+		seatkeeper leases -o json | grep grace_ms
+		seatkeeper kill --user root --yes
+		cat
+	}
+	exit 7`
+	const script = `ip link set lo up
+		bash with-cluster.sh bash -c "$TEST" || echo "exit code $?"
+		ss --listening --tcp --no-header`
+	out, err := g.offline(g.bash(script, "TEST="+test), noMachineID).CombinedOutput()
+	want := regexp.MustCompile(`(?s)licensed to Janée.*?"grace_ms": 3000,.*?saved your work\nno license.*?exit code 7\n$`)
+	if err != nil || !want.Match(out) {
+		g.t.Fatalf("the script must provide a short lease, pass on the test's exit code and stop its cluster: %v\n%s", err, out)
+	}
+}
+
+// testWithMachineLicense runs the guide's commands on a machine that has no network and no installed license.
+func (g *guide) testWithMachineLicense() {
+	script := g.read("integrate/vendors.md", "## Test in any language")[0]
+	out, err := g.offline(g.bash(script, "HOME="+g.t.TempDir()), g.machineID("build server")).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "licensed to Ann Miller") {
+		g.t.Fatalf("the program must accept the test's license: %v\n%s", err, out)
 	}
 }
 

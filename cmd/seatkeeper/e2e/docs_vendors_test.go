@@ -30,9 +30,9 @@ func TestCommandsInTheGuideForVendorsWorkAsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Skip the guide's sections on Python and C and on trials, which need the native library.
+	// Skip the guide's sections on Python and C, on trials and on tests in any language, which need the native library.
 	// TestExampleProgramsOfTheVendorGuideBuildAndRun in sdk/conformance runs those sections.
-	page = regexp.MustCompile(`(?s)\n## Programs in Python and C\n.*?\n## Trials and single users\n.*?\n## `).ReplaceAll(page, []byte("\n## "))
+	page = regexp.MustCompile(`(?s)\n## Programs in Python and C\n.*?\n## Test in any language\n.*?\n## `).ReplaceAll(page, []byte("\n## "))
 	dir, port := t.TempDir(), reservePorts(t)
 	site := dev.Ready{Addresses: []string{loopback(port)}}
 	ours := strings.NewReplacer("seatkeeper dev ", fmt.Sprintf("seatkeeper dev --port %d ", port), client.DefaultAddress, loopback(port),
