@@ -533,8 +533,5 @@ func (s *BorrowedSeat) forget() error {
 	for _, l := range append(locks, s.path+proofSuffix) {
 		_ = os.Remove(l) // the seat can no longer be used, so its locks are obsolete
 	}
-	if err := os.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return disk.Remove(s.path)
 }

@@ -2,7 +2,9 @@
 package disk
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -18,7 +20,21 @@ func Read(path string, limit int64) ([]byte, error) {
 	if !info.Mode().IsRegular() || info.Size() > limit {
 		return nil, fmt.Errorf("%s is not a regular file, or is larger than %d bytes", path, limit)
 	}
-	return os.ReadFile(path)
+	var data []byte
+	err = atomicfile.Retry(func() error {
+		data, err = os.ReadFile(path)
+		return err
+	})
+	return data, err
+}
+
+// Remove deletes a file if it exists.
+func Remove(path string) error {
+	err := atomicfile.Retry(func() error { return os.Remove(path) })
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 // WriteLine atomically replaces a file with one line of text. It creates the directory if needed.

@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 	"github.com/seatkeeper/seatkeeper/internal/filelock"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
 )
 
 // ErrInUse is returned when another process has locked the state file.
@@ -100,7 +101,7 @@ func (f *File) load() (State, error) {
 	if !info.Mode().IsRegular() || info.Size() > maxStateFile {
 		return State{}, fmt.Errorf("%s is not a state file: remove it, or use another path", f.path)
 	}
-	data, err := os.ReadFile(f.path)
+	data, err := disk.Read(f.path, maxStateFile)
 	if err != nil {
 		return State{}, fmt.Errorf("state file: %w", err)
 	}
@@ -174,10 +175,7 @@ func (f *File) remove() error {
 	if f.discarded {
 		return nil
 	}
-	if err := os.Remove(f.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return disk.Remove(f.path)
 }
 
 // Release releases the lock by closing the lock file, which works on every platform.
