@@ -181,6 +181,11 @@ func proxyToSave(a *cli.App, proxy string, to destination) string {
 // shown again, so the copy's name depends on its content, and later copies do not overwrite it.
 func replaceConnection(a *cli.App, s connection.String, to destination) error {
 	path := to.path(a.LookupEnv)
+	if to.machine {
+		if err := files.ReserveForAdmins(filepath.Dir(path)); err != nil {
+			return writeError(path, err, to.shared())
+		}
+	}
 	data, _ := connection.ReadSmall(path) // an unreadable file is of no use to this user
 	old, damaged := connection.ParseFile(data)
 	if len(data) == 0 || old.Encode() == s.Encode() {
