@@ -1,7 +1,10 @@
 package connection
 
 import (
+	"errors"
+	"fmt"
 	"strings"
+	"syscall"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
@@ -43,6 +46,26 @@ func Classify(text string) Failure {
 		NeedsClientCert:    says("certificate required"),
 		ClientCertRejected: says("remote error: tls: expired certificate") || says("remote error: tls: bad certificate") || says("remote error: tls: unknown certificate"),
 	}
+}
+
+// winsockRefused is the number that Windows uses in place of ECONNREFUSED.
+const winsockRefused = 10061
+
+// winsockPhrases translates the numbers of Windows into the words of Unix.
+var winsockPhrases = map[syscall.Errno]string{winsockRefused: "connection refused", 10051: "network is unreachable", 10065: "no route to host"}
+
+// Label adds words that Classify knows to a dial error of Windows, whose own text depends on the system's language.
+func Label(err error) error {
+	number, _ := errors.AsType[syscall.Errno](err)
+	if phrase, known := winsockPhrases[number]; known {
+		return fmt.Errorf("%s (%w)", phrase, err)
+	}
+	return err
+}
+
+// IsRefused reports whether a dial error says that nothing listens at the address.
+func IsRefused(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.Errno(winsockRefused))
 }
 
 // certificatePattern matches TLS handshake failures. After these failures, a retry cannot succeed until someone fixes a

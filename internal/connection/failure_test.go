@@ -1,6 +1,10 @@
 package connection
 
-import "testing"
+import (
+	"os"
+	"syscall"
+	"testing"
+)
 
 func TestRefusedConnectionIsRecognizedOnEveryPlatform(t *testing.T) {
 	for message, want := range map[string]bool{
@@ -11,6 +15,14 @@ func TestRefusedConnectionIsRecognizedOnEveryPlatform(t *testing.T) {
 	} {
 		if Classify(message).NoServer != want {
 			t.Errorf("Classify(%q).NoServer is not %v", message, want)
+		}
+	}
+}
+
+func TestIsRefusedKnowsTheNumbersOfUnixAndWindows(t *testing.T) {
+	for number, want := range map[syscall.Errno]bool{syscall.ECONNREFUSED: true, 10061: true, 10065: false} {
+		if IsRefused(os.NewSyscallError("connect", number)) != want {
+			t.Errorf("IsRefused of error %d is not %v", number, want)
 		}
 	}
 }

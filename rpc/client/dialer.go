@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/dns"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proxy"
 )
@@ -40,9 +41,13 @@ func (c Config) linkDialer() proxy.DialFunc {
 	}
 }
 
-func (c Config) dialerOver(tcp proxy.DialFunc) proxy.DialFunc {
+func (c Config) dialerOver(dial proxy.DialFunc) proxy.DialFunc {
 	if c.Dial != nil {
-		tcp = c.Dial
+		dial = c.Dial
+	}
+	tcp := func(ctx context.Context, hostPort string) (net.Conn, error) {
+		conn, err := dial(ctx, hostPort)
+		return conn, connection.Label(err)
 	}
 	timeout := c.withDefaults().AttemptTimeout
 	server, err := c.chosenProxy()

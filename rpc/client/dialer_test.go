@@ -99,3 +99,35 @@ func TestAnInvalidProxyIsRefusedWithoutShowingItsPassword(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// translated is a system error with the text that a French installation of Windows gives it.
+type translated struct{ syscall.Errno }
+
+func (translated) Error() string   { return "connectex: Aucune connexion n'a pu être établie." }
+func (e translated) Unwrap() error { return e.Errno }
+
+func TestConnectionErrorsAreRecognizedInEveryLanguage(t *testing.T) {
+	for _, c := range []struct {
+		number      syscall.Errno
+		proxy, want string
+	}{
+		{10061, ProxyNone, "cannot connect to the license server at 127.0.0.1:7800 (connection refused)"},
+		{10051, ProxyNone, "(network is unreachable): check your network"},
+		{10065, ProxyNone, "(no route to host): check your network"},
+		{10061, "http://127.0.0.1:3128", "is not reachable (the connection was refused)"},
+		{10065, "http://127.0.0.1:3128", "is not reachable (there is no route to it)"},
+	} {
+		dial := func(context.Context, string) (net.Conn, error) { return nil, translated{c.number} }
+		client, err := New(Config{Addresses: []string{"127.0.0.1:7800"}, Proxy: c.proxy, Dial: dial, RetryCount: MinRetryCount})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Run(c.want, func(t *testing.T) {
+			t.Parallel()
+			defer client.Close(t.Context())
+			if _, err := client.Status(t.Context(), true); err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("error %d gives: %v", c.number, err)
+			}
+		})
+	}
+}

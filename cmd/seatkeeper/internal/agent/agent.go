@@ -17,7 +17,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -27,6 +26,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/rpc/agent"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
@@ -335,5 +335,5 @@ func agentClient(a *cli.App) (*http.Client, string, func(*http.Request), error) 
 
 // isRefusedConn reports whether err means that no process is listening.
 func isRefusedConn(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)
+	return connection.IsRefused(err) || errors.Is(err, fs.ErrNotExist)
 }

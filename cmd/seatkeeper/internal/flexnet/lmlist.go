@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -218,7 +217,7 @@ func whyUnreachable(ctx context.Context, addresses []string) *lmError {
 		return lmVendorGone
 	case errors.As(err, &unresolved):
 		return lmHostDown
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case connection.IsRefused(err):
 		return lmRefusedConn
 	}
 	return lmCannotReach
