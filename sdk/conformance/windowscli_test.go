@@ -17,7 +17,8 @@ type workstation struct {
 	site *securedCluster
 }
 
-func TestWindowsUserConnectsRunsBorrowsAndReturnsWithTheReleasedProgram(t *testing.T) {
+// newWorkstation also starts a cluster with one seat of cad, and makes the test parallel.
+func newWorkstation(t *testing.T) workstation {
 	wine.skipUnlessRunnable(t)
 	t.Parallel()
 	program := releasedWindowsProgram(t)
@@ -26,6 +27,11 @@ func TestWindowsUserConnectsRunsBorrowsAndReturnsWithTheReleasedProgram(t *testi
 	w.folder = install(t, wine)
 	must(t, os.WriteFile(filepath.Join(w.folder, "seatkeeper.exe"), program, 0o700))
 	w.compileForWindows("cad.exe", windowsPrograms+"/cad.c")
+	return w
+}
+
+func TestWindowsUserConnectsRunsBorrowsAndReturnsWithTheReleasedProgram(t *testing.T) {
+	w := newWorkstation(t)
 
 	// The machine's connection serves a user who has none.
 	machineFile := w.connect("ProgramData", w.site.admin("connection-string", "--new-token", "--user", "everyone"), "--machine")
@@ -126,6 +132,8 @@ func (w workstation) checkBatchFileGetsItsArguments() {
 	arguments := []string{`C:\R&D\part.dwg`, "a|b>c", "(1)^2", `C:\My Files\`, "", "--size=3"}
 	run := w.seatkeeper(nil, append([]string{"run", "cad", "--", "my launcher"}, arguments...)...)
 	w.expectExit(7, "["+strings.Join(arguments, "][")+"]", run)
+	must(w.t, os.WriteFile(filepath.Join(w.folder, "reverse.cmd"), []byte("@arguments.exe %3 %2 %1\r\n"), 0o700))
+	w.expectExit(7, "[size=3][a;b][rev1,2.dat]", w.seatkeeper(nil, "run", "cad", "--", "reverse", "rev1,2.dat", "a;b", "size=3"))
 	w.expectExit(126, "line break", w.seatkeeper(nil, "run", "cad", "--", "my launcher", "a\necho b"))
 	w.awaitFreeSeat()
 }

@@ -43,7 +43,7 @@ func quoteForBatchFile(cmd *exec.Cmd) error {
 
 // batchWord quotes a word for cmd.exe, and for a program to which the batch file passes it on.
 func batchWord(word string) string {
-	if word != "" && !strings.ContainsAny(word, " \t&|<>^()%!\"") {
+	if word != "" && !strings.ContainsAny(word, " \t\v\f\u00a0,;=&|<>^()%!\"") {
 		return word
 	}
 	var quoted strings.Builder
