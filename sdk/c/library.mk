@@ -36,6 +36,8 @@ sources.windows := windows.c
 # The Go runtime's calls to these functions go to seatkeeper_go_NAME in sdk/c/src instead.
 redirected.linux := mmap pthread_create pthread_attr_getstacksize sigaction setenv unsetenv res_search
 redirected.windows := SetErrorMode SetProcessPriorityBoost WerSetFlags
+# Preemption would suspend threads and change their context, which can crash the host. On Linux, src/linux_runtime.c turns it off.
+runtime_flags.windows := -X=runtime.godebugDefault=asyncpreemptoff=1
 # On Linux, the library depends on internals of the Go runtime. Add a version after "make sdk-test" has passed with it.
 TESTED_GO := go1.26
 
@@ -85,7 +87,7 @@ adapt.linux = $(cross.$1)objcopy --redefine-sym __res_search=res_search go.a && 
 # Go's build id is left empty, because it depends on the path of the sysroot.
 core-%: sysroot-% always
 	@cd sdk/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*)$(call sysroot,$*),CC='$(call compiler,$*)') \
-	  go build -buildmode=c-archive -buildvcs=false -ldflags='-w -buildid=' -o $(CURDIR)/$(STAGE)/$*/go.a ./core
+	  go build -buildmode=c-archive -buildvcs=false -ldflags='-w -buildid= $(runtime_flags.$(call os,$*))' -o $(CURDIR)/$(STAGE)/$*/go.a ./core
 	@cd $(STAGE)/$* && $(call adapt.$(call os,$*),$*)
 
 # On Linux, libseatkeeper.so is a link to the versioned file. Linkers use it, and so do programs from earlier releases.

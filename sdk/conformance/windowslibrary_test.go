@@ -38,6 +38,7 @@ func TestWindowsLibraryKeepsItsHostsSettingsAndCanBeLinked(t *testing.T) {
 		m.expectErrorMode("0x1", "static.exe", "0x1")
 	})
 	m.subtest("no function that changes a setting is imported", settersAreNotImported)
+	m.subtest("no thread is suspended", threadsAreNotSuspended)
 	m.subtest("the DLL has a version resource", dllHasVersionResource)
 	m.subtest("a program links with the import library", func(m *machine) {
 		m.exampleWorksWith(windowsPrefix + "/lib/seatkeeper.lib")
@@ -84,6 +85,17 @@ func settersAreNotImported(m *machine) {
 				t.Errorf("%s imports %s", name, function)
 			}
 		}
+	}
+}
+
+// The static library has the same Go runtime as the DLL. Frequent garbage collections give it reasons to preempt goroutines.
+func threadsAreNotSuspended(m *machine) {
+	m.compileForWindows("suspend.exe", "-static", "-Wl,--wrap=SuspendThread", windowsPrograms+"/suspend.c", windowsPrefix+"/example.c",
+		windowsPrefix+"/lib/libseatkeeper.a", "-lpthread")
+	example := m.program("start", "GOGC=1")
+	example.Args = append(example.Args, "suspend.exe")
+	if out, err := example.CombinedOutput(); err != nil {
+		m.t.Errorf("the example fails: %v\n%s", err, out)
 	}
 }
 
