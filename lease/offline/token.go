@@ -177,13 +177,17 @@ func (c *Claims) At(now time.Time) error {
 
 // For returns an error unless the token is bound to the given holder.
 func (c *Claims) For(h Holder) error {
+	const boundTo = "the borrowed seat of %s is bound to %s@%s, not to %s@%s"
 	switch {
 	case c.InstanceID != "":
 		if h.InstanceID != c.InstanceID {
 			return fail(NotYours, "the borrowed seat of %s is bound to instance %s, not to this instance", c.Feature, c.InstanceID)
 		}
-	case c.Host == "" || !sameHost(h.Host, c.Host), c.User != "" && h.User != c.User:
-		return fail(NotYours, "the borrowed seat of %s is bound to %s@%s, not to %s@%s", c.Feature, c.User, c.Host, h.User, h.Host)
+	case c.Host == "", c.User != "" && h.User != c.User:
+		return fail(NotYours, boundTo, c.Feature, c.User, c.Host, h.User, h.Host)
+	case !sameHost(h.Host, c.Host):
+		const remedy = ": if this machine's name has changed, change it back (on macOS, with sudo scutil --set HostName %s)"
+		return fail(NotYours, boundTo+remedy, c.Feature, c.User, c.Host, h.User, h.Host, c.Host)
 	}
 	return nil
 }

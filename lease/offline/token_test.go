@@ -191,3 +191,17 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyAChangedHostNameGetsTheRemedyForMacOS(t *testing.T) {
+	c := offline.Claims{Feature: "cad", User: "ann", Host: "dhcp-7.corp.example"}
+	for holder, want := range map[offline.Holder]bool{
+		{User: "ann", Host: "laptop.local"}: true,
+		{User: "bob", Host: "laptop.local"}: false,
+		{User: "bob", Host: "dhcp-7"}:       false,
+	} {
+		err := c.For(holder)
+		if offline.CodeOf(err) != offline.NotYours || strings.Contains(err.Error(), "sudo scutil --set HostName dhcp-7.corp.example") != want {
+			t.Errorf("%+v gets: %v", holder, err)
+		}
+	}
+}
