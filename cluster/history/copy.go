@@ -106,10 +106,10 @@ func (u *update) deleteReplaced(handovers []*handover) (err error) {
 		err = errors.Join(err, u.run("DELETE FROM "+table+" WHERE "+w.text, w.args...))
 	}
 	var mirrored []int64
-	pools := map[int64]Source{}
-	err = u.each("SELECT id, tenant, vendor, mirror, server FROM pools WHERE mirror != ''", nil, func(r row) error {
+	pools := map[int64]polled{}
+	err = u.each("SELECT id, tenant, vendor, mirror, server, feature FROM pools WHERE mirror != ''", nil, func(r row) error {
 		mirrored = append(mirrored, r.int(0))
-		pools[r.int(0)] = Source{Tenant: r.text(1), Vendor: r.text(2), Mirror: r.text(3), Server: r.text(4)}
+		pools[r.int(0)] = polled{Source{Tenant: r.text(1), Vendor: r.text(2), Mirror: r.text(3), Server: r.text(4)}, r.text(5)}
 		return nil
 	})
 	for _, l := range u.logs {
@@ -117,8 +117,12 @@ func (u *update) deleteReplaced(handovers []*handover) (err error) {
 			remove("leases", inRange(r).and("log_index = ?", -l.ID))
 			remove("denials", inRange(r).and("log_index = ?", -l.ID))
 		}
-		ids, _ := json.Marshal(slices.DeleteFunc(slices.Clone(mirrored), func(id int64) bool { return !l.mayBe(pools[id]) })) // cannot fail for numbers
-		remove("leases", inRange(l.period()).and("pool IN (SELECT value FROM json_each(?))", string(ids)))
+		for day := DayOf(l.From); day < l.To && len(mirrored) > 0; day += Day {
+			recorded, failed := featuresLoggedOn(day, u.each)
+			err = errors.Join(err, failed)
+			ids, _ := json.Marshal(slices.DeleteFunc(slices.Clone(mirrored), func(id int64) bool { return !recorded.replaces(&l, pools[id]) })) // cannot fail for numbers
+			remove("leases", inRange(l.period().within(Dates(day, day+Day))).and("pool IN (SELECT value FROM json_each(?))", string(ids)))
+		}
 	}
 	for _, h := range handovers {
 		for id := range h.ended {

@@ -25,16 +25,20 @@ func sourceOf(p *hv1.Pool) Source {
 	return Source{Tenant: p.GetTenant(), Vendor: p.GetVendor(), Mirror: p.GetMirror(), Server: p.GetServer(), Host: p.GetHost()}
 }
 
-// mayBe reports whether two sources can be the same daemon. An unknown name matches any name, so that a doubtful case is
-// never counted twice.
+// mayBe reports whether two sources can be the same daemon. If they have the same vendor, a server without a name matches any
+// server, so that a doubtful case is never counted twice. An unknown vendor matches only on a server that is known to be the same.
 func (s Source) mayBe(o Source) bool {
 	agree := func(a, b string) bool { return a == b || a == "" || b == "" }
-	sameVendor := s.Vendor == o.Vendor || s.Vendor == lease.UnknownVendor || o.Vendor == lease.UnknownVendor
+	unknown := s.Vendor == lease.UnknownVendor || o.Vendor == lease.UnknownVendor
+	sameVendor := s.Vendor == o.Vendor || unknown
 	if s.Tenant != o.Tenant || !sameVendor {
 		return false
 	}
 	unnamed := s.Server == "" || o.Server == ""
 	sameServer := SameServer(s.Server, o.Server) || unnamed && agree(s.Mirror, o.Mirror)
+	if unknown && (s.Mirror == "" || s.Mirror != o.Mirror) {
+		sameServer = sameServer && SameServer(cmp.Or(s.Server, s.Mirror, s.Host), cmp.Or(o.Server, o.Mirror, o.Host))
+	}
 	return sameServer && agree(s.Host, o.Host)
 }
 
@@ -157,7 +161,7 @@ func (list logs) of(s Source) logs {
 
 // matching returns the logs that can have records for a filter.
 func (list logs) matching(f *Filter) logs {
-	return list.where(func(l *Log) bool { return f.matchesFeature(l.Tenant, l.Vendor, f.Feature) })
+	return list.where(func(l *Log) bool { return f.matchesVendor(l.Tenant, l.Vendor) })
 }
 
 // periods returns the time that any of the logs covers.

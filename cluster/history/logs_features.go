@@ -8,7 +8,7 @@ import (
 )
 
 // loggedFor returns the time that debug logs cover for a filter. If the filter names a feature whose vendors are known, the
-// logs of other vendors do not count.
+// logs of other vendors count only if they list it.
 func (r *Reader) loggedFor(f *Filter) (logged Ranges, err error) {
 	matching := r.logs.matching(f)
 	if f.Feature == "" || len(matching) == 0 {
@@ -21,10 +21,7 @@ func (r *Reader) loggedFor(f *Filter) (logged Ranges, err error) {
 		return nil
 	})
 	own := matching.where(func(l *Log) bool {
-		mayHave := func(s Source) bool {
-			return s.Tenant == l.Tenant && (s.Vendor == l.Vendor || s.Vendor == lease.UnknownVendor)
-		}
-		return len(vendors) == 0 || slices.ContainsFunc(vendors, mayHave)
+		return len(vendors) == 0 || slices.Contains(vendors, Source{Tenant: l.Tenant, Vendor: l.Vendor}) || slices.Contains(l.Features, f.Feature)
 	})
 	return own.periods(), err
 }

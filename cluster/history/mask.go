@@ -8,13 +8,15 @@ import (
 )
 
 // mask decides which records of one day count, so that a checkout at a third-party server counts once. A debug log replaces
-// earlier imports of the same period, and the leases of the server's mirrored pools.
+// earlier imports of the same period. It also replaces the leases of the server's mirrored pools, but only for the features of
+// which it has checkouts on that day, because the others may belong to another daemon.
 type mask struct {
-	logs    logs // those that overlap the day
-	day     Range
-	polling pollingPeriods
-	winning map[int64]Ranges
-	hidden  map[*hv1.Pool]Ranges
+	logs     logs // those that overlap the day
+	day      Range
+	polling  pollingPeriods
+	recorded loggedFeatures
+	winning  map[int64]Ranges
+	hidden   map[*hv1.Pool]Ranges
 	// handovers has the ends of logs in the day or just before it.
 	handovers []*handover
 }
@@ -32,11 +34,34 @@ func (r *Reader) maskOf(date lease.Date) (*mask, error) {
 		return nil, err
 	}
 	m.polling.add(records, day, day+Day)
+	if len(m.logs) > 0 {
+		if m.recorded, err = featuresLoggedOn(day, r.eachRecord); err != nil {
+			return nil, err
+		}
+	}
 	if m.handovers, err = r.handovers(day, day+Day); err != nil {
 		return nil, err
 	}
 	r.mask = m
 	return m, nil
+}
+
+// loggedFeatures has the features of which debug logs have checkouts, by tenant and vendor.
+type loggedFeatures map[polled]bool
+
+// featuresLoggedOn also looks just before the day, because a mirror sees a checkout end later than the log does.
+func featuresLoggedOn(day lease.Date, each func(string, []any, func(row) error) error) (loggedFeatures, error) {
+	const query = "SELECT tenant, vendor, feature FROM pools WHERE id IN (SELECT pool FROM leases WHERE date >= ? AND date < ? AND +log_index < 0)"
+	found := loggedFeatures{}
+	return found, each(query, []any{day - logLag, day + Day}, func(x row) error {
+		found[polled{Source{Tenant: x.text(0), Vendor: x.text(1)}, x.text(2)}] = true
+		return nil
+	})
+}
+
+// replaces reports whether a log replaces the leases of a mirrored feature.
+func (found loggedFeatures) replaces(l *Log, p polled) bool {
+	return found[polled{Source{Tenant: l.Tenant, Vendor: l.Vendor}, p.feature}] && l.mayBe(p.Source)
 }
 
 // logged returns the periods in which a log's records count.
@@ -56,7 +81,7 @@ func (m *mask) replaced(p *hv1.Pool) Ranges {
 	}
 	list, known := m.hidden[p]
 	if !known {
-		list = m.logs.of(sourceOf(p)).periods()
+		list = m.logs.where(func(l *Log) bool { return m.recorded.replaces(l, polledOf(p)) }).periods()
 		m.hidden[p] = list
 	}
 	return list

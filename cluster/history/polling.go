@@ -134,24 +134,24 @@ func (r *Reader) withLag(logged Ranges) Ranges {
 	return logged
 }
 
-// externalGaps returns the external gaps of a period that concern a filter, oldest first.
-func (r *Reader) externalGaps(f *Filter, from, to lease.Date) (gaps []ExternalGap, err error) {
+// addExternalGaps adds the external gaps of a period that concern a filter, oldest first.
+func (r *Reader) addExternalGaps(c *Coverage, f *Filter, from, to lease.Date) error {
 	first, err := r.number("SELECT min(day) FROM summaries")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	periods := pollingPeriods{}
 	for day := DayOf(max(from, r.Started, min(lease.Date(cmp.Or(first, latestDate)), r.oldestRecord(Usage)))); day < to; day += Day {
 		records, err := r.pollingsOf(day)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		periods.add(records, from, to)
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(periods), polled.compare) {
 		gap := ExternalGap{Source: p.Source, Feature: p.feature}
 		if concerns, err := r.Concerns(&gap, f); err != nil {
-			return nil, err
+			return err
 		} else if !concerns {
 			continue
 		}
@@ -162,14 +162,20 @@ func (r *Reader) externalGaps(f *Filter, from, to lease.Date) (gaps []ExternalGa
 			if !gap.Stale {
 				covered = r.withLag(logged)
 			}
-			for _, x := range periods[p][state].Without(covered) {
-				gap.From, gap.To = x.Span()
-				gaps = append(gaps, gap)
-			}
+			c.Polled = append(c.Polled, gap.during(periods[p][state])...)
+			c.External = append(c.External, gap.during(periods[p][state].Without(covered))...)
 		}
 	}
-	slices.SortStableFunc(gaps, func(a, b ExternalGap) int { return cmp.Compare(a.From, b.From) })
-	return gaps, nil
+	slices.SortStableFunc(c.External, func(a, b ExternalGap) int { return cmp.Compare(a.From, b.From) })
+	return nil
+}
+
+func (g ExternalGap) during(periods Ranges) (gaps []ExternalGap) {
+	for _, x := range periods {
+		g.From, g.To = x.Span()
+		gaps = append(gaps, g)
+	}
+	return gaps
 }
 
 // GapsOf returns the external gaps that affect a feature on one server.

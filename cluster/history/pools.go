@@ -80,8 +80,9 @@ func (s Source) locate(p *hv1.Pool) {
 	}
 }
 
-// Logged returns the periods that some debug logs cover. The callback gets the server of each log, and selects the logs.
-func (r *Reader) Logged(selects func(*hv1.Pool) bool) Ranges {
+// Logged returns the periods that some debug logs cover. The first callback selects the logs by their server, and the second
+// by the features that they list.
+func (r *Reader) Logged(selects func(*hv1.Pool) bool, covers func(listed []string) bool) Ranges {
 	selected := map[Source]bool{}
 	return r.withLag(r.logs.where(func(l *Log) bool {
 		if _, known := selected[l.Source]; !known {
@@ -89,7 +90,7 @@ func (r *Reader) Logged(selects func(*hv1.Pool) bool) Ranges {
 			l.locate(p)
 			selected[l.Source] = selects(p)
 		}
-		return selected[l.Source]
+		return selected[l.Source] && covers(l.Features)
 	}).periods())
 }
 

@@ -121,6 +121,8 @@ type Gap struct {
 type Coverage struct {
 	Gaps     []Gap // sorted
 	External []ExternalGap
+	// Polled has the external gaps that there would be without any debug log.
+	Polled []ExternalGap
 	// Rounded is true if a whole day had to stand for a part of it.
 	Rounded bool
 	// NamesMerged is true if a day had more than MaxKeys names, and some of the report's names were counted as Other.
@@ -174,7 +176,7 @@ func (r *Reader) coverage(f *Filter, from, to lease.Date) (c Coverage, err error
 	if from < r.SampleUntil {
 		c.SampleUntil = r.SampleUntil
 	}
-	c.External, err = r.externalGaps(f, from, to)
+	err = r.addExternalGaps(&c, f, from, to)
 	return c, err
 }
 

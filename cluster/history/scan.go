@@ -29,7 +29,11 @@ func (f *Filter) selectsHolders() bool { return f.User+f.Host+f.Project != "" }
 
 func (f *Filter) matchesFeature(tenant, vendor, feature string) bool {
 	listed := f.features == nil || slices.Contains(f.features, feature)
-	return listed && (f.Tenant == "" || f.Tenant == tenant) && (f.Vendor == "" || f.Vendor == vendor) && (f.Feature == "" || f.Feature == feature)
+	return listed && f.matchesVendor(tenant, vendor) && (f.Feature == "" || f.Feature == feature)
+}
+
+func (f *Filter) matchesVendor(tenant, vendor string) bool {
+	return (f.Tenant == "" || f.Tenant == tenant) && (f.Vendor == "" || f.Vendor == vendor)
 }
 
 // MatchesHolder reports whether the filter selects the records of a holder.

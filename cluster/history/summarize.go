@@ -221,7 +221,7 @@ const weightOfDay = 1000
 // measure, so a summary is computed again when its day gains such records. The measure is also lower than in releases
 // that made their summaries by other rules, so that those are computed again.
 func (s *state) lackingFor(day, now lease.Date) int64 {
-	score := s.unrecorded(day, now) - 2
+	score := s.unrecorded(day, now) - 3
 	for i := range s.logs {
 		for _, held := range s.logs[i].Held {
 			score -= weightOfLog(held, day)

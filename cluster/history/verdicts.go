@@ -13,12 +13,12 @@ import (
 // verdictWindow is how far before and after a denial the records matter for its verdict.
 const verdictWindow = lease.Date(usage.ServedWithin / time.Millisecond)
 
-// The column "decided" has one of these values if a verdict is stored. The value 1 marks the verdict of an earlier release,
-// which is ignored.
+// The column "decided" has one of these values if a verdict is stored. Lower values mark the verdicts of earlier releases,
+// which are ignored.
 const (
-	decidedHere      = 2
-	decidedElsewhere = 3
-	isUndecided      = "decided < 2"
+	decidedHere      = 4
+	decidedElsewhere = 5
+	isUndecided      = "decided < 4"
 )
 
 func decidedColumn(d *hv1.Denial) int64 {

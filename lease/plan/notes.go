@@ -87,7 +87,7 @@ func assumptions(h *history, r *Result, target float64) []string {
 	}
 	return []string{
 		fmt.Sprintf("Assumption: an attempt is a retry if its session or instance ID was denied in the previous %.0f minutes, or if its user and host were denied "+
-			"in the previous %.0f minutes while that user held fewer than %d leases, or if it is part of a burst of rapid attempts.",
+			"in the previous %.0f minutes while that user held fewer than %d leases, or if it is part of a burst of rapid attempts, or of several such rounds.",
 			usage.ServedWithin.Minutes(), usage.RestartWithin.Minutes(), usage.ParallelLeases),
 		"Assumption: " + length + ".",
 		"Assumption: " + refusal + ".",

@@ -75,7 +75,8 @@ func LacksSeats(r lease.Reason) bool {
 //   - They have the same session or the same instance ID.
 //   - They have the same user and host and no instance ID, and the user held fewer than ParallelLeases leases of the
 //     feature when the earlier attempt was denied, or the attempts are part of a burst. A burst is attempts that are less than
-//     a second apart, or at least four attempts that are each at most a Moment apart.
+//     a second apart, or at least four attempts that are each at most a Moment apart. A program that has made four attempts may
+//     retry in rounds, so they also repeat an attempt within RestartWithin.
 //
 // Pass the events to a Demand from the newest to the oldest, and then call Flush. A verdict is right if the events cover
 // ServedWithin before and after the denial. T identifies a denial to the caller.
@@ -130,10 +131,10 @@ type denial[T any] struct {
 	// "home" is the server at which the request ended. "searched" is true if another server has denied it before this one.
 	server, home                int
 	lacksSeats, searched, final bool
-	// "burst" is the denials that follow this one closely and have not been joined to it, newest first. "looping" is true if
-	// there were enough of them.
+	// "burst" is the denials that follow this one closely and have not been joined to it, newest first. "retries" counts
+	// those that have been joined.
 	burst   []*denial[T]
-	looping bool
+	retries int
 }
 
 // NewDemand returns a Demand that calls decide once for each denial, in no particular order.
@@ -225,7 +226,7 @@ func (d *Demand[T]) Denied(id T, a *Attempt, final bool) {
 		case later == nil:
 		case later.version != a.Version || !repeatedAt(later.date, later.count):
 			d.separate(later, k)
-		case retryWithin == millis(Moment) && later.date-a.Date >= millis(time.Second) && later.server == x.server && !later.looping:
+		case retryWithin == millis(Moment) && later.date-a.Date >= millis(time.Second) && later.server == x.server:
 			d.extendBurst(x, later)
 		default:
 			d.join(x, later)
@@ -274,7 +275,8 @@ func (d *Demand[T]) join(x, later *denial[T]) {
 	}
 	x.next = later.attempt
 	x.repeated = true
-	x.burst, x.looping = later.burst, later.looping
+	x.burst = later.burst
+	x.retries = later.retries + 1
 	d.settle(later, true)
 }
 
@@ -290,7 +292,7 @@ func (d *Demand[T]) extendBurst(x, later *denial[T]) {
 			d.join(earlier, attempts[i])
 		}
 	}
-	x.burst, x.looping = nil, true
+	x.burst = nil
 }
 
 // windows returns how soon after a denial an attempt of requester k counts as its retry, and a grant as serving it.
@@ -302,6 +304,8 @@ func (d *Demand[T]) windows(a *Attempt, k requester) (retry, served lease.Date) 
 		return millis(RestartWithin), millis(ServedWithin)
 	case d.SplitBursts:
 		return -1, -1
+	case d.denials[k] != nil && d.denials[k].retries+1 >= minBurst:
+		return millis(RestartWithin), millis(ServedWithin)
 	}
 	return millis(Moment), millis(Moment)
 }

@@ -141,6 +141,9 @@ func findServer(s history.Source, pools []lease.PolledPool) (history.Source, err
 	found := named
 	if len(found) == 0 || s.Server != "" && len(where(named, s.Server)) == 0 {
 		found = unnamed
+		if s.Mirror == "" { // an unknown vendor matches nothing by itself
+			found = where(unnamed, cmp.Or(s.Server, s.Host))
+		}
 	}
 	if s.Server != "" {
 		found = where(found, s.Server)

@@ -69,7 +69,9 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
 		answer.Notes = renewalNotes(report, rows)
 		for _, row := range rows {
-			row.addRemarks()
+			if len(row.tiers) == 0 { // a product has the remarks of the feature that decides its seats
+				row.addRemarks()
+			}
 		}
 		if costs != nil {
 			answer.Notes = append(answer.Notes, costNotes(rows, to-costs.from)...)
@@ -93,7 +95,7 @@ func renewalNotes(s *survey, rows []*row) (notes []string) {
 	note(func(x *row) bool { return x.NoRecommendation == namedSeats },
 		"No seats are recommended for rows that have seats for named users, because concurrent use does not show how many people need one.")
 	note(func(x *row) bool { return x.GetRecommendedLow() < x.GetRecommendedHigh() },
-		"A range means that the records can be read in several ways, which the row's warning explains. A saving is that of the likely reading.")
+		"The records of some rows can be read in several ways, and their warnings give the range. The recommendation and the saving follow the likely reading.")
 	note(func(x *row) bool { return x.Recommended != nil && len(x.Warnings) > 0 }, "A row whose warning puts the recommendation itself in doubt has no saving, and is left out of the total saving.")
 	note((*row).GetLowerBound, "The denials and recommended seats of mirrored pools are lower bounds, because no debug log covers a part of the period.")
 	note(func(x *row) bool { return x.assumedCapacity },

@@ -140,6 +140,36 @@ func TestBurstOfAttemptsIsOneRequestHoweverManyLeasesItsUserHolds(t *testing.T) 
 	})
 }
 
+func TestRoundsOfAttemptsAreOneRequest(t *testing.T) {
+	s := newEmptySite(t)
+	l := s.unmirrored("acme", "lic")
+	eachArrival(5, func(i int, _ string, at lease.Date) { l.use("base", fmt.Sprint("user", i/4), at, 8*hour) })
+	eachArrival(1, func(_ int, _ string, at lease.Date) {
+		for n := range lease.Date(20 * 9) {
+			l.deny("base", "user0", at+2*hour+n/9*91*second+n%9*200)
+		}
+	})
+	s.importFebruary(l)
+	s.eachSource(func() {
+		row := s.row(inFebruary(&pb.RenewalRequest{}))
+		s.want("28 6", row.Denials, row.GetRecommended())
+	})
+}
+
+func TestProductHasTheWarningsOfTheFeatureThatDecidesItsSeats(t *testing.T) {
+	s := newEmptySite(t)
+	l := s.unmirrored("acme", "lic")
+	for feature, sessions := range map[string]int{"base": 10, "draw": 6, "plot": 4} {
+		eachArrival(sessions, func(i int, _ string, at lease.Date) { l.use(feature, fmt.Sprint("user", max(i, 1)), at, 8*hour) })
+	}
+	s.importFebruary(l)
+	rows := s.buyAll(purchase("Suite", 20, 2000, "base", "draw", "plot"))
+	s.want("[]", rows["draw"].Warnings)
+	row := rows["Suite"]
+	s.want("9 10 20000 1", row.GetRecommendedLow(), row.GetRecommended(), row.GetAnnualSaving(), len(row.Warnings))
+	wantWarning(t, row.Warnings, "need for base")
+}
+
 func TestRowShowsBothNeedsUntilASharingRuleIsGiven(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.unmirrored("acme", "lic")
@@ -148,7 +178,7 @@ func TestRowShowsBothNeedsUntilASharingRuleIsGiven(t *testing.T) {
 	s.buy("calc", "", 50)
 	s.eachSource(func() {
 		row := s.row(inFebruary(&pb.RenewalRequest{}))
-		s.want("5 30 true", row.GetRecommendedLow(), row.GetRecommendedHigh(), row.AnnualSaving == nil)
+		s.want("5 30 2000", row.GetRecommendedLow(), row.GetRecommendedHigh(), row.GetAnnualSaving())
 		p := s.plan(&pb.PlanRequest{Feature: "calc"})
 		s.want("5 30", p.RecommendedLow, p.RecommendedHigh)
 		for _, warnings := range [][]string{row.Warnings, p.Warnings} {

@@ -29,7 +29,8 @@ func inFebruary(r *pb.RenewalRequest) *pb.RenewalRequest {
 // debugLog collects the records of one third-party license server's debug log.
 type debugLog struct {
 	history.Source
-	records []lease.Event
+	records  []lease.Event
+	features []string
 }
 
 func (l *debugLog) add(e lease.Event, feature, user string) {

@@ -40,8 +40,10 @@ type task struct {
 	// the task waits in the queue instead of retrying.
 	pause, patience lease.Date
 	queues          bool
-	sessions        int // the number of additional sessions that share the task's seat
-	batch           bool
+	// round is how many rapid attempts come before each pause, if that is more than one.
+	round    int
+	sessions int // the number of additional sessions that share the task's seat
+	batch    bool
 }
 
 // simEvent is an event of the simulation: a refusal, the start of a wait, a grant or a release.
@@ -80,6 +82,7 @@ func simulateTasks(tasks []task, seats int) (events []simEvent, refusedShare flo
 			}
 		})
 	}
+	attempts := map[*task]int{}
 	var ask func(*task) bool
 	ask = func(t *task) bool {
 		switch {
@@ -91,7 +94,10 @@ func simulateTasks(tasks []task, seats int) (events []simEvent, refusedShare flo
 			queue = append(queue, t)
 		default:
 			events = append(events, simEvent{now, lease.Denied, t})
-			if t.pause > 0 && now+t.pause < t.due+t.patience {
+			attempts[t]++
+			if attempts[t]%max(t.round, 1) != 0 {
+				after(second/5, func() { ask(t) })
+			} else if t.pause > 0 && now+t.pause < t.due+t.patience {
 				after(t.pause, func() { ask(t) })
 			}
 		}
@@ -166,6 +172,11 @@ var demandKinds = []demandKind{
 	}},
 	{name: "programs that retry beside open sessions", logged: true, perUser: 8, adjust: func(t *task, _ *rand.Rand) {
 		t.pause, t.patience = second, 20*second
+	}},
+	{name: "programs that retry in rounds beside open sessions", logged: true, perUser: 8, adjust: func(t *task, rnd *rand.Rand) {
+		t.round = 1 + rnd.IntN(12)
+		t.pause = minute + lease.Date(rnd.Int64N(int64(2*minute)))
+		t.patience = lease.Date(rnd.Int64N(int64(30 * minute)))
 	}},
 	{name: "shared sessions", logged: true, unambiguous: true, adjust: func(t *task, rnd *rand.Rand) { t.sessions = rnd.IntN(6) }},
 	{name: "people who queue", unambiguous: true, adjust: func(t *task, _ *rand.Rand) { t.queues = true }},
@@ -273,10 +284,10 @@ func sessionsOverlap(events []simEvent) bool {
 }
 
 // importRecords imports finished checkouts and denials, one day at a time.
-func (s *site) importRecords(source history.Source, records []lease.Event, from, to lease.Date) {
+func (s *site) importRecords(source history.Source, records []lease.Event, from, to lease.Date, listed ...string) {
 	s.t.Helper()
 	source.Tenant = cmp.Or(source.Tenant, lease.DefaultTenant)
-	batch := history.LogBatch{Source: source, To: from}
+	batch := history.LogBatch{Source: source, To: from, Features: listed}
 	for batch.To < to {
 		batch.From = batch.To
 		batch.To = min(history.DayOf(batch.From)+history.Day, to)
@@ -318,14 +329,14 @@ func (s *site) replayOnLedger(feature string, events []simEvent) {
 	}
 }
 
-// The recommendation must be within one seat or 10% of the true need. Otherwise the row must name a setting, and with that
-// setting it must be within the same bound.
+// The recommendation must be within one seat or 10% of the true need. The only exception is a log of parallel jobs, which cannot
+// tell them from retries. The true need must then lie in the row's range.
 func TestRecommendedSeatsMatchTheTrueNeedOfSimulatedUsers(t *testing.T) {
-	var checked, neededIDs atomic.Int64
+	var checked, undecidable atomic.Int64
 	t.Cleanup(func() {
-		t.Logf("%d of %d pools with four weeks of data needed instance IDs", neededIDs.Load(), checked.Load())
-		if 10*neededIDs.Load() > checked.Load() {
-			t.Error("more than 10% of the pools needed a setting other than a sharing rule")
+		t.Logf("%d of %d pools with four weeks of data had the true need only in their range", undecidable.Load(), checked.Load())
+		if 10*undecidable.Load() > checked.Load() {
+			t.Error("more than 10% of the pools had the true need only in their range")
 		}
 	})
 	for seed := *firstSite; seed < *firstSite+uint64(*siteCount); seed++ {
@@ -334,7 +345,7 @@ func TestRecommendedSeatsMatchTheTrueNeedOfSimulatedUsers(t *testing.T) {
 			s, pools := generateSite(t, seed)
 			for _, p := range pools {
 				if s.checkAdvice(p) {
-					neededIDs.Add(1)
+					undecidable.Add(1)
 				}
 				if p.days >= 28 {
 					checked.Add(1)
@@ -430,17 +441,6 @@ func (s *site) serve(p *generatedPool) {
 	s.Pass(max(0, p.end().Time().Sub(s.Now())))
 }
 
-// withInstanceIDs returns the same tasks for Seatkeeper's own seats, each with an instance ID.
-func (p *generatedPool) withInstanceIDs() *generatedPool {
-	own := &generatedPool{kind: p.kind, days: p.days, need: p.need, seats: p.seats, start: lease.DateOf(sunday)}
-	for i, e := range p.events {
-		e.task.job = cmp.Or(e.task.job, fmt.Sprint("task", i))
-		e.at += own.start - p.start
-		own.events = append(own.events, e)
-	}
-	return own
-}
-
 // advice is the sum of the rows of a generatedPool.
 type advice struct {
 	seats, low, high int
@@ -477,8 +477,8 @@ func (s *site) adviceFor(p *generatedPool) (a advice) {
 	return a
 }
 
-// checkAdvice compares the advice for a pool with its true need. It reports whether the advice was right only with instance IDs.
-func (s *site) checkAdvice(p *generatedPool) (neededIDs bool) {
+// checkAdvice compares the advice for a pool with its true need. It reports whether only the range had the true need.
+func (s *site) checkAdvice(p *generatedPool) (undecidable bool) {
 	a := s.adviceFor(p)
 	describe := func() string {
 		return fmt.Sprintf("%s, %d logs, %d days, %d seats: needs %d; recommended %d (%d to %d)", p.kind.name, len(p.logs), p.days, p.seats, p.need, a.seats, a.low, a.high)
@@ -509,18 +509,11 @@ func (s *site) checkAdvice(p *generatedPool) (neededIDs bool) {
 	case p.kind.unambiguous && a.low != a.high:
 		s.t.Errorf("%s: a range for unambiguous records", describe())
 	case contains(a.seats, a.seats):
-	case !strings.Contains(a.warnings, "--instance-id"):
-		s.t.Errorf("%s: the recommendation is wrong, and the row names no setting", describe())
+	case p.logs == nil || !p.kind.jobs:
+		s.t.Errorf("%s: the recommendation is wrong", describe())
+	case !strings.Contains(a.warnings, "separate jobs") || strings.Contains(a.warnings, "--instance-id"):
+		s.t.Errorf("%s: the row must give its range, and name no setting that a log cannot have: %s", describe(), a.warnings)
 	default:
-		own := p.withInstanceIDs()
-		withIDs := newEmptySite(s.t)
-		withIDs.serve(own)
-		withIDs.maintain()
-		a = withIDs.adviceFor(own)
-		s.t.Log("with instance IDs:", describe())
-		if !contains(a.seats, a.seats) {
-			s.t.Errorf("%s: the recommendation is wrong even with instance IDs", describe())
-		}
 		return true
 	}
 	return false

@@ -138,10 +138,15 @@ func (s *survey) find(p *hv1.Pool) *featureUse {
 
 func sourceOf(f *featureUse) *hv1.Pool { return f.source }
 
-// logged returns the periods that debug logs cover for a feature. A log counts only if its records would count toward it.
+// logged returns the periods that debug logs cover for a feature. A log counts only if its records would count toward it, and if
+// its daemon is known to have the feature.
 func (s *survey) logged(r reader, f *featureUse) history.Ranges {
 	all := s.features[tenantFeature{f.source.Tenant, f.source.Feature}]
 	unseen := !slices.Contains(all, f)
+	covers := func(listed []string) bool {
+		sameDaemon := f.source.Vendor != lease.UnknownVendor && (unseen || len(listed) == 0 || f.all.used())
+		return sameDaemon || slices.Contains(listed, f.source.Feature)
+	}
 	return r.Logged(func(log *hv1.Pool) bool {
 		if unseen {
 			sameServer := f.source.Server == "" || history.SameServer(f.source.Server, cmp.Or(log.Server, log.Host, f.source.Server))
@@ -149,7 +154,7 @@ func (s *survey) logged(r reader, f *featureUse) history.Ranges {
 		}
 		i := history.FindServer(all, sourceOf, log)
 		return i >= 0 && all[i] == f
-	})
+	}, covers)
 }
 
 // rulesOf returns the rules for a replay of some features of the same name. A feature without a license, such as one that

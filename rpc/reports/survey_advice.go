@@ -74,7 +74,7 @@ func (x *row) recommend(need plan.Recommendation) {
 // observe finds the time for which a pool has data.
 func (s *survey) observe(x *row, r reader, c history.Coverage, period history.Range) error {
 	f := x.feature
-	gaps, err := r.GapsOf(f.source, c.External)
+	gaps, err := r.GapsOf(f.source, c.Polled)
 	var served, logged history.Ranges
 	if history.External(f.source) || f.logged() || x.SeatsUnknown {
 		logged = s.logged(r, f)
@@ -87,6 +87,7 @@ func (s *survey) observe(x *row, r reader, c history.Coverage, period history.Ra
 				served = served.With(history.Dates(g.From, g.To))
 			}
 		}
+		uncovered = uncovered.Without(logged)
 		x.LowerBound = float64(uncovered.Length()) > notableShare*float64(uncovered.Union(logged).Within(period).Length())
 	} else if !x.SeatsUnknown {
 		served = x.use.licensedTime(period)
@@ -156,8 +157,10 @@ func (s *survey) measure(x *row) {
 	x.checkDenials()
 	if seats, matters := u.need.SeatsIfShared(s.target); matters {
 		x.need.Low = min(x.need.Low, seats)
-		x.warn("The need for %s is %d if each session takes a seat, and %d if the sessions of one user on one host share a seat. Look for DUP_GROUP in the license, "+
-			"and import the log again with --replace and --share %s=user+host or --share %[4]s=none.", x.Feature, x.need.Seats, seats, x.Vendor)
+		// The recommendation counts each session, so its saving holds in both readings.
+		x.remark("The need for %s is %d if each session takes a seat, and %d if one user's sessions on a host share one (DUP_GROUP in the license). "+
+			"Repeat the import with its options, --replace and --share %s=user+host or --share %[4]s=none, and set a mirror's mirror.debug_log_sharing.",
+			x.Feature, x.need.Seats, seats, x.Vendor)
 	}
 }
 
@@ -165,30 +168,35 @@ func (s *survey) measure(x *row) {
 func (x *row) checkDenials() {
 	u := x.use
 	if x.need.Low < x.need.High {
-		x.remarks = append(x.remarks, fmt.Sprintf("The need for %s is %d if the repeated attempts from one user and host were retries, and %d if they were separate jobs. "+
-			"An instance ID for each job (--instance-id) settles this, but a debug log has none.", x.Feature, x.need.Low, x.need.High))
+		remedy := "An instance ID for each job (--instance-id) settles this."
+		if x.feature.logged() {
+			remedy = "A debug log cannot tell, so ask the users in seatkeeper denials whether they ran jobs in parallel."
+		}
+		x.remark("The need for %s is %d if the repeated attempts from one user and host were retries, and %d if they were separate jobs. %s",
+			x.Feature, x.need.Low, x.need.High, remedy)
 	}
 	farAbovePeak := func(seats int) bool {
 		peak := max(int(u.peak), 1)
 		return seats >= manyTimes*peak && seats >= peak+manyTimes
 	}
 	if farAbovePeak(x.need.Seats) {
-		x.warn("The need of %d seats is several times the peak of %d. It is an estimate from the requests that got no seat.", x.need.Seats, u.peak)
+		x.warn("The need of %d seats is several times the peak of %d. It is an estimate from the requests for %s that got no seat.", x.need.Seats, u.peak, x.Feature)
 	}
 	for user, n := range u.shortagesOf {
 		if (farAbovePeak(x.need.High) || u.shortages >= manyDenials) && 2*n > u.shortages {
-			x.remarks = append(x.remarks, fmt.Sprintf("The user %q caused %d of the %d denials. If that was a runaway program, exclude the user or the period.", user, n, u.shortages))
+			x.remark("The user %q caused %d of the %d denials. If that was a runaway program, exclude the user or the period.", user, n, u.shortages)
 		}
 	}
 }
 
-// addRemarks adds the remarks of a row's pools to its warnings. Call it once the saving is known, because other warnings
-// withhold the saving.
+func (x *row) remark(format string, args ...any) {
+	x.remarks = append(x.remarks, fmt.Sprintf(format, args...))
+}
+
+// addRemarks adds a row's remarks to its warnings. Call it once the saving is known, because other warnings withhold the saving.
 func (x *row) addRemarks() {
-	for _, p := range x.pools() {
-		for _, text := range p.remarks {
-			x.warn("%s", text)
-		}
+	for _, text := range x.remarks {
+		x.warn("%s", text)
 	}
 }
 

@@ -29,6 +29,8 @@ func (s *survey) combine(x *row) {
 	x.HoursWaited = busiest.HoursWaited
 	x.HoursAtCapacity = busiest.HoursAtCapacity
 	x.observed = busiest.observed
+	x.remarks = busiest.remarks
+	decider := slices.MaxFunc(decisive, func(a, b part) int { return a.bundled(x.needOf(a).Seats) - b.bundled(x.needOf(b).Seats) })
 	for _, p := range decisive {
 		seats := func(n int) int {
 			if p.PaidBy == "" && x.licensed > 0 { // the seats that are bought separately cover the rest
@@ -48,7 +50,9 @@ func (s *survey) combine(x *row) {
 			x.withheld = cmp.Or(x.withheld, p.withheld)
 		}
 		for _, text := range p.Warnings {
-			x.warn("%s", text)
+			if p == decider || p.withheld != "" {
+				x.warn("%s", text)
+			}
 		}
 	}
 	var users big.Int

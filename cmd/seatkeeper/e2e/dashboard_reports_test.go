@@ -351,7 +351,7 @@ func TestDashboardShowsTheDataBehindEachLicenseRenewalRecommendation(t *testing.
 	p.setDisplay(1440, 900, false)
 	p.do(chromedp.Navigate(ui + "#renewal"))
 	p.waitForCell("Pools", "cad acme · 27000@eu", "Recommended", "7")
-	p.waitForCell("Pools", "cad acme · 27000@us", "Recommended", "6–8")
+	p.waitForCell("Pools", "cad acme · 27000@us", "Recommended", "~6")
 	p.waitForCell("Pools", "cad acme · 27000@us", "Waits", "40 (12.5 h)")
 	p.waitForCell("Pools", "sim", "Recommended", "90 see the warning")
 	p.waitForCell("Pools", "sim", "Warning", runaway.Warnings[0])

@@ -35,7 +35,7 @@ function recommendation(p) {
   if (p.paid_by) return `see ${p.paid_by}`;
   const { recommended, recommended_low: low = 0, recommended_high: high = 0 } = p;
   if (recommended === undefined) return UNKNOWN;
-  if (low < high) return `${number(low)}–${number(high)}`;
+  if (low < high) return `~${number(recommended)}`;
   return `${p.lower_bound && !p.warnings.length ? '≥ ' : ''}${number(recommended)}`; // with a warning, it may also be too high
 }
 

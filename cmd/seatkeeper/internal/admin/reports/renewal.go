@@ -41,8 +41,9 @@ The default period is the last 365 days. The columns include:
     DAYS      days of the period for which the row has data
     WAITS     requests that waited in the queue; HRS_WAITED is their total wait
 
-A row needs 21 days of data for a recommendation. RENEW is a range if retries
-cannot be told from separate jobs. A row with a warning has no saving.
+A row needs 21 days of data for a recommendation. If the records can be read in
+several ways, RENEW is the likely number with a "~", and a note gives the range.
+A row has no saving if a warning puts the recommendation itself in doubt.
 
 Costs appear once you have entered prices with "seatkeeper price". --cost-by
 divides each month's cost in proportion to the seat time that was used.`,
@@ -144,7 +145,9 @@ func (v *renewal) printReport(rows [][]any, draw func(*cli.Table)) error {
 }
 
 func drawNote(t *cli.Table, format string, args ...any) {
-	t.Text("%s", ansi.Wordwrap(cli.Printable(fmt.Sprintf(format, args...)), noteWidth, ""))
+	const hyphen = "\u2011" // Wordwrap would break an option at an ordinary one
+	text := strings.ReplaceAll(cli.Printable(fmt.Sprintf(format, args...)), "-", hyphen)
+	t.Text("%s", strings.ReplaceAll(ansi.Wordwrap(text, noteWidth, ""), hyphen, "-"))
 }
 
 func (v *renewal) priced() bool {
@@ -211,7 +214,9 @@ func (v *renewal) cells(p *pb.RenewalPool) poolCells {
 		c.cost = amount(p.AnnualCost, "")
 	}
 	ranged := p.GetRecommendedLow() < p.GetRecommendedHigh()
-	if ranged && v.isTable() {
+	if ranged && v.isTable() && (v.a.Width > 0 || cli.IsTerminal(v.a.Stdout)) { // scripts read the range
+		c.recommended = fmt.Sprint("~", p.GetRecommended())
+	} else if ranged && v.isTable() {
 		c.recommended = fmt.Sprintf("%d..%d", p.GetRecommendedLow(), p.GetRecommendedHigh())
 	}
 	if p.LowerBound && v.isTable() {

@@ -34,9 +34,9 @@ func TestRenewalTableHasOneRowForEachPurchase(t *testing.T) {
 	_, csv, _ := h.run(t, "usage renewal -o csv")
 
 	// The response lacks the row that pays for mesh, so mesh must keep its own.
-	const purchases = `\nFEATURE .*\nmesh .*\nProfessional .* 6\.\.9 .*\nStandard .*\nunits .*\nWarning for Standard: Sessions may share seats\.\n`
-	for _, out := range []string{onTerminal, piped} {
-		if !regexp.MustCompile(purchases).MatchString(out) || strings.Count(out, "may share seats") != 1 || strings.Count(out, "Warning for cam: One user") != 1 {
+	const purchases = `\nFEATURE .*\nmesh .*\nProfessional .* RENEW .*\nStandard .*\nunits .*\nWarning for Standard: Sessions may share seats\.\n`
+	for renew, out := range map[string]string{"~6": onTerminal, `6\.\.9`: piped} {
+		if !regexp.MustCompile(strings.Replace(purchases, "RENEW", renew, 1)).MatchString(out) || strings.Count(out, "may share seats") != 1 || strings.Count(out, "Warning for cam: One user") != 1 {
 			t.Errorf("want one row for each purchase, and each warning once:\n%s", out)
 		}
 	}
@@ -46,5 +46,14 @@ func TestRenewalTableHasOneRowForEachPurchase(t *testing.T) {
 	}
 	if len(featureRows.FindAllString(piped, -1)) != 2 || strings.Count(csv, "\n") != 7 {
 		t.Errorf("a script must still find the rows of features:\n%s%s", piped, csv)
+	}
+}
+
+func TestRenewalNotesAreNotWrappedInsideAnOption(t *testing.T) {
+	warning := strings.Repeat("x", 95) + " with --replace"
+	h := &historyServer{renewal: &pb.RenewalResponse{From: "2026-01-01T00:00:00Z", To: "2026-12-26T00:00:00Z", Coverage: &pb.Coverage{},
+		Notes: []string{strings.Repeat("y", 14) + warning}}}
+	if _, out, _ := h.run(t, "usage renewal"); !strings.Contains(out, "--replace") {
+		t.Error(out)
 	}
 }
