@@ -100,6 +100,9 @@ func Verify(file []byte, trustedKeys []string) (lease.License, error) {
 	text = strings.TrimLeft(text, "\n")
 	document = strings.TrimLeft(document, "\n")
 	sig, err := open(document, sigs, trusted)
+	if CodeOf(err) == BadSignature && !strings.HasPrefix(document, formatName) && strings.Contains(document, "\n"+formatLine+"\n") {
+		return lease.License{}, failf(BadSignature, "text before the license: remove everything above the line %q", formatLine)
+	}
 	if CodeOf(err) == BadSignature && recoded {
 		return lease.License{}, failf(BadSignature, "the file was saved in an encoding other than UTF-8 after %s signed it, and its text has changed: get an unmodified copy from its vendor", sig.key())
 	}

@@ -322,3 +322,18 @@ func TestTwoLicensesInOneFileAreToldApartFromStrayText(t *testing.T) {
 		t.Errorf("stray text: %v", err)
 	}
 }
+
+func TestTextAboveALicenseIsToldApartFromAChange(t *testing.T) {
+	signer, verifier := keyPair(t, "acme")
+	file := string(signed(t, sample, signer))
+	for text, want := range map[string]string{
+		"Dear customer,\n\n" + file:                             `remove everything above the line "seatkeeper-license/1"`,
+		"\n" + strings.Replace(file, "count: 2", "count: 3", 1): "the file was changed",
+	} {
+		_, err := Verify([]byte(text), []string{verifier})
+		wantCode(t, err, BadSignature)
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
