@@ -49,6 +49,11 @@ func Parse(data []byte) (*File, error) {
 	if len(t.ignored) > 0 {
 		f.Notes = append(f.Notes, "ignored columns: "+strings.Join(t.ignored, ", "))
 	}
+	for _, header := range t.header.cells {
+		if _, hasPrice := t.columns[Price]; hasPrice && affectsPrice(header) {
+			f.Warnings = append(f.Warnings, fmt.Sprintf("the yearly price may be wrong, because the column %.40q was ignored: check that each price is what you pay for one year", header))
+		}
+	}
 	var products, totals []record
 	for i, r := range t.records {
 		if t.isTotal(r, i == len(t.records)-1) {

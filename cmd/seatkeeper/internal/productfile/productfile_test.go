@@ -199,3 +199,37 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestEndDateIsTheRenewalDateUnlessAnotherColumnIs(t *testing.T) {
+	for text, want := range map[string]string{
+		"product,seats,End date\na,1,2027-03-31":                        "a[a] 1x 2027-03-31",
+		"product,END_DATE,Expiry\na,2029-12-31,2027-03-31":              "a[a] 2027-03-31",
+		"product,Renewal end date,Renewal\na,2029-12-31,2027-03-31":     "a[a] 2027-03-31",
+		"product,seats,Start date,End user,End\na,1,2026-04-01,ann,top": "a[a] 1x",
+	} {
+		if got := describe(text); got != want {
+			t.Errorf("%q: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestColumnForATermDiscountOrMaintenanceWarnsThatTheYearlyPriceMayBeWrong(t *testing.T) {
+	for headers, warns := range map[string]bool{
+		"Unit price,Term (months)":   true,
+		"Unit price,CONTRACT_YEARS":  true,
+		"Unit price,Discount %":      true,
+		"Total cost,Maintenance fee": true,
+		"Unit price,Terminal":        false,
+		"Order,Discount":             false, // the file has no price
+	} {
+		f, err := Parse([]byte("product,seats," + headers + "\na,1,900,36"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, last, _ := strings.Cut(headers, ",")
+		got := strings.Join(f.Warnings, "; ")
+		if warns != (got != "") || warns && !(strings.Contains(got, "yearly price may be wrong") && strings.Contains(got, last)) {
+			t.Errorf("%s: warnings %q", headers, got)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"unicode"
@@ -48,9 +49,22 @@ var headerWords = []struct{ names, qualifiers string }{
 	Currency: {"currency währung devise moneda valuta", "code"},
 }
 
+func wordsOf(header string) []string {
+	return strings.FieldsFunc(strings.ToLower(header), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+}
+
+// affectsPrice reports whether a header is that of a contract's term, a discount or maintenance.
+func affectsPrice(header string) bool {
+	names := strings.Fields("term duration months years discount maintenance")
+	return slices.ContainsFunc(wordsOf(header), func(word string) bool { return slices.Contains(names, word) })
+}
+
 // columnOf returns the meaning of a header. A lower rank is a better match.
 func columnOf(header string) (c Column, rank int, ok bool) {
-	words := strings.FieldsFunc(strings.ToLower(header), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	words := wordsOf(header)
+	if slices.Equal(words, []string{"end", "date"}) {
+		return Renewal, math.MaxInt, true // a contract can end long after its next renewal
+	}
 	for c, known := range headerWords {
 		names := strings.Fields(known.names)
 		rank := slices.IndexFunc(names, func(name string) bool { return slices.Contains(words, name) })
