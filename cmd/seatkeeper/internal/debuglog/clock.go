@@ -20,6 +20,10 @@ type clock struct {
 
 // advance returns the time of the next line.
 func (c *clock) advance(l *line) time.Time {
+	if !l.stamp.IsZero() {
+		c.now = l.stamp
+		return c.now
+	}
 	if !l.date.IsZero() {
 		c.now = c.resolve(l.date.Add(l.clock))
 		return c.now
@@ -37,13 +41,16 @@ func (c *clock) advance(l *line) time.Time {
 	return c.now
 }
 
+// local returns the local time of t as if it were UTC.
+func (c *clock) local(t time.Time) time.Time {
+	_, offset := t.In(c.zone).Zone()
+	return t.UTC().Add(time.Duration(offset) * time.Second)
+}
+
 // resolve converts a local time that is given as if it were UTC. When daylight saving time ends, an hour occurs twice. The
 // result is then the first occurrence, unless the log has passed it.
 func (c *clock) resolve(local time.Time) time.Time {
-	offsetAt := func(t time.Time) time.Duration {
-		_, seconds := t.In(c.zone).Zone()
-		return time.Duration(seconds) * time.Second
-	}
+	offsetAt := func(t time.Time) time.Duration { return c.local(t).Sub(t) }
 	before, after := offsetAt(local.Add(-day)), offsetAt(local.Add(day))
 	early, late := local.Add(-before), local.Add(-after)
 	if before != after && offsetAt(late) == after && (offsetAt(early) != before || c.now.Sub(early) > jitter) {

@@ -2,6 +2,7 @@ package debuglog
 
 import (
 	"bufio"
+	"cmp"
 	"compress/gzip"
 	"errors"
 	"fmt"
@@ -87,7 +88,7 @@ const dateRemedy = "set its modification time to the date and time of its last l
 func (f *file) findStart(zone *time.Location) error {
 	// The lines before the first date get dates from an arbitrary day on.
 	epoch := time.Unix(0, 0).UTC()
-	relative := clock{zone: time.UTC}
+	relative, actual := clock{zone: time.UTC}, clock{zone: zone}
 	var first, date time.Time
 	var rlm bool
 	err := eachLine(f.contents(), nil, func(text string, _ bool) error {
@@ -95,6 +96,13 @@ func (f *file) findStart(zone *time.Location) error {
 		if !ok {
 			rlm = rlm || rlmLine.MatchString(text)
 			return nil
+		}
+		if first.IsZero() {
+			actual.now = l.stamp // decides an hour that occurs twice
+		}
+		if !l.stamp.IsZero() {
+			local := actual.local(l.stamp)
+			l = line{date: local.Truncate(day), clock: local.Sub(local.Truncate(day))}
 		}
 		date = l.date
 		l.date = time.Time{}
@@ -116,23 +124,21 @@ func (f *file) findStart(zone *time.Location) error {
 	case first.IsZero():
 		return errNoLines
 	default:
-		modified := f.info.ModTime()
-		_, offset := modified.In(zone).Zone()
-		local := modified.UTC().Add(time.Duration(offset) * time.Second)
+		local := actual.local(f.info.ModTime())
 		midnight := local.Add(-relative.now.Sub(relative.now.Truncate(day)))
 		date = midnight.Round(day)
 		if midnight.Sub(date).Abs() > jitter {
 			return errNoDate
 		}
 	}
-	f.first = (&clock{zone: zone}).resolve(date.Add(first.Sub(relative.now.Truncate(day))))
+	f.first = actual.resolve(date.Add(first.Sub(relative.now.Truncate(day))))
 	return nil
 }
 
 // parseDated is like parseLine, but rejects a date in the future, which would hide all lines after it.
 func parseDated(text string) (line, bool) {
 	l, ok := parseLine(text)
-	return l, ok && (l.date.IsZero() || time.Until(l.date) < 2*day)
+	return l, ok && cmp.Or(l.stamp, l.date).Before(time.Now().Add(2*day))
 }
 
 // eachLine visits the lines of a log, which may be compressed with gzip. It converts them to UTF-8, and cuts off lines that

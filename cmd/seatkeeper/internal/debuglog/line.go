@@ -38,6 +38,8 @@ type line struct {
 	// clock is the local time of day. date is the local date as midnight in UTC, or zero if the line has no date.
 	clock time.Duration
 	date  time.Time
+	// stamp is the time with which "lmgrd -datestamp" begins a line, or zero. It takes precedence over clock and date.
+	stamp time.Time
 	// vendor is the vendor daemon that the line is about. server is the host that lmgrd started on.
 	vendor, server string
 	holder
@@ -58,8 +60,9 @@ const otherReason = string(decode.OtherReason)
 // is a malformed usage or TIMESTAMP line, or an unknown kind of usage line.
 func parseLine(text string) (l line, ok bool) {
 	first, rest := cutWord(text)
-	l.date = parseDate(first)
-	if !l.date.IsZero() {
+	if l.stamp = parseStamp(first); !l.stamp.IsZero() {
+		first = l.stamp.Format(time.TimeOnly)
+	} else if l.date = parseDate(first); !l.date.IsZero() {
 		first, rest = cutWord(rest)
 	}
 	daemon, message := cutWord(rest)
@@ -120,6 +123,19 @@ func parseClock(text string) (time.Duration, bool) {
 
 // firstYear rejects dates from before FlexNet existed, which come from a clock that was not set.
 const firstYear = 1988
+
+// parseStamp returns zero if the text is not an ISO 8601 time with an offset.
+func parseStamp(text string) time.Time {
+	if !strings.Contains(text, "T") {
+		return time.Time{}
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700"} {
+		if t, err := time.Parse(layout, text); err == nil && t.Year() >= firstYear {
+			return t.Truncate(time.Second)
+		}
+	}
+	return time.Time{}
+}
 
 // parseDate returns zero if the text is not a date.
 func parseDate(text string) time.Time {

@@ -37,9 +37,9 @@ Periods that were imported before are skipped, so you can repeat the command
 when the log has grown. Where a log covers a mirrored server, reports use the
 log instead of the mirror's polls, so no checkout counts twice.
 
-A debug log has local times and does not state its time zone. If the server is
-in another zone than this host, set --zone. Check the result with --dry-run
-first. To undo an import, run "seatkeeper usage imports remove".`,
+A debug log states its time zone only if lmgrd runs with -datestamp. Otherwise,
+set --zone if the server is in another zone than this host. Check the result
+with --dry-run first. To undo an import, run "seatkeeper usage imports remove".`,
 		Example: `  seatkeeper usage import /var/log/flexlm/lmgrd.log*
   seatkeeper usage import lmgrd.log --zone America/Chicago --server 27000@lic2 --dry-run
   seatkeeper usage import lmgrd.log --share acme=user+host --share acme:solver=none`,
