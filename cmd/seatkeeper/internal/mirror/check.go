@@ -43,8 +43,9 @@ After the lines, it lists each pool with its holders, server, vendor, version,
 expiry, reserved seats and queued requests.
 
 Exits with 1 if a line is not understood, if the report says that a server or
-vendor daemon is down, or if the report is empty or unusable. Exits with the
-usual codes if the cluster is unreachable or refuses the access token.`,
+vendor daemon is down, or if the report is empty or unusable. If the format is
+set to list, an empty report causes at most a warning. Exits with the usual
+codes if the cluster is unreachable or refuses the access token.`,
 		Example: `  seatkeeper mirror check --config mirror.yaml
   lmstat -a | seatkeeper mirror check -`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Query, cli.OwnSettings),
@@ -69,6 +70,12 @@ usual codes if the cluster is unreachable or refuses the access token.`,
 			}
 			if guessed := len(args) > 0 && format == ""; guessed && parseErr == nil && len(r.Lines) == 0 {
 				return errors.New("the report is empty; if it is a list with no seats in use, add --format list")
+			}
+			if parseErr == nil && len(r.Pools) == 0 && len(a.Cfg.Mirror.Features) == 0 {
+				a.Warnf("without mirror.features, a mirror treats this report as a failed poll, because %v", errEmptyList)
+			}
+			for _, text := range r.Warnings {
+				a.Warnf("%s", text)
 			}
 			if err := cmp.Or(parseErr, incomplete(r)); err != nil || len(args) > 0 {
 				return err

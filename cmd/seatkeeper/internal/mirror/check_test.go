@@ -2,6 +2,7 @@ package mirror_test
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -68,5 +69,36 @@ func TestMirrorCheckCommandFailsForAnIncompleteLmstatReport(t *testing.T) {
 	}
 	if code, _, stderr := check(t, "", "--format", "list"); code != 0 {
 		t.Errorf("a list with no seats in use: exit code %d: %s", code, stderr)
+	}
+}
+
+func TestMirrorCheckCommandWarnsOfAnEmptyListUnlessFeaturesAreConfigured(t *testing.T) {
+	features := clitest.WriteFile(t, "mirror.yaml", "mirror: {features: [flow]}")
+	for _, text := range []string{"", "# no server answered\n"} {
+		if code, _, stderr := check(t, text, "--format", "list"); code != 0 || !strings.Contains(stderr, "the list is empty") {
+			t.Errorf("%q: exit code %d, want 0 and a warning: %s", text, code, stderr)
+		}
+		if code, _, stderr := check(t, text, "--format", "list", "--config", features); code != 0 || stderr != "" {
+			t.Errorf("%q with mirror.features: exit code %d: %s", text, code, stderr)
+		}
+	}
+}
+
+func TestMirrorCheckCommandWarnsOfEachCountThatItLowers(t *testing.T) {
+	const total, use = "the total of units was lowered to 1000000", "the seats in use of units were lowered to 1000000"
+	for text, want := range map[string][]string{
+		"total units 1000000\nann ws1 units 1000000":                                                                            nil,
+		"total units 1000003\nann ws1 units 15000":                                                                              {total},
+		"total units 600000\ntotal units 600000":                                                                                {total},
+		"total units 99999999999999999999\ntotal units 99999999999999999999":                                                    {total},
+		"total units 2500000\nann ws1 units 900000\nbob ws2 units 400000":                                                       {total, use},
+		"ann ws1 units 1000001":                                                                                                 {use},
+		"Users of units:  (Total of 2000000 licenses issued;  Total of 0 licenses in use)":                                      {total},
+		"acme license pool status on lic2 (port 5054)\nunits v1.0\ncount: 2000000, # reservations: 0, inuse: 0, exp: permanent": {total},
+	} {
+		code, _, stderr := check(t, text)
+		if code != 0 || strings.Count(stderr, "lowered") != len(want) || slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(stderr, w) }) {
+			t.Errorf("%q: exit code %d, want 0 and %q: %s", text, code, want, stderr)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -27,6 +28,9 @@ const (
 	// clusterProblem is the key of the alarm about an update that the cluster has refused.
 	clusterProblem = "cluster"
 )
+
+// errEmptyList applies only without mirror.features, because a list need not mention a configured feature that is unused.
+var errEmptyList = errors.New("the list is empty: check that the license server is up, and that the command prints `total FEATURE COUNT` for each feature")
 
 // settings configures one process of a mirror.
 type settings struct {
@@ -58,6 +62,8 @@ type process struct {
 	stored          storedPools
 	wantReport      bool
 	unsent          *observation
+	// warned has the warnings of the previous report. They are not alarms, because nobody could clear them.
+	warned []string
 
 	mu       sync.Mutex
 	problems map[string]string
@@ -124,6 +130,9 @@ func (p *process) observe(ctx context.Context) *observation {
 	if err == nil {
 		o.Report, o.err = report.Parse(p.format, data, time.Now())
 	}
+	if o.err == nil && len(o.Pools) == 0 && len(p.features) == 0 {
+		o.err = errEmptyList
+	}
 	return o
 }
 
@@ -132,6 +141,12 @@ func (p *process) noteReport(o *observation) {
 		p.setProblem(lease.ReportProblem, o.err.Error())
 		return
 	}
+	for _, text := range o.Warnings {
+		if !slices.Contains(p.warned, text) {
+			p.logger.Warn(text)
+		}
+	}
+	p.warned = o.Warnings
 	var down []string
 	for _, f := range o.Failures {
 		down = append(down, strings.TrimPrefix(f.Server+": "+f.Text, ": "))

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -365,6 +366,36 @@ func TestJobDoesNotBlockTheQueueWhileItWaitsForSeatsHeldOutsideSeatkeeper(t *tes
 		}
 		if s.cancel("small"); s.Apply(large).Refusal != nil {
 			t.Error("the large job still waits")
+		}
+	})
+}
+
+func TestEmptyListIsAFailedPollUnlessFeaturesAreConfigured(t *testing.T) {
+	withSite(t, 5, func(t *testing.T, s *site) {
+		list := mutableReport("total flow 5\nann ws1 flow 1")
+		s.start(withMutableReport(list))
+		list.Store(new(""))
+		pass(stale + every)
+		s.want("ann", 0, "the mirror has no current report: the list is empty")
+		list.Store(new("total flow 5"))
+		pass(every)
+		s.want("", 5)
+	})
+}
+
+func TestMirrorLogsALoweredCountOnceAndNotAtEveryPoll(t *testing.T) {
+	withSite(t, 5, func(t *testing.T, s *site) {
+		var log strings.Builder
+		list := mutableReport("total units 2500000")
+		stop := s.start(withMutableReport(list), func(c *settings) { c.logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		pass(3 * every)
+		list.Store(new("total units 2500000\nann ws1 units 900000\nbob ws2 units 400000"))
+		pass(3 * every)
+		stop()
+		for _, want := range []string{"the total of units was lowered", "the seats in use of units were lowered"} {
+			if n := strings.Count(log.String(), want); n != 1 {
+				t.Errorf("%q was logged %d times:\n%s", want, n, &log)
+			}
 		}
 	})
 }

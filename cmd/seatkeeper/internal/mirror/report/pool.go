@@ -46,9 +46,16 @@ func (d *drafts) get(k poolKey) *draft {
 
 func (r *Report) addPools(all []*draft) {
 	for _, d := range all {
-		d.Total, d.inUse = min(d.Total, lease.MaxCount), min(d.inUse, lease.MaxCount)
+		d.Total = r.limit(d.Total, "the total of %s was", d.Feature)
+		d.inUse = r.limit(d.inUse, "the seats in use of %s were", d.Feature)
+		for i := range d.Queue {
+			d.Queue[i].Count = r.limit(d.Queue[i].Count, "a queued request for %s was", d.Feature)
+		}
 		d.Ends = mergeEnds(d.Ends, d.Total)
 		d.Reservations = mergeReservations(d.Reservations)
+		for i := range d.Reservations {
+			d.Reservations[i].Seats = r.limit(d.Reservations[i].Seats, "a reservation of %s was", d.Feature)
+		}
 		d.Holders = dropSharedSeats(d.Holders, d.inUse)
 		if rest := d.inUse - d.InUse(); rest > 0 {
 			d.Holders = append(d.Holders, Holder{User: Unlisted, Count: rest})
@@ -56,6 +63,14 @@ func (r *Report) addPools(all []*draft) {
 		identify(d.Holders)
 		r.Pools = append(r.Pools, d.Pool)
 	}
+}
+
+// limit lowers a count to the cluster's limit, with a warning that begins with the formatted subject.
+func (r *Report) limit(count int, subject, feature string) int {
+	if count > lease.MaxCount {
+		r.Warnings = append(r.Warnings, fmt.Sprintf(subject+" lowered to %d, which is the most that a pool can have", feature, lease.MaxCount))
+	}
+	return min(count, lease.MaxCount)
 }
 
 func (d *draft) addSeats(seats int, e expiry) {
@@ -104,7 +119,7 @@ func mergeReservations(all []Reservation) (merged []Reservation) {
 	for _, r := range all {
 		owner := Reservation{Type: r.Type, Name: r.Name}
 		if i, ok := index[owner]; ok {
-			merged[i].Seats = min(merged[i].Seats+r.Seats, lease.MaxCount)
+			merged[i].Seats += r.Seats
 		} else if r.Seats > 0 {
 			index[owner], merged = len(merged), append(merged, r)
 		}

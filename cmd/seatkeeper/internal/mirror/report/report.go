@@ -43,6 +43,8 @@ type Report struct {
 	Failures []Failure `json:"failures"`
 	// Lines describes how each non-empty line was interpreted.
 	Lines []Line `json:"lines"`
+	// Warnings names the counts that were lowered to the cluster's limit.
+	Warnings []string `json:"-"`
 }
 
 // Failure is a server or vendor daemon that the report says is down or unreachable, so that its pools are absent. One

@@ -116,7 +116,7 @@ func (p *rlmstat) addPool(key poolKey, count, reserved, inUse int, e expiry) (Fa
 	pool := p.pools.get(key)
 	pool.addSeats(count+reserved, e)
 	pool.inUse += inUse
-	pool.Reservations = []Reservation{{Seats: min(pool.Reserved()+reserved, lease.MaxCount)}}
+	pool.Reservations = []Reservation{{Seats: pool.Reserved() + reserved}}
 	key.version = ""
 	if other := p.highest[key]; other == nil || lease.CompareVersions(pool.Version, other.Version) > 0 {
 		p.highest[key] = pool

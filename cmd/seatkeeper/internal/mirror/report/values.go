@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -43,10 +44,11 @@ func digest(s string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// number parses digits that a pattern has matched. An empty string is parsed as 0.
+// number parses digits that a pattern has matched. An empty string is parsed as 0. The result is small enough for
+// sums not to overflow. addPools applies the cluster's limit.
 func number(digits string) int {
 	n, _ := strconv.Atoi(digits) // on overflow, Atoi returns the largest int
-	return min(n, lease.MaxCount)
+	return min(n, math.MaxInt32)
 }
 
 // validVersion returns v if it is a decimal number, and otherwise the empty string.
