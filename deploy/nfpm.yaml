@@ -94,7 +94,7 @@ contents:
   - {src: deploy/examples/sidecar.yaml, dst: /usr/share/doc/seatkeeper/examples/sidecar.yaml, file_info: {mode: 0644}}
   - {dst: /usr/share/doc/seatkeeper/examples/load-balancers, type: dir}
   - {src: deploy/load-balancers/*, dst: /usr/share/doc/seatkeeper/examples/load-balancers/, file_info: {mode: 0644}}
-  # Job schedulers run these scripts in place. They are not in /usr/share/doc, because minimal systems omit that directory.
+  # Job schedulers and mirrors run these scripts in place. They are not in /usr/share/doc, because minimal systems omit that directory.
   - {dst: /usr/share/seatkeeper, type: dir}
   - {src: deploy/examples/jobs.sh, dst: /usr/share/seatkeeper/jobs.sh, file_info: {mode: 0644}}
   - {dst: /usr/share/seatkeeper/slurm, type: dir}
@@ -105,6 +105,8 @@ contents:
   - {src: deploy/examples/lsf/*, dst: /usr/share/seatkeeper/lsf/, file_info: {mode: 0755}}
   - {dst: /usr/share/seatkeeper/gridengine, type: dir}
   - {src: deploy/examples/gridengine/*, dst: /usr/share/seatkeeper/gridengine/, file_info: {mode: 0755}}
+  - {dst: /usr/share/seatkeeper/mirror, type: dir}
+  - {src: deploy/examples/mirror/*, dst: /usr/share/seatkeeper/mirror/, file_info: {mode: 0755}}
   - {dst: /usr/share/seatkeeper/ci, type: dir}
   - {src: deploy/examples/ci/*, dst: /usr/share/seatkeeper/ci/, file_info: {mode: 0644}}
 scripts:

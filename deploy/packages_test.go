@@ -198,7 +198,7 @@ func TestPackagesHoldExactlyTheExpectedFiles(t *testing.T) {
 			for _, name := range filesIn(t, "load-balancers") {
 				want[manualDir+"/examples/load-balancers/"+name] = "0644"
 			}
-			for folder, mode := range map[string]string{"slurm": "0755", "pbs": "0755", "lsf": "0755", "gridengine": "0755", "ci": "0644"} {
+			for folder, mode := range map[string]string{"slurm": "0755", "pbs": "0755", "lsf": "0755", "gridengine": "0755", "mirror": "0755", "ci": "0644"} {
 				files, _ := filepath.Glob("examples/" + folder + "/*")
 				for _, name := range files {
 					want["usr/share/seatkeeper/"+folder+"/"+filepath.Base(name)] = mode
