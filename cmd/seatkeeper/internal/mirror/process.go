@@ -62,7 +62,7 @@ type process struct {
 	stored          storedPools
 	wantReport      bool
 	unsent          *observation
-	// warned has the warnings of the previous report. They are not alarms, because nobody could clear them.
+	// warned has the warnings of the previous report. They are not alarms, because an operator cannot clear them.
 	warned []string
 
 	mu       sync.Mutex
