@@ -213,3 +213,26 @@ func TestCheckOfAMachineLicenseReadsTheClockRecordButWritesNothing(t *testing.T)
 		}
 	})
 }
+
+func TestUpgradeLateInAPaidTermReplacesItsFile(t *testing.T) {
+	onWorkstation(t, func(t *testing.T, w *workstation) {
+		w.save("a.lic", w.sign("order", "variant: basic", "issued: 2019-03-26", "expiry: 2020-03-25"))
+		w.save("b.lic", w.sign("order", "variant: pro", "version: 2.0", "expiry: 2020-03-25"))
+		if got := w.start().License().Variant; got != "pro" {
+			t.Errorf("the edition is %s", got)
+		}
+	})
+}
+
+func TestMonthlyPurchaseTakesOverWhenARunningTrialEnds(t *testing.T) {
+	onWorkstation(t, func(t *testing.T, w *workstation) {
+		w.save("a.lic", w.sign("demo", append(trial, "variant: demo")...))
+		l := w.start()
+		w.save("b.lic", w.sign("order", "variant: pro", "issued: 2020-03-02", "expiry: 2020-04-01"))
+		w.Advance(time.Minute)
+		w.jump(10 * day)
+		w.wantLicense(l, "demo")
+		w.Advance(time.Minute)
+		w.wantLicense(l, "order")
+	})
+}

@@ -33,18 +33,32 @@ func (l machineLine) replaces(old machineLine) bool {
 	return l.file.ID == old.file.ID && l.laterThan(old) && !bytes.Equal(l.file.Text, old.file.Text)
 }
 
+// followsTrial reports whether a line may take over when a trial ends. A short paid term looks like another trial.
+func (l machineLine) followsTrial(old machineLine) bool {
+	return old.trial() && l.file.Vendor == old.file.Vendor && l.laterThan(old)
+}
+
 // inOrder returns the lines that are not replaced, in the order in which a new seat tries them. Trials of a later version
-// than a paid one come last, and replace nothing.
+// than a paid one come last, and replace nothing. A line that ends together with a paid one of its license is an upgrade.
 func inOrder(lines []machineLine, now lease.Date) []machineLine {
+	type term struct {
+		id  string
+		end lease.Date
+	}
+	paid := map[term]bool{}
 	oldestPaid := ""
 	for _, l := range lines {
-		if !l.trial() && (oldestPaid == "" || lease.CompareVersions(l.Version, oldestPaid) < 0) {
+		if l.trial() {
+			continue
+		}
+		paid[term{l.file.ID, l.Expiry}] = true
+		if oldestPaid == "" || lease.CompareVersions(l.Version, oldestPaid) < 0 {
 			oldestPaid = l.Version
 		}
 	}
 	var first, last []machineLine
 	for _, l := range lines {
-		if l.trial() && oldestPaid != "" && lease.CompareVersions(l.Version, oldestPaid) > 0 {
+		if !paid[term{l.file.ID, l.Expiry}] && oldestPaid != "" && lease.CompareVersions(l.Version, oldestPaid) > 0 {
 			last = append(last, l)
 		} else {
 			first = append(first, l)
@@ -54,7 +68,7 @@ func inOrder(lines []machineLine, now lease.Date) []machineLine {
 }
 
 // forRunning narrows lines that are in order to those to which a seat can move from its own. A seat keeps its edition, and
-// never gets a lower version, unless its file was replaced or a purchase has ended its trial.
+// never gets a lower version, unless its file was replaced or it is on a trial.
 func forRunning(lines []machineLine, own machineLine) []machineLine {
 	var purchases, same, replacing []machineLine
 	for _, l := range lines {
@@ -64,7 +78,7 @@ func forRunning(lines []machineLine, own machineLine) []machineLine {
 			purchases = append(purchases, l)
 		case l.Variant == own.Variant && lease.CompareVersions(l.Version, own.Version) >= 0:
 			same = append(same, l)
-		case l.replaces(own):
+		case l.replaces(own), l.followsTrial(own):
 			replacing = append(replacing, l)
 		}
 	}

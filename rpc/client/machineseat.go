@@ -189,8 +189,8 @@ func (m *machineSeat) moveTo(l machineLine, others []machineLine, wall time.Time
 		end = l.GraceEnd()
 	}
 	renews := func(x machineLine) bool {
-		covers := x.sameProduct(l) && lease.CompareVersions(x.Version, l.Version) >= 0 && x.seats() >= m.item.Count
-		return covers && x.StandingAt(end) <= lease.InGrace
+		covers := x.sameProduct(l) && lease.CompareVersions(x.Version, l.Version) >= 0 || x.followsTrial(l)
+		return covers && x.seats() >= m.item.Count && x.StandingAt(end) <= lease.InGrace
 	}
 	for end != 0 && slices.ContainsFunc(others, renews) {
 		end = others[slices.IndexFunc(others, renews)].GraceEnd()
