@@ -247,3 +247,9 @@ func TestLogNeverOverrulesUseThatAMirrorRecorded(t *testing.T) {
 	s.importLogOf(&other, x.source(), 0)
 	s.eachSource(func() { s.checkReportsAgree([]*thirdPartyServer{x}) })
 }
+
+func TestServerWithoutANameIsSelectedByItsMirror(t *testing.T) {
+	s := runCampus(t, []*thirdPartyServer{{tenant: lease.DefaultTenant, name: "north", format: "list", users: []int{1}},
+		{tenant: lease.DefaultTenant, name: "south", format: "list", users: []int{2}}})
+	s.want("south_0", s.row(&pb.RenewalRequest{Server: "south"}).Feature)
+}

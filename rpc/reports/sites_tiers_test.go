@@ -66,6 +66,9 @@ func TestUnusedProductIsASavingIfTheLogListsItsFeature(t *testing.T) {
 	row := rows["Plastics"]
 	s.want("27000@lic 0 6000 [] 3", row.Server, row.GetRecommended(), row.GetAnnualSaving(), row.Warnings, len(rows))
 	wantWarning(t, rows["Misspelled"].Warnings, "Check their spelling")
+	row = s.buyAll(purchase("Suite", 2, 3000, "other", "elsewhere"))["Suite"]
+	s.want("true", row.AnnualSaving == nil)
+	wantWarning(t, row.Warnings, `"elsewhere", so that feature may be in use`)
 }
 
 // Each tier adds a feature to the one below it. A task needs the features of its tier, so a tier's true need is what its added

@@ -221,7 +221,7 @@ func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, histor
 			s.checkSpelling(x, rows)
 		}
 	}
-	c.External = slices.DeleteFunc(c.External, func(g history.ExternalGap) bool { return !s.selectsServer(g.Server) })
+	c.External = slices.DeleteFunc(c.External, func(g history.ExternalGap) bool { return !s.selectsServer(cmp.Or(g.Server, g.Mirror)) })
 	return s.selected(rows), c, nil
 }
 

@@ -154,11 +154,15 @@ func (s *survey) describeProduct(x, busiest *row) {
 }
 
 // checkSpelling warns if a product lacks a feature that is in no product and is spelled almost like one of its own. A
-// feature without records is not enough for a warning, because a product may list features that nobody uses.
+// feature without records is not enough for a warning, because a product may list features that are never used. But
+// a product is not called unused without a warning if one of its features may be on a server that has no data.
 func (s *survey) checkSpelling(x *row, all []*row) {
 	for _, name := range x.Features {
 		if len(s.features[tenantFeature{x.Tenant, name}]) > 0 {
 			continue
+		}
+		if x.LastUse == "" && len(x.Warnings) == 0 {
+			x.warn("No license, mirror or debug log has its feature %q, so that feature may be in use on another server.", name)
 		}
 		for _, other := range all {
 			candidate := other.feature != nil && other.PaidBy == "" && other.Tenant == x.Tenant && other.Vendor == x.Vendor

@@ -241,7 +241,7 @@ func (x *row) addUnseenPool() *row {
 func (s *survey) selected(rows []*row) []*row {
 	rows = slices.DeleteFunc(rows, func(x *row) bool {
 		named := s.feature == "" || x.Feature == s.feature || slices.Contains(x.Features, s.feature)
-		return x.hidden || !named || !s.selectsServer(x.Server)
+		return x.hidden || !named || !s.selectsServer(cmp.Or(x.Server, x.mirror()))
 	})
 	slices.SortFunc(rows, func(a, b *row) int {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(strings.ToLower(a.Feature), strings.ToLower(b.Feature)),

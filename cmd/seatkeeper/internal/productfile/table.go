@@ -55,7 +55,7 @@ func wordsOf(header string) []string {
 
 // affectsPrice reports whether a header is that of a contract's term, a discount or maintenance.
 func affectsPrice(header string) bool {
-	names := strings.Fields("term duration months years discount maintenance")
+	names := strings.Fields("term duration length period months years discount maintenance maint")
 	return slices.ContainsFunc(wordsOf(header), func(word string) bool { return slices.Contains(names, word) })
 }
 
