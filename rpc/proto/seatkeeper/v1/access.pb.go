@@ -599,9 +599,12 @@ type TokenListResponse struct {
 	// The access tokens, oldest first.
 	Tokens []*AccessToken `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
 	// The number of older tokens that `newest` has left out.
-	Omitted       uint32 `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Omitted uint32 `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	// The number of users who have a valid access token without a tenant that the caller cannot manage. Such a token can
+	// act in every tenant, and only an admin can list and revoke it. Tokens that are not restricted to a user do not count.
+	UsersWithoutTenant uint32 `protobuf:"varint,3,opt,name=users_without_tenant,json=usersWithoutTenant,proto3" json:"users_without_tenant,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *TokenListResponse) Reset() {
@@ -644,6 +647,13 @@ func (x *TokenListResponse) GetTokens() []*AccessToken {
 func (x *TokenListResponse) GetOmitted() uint32 {
 	if x != nil {
 		return x.Omitted
+	}
+	return 0
+}
+
+func (x *TokenListResponse) GetUsersWithoutTenant() uint32 {
+	if x != nil {
+		return x.UsersWithoutTenant
 	}
 	return 0
 }
@@ -1358,10 +1368,11 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x10TokenListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12)\n" +
 	"\x10include_unscoped\x18\x02 \x01(\bR\x0fincludeUnscoped\x12\x16\n" +
-	"\x06newest\x18\x03 \x01(\rR\x06newest\"a\n" +
+	"\x06newest\x18\x03 \x01(\rR\x06newest\"\x93\x01\n" +
 	"\x11TokenListResponse\x122\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\x06tokens\x12\x18\n" +
-	"\aomitted\x18\x02 \x01(\rR\aomitted\"b\n" +
+	"\aomitted\x18\x02 \x01(\rR\aomitted\x120\n" +
+	"\x14users_without_tenant\x18\x03 \x01(\rR\x12usersWithoutTenant\"b\n" +
 	"\x12TokenRevokeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
