@@ -357,11 +357,11 @@ func (s *realisticSite) workloads(until time.Time) (workloads []simulated.Worklo
 		office := simulated.OfficeHours(perDay, s.zone)
 		w := simulated.Workload{Feature: feature, Length: 100 * time.Minute, Retries: 2}
 		w.Rate = func(at time.Time) float64 {
+			season := 1 + 0.2*math.Cos(4*math.Pi*until.Sub(at).Hours()/(365*24))
 			// The last three days are always working days, so that the charts of recent use are never empty.
 			if until.Sub(at) < 72*time.Hour {
 				at = at.AddDate(0, 0, int(time.Wednesday-at.In(s.zone).Weekday()))
 			}
-			season := 1 + 0.2*math.Cos(4*math.Pi*until.Sub(at).Hours()/(365*24))
 			return office(at) * season
 		}
 		for _, user := range users {

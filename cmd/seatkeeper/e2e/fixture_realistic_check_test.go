@@ -167,3 +167,22 @@ func TestAfternoonZoneIsAtTwoInTheAfternoonAtAnyHour(t *testing.T) {
 		}
 	}
 }
+
+func TestRealisticSiteHasTheSameRecentDemandWheneverItStarts(t *testing.T) {
+	recentRates := func(start time.Time) (rates []float64) {
+		s := &realisticSite{zone: afternoonZone(start)}
+		workload := s.workloads(start)[0]
+		for hoursAgo := range 72 {
+			rates = append(rates, workload.Rate(start.Add(-time.Duration(hoursAgo)*time.Hour)))
+		}
+		return rates
+	}
+	thursday := time.Date(2027, 1, 7, 14, 30, 0, 0, time.UTC)
+	want := recentRates(thursday)
+	for hour := range 7 * 24 {
+		start := thursday.Add(time.Duration(hour) * time.Hour)
+		if got := recentRates(start); !slices.Equal(got, want) {
+			t.Fatalf("a site that starts on %s has the rates %v, want %v", start.Format(time.RFC1123), got, want)
+		}
+	}
+}
