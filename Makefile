@@ -84,6 +84,12 @@ demo: build ## start three servers, kill the leader and show that no seat is los
 dev: build ## run a three-node cluster on this machine
 	@bin/seatkeeper dev
 
+.PHONY: sample-site
+sample-site: ## run a cluster with the licenses, users and usage of an engineering office, to try the dashboard (needs Linux)
+	@[ "$$(uname)" = Linux ] || { echo 'the sample site runs only on Linux' >&2; exit 1; }
+	@CGO_ENABLED=0 go test -vet=off -c -o bin/sample-site $(E2E)
+	@SEATKEEPER_SAMPLE_SITE=yes exec bin/sample-site -test.run '^TestServeRealisticSiteUntilInterrupted$$'
+
 .PHONY: test
 test: ## run the unit and integration tests, and one test that kills the leader of a real cluster
 	@for name in $(subst |, ,$(SMOKE_TESTS)); do grep -q "^func $$name(" $(E2E)/*_test.go || { echo "SMOKE_TESTS: $$name does not exist" >&2; exit 1; }; done
@@ -163,14 +169,10 @@ bench-limits: ## measure how long operations hold the state machine's lock at th
 bench-hosting: ## compare a cluster of TENANTS=10000 tenants with one of ten (Linux)
 	CGO_ENABLED=0 go test -vet=off -count=1 -timeout 30m -run '^$$' -bench '^BenchmarkHosting$$' -benchtime 200x $(E2E) -tenants $(or $(TENANTS),10000)
 
-# The time zone in which it is now between 14:00 and 15:00, when the sample site is busy.
-AFTERNOON_ZONE = Etc/GMT$(shell printf %+d $$((($$(date -u +%-H) + 22) % 24 - 12)))
-
 .PHONY: screenshots
 screenshots: ## regenerate the dashboard's screenshots in docs/images from a real cluster (needs Chromium)
 	@command -v chromium chromium-browser google-chrome chrome >/dev/null || { echo 'Chromium is missing: apt-get install chromium' >&2; exit 1; }
-	@export TZ=$(AFTERNOON_ZONE); [ "$$(date +%u)" -le 5 ] || { echo 'the sample site is idle at weekends; run this on a weekday' >&2; exit 1; }; \
-	  CGO_ENABLED=0 SEATKEEPER_SCREENSHOTS=$(CURDIR)/docs/images go test -vet=off -count=1 -run '^TestDashboardRendersPagesForScreenshotsInTheManual$$' $(E2E)
+	@CGO_ENABLED=0 SEATKEEPER_SCREENSHOTS=$(CURDIR)/docs/images go test -vet=off -count=1 -run '^TestDashboardRendersPagesForScreenshotsInTheManual$$' $(E2E)
 
 .PHONY: third-party
 third-party: ## collect the license texts of all linked libraries in bin/third-party.txt
