@@ -164,7 +164,7 @@ func testConsolePolicy(p *page) {
 
 func testConsoleSilenceAlarm(p *page) {
 	p.open("overview")
-	p.press("Silence… mesh 1.0 of tenant default has no free seat")
+	p.press("Silence… mesh 1.0 has no free seat")
 	p.fill("note", "<b>ordered</b>")
 	p.confirmDialog("aside")
 	p.do(chromedp.Reload())
@@ -172,7 +172,7 @@ func testConsoleSilenceAlarm(p *page) {
 	p.waitForText("#put-aside", "<b>ordered</b>")
 	p.checkAccessibility("put-aside")
 	p.press("Unsilence")
-	p.waitForText(".card > .findings", "mesh 1.0 of tenant default has no free seat")
+	p.waitForText(".card > .findings", "mesh 1.0 has no free seat")
 }
 
 func testConsoleDenials(t *testing.T, p *page) {
@@ -249,6 +249,6 @@ func testConsoleTokens(p *page) {
 	secret := create("build farm", "client")
 	p.press("Sign out")
 	p.signIn(secret, "client")
-	p.waitForMenu("Overview, Cluster")
+	p.waitForMenu("Overview")
 	p.waitForText("#said", "The client role cannot open Access tokens")
 }

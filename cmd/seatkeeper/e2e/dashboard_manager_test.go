@@ -105,6 +105,7 @@ func testManagerAddsAndRemovesAColleague(t *testing.T, p *page, s *testCluster, 
 		t.Errorf("the form offers the roles %s", roles)
 	}
 	p.press("Cancel")
+	p.open("user")
 	p.press("Add colleague")
 	p.fill("colleague", "ann")
 	p.confirmDialog("add")
@@ -125,7 +126,7 @@ func testManagerAddsAndRemovesAColleague(t *testing.T, p *page, s *testCluster, 
 	p.script(`history.replaceState(null, '', location.pathname)`)
 	p.press("Sign out")
 	p.signIn(connectionString, "client")
-	p.waitForMenu("My page, Overview, Leases, Queue, Denials, Cluster")
+	p.waitForMenu("My page, Overview, Leases, Queue, Denials")
 	p.waitForText("h2", "Why was I denied?")
 	p.waitForText("tbody tr", "mesh")
 	p.checkLightAndDark("client-own-page")
@@ -135,7 +136,7 @@ func testManagerAddsAndRemovesAColleague(t *testing.T, p *page, s *testCluster, 
 
 	p.press("Sign out")
 	p.signIn(manager, "manager")
-	p.open("tokens")
+	p.open("user")
 	p.press("Remove colleague ann")
 	p.confirmDialog("remove")
 	p.waitForText("#kill-all", "ann still has 1 access token that only an admin can revoke")

@@ -101,6 +101,7 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 	p.setDisplay(1440, 900, false)
 
 	p.do(chromedp.Navigate(ui))
+	p.press("No free seat: ")
 	for text, to := range map[string]string{
 		"cad 1.0 of tenant acme has no free seat":                                "#feature?name=cad&tenant=acme",
 		"cad 1.0 of tenant default has no free seat":                             "#feature?name=cad",
@@ -141,7 +142,7 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 		"/v1/policy": &pb.PolicyGetResponse{Policy: &pb.Policy{}},
 	}, func() {
 		p.waitForText(".findings", "expires within 12 days")
-		p.waitForCount(".findings li", "", 2)
+		p.waitForCount(".findings li:not([hidden])", "", 2)
 		p.open("policy")
 		p.press("Edit…")
 		p.waitForText("#said", "older release")
@@ -296,8 +297,8 @@ func (p *page) checkLightAndDark(name string) {
 
 func testOfficeFindings(p *page) {
 	p.run("an unreachable node ranks above expiring licenses", func(*testing.T) {
-		p.waitForText(".tile", "node node-3 is unreachable")
-		p.press("3 licenses expiring or expired, 2 critical")
+		p.waitForText(".card > .findings > :first-child", "node node-3 is unreachable")
+		p.press("1 more")
 	})
 	p.run("some of a pool's seats expire", func(*testing.T) { p.waitForText(".findings", "5 of 10 seats of maths 24.2") })
 	p.run("each problem raises only one alarm", func(*testing.T) {
@@ -323,10 +324,10 @@ func testOfficeOverview(p *page) {
 	})
 	p.run("an uncounted feature is scaled by its use", func(*testing.T) {
 		p.waitForText(".plot .now", "55, peak 60")
-		p.waitFor("a line that rises", `document.querySelector('tr:last-child .spark .line').getBBox().height > 50`)
+		p.waitFor("a line that rises", `document.querySelector('tr:has([data-label="In use"]):has(.bar[hidden]) .spark .line').getBBox().height > 50`)
 	})
 	p.run("the seat table starts on a phone's first screen", func(*testing.T) {
-		p.press("3 licenses expiring") // collapse the list again
+		p.press("1 more") // collapse the list again
 		p.setDisplay(390, 844, false)
 		defer p.setDisplay(1366, 768, false)
 		p.waitFor("the first row", `document.querySelector('tbody tr').getBoundingClientRect().top + scrollY < innerHeight`)
@@ -398,7 +399,7 @@ func TestDashboardLinksToTheSearchableManual(t *testing.T) {
 	defer p.leave()
 	p.setDisplay(1440, 900, false)
 	p.openDashboard(s, s.Nodes[0], "#mirrors")
-	p.waitForText(".empty a", "docs/flexnet/mirror.md")
+	p.waitForText(".empty a", "the manual")
 	p.do(chromedp.Navigate(p.await(`document.querySelector('.empty a').href`)))
 	p.waitForText("h1", "Mirroring")
 	p.waitForText("#contents [aria-current]", "Mirroring")

@@ -65,11 +65,13 @@ func TestDashboardShowsUsageReportsAndLicenseRenewalAdvice(t *testing.T) {
 	p.run("only a full pool that is in demand raises a warning", func(t *testing.T) {
 		p.waitForCell("Seats by feature", "render", "Free", "0 limited by studio")
 		p.waitForText(".tile .value", "No alarms")
-		if got := eval[string](p, `[...document.querySelectorAll('td.first a')].map((a) => a.text).join(' ')`); got != "cad cam paint render studio units Unused/#1" {
+		if got := eval[string](p, `[...document.querySelectorAll('td.first a')].map((a) => a.text).join(' ')`); got != "cad paint studio cam units render Unused/#1" {
 			t.Errorf("the features are in the order %s", got)
 		}
 		deny("paint", "eve")
 		deny("render", "zoe")
+		p.waitForText("#full summary[data-level=warn]", "No free seat: studio")
+		p.press("No free seat")
 		p.waitForText(".findings", "has too few free seats for paint, render")
 		p.waitForCount(".findings li[data-level=warn]", "", 1)
 		p.checkLightAndDark("reports-overview")

@@ -36,7 +36,7 @@ func TestDashboardRendersPagesForScreenshotsInTheManual(t *testing.T) {
 		p.waitForText("main", page.shows)
 		p.waitForReports()
 		if page.file != "" {
-			p.screenshot(page.file)
+			p.screenshotOfWindow(page.file)
 		}
 	}
 }

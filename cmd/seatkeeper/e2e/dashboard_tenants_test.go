@@ -89,7 +89,7 @@ func TestVendorFindsTenantsAndTheirAlarmsWithoutLoadingAll(t *testing.T) {
 	p.run("the first page has the most urgent alarms and no pools", func(t *testing.T) {
 		p.leave()
 		p.do(chromedp.Navigate(ui))
-		p.waitForText(".tile", "for tenant "+urgent)
+		p.waitForText(".card > .findings", "for tenant "+urgent)
 		loaded := eval[float64](p, `performance.now()`)
 		started := time.Now()
 		frame := s.get(t, s.Nodes[0], "/ui/events?once=true")

@@ -181,8 +181,19 @@ func (p *page) setDisplay(width, height int64, dark bool) {
 	p.emulate(emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
 }
 
-// screenshot saves a screenshot if SEATKEEPER_SCREENSHOTS names a directory.
+// screenshot saves a picture of the whole page if SEATKEEPER_SCREENSHOTS names a directory.
 func (p *page) screenshot(name string) {
+	p.t.Helper()
+	p.savePicture(name, chromedp.FullScreenshot(100))
+}
+
+// screenshotOfWindow is like screenshot, but saves only what is visible without scrolling.
+func (p *page) screenshotOfWindow(name string) {
+	p.t.Helper()
+	p.savePicture(name, chromedp.CaptureScreenshot())
+}
+
+func (p *page) savePicture(name string, capture chromedp.Action[[]byte]) {
 	p.t.Helper()
 	dir := os.Getenv("SEATKEEPER_SCREENSHOTS")
 	if dir == "" {
@@ -193,7 +204,7 @@ func (p *page) screenshot(name string) {
 		let timer;
 		new ResizeObserver(() => { clearTimeout(timer); timer = setTimeout(() => done(''), 2000); }).observe(document.body);
 	})`)
-	data, err := chromedp.Run(p.ctx, chromedp.FullScreenshot(100))
+	data, err := chromedp.Run(p.ctx, capture)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, name+".png"), data, 0o644)
 	}

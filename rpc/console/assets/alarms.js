@@ -1,15 +1,15 @@
 // The Alarms card lists the server's alarms, each with its advice. The page has no rules of its own.
 import { h, setText, setMessage, setAttr, button, card, labelled, report, Rows } from './dom.js';
-import { DAY, day, number, plural } from './format.js';
+import { DAY, NAMED, byName, day, number, plural, some } from './format.js';
 import { now } from './clock.js';
 import { choice } from './filters.js';
 import { confirm } from './dialog.js';
-import { featurePage, urlOf } from './pages.js';
-import { levelOf, multiTenant } from './pools.js';
+import { featurePage, labelOf, urlOf } from './pages.js';
+import { editionOf, featureKey, grouped, levelOf, multiTenant } from './pools.js';
 /** @import { App } from './app.js' */
 
 const PHONE = matchMedia('(max-width: 36rem)');
-const DATES = 2; // if there are more alarms about license dates than this, they are collapsed into one row
+const COMMAND = /\bseatkeeper [a-z]/;
 /** @type {Record<string, string>} */
 const SEVERITIES = { critical: 'Critical', warning: 'Warning', info: 'Info' };
 /** @type {Record<string, string>} the section that has the details of a kind of alarm */
@@ -23,13 +23,34 @@ export const isProblem = (a) => a.severity !== 'info';
 /** isAboutNodes reports whether an alarm is about the cluster itself. @param {Api.Alarm} a */
 export const isAboutNodes = (a) => !a.tenant && !SECTIONS[a.kind];
 
-/** @param {Api.Alarm} a */
-const isAboutDates = (a) => SECTIONS[a.kind] === '#licenses';
+/** rank orders the alarms: an outage, the next expiry of a license, then everything else in the server's order. @param {Api.Alarm} a */
+const rank = (a) => [isAboutNodes(a) && a.severity === 'critical', SECTIONS[a.kind] === '#licenses', true].indexOf(true);
 
-/** textOf returns an alarm's text, which names the tenant if the page shows several. @param {App} app @param {Api.Alarm} a */
-export function textOf(app, a) {
-  const unnamed = a.tenant && multiTenant(app.status, [a]) && !a.text.includes(`tenant ${a.tenant}`);
-  return unnamed ? `Tenant ${a.tenant}, ${a.text}` : a.text;
+/** @param {Api.Alarm} a */
+const expiryOf = (a) => (a.kind === 'licence_ends' && /\/\d{4}-\d\d-\d\d\//.exec(a.subject)?.[0]) || 'none';
+
+/** textOf returns an alarm's text, which names the tenant only if the page shows several. @param {App} app @param {Api.Alarm} a */
+function textOf(app, a) {
+  if (!a.tenant) return a.text;
+  if (!multiTenant(app.status, [a])) return a.text.replace(` of tenant ${a.tenant} `, ' ').replace(` for tenant ${a.tenant} `, ' ');
+  return a.text.includes(`tenant ${a.tenant}`) ? a.text : `Tenant ${a.tenant}, ${a.text}`;
+}
+
+/**
+ * adviceOf leaves out the commands in an alarm's advice, because the alarm links to the page that replaces them. A node
+ * can only be repaired in a terminal, so that advice stays whole.
+ * @param {Api.Alarm} a
+ */
+function adviceOf(a) {
+  const clauses = a.advice.split('; ').map((clause) => clause.replace(/( in the dashboard)?, or with seatkeeper .*/, '')).filter((clause) => !COMMAND.test(clause));
+  const advice = isAboutNodes(a) ? a.advice : clauses.join('; ');
+  return advice && `${advice[0].toUpperCase()}${advice.slice(1)}. `;
+}
+
+/** fullPool returns the label of the pool that an alarm reports as full. @param {App} app @param {Api.Alarm} a */
+function fullPool(app, a) {
+  const pool = app.status.pools.find((p) => editionOf(p) === a.variant && `${a.subject}/`.startsWith(`${featureKey(p)}/${p.version}/`));
+  return labelOf(app.status, pool ?? a) + (multiTenant(app.status, [a]) ? ` of tenant ${a.tenant}` : '');
 }
 
 /** @param {App} app @param {Api.Alarm} a */
@@ -74,10 +95,10 @@ function row(app, alarm) {
     setText(level, SEVERITIES[a.severity]);
     setText(link, textOf(app, a));
     setAttr(link, 'href', detailsOf(app, a));
-    const advice = a.advice && `${a.advice[0].toUpperCase()}${a.advice.slice(1)}. See ${a.page}.`;
+    const advice = a.advice && `${adviceOf(a)}See ${a.page}.`;
     setMessage(remedy, note ? `“${note.text}” until ${day(now() + Number(note.remaining_ms))}, by ${note.author}` : advice);
     setText(act, note ? 'Unsilence' : 'Silence…');
-    setAttr(act, 'aria-label', `${act.textContent} ${a.text}`);
+    setAttr(act, 'aria-label', `${act.textContent} ${link.textContent}`);
     act.hidden = !app.may('POST /v1/notes') || (isAboutNodes(a) && a.severity === 'critical');
   }
   return { el, update };
@@ -86,7 +107,13 @@ function row(app, alarm) {
 /** @param {App} app */
 function list(app) {
   const el = h('ul', { class: 'findings' });
-  return { el, rows: new Rows(el, (/** @type {Api.Alarm} */ a) => `${a.kind}/${a.subject}`, (a) => row(app, a)) };
+  const rows = new Rows(el, (/** @type {Api.Alarm} */ a) => `${a.kind}/${a.subject}/${a.variant}`, (a) => row(app, a));
+  /** set gives each advice only once. @param {Api.Alarm[]} alarms */
+  function set(alarms) {
+    const byAdvice = grouped(alarms, adviceOf);
+    rows.set(alarms.map((a) => (byAdvice.get(adviceOf(a))?.[0] === a ? a : { ...a, advice: '' })));
+  }
+  return { el, set };
 }
 
 /** fold creates a collapsible list with a one-line summary. @param {App} app @param {string} id */
@@ -96,7 +123,7 @@ function fold(app, id) {
   const el = h('details', { id }, summary, inner.el);
   /** @param {Api.Alarm[]} found @param {string} text @param {string} [severity] */
   function set(found, text, severity = '') {
-    inner.rows.set(found);
+    inner.set(found);
     setText(summary, text);
     setAttr(summary, 'data-level', levelOf(severity));
     el.hidden = !found.length;
@@ -107,25 +134,28 @@ function fold(app, id) {
 /** @param {App} app */
 export function alarmsCard(app) {
   const first = list(app);
-  const [dates, more, information, aside] = ['dates', 'more', 'information', 'put-aside'].map((id) => fold(app, id));
+  const [more, full, information, aside] = ['more', 'full', 'information', 'put-aside'].map((id) => fold(app, id));
   const unlisted = h('p', { id: 'unlisted', class: 'empty' });
-  const el = card('Alarms', null, first.el, dates.el, more.el, information.el, aside.el, unlisted);
+  const el = card('Alarms', null, first.el, more.el, full.el, h('div', { class: 'quiet-folds' }, information.el, aside.el), unlisted);
   function update() {
     const noted = app.alarms.filter((a) => app.notes.of(a));
-    const harmless = app.alarms.filter((a) => !isProblem(a) && !app.notes.of(a));
-    const open = app.problems;
-    const dated = open.filter(isAboutDates);
-    const folded = dated.length > DATES;
-    const rest = open.filter((a) => !folded || !isAboutDates(a));
-    const urgent = dated.filter((a) => a.severity === 'critical').length;
-    const shown = PHONE.matches ? 2 : 5; // further alarms are collapsed, so that the seats stay in view
-    first.rows.set(rest.slice(0, shown));
-    dates.set(folded ? dated : [], `${plural(dated.length, 'license')} expiring or expired${urgent ? `, ${number(urgent)} critical` : ''}`, dated[0]?.severity);
-    more.set(rest.slice(shown), `${number(rest.length - shown)} more`);
+    const open = app.alarms.filter((a) => !app.notes.of(a));
+    const pools = open.filter((a) => a.kind === 'pool_full');
+    const others = pools.length > 1 ? open.filter((a) => a.kind !== 'pool_full') : open;
+    const harmless = others.filter((a) => !isProblem(a));
+    const rest = others.filter(isProblem).toSorted((a, b) => rank(a) - rank(b) || byName(expiryOf(a), expiryOf(b)));
+    // Further alarms are collapsed, so that the seats stay in view. Many alarms of one kind must not hide another kind.
+    const leading = [...grouped(rest, (a) => a.kind).values()].map(([a]) => a);
+    const shown = new Set([...new Set([...leading, ...rest])].slice(0, PHONE.matches ? 2 : 4));
+    const hidden = rest.filter((a) => !shown.has(a));
+    const urgent = hidden.filter((a) => a.severity === 'critical').length;
+    first.set(rest.filter((a) => shown.has(a)));
+    more.set(hidden, `${number(hidden.length)} more${urgent ? `, ${number(urgent)} critical` : ''}`, urgent ? 'critical' : 'warning');
+    full.set(pools.length > 1 ? pools : [], `No free seat: ${some(pools.slice(0, NAMED).map((a) => fullPool(app, a)), pools.length)}`, pools[0]?.severity);
     information.set(harmless, `${number(harmless.length)} for information`);
     aside.set(noted, `${number(noted.length)} silenced`);
     const omitted = app.status.omitted?.alarms ?? 0;
-    setText(unlisted, `${plural(omitted, 'more alarm is', 'more alarms are')} not listed. To see all of them, run: seatkeeper status --all-tenants`);
+    setText(unlisted, `${plural(omitted, 'more alarm is', 'more alarms are')} not listed. Select a tenant to see all of its alarms.`);
     unlisted.hidden = !omitted;
     el.hidden = !app.alarms.length;
   }

@@ -43,9 +43,10 @@ import { signIn, signOut } from './signin.js';
 
 /**
  * A section is offered only to users who may make the call that it needs.
+ * A section that has nothing to show for the user is not listed in the menu, but its URL still works.
  * The view of a named section shows one feature or user. It is created anew for each URL.
  * If the status omits the pools because there are many tenants, only a wide section opens without a selected tenant.
- * @type {Record<string, {title: string, needs?: Api.Call, named?: boolean, wide?: boolean, make(app: App, params: URLSearchParams): View}>}
+ * @type {Record<string, {title: string, needs?: Api.Call, named?: boolean, wide?: boolean, listed?(app: App): boolean, make(app: App, params: URLSearchParams): View}>}
  */
 const SECTIONS = {
   overview: { title: 'Overview', wide: true, make: overview },
@@ -57,10 +58,18 @@ const SECTIONS = {
   feature: { title: 'Feature', named: true, make: feature },
   user: { title: 'Users', needs: 'GET /v1/denials', named: true, make: user },
   licenses: { title: 'Licenses', needs: 'GET /v1/licenses', wide: true, make: licenses },
-  mirrors: { title: 'Mirrors', needs: 'GET /v1/mirrors', make: mirrors },
+  mirrors: { title: 'Mirrors', needs: 'GET /v1/mirrors', listed: (app) => app.mirrored, make: mirrors },
   policy: { title: 'Policy', needs: 'GET /v1/policy', make: policy },
-  cluster: { title: 'Cluster', wide: true, make: cluster },
-  tokens: { title: 'Access tokens', needs: 'GET /v1/tokens', wide: true, make: tokens },
+  cluster: { title: 'Cluster', wide: true, listed: (app) => !app.isClient, make: cluster },
+  tokens: { title: 'Access tokens', needs: 'GET /v1/tokens', wide: true, listed: (app) => app.frame.who.enforced, make: tokens },
+};
+
+// MENU groups the sections by task.
+const MENU = {
+  Seats: ['overview', 'leases', 'queue', 'denials'],
+  Reports: ['usage', 'renewal'],
+  Manage: ['licenses', 'user', 'policy'],
+  System: ['mirrors', 'tokens', 'cluster'],
 };
 
 /**
@@ -78,6 +87,7 @@ export class App {
   #view;
   #section = 'overview';
   #timer = 0;
+  #news = '';
   #visit = new AbortController();
   /** @type {boolean | undefined} whether the site has a mirror or a debug log; undefined until that is known */
   #otherServers;
@@ -99,8 +109,9 @@ export class App {
   });
 
   start() {
-    byId('nav').append(...Object.values(this.#links).filter((a) => a !== this.#links.feature));
-    for (const [name, link] of Object.entries(this.#links)) link.hidden = Boolean(SECTIONS[name].needs);
+    byId('nav').append(...Object.entries(MENU).map(([text, names]) => h('div', { role: 'group', 'aria-label': text },
+      h('span', { text, 'aria-hidden': 'true' }), names.map((name) => this.#links[name]))));
+    for (const [name, link] of Object.entries(this.#links)) link.hidden = name !== 'overview';
     limitUserPages((name) => this.offers('user') && (!this.isClient || name === this.frame.who.user));
     byId('main').append(h('p', { class: 'empty', text: LOADING }));
     document.body.append(this.#signInDialog.el);
@@ -159,10 +170,10 @@ export class App {
   // empty is true if the site is known to have no pools, mirrors or debug logs.
   get empty() { return !this.status.pools.length && !this.status.omitted && this.#otherServers === false && !this.mirrored; }
 
-  // checkServers finds out whether a site without pools has a mirror or a debug log.
+  // checkServers finds out whether the site has a mirror or a debug log.
   async checkServers() {
     if (this.status.omitted) return;
-    this.#otherServers = !this.status.pools.length && await usesOtherServers(this);
+    this.#otherServers = await usesOtherServers(this);
     this.redraw();
   }
 
@@ -171,7 +182,7 @@ export class App {
     if (this.status.omitted) return SELECT_TENANT;
     if (this.mirrored) return `This site’s licenses are on third-party license servers.${this.may('GET /v1/mirrors') ? ' The Mirrors section shows their state.' : ''}`;
     if (this.#otherServers === undefined) return '';
-    const advice = this.may('POST /v1/licenses') ? 'Upload one on the Licenses page, or run: seatkeeper license apply FILE' : 'Ask an administrator to install one.';
+    const advice = this.may('POST /v1/licenses') ? 'Upload one on the Licenses page.' : 'Ask an administrator to install one.';
     return `No license is installed. ${advice}`;
   }
 
@@ -189,12 +200,19 @@ export class App {
   refresh() { return this.#view?.load?.(); }
 
   redraw() {
+    if (this.#frame) this.#offerSections();
     this.#view?.update?.();
     const omitted = this.#frame?.status.omitted;
     const wrong = this.problems.length + (omitted ? omitted.critical + omitted.warnings : 0);
     const count = wrong ? `(${wrong}) ` : '';
     const prefix = { live: count, opening: count, paused: '', lost: 'Disconnected: ' }[this.link.state];
-    setText(byId('title'), `${prefix}${this.#view?.title ?? SECTIONS[this.#section].title} · Seatkeeper`);
+    setText(byId('title'), joined(this.#news, `${prefix}${this.#view?.title ?? SECTIONS[this.#section].title}`, 'Seatkeeper'));
+  }
+
+  /** announce puts a text at the start of the tab's title. @param {string} news */
+  announce(news) {
+    this.#news = news;
+    this.redraw();
   }
 
   /**
@@ -219,7 +237,6 @@ export class App {
     if (resumed) this.past.resume();
     this.past.add(frame.status.pools);
     this.redraw();
-    if (resumed) this.#offerSections();
     if (first || resized) this.#route();
     if (resumed || licensed) offerTenants(this);
     if (resumed || licensed) this.checkServers();
@@ -243,10 +260,10 @@ export class App {
   }
 
   #offerSections() {
-    for (const [name, link] of Object.entries(this.#links)) link.hidden = !this.offers(name);
-    if (!this.isClient) return;
+    for (const [name, link] of Object.entries(this.#links)) link.hidden = name !== this.#section && !(this.offers(name) && (SECTIONS[name].listed?.(this) ?? true));
+    if (!this.isClient || this.#links.user.nextSibling === this.#links.overview) return;
     setText(this.#links.user, 'My page');
-    byId('nav').prepend(this.#links.user);
+    this.#links.overview.before(this.#links.user);
   }
 
   // route shows the section named in the URL. The previous section keeps its state.

@@ -3,12 +3,13 @@ import { h, button, card, facts, labelled, report } from './dom.js';
 import { byName, number, plural, when } from './format.js';
 import { post } from './api.js';
 import { userColumn } from './pages.js';
-import { grouped } from './pools.js';
+import { grouped, multiTenant } from './pools.js';
 import { Table, actionColumn } from './table.js';
 import { matches } from './filters.js';
+import { reader } from './reader.js';
 import { confirm } from './dialog.js';
 import { revokeAll } from './takeback.js';
-import { lifetimeField, showOnce } from './token-form.js';
+import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
 /** @import { App } from './app.js' */
 
 /** @typedef {{tenant: string, user: string, tokens: Api.AccessToken[]}} Colleague */
@@ -26,7 +27,7 @@ function add(app) {
     showOnce(made);
     return `Added ${user}`;
   }
-  const dialog = confirm(app, { id: 'add', title: `Add a colleague to tenant ${app.oneTenant}`, yes: 'Add', run },
+  const dialog = confirm(app, { id: 'add', title: `Add a colleague${multiTenant(app.status, [{ tenant: app.oneTenant }]) ? ` to tenant ${app.oneTenant}` : ''}`, yes: 'Add', run },
     labelled('Login name on their computer', name), lifetime.el);
 }
 
@@ -41,7 +42,7 @@ function remove(app, { tenant, user, tokens }) {
     return outcome;
   }
   const dialog = confirm(app, { id: 'remove', title: `Remove ${user}?`, yes: 'Remove', danger: true, run },
-    facts({ Tenant: tenant, 'Access tokens': tokens.map((t) => `${t.id} (${t.role})`).join(', ') }),
+    facts({ Tenant: multiTenant(app.status, [{ tenant }]) && tenant, 'Access tokens': tokens.map((t) => `${t.id} (${t.role})`).join(', ') }),
     h('p', { text: 'These access tokens are revoked, and the user’s programs lose their seats. This cannot be undone. If the user holds seats, you can free them at once in the next step.' }));
 }
 
@@ -51,8 +52,8 @@ function expiryOf({ tokens }) {
   return tokens.some((t) => !t.expires) ? 'never' : when(tokens.map((t) => t.expires).toSorted().at(-1) ?? '');
 }
 
-/** @param {App} app */
-export function colleagues(app) {
+/** @param {App} app @param {() => string} query */
+export function colleagues(app, query) {
   /** @type {Table<Colleague>} */
   const table = new Table('Colleagues', [
     userColumn,
@@ -62,16 +63,20 @@ export function colleagues(app) {
     { name: 'Access expires', text: expiryOf },
     actionColumn('Remove…', { shown: () => true, label: (c) => `Remove colleague ${c.user}`, run: (c) => remove(app, c) }),
   ], { key: (c) => `${c.tenant}/${c.user}` });
-  const note = h('p', { class: 'empty' });
 
-  /** @param {Api.AccessToken[]} tokens @param {string} query */
-  function set(tokens, query) {
+  /** @param {Api.TokenListResponse} answer */
+  function draw(answer) {
+    const { tokens } = answer;
     const tenantOf = (/** @type {Api.AccessToken} */ t) => t.tenant || app.oneTenant;
     const all = [...grouped(tokens.filter((t) => t.user), (t) => `${tenantOf(t)}/${t.user}`).values()].map((own) => ({ tenant: tenantOf(own[0]), user: own[0].user, tokens: own }));
-    const matching = all.filter((c) => matches(query, c.user, c.tenant)).toSorted((a, b) => byName(a.user, b.user));
+    const matching = all.filter((c) => matches(query(), c.user, c.tenant)).toSorted((a, b) => byName(a.user, b.user));
     table.set(matching, SHOWN);
-    if (!matching.length) note.textContent = all.length ? 'No results.' : 'Nobody has an access token of their own yet.';
-    else note.textContent = matching.length > SHOWN ? `Showing the first ${SHOWN}. Use the filter to find others.` : '';
+    const none = all.length || answer.users_without_tenant ? 'No results.' : 'No user has a personal access token yet.';
+    const shown = matching.length > SHOWN ? `Showing the first ${SHOWN}. Use the search to find others.` : '';
+    return `${matching.length ? shown : none} ${unlisted(answer)}`.trim();
   }
-  return { set, card: (/** @type {HTMLElement} */ filters) => card('Colleagues', [filters, button('Add colleague…', () => add(app), 'main')], table.el, note) };
+  const list = reader(app, { call: 'GET /v1/tokens', ask: (signal) => listTokens(app, signal), draw }, table.el);
+  const el = card('Colleagues', button('Add colleague…', () => add(app), 'main'), list.el);
+  el.hidden = !app.frame.who.enforced;
+  return { el, load: () => app.frame.who.enforced && list.load() };
 }

@@ -70,6 +70,15 @@ export const blanks = (coverage) => (coverage?.gaps ?? []).filter((g) => !g.deni
  */
 export const created = (coverage) => Date.parse(coverage?.gaps.find((g) => g.reason === 'not_started')?.to ?? '') || 0;
 
+// hideRepeated keeps the cards of one page from giving the same notice.
+function hideRepeated() {
+  const said = new Set();
+  for (const notice of document.querySelectorAll('.coverage > span')) {
+    notice.classList.toggle('repeated', said.has(notice.textContent));
+    if (!notice.closest('[hidden]')) said.add(notice.textContent);
+  }
+}
+
 // coverageNotice creates the line above a report that says whether it is incomplete or includes sample data.
 export function coverageNotice() {
   const sample = h('span');
@@ -91,6 +100,7 @@ export function coverageNotice() {
     gaps.hidden = !gaps.textContent;
     rounded.hidden = !coverage?.rounded;
     el.hidden = sampled.hidden && gaps.hidden && unlogged.hidden && mirrored.hidden && rounded.hidden;
+    hideRepeated();
   }
   return { el, set };
 }

@@ -46,11 +46,12 @@ export function setText(el, value) {
 // POINTER matches a pointer to the manual, such as docs/operate/membership.md#a-node-is-down. It is also a relative URL.
 export const POINTER = /\b(docs\/[a-z]+\/[a-z-]+\.md(?:#[a-z0-9_-]+)?)/;
 
-/** setMessage sets an element's text like setText, and turns its pointers to the manual into links. @param {Element} el @param {unknown} message */
+/** setMessage sets an element's text like setText, and replaces its pointers to the manual with links. @param {Element} el @param {unknown} message */
 export function setMessage(el, message) {
   const text = String(message ?? '').replace(INVISIBLE, '\ufffd');
-  if (el.textContent === text) return;
-  el.replaceChildren(...text.split(POINTER).map((part, i) => (i % 2 ? h('a', { href: part, target: 'manual', text: part }) : part)));
+  const parts = text.split(POINTER).map((part, i) => (i % 2 ? h('a', { href: part, target: 'manual', text: 'the manual' }) : part));
+  const next = fill(/** @type {Element} */ (el.cloneNode()), null, parts);
+  if (!next.isEqualNode(el)) el.replaceChildren(...next.childNodes);
 }
 
 /**

@@ -41,6 +41,12 @@ export function setOptions(select, names, chosen = select.value) {
 /** @param {HTMLElement} field @param {boolean} shown */
 export const showField = (field, shown) => field.closest('label')?.toggleAttribute('hidden', !shown);
 
+/** offerVendors fills the vendor filter of a table, and hides it if there is nothing to choose. @param {HTMLSelectElement} select @param {{vendor: string}[]} rows */
+export function offerVendors(select, rows) {
+  setOptions(select, rows.map((r) => r.vendor));
+  showField(select, select.options.length > 2 || Boolean(select.value));
+}
+
 export class Filters {
   /** @param {Record<string, HTMLInputElement | HTMLSelectElement>} fields by label @param {() => void} changed */
   constructor(fields, changed) {

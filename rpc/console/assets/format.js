@@ -44,6 +44,14 @@ export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? on
 /** joined joins the non-empty parts with a middle dot. @param {unknown[]} parts */
 export const joined = (...parts) => parts.filter(Boolean).join(' · ');
 
+export const NAMED = 5;
+
+/** some joins the first few names, and counts the others. @param {string[]} names */
+export function some(names, all = names.length, separator = ', ') {
+  const named = names.slice(0, NAMED);
+  return named.join(separator) + (all > named.length ? ` and ${number(all - named.length)} more` : '');
+}
+
 /** words turns a snake_case code from the API into words. @param {string} code */
 export const words = (code) => code.replaceAll('_', ' ');
 

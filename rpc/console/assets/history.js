@@ -4,7 +4,7 @@
 import { get } from './api.js';
 import { now } from './clock.js';
 import { DAY, QUARTER_HOUR, hour, instant } from './format.js';
-import { counted, grouped, sum, versionKey } from './pools.js';
+import { counted, editionOf, grouped, sum, versionKey } from './pools.js';
 import { blanks, created } from './coverage.js';
 import { toPoint } from './chart.js';
 /** @import { App } from './app.js' */
@@ -18,6 +18,8 @@ export class History {
   /** @type {Map<string, Point[]>} */
   seen = new Map();
   since = 0;
+  /** @type {Map<string, Api.PoolStatus[]>} */
+  versions = new Map();
   /** @type {{from: number, points: Map<string, Api.ConcurrencyPoint[]>, source: string, coverage: Api.Coverage | null} | undefined} */
   records;
 
@@ -31,7 +33,8 @@ export class History {
   /** add records the usage in one frame. @param {Api.PoolStatus[]} all */
   add(all) {
     const t = now();
-    for (const [key, pools] of [...grouped(all, versionKey)].slice(0, MAX_VERSIONS)) {
+    this.versions = grouped(all, versionKey);
+    for (const [key, pools] of [...this.versions].slice(0, MAX_VERSIONS)) {
       const points = this.seen.get(key) ?? [];
       this.seen.set(key, points);
       const [used, total] = [sum(pools, (p) => p.in_use), sum(pools.filter(counted), (p) => p.total)];
@@ -62,6 +65,9 @@ export class History {
 
   /** @param {Api.PoolStatus} pool */
   wasUsed(pool) { return Boolean(this.records?.points.has(versionKey(pool)) || this.seen.get(versionKey(pool))?.some((p) => p.used)); }
+
+  /** isShared reports whether a pool's series includes other editions, which the usage records do not keep apart. @param {Api.PoolStatus} pool */
+  isShared(pool) { return Boolean(this.versions.get(versionKey(pool))?.some((p) => editionOf(p) !== editionOf(pool))); }
 
   source() { return this.records?.source ?? `live data since ${hour(this.since)}`; }
 

@@ -16,7 +16,7 @@ import { revokeLease } from './takeback.js';
 const STATES = ['active', 'expiring', 'borrowed', 'lingering', 'quarantined'];
 const SIZES = [50, 100, 250, 1000];
 const FEW = 10; // the number of leases on the page of a feature or user
-const OWN = 'Only your own leases are shown.';
+const OWN = 'Only your own leases are shown. To show who holds the other seats, an administrator can turn on the setting access.show_holders.';
 /** @type {Record<string, string>} maps sort keys in the URL to the API's names, where they differ */
 const ORDERS = { seats: 'count' };
 
@@ -58,8 +58,9 @@ const summary = (totals) => `${plural(totals.leases, 'lease')}, ${plural(totals.
  * holders lists the oldest current leases of one feature or user.
  * @param {App} app @param {Partial<Api.LeasesRequest>} subject
  * @param {(l: Api.LeaseEntry) => boolean} named reports whether a lease's row must name its feature
+ * @param {string} [edition] selects among the leases on the API's largest page
  */
-export function holders(app, subject, named) {
+export function holders(app, subject, named, edition = '') {
   const omitted = ['Tenant', subject.user && 'User'];
   const [feature, ...rest] = columns(app).filter((c) => !omitted.includes(c.name) || !c.name);
   const table = new Table('Leases', [{ ...feature, shown: (all) => all.some(named) }, ...rest], { key: (l) => l.id });
@@ -67,15 +68,16 @@ export function holders(app, subject, named) {
   const all = h('a', { text: 'All leases', hidden: true,
     href: urlOf('leases', { feature: subject.feature ?? '', search: subject.user ?? '', tenant: multiTenant(app.status) ? subject.tenant ?? '' : '' }) });
   /** @param {Api.LeasesResponse} answer */
-  function draw({ leases: found, totals }) {
-    table.set(found);
+  function draw({ leases: listed, totals }) {
+    const found = listed.filter((l) => !edition || l.variant === edition);
+    table.set(found, FEW);
     all.hidden = !found.length;
     setText(count, totals?.leases ? summary(totals) : '');
     if (app.onlyOwn && !subject.user) return OWN;
     if (!found.length) return 'No seats are checked out.';
-    return Number(totals?.leases) > FEW ? `Showing the ${FEW} oldest leases.` : '';
+    return (edition ? found.length : Number(totals?.leases)) > FEW ? `Showing the ${FEW} oldest leases.` : '';
   }
-  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/leases', { ...subject, stale: app.frame.stale, sort: 'since', page_size: FEW, totals: true }, signal);
+  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/leases', { ...subject, stale: app.frame.stale, sort: 'since', page_size: edition ? 0 : FEW, totals: true }, signal);
   return { tools: [count, all], ...reader(app, { call: 'GET /v1/leases', ask, draw }, table.el) };
 }
 

@@ -1,31 +1,31 @@
 // The Licenses section lists the installed licenses and highlights those that expire soon.
 import { h, setText, card, facts, button, report } from './dom.js';
-import { byName, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
+import { byName, dayIn, howSoon, joined, lastDay, number, plural, some, words } from './format.js';
 import { convert, get, post } from './api.js';
 import { saveFile } from './csv.js';
-import { ending, multiTenant, sum, tenantColumn, today } from './pools.js';
-import { featurePage } from './pages.js';
+import { editionOf, ending, multiTenant, sum, tenantColumn, today } from './pools.js';
+import { featureColumn } from './pages.js';
 import { Table, actionColumn } from './table.js';
-import { Filters, matches, searchField } from './filters.js';
+import { Filters, choice, matches, offerVendors, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
 import { dropZone } from './license-apply.js';
 import { trustButton } from './license-trust.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
-/** @typedef {Api.LicenseFeature & {tenant: string, license: Api.License, level: string}} Line */
+/** @typedef {Api.LicenseFeature & {tenant: string, vendor: string, license: Api.License, level: string}} Line */
 
 const SHOWN = 500;
-const NAMED = 10; // the number of features that the removal dialog names
 
 /**
  * levelOf returns the severity of a license entry's expiry. An entry is highlighted only if the overview has an alarm
  * for that expiry, so a renewed entry is not.
- * @param {Api.StatusResponse} status @param {string} tenant @param {Api.LicenseFeature} line
+ * @param {Api.StatusResponse} status @param {Api.License} license @param {Api.LicenseFeature} line
  */
-function levelOf(status, tenant, line) {
+function levelOf(status, { tenant, vendor }, line) {
   for (const p of status.pools) {
-    const end = p.tenant === tenant && (p.feature === line.feature || p.packages.includes(line.feature)) && p.ends.find((e) => e.at === line.expiry);
+    const fed = (p.feature === line.feature && editionOf(p) === editionOf(line)) || p.packages.includes(line.feature);
+    const end = fed && p.tenant === tenant && p.vendor === vendor && p.ends.find((e) => e.at === line.expiry);
     if (end) return ending(status, p, end).level;
   }
   return '';
@@ -45,7 +45,7 @@ function remove(app, license) {
     facts({
       Vendor: vendor,
       Tenant: multiTenant(app.status, [license]) && tenant,
-      Features: names.slice(0, NAMED).join(', ') + (names.length > NAMED ? ` and ${number(names.length - NAMED)} more` : ''),
+      Features: some(names),
       'In use': `${plural(inUse, 'seat')} of these features`,
     }),
     h('p', { class: 'muted', text: 'All entries of the license are removed, so new checkouts may be denied. To install the license again, you need its file.' }));
@@ -65,18 +65,17 @@ async function saveRequest(app) {
 
 /** @param {App} app @returns {Column<Line>[]} */
 const columns = (app) => [
-  { name: 'Feature', text: (l) => l.feature, detail: (l) => l.version, link: (l) => featurePage(app.status, { ...l, vendor: l.license.vendor }) },
+  featureColumn(app),
   tenantColumn(app),
   { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'uncounted'), detail: (l) => (l.named_users ? 'named users' : '') },
   { name: 'Expires', kind: 'ends', text: (l) => lastDay(l.expiry, l.lineage?.tz), level: (l) => l.level },
   { name: 'State', level: (l) => l.level,
     text: (l) => (l.level && l.state === 'valid' ? `expires ${howSoon(l.expiry, l.lineage?.tz ?? '', today(app.status))}` : words(l.state)) },
   { name: 'Starts', optional: true, text: (l) => l.start && dayIn(Date.parse(l.start), l.lineage?.tz) },
-  { name: 'TTL + grace', text: (l) => `${setting(l.lifespan_ms)} + ${setting(l.grace_ms)}` },
   { name: 'Serial', kind: 'name', text: (l) => l.serial },
   { name: 'License', kind: 'name', text: (l) => l.license.id },
   { name: 'Vendor', text: (l) => l.license.vendor },
-  actionColumn('Remove…', { shown: () => app.may('POST /v1/licenses/remove'), label: (l) => `Remove license ${l.license.id}`, run: (l) => remove(app, l.license) }),
+  actionColumn('Remove license…', { shown: () => app.may('POST /v1/licenses/remove'), label: (l) => `Remove license ${l.license.id}`, run: (l) => remove(app, l.license) }),
 ];
 
 /** @param {App} app @returns {View} */
@@ -84,7 +83,8 @@ export function licenses(app) {
   const table = new Table('License entries', columns(app));
   const count = h('span', { class: 'muted' });
   const search = searchField('filter', 'Filter entries');
-  const filters = new Filters({ 'Filter license entries': search }, () => { app.address(filters.params()); list.load(); });
+  const vendor = choice('vendor', { '': 'All vendors' });
+  const filters = new Filters({ 'Filter license entries': search, Vendor: vendor }, () => { app.address(filters.params()); list.load(); });
   const list = reader(app, { call: 'GET /v1/licenses', ask, draw }, table.el);
   const requestButton = button('Download license request', () => saveRequest(app));
   let ends = '';
@@ -99,8 +99,10 @@ export function licenses(app) {
 
   /** @param {Api.LicenseListResponse} answer */
   function draw({ licenses: installed }) {
-    const lines = installed.flatMap((license) => license.features.map((l) => ({ ...l, license, tenant: license.tenant, level: levelOf(app.status, license.tenant, l) })));
-    const matching = lines.filter((l) => matches(search.value, l.feature, l.version, l.serial, l.license.id, l.license.vendor, l.tenant, l.state));
+    const lines = installed.flatMap((license) => license.features.map((l) => ({ ...l, license, tenant: license.tenant, vendor: license.vendor, level: levelOf(app.status, license, l) })));
+    const matching = lines.filter((l) => (!vendor.value || l.vendor === vendor.value)
+      && matches(search.value, l.feature, l.version, editionOf(l), l.serial, l.license.id, l.vendor, l.tenant, l.state));
+    offerVendors(vendor, installed);
     table.set(matching.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || byName(a.feature, b.feature)), SHOWN);
     const due = lines.filter((l) => l.level).length;
     setText(count, joined(installed.length && `${number(installed.length)} installed`, due && `${plural(due, 'entry', 'entries')} to renew`));

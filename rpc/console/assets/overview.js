@@ -1,13 +1,12 @@
-// The Overview section has three summary tiles, the alarms, a table of pools and charts of the last 24 hours.
+// The Overview section has three summary tiles, the alarms, who waits or was denied, a table of pools and charts of the last 24 hours.
 import { h, setText, setAttr, card, legend, tile, Rows } from './dom.js';
-import { DAY, byName, instant, joined, nodeName, number, plural } from './format.js';
-import { get } from './api.js';
-import { now } from './clock.js';
-import { counted, free, grouped, isRetired, multiTenant, productKey, versionKey } from './pools.js';
-import { featurePage, rivalVendor } from './pages.js';
-import { Filters, matches, searchField } from './filters.js';
+import { byName, joined, nodeName, number, plural } from './format.js';
+import { counted, editionOf, free, grouped, isRetired, multiTenant, productKey, versionKey } from './pools.js';
+import { featurePage, qualifiers } from './pages.js';
+import { Filters, choice, matches, offerVendors, searchField } from './filters.js';
 import { coverageNotice } from './coverage.js';
-import { alarmsCard, isAboutNodes, isProblem, textOf } from './alarms.js';
+import { alarmsCard, isAboutNodes, isProblem } from './alarms.js';
+import { demand } from './demand.js';
 import { fullness, poolTable } from './seats.js';
 import { plot } from './chart.js';
 /** @import { App, View } from './app.js' */
@@ -29,8 +28,7 @@ function nodeChip() {
 function summaryTiles(app) {
   const chips = h('ul', { class: 'chips', 'aria-label': 'Nodes' });
   const nodes = new Rows(chips, (n) => n.id, nodeChip);
-  const denied = h('a', { href: '#denials?days=1&only=true', hidden: true });
-  const [seats, state, health] = [tile('Features at capacity', denied), tile('Alarm summary'), tile('Cluster', chips)];
+  const [seats, state, health] = [tile('Features at capacity'), tile('Alarm summary'), tile('Cluster', chips)];
 
   function drawHealth({ status, stale } = app.frame) {
     const [all, up] = [status.nodes.length, status.nodes.filter((n) => n.role !== 'unreachable').length];
@@ -44,7 +42,7 @@ function summaryTiles(app) {
   }
 
   function drawSeats() {
-    const features = [...grouped(app.status.pools.filter(counted), productKey).values()];
+    const features = [...grouped(app.status.pools.filter(counted), (p) => `${productKey(p)} ${editionOf(p)}`).values()];
     const full = features.filter((pools) => !pools.some((p) => free(p) || p.external?.idle_headroom)).length;
     if (features.length) seats.set(`${number(full)} of ${number(features.length)}`, false, `${plural(app.status.leases, 'lease')} in total`);
     else if (app.status.omitted) seats.set('–', false, `${plural(app.status.omitted.tenants, 'tenant')} with ${plural(app.status.leases, 'lease')} in total`);
@@ -59,33 +57,32 @@ function summaryTiles(app) {
     const counts = [critical && `${number(critical)} critical`, warnings && plural(warnings, 'warning')].filter(Boolean).join(', ');
     // A disconnected page must not claim that there are no alarms.
     if (app.link.state === 'lost') state.set('Unknown', 'bad', 'This node is unreachable. The data below is from its last update.');
-    else if (open.length) state.set(counts, critical ? 'bad' : 'warn', textOf(app, open[0]));
+    else if (open.length) state.set(counts, critical ? 'bad' : 'warn', '');
     else if (serious.length) state.set('None active', 'ok', `${plural(serious.length, 'alarm is', 'alarms are')} silenced.`);
     else if (app.empty) state.set('No license', 'warn', 'No license is installed, so all checkouts are denied.');
     else state.set('No alarms', 'ok', 'Nodes are healthy, and nothing expires soon.');
   }
 
-  async function load() {
-    if (!app.may('GET /v1/denials') || app.isClient || app.status.omitted) return;
-    const answer = await get('/v1/denials', { tenant: app.tenant, from: instant(now() - DAY), totals: true, page_size: 1 }, app.leaving).catch(() => null);
-    const count = Number(answer?.totals?.true_denials ?? 0);
-    setText(denied, `${plural(count, 'true denial')} in the last 24 hours`);
-    denied.hidden = !count;
-  }
-  return { el: h('div', { class: 'tiles' }, seats.el, state.el, health.el), load, update() { drawSeats(); drawState(); drawHealth(); } };
+  return { el: h('div', { class: 'tiles brief' }, seats.el, state.el, health.el), update() { drawSeats(); drawState(); drawHealth(); } };
 }
+
+/** rank orders the table: pools with waiting requests, full pools, other pools in use, unused pools, and those without seats. @param {Api.PoolStatus} p */
+const rank = (p) => [p.queued, p.in_use && counted(p) && !free(p), p.in_use, p.total || p.ends.length, true].findIndex(Boolean);
 
 /** @param {App} app @returns {View} */
 export function overview(app) {
   const top = summaryTiles(app);
   const look = alarmsCard(app);
   const search = searchField('filter', 'Filter features');
-  const filters = new Filters({ 'Filter features': search }, changed);
+  const wanted = demand(app);
+  const vendor = choice('vendor', { '': 'All vendors' });
+  const filters = new Filters({ 'Filter features': search, Vendor: vendor }, changed);
   const { table, legend: colours } = poolTable(app, changed);
   const rest = h('p', { class: 'empty', role: 'status' });
   const plots = h('div', { class: 'plots' });
   const curves = new Rows(plots, versionKey, (/** @type {Api.PoolStatus} */ p) => {
-    const curve = plot(p.feature, joined(p.version, rivalVendor(app.status, p), multiTenant(app.status) && p.tenant), featurePage(app.status, p));
+    const charted = app.past.isShared(p) ? { ...p, variant: 'all editions' } : p;
+    const curve = plot(p.feature, joined(qualifiers(app.status, charted), multiTenant(app.status) && p.tenant), featurePage(app.status, p));
     return { el: curve.el, update: (q) => curve.update(app.past.day(q)) };
   });
   const source = h('span', { class: 'muted' });
@@ -102,13 +99,14 @@ export function overview(app) {
 
   function drawPools() {
     const { pools } = app.status;
-    const matching = pools.filter((p) => matches(query, p.feature, p.version, p.vendor, p.tenant))
+    const matching = pools.filter((p) => (!vendor.value || p.vendor === vendor.value) && matches(query, p.feature, p.version, editionOf(p), p.vendor, p.tenant))
       .toSorted((a, b) => byName(a.tenant, b.tenant) || byName(a.feature, b.feature));
-    table.set(matching, SHOWN);
+    table.set(matching.toSorted((a, b) => rank(a) - rank(b)), SHOWN);
+    offerVendors(vendor, pools);
     colours.hidden = !matching.length;
     filters.el.hidden = Boolean(app.status.omitted);
     if (matching.length) setText(rest, matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '');
-    else setText(rest, pools.length ? `No results for “${query}”.` : app.noLicense);
+    else setText(rest, pools.length ? `No results for “${query || vendor.value}”.` : app.noLicense);
     // Chart the most heavily used pools, but order them by name so that a chart does not move while someone reads it.
     const fullest = new Set(matching.filter((p) => p.total > 0 && app.past.wasUsed(p)).toSorted((a, b) => fullness(b) - fullness(a) || b.in_use - a.in_use).slice(0, PLOTS));
     curves.set(matching.filter((p) => fullest.has(p)));
@@ -118,10 +116,10 @@ export function overview(app) {
   }
 
   return {
-    parts: [top.el, look.el, card('Seats', filters.el, table.el, colours, rest), day],
+    parts: [top.el, look.el, wanted.el, card('Seats', filters.el, table.el, colours, rest), day],
     every: 30_000,
     show(params) { filters.restore(params); table.restore(params); query = search.value; },
-    update() { top.update(); look.update(); drawPools(); },
-    load() { top.load(); app.checkServers(); app.notes.load(); app.past.recall(app); },
+    update() { top.update(); look.update(); wanted.update(); drawPools(); },
+    load() { wanted.load(); app.checkServers(); app.notes.load(); app.past.recall(app); },
   };
 }

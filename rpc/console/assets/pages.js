@@ -1,5 +1,7 @@
 // Links to the pages of features and users, and the table columns that show them.
-import { featureKey, grouped } from './pools.js';
+import { joined } from './format.js';
+import { editionOf, featureKey, grouped, poolVersion } from './pools.js';
+/** @import { Labeled } from './pools.js' */
 
 /** @typedef {{tenant: string, feature: string, vendor?: string}} Feature */
 
@@ -37,12 +39,21 @@ export const featurePage = (status, item, period) => item.feature
 /** @param {{tenant: string, user: string}} item @param {Record<string, string>} [period] */
 export const userPage = ({ tenant, user }, period) => (user && mayOpenUser(user) ? urlOf('user', { name: user, tenant: unlessDefault(tenant), ...period }) : '');
 
+/**
+ * qualifiers returns what follows the feature's name in the label of a pool, license entry, lease or denial.
+ * @param {Api.StatusResponse} status @param {Feature & Labeled} item
+ */
+export const qualifiers = (status, item) => joined(poolVersion(item), editionOf(item), rivalVendor(status, item));
+
+/** @param {Api.StatusResponse} status @param {Feature & Labeled} item */
+export const labelOf = (status, item) => `${item.feature} ${qualifiers(status, item)}`.trim();
+
 /** @param {{status: Api.StatusResponse}} app */
 export const featureColumn = (app) => ({
   name: 'Feature',
   text: (/** @type {Feature} */ item) => item.feature,
   link: (/** @type {Feature} */ item) => featurePage(app.status, item),
-  detail: (/** @type {Feature & {version?: string, variant?: string}} */ item) => [item.version, item.variant, rivalVendor(app.status, item)].filter(Boolean).join(' · '),
+  detail: (/** @type {Feature & Labeled} */ item) => qualifiers(app.status, item),
 });
 
 export const userColumn = { name: 'User', kind: 'name', text: (/** @type {{user: string}} */ item) => item.user, link: (/** @type {{tenant: string, user: string}} */ item) => userPage(item) };

@@ -2,6 +2,11 @@
 import { now } from './clock.js';
 import { howSoon, lastDay, number } from './format.js';
 
+/**
+ * @typedef {{version?: string, variant?: string, terms?: Api.PoolTerms | null, lineage?: Api.LicenseLineage | null,
+ *   external?: {mirror: string, highest_version?: string} | null}} Labeled
+ */
+
 /** @type {Record<string, string>} */
 const LEVELS = { critical: 'bad', warning: 'warn', info: 'note' };
 
@@ -33,8 +38,11 @@ export const unpaid = (p) => (p.draw && counted(p) ? Math.max(0, p.total - p.in_
  */
 export const serverName = (external) => (external ? external.server || `the server of mirror ${external.mirror}` : '');
 
-/** poolVersion returns the highest version for which a pool grants seats, or '' if that is unknown. @param {Api.PoolStatus} p */
+/** poolVersion returns the highest version for which a pool grants seats, or '' if that is unknown. @param {Labeled} p */
 export const poolVersion = (p) => p.version || p.external?.highest_version || '';
+
+/** editionOf returns the edition of a pool, license entry, lease or request. @param {Labeled} item */
+export const editionOf = (item) => item.variant || item.terms?.variant || item.lineage?.variant || '';
 
 /** leaseVersion prefers the requested version for a checkout on a third-party server. @param {Api.LeaseEntry} l */
 export const leaseVersion = (l) => (l.external && l.requested_version) || l.version;
@@ -81,7 +89,7 @@ export function ending(status, p, end) {
   const expired = Date.parse(end.at) <= at;
   const part = counted(p) && end.seats < p.total;
   const what = part ? `${number(end.seats)} of ${number(p.total)} seats` : 'license';
-  if (expired && Date.parse(end.grace_end) > at) return { date, level, text: `${what} in grace period until ${lastDay(end.grace_end, end.tz)}` };
+  if (expired && Date.parse(end.grace_end) > at) return { date, level, text: `${what} in grace until ${lastDay(end.grace_end, end.tz)}` };
   if (expired) return { date, level, text: 'license expired' };
   if (!level) return { date, level, text: part ? what : '' };
   return { date, level, text: `${what} ${part && end.seats > 1 ? 'expire' : 'expires'} ${howSoon(end.at, end.tz, at)}` };

@@ -1,7 +1,7 @@
 // The Queue section shows the wait queue and the seats booked for jobs.
 import { h, card, facts } from './dom.js';
 import { UNKNOWN, joined, number, span, unlessZero, when } from './format.js';
-import { call, get } from './api.js';
+import { call, get, post } from './api.js';
 import { multiTenant, serverName, tenantColumn } from './pools.js';
 import { featurePage, userColumn } from './pages.js';
 import { Table, actionColumn } from './table.js';
@@ -21,7 +21,7 @@ function itemText({ feature, version, count = 1, variant, accept }) {
 }
 
 /** @param {{items: Item[]}} asked */
-const items = (asked) => asked.items.map(itemText).join(', ');
+export const itemsText = (asked) => asked.items.map(itemText).join(', ');
 
 /** itemsColumn shows the features of a request, each with a link to its page. @param {App} app */
 const itemsColumn = (app) => ({
@@ -30,7 +30,7 @@ const itemsColumn = (app) => ({
     const el = h('span');
     /** @param {{tenant: string, items: Item[]}} asked */
     function update({ tenant, items: list }) {
-      if (el.textContent === items({ items: list })) return;
+      if (el.textContent === itemsText({ items: list })) return;
       el.replaceChildren(...list.flatMap((x, i) => [i ? ', ' : '', h('a', { text: itemText(x), href: featurePage(app.status, { tenant, feature: x.feature }) })]));
     }
     return { el, update };
@@ -69,8 +69,10 @@ export function waiters(app, tenant, wanted) {
     { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
     { name: 'Since', text: (p) => (p.server ? UNKNOWN : when(p.since)) },
     { name: 'Times out in', text: (p) => (p.books || p.server ? '' : span(p.remaining_ms)) }, // only the scheduler knows a booking's timeout
-    actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings'), offered: (p) => Boolean(p.books),
-      label: (p) => `Cancel booking ${p.books}`, run: (p) => cancelWaiting(app, p) }),
+    actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings') || app.may('POST /v1/queue/cancel'),
+      offered: (p) => !p.server && app.may(p.books ? 'DELETE /v1/bookings' : 'POST /v1/queue/cancel'),
+      label: (p) => (p.books ? `Cancel booking ${p.books}` : `Cancel the request of ${p.user} for ${itemsText(p)}`),
+      run: (p) => (p.books ? cancelWaiting : cancelRequest)(app, p) }),
   ], { key: (p) => p.ticket });
   /** @param {Api.QueueListResponse} answer */
   function draw(answer) {
@@ -102,12 +104,26 @@ function cancel(app, b, seats, effect) {
 
 /** @param {App} app @param {Api.Booking} b */
 function cancelBooked(app, b) {
-  cancel(app, b, { Booked: items(b), 'Checked out': taken(b) }, 'Booked seats that the job has not checked out are released immediately. The job keeps the seats it has already checked out.');
+  cancel(app, b, { Booked: itemsText(b), 'Checked out': taken(b) }, 'Booked seats that the job has not checked out are released immediately. The job keeps the seats it has already checked out.');
 }
 
 /** @param {App} app @param {Api.QueuePlace} p */
 function cancelWaiting(app, p) {
-  cancel(app, { ...p, id: p.books }, { 'Waiting for': items(p) }, 'The job loses its place in the queue. Its scheduler may request the booking again.');
+  cancel(app, { ...p, id: p.books }, { 'Waiting for': itemsText(p) }, 'The job loses its place in the queue. Its scheduler may request the booking again.');
+}
+
+/** @param {App} app @param {Api.QueuePlace} p */
+function cancelRequest(app, p) {
+  async function run() {
+    // Handles are reused, so the request must still be the one that the dialog shows.
+    const { places, next_page_token: more } = await get('/v1/queue', { tenant: p.tenant });
+    if (!more && !places.some((x) => x.ticket === p.ticket)) return 'The request is no longer waiting';
+    await post('/v1/queue/cancel', { tenant: p.tenant, handle: p.handle });
+    return `Canceled the request of ${p.user} for ${itemsText(p)}`;
+  }
+  confirm(app, { id: 'cancel', title: 'Cancel this request?', yes: 'Cancel request', no: 'Keep waiting', danger: true, run },
+    facts({ 'Waiting for': itemsText(p), Tenant: multiTenant(app.status, [p]) && p.tenant, User: p.user, Host: p.host, Since: when(p.since) }),
+    h('p', { class: 'muted', text: 'The request loses its place in the queue.' }));
 }
 
 /** @param {App} app @param {{tenant: string, vendor?: string, feature?: string}} subject */

@@ -3,7 +3,7 @@ import { words } from './format.js';
 
 /** @type {Record<string, [cause: string, advice: string]>} */
 export const DENIED = {
-  no_seats: ['no seats available', 'Try again later, or wait in the queue.'],
+  no_seats: ['no seats available', 'Wait until a seat is free.'],
   no_feature: ['feature not licensed', 'Check the feature name, or ask an administrator to install the license.'],
   version: ['version not licensed', 'Use an older version of the application, or ask an administrator for a newer license.'],
   license_expired: ['license expired', 'Ask an administrator to renew the license.'],
@@ -34,7 +34,7 @@ const ENDED = {
   linger_over: ['released after its linger time'],
   missed_heartbeat: ['the application stopped sending heartbeats', 'Check whether the application crashed, the computer slept, the network or VPN was down, or the access token has expired.'],
   timeout: ['idle for too long, or the borrow period expired', 'Check out the seat again. An operator can change the idle timeout in the policy.'],
-  removed_by_admin: ['revoked by an operator', 'Ask an operator for the reason. The audit log shows who revoked the lease.'],
+  removed_by_admin: ['revoked by an operator', 'Ask the license administrator for the reason.'],
   dequeued: ['granted from the queue, but never collected', 'Keep the application running while it waits for a seat.'],
 };
 

@@ -1,8 +1,8 @@
 // The table of pools and their current use, for the overview and for the page of a feature.
 import { h, setAttr, legend } from './dom.js';
-import { UNKNOWN, joined, lastDay, number, span, unlessZero } from './format.js';
-import { counted, ending, free, multiTenant, poolVersion, serverName, unpaid, versionKey } from './pools.js';
-import { featurePage } from './pages.js';
+import { UNKNOWN, lastDay, number, span, unlessZero } from './format.js';
+import { counted, ending, free, serverName, tenantColumn, unpaid, versionKey } from './pools.js';
+import { featureColumn, featurePage, labelOf } from './pages.js';
 import { Table } from './table.js';
 import { spark } from './chart.js';
 /** @import { App } from './app.js' */
@@ -61,18 +61,24 @@ function columns(app, charted) {
     : { level: '', date: lastValidDay(p), text: p.expiry && 'renewed' });
   const today = () => {
     const line = spark();
-    return { el: line.el, update: (/** @type {Api.PoolStatus} */ p) => line.update(app.past.day(p)) };
+    /** @param {Api.PoolStatus} p */
+    function update(p) {
+      setAttr(line.el, 'hidden', app.past.isShared(p) && '');
+      line.update(app.past.day(p));
+    }
+    return { el: line.el, update };
   };
   return [
-    { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => featurePage(app.status, p),
-      detail: (p) => joined(poolVersion(p), multiTenant(app.status) && p.tenant, p.vendor, p.terms?.named_users && 'named users') },
+    { ...featureColumn(app), by: 'feature', value: (p) => labelOf(app.status, p) },
+    { ...tenantColumn(app), ...(!charted && { shown: () => false }) },
     { name: 'Server', kind: 'name', optional: true, text: (p) => serverName(p.external), detail: staleness, level: (p) => (p.external?.stale ? 'warn' : '') },
     { name: 'Paid with', optional: true, text: payment, link: (p) => (p.draw ? featurePage(app.status, { ...p, feature: p.draw.feature }) : '') },
     { name: 'Utilization', kind: 'wide', by: 'use', value: fullness, make: bar },
-    { name: 'In use', kind: 'num', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', uncounted' : ` of ${number(p.total)}`) },
+    { name: 'In use', kind: 'num stacked', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', uncounted' : ` of ${number(p.total)}`),
+      detail: (p) => (p.terms?.named_users ? 'named users' : '') },
     { name: 'Free', kind: 'num strong stacked', by: 'free', value: (p) => (p.uncounted ? Infinity : free(p)), text: (p) => (counted(p) ? number(free(p)) : ''),
       level: (p) => counted(p) && !free(p) && 'warn', detail: (p) => (unpaid(p) ? `limited by ${p.draw?.feature}` : '') },
-    { name: 'Overdue', kind: 'num', by: 'late', value: (p) => p.expiring, text: (p) => unlessZero(p.expiring) },
+    { name: 'Overdue', kind: 'num', optional: true, by: 'late', value: (p) => p.expiring, text: (p) => unlessZero(p.expiring) },
     { name: 'Queued', kind: 'num', by: 'queued', value: (p) => p.queued, text: (p) => unlessZero(p.queued) },
     { name: 'Reserved', kind: 'num stacked', by: 'kept', value: (p) => p.reserved, text: (p) => unlessZero(p.reserved),
       detail: (p) => (p.booked && !charted ? `(${number(p.booked)} booked)` : ''), hint: reservedFor },

@@ -2,7 +2,8 @@
 import { h, button, facts, report } from './dom.js';
 import { number, plural, seats, span, when } from './format.js';
 import { post } from './api.js';
-import { grouped, multiTenant, serverName, sum } from './pools.js';
+import { editionOf, grouped, multiTenant, serverName, sum, versionKey } from './pools.js';
+import { featureColumn, labelOf } from './pages.js';
 import { Table } from './table.js';
 import { confirm, modal } from './dialog.js';
 /** @import { App } from './app.js' */
@@ -22,12 +23,14 @@ const staysInUse = (l) => `stays in use until ${when(l.until)}, because its borr
 /** lingers describes a revoked lease whose seats stay in use for another linger_ms. @param {Api.LeaseEntry} l */
 const lingers = (l) => `in use for another ${span(l.linger_ms ?? 0)}, as its license requires`;
 
-/**
- * mayLinger reports whether a lease's license can keep its seats in use after the lease is revoked.
- * @param {App} app @param {Api.LeaseEntry} l
- */
-const mayLinger = (app, l) => app.status.pools.some((p) => p.tenant === l.tenant && p.vendor === l.vendor && p.feature === l.feature
-  && p.version === l.version && (p.terms?.linger_ms || p.terms?.min_checkout_ms));
+/** termsOf returns the terms of the pools that a lease may belong to. @param {App} app @param {Api.LeaseEntry} l */
+const termsOf = (app, l) => app.status.pools.filter((p) => versionKey(p) === versionKey(l) && editionOf(p) === editionOf(l)).map((p) => p.terms);
+
+/** mayLinger reports whether a lease's license can keep its seats in use after the lease is revoked. @param {App} app @param {Api.LeaseEntry} l */
+const mayLinger = (app, l) => termsOf(app, l).some((terms) => terms?.linger_ms || terms?.min_checkout_ms);
+
+/** mayReclaim reports whether the user can free a borrowed seat early. @param {App} app @param {Api.LeaseEntry} l */
+const mayReclaim = (app, l) => isBorrowed(l) && app.may('POST /v1/borrow/revoke') && !termsOf(app, l).some((terms) => terms?.no_borrow_reclaim);
 
 /**
  * outcome describes the effect of revoking a lease by its handle, which also revokes every lease that shares its
@@ -57,7 +60,12 @@ export function revokeLease(app, l) {
     return;
   }
   const who = l.user || 'the holder';
+  const early = h('input', { type: 'checkbox', id: 'early' });
   async function run() {
+    if (early.checked) {
+      const { lingering } = await post('/v1/borrow/revoke', { lease_id: l.id, tenant: l.tenant, now: true });
+      return `Revoked ${l.feature} from ${who}. The seat ${lingering ? `stays ${lingers(lingering)}` : 'is free'}`;
+    }
     const { killed: [killed] } = await post('/v1/kill', { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant });
     if (!killed) return 'The lease had already expired or been released';
     if (killed.linger_ms) return `Revoked ${l.feature} from ${who}. The seat stays ${lingers(killed)}`;
@@ -65,9 +73,10 @@ export function revokeLease(app, l) {
   }
   const title = `Revoke this lease${l.count === 1 ? '' : ` of ${number(l.count)} seats`}?`;
   const dialog = confirm(app, { id: 'kill', title, yes: `Revoke from ${who}`, no: 'Cancel', danger: true, run },
-    facts({ Feature: `${l.feature} ${l.version}`, Tenant: multiTenant(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
+    facts({ Feature: labelOf(app.status, l), Tenant: multiTenant(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
       User: l.user, Host: l.host, Display: l.display, State: l.state, Since: when(l.since), Handle: String(l.handle) }),
     h('p', { class: 'muted', text: outcome(app, l) }),
+    mayReclaim(app, l) && h('label', { class: 'option' }, early, 'Free the seat now, for example because the computer was lost. If the borrower still uses it, the seat is in use twice.'),
     l.user && button(`Revoke all leases of ${l.user}…`, () => {
       dialog.close();
       revokeAll(app, l).catch((err) => report(`Request failed: ${app.explain(err)}`));
@@ -116,7 +125,7 @@ export async function revokeAll(app, { user, tenant }, removal = '') {
   const rows = charges(listed);
   /** @type {Table<typeof rows[0]>} */
   const table = new Table('Leases to revoke', [
-    { name: 'Feature', text: (c) => c.lease.feature, detail: (c) => c.lease.version },
+    { name: 'Feature', text: (c) => c.lease.feature, detail: (c) => featureColumn(app).detail(c.lease) },
     { name: 'Host', kind: 'text', text: (c) => c.lease.host },
     { name: 'Sessions', kind: 'num', text: (c) => number(c.sessions) },
     { name: 'Seats', kind: 'num', text: (c) => number(c.count) },

@@ -1,8 +1,10 @@
-// The parts that the dialogs for a new access token and a new colleague share.
+// The parts that the lists and dialogs of access tokens and colleagues share.
 import { h, button, labelled } from './dom.js';
-import { DAY } from './format.js';
+import { DAY, number, plural } from './format.js';
+import { get } from './api.js';
 import { choice } from './filters.js';
 import { modal } from './dialog.js';
+/** @import { App } from './app.js' */
 
 export function lifetimeField() {
   const days = choice('expires', { 1: 'After 1 day', 30: 'After 30 days', 90: 'After 90 days', 365: 'After 1 year', never: 'Never' }, 'never');
@@ -17,4 +19,20 @@ export function showOnce({ secret, connection_string: string, token }) {
     string && h('p', { text: `Send it only to ${token?.user || 'its user'}, who saves it with: seatkeeper connect STRING. It also signs them in to this dashboard.` }),
     h('div', { class: 'buttons' }, window.isSecureContext && copy, button('Done', () => dialog.close(), 'main')));
   field.select();
+}
+
+const LOADED = 10_000;
+
+/** listTokens returns the access tokens that can act in the selected tenant. @param {App} app @param {AbortSignal} signal */
+export async function listTokens(app, signal) {
+  const answer = await get('/v1/tokens', { tenant: app.tenant, include_unscoped: true, newest: LOADED }, signal);
+  return { ...answer, tokens: answer.tokens.filter((t) => !app.tenant || !t.tenant || t.tenant === app.tenant) };
+}
+
+/** unlisted says which access tokens a list lacks. @param {Api.TokenListResponse} answer */
+export function unlisted({ omitted, users_without_tenant: users }) {
+  return [
+    omitted && `Only the newest ${number(LOADED)} access tokens were searched. Select a tenant to search fewer.`,
+    users && `${plural(users, 'user has', 'users have')} a valid access token without a tenant, which only an admin can see and revoke.`,
+  ].filter(Boolean).join(' ');
 }

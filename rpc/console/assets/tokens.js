@@ -1,18 +1,16 @@
 // The Access tokens section lists, creates and revokes the tokens that grant access to the API.
 import { h, button, card, facts, labelled } from './dom.js';
 import { when } from './format.js';
-import { get, post } from './api.js';
+import { post } from './api.js';
 import { userPage } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, choice, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
-import { colleagues } from './colleagues.js';
-import { lifetimeField, showOnce } from './token-form.js';
+import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
 /** @import { App, View } from './app.js' */
 
 const SHOWN = 200;
-const LOADED = 10_000;
 // A join token is missing, because it is created and used on the command line.
 const ROLES = {
   viewer: 'viewer: read-only access',
@@ -106,23 +104,19 @@ export function tokens(app) {
     { name: 'Expires', text: (t) => when(t.expires) || 'never', detail: (t) => (t.expired ? 'expired' : '') },
     actionColumn('Revoke…', { shown: () => true, label: (t) => `Revoke token ${t.description || t.id}`, run: (t) => revoke(app, t) }),
   ], { key: (t) => t.id });
-  const people = colleagues(app);
   const search = searchField('filter', 'Filter tokens');
   const filters = new Filters({ 'Filter tokens': search }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/tokens', ask: (signal) => get('/v1/tokens', { tenant: app.tenant, include_unscoped: true, newest: LOADED }, signal), draw }, table.el);
+  const list = reader(app, { call: 'GET /v1/tokens', ask: (signal) => listTokens(app, signal), draw }, table.el);
 
   /** @param {Api.TokenListResponse} answer */
   function draw(answer) {
-    const ofTenant = answer.tokens.filter((t) => !app.tenant || !t.tenant || t.tenant === app.tenant);
-    people.set(ofTenant, search.value);
-    const matching = ofTenant.filter((t) => matches(search.value, t.description, t.id, t.role, t.tenant, t.user, t.vendor));
+    const matching = answer.tokens.filter((t) => matches(search.value, t.description, t.id, t.role, t.tenant, t.user, t.vendor));
     table.set(matching.toReversed(), SHOWN);
-    if (answer.omitted) return `Only the newest ${LOADED} access tokens were searched. Select a tenant, or run seatkeeper token list.`;
-    if (!matching.length) return 'No results.';
-    return matching.length > SHOWN ? `Showing the newest ${SHOWN}. Use the filter to find others.` : '';
+    const shown = matching.length > SHOWN ? `Showing the newest ${SHOWN}. Use the filter to find others.` : '';
+    return `${matching.length ? shown : 'No results.'} ${unlisted(answer)}`.trim();
   }
   return {
-    parts: [people.card(filters.el), card('Access tokens', button('New token…', () => create(app)), list.el)],
+    parts: [card('Access tokens', [filters.el, button('New token…', () => create(app))], list.el)],
     every: 15_000,
     load: list.load,
     show: (params) => filters.restore(params),

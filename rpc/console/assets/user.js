@@ -3,7 +3,7 @@ import { h, card, heading } from './dom.js';
 import { joined, number, span, when } from './format.js';
 import { get } from './api.js';
 import { multiTenant } from './pools.js';
-import { featureColumn, urlOf } from './pages.js';
+import { featureColumn, labelOf, urlOf } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, choice, period } from './filters.js';
 import { reader } from './reader.js';
@@ -77,7 +77,8 @@ export function user(app, params) {
   const check = preview(app, subject);
   const denied = recentDenials(app, filter, actionColumn('Check now', {
     shown: () => check.allowed,
-    label: (d) => `Check now whether ${d.feature} is available on ${d.host || 'an unknown host'}`,
+    offered: (d) => !/^(borrow|booking)_/.test(d.reason), // a check knows nothing about borrowing or a job's booking
+    label: (d) => `Check now whether ${labelOf(app.status, d)} is available on ${d.host || 'an unknown host'}`,
     run: check.repeat,
     kind: 'quiet check',
   }));

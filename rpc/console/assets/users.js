@@ -1,7 +1,8 @@
-// The Users section lists the users who had seats or were denied in a period.
+// The Users section lists the users who have access, and those who had seats or were denied in a period.
 import { h, setText, setAttr, card } from './dom.js';
 import { userPage } from './pages.js';
 import { Filters, matches, period, searchField } from './filters.js';
+import { colleagues } from './colleagues.js';
 import { sums } from './sums.js';
 /** @import { App, View } from './app.js' */
 
@@ -20,6 +21,7 @@ export function users(app) {
     sorted: remember,
     wanted: (row) => matches(search.value, row.key),
   });
+  const people = colleagues(app, () => search.value);
   // A user who is only waiting, or who had no seat in the period, is not in the list but has a page.
   const exact = h('a');
   const other = h('p', { class: 'empty' }, exact);
@@ -37,18 +39,23 @@ export function users(app) {
   function load() {
     loaded = JSON.stringify(days.params());
     offerPage();
+    people.load();
     list.load();
   }
 
   function changed() {
     remember();
     offerPage();
-    if (loaded === JSON.stringify(days.params())) list.redraw();
-    else load();
+    if (loaded !== JSON.stringify(days.params())) {
+      load();
+      return;
+    }
+    people.load();
+    list.redraw();
   }
 
   return {
-    parts: [card('Users', list.tools, filters.el, list.el, other)],
+    parts: [card('Users', null, filters.el, other), people.el, card('Usage by user', list.tools, list.el)],
     load,
     show(params) { filters.restore(params); list.table.restore(params); },
   };

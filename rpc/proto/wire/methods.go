@@ -43,13 +43,13 @@ var Methods = map[string]Method{
 	pb.Borrowing_Borrow_FullMethodName:          {Class: Asking, safety: ifSequenced, RequestsSeats: true, AnyCluster: true},
 	pb.Borrowing_RenewBorrow_FullMethodName:     {Class: Keeping, safety: idempotent, AnyCluster: true},
 	pb.Borrowing_ReturnBorrow_FullMethodName:    {Class: Keeping, safety: idempotent, AnyCluster: true},
-	pb.Borrowing_RevokeBorrow_FullMethodName:    {Class: Keeping, safety: revokeBorrowSafety},
+	pb.Borrowing_RevokeBorrow_FullMethodName:    {Class: Keeping, safety: revokeBorrowSafety, Dashboard: "POST /v1/borrow/revoke"},
 	pb.Borrowing_BorrowKeys_FullMethodName:      {Class: Keeping, safety: readOnly},
 	pb.Borrowing_RotateBorrowKey_FullMethodName: {Class: Keeping, safety: once},
 
 	pb.Queue_QueueList_FullMethodName:     {Class: Reading, safety: readOnly, Dashboard: "GET /v1/queue"},
 	pb.Queue_QueueLeave_FullMethodName:    {Class: Keeping, safety: idempotent},
-	pb.Queue_QueueCancel_FullMethodName:   {Class: Keeping, safety: once}, // handles are reused
+	pb.Queue_QueueCancel_FullMethodName:   {Class: Keeping, safety: once, Dashboard: "POST /v1/queue/cancel"}, // handles are reused
 	pb.Queue_BookingCreate_FullMethodName: {Class: Asking, safety: idempotent},
 	pb.Queue_BookingHold_FullMethodName:   {Class: Asking, safety: idempotent, RequestsSeats: true},
 	pb.Queue_BookingList_FullMethodName:   {Class: Reading, safety: readOnly, Dashboard: "GET /v1/bookings"},

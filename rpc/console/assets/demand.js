@@ -1,0 +1,57 @@
+// The part of the overview that says who is waiting for seats and who was denied.
+import { h, setText } from './dom.js';
+import { DAY, instant, plural, some } from './format.js';
+import { get } from './api.js';
+import { now } from './clock.js';
+import { grouped, multiTenant } from './pools.js';
+import { itemsText } from './queue.js';
+/** @import { App } from './app.js' */
+
+const LOADED = 200;
+
+/** @param {string} label @param {string} href */
+function line(label, href) {
+  const link = h('a', { href });
+  const el = h('li', { hidden: true }, h('span', { class: 'level', text: label }), link);
+  /** @param {string} text */
+  function set(text) {
+    setText(link, text);
+    el.hidden = !text;
+  }
+  return { el, set };
+}
+
+/** @param {App} app */
+export function demand(app) {
+  const waiting = line('Waiting', '#queue');
+  const denied = line('Denied', '#denials?days=1&only=true');
+  let queued = '';
+
+  async function loadQueue() {
+    if (!app.may('GET /v1/queue') || app.status.omitted) return;
+    const answer = await get('/v1/queue', { tenant: app.tenant, limit: LOADED, stale: app.frame.stale }, app.leaving).catch(() => null);
+    const external = (answer?.external ?? []).flatMap((q) => q.waiters.map((w) => ({ ...w, tenant: q.tenant, items: [{ feature: q.key?.feature ?? '', version: '' }] })));
+    const wanted = grouped([...answer?.places ?? [], ...external], (p) => itemsText(p) + (multiTenant(app.status) ? ` of tenant ${p.tenant}` : ''));
+    const parts = [...wanted].map(([what, places]) => `${some([...new Set(places.map((p) => p.user || 'a job'))])} for ${what}`);
+    waiting.set(some(parts, parts.length, '; '));
+  }
+
+  async function loadDenials() {
+    if (!app.may('GET /v1/denials') || app.isClient || app.status.omitted) return;
+    const answer = await get('/v1/denials', { tenant: app.tenant, from: instant(now() - DAY), only_true: true, totals: true, page_size: 1 }, app.leaving).catch(() => null);
+    const { true_denials: count = 0, by_user: byUser = [], users = 0 } = answer?.totals ?? {};
+    denied.set(count ? `${plural(count, 'true denial')} in the last 24 hours: ${some(byUser.map((c) => c.key || 'unspecified'), users)}` : '');
+  }
+
+  function load() {
+    loadQueue();
+    loadDenials();
+  }
+
+  function update() {
+    const before = queued;
+    queued = app.status.pools.map((p) => p.queued).join();
+    if (before && before !== queued) loadQueue();
+  }
+  return { el: h('section', { class: 'card demand', 'aria-label': 'Waiting and denied' }, h('ul', { class: 'findings' }, waiting.el, denied.el)), load, update };
+}
