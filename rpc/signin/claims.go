@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 )
@@ -14,10 +15,10 @@ type Rules struct {
 	NameClaim, RolesClaim string
 	// Each list holds the values of RolesClaim that grant a role. If a user matches several lists, the user gets the
 	// role of the first one.
-	Admins, Operators, Managers, Viewers, Vendors []string
+	Admins, Operators, Managers, Viewers, Vendors, Clients []string
 	// TenantClaim optionally names the OpenID Connect claim that holds a user's tenant. The user may then act only for
 	// that tenant. A user is not restricted to one tenant if the user's RolesClaim has a value that is listed in
-	// AllTenants.
+	// AllTenants. A client always has a tenant.
 	TenantClaim string
 	AllTenants  []string
 	// VendorClaim optionally names the claim that holds the vendor of a user with the role vendor. The user may then act
@@ -108,7 +109,7 @@ func (r *Rules) whyNoRole(c claims) string {
 	if more := len(values) - len(shown); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	return fmt.Sprintf("no value of the claim %s (%s) is listed in oidc.admins, oidc.operators, oidc.managers, oidc.viewers or oidc.vendors; ask an admin for access",
+	return fmt.Sprintf("no value of the claim %s (%s) is listed in oidc.admins, oidc.operators, oidc.managers, oidc.viewers, oidc.vendors or oidc.clients; ask an admin for access",
 		r.RolesClaim, list)
 }
 
@@ -146,6 +147,8 @@ func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 		t.Role = access.Viewer
 	case isIn(r.Vendors):
 		t.Role = access.Vendor
+	case isIn(r.Clients):
+		return r.client(c, t.User, isIn(r.AllTenants))
 	default:
 		return t, fmt.Errorf("%s has no role in this cluster: %s", t.User, r.whyNoRole(c))
 	}
@@ -157,6 +160,21 @@ func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 	if r.TenantClaim != "" && !isIn(r.AllTenants) {
 		t.Tenant, err = c.only(r.TenantClaim, "tenant", t.User)
 	}
+	return t, err
+}
+
+// client returns the access token of a user with the role client. The token can check out seats under the user's name, so
+// an email address or a subject must not replace a missing name.
+func (r *Rules) client(c claims, user string, tenantIsOptional bool) (t access.Token, err error) {
+	if !slices.Equal(c.values(r.NameClaim), []string{user}) {
+		return t, fmt.Errorf("%s has no login name: the claim %s must contain exactly one printable name of at most %d bytes; ask an admin to check oidc.name_claim",
+			user, r.NameClaim, maxName)
+	}
+	t = access.Token{Role: access.Client, User: user, Tenant: lease.DefaultTenant}
+	if r.TenantClaim == "" || tenantIsOptional && c.values(r.TenantClaim) == nil {
+		return t, nil
+	}
+	t.Tenant, err = c.only(r.TenantClaim, "tenant", user)
 	return t, err
 }
 

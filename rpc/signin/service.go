@@ -28,6 +28,8 @@ const (
 	// Each SSO sign-in creates an access token. maxSignedIn limits these tokens to half of the cluster's maximum number
 	// of access tokens, so that admins can always create more.
 	maxSignedIn = 5000
+	// maxSignedInForClients is the lower limit at which clients are refused, so that they cannot lock out administrators.
+	maxSignedInForClients = 4500
 	// maxRevocations limits how many old access tokens one sign-in revokes, because each revocation writes a Raft log
 	// entry. Each sign-in adds one token and can remove several, so expired tokens do not pile up.
 	maxRevocations = 4
@@ -123,8 +125,13 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 		return "", err
 	}
 	obsolete := tokensToRevoke(signedIn, token, settled)
-	if len(signedIn)-len(obsolete) >= maxSignedIn {
-		return "", apierror.Overloaded(fmt.Sprintf("the cluster has reached its limit of %d active sign-ins; try again later", maxSignedIn))
+	active := slices.DeleteFunc(signedIn, func(x access.Token) bool { return x.Expired(settled) || slices.Contains(obsolete, x.ID) })
+	limit := maxSignedIn
+	if token.Role == access.Client {
+		limit = maxSignedInForClients
+	}
+	if len(active) >= limit {
+		return "", apierror.Overloaded(fmt.Sprintf("the cluster has reached its limit of %d active sign-ins; try again later", limit))
 	}
 	for _, id := range obsolete {
 		// Ignore a refused revocation, because it means that a concurrent sign-in has already revoked the token.

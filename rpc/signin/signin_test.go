@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,7 +28,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-var rules = Rules{NameClaim: "name", RolesClaim: "realm.roles", Admins: []string{"it"}, Viewers: []string{"staff"},
+var rules = Rules{NameClaim: "name", RolesClaim: "realm.roles", Admins: []string{"it"}, Viewers: []string{"staff"}, Clients: []string{"engineers"},
 	TenantClaim: "https://example.com/tenant", AllTenants: []string{"it"}}
 
 func roles(names ...any) map[string]any { return map[string]any{"roles": names} }
@@ -188,5 +189,69 @@ func TestSignInRefusesAccountsOutsideTheAllowedGoogleWorkspaceDomains(t *testing
 		if (err == nil) != admitted {
 			t.Errorf("hd %v: %v", domain, err)
 		}
+	}
+}
+
+func TestSignedInClientAlwaysHasATenant(t *testing.T) {
+	r := newTestSSO(t)
+	r.provider.Vendors = []string{"suppliers"}
+	r.provider.AllTenants = []string{"roaming"}
+	claim := rules.TenantClaim
+	for _, c := range []struct {
+		tenantClaim string
+		changed     claims
+		want        string // empty if the sign-in is refused
+	}{
+		{claim, claims{"realm": roles("engineers")}, "ann client lab"},
+		{"", claims{"realm": roles("engineers")}, "ann client default"},
+		{claim, claims{"realm": roles("engineers", "roaming")}, "ann client lab"},
+		{claim, claims{"realm": roles("engineers", "roaming"), claim: nil}, "ann client default"},
+		{"", claims{"realm": roles("engineers", "staff")}, "ann viewer "},
+		{"", claims{"realm": roles("engineers", "suppliers")}, "ann vendor "},
+		{claim, claims{"realm": roles("engineers"), claim: nil}, ""},
+		{claim, claims{"realm": roles("engineers"), claim: "line\nbreak"}, ""},
+		{claim, claims{"realm": roles("engineers", "roaming"), claim: []string{"lab", "acme"}}, ""},
+	} {
+		r.provider.TenantClaim = c.tenantClaim
+		got := ""
+		token, err := r.signIn(c.changed)
+		if err == nil {
+			got = fmt.Sprintf("%s %s %s", token.User, token.Role, token.Tenant)
+		}
+		if got != c.want {
+			t.Errorf("tenant claim %q, claims %v: got %q (%v), want %q", c.tenantClaim, c.changed, got, err, c.want)
+		}
+	}
+}
+
+func TestClientGetsNoSubstituteForItsName(t *testing.T) {
+	r := newTestSSO(t)
+	for _, name := range []any{nil, "", "line\nbreak", strings.Repeat("n", maxName+1), []string{"ann", "bob"}} {
+		token, err := r.signIn(claims{"realm": roles("engineers"), "name": name, "email": "a@example.com", "email_verified": true})
+		if err == nil || !strings.Contains(err.Error(), "oidc.name_claim") {
+			t.Errorf("the name %q gives %+v, %v", name, token, err)
+		}
+	}
+}
+
+func TestClientsCannotUseUpTheSignInsOfOtherRoles(t *testing.T) {
+	r := newTestSSO(t)
+	for i := range 4499 { // quicker than signing in
+		x := access.Token{Role: access.Client, Tenant: "lab", User: fmt.Sprint(i), Description: access.SignInDescription, Expires: lease.Date(time.Hour.Milliseconds())}
+		auth.Mint(&x)
+		must(r.node.Propose(t.Context(), fsm.CreateToken{Token: x}))
+	}
+	must(r.signIn(claims{"realm": roles("engineers"), "name": "kim"}))
+	if _, err := r.signIn(claims{"realm": roles("engineers"), "name": "lee"}); err == nil {
+		t.Error("more than 4500 clients are signed in")
+	}
+	for range maxPerPerson {
+		if _, err := r.signIn(claims{"realm": roles("it")}); err != nil {
+			t.Fatalf("an admin cannot sign in: %v", err)
+		}
+	}
+	r.node.now += lease.Date(time.Hour.Milliseconds())
+	if _, err := r.signIn(claims{"realm": roles("engineers")}); err != nil {
+		t.Errorf("a client cannot sign in after all sign-ins have expired: %v", err)
 	}
 }

@@ -102,6 +102,7 @@ var limitRows = map[string]string{
 	"lease.MaxSmallPolicy":            "Size above which a policy is large",
 	"access.MaxTokens":                "Access tokens per cluster",
 	"signin.maxSignedIn":              "Access tokens created by SSO sign-ins",
+	"signin.maxSignedInForClients":    "Active SSO sign-ins at which the role `client` can no longer sign in",
 	"signin.maxPerPerson":             "SSO sign-ins per person",
 
 	"signin.maxAtOnce":      "Sign-ins per node that call the identity provider at once",

@@ -26,6 +26,7 @@ type OIDC struct {
 	Managers      []string `yaml:"managers"`
 	Viewers       []string `yaml:"viewers"`
 	Vendors       []string `yaml:"vendors"`
+	Clients       []string `yaml:"clients"`
 	TenantClaim   string   `yaml:"tenant_claim"`
 	AllTenants    []string `yaml:"all_tenants"`
 	VendorClaim   string   `yaml:"vendor_claim"`
@@ -41,7 +42,7 @@ func defaultOIDC() OIDC {
 }
 
 func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
-	hasRoles := len(slices.Concat(o.Admins, o.Operators, o.Managers, o.Viewers, o.Vendors)) > 0
+	hasRoles := len(slices.Concat(o.Admins, o.Operators, o.Managers, o.Viewers, o.Vendors, o.Clients)) > 0
 	if o.Issuer == "" && o.ClientID == "" && !hasRoles {
 		return
 	}
@@ -58,7 +59,7 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 		bad("oidc.valid_for", "%v", err)
 	}
 	if !hasRoles || o.RolesClaim == "" {
-		bad("oidc.roles_claim", "no user could sign in: list values of this claim in oidc.admins, oidc.operators, oidc.managers, oidc.viewers or oidc.vendors")
+		bad("oidc.roles_claim", "no user could sign in: list values of this claim in oidc.admins, oidc.operators, oidc.managers, oidc.viewers, oidc.vendors or oidc.clients")
 	}
 	if len(o.AllTenants) > 0 && o.TenantClaim == "" {
 		bad("oidc.all_tenants", "needs oidc.tenant_claim, because without it every user has access to all tenants")
@@ -77,7 +78,8 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 func (o *OIDC) Settings() (signin.Config, error) {
 	cfg := signin.Config{Issuer: o.Issuer, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, Rules: signin.Rules{
 		NameClaim: o.NameClaim, RolesClaim: o.RolesClaim, TenantClaim: o.TenantClaim, AllTenants: o.AllTenants,
-		Admins: o.Admins, Operators: o.Operators, Managers: o.Managers, Viewers: o.Viewers, Vendors: o.Vendors, VendorClaim: o.VendorClaim, HostedDomains: o.HostedDomains,
+		Admins: o.Admins, Operators: o.Operators, Managers: o.Managers, Viewers: o.Viewers, Vendors: o.Vendors, Clients: o.Clients,
+		VendorClaim: o.VendorClaim, HostedDomains: o.HostedDomains,
 	}}
 	cfg.ValidFor, _ = timetext.ParseDuration(o.ValidFor)
 	if o.CA == "" {
