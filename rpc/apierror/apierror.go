@@ -47,7 +47,7 @@ type Form struct {
 var Forms = map[lease.Reason]Form{
 	lease.NoSeats: {409, codes.ResourceExhausted, "no seat is free",
 		"All seats of the feature are in use, unless `detail` names another cause.",
-		"Wait in the queue with `wait_ms`, or call `/v1/leases` to see who holds the seats. See docs/administer/queue.md."},
+		"Wait in the queue with `wait_ms`. `/v1/leases` lists who holds the seats, but hides other users from a client unless `access.show_holders` is `true`. See docs/administer/queue.md."},
 	lease.NotGenuine: {403, codes.PermissionDenied, "no license of this feature has an accepted signature and binding",
 		"No license of the feature has a signature and a binding that the request accepts. An SDK also reports this reason if the cluster does not prove that a seat is licensed. See docs/integrate/vendors.md#verification-options.",
 		"Install a license from the program's vendor."},

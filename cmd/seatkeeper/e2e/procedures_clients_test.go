@@ -40,7 +40,18 @@ func TestProcedureUserWasDeniedASeat(t *testing.T) {
 
 	p.sh(signLicenseScript("L-2", "cad", "expiry: never"))
 	p.waitForOutput(p.command("seatkeeper doctor FILE", "FILE", "L-2.lic"), "license L-2 from acme can be applied")
+
+	p = p.procedure("See who holds the seats")
+	holders := onMachines("export SEATKEEPER_TOKEN_FILE=/mnt/admin/bob.token; "+p.command("seatkeeper leases", "FEATURE", "cad")+clientFlags, 4)
+	p.waitForCount(holders, " dora ", 0)
+	p.sh(onMachines(editConfig("s/show_holders: false/show_holders: true/")+"; systemctl reload seatkeeper", 1, 2, 3))
+	p.waitForOutput(holders, " dora ")
+
+	p = p.procedure("Wait for a seat")
+	p.sh(asClient(p.command("seatkeeper run", "FEATURE", "cad --user bob", "PROGRAM", "echo started") + " >bob.log 2>&1 &"))
+	p.waitForOutput("seatkeeper queue", " bob ")
 	p.sh("seatkeeper license apply L-2.lic")
+	p.waitForOutput("cat bob.log", "started")
 	p.checkServing(3)
 }
 
