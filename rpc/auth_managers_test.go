@@ -268,6 +268,39 @@ func TestRevokingAllTokensOfATenantLeavesTheOthers(t *testing.T) {
 	})
 }
 
+func TestTokenListCountsTheUsersWhoseTokensWithoutATenantItHides(t *testing.T) {
+	onLeaderAndFollower(t, func(t *testing.T, s *managedSite) {
+		manager := s.token(access.Token{Role: access.Manager, Tenant: "lab"})
+		shop := s.token(access.Token{Role: access.Manager})
+		_, now := s.leader.node.Access()
+		for _, x := range []access.Token{
+			{Role: access.Client, User: "ann"},
+			{Role: access.Viewer, User: "ann"},
+			{Role: access.Client, User: "bob", Expires: now + 3_600_000},
+			{Role: access.Client},
+			{Role: access.Client, User: "kim", Tenant: "lab"},
+			{Role: access.Operator, User: "lee", Tenant: "lab"},
+			{Role: access.Client, User: "max", Tenant: "other"},
+		} {
+			s.token(x)
+		}
+		s.leader.node.mu.Lock()
+		expired := access.Token{ID: "00000000000000ee", Digest: access.Digest{1}, Role: access.Client, User: "zoe", Expires: now - 1}
+		s.leader.node.tokens, _ = s.leader.node.tokens.Create(expired, false, now-2)
+		s.leader.node.mu.Unlock()
+		if !slices.Contains(s.listedIDs(s.admin), expired.ID) {
+			t.Fatal("the expired token was not stored")
+		}
+		for token, want := range map[string]uint32{manager: 2, shop: 2, s.admin: 0} {
+			for _, r := range []*pb.TokenListRequest{{}, {Tenant: "lab"}, {Tenant: "lab", IncludeUnscoped: true, Newest: 1}} {
+				if list, err := pb.NewAccessClient(s.conn).TokenList(s.as(token), r); err != nil || list.UsersWithoutTenant != want {
+					t.Errorf("token %s, request {%v}: %d users, want %d (%v)", idOf(token), r, list.GetUsersWithoutTenant(), want, err)
+				}
+			}
+		}
+	})
+}
+
 func TestConnectionStringHasThePublicAddressAndNeedsTLSWithTheSystemCAs(t *testing.T) {
 	onLeaderAndFollower(t, func(t *testing.T, s *managedSite) {
 		s.leader.SetClientSettings(auth.ClientSettings{PublicAddresses: []string{"licenses.example:443"}, SystemCA: true})

@@ -205,7 +205,7 @@ func (h *accessService) TokenList(ctx context.Context, r *pb.TokenListRequest) (
 	caller := auth.CallerOf(ctx)
 	tokens = slices.DeleteFunc(tokens, func(x *access.Token) bool { return !manages(caller, x) })
 	slices.SortFunc(tokens, access.CompareAges)
-	answer := &pb.TokenListResponse{}
+	answer := &pb.TokenListResponse{UsersWithoutTenant: usersWithoutTenant(caller, table, today)}
 	if newest := r.GetNewest(); newest > 0 && uint32(len(tokens)) > newest {
 		answer.Omitted = uint32(len(tokens)) - newest
 	}

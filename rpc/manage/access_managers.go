@@ -23,6 +23,17 @@ func manages(caller auth.Caller, x *access.Token) bool {
 	return caller.Token == nil || caller.Token.Manages(x)
 }
 
+// usersWithoutTenant counts the users who have a valid access token without a tenant that the caller does not manage.
+func usersWithoutTenant(caller auth.Caller, table *access.Table, today lease.Date) uint32 {
+	users := map[string]bool{}
+	for x := range table.OfTenant("") {
+		if x.User != "" && !x.Expired(today) && !manages(caller, x) {
+			users[x.User] = true
+		}
+	}
+	return uint32(len(users))
+}
+
 func isManager(caller auth.Caller) bool {
 	return caller.Token != nil && caller.Token.Role == access.Manager
 }

@@ -51,9 +51,11 @@ accept it in place of an address.
 With --new-token, the string includes a new access token with the role client.
 With --token-file, it includes an existing one. It never includes your own.
 With --tenant, it selects that tenant, and a new token is scoped to it.
+Only an admin can list and revoke a token without a tenant, so give
+--tenant default at a site that has no other tenants.
 
 See docs/use/workstations.md.`,
-		Example: `  seatkeeper connection-string --new-token --description workstations
+		Example: `  seatkeeper connection-string --new-token --tenant default --description workstations
   seatkeeper connection-string --new-token --tenant lab --user ann
   seatkeeper connection-string --address licenses.example.com`,
 		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),

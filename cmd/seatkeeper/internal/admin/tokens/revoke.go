@@ -117,7 +117,8 @@ func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, user string) error
 	}
 	fmt.Fprintf(a.Stderr, "revoked %s of %s\n", cli.Plural(len(answer.Revoked), "access token"), name)
 	if answer.Remaining > 0 {
-		a.Warnf("%s still has %s that only an admin can revoke", name, cli.Plural(int(answer.Remaining), "access token"))
+		a.Warnf("%s still has %s that only an admin can revoke, with no tenant or a higher role: ask an admin to run this command too",
+			name, cli.Plural(int(answer.Remaining), "access token"))
 	}
 	// The hint is optional, so the command succeeds even if the leases cannot be read.
 	if held, _ := c.Cluster.Kill(ctx, &pb.KillRequest{Tenant: tenant, User: user, DryRun: true}); len(held.GetKilled()) > 0 {
