@@ -89,7 +89,7 @@ func TestClientsInAllowedNetworksNeedNoAccessToken(t *testing.T) {
 	hosts := newHosts(t, 2)
 	first, second := hosts[0], hosts[1]
 	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
-	first.replaceInConfig("access:", "access:\n  networks: [127.0.0.0/8=lab]")
+	first.replaceInConfig("acl:", "access:\n  networks: [127.0.0.0/8=lab]\nacl:")
 	first.replaceInConfig("tls:", "tls:\n  min_version: 1.3")
 	first.start()
 	first.waitForTolerance(0)
@@ -107,10 +107,7 @@ func TestClientsInAllowedNetworksNeedNoAccessToken(t *testing.T) {
 	anyone.checkCommand(cli.ExitNotAllowed, "token list", "needs an access token with the role manager or admin")
 
 	for _, h := range hosts {
-		if text := string(readAll(t, h.file("seatkeeper.yaml"))); !strings.Contains(text, "in lmstat.\n  show_holders: false\n") {
-			t.Fatalf("the config of %s does not offer access.show_holders:\n%s", h.name, text)
-		}
-		h.replaceInConfig("show_holders: false", "show_holders: true")
+		h.replaceInConfig("networks", "show_holders: true\n  networks")
 		h.server.signal(syscall.SIGHUP)
 		h.waitForStdout("zoltan", "leases", "--stale", "--addr", "https://"+h.apiAddress(), "--cacert", h.file("ca.pem"))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
@@ -45,7 +46,7 @@ func startProvider(t *testing.T, s *testCluster, otherPages ...string) string {
 }
 
 // turnOnSignIn configures single sign-on (SSO) with an OpenID provider and restarts the nodes, as an operator would.
-func turnOnSignIn(t *testing.T, s *testCluster, issuer string) {
+func turnOnSignIn(t *testing.T, s *testCluster, issuer string, clients ...string) {
 	t.Helper()
 	for _, n := range s.Nodes {
 		n.Kill()
@@ -53,10 +54,57 @@ func turnOnSignIn(t *testing.T, s *testCluster, issuer string) {
 			c.ACL.Required = true
 			c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.ClientSecret = issuer, "seatkeeper", "secret"
 			c.OIDC.RolesClaim, c.OIDC.TenantClaim, c.OIDC.Operators = "given_name", "family_name", []string{"cad-team"}
+			c.OIDC.Clients = clients
 		})
 		startNode(t, n)
 	}
 	s.waitForVoters(t)
+}
+
+const signedOut = `document.getElementById('door')?.open && !localStorage.getItem('seatkeeper-token')`
+
+// signInWithProvider signs in as a user of the provider from startProvider.
+func (p *page) signInWithProvider(user string) {
+	p.t.Helper()
+	p.waitFor("the dialog", signedOut)
+	p.do(chromedp.Click(chromedp.ID("provider")))
+	p.waitFor("the provider's form", `document.readyState === 'complete' && document.getElementById('password')`)
+	p.do(typeInto("username", user), typeInto("password", "pw"), chromedp.Click(chromedp.CSS("button")))
+}
+
+func TestDashboardTellsAnEngineerWithoutATokenWhenASeatIsFree(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startCluster(t, withFeatures(sampleFeature("cad", 1, longTTLProfile)))
+	defer p.leave()
+	turnOnSignIn(t, s, startProvider(t, s), "guests")
+	s.expect(t, 0, "checkout cad --user zoltan")
+	s.expect(t, cli.ExitNoSeat, "checkout cad --user eve")
+
+	p.do(chromedp.Navigate(s.url(s.follower(t)) + "/ui/"))
+	p.signInWithProvider("eve")
+	p.waitForText("#source", "signed in as client, eve")
+	p.waitForText("tbody tr", "no seats available")
+	p.script(`window.told = [];
+		window.Notification = class extends EventTarget {
+			static requestPermission() { this.permission = 'granted'; }
+			constructor(text) { super(); told.push(text); }
+		};
+		const send = fetch;
+		window.checks = 0;
+		window.fetch = (url, init) => send(url, init).finally(() => { checks += url.endsWith('/v1/preview'); })`)
+	p.press("Check now")
+	p.waitForText("#next", "access.show_holders")
+	p.press("Tell me when a seat is free")
+	p.waitFor("a repeated check", `checks >= 3`)
+	p.waitFor("no news yet", `document.title.startsWith('Waiting for cad') && !told.length && !document.body.textContent.includes('zoltan')`)
+
+	s.mustSucceed(t, "kill", "--user", "zoltan", "--yes")
+	p.waitFor("the news", `document.title.startsWith('cad was free at') && told.length === 1 && told[0].startsWith('cad was free at')`)
+	p.waitForText(".verdict", "Yes")
+	p.open("overview")
+	p.waitFor("the usual title", `!document.title.includes('cad')`)
 }
 
 func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
@@ -72,18 +120,10 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 		code, out, stderr := run(t, s.envWithToken(token), args...)
 		return code, out + stderr
 	}
-	const signedOut = `document.getElementById('door')?.open && !localStorage.getItem('seatkeeper-token')`
-	signIn := func(user string) {
-		t.Helper()
-		p.waitFor("the dialog", signedOut)
-		p.do(chromedp.Click(chromedp.ID("provider")))
-		p.waitFor("the provider's form", `document.readyState === 'complete' && document.getElementById('password')`)
-		p.do(typeInto("username", user), typeInto("password", "pw"), chromedp.Click(chromedp.CSS("button")))
-	}
 
 	p.do(chromedp.Navigate(s.url(s.Nodes[0]) + "/ui/?code=planted&state=guessed"))
 	p.waitForText("#door .error", "was not started in this tab")
-	signIn("eve")
+	p.signInWithProvider("eve")
 	p.waitForText("#door .error", "eve has no role in this cluster")
 	p.screenshot("door-provider")
 
@@ -91,7 +131,7 @@ func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 	for _, n := range s.Nodes { // the two followers forward requests to the leader
 		page = s.url(n) + "/ui/#leases?search=ann"
 		p.do(chromedp.Navigate(page))
-		signIn("zoë")
+		p.signInWithProvider("zoë")
 		p.waitForText("tbody tr", "ann")
 		p.waitForText("body", "zoë")
 		p.waitFor("the page that was asked for", `!location.search.includes('code') && location.hash.includes('search=ann')`)
@@ -205,7 +245,7 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
 	p.screenshot("door")
 	p.checkAccessibleNames("the sign-in dialog", 3)
-	signIn("skt_wrong")
+	p.signInWithProvider("skt_wrong")
 	p.waitForText("#door", "The access token was rejected")
 	p.screenshot("door-wrong")
 	if eval[bool](p, `document.body.innerText.includes('cad')`) {

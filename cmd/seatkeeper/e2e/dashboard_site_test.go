@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,13 +35,13 @@ func TestDashboardAtARealisticSite(t *testing.T) {
 	p.run("a check agrees with a real checkout", func(t *testing.T) { testChecksAgreeWithCheckouts(t, p, s) })
 	p.run("a manager's pages are accessible", func(*testing.T) {
 		p.waitForMenu("Overview, Leases, Queue, Denials, Usage, Renewal, Licenses, Users, Policy, Mirrors, Access tokens, Cluster")
-		p.checkPages("manager", "overview", "licenses", "user", "feature?name=cad")
+		p.checkPages("manager", "overview", "leases", "queue", "denials", "usage", "renewal", "licenses", "user", "policy", "mirrors", "tokens", "cluster", "feature?name=cad")
 	})
 	p.run("a manager looks after users, waiting requests and borrowed seats", func(t *testing.T) { testManagerAtARealisticSite(t, p, s) })
 	p.run("a denied user learns what to do", func(*testing.T) {
 		p.switchUser(s.userTokens["bob"], "client")
 		p.waitForMenu("My page, Overview, Leases, Queue, Denials")
-		p.checkPages("client", "overview", "user")
+		p.checkPages("client", "overview", "leases", "queue", "denials", "feature?name=cad", "user")
 		p.press("Check now whether cad premium")
 		p.waitForText("#next", "access.show_holders")
 		p.waitForText("#next code", "seatkeeper run cad --variant premium --project pump --wait 30m -- PROGRAM")
@@ -98,7 +99,9 @@ func testFirstScreen(p *page) {
 	p.waitOnFirstScreen("tbody tr", "solver")
 	p.waitOnFirstScreen("tbody tr", "mesh")
 	p.waitFor("no hidden column", `[...document.querySelectorAll('.scroll')].every((e) => e.scrollWidth <= e.clientWidth)`)
-	text := eval[string](p, `document.querySelector('main').textContent`)
+	p.press("No free seat")
+	text := eval[string](p, `document.querySelector('main').innerText`)
+	p.press("No free seat")
 	for _, unwanted := range []string{"seatkeeper ", "docs/", "tenant"} {
 		if strings.Contains(text, unwanted) {
 			p.t.Errorf("the overview says %q:\n%s", unwanted, text)
@@ -162,10 +165,7 @@ func testPoolsAgreeWithTheAPI(t *testing.T, p *page, s *realisticSite) {
 		if pool.Uncounted || pool.Total == 0 {
 			free = "–"
 		}
-		version := pool.Version + pool.External.GetHighestVersion()
-		if pool.Version != "" {
-			version = pool.Version
-		}
+		version := cmp.Or(pool.Version, pool.External.GetHighestVersion())
 		row := strings.Join([]string{labelAtTheSite(pool.Feature, version, pool.Terms.GetVariant(), pool.Vendor), used, free, lastValidDay(t, pool.Expiry)}, " | ")
 		all = append(all, row)
 		if pool.Feature == "cad" {

@@ -88,8 +88,7 @@ acl:`, first.file("data/audit.log"), command, template, first.apiAddress(), firs
 		}
 	}
 
-	third.replaceInConfig("show_holders: false", "show_holders: true")
-	third.replaceInConfig("notify:", "notify:\n  resolved: true")
+	third.replaceInConfig("notify:", "access: {show_holders: true}\nnotify:\n  resolved: true")
 	third.server.signal(syscall.SIGHUP)
 	first.waitForStdout("(access is not set on node-1", "status", "--config", first.file("admin.yaml"))
 	status := first.runAsAdmin("status")
@@ -115,7 +114,7 @@ func TestTrustedProxiesAreReloadedCopiedAndCompared(t *testing.T) {
 	first.start()
 	first.waitForTolerance(0)
 
-	first.replaceInConfig("access:", "trusted_proxies: [127.0.0.0/8]\naccess:\n  networks: [127.0.0.0/8=default, 192.0.2.0/24=default]")
+	first.replaceInConfig("acl:", "trusted_proxies: [127.0.0.0/8]\naccess: {networks: [127.0.0.0/8=default, 192.0.2.0/24=default]}\nacl:")
 	first.server.signal(syscall.SIGHUP)
 	settings, err := cli.ClientTLS(config.Client{CACert: first.file("ca.pem")})
 	if err != nil {
@@ -233,7 +232,7 @@ func TestRestoreDescribesTheBackupAndNamesMissingSettings(t *testing.T) {
 		h.mustRun(h.setupArgs("init")...)
 	}
 	const secret = "a-secret-argument"
-	lost.replaceInConfig("access:", "trusted_proxies: [10.20.0.5]\nnotify: {command: [echo, "+secret+"]}\naccess:\n  networks: [10.20.0.0/16=default]")
+	lost.replaceInConfig("backups:", "trusted_proxies: [10.20.0.5]\naccess: {networks: [10.20.0.0/16=default]}\nnotify: {command: [echo, "+secret+"]}\nbackups:")
 	for _, h := range hosts {
 		h.start()
 		h.waitForTolerance(0)

@@ -44,7 +44,7 @@ func TestProcedureUserWasDeniedASeat(t *testing.T) {
 	p = p.procedure("See who holds the seats")
 	holders := onMachines("export SEATKEEPER_TOKEN_FILE=/mnt/admin/bob.token; "+p.command("seatkeeper leases", "FEATURE", "cad")+clientFlags, 4)
 	p.waitForCount(holders, " dora ", 0)
-	p.sh(onMachines(editConfig("s/show_holders: false/show_holders: true/")+"; systemctl reload seatkeeper", 1, 2, 3))
+	p.sh(onMachines(editConfig("s/^# access:/access:/")+"; systemctl reload seatkeeper", 1, 2, 3))
 	p.waitForOutput(holders, " dora ")
 
 	p = p.procedure("Wait for a seat")

@@ -1,7 +1,7 @@
 // The table of pools and their current use, for the overview and for the page of a feature.
 import { h, setAttr, legend } from './dom.js';
 import { UNKNOWN, lastDay, number, span, unlessZero } from './format.js';
-import { counted, ending, free, serverName, tenantColumn, unpaid, versionKey } from './pools.js';
+import { counted, ending, free, tenantColumn, unpaid, versionKey } from './pools.js';
 import { featureColumn, featurePage, labelOf } from './pages.js';
 import { Table } from './table.js';
 import { spark } from './chart.js';
@@ -71,7 +71,7 @@ function columns(app, charted) {
   return [
     { ...featureColumn(app), by: 'feature', value: (p) => labelOf(app.status, p) },
     { ...tenantColumn(app), ...(!charted && { shown: () => false }) },
-    { name: 'Server', kind: 'name', optional: true, text: (p) => serverName(p.external), detail: staleness, level: (p) => (p.external?.stale ? 'warn' : '') },
+    { name: 'Server', kind: 'name', optional: true, text: (p) => (p.external ? p.external.server || `via ${p.external.mirror}` : ''), detail: staleness, level: (p) => (p.external?.stale ? 'warn' : '') },
     { name: 'Paid with', optional: true, text: payment, link: (p) => (p.draw ? featurePage(app.status, { ...p, feature: p.draw.feature }) : '') },
     { name: 'Utilization', kind: 'wide', by: 'use', value: fullness, make: bar },
     { name: 'In use', kind: 'num stacked', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', uncounted' : ` of ${number(p.total)}`),

@@ -80,22 +80,18 @@ func (c *Config) SetSharedSettings(settings map[string]string) error {
 }
 
 // SharedYAML returns the shared settings that differ from the defaults, as sections of a config file. It leaves out the
-// section tls, which also has settings that are not shared. It always includes access.show_holders, so that operators find it.
+// section tls, which also has settings that are not shared.
 func (c *Config) SharedYAML() string {
 	var text strings.Builder
 	var section string
 	defaults := new(Default()).sharedFields()
 	for i, f := range c.sharedFields() {
-		isShowHolders := f.Key == "access.show_holders"
-		if f.json() == defaults[i].json() && !isShowHolders || f.section() == "tls" {
+		if f.json() == defaults[i].json() || f.section() == "tls" {
 			continue
 		}
 		if f.section() != section {
 			section = f.section()
 			fmt.Fprintf(&text, "%s:\n", section)
-		}
-		if isShowHolders {
-			text.WriteString("  # If true, users can see who holds and waits for seats, in the dashboard and in lmstat.\n")
 		}
 		fmt.Fprintf(&text, "  %s: %s\n", strings.TrimPrefix(f.Key, section+"."), f.json())
 	}

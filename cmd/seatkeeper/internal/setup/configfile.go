@@ -73,7 +73,12 @@ acl:
   required: true
 
 # Use the same settings for access, audit, backups, notify and oidc on all nodes. Only the paths may differ.
-{{.SharedYAML}}`
+{{.SharedYAML}}
+{{- if not .Access.ShowHolders}}
+# To let users see who holds and waits for seats, remove the # from the last line. If this file
+# already has a section access, add the setting there instead.
+# access: {show_holders: true}
+{{end}}`
 
 const adminTemplate = `# Settings for administering a Seatkeeper cluster. The access token has the admin role, so keep this
 # file secret. Administrative commands find it in /etc/seatkeeper. Elsewhere, set SEATKEEPER_CONFIG to its path.
