@@ -123,6 +123,9 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 		{"another edition is free", Facts{Pools: []*pb.PoolStatus{with(pool("cad", "1", 1, 1), edition("pro")), with(pool("cad", "1", 1, 0), edition("basic"))}}, nil},
 		{"another edition is free, but does not help", Facts{Denied: denied, Pools: []*pb.PoolStatus{with(pool("cad", "1", 1, 1), edition("pro")), with(pool("cad", "1", 1, 0), edition("basic"))}},
 			[]string{`warning pool_full t/cad/1|(variant "pro")`}},
+		{"another vendor's pool is free, but does not help", Facts{Denied: denied, Pools: []*pb.PoolStatus{
+			pool("cad", "1", 1, 1), with(pool("cad", "2", 1, 0), func(p *pb.PoolStatus) { p.Vendor = "other" })}},
+			[]string{"warning pool_full t/cad/1|denied in the last hour"}},
 		{"headroom is free for people", Facts{Pools: []*pb.PoolStatus{with(pool("cad", "1", 2, 1), func(p *pb.PoolStatus) {
 			p.Free, p.Reserved, p.External = new(int32(0)), 1, &pb.ExternalPool{Server: "27000@lic1", Headroom: 1, IdleHeadroom: 1}
 		})}}, nil},

@@ -126,11 +126,11 @@ func (f *Facts) fullPools() (list []Alarm) {
 }
 
 // full returns the pools that are full. A pool is not full if a higher version has a free seat, because higher versions
-// can serve requests for lower ones. Another edition can serve them too, unless requests have failed in spite of it.
+// can serve requests for lower ones. Another edition or vendor can serve them too, unless requests have failed in spite of it.
 func (x *feature) full() (pools []*pb.PoolStatus) {
 	editionKey := func(p *pb.PoolStatus) string {
 		if x.wanted() {
-			return p.Terms.GetVariant()
+			return p.Vendor + "/" + p.Terms.GetVariant()
 		}
 		return ""
 	}

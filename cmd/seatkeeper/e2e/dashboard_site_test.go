@@ -93,6 +93,8 @@ func (p *page) cells(table string, columns ...string) []string {
 
 func testFirstScreen(p *page) {
 	p.waitOnFirstScreen(".findings a", "seats of mesh 8.0")
+	p.waitFor("the same number of days in the alarm and in the table",
+		`document.querySelector('td.ends').innerText.includes(/expires within \d+ days/.exec(document.querySelector('.findings a').text)[0])`)
 	p.waitOnFirstScreen(".demand a", "quinn, priya for solver; nadia for mesh")
 	p.waitOnFirstScreen(".demand a", "true denials in the last 24 hours")
 	p.waitOnFirstScreen("#full summary", "cad 2026.0 · premium")

@@ -50,7 +50,8 @@ function adviceOf(a) {
 /** fullPool returns the label of the pool that an alarm reports as full. @param {App} app @param {Api.Alarm} a */
 function fullPool(app, a) {
   const pool = app.status.pools.find((p) => editionOf(p) === a.variant && `${a.subject}/`.startsWith(`${featureKey(p)}/${p.version}/`));
-  return labelOf(app.status, pool ?? a) + (multiTenant(app.status, [a]) ? ` of tenant ${a.tenant}` : '');
+  const starved = /has too few free seats for (.*?): /.exec(a.text)?.[1];
+  return labelOf(app.status, pool ?? a) + (starved ? ` (too few for ${starved})` : '') + (multiTenant(app.status, [a]) ? ` of tenant ${a.tenant}` : '');
 }
 
 /** @param {App} app @param {Api.Alarm} a */

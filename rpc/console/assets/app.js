@@ -302,9 +302,9 @@ export class App {
     const current = this.#links[this.#section];
     for (const a of Object.values(this.#links)) setAttr(a, 'aria-current', a === current && 'page');
     if (name === this.#section && !named) current.href = location.hash;
-    byId('nav').scrollLeft = current.offsetLeft - byId('nav').clientWidth / 2; // on a phone, the menu is wider than the screen
     view.show?.(params);
     this.redraw();
+    byId('nav').scrollLeft += current.getBoundingClientRect().left - byId('nav').clientWidth / 2; // on a phone, the menu is wider than the screen
     this.refresh();
     clearInterval(this.#timer);
     if (view.every) this.#timer = setInterval(() => { if (this.link.state === 'live') (view.poll ?? view.load)?.(); }, view.every);

@@ -55,8 +55,8 @@ const counts = (c) => `${plural(c.true_denials, 'true denial')}, ${plural(c.deni
  * @param {Column<Api.Denial>} [action] is given on a user's page, where the list also says what to do
  */
 export function recentDenials(app, filter, action) {
-  const omitted = ['Tenant', 'Retryable', action ? 'User' : 'Feature'];
-  const kept = columns(app).filter((c) => !omitted.includes(c.name));
+  const [feature, ...rest] = columns(app).filter((c) => !['Tenant', 'Retryable', action && 'User'].includes(c.name));
+  const kept = [{ ...feature, shown: (/** @type {Api.Denial[]} */ all) => Boolean(action) || all.some((d) => d.variant) }, ...rest];
   /** @type {Table<Api.Denial>} */
   const table = new Table('Denials', action
     ? [...kept.map((c) => ({ ...c, ...(c.name === 'Reason' && { detail: undefined }), ...(c.name === 'Host' && { kind: 'text' }) })),

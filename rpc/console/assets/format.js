@@ -142,13 +142,13 @@ export const lastDay = (expiry, tz = '') => (expiry ? dayIn(Date.parse(expiry) -
 /**
  * howSoon describes an expiry relative to the user's current date. Because of time zones, a license's last day can be
  * the user's yesterday, so an expiry today or tomorrow includes the local time.
- * @param {string} expiry @param {string} tz @param {number} today
+ * @param {string} expiry @param {number} today
  */
-export function howSoon(expiry, tz, today) {
+export function howSoon(expiry, today) {
   const daysTo = (/** @type {string} */ date) => (Date.parse(date) - Date.parse(day(today))) / DAY;
   const last = Date.parse(expiry) - 1000;
   const near = ['today', 'tomorrow'][daysTo(day(last))];
-  return near ? `${near} at ${hour(last)}` : `in ${plural(Math.max(1, daysTo(lastDay(expiry, tz))), 'day')}`;
+  return near ? `${near} at ${hour(last)}` : `within ${plural(Math.ceil((Date.parse(expiry) - today) / DAY), 'day')}`; // as in the alarm's text
 }
 
 /** nodeName returns a node ID without its random suffix. */

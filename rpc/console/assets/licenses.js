@@ -70,7 +70,7 @@ const columns = (app) => [
   { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'uncounted'), detail: (l) => (l.named_users ? 'named users' : '') },
   { name: 'Expires', kind: 'ends', text: (l) => lastDay(l.expiry, l.lineage?.tz), level: (l) => l.level },
   { name: 'State', level: (l) => l.level,
-    text: (l) => (l.level && l.state === 'valid' ? `expires ${howSoon(l.expiry, l.lineage?.tz ?? '', today(app.status))}` : words(l.state)) },
+    text: (l) => (l.level && l.state === 'valid' ? `expires ${howSoon(l.expiry, today(app.status))}` : words(l.state)) },
   { name: 'Starts', optional: true, text: (l) => l.start && dayIn(Date.parse(l.start), l.lineage?.tz) },
   { name: 'Serial', kind: 'name', text: (l) => l.serial },
   { name: 'License', kind: 'name', text: (l) => l.license.id },

@@ -8,14 +8,17 @@ import { editionOf, featureKey, grouped, poolVersion } from './pools.js';
 /** @type {WeakMap<Api.StatusResponse, Map<string, Api.PoolStatus[]>>} */
 const byFeature = new WeakMap();
 
+/** poolsOf returns the pools of a feature, from all vendors. @param {Api.StatusResponse} status @param {Feature} item */
+export function poolsOf(status, item) {
+  if (!byFeature.has(status)) byFeature.set(status, grouped(status.pools, featureKey));
+  return byFeature.get(status)?.get(featureKey(item)) ?? [];
+}
+
 /**
  * rivalVendor returns an item's vendor if another vendor licenses a feature of the same name, and '' otherwise.
  * @param {Api.StatusResponse} status @param {Feature} item
  */
-export function rivalVendor(status, { vendor = '', ...item }) {
-  if (!byFeature.has(status)) byFeature.set(status, grouped(status.pools, featureKey));
-  return byFeature.get(status)?.get(featureKey(item))?.some((p) => p.vendor !== vendor) ? vendor : '';
-}
+export const rivalVendor = (status, { vendor = '', ...item }) => (poolsOf(status, item).some((p) => p.vendor !== vendor) ? vendor : '');
 
 /** urlOf returns the URL of a section, without the parameters that are empty. @param {string} section @param {Record<string, string>} params */
 export function urlOf(section, params) {

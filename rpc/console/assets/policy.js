@@ -40,7 +40,7 @@ export function policy(app) {
     rules.set(p.rules, SHOWN);
     groups.set(p.groups, SHOWN);
     groupCard.hidden = !p.groups.length;
-    setText(whose, joined(`tenant ${app.oneTenant}`, Number(p.version) && `version ${p.version}`));
+    setText(whose, joined(multiTenant(app.status, [p]) && `tenant ${app.oneTenant}`, Number(p.version) && `version ${p.version}`));
     return [
       !p.rules.length && 'No rules are defined, so all users can check out all features.',
       Math.max(p.rules.length, p.groups.length) > SHOWN && `Showing the first ${SHOWN}. To see all, run: seatkeeper policy show.`,

@@ -92,5 +92,5 @@ export function ending(status, p, end) {
   if (expired && Date.parse(end.grace_end) > at) return { date, level, text: `${what} in grace until ${lastDay(end.grace_end, end.tz)}` };
   if (expired) return { date, level, text: 'license expired' };
   if (!level) return { date, level, text: part ? what : '' };
-  return { date, level, text: `${what} ${part && end.seats > 1 ? 'expire' : 'expires'} ${howSoon(end.at, end.tz, at)}` };
+  return { date, level, text: `${what} ${part && end.seats > 1 ? 'expire' : 'expires'} ${howSoon(end.at, at)}` };
 }

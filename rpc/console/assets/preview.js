@@ -21,7 +21,7 @@ const quoted = (text) => (/^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll
 /** waitCommand returns the command that queues a request. @param {Wish} wish */
 function waitCommand({ tenant, feature, version, variant, vendor, count, project }) {
   const flags = Object.entries({ variant, vendor, project, count: count > 1 ? String(count) : '', tenant: tenant === 'default' ? '' : tenant });
-  const words = ['seatkeeper', 'run', version ? `${feature}:${version}` : feature, ...flags.flatMap(([name, value]) => (value ? [`--${name}`, value] : []))];
+  const words = ['seatkeeper', 'run', version || feature.includes(':') ? `${feature}:${version}` : feature, ...flags.flatMap(([name, value]) => (value ? [`--${name}`, value] : []))];
   return `${words.map(quoted).join(' ')} --wait 30m -- PROGRAM`;
 }
 
@@ -90,7 +90,7 @@ export function preview(app, subject) {
       if (item.final) return;
       const held = seatHolders(app, whole);
       const command = h('p', { class: 'empty' }, 'To wait in the queue and then start the program, run: ', h('code', { text: waitCommand(whole) }));
-      next.append(watcher(app, asked, signal, yes), item.position ? command : '', h('h3', { text: 'Who has the seats?' }), held.el);
+      next.append(watcher(app, asked, labelOf(app.status, whole), signal, yes), item.position ? command : '', h('h3', { text: 'Who has the seats?' }), held.el);
       held.load();
     } catch (err) {
       if (!signal.aborted) say('', false, `The check failed: ${app.explain(err)}`);

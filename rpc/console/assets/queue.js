@@ -16,8 +16,7 @@ const MAX_ROWS = 200; // per list; nobody reads more rows than this
 
 /** @param {Item} item */
 function itemText({ feature, version, count = 1, variant, accept }) {
-  const name = `${count > 1 ? `${count} × ` : ''}${feature} ${version}`.trim();
-  return joined(name, variant || accept?.variant);
+  return `${count > 1 ? `${count} × ` : ''}${feature} ${joined(version, variant || accept?.variant)}`.trim();
 }
 
 /** @param {{items: Item[]}} asked */

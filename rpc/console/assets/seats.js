@@ -2,7 +2,7 @@
 import { h, setAttr, legend } from './dom.js';
 import { UNKNOWN, lastDay, number, span, unlessZero } from './format.js';
 import { counted, ending, free, tenantColumn, unpaid, versionKey } from './pools.js';
-import { featureColumn, featurePage, labelOf } from './pages.js';
+import { featureColumn, featurePage, labelOf, poolsOf } from './pages.js';
 import { Table } from './table.js';
 import { spark } from './chart.js';
 /** @import { App } from './app.js' */
@@ -57,8 +57,14 @@ function reservedFor({ reserved_for: owned, booked, external, draw }) {
 /** @param {App} app @param {boolean} charted @returns {Column<Api.PoolStatus>[]} */
 function columns(app, charted) {
   /** @param {Api.PoolStatus} p */
-  const end = (p) => (p.ends.length ? ending(app.status, p, p.ends[0])
-    : { level: '', date: lastValidDay(p), text: p.expiry && 'renewed' });
+  function end(p) {
+    const [own] = p.ends;
+    const payer = p.draw && poolsOf(app.status, { ...p, feature: p.draw.feature }).find((x) => x.vendor === p.vendor && x.ends[0]?.severity);
+    const shown = own ? ending(app.status, p, own) : { level: '', date: lastValidDay(p), text: p.expiry && 'renewed' };
+    if (!payer || shown.level) return shown;
+    const { level, text } = ending(app.status, payer, payer.ends[0]);
+    return { level, date: shown.date, text: `${payer.feature}: ${text}` };
+  }
   const today = () => {
     const line = spark();
     /** @param {Api.PoolStatus} p */

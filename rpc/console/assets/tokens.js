@@ -98,7 +98,7 @@ export function tokens(app) {
     { name: 'Description', text: (t) => t.description || 'no description', detail: (t) => (isOwn(app, t) ? '(current)' : '') },
     { name: 'ID', kind: 'mono', text: (t) => t.id },
     { name: 'Role', text: (t) => t.role, detail: (t) => (t.role === 'vendor' ? t.vendor || 'all vendors' : '') },
-    { name: 'Tenant', text: (t) => t.tenant || 'any' },
+    { name: 'Tenant', text: (t) => t.tenant || 'any', shown: () => !app.frame.who.tenant },
     { name: 'User', kind: 'name', text: (t) => t.user || 'any', link: (t) => userPage(t) },
     { name: 'Created', text: (t) => when(t.created) },
     { name: 'Expires', text: (t) => when(t.expires) || 'never', detail: (t) => (t.expired ? 'expired' : '') },

@@ -16,10 +16,10 @@ function notify(text) {
 
 /**
  * watcher offers to repeat a check.
- * @param {App} app @param {Api.POST['/v1/preview']['request']} asked @param {AbortSignal} signal ends the repetition
+ * @param {App} app @param {Api.POST['/v1/preview']['request']} asked @param {string} label @param {AbortSignal} signal ends the repetition
  * @param {() => void} granted
  */
-export function watcher(app, asked, signal, granted) {
+export function watcher(app, asked, label, signal, granted) {
   const state = h('span');
   const start = button('Tell me when a seat is free', watch);
 
@@ -28,14 +28,14 @@ export function watcher(app, asked, signal, granted) {
     setText(state, 'Keep this page open. The tab’s title tells you when a seat is free, and so does a notification if you allow it.');
     globalThis.Notification?.requestPermission();
     signal.addEventListener('abort', () => app.announce(''));
-    app.announce(`Waiting for ${asked.feature}`);
+    app.announce(`Waiting for ${label}`);
     let free = false;
     while (!free && !signal.aborted) {
       await pause(EVERY);
       free = await post('/v1/preview', asked, signal).then((answer) => answer.granted, (err) => !app.explain(err));
     }
     if (signal.aborted) return;
-    const news = `${asked.feature} was free at ${minute(now())}`;
+    const news = `${label} was free at ${minute(now())}`;
     app.announce(news);
     notify(news);
     granted();
