@@ -245,7 +245,7 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 	p.waitFor("the sign-in dialog", `document.getElementById('door').open`)
 	p.screenshot("door")
 	p.checkAccessibleNames("the sign-in dialog", 3)
-	p.signInWithProvider("skt_wrong")
+	signIn("skt_wrong")
 	p.waitForText("#door", "The access token was rejected")
 	p.screenshot("door-wrong")
 	if eval[bool](p, `document.body.innerText.includes('cad')`) {
