@@ -115,7 +115,6 @@ func TestVendorFindsTenantsAndTheirAlarmsWithoutLoadingAll(t *testing.T) {
 	})
 	p.run("an alarm leads to its tenant", func(*testing.T) {
 		p.open("overview")
-		p.press("100 licenses expiring")
 		p.press("a license from vendor " + s.Vendor.Name + " for tenant " + urgent)
 		p.waitForText("#source", "tenant "+urgent)
 		p.waitForCount("tbody tr", urgent, 3)
