@@ -5,6 +5,8 @@ package e2e
 import (
 	"cmp"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +34,7 @@ func TestDashboardAtARealisticSite(t *testing.T) {
 	p.run("the first screen shows what needs attention", func(*testing.T) { testFirstScreen(p) })
 	p.run("every pool has its own label and the figures of the API", func(t *testing.T) { testPoolsAgreeWithTheAPI(t, p, s) })
 	p.run("every license entry has its own label and the figures of the API", func(t *testing.T) { testEntriesAgreeWithTheAPI(t, p, s) })
+	p.run("the leases and the renewal report have the figures of the API", func(t *testing.T) { testListsAgreeWithTheAPI(t, p, s) })
 	p.run("a check agrees with a real checkout", func(t *testing.T) { testChecksAgreeWithCheckouts(t, p, s) })
 	p.run("a manager's pages are accessible", func(*testing.T) {
 		p.waitForMenu("Overview, Leases, Queue, Denials, Usage, Renewal, Licenses, Users, Policy, Mirrors, Access tokens, Cluster")
@@ -87,7 +90,7 @@ func (p *page) waitOnFirstScreen(selector, text string) {
 func (p *page) cells(table string, columns ...string) []string {
 	p.t.Helper()
 	return eval[[]string](p, fmt.Sprintf(`[...document.querySelectorAll('.scroll[aria-label=%q] tbody tr')].map((row) =>
-		%s.split(',').map((name) => row.querySelector('[data-label="' + name + '"]').querySelector(name ? 'span > span' : 'span').textContent).join(' | '))`,
+		%s.split(',').map((name) => row.querySelector('[data-label="' + name + '"]').querySelector(name ? 'span > *' : 'span').textContent).join(' | '))`,
 		table, quoteJS(strings.Join(columns, ","))))
 }
 
@@ -139,14 +142,20 @@ func lastValidDay(t *testing.T, expiry string) string {
 	return end.Add(-time.Second).UTC().Format(time.DateOnly)
 }
 
-// checkRows compares the rows of a table, which start with their labels, in any order.
-func checkRows(t *testing.T, got, want []string) {
+// compareRows compares the rows of a table in any order.
+func compareRows(t *testing.T, got, want []string) {
 	t.Helper()
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
 		t.Errorf("the table has\n%s\nbut the API has\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
+}
+
+// checkRows is like compareRows, but also requires that each row starts with a label of its own.
+func checkRows(t *testing.T, got, want []string) {
+	t.Helper()
+	compareRows(t, got, want)
 	labels := map[string]bool{}
 	for _, row := range got {
 		label, _, _ := strings.Cut(row, " | ")
@@ -197,6 +206,30 @@ func testEntriesAgreeWithTheAPI(t *testing.T, p *page, s *realisticSite) {
 	}
 	p.visit("licenses")
 	checkRows(t, p.cells("License entries", "", "Seats", "Expires"), want)
+}
+
+func testListsAgreeWithTheAPI(t *testing.T, p *page, s *realisticSite) {
+	var leases, pools []string
+	for _, l := range s.leases(t, "") {
+		label := labelAtTheSite(l.Feature, cmp.Or(l.Version, l.RequestedVersion), l.Variant, l.Vendor)
+		leases = append(leases, fmt.Sprintf("%s | %s | %d", label, l.User, l.Count))
+	}
+	p.visit("leases")
+	compareRows(t, p.cells("Leases", "", "User", "Seats"), leases)
+
+	for _, pool := range s.status(t).Pools {
+		if pool.Draw == nil && pool.Total > 0 && !pool.Uncounted && pool.External == nil {
+			label := strings.TrimSuffix(labelAtTheSite(pool.Feature, pool.Version, pool.Terms.GetVariant(), pool.Vendor), " · "+pool.Vendor)
+			pools = append(pools, fmt.Sprintf("%s · %s | %d | %s", label, pool.Vendor, pool.Total, lastValidDay(t, pool.Expiry)))
+		}
+	}
+	p.visit("renewal")
+	shown := p.cells("Pools", "", "Seats", "Expires")
+	for _, row := range pools {
+		if !slices.Contains(shown, row) {
+			t.Errorf("the renewal report lacks the row %q:\n%s", row, strings.Join(shown, "\n"))
+		}
+	}
 }
 
 func testChecksAgreeWithCheckouts(t *testing.T, p *page, s *realisticSite) {
@@ -278,4 +311,22 @@ func TestDashboardShowsWhatNeedsAttentionAmongTwoThousandFeatures(t *testing.T) 
 	p.waitOnFirstScreen(".findings a", "f0000 is in its grace days")
 	p.waitOnFirstScreen("tbody tr", "f1998")
 	p.waitOnFirstScreen("tbody tr", "f1999")
+}
+
+func TestOverviewDoesNotShowAFailedListAsEmpty(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	api := cannedAPI(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"}})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/queue" || r.URL.Path == "/v1/denials" {
+			w.Header().Set("X-Seatkeeper-Status", "503")
+			return
+		}
+		api.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	defer p.leave()
+	p.do(chromedp.Navigate(server.URL + console.Path))
+	p.waitForCount(".demand li:not([hidden])", "could not be loaded", 2)
 }

@@ -8,6 +8,7 @@ import { itemsText } from './queue.js';
 /** @import { App } from './app.js' */
 
 const LOADED = 200;
+const FAILED = 'Unknown, because the list could not be loaded';
 
 /** @param {string} label @param {string} href */
 function line(label, href) {
@@ -28,18 +29,28 @@ export function demand(app) {
   let queued = '';
 
   async function loadQueue() {
+    const { leaving } = app;
     if (!app.may('GET /v1/queue') || app.status.omitted) return;
-    const answer = await get('/v1/queue', { tenant: app.tenant, limit: LOADED, stale: app.frame.stale }, app.leaving).catch(() => null);
-    const external = (answer?.external ?? []).flatMap((q) => q.waiters.map((w) => ({ ...w, tenant: q.tenant, items: [{ feature: q.key?.feature ?? '', version: '' }] })));
-    const wanted = grouped([...answer?.places ?? [], ...external], (p) => itemsText(p) + (multiTenant(app.status) ? ` of tenant ${p.tenant}` : ''));
+    const answer = await get('/v1/queue', { tenant: app.tenant, limit: LOADED, stale: app.frame.stale }, leaving).catch(() => null);
+    if (!answer) {
+      if (!leaving.aborted) waiting.set(FAILED);
+      return;
+    }
+    const external = (answer.external ?? []).flatMap((q) => q.waiters.map((w) => ({ ...w, tenant: q.tenant, items: [{ feature: q.key?.feature ?? '', version: '' }] })));
+    const wanted = grouped([...answer.places, ...external], (p) => itemsText(p) + (multiTenant(app.status) ? ` of tenant ${p.tenant}` : ''));
     const parts = [...wanted].map(([what, places]) => `${some([...new Set(places.map((p) => p.user || 'a job'))])} for ${what}`);
     waiting.set(some(parts, parts.length, '; '));
   }
 
   async function loadDenials() {
+    const { leaving } = app;
     if (!app.may('GET /v1/denials') || app.isClient || app.status.omitted) return;
-    const answer = await get('/v1/denials', { tenant: app.tenant, from: instant(now() - DAY), only_true: true, totals: true, page_size: 1 }, app.leaving).catch(() => null);
-    const { true_denials: count = 0, by_user: byUser = [], users = 0 } = answer?.totals ?? {};
+    const answer = await get('/v1/denials', { tenant: app.tenant, from: instant(now() - DAY), only_true: true, totals: true, page_size: 1 }, leaving).catch(() => null);
+    if (!answer) {
+      if (!leaving.aborted) denied.set(FAILED);
+      return;
+    }
+    const { true_denials: count = 0, by_user: byUser = [], users = 0 } = answer.totals ?? {};
     denied.set(count ? `${plural(count, 'true denial')} in the last 24 hours: ${some(byUser.map((c) => c.key || 'unspecified'), users)}` : '');
   }
 
