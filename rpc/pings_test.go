@@ -56,9 +56,9 @@ func countFrames(all []byte) (messages, pings int) {
 	return messages, pings
 }
 
-// A server gets occasional heartbeats from each of thousands of clients. An HTTP/2 ping with each heartbeat or its response
-// would roughly double the cost of a heartbeat.
-func TestHeartbeatsCauseNoHTTP2Pings(t *testing.T) {
+// With dynamic flow-control windows, gRPC would send a ping for each request and each response. The SDK's keepalive is a
+// separate matter: it sends one ping with the first request after ten quiet seconds.
+func TestFlowControlCausesNoHTTP2Pings(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	var tap *recordingConn
 	dial := func(ctx context.Context, addr string) (net.Conn, error) {

@@ -61,12 +61,20 @@ func newPKI(t *testing.T) *pki {
 
 // sign issues a node certificate if node is true, and a client certificate otherwise.
 func (p *pki) sign(name string, node bool) tls.Certificate {
+	if node {
+		return p.signFor(name, testPeerName)
+	}
+	return p.signFor(name, "")
+}
+
+// signFor issues a server's certificate for a DNS name, or a client certificate if that name is empty.
+func (p *pki) signFor(name, dnsName string) tls.Certificate {
 	p.t.Helper()
 	template := &x509.Certificate{SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name},
 		NotAfter: time.Now().Add(time.Hour), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
-	if node {
+	if dnsName != "" {
 		template.ExtKeyUsage = append(template.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
-		template.DNSNames, template.IPAddresses = []string{testPeerName}, []net.IP{net.IPv4(127, 0, 0, 1)}
+		template.DNSNames, template.IPAddresses = []string{dnsName}, []net.IP{net.IPv4(127, 0, 0, 1)}
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -79,7 +87,7 @@ func (p *pki) sign(name string, node bool) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-const testPeerName = "node.test"
+const testPeerName = "node.seatkeeper"
 
 // serve returns a function that configures a server for TLS with a node certificate.
 func (p *pki) serve(auth tls.ClientAuthType) func(*Config) {

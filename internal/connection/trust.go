@@ -13,6 +13,9 @@ import (
 // separate certificate for the requested host. A node never selects this protocol.
 const NodeCertificateALPN = "seatkeeper-node-certificate"
 
+// DefaultNodeName is the DNS name in the certificates of all nodes, unless a cluster has chosen another.
+const DefaultNodeName = "node.seatkeeper"
+
 // ErrForeign means that a server's certificate is not from one of the expected CAs.
 var ErrForeign = errors.New("the server's certificate is not from the CA that the connection string names")
 

@@ -261,7 +261,7 @@ func classifyCode(code codes.Code, e *Error, onWire bool) verdict {
 		e.Reason = lease.Overloaded
 		return verdict{kind: busy, err: e}
 	}
-	if !onWire {
+	if !onWire || failure.NeedsClientCert { // the node has read nothing from a client that it has rejected
 		e.Reason = Unreachable
 		return verdict{kind: notHere, err: e}
 	}

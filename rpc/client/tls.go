@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"google.golang.org/grpc/credentials"
@@ -28,6 +29,7 @@ type tlsCredentials struct {
 	caFile, certFile, keyFile string
 	trust                     connection.Trust
 	priority                  func() bool // reports whether to ask the node for priority
+	needsCert                 atomic.Bool // a node has rejected the client for having no certificate
 
 	mu       sync.Mutex
 	settings *tls.Config
@@ -123,7 +125,21 @@ func (t *tlsCredentials) ClientHandshake(ctx context.Context, authority string, 
 	if t.priority() {
 		settings.NextProtos = append(slices.Clip(settings.NextProtos), "h2", wire.PriorityALPN)
 	}
-	return credentials.NewTLS(settings).ClientHandshake(ctx, authority, conn)
+	conn, info, err := credentials.NewTLS(settings).ClientHandshake(ctx, authority, conn)
+	if err == nil && t.maySendEarly(settings, info) {
+		conn = &earlySettingsConn{Conn: conn, unread: emptySettings, rejected: &t.needsCert}
+	}
+	return conn, info, err
+}
+
+// maySendEarly reports whether the handshake shows that a node has accepted the connection. A load balancer may have no
+// healthy node, and TLS 1.3 rejects a client's certificate only afterward. A request must then fail as unsent.
+func (t *tlsCredentials) maySendEarly(settings *tls.Config, info credentials.AuthInfo) bool {
+	if t.needsCert.Load() || settings.GetClientCertificate != nil || len(settings.Certificates) > 0 {
+		return false
+	}
+	peer := info.(credentials.TLSInfo).State.PeerCertificates[0]
+	return peer.VerifyHostname(cmp.Or(t.trust.NodeName, connection.DefaultNodeName)) == nil
 }
 
 // mayResume reports whether there is a session to resume with the server, and the caller has not chosen the curves.

@@ -59,7 +59,8 @@ func (c *trackedConn) carriesOnlyGRPC() (bool, error) {
 
 // firstCallIsDirectGRPC reports whether the first request is a gRPC call that has not passed through a proxy. gRPC
 // clients wait for the server's SETTINGS frame before they send a request, so it sends an empty one. It drops the
-// client's acknowledgment of that frame from read, because the real server would not expect it.
+// client's acknowledgment of that frame from read, because net/http would not expect it. grpc-go ignores a late one, so a
+// direct call need not wait for it.
 func (c *trackedConn) firstCallIsDirectGRPC(frames *http2.Framer, read *bytes.Buffer) (direct bool, err error) {
 	frames.ReadMetaHeaders = hpack.NewDecoder(initialTableBytes, nil)
 	frames.MaxHeaderListSize = peekBytes
@@ -67,7 +68,7 @@ func (c *trackedConn) firstCallIsDirectGRPC(frames *http2.Framer, read *bytes.Bu
 		return false, err
 	}
 	_ = c.SetReadDeadline(time.Now().Add(firstCallTimeout))
-	for acknowledged, called := false, false; !acknowledged || !called; {
+	for acknowledged, called := false, false; !called || !acknowledged && !direct; {
 		before := read.Len()
 		frame, err := frames.ReadFrame()
 		if err != nil {

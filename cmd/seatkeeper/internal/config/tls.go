@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
@@ -52,7 +53,7 @@ const (
 const (
 	// DefaultPeerName is the DNS name that marks a certificate as a node certificate. Every node certificate contains
 	// this name, and no client certificate does.
-	DefaultPeerName = "node.seatkeeper"
+	DefaultPeerName = connection.DefaultNodeName
 	// defaultCertLifetime leaves at least 45 days on a certificate, which is more than monitoring tools warn about.
 	defaultCertLifetime = "90d"
 	// maxCertHosts keeps a certificate well below the size that TLS libraries accept.
