@@ -180,6 +180,14 @@ func (r *Reader) coverage(f *Filter, from, to lease.Date) (c Coverage, err error
 	return c, err
 }
 
+// Merge adds the limitations of another query for the same period and filter.
+func (c *Coverage) Merge(other Coverage) {
+	c.Rounded = c.Rounded || other.Rounded
+	c.NamesMerged = c.NamesMerged || other.NamesMerged
+	c.Gaps = append(c.Gaps, other.Gaps...)
+	c.sortGaps()
+}
+
 // sortGaps restores the order of the gaps, and joins those that touch.
 func (c *Coverage) sortGaps() {
 	gaps := c.Gaps

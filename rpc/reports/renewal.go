@@ -56,7 +56,10 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 				return err
 			}
 		}
-		rows, c, err := report.run(r, costs.add)
+		rows, c, err := report.run(r, func(*history.Piece) error { return nil })
+		if err == nil && costs != nil {
+			answer.Costs, err = costs.run(r, &c)
+		}
 		if err != nil {
 			return err
 		}
@@ -75,10 +78,9 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		}
 		if costs != nil {
 			answer.Notes = append(answer.Notes, costNotes(rows, to-costs.from)...)
-			answer.Costs, err = costs.finish()
 			answer.Notes = append(answer.Notes, costs.groupNotes(r, rows, history.Dates(q.From, to))...)
 		}
-		return err
+		return nil
 	})
 }
 

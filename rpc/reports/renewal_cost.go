@@ -69,22 +69,16 @@ type costReport struct {
 	rows   []*pb.RenewalCost
 }
 
-// newCostReport also adds what the costs need to the survey's query.
 func newCostReport(s *survey, by hv1.Part, from, to lease.Date, zone *time.Location) (*costReport, error) {
 	months := calendarUnits["month"].edges(from, to, zone, maxMonths)
 	if months == nil {
 		return nil, apierror.Invalid(fmt.Sprintf("costs can be computed for at most %d months; use a shorter time range", maxMonths))
 	}
-	s.query.Cuts = months
-	s.query.Parts = []hv1.Part{by}
 	return &costReport{survey: s, by: by, zone: zone, from: from, months: months, used: map[featureKey]map[string]int64{}}, nil
 }
 
-// add counts the usage of a piece. It does nothing if the report is nil.
+// add counts the usage of a piece.
 func (c *costReport) add(p *history.Piece) error {
-	if c == nil {
-		return nil
-	}
 	for len(c.months) > 2 && (p.From()+p.To())/2 >= c.months[1] {
 		c.closeMonth()
 	}
@@ -108,7 +102,15 @@ func (c *costReport) add(p *history.Piece) error {
 	return nil
 }
 
-func (c *costReport) finish() ([]*pb.RenewalCost, error) {
+// run returns the costs, and adds their limitations to the survey's coverage. It reads the history again, because a day that
+// is cut at the start of a month cannot use its stored summary, and the survey would have to simulate each pool for it.
+func (c *costReport) run(r reader, coverage *history.Coverage) ([]*pb.RenewalCost, error) {
+	q := c.survey.query
+	own, err := r.Summarize(history.Query{Filter: q.Filter, From: q.From, To: q.To, Cuts: c.months, Parts: []hv1.Part{c.by}}, c.add)
+	if err != nil {
+		return nil, err
+	}
+	coverage.Merge(own)
 	for len(c.months) > 1 {
 		c.closeMonth()
 	}

@@ -728,6 +728,10 @@ func TestUsageSummariesOfAnEarlierReleaseStillYieldARecommendedSeatCount(t *test
 		upgraded.eachSource(func() {
 			row := upgraded.row(&pb.RenewalRequest{})
 			s.want(want, row.Peak, row.Users, row.Denials, row.GetRecommended())
+			// Only its records can divide the last UTC day of March between two months.
+			_, costs := upgraded.renewal(&pb.RenewalRequest{CostBy: "user", Zone: "Europe/Berlin"})
+			lastOfMarch := func(g *pb.HistoryGap) bool { return g.From == "2026-03-31T00:00:00Z" }
+			s.want(fmt.Sprint(!withRecords), slices.ContainsFunc(costs.Coverage.Gaps, lastOfMarch))
 		})
 	}
 }
