@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"debug/buildinfo"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -590,23 +593,21 @@ func testMetrics(t *testing.T, ready dev.Ready) {
 	}
 }
 
-// Benchmarks run on the servers of "seatkeeper dev". Every thread of those servers, including the Go runtime's monitor thread,
-// must therefore have the same Linux timer slack (the allowed delay of timers) as the production systemd service.
-func TestDevServersUseSameTimerSlackAsSystemdService(t *testing.T) {
+// Every thread needs the timer slack (the allowed delay of timers), including the Go runtime's monitor thread.
+func TestServerSetsItsOwnTimerSlack(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root may look at the timer slack of another process")
 	}
-	node := startCluster(t, withNodes(1)).Nodes[0] // the fixture starts its servers as "seatkeeper dev" does
-	unit, err := os.ReadFile("../../../deploy/systemd/seatkeeper.service")
+	node := startCluster(t, withNodes(1)).Nodes[0]
+	build, err := buildinfo.ReadFile(fmt.Sprintf("/proc/%d/exe", node.PID()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want, err := time.ParseDuration(string(regexp.MustCompile(`TimerSlackNSec=(.*)`).FindSubmatch(unit)[1]))
-	if err != nil {
-		t.Fatal(err)
+	if slices.Contains(build.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
+		t.Skip("a build with cgo cannot reach all of its threads")
 	}
-	eventually(t, "the timer slack", func() error { return checkTimerSlack(node.PID(), want) })
+	eventually(t, "the timer slack", func() error { return checkTimerSlack(node.PID(), 4*time.Millisecond) })
 }
 
 // checkTimerSlack returns an error if a thread of a running process does not have the wanted timer slack.

@@ -409,9 +409,8 @@ func (n *Node) Start() error {
 }
 
 // startOn starts a server that is restricted to the given CPUs. The caller must be locked to its OS thread, because
-// the process inherits the thread's CPU affinity and timer slack.
+// the process inherits the thread's CPU affinity.
 func startOn(cpus []int, cmd *exec.Cmd) error {
-	defer setTimerSlack()()
 	if len(cpus) == 0 {
 		return cmd.Start()
 	}

@@ -1,33 +1,76 @@
 package server
 
 import (
+	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
+	"time"
 )
 
-// With these settings, garbage collection starts when the heap has grown by 64 MiB plus half the size of the live data.
+// Between two garbage collections, the heap may grow by half of the live data plus two seconds of allocations. A busy node
+// with a small heap then rarely collects, and an idle node keeps little garbage.
 const (
-	// gcPercent is half of Go's default GOGC, because most of a large node's memory holds long-lived connections and
+	// basePercent is half of Go's default GOGC, because most of a large node's memory holds long-lived connections and
 	// leases.
-	gcPercent = 50
-	// ballastBytes is the size of an unused allocation that makes garbage collection less frequent. The server never
-	// touches the ballast, so the ballast uses no physical memory. Without the ballast, a small heap would be collected
-	// several times a second under load. A larger ballast would let a flood of requests use more memory (see
+	basePercent      = 50
+	allowanceSeconds = 2
+	// A larger allowance would let a flood of requests use more memory (see
 	// TestLeaderServesClientsWithBoundedMemoryDuringATrafficFlood).
-	ballastBytes = 128 << 20
-	// The ballast is allocated in pieces, because the runtime clears a whole allocation if any part of it was used before.
-	ballastPiece = 1 << 20
+	maxAllowance = 64 << 20
+	// minLive is the least that the runtime applies the percentage to.
+	minLive = 4 << 20
+	// percentStep keeps the percentage from changing often, because each change stops the world.
+	percentStep = 10
 )
 
-// tuneCollector configures the garbage collector, unless GOGC or GOMEMLIMIT is set. The caller must keep a reference to
-// the returned ballast.
-func tuneCollector() (ballast [][]byte) {
+// gcPercent returns the GOGC for the bytes of live data and the bytes that are allocated in a second.
+func gcPercent(live, allocated uint64) int {
+	allowance := min(allowanceSeconds*allocated, maxAllowance)
+	percent := int(100 * allowance / max(live, minLive))
+	return basePercent + percent - percent%percentStep
+}
+
+// paceCollector adjusts the garbage collector until ctx ends. It does nothing if GOGC or GOMEMLIMIT is set.
+func paceCollector(ctx context.Context) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
-		return nil
+		return
 	}
-	debug.SetGCPercent(gcPercent)
-	for range ballastBytes / ballastPiece {
-		ballast = append(ballast, make([]byte, ballastPiece))
+	seconds := time.NewTicker(time.Second)
+	defer seconds.Stop()
+	collected := nextCollection()
+	var percent int
+	var beforeThisSecond, inLastSecond uint64
+	for {
+		live, allocated := readHeap()
+		if want := gcPercent(live, max(inLastSecond, allocated-beforeThisSecond)); want != percent {
+			percent = want
+			debug.SetGCPercent(percent)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-collected: // the percentage of a small heap must not apply to one that has suddenly grown
+			collected = nextCollection()
+		case <-seconds.C:
+			_, allocated = readHeap()
+			inLastSecond = allocated - beforeThisSecond
+			beforeThisSecond = allocated
+		}
 	}
-	return ballast
+}
+
+// nextCollection returns a channel that is closed after the next garbage collection.
+func nextCollection() <-chan struct{} {
+	collected := make(chan struct{})
+	runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, collected)
+	return collected
+}
+
+// readHeap returns the bytes that GOGC is a percentage of, and the bytes allocated since the start.
+func readHeap() (live, allocated uint64) {
+	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/scan/globals:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(s)
+	return s[0].Value.Uint64() + s[1].Value.Uint64() + s[2].Value.Uint64(), s[3].Value.Uint64()
 }

@@ -69,7 +69,8 @@ the system clock.`,
 
 // serve starts a node with a validated config and runs it until it stops.
 func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
-	defer runtime.KeepAlive(tuneCollector())
+	setTimerSlack()
+	go paceCollector(ctx)
 	stopped := make(chan os.Signal, 1)
 	signal.Notify(stopped, cli.StopSignals...)
 	defer signal.Stop(stopped)

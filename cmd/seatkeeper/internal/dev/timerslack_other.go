@@ -1,5 +1,0 @@
-//go:build !linux
-
-package dev
-
-func setTimerSlack() (undo func()) { return func() {} }
