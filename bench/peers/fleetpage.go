@@ -99,7 +99,11 @@ func (r *results) idleRows() []paired {
 }
 
 func (m *markdown) idle(r *results, plots string) {
-	m.line("\n### Idle cluster\n\nThese figures are for three nodes without any programs. Traffic is the total that the nodes send to each other, including packet headers.")
+	m.line(`
+### Idle cluster
+
+These figures are for three nodes that have run for %s without any programs. Memory is the resident set at the end, and includes the pages of the binary.
+Traffic is the total that the nodes send to each other, including packet headers.`, r.Rounds[0][runFleet].Settings["idle"])
 	if !r.Isolated {
 		m.line("It also includes other loopback traffic of the machine, because the benchmark could not create a network namespace.")
 	}

@@ -86,7 +86,8 @@ func (m *markdown) distance(r *results, _ string) {
 ## A distant program
 
 A program with the addresses of three nodes gets a seat and exits at once. All its traffic passes a link with a round-trip time of 160 ms.
-The figures are whole durations in round trips. TCP, TLS, the settings of HTTP/2 and the checkout take one each.
+The figures are whole durations in round trips. TCP, TLS and the checkout take one each. The settings of HTTP/2 take a fourth
+with a client certificate, with a separate certificate for the API, or if a load balancer terminates TLS.
 
 | Program | First node | First seat | Exit |
 |---|---|---|---|`)

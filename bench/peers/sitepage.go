@@ -141,12 +141,12 @@ func (m *markdown) sizing(r *results) {
 	m.line(`
 ### Sizing
 
-Any node can become the leader, so size every node for that role. An idle node uses %s MB of memory. Each connected program adds %s KB to the
-leader's process, and %s KB of kernel memory for its socket. The heartbeat rate depends on the lease profile. Leave spare memory and CPU for
+Any node can become the leader, so size every node for that role. Each connected program adds %s KB to the memory of
+an [idle node](#idle-cluster), and %s KB of kernel memory for its socket. The heartbeat rate depends on the lease profile. Leave spare memory and CPU for
 program starts and failovers, and check that seven eighths of the [connection limit](limits.md#connections) is at least the number of programs.
 
 | Profile | Programs | Heartbeats per second | Leader CPU (cores) | CPU per heartbeat (µs) | Source of the CPU figures | Leader memory (MB) | Source of the memory figure |
-|---|---|---|---|---|---|---|---|`, short(idle/1e6), short(process/1e3), short(kernel/1e3))
+|---|---|---|---|---|---|---|---|`, short(process/1e3), short(kernel/1e3))
 	line := func(profile string, programs, rate float64, cores spread, cpuSource, memorySource string) {
 		cpu := "unknown | unknown"
 		if len(cores) > 0 {
