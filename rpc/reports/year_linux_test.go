@@ -14,6 +14,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -101,6 +102,15 @@ func postpone(c *history.Chunk, millis int64) {
 			}
 		}
 	}
+	moveTimeline := func(l *hv1.Timeline) {
+		if l == nil {
+			return
+		}
+		move(&l.LastUse)
+		for _, step := range l.Capacity {
+			move(&step.Date)
+		}
+	}
 	if r := c.Completes; r != nil {
 		move(&r.AfterDate, &r.ThroughDate)
 	}
@@ -116,12 +126,10 @@ func postpone(c *history.Chunk, millis int64) {
 	for _, s := range c.Summaries {
 		move(&s.Day)
 		for _, series := range s.Series {
-			if l := series.Timeline; l != nil {
-				move(&l.LastUse)
-				for _, step := range l.Capacity {
-					move(&step.Date)
-				}
-			}
+			moveTimeline(series.Timeline)
+		}
+		for _, use := range s.Pools {
+			moveTimeline(use.Timeline)
 		}
 	}
 }
