@@ -141,7 +141,8 @@ func TestSDKAcknowledgesOnlyTheSettingsThatTheServerSent(t *testing.T) {
 	defer node.Close()
 	tap := &recordingConn{Conn: node}
 	near, far := net.Pipe()
-	secure := tls.Server(far, &tls.Config{Certificates: []tls.Certificate{p.sign("n1", true)}, NextProtos: []string{"h2"}, SessionTicketsDisabled: true})
+	secure := tls.Server(far, &tls.Config{Certificates: []tls.Certificate{p.sign("n1", true)}, NextProtos: []string{"h2"},
+		ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true})
 	go io.Copy(tap, secure)
 	go io.Copy(secure, tap)
 	dial := func(context.Context, string) (net.Conn, error) { return near, nil }
@@ -214,5 +215,26 @@ func TestNodeThatRequiresAClientCertificateIsUnreachableWithoutOne(t *testing.T)
 		if e, _ := errors.AsType[*sdk.Error](err); e == nil || e.Reason != sdk.Unreachable || !strings.Contains(e.Message, "requires a client certificate") {
 			t.Fatalf("got %v", err)
 		}
+	}
+}
+
+func TestBalancerWithANodesCertificateAndNoNodeIsUnreachable(t *testing.T) {
+	p := newPKI(t)
+	balancer, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{p.sign("n1", true)}, NextProtos: []string{"h2"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer balancer.Close()
+	go func() {
+		for conn, err := balancer.Accept(); err == nil; conn, err = balancer.Accept() {
+			_ = conn.SetDeadline(time.Now().Add(200 * time.Millisecond))
+			_, _ = io.Copy(io.Discard, conn)
+			_ = conn.Close()
+		}
+	}()
+	cfg := sdk.Config{Addresses: []string{balancer.Addr().String()}, TLS: p.client(), CallTimeout: time.Second}
+	_, err = sdk.Checkout(t.Context(), "cad", sdk.WithConfig(cfg))
+	if e, _ := errors.AsType[*sdk.Error](err); e == nil || e.Reason != sdk.Unreachable {
+		t.Errorf("got %v", err)
 	}
 }

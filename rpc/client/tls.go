@@ -125,19 +125,23 @@ func (t *tlsCredentials) ClientHandshake(ctx context.Context, authority string, 
 	if t.priority() {
 		settings.NextProtos = append(slices.Clip(settings.NextProtos), "h2", wire.PriorityALPN)
 	}
+	var askedForCert bool
+	if settings.GetClientCertificate == nil && len(settings.Certificates) == 0 {
+		settings.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			askedForCert = true
+			return &tls.Certificate{}, nil
+		}
+	}
 	conn, info, err := credentials.NewTLS(settings).ClientHandshake(ctx, authority, conn)
-	if err == nil && t.maySendEarly(settings, info) {
+	// A request must fail as unsent if a load balancer has no healthy node, or if a node rejects the client's certificate,
+	// which TLS 1.3 does after the handshake. Unlike a node, a balancer with a node's certificate rarely asks for the client's.
+	if err == nil && askedForCert && !t.needsCert.Load() && t.isNode(info) {
 		conn = &earlySettingsConn{Conn: conn, unread: emptySettings, rejected: &t.needsCert}
 	}
 	return conn, info, err
 }
 
-// maySendEarly reports whether the handshake shows that a node has accepted the connection. A load balancer may have no
-// healthy node, and TLS 1.3 rejects a client's certificate only afterward. A request must then fail as unsent.
-func (t *tlsCredentials) maySendEarly(settings *tls.Config, info credentials.AuthInfo) bool {
-	if t.needsCert.Load() || settings.GetClientCertificate != nil || len(settings.Certificates) > 0 {
-		return false
-	}
+func (t *tlsCredentials) isNode(info credentials.AuthInfo) bool {
 	peer := info.(credentials.TLSInfo).State.PeerCertificates[0]
 	return peer.VerifyHostname(cmp.Or(t.trust.NodeName, connection.DefaultNodeName)) == nil
 }
