@@ -9,13 +9,14 @@ import (
 	"time"
 )
 
-// Between two garbage collections, the heap may grow by half of the live data plus two seconds of allocations. A busy node
+// Between two garbage collections, the heap may grow by half of the live data plus ten seconds of allocations. A busy node
 // with a small heap then rarely collects, and an idle node keeps little garbage.
 const (
 	// basePercent is half of Go's default GOGC, because most of a large node's memory holds long-lived connections and
 	// leases.
-	basePercent      = 50
-	allowanceSeconds = 2
+	basePercent = 50
+	// With two seconds, the more frequent collections raise the p99 latency of a quiet tenant beside a busy one.
+	allowanceSeconds = 10
 	// A larger allowance would let a flood of requests use more memory (see
 	// TestLeaderServesClientsWithBoundedMemoryDuringATrafficFlood).
 	maxAllowance = 64 << 20

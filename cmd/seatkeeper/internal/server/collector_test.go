@@ -11,10 +11,10 @@ import (
 
 func TestHeapGrowsByHalfOfTheLiveDataPlusABoundedAllowance(t *testing.T) {
 	for _, live := range []uint64{0, 8 << 20, 100 << 20, 5 << 30} {
-		for _, allocated := range []uint64{0, 200 << 10, 10 << 20, 1 << 40} {
+		for _, allocated := range []uint64{0, 200 << 10, 2 << 20, 1 << 40} {
 			basis := max(live, minLive)
 			growth := basis * uint64(gcPercent(live, allocated)) / 100
-			most := basis/2 + min(2*allocated, 64<<20)
+			most := basis/2 + min(10*allocated, 64<<20)
 			if growth > most || growth < basis/2 || growth < most-basis/10 {
 				t.Errorf("with %d live bytes and %d bytes a second, the heap may grow by %d, want about %d", live, allocated, growth, most)
 			}
