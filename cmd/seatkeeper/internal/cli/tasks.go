@@ -20,6 +20,8 @@ var taskAdvice = map[string]string{
 	"seatkeeper export":       toReport,
 	"seatkeeper usage export": toReport,
 	"seatkeeper who":          "to see who holds seats, run `seatkeeper leases`",
+	"seatkeeper why":          "to see whether you would get a seat now, run `seatkeeper preview FEATURE`; to see why you were denied, run `seatkeeper denials`",
+	"seatkeeper wait":         "to wait for a seat, run `seatkeeper run FEATURE --wait 30m -- COMMAND`; to see who is waiting, run `seatkeeper queue`",
 	"seatkeeper reserve":      "to reserve seats for a team, add a reserve rule with `seatkeeper policy`; to set seats aside for a job, use `seatkeeper booking`",
 }
 

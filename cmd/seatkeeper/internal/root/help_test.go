@@ -74,6 +74,8 @@ func TestCommonUsageErrorsIncludeASuggestion(t *testing.T) {
 		"help dashboard":      "/ui/",
 		"report":              "seatkeeper usage",
 		"who":                 "seatkeeper leases",
+		"why cad":             "seatkeeper denials",
+		"wait cad":            "--wait",
 		"reserve cad":         "seatkeeper policy",
 		"renew cad":           "seatkeeper license apply",
 		"release 101":         "seatkeeper kill",
