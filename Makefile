@@ -68,9 +68,19 @@ RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest
 test test-e2e test-properties test-next-version test-crash-points test-runbook test-procedures test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
   vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
+# "make help" lists each target that has a ## comment, in the first group whose pattern matches its name.
+HELP_GROUPS := 'Everyday=build|test|check|gen|demo|dev|sample-site|screenshots|clean' \
+  'Parts of make check=fmt-check|shellcheck|vet|web-check|staticcheck|gen-check|cross-build|check-imports|test-mutants|test-race' \
+  'Further tests=test-.*|sim.*|jepsen.*|precompile' 'Benchmarks=bench.*' 'SDKs=sdk.*' 'Packages and releases=.*'
+
 .PHONY: help
-help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | LC_ALL=C sort -t: -k1,1 | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'
+help:
+	@left=$$(grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST)); \
+	for group in $(HELP_GROUPS); do \
+	  echo "$${group%%=*}:"; \
+	  grep -E "^($${group#*=}):" <<<"$$left" | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'; \
+	  left=$$(grep -vE "^($${group#*=}):" <<<"$$left" || true); \
+	done
 
 .PHONY: build
 build: ## build bin/seatkeeper
@@ -359,20 +369,6 @@ cross-build: ## compile the binary and the Go SDK for every platform
 	done
 
 include jepsen/jepsen.mk sdk/sdk.mk deploy/release.mk
-
-# Former names of targets. "make help" does not list them.
-.PHONY: arrows chart crash-points cross drill fmt kubernetes next sim-ruled slurm stories
-arrows: check-imports
-chart: chart-check
-crash-points: test-crash-points
-cross: cross-build
-drill: test-runbook
-fmt: fmt-check
-kubernetes: test-kubernetes
-next: test-next-version
-sim-ruled: sim-rules
-slurm: test-slurm
-stories: test-e2e
 
 .PHONY: clean
 clean: ## remove the build output

@@ -118,11 +118,6 @@ sdk-test: build sdk $(addprefix archive-,$(filter windows-%,$(CLIENT_PLATFORMS))
 sdk-test-installs: build sdk-python ## install the Python and Node SDKs from the last git commit, and build a program with PyInstaller (Linux)
 	@cd sdk/conformance && go test -count=1 -timeout 30m -run 'TestSDKInstallsWithPipNpmAndPyInstaller|TestExampleProgramsOfTheVendorGuideBuildAndRun' -v . -repository 'file://$(CURDIR)'
 
-# Aliases for the former target names.
-.PHONY: clients clients-c clients-python clients-node clients-java clients-dotnet clients-lint clients-test
-clients: sdk
-clients-c clients-python clients-node clients-java clients-dotnet clients-lint clients-test: clients-%: sdk-%
-
 $(PYTHON_TOOLS)/wheel: sdk/python/requirements-dev.txt
 	@python3 -m venv $(TOOLS)/python && $(PYTHON_TOOLS)/pip install --quiet --disable-pip-version-check -r $< && touch $@
 

@@ -32,7 +32,7 @@ func ReadValid(a *cli.App, name string, fromOptions bool) (*policyfile.Source, [
 	return src, account, nil
 }
 
-// Read reads a policy file. If fromOptions is true, the file is a FlexNet options file, and readPolicy also
+// Read reads a policy file. If fromOptions is true, the file is a FlexNet options file, and Read also
 // reports how each line was converted.
 func Read(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []license.OptionsLine, error) {
 	data, err := a.ReadFile(name, policyfile.MaxBytes)
