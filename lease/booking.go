@@ -477,7 +477,7 @@ func (ld *Ledger) lineOf(r *BookingRecord, it Item) (int, *Refusal) {
 		return hasFeature(l) && l.Item.Version == it.Version && l.Item.Accept == it.Accept
 	})
 	if k < 0 {
-		return 0, refuse(Invalid, "booking %s lists %s several times; give the version, vendor and variant with which the seats were booked", r.ID, it.Feature)
+		return 0, refuse(Invalid, "booking %s lists %s several times; give the version, vendor and edition with which the seats were booked", r.ID, it.Feature)
 	}
 	return k, nil
 }

@@ -245,7 +245,7 @@ func (ld *Ledger) refuseUnaccepted(it Item, pools []poolSlot) *Refusal {
 	case none(Accept{Keys: a.Keys, Bound: a.Bound}):
 		return refuse(NotGenuine, "feature %s: this program requires a license that is bound to the cluster's key (see seatkeeper license request), but none is installed", it.Feature)
 	}
-	return refuseUnlicensed(NoFeature, it.Feature, "feature %s"+unacceptedPhrase+"for the variant %q", it.Feature, a.Variant)
+	return refuseUnlicensed(NoFeature, it.Feature, "feature %s"+unacceptedPhrase+"for the edition %q", it.Feature, a.Variant)
 }
 
 // deniedVendor returns the vendor whose seats a denied item asked for, or "" if that is unknown. If several vendors sell

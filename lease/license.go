@@ -180,7 +180,7 @@ func (e Entitlement) Check() *Refusal {
 	case e.Profile.Lifespan < MinTTL || e.Profile.Lifespan > MaxTTL:
 		return refuse(Invalid, "feature %s: lifespan %v is not between %v and %v", e.Feature, e.Profile.Lifespan, MinTTL, MaxTTL)
 	case e.Profile.Grace < 0 || e.Profile.Grace > MaxGrace:
-		return refuse(Invalid, "feature %s: grace %v is not between 0 and %v", e.Feature, e.Profile.Grace, MaxGrace)
+		return refuse(Invalid, "feature %s: the grace period %v is not between 0 and %v", e.Feature, e.Profile.Grace, MaxGrace)
 	case e.Share.By != 0 && (e.Share.MaxSessions < 1 || e.Share.MaxSessions > MaxShareSessions):
 		return refuse(Invalid, "feature %s: the number of sessions that share a seat must be between 1 and %d, not %d", e.Feature, MaxShareSessions, e.Share.MaxSessions)
 	case e.Share.Total != 0 && (e.Share.By == 0 || !between(e.Share.Total, e.Share.MaxSessions, MaxShareTotal)):
@@ -209,7 +209,7 @@ func (e *Entitlement) checkTerms() *Refusal {
 	case e.Issued < 0 || e.Zone < -MaxZone || e.Zone > MaxZone:
 		return bad("the issue date or time zone is not valid")
 	case e.MaxLeaseTime != 0 && (e.MaxLeaseTime < e.Profile.Lifespan+e.Profile.Grace || e.MaxLeaseTime > MaxTTL+MaxGrace):
-		return bad("the maximum lease time %v must be between the feature's own lifespan plus grace (%v) and %v", e.MaxLeaseTime, e.Profile.Lifespan+e.Profile.Grace, MaxTTL+MaxGrace)
+		return bad("the maximum lease time %v must be between the feature's own TTL plus grace period (%v) and %v", e.MaxLeaseTime, e.Profile.Lifespan+e.Profile.Grace, MaxTTL+MaxGrace)
 	case e.Suite:
 		return bad("it cannot be marked as a suite directly; define a package that is a suite instead")
 	case len(e.Supersedes) > MaxSupersedes:

@@ -330,3 +330,17 @@ func TestInstallRefusesInvalidLicenseTerms(t *testing.T) {
 		})
 	}
 }
+
+func TestGraceAlarmNamesTheLastGraceDayInTheLicensesTimeZone(t *testing.T) {
+	for _, zone := range []int{0, 9 * 60, -8 * 60} {
+		e := feature("cad", 2)
+		e.Expiry = lease.DateOf(time.Date(2027, 1, 1, 0, 0, 0, 0, time.FixedZone("", zone*60)))
+		e.GraceDays = 9
+		e.Zone = zone
+		w := newWorld(t, e)
+		w.turnTo("2027-01-05")
+		if a := w.Alarms(""); len(a) != 1 || !strings.Contains(a[0], " 2027-01-09") {
+			t.Errorf("with an offset of %d minutes, got the alarms %q", zone, a)
+		}
+	}
+}

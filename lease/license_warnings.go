@@ -167,13 +167,13 @@ func (x *License) lostEditions(superseded []licenseLine) []string {
 	var lost []string
 	for _, e := range superseded {
 		if features[e.Feature] && !provided[[2]string{e.Feature, e.Variant}] {
-			lost = append(lost, fmt.Sprintf("%s (variant %q, license %s)", e.Feature, e.Variant, e.license.ID))
+			lost = append(lost, fmt.Sprintf("%s (edition %q, license %s)", e.Feature, e.Variant, e.license.ID))
 		}
 	}
 	if len(lost) == 0 {
 		return nil
 	}
-	return []string{"this file removes the seats of " + nameList(lost) + ", and another variant does not renew them; to keep them, the file must include them"}
+	return []string{"this file removes the seats of " + nameList(lost) + ", and another edition does not renew them; to keep them, the file must include them"}
 }
 
 // mixedAttributes describes the pools in which an entitlement of a license has other attributes than an entitlement that
@@ -202,7 +202,7 @@ func (x *License) mixedAttributes(others []licenseLine) []string {
 		return nil
 	}
 	return []string{"entries with different attributes share a pool of " + nameList(features) +
-		", so the attributes that a program gets depend on its seat; to let programs choose, give each value a variant of its own"}
+		", so the attributes that a program gets depend on its seat; to let programs choose, give each value an edition of its own with the field variant"}
 }
 
 func (e *Entitlement) endsBefore(other *Entitlement) bool {

@@ -394,7 +394,7 @@ func checkAmounts(r *Rule, form *ruleForm) string {
 	case form.span && (r.Time < least || r.Time > most):
 		return fmt.Sprintf("%s: %v is not between %v and %v", r.Kind, r.Time, least, most)
 	case r.Grace < 0 || r.Grace > MaxGrace:
-		return fmt.Sprintf("%s: grace %v is not between 0 and %v", r.Kind, r.Grace, time.Duration(MaxGrace))
+		return fmt.Sprintf("%s: the grace period %v is not between 0 and %v", r.Kind, r.Grace, time.Duration(MaxGrace))
 	}
 	return ""
 }

@@ -339,7 +339,7 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 				others = "1 other license entry"
 			}
 			severity = FindingWarning
-			now = fmt.Sprintf("the rule also applies to %s in the same pool; to separate them, use different variants, as `seatkeeper license import --options` does", others)
+			now = fmt.Sprintf("the rule also applies to %s in the same pool; to separate them, use different editions, as `seatkeeper license import --options` does", others)
 		}
 		if now != "" && x.feature != s.name {
 			now = "component " + x.feature + ": " + now
@@ -457,7 +457,7 @@ func (e *explainer) misplacedReservation(rule int, x reach) string {
 			return fmt.Sprintf("several vendors provide %s, so the seats may be reserved from one that the owner's program does not accept; name the vendor, as in %q",
 				x.feature, x.feature+":VENDOR="+p.Vendor)
 		case p.Variant != first.Variant:
-			return fmt.Sprintf("%s has several variants, so the seats may be reserved in one that the owner does not request; name the variant, as in %q",
+			return fmt.Sprintf("%s has several editions, so the seats may be reserved in one that the owner does not request; name the edition, as in %q",
 				x.feature, x.feature+":VARIANT="+cmp.Or(p.Variant, first.Variant))
 		case !p.Continues(&first.PoolKey) || first.Continues(&p.PoolKey):
 		default:

@@ -222,6 +222,6 @@ func (st *poolState) graceAlarm(p *PoolRecord) string {
 	if p.Uncounted {
 		what = "its license"
 	}
-	return fmt.Sprintf("feature %s: %s has expired, and its grace period ends on %s; install a new license",
-		p.Feature, what, st.graceEnd.Time().Format("2006-01-02 15:04 UTC"))
+	lastDay := (st.graceEnd - 1).Time().In(time.FixedZone("", st.zone*60)).Format(time.DateOnly)
+	return fmt.Sprintf("feature %s: %s has expired, and its grace days last until %s; install a new license", p.Feature, what, lastDay)
 }

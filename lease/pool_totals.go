@@ -22,7 +22,7 @@ type poolState struct {
 	overdraft int
 	valid     bool           // an entitlement is currently valid
 	inGrace   int            // seats that have expired but are still usable during their grace days
-	graceEnd  Date           // when the first of those grace periods ends
+	graceEnd  Date           // when the first of those seats has no grace days left
 	most      int            // the most seats that a single license token or suite pool can pay for
 	packages  []string       // the packages that currently provide seats
 	lines     []*Entitlement // the currently valid license lines; a package stands in for its components

@@ -156,7 +156,7 @@ func editionText(feature, variant string) string {
 	if variant == "" {
 		return feature
 	}
-	return fmt.Sprintf("%s (variant %q)", feature, variant)
+	return fmt.Sprintf("%s (edition %q)", feature, variant)
 }
 
 func seatsText(n int) string { return countText(n, "seat") }

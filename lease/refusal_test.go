@@ -85,12 +85,12 @@ func TestRefusalGivesTheTrueReasonIfLicenseTokensDoNotSuffice(t *testing.T) {
 func TestRefusalNamesTheRequestedVariant(t *testing.T) {
 	w := newWorld(t, editions(feature("cad", 1), "2026.0")...)
 	w.must(edition(1, "basic"))
-	w.equal("full", w.do(edition(2, "basic")).Refusal.Message, `feature cad (variant "basic"): no free seat (1 of 1 in use); try again later`)
+	w.equal("full", w.do(edition(2, "basic")).Refusal.Message, `feature cad (edition "basic"): no free seat (1 of 1 in use); try again later`)
 	w.equal("booking", w.do(booking("job", editionSeats("basic", 2))).Refusal.Message,
-		`feature cad (variant "basic"): requested 2 seats, but the license allows at most 1`)
+		`feature cad (edition "basic"): requested 2 seats, but the license allows at most 1`)
 	waiting := edition(2, "basic")
 	waiting.Wait = time.Minute
-	w.equal("queued", w.do(waiting).Refusal.Message, `feature cad (variant "basic"): no free seat; waiting at position 1`)
+	w.equal("queued", w.do(waiting).Refusal.Message, `feature cad (edition "basic"): no free seat; waiting at position 1`)
 	w.policy(rule(lease.RuleExclude, "cad:VARIANT=pro", user("eve"), 0))
-	w.equal("excluded", w.do(asUser(edition(3, "pro"), "eve", "ws")).Refusal.Message, `feature cad (variant "pro"): the policy excludes eve@ws`)
+	w.equal("excluded", w.do(asUser(edition(3, "pro"), "eve", "ws")).Refusal.Message, `feature cad (edition "pro"): the policy excludes eve@ws`)
 }

@@ -137,7 +137,7 @@ func editionName(feature, edition string) string {
 	if edition == "" {
 		return feature
 	}
-	return fmt.Sprintf("%s (variant %q)", feature, edition)
+	return fmt.Sprintf("%s (edition %q)", feature, edition)
 }
 
 // startable returns the editions of the file's vendor that have any seat.
@@ -164,7 +164,7 @@ func (c *change) checkFeatures() {
 var (
 	statedDate      = regexp.MustCompile(`^on (\S+?),? `)
 	statedReduction = regexp.MustCompile(`reduces (.+?) from (\S+) to (\d+) (?:seat|license token)s?(?:,|;)`)
-	statedAddition  = regexp.MustCompile(`(?:adds|,| and) (\d+) seats? of ((?:the suite )?\w+(?: \(variant "\w+"\))?)`)
+	statedAddition  = regexp.MustCompile(`(?:adds|,| and) (\d+) seats? of ((?:the suite )?\w+(?: \(edition "\w+"\))?)`)
 	statedLoss      = regexp.MustCompile(`leaves no seats of (.+);`)
 )
 

@@ -102,7 +102,7 @@ func (m *importer) noteLostOrder() {
 				continue
 			}
 			if order == 0 && f.rank != earlier.from.rank && this.differsOnlyInTerms(earlier) {
-				order, why = -1, "it cannot order lines of the same variant and version"
+				order, why = -1, "it cannot order lines of the same edition and version"
 			}
 			if order < 0 && note == "" {
 				note = fmt.Sprintf("%s comes first for %s in FlexNet's order, but Seatkeeper may use this line first, because %s",

@@ -64,7 +64,7 @@ func (v *Verifier) check(s *Statement, w Want, past, until lease.Date) (Seat, le
 		return Seat{}, lease.Terms{}, err
 	}
 	if !w.Item.Accept.Matches(l.Vendor, own.terms.Variant) {
-		return Seat{}, lease.Terms{}, notGenuine("the seat of %s belongs to another vendor or variant than the requested one", w.Item.Feature)
+		return Seat{}, lease.Terms{}, notGenuine("the seat of %s belongs to another vendor or edition than the requested one", w.Item.Feature)
 	}
 	paid, err := c.payment(l, own.terms.Draw)
 	if err != nil {

@@ -122,7 +122,7 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 			[]string{"warning pool_full t/mesh/2|denied in the last hour"}},
 		{"another edition is free", Facts{Pools: []*pb.PoolStatus{with(pool("cad", "1", 1, 1), edition("pro")), with(pool("cad", "1", 1, 0), edition("basic"))}}, nil},
 		{"another edition is free, but does not help", Facts{Denied: denied, Pools: []*pb.PoolStatus{with(pool("cad", "1", 1, 1), edition("pro")), with(pool("cad", "1", 1, 0), edition("basic"))}},
-			[]string{`warning pool_full t/cad/1|(variant "pro")`}},
+			[]string{`warning pool_full t/cad/1|(edition "pro")`}},
 		{"another vendor's pool is free, but does not help", Facts{Denied: denied, Pools: []*pb.PoolStatus{
 			pool("cad", "1", 1, 1), with(pool("cad", "2", 1, 0), func(p *pb.PoolStatus) { p.Vendor = "other" })}},
 			[]string{"warning pool_full t/cad/1|denied in the last hour"}},

@@ -24,7 +24,7 @@ func versionOf(p *pb.PoolStatus) string { return cmp.Or(p.Version, p.External.Ge
 func editionOf(p *pb.PoolStatus) string {
 	name := strings.TrimSpace(p.Feature + " " + versionOf(p))
 	if variant := p.Terms.GetVariant(); variant != "" {
-		name += fmt.Sprintf(" (variant %q)", variant)
+		name += fmt.Sprintf(" (edition %q)", variant)
 	}
 	return name
 }

@@ -52,7 +52,7 @@ var Forms = map[lease.Reason]Form{
 		"No license of the feature has a signature and a binding that the request accepts. An SDK also reports this reason if the cluster does not prove that a seat is licensed. See docs/integrate/vendors.md#verification-options.",
 		"Install a license from the program's vendor."},
 	lease.NoFeature: {404, codes.NotFound, "no license includes this feature",
-		"None of the tenant's licenses includes the feature, or none is for the requested vendor and variant. A feature also counts as not licensed if no pool of license tokens is large enough to pay for one seat.",
+		"None of the tenant's licenses includes the feature, or none is for the requested vendor and edition. A feature also counts as not licensed if no pool of license tokens is large enough to pay for one seat.",
 		"Check the feature name and the tenant, or install the license."},
 	lease.BadVersion: {409, codes.FailedPrecondition, "no license covers this version",
 		"The license covers only older versions of the feature.",

@@ -74,7 +74,7 @@ func checkAccepted(items []Item, leases ...*pb.Lease) error {
 		accepted := func(it Item) bool { return requested(it) && licenseOfLease(l).acceptedBy(it) }
 		if slices.ContainsFunc(items, requested) && !slices.ContainsFunc(items, accepted) {
 			return &lease.Refusal{Reason: NotUpgraded, Final: true, Message: fmt.Sprintf(
-				"the license server granted %s from another vendor or variant than the requested one; upgrade the license server", l.GetFeature())}
+				"the license server granted %s from another vendor or edition than the requested one; upgrade the license server", l.GetFeature())}
 		}
 	}
 	return nil

@@ -113,7 +113,7 @@ func (s *Session) checkSuits(seat *BorrowedSeat, it Item) error {
 }
 
 func otherLicense(it Item) error {
-	return fmt.Errorf("the borrowed seat of %s comes from another vendor or variant than the requested one", it.Feature)
+	return fmt.Errorf("the borrowed seat of %s comes from another vendor or edition than the requested one", it.Feature)
 }
 
 // checkIfDue asks the cluster whether the seat was revoked, unless a check was made recently. checkIfDue closes the

@@ -145,7 +145,7 @@ func (m *machineSeat) suits(l machineLine, now lease.Date, unfit *misfits) bool 
 	accepted := accept.Matches(l.file.Vendor, l.Variant) && accept.Allows(l.file.Vendor, l.file.Provenance())
 	switch {
 	case !accepted:
-		unfit.add(lease.NoFeature, "%s is for another vendor or variant than the requested one", l.name)
+		unfit.add(lease.NoFeature, "%s is for another vendor or edition than the requested one", l.name)
 	case lease.CompareVersions(l.Version, m.item.Version) < 0:
 		unfit.add(lease.BadVersion, "%s covers only versions up to %s", l.name, l.Version)
 	case l.seats() < m.item.Count && l.StandingAt(now) <= lease.InGrace:

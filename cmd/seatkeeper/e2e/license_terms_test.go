@@ -210,7 +210,7 @@ func TestDenialsAndListsNameTheVariant(t *testing.T) {
 	s.applyLicense(t, "editions", unsharedEntry("cad", 1, "variant: basic"))
 	s.expect(t, 0, "booking create job cad --for 1h")
 	s.waitForReportRows(t, "booking list", "JOB VARIANT", "job|basic")
-	s.expect(t, cli.ExitNoSeat, "run cad --variant basic -- true", `cad (variant "basic"): no free seat`)
+	s.expect(t, cli.ExitNoSeat, "run cad --variant basic -- true", `cad (edition "basic"): no free seat`)
 	s.waitForReportRows(t, "denials", "FEATURE VARIANT", "cad|basic")
 
 	var waiter sync.WaitGroup

@@ -89,7 +89,7 @@ export function ending(status, p, end) {
   const expired = Date.parse(end.at) <= at;
   const part = counted(p) && end.seats < p.total;
   const what = part ? `${number(end.seats)} of ${number(p.total)} seats` : 'license';
-  if (expired && Date.parse(end.grace_end) > at) return { date, level, text: `${what} in grace until ${lastDay(end.grace_end, end.tz)}` };
+  if (expired && Date.parse(end.grace_end) > at) return { date, level, text: `${what} in grace days until ${lastDay(end.grace_end, end.tz)}` };
   if (expired) return { date, level, text: 'license expired' };
   if (!level) return { date, level, text: part ? what : '' };
   return { date, level, text: `${what} ${part && end.seats > 1 ? 'expire' : 'expires'} ${howSoon(end.at, at)}` };

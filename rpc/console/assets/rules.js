@@ -16,7 +16,7 @@ const SEAT_RULES = new Set(['max', 'reserve', 'max_overdraft', 'soft_limit', 'bo
 export function amount(r) {
   const time = Number(r.time_ms) ? setting(Number(r.time_ms)) : '';
   if (r.kind === 'max_borrow_hours') return `${number(r.seats)} h`;
-  if (r.kind === 'profile') return `TTL ${time || '–'}, grace ${setting(Number(r.grace_ms))}`;
+  if (r.kind === 'profile') return `TTL ${time || '–'}, grace period ${setting(Number(r.grace_ms))}`;
   return r.seats || SEAT_RULES.has(r.kind) ? plural(r.seats, 'seat') : time;
 }
 

@@ -351,8 +351,8 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelWarn, check: "licence", what: "expires within 5 days", do: "--replace"},
 	{name: "license in its grace period", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z", GraceEnd: "2090-01-02T00:00:00Z"}}
-		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "grace", Subject: "default/cad", Text: "its grace period ends on 2090-01-02"}}
-	}, level: doctor.LevelWarn, check: "licence", what: "grace period ends on 2090-01-02", do: "--replace"},
+		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "grace", Subject: "default/cad", Text: "its grace days last until 2090-01-02"}}
+	}, level: doctor.LevelWarn, check: "licence", what: "grace days last until 2090-01-02", do: "--replace"},
 	{name: "license that is not valid yet", plant: func(w *doctorWorld) {
 		w.licenses[0].Features[0].State, w.licenses[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
 		w.pools[0].Total = 0

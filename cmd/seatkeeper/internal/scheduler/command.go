@@ -121,8 +121,8 @@ these arguments:
     custom      BOOKING USER FEATURE[=N],…
 
 --features lists the scheduler resources that stand for seats. A resource is
-named like its feature unless you put NAME= first. It can be limited to a
-variant, a vendor and a lowest version.
+named like its feature unless you put NAME= first. It can be limited to an
+edition, a vendor and a lowest version.
 
 Exit codes:
 

@@ -24,7 +24,7 @@ type acceptFlags struct {
 func (f *acceptFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.vendors, "vendor", nil, "use only licenses of this vendor, and prefer its saved connection; give a name, a public key or a .key file (repeatable)")
 	cli.SelectsConnection.Mark(cmd, "vendor")
-	cmd.Flags().StringVar(&f.variant, "variant", "", "use only license entries with this variant, such as an edition")
+	cmd.Flags().StringVar(&f.variant, "variant", "", "use only license entries of this edition")
 }
 
 func (f acceptFlags) parse() (lease.Accept, error) {

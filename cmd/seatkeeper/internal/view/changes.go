@@ -14,7 +14,7 @@ func DrawChanges(t *cli.Table, changes []*pb.EditionChange) {
 	for _, c := range changes {
 		name := c.Feature
 		if c.Variant != "" {
-			name += fmt.Sprintf(" (variant %q)", c.Variant)
+			name += fmt.Sprintf(" (edition %q)", c.Variant)
 		}
 		if c.Suite {
 			name += " (suite)"

@@ -42,7 +42,7 @@ func PoolName(p *pb.PoolStatus) string {
 // EditionName is like PoolName, but also names the pool's variant.
 func EditionName(p *pb.PoolStatus) string {
 	if variant := p.GetTerms().GetVariant(); variant != "" {
-		return fmt.Sprintf("%s (variant %q)", PoolName(p), variant)
+		return fmt.Sprintf("%s (edition %q)", PoolName(p), variant)
 	}
 	return PoolName(p)
 }

@@ -207,7 +207,7 @@ type LicenseLineage struct {
 	Supersedes []string `protobuf:"bytes,2,rep,name=supersedes,proto3" json:"supersedes,omitempty"`
 	// The UTC offset in which the entry's start and expiry days are defined, such as "+05:30". Empty means UTC.
 	Tz string `protobuf:"bytes,3,opt,name=tz,proto3" json:"tz,omitempty"`
-	// A label chosen by the vendor. Seats with different variants are counted in separate pools.
+	// A label chosen by the vendor. Seats with different editions are counted in separate pools.
 	Variant string `protobuf:"bytes,4,opt,name=variant,proto3" json:"variant,omitempty"`
 	// When the grace days after the entry's expiry end (RFC 3339). Empty if it has none.
 	GraceEnd string `protobuf:"bytes,5,opt,name=grace_end,json=graceEnd,proto3" json:"grace_end,omitempty"`
@@ -365,7 +365,7 @@ func (x *PoolDraw) GetSuite() bool {
 // PoolTerms holds the license terms that apply to all seats of a pool.
 type PoolTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A label chosen by the vendor. Seats with different variants are counted in separate pools.
+	// A label chosen by the vendor. Seats with different editions are counted in separate pools.
 	Variant string `protobuf:"bytes,1,opt,name=variant,proto3" json:"variant,omitempty"`
 	// The minimum time that a seat remains in use after it is released, in milliseconds.
 	LingerMs uint32 `protobuf:"varint,2,opt,name=linger_ms,json=lingerMs,proto3" json:"linger_ms,omitempty"`

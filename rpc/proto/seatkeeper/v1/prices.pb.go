@@ -35,7 +35,7 @@ type Price struct {
 	// The current price, in any currency, with at most two decimal places. In a request, an absent price removes the price
 	// with its history.
 	Price *float64 `protobuf:"fixed64,5,opt,name=price,proto3,oneof" json:"price,omitempty"`
-	// The licensed variant. Empty means every variant that has no price of its own.
+	// The licensed edition. Empty means every edition that has no price of its own.
 	Variant string `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
 	// The past, current and future prices, oldest first. Set only in responses. Empty if the only price has no date.
 	History       []*DatedValue `protobuf:"bytes,7,rep,name=history,proto3" json:"history,omitempty"`
@@ -235,7 +235,7 @@ func (x *PriceListRequest) GetTenant() string {
 // PriceListResponse is the response from `Prices.PriceList`.
 type PriceListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The prices, sorted by tenant, vendor, feature, version and variant.
+	// The prices, sorted by tenant, vendor, feature, version and edition.
 	Prices        []*Price `protobuf:"bytes,1,rep,name=prices,proto3" json:"prices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1230,9 +1230,9 @@ type BookedItem struct {
 	Used int32 `protobuf:"varint,4,opt,name=used,proto3" json:"used,omitempty"`
 	// The lowest version that the booking requested, if any.
 	RequestedVersion string `protobuf:"bytes,5,opt,name=requested_version,json=requestedVersion,proto3" json:"requested_version,omitempty"`
-	// The vendors and the variant that the booking requested, if any.
+	// The vendors and the edition that the booking requested, if any.
 	Accept *Accept `protobuf:"bytes,6,opt,name=accept,proto3" json:"accept,omitempty"`
-	// The variant of the booked seats, if they have one.
+	// The edition of the booked seats, if they have one.
 	Variant       string `protobuf:"bytes,7,opt,name=variant,proto3" json:"variant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1871,7 +1871,7 @@ type LeaseEntry struct {
 	LicenseId string `protobuf:"bytes,18,opt,name=license_id,json=licenseId,proto3" json:"license_id,omitempty"`
 	// The customer named in the license, or else the license's tenant.
 	Customer string `protobuf:"bytes,19,opt,name=customer,proto3" json:"customer,omitempty"`
-	// The variant of the license entry, if it has one.
+	// The edition of the license entry, if it has one.
 	Variant string `protobuf:"bytes,20,opt,name=variant,proto3" json:"variant,omitempty"`
 	// The first instant after the license's last valid day (RFC 3339). Empty if it never expires.
 	LicenseEnd string `protobuf:"bytes,21,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
@@ -3476,7 +3476,7 @@ type EditionChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the feature or suite.
 	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	// The edition's variant, if it has one.
+	// The edition, if it has one.
 	Variant string `protobuf:"bytes,2,opt,name=variant,proto3" json:"variant,omitempty"`
 	// True if the edition is a suite.
 	Suite bool `protobuf:"varint,3,opt,name=suite,proto3" json:"suite,omitempty"`

@@ -172,7 +172,7 @@ type Accept struct {
 	Vendors []string `protobuf:"bytes,1,rep,name=vendors,proto3" json:"vendors,omitempty"`
 	// If true, only licenses that are bound to the cluster's key are accepted.
 	Bound bool `protobuf:"varint,2,opt,name=bound,proto3" json:"bound,omitempty"`
-	// If set, only license entries with this variant are accepted.
+	// If set, only license entries of this edition are accepted.
 	Variant       string `protobuf:"bytes,3,opt,name=variant,proto3" json:"variant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -593,7 +593,7 @@ type Lease struct {
 	Customer string `protobuf:"bytes,12,opt,name=customer,proto3" json:"customer,omitempty"`
 	// The vendor that issued the license.
 	Vendor string `protobuf:"bytes,13,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	// The variant of the license entry, if it has one.
+	// The edition of the license entry, if it has one.
 	Variant string `protobuf:"bytes,14,opt,name=variant,proto3" json:"variant,omitempty"`
 	// The first instant after the license's last valid day (RFC 3339). Empty if it never expires.
 	LicenseEnd string `protobuf:"bytes,15,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`

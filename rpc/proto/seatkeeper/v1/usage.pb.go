@@ -512,7 +512,7 @@ type Denial struct {
 	PaidBy string `protobuf:"bytes,20,opt,name=paid_by,json=paidBy,proto3" json:"paid_by,omitempty"`
 	// The policy rule that caused the denial, in words. Omitted if no rule did, or if the rule was not recorded.
 	Rule *string `protobuf:"bytes,21,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
-	// The variant that the client requested, if any.
+	// The edition that the client requested, if any.
 	Variant       string `protobuf:"bytes,22,opt,name=variant,proto3" json:"variant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

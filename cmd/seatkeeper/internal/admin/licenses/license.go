@@ -225,7 +225,7 @@ func signingWarnings(a *cli.App, signed []byte, requests int, earlierFiles []str
 func supersededVariants(l *lease.License) []string {
 	for _, e := range l.Entitlements {
 		if e.Variant != "" && slices.Contains(e.Supersedes, e.Feature) {
-			return []string{fmt.Sprintf("the entry for variant %q supersedes all earlier variants of %s; add --previous to check which seats the customer would lose", e.Variant, e.Feature)}
+			return []string{fmt.Sprintf("the entry for edition %q supersedes all earlier editions of %s; add --previous to check which seats the customer would lose", e.Variant, e.Feature)}
 		}
 	}
 	return nil

@@ -36,7 +36,7 @@ it corrects a first price that was entered on the same day.`,
 func addPriceFlags(cmd *cobra.Command, key *lease.PriceKey) {
 	cmd.Flags().StringVar(&key.Vendor, "vendor", "", "vendor of the feature; needed only if several vendors have a feature of this name")
 	cmd.Flags().StringVar(&key.Version, "version", "", "the price of only this licensed version; default: the price of all other versions")
-	cmd.Flags().StringVar(&key.Variant, "variant", "", "the price of only this licensed variant; default: the price of all other variants")
+	cmd.Flags().StringVar(&key.Variant, "variant", "", "the price of only this licensed edition; default: the price of all other editions")
 }
 
 func priceSetCommand(a *cli.App) *cobra.Command {
@@ -68,7 +68,7 @@ func priceSetCommand(a *cli.App) *cobra.Command {
 			if from != "" {
 				done += ", starting " + from
 			}
-			if err := cli.Needs(cmd, key.Version == "" && key.Variant == "", "for a product, which has no version or variant", "server"); err != nil {
+			if err := cli.Needs(cmd, key.Version == "" && key.Variant == "", "for a product, which has no version or edition", "server"); err != nil {
 				return err
 			}
 			return withCatalog(cmd.Context(), a, func(c *catalog) error {

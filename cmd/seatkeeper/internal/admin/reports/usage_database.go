@@ -28,7 +28,8 @@ func usageDatabaseCommand(a *cli.App) *cobra.Command {
 		Use:   "database FILE",
 		Short: "Copy the usage history to a SQLite file, for Grafana and other SQL tools",
 		Long: `Downloads the usage history of all tenants as of one moment, and writes it to a
-SQLite database that only its owner can read. docs/reports/history.md describes its views.
+SQLite database that only its owner can read. Its views are described in
+docs/reference/report-columns.md#sql-views.
 
 With --force, the new file replaces the old one in a single step, so a tool that
 reads the file never sees an unfinished copy. It keeps the owner, group and mode.
