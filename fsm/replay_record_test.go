@@ -19,7 +19,7 @@ import (
 )
 
 // lastRecordedVersion is the latest released log version.
-const lastRecordedVersion = 7
+const lastRecordedVersion = 8
 
 var recordSeeds = flag.Int("record", 0, "record this many mixed logs of the latest released log version; existing files are kept")
 
@@ -39,6 +39,8 @@ var subjects = map[string]generator.Scope{
 	"overdraft":        generator.Overdrafts,
 	"later-versions":   generator.LaterVersions | generator.Editions | generator.Lifecycle,
 	"several-editions": generator.SeveralEditions,
+
+	"named-users": generator.NamedUsers | generator.Editions | generator.Lifecycle | generator.AllRules,
 }
 
 const logsPerSubject = 3

@@ -82,6 +82,7 @@ func TestRecordedLogsCoverTheFeaturesOfEachLogVersion(t *testing.T) {
 		"mirror report": 5, "job booking": 5, "shrinking booking": 5,
 		"verified user": 6, "policy text": 6, "price of a variant": 6, "product": 6, "log import": 6, "disputed date": 6, "confirmed date": 6,
 		"manager token": 7,
+		"named users":   8,
 	}
 	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
 		seen := recordedSubjects(t, version)
@@ -132,6 +133,7 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 			add("variant", e.Variant != "")
 			add("superseding entry", len(e.Supersedes) > 0)
 			add("end at expiry", e.EndAtExpiry)
+			add("named users", e.NamedUsers)
 		}
 	case lease.Checkout:
 		add("verified user", c.UserVerified)

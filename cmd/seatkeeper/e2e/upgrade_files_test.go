@@ -36,7 +36,7 @@ import (
 const (
 	releasedDir = "testdata/released"
 	// releasedSet is the subdirectory of testdata/released to which the flag -released writes this release's files.
-	releasedSet = "v7"
+	releasedSet = "v8"
 )
 
 var writeReleased = flag.Bool("released", false, "write the set of files of this release (see testdata/released); never over an existing one")
@@ -122,6 +122,9 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 	if versionOfSet(set) >= 7 {
 		s.readVersion7(t)
 	}
+	if versionOfSet(set) >= 8 {
+		s.readVersion8(t)
+	}
 	states := map[string]int{}
 	for _, l := range s.leases(t, "cad") {
 		states[l.State]++
@@ -186,6 +189,9 @@ func readReleasedFiles(t *testing.T, set string) {
 		licenses++
 	}
 	if versionOfSet(set) >= 7 {
+		licenses++
+	}
+	if versionOfSet(set) >= 8 {
 		licenses++
 	}
 	code, out, stderr := run(t, nil, "config", "validate", "--config", filepath.Join(set, "seatkeeper.yaml"))
@@ -294,6 +300,7 @@ func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 	s.writeVersion5(t)
 	s.writeVersion6(t)
 	s.writeVersion7(t)
+	s.writeVersion8(t)
 	s.forceSnapshot(t)
 	s.mustSucceed(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
 	s.mustSucceed(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))

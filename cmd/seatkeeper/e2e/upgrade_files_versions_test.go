@@ -173,6 +173,8 @@ const (
 	releasedMachineKey     = "machine.verifier.key"
 )
 
+const releasedOverdraft = "max_overdraft:\n  - {feature: weld, seats: 1}\n"
+
 // writeVersion7 stores the kinds of data that log version 7 added. readVersion7 checks that they are still there.
 func (s *testCluster) writeVersion7(t *testing.T) {
 	key := newKeyPair(t, "tau")
@@ -188,7 +190,7 @@ func (s *testCluster) writeVersion7(t *testing.T) {
 		s.mustSucceed(t, "license", "apply", "--replace", "--trust", key.public, file)
 	}
 	applyVersion(1, "1")
-	s.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", releasedPolicy+"max_overdraft:\n  - {feature: weld, seats: 1}\n"))
+	s.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", releasedPolicy+releasedOverdraft))
 	s.mustSucceed(t, "checkout", "weld", "--user", "lea", "--host", "ws-6")
 	s.mustSucceed(t, "checkout", "weld", "--user", "max", "--host", "ws-7")
 	applyVersion(2, "2") // the paid seat and the overdraft seat move to the new version
@@ -221,4 +223,24 @@ func (s *testCluster) readVersion7(t *testing.T) {
 	if code := license.MachineCode(releasedMachineID, "tau"); err != nil || !slices.Contains(l.Machines, code) {
 		t.Errorf("the machine license is for %q, but the machine now has the code %s: %v", l.Machines, code, err)
 	}
+}
+
+// writeVersion8 stores a license for two named users, and a policy that names three. readVersion8 checks who has a place.
+func (s *testCluster) writeVersion8(t *testing.T) {
+	const header = "seatkeeper-license/1\nlicense: U-1\nvendor: upsilon\ntenant: default\ncluster: any\nissued: 2026-01-01\n\n"
+	key := newKeyPair(t, "upsilon")
+	file := filepath.Join(t.TempDir(), "sketch.lic")
+	s.mustSucceed(t, "license", "sign", writeTempFile(t, "order.txt", header+namedEntry("sketch", 2)), "--key", key.signerFile, "--out", file)
+	s.mustSucceed(t, "license", "apply", "--trust", key.public, file)
+	names := "include:\n  - {feature: sketch, user: uma}\n  - {feature: sketch, user: val}\n  - {feature: sketch, user: abe}\n"
+	s.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", releasedPolicy+releasedOverdraft+names))
+	s.mustSucceed(t, "checkout", "sketch", "--user", "uma", "--host", "ws-10")
+}
+
+func (s *testCluster) readVersion8(t *testing.T) {
+	if held := s.leases(t, "sketch"); len(held) != 1 || held[0].User != "uma" {
+		t.Errorf("got the leases %v, want one of uma", held)
+	}
+	s.expect(t, cli.ExitNotAllowed, "run sketch --user abe -- true", string(lease.NotIncluded), "named")
+	s.expect(t, cli.ExitOK, "run sketch --user val -- true")
 }
