@@ -88,7 +88,7 @@ that "run" received terminates CMD, "run" releases the seats and dies of the
 same signal, so Ctrl-C stops a calling script.
 
 A seat can be lost while CMD is running, because the cluster was unreachable or
-the job was suspended for longer than the grace period, or because an operator
+the job was suspended beyond its TTL and grace period, or because an operator
 revoked the lease. By default, "run" prints a warning to stderr and lets CMD
 continue. It then waits to check out the seat again, unless an operator revoked
 it. After the idle timeout, it first waits for the user to be active.
