@@ -49,7 +49,7 @@ func TestImportReportNamesAnOrderThatCannotBeKept(t *testing.T) {
 	for want, first := range map[string]string{
 		"lower versions come first":              "INCREMENT cad acme 2.0 permanent 2 sort=1",
 		"separate seats come before suite seats": "INCREMENT all acme 1.0 permanent 2 sort=1\nPACKAGE all acme COMPONENTS=cad OPTIONS=SUITE",
-		"cannot order lines of the same variant": "INCREMENT cad acme 1.0 permanent 2 BORROW sort=1",
+		"cannot order lines of the same edition": "INCREMENT cad acme 1.0 permanent 2 BORROW sort=1",
 	} {
 		if _, report := importLines(t, plain, first); !strings.Contains(report, "a.lic:2 comes first for cad in FlexNet's order") || !strings.Contains(report, want) {
 			t.Errorf("the report does not say that %s:\n%s", want, report)

@@ -24,6 +24,13 @@ func TestRootHelpStartsWithTheCommonCommands(t *testing.T) {
 			t.Errorf("%s is not among the first commands %q", name, names[:10])
 		}
 	}
+	_, forUsers, _ := strings.Cut(help, "For users:")
+	forUsers, _, _ = strings.Cut(forUsers, "\n\n")
+	for _, name := range []string{"connect", "run", "preview", "denials", "borrow", "return"} {
+		if !strings.Contains(forUsers, "\n  "+name+" ") {
+			t.Errorf("%s is not among a user's commands:%s", name, forUsers)
+		}
+	}
 	_, ungrouped, _ := strings.Cut(help, "Additional Commands:\n")
 	ungrouped, _, _ = strings.Cut(ungrouped, "\n\n")
 	if lines := strings.Split(ungrouped, "\n"); len(lines) != 3 {
