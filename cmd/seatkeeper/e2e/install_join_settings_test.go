@@ -29,13 +29,16 @@ func (h *nodeHost) waitForFinding(want string) {
 	h.waitForStdout(want, "doctor", "--config", h.file("admin.yaml"))
 }
 
-func (h *nodeHost) waitForBackup() {
-	h.t.Helper()
-	eventually(h.t, "a backup on "+h.name, func() error {
-		if backups, _ := filepath.Glob(h.file("data/backups/*.snap")); len(backups) == 0 {
-			return os.ErrNotExist
+// waitForBackup waits until one of the hosts has written a backup. Only the leader writes them.
+func waitForBackup(t *testing.T, hosts ...*nodeHost) {
+	t.Helper()
+	eventually(t, "a backup", func() error {
+		for _, h := range hosts {
+			if backups, _ := filepath.Glob(h.file("data/backups/*.snap")); len(backups) > 0 {
+				return nil
+			}
 		}
-		return nil
+		return os.ErrNotExist
 	})
 }
 
@@ -54,7 +57,7 @@ func TestNewClusterWritesBackupsByDefault(t *testing.T) {
 	if _, report, _ := run(t, nil, "doctor", "--config", h.file("admin.yaml")); !strings.Contains(report, "1 of 3 voters has joined") {
 		t.Errorf("doctor does not report the missing voters:\n%s", report)
 	}
-	h.waitForBackup()
+	waitForBackup(t, h)
 	h.waitForFinding("the newest backup is")
 }
 
@@ -101,7 +104,7 @@ acl:`, first.file("data/audit.log"), command, template, first.apiAddress(), firs
 
 	first.runAsAdmin("operator", "raft", "transfer-leader", "node-2")
 	first.kill()
-	second.waitForBackup()
+	waitForBackup(t, second, third) // either of the joined nodes can win a further election
 	first.waitForFinding("the newest backup is") // doctor must work although admin.yaml names only the node that is down
 }
 
