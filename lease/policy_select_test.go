@@ -63,7 +63,7 @@ func TestPolicyCheckWarnsIfAReservationMayBeUnusableByItsOwner(t *testing.T) {
 		others   []lease.Rule
 		warning  string
 	}{
-		"two editions":        {twoEditions, "cad", nil, "name the variant"},
+		"two editions":        {twoEditions, "cad", nil, "name the edition"},
 		"a named edition":     {twoEditions, "cad:VARIANT=pro", nil, ""},
 		"two vendors":         {[]lease.License{license("a", cad), ofZeta(license("z", cad))}, "cad", nil, "name the vendor"},
 		"two keys":            {[]lease.License{signedBy(license("a", cad), 1), signedBy(license("b", cad), 2)}, "cad", nil, "different signatures"},

@@ -28,7 +28,7 @@ func TestBorrowedSeatIsBoundToItsUserAndHostButNotToTheDNSDomain(t *testing.T) {
 			"is bound to ann@laptop.corp.example, not to ann@desktop.local": on("ann", "desktop.local"),
 			"belongs to another user than bob":                              on("bob", "laptop.local"),
 			"belongs to tenant default, not to sales":                       client.Options(on("ann", "laptop"), client.WithConfig(client.Config{Tenant: "sales"})),
-			"comes from another vendor or variant":                          client.Options(on("ann", "laptop"), client.WithVariant("pro")),
+			"comes from another vendor or edition":                          client.Options(on("ann", "laptop"), client.WithVariant("pro")),
 		} {
 			if message := wantCheckoutError(t, client.ErrUnreachable, option); !strings.Contains(message, "the borrowed seat of cad "+want) {
 				t.Errorf("%q does not say %q", message, want)

@@ -249,7 +249,7 @@ func TestPodsWaitingForSeatsOfOneFeatureDoNotBlockPodsThatNeedAnother(t *testing
 
 func TestRefusedPodIsAnnotatedAndDoesNotBlockOtherPods(t *testing.T) {
 	for seats, why := range map[string]string{"": "list of FEATURE", "cad=0": "list of FEATURE", "cad=two": "list of FEATURE",
-		"cad=3": "too_many_requested", "cad,cad": "twice", "cad:VARIANT=pro": "variant", "cad:VENDOR=zeta=2": "vendor zeta",
+		"cad=3": "too_many_requested", "cad,cad": "twice", "cad:VARIANT=pro": "edition", "cad:VENDOR=zeta=2": "vendor zeta",
 		"cad:VERSION=9999": "9999", "cad:VARIANT=": "has no value", "cda": "no_feature"} {
 		withWorld(t, func(t *testing.T, w *world) {
 			w.Create("a", seats)
