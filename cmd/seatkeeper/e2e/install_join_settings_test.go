@@ -104,7 +104,7 @@ acl:`, first.file("data/audit.log"), command, template, first.apiAddress(), firs
 
 	first.runAsAdmin("operator", "raft", "transfer-leader", "node-2")
 	first.kill()
-	waitForBackup(t, second, third) // either of the joined nodes can win a further election
+	waitForBackup(t, second, third)              // either of the joined nodes can win a further election
 	first.waitForFinding("the newest backup is") // doctor must work although admin.yaml names only the node that is down
 }
 
