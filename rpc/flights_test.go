@@ -173,7 +173,8 @@ type extraAcknowledgment struct {
 }
 
 func (c *extraAcknowledgment) Write(p []byte) (int, error) {
-	if c.writes++; c.writes == c.before {
+	c.writes++
+	if c.writes == c.before {
 		if err := http2.NewFramer(c.Conn, nil).WriteSettingsAck(); err != nil {
 			return 0, err
 		}
