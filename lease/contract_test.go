@@ -601,6 +601,30 @@ func TestLingeringOverdraftIsReusedOnlyIfNoPaidSeatIsFree(t *testing.T) {
 	}
 }
 
+func TestLingeringComponentLeavesOverdraftIfItsSuiteSeatIsPaid(t *testing.T) {
+	for version, want := range map[uint32]bool{7: true, lease.LatestLogVersion: false} {
+		c := &customer{world: newWorldAt(t, version)}
+		c.install("a", withOverdraft(studio(2), 1))
+		overdraft := lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "studio", Seats: 1}
+		c.policy(overdraft, lease.Rule{Kind: lease.RuleLinger, Who: user("ann"), Time: time.Hour})
+		c.startMany(2, "paint")
+		c.start("bob", seatOf("sculpt")) // takes the suite's overdraft
+		c.exit(1)
+		c.start("cy", seatOf("sculpt"))
+		c.exit(2)
+		c.start("ann", seatOf("sculpt")) // takes a paid suite seat, but the third seat of sculpt
+		restart := func() lease.Lease {
+			c.exit(c.sessions)
+			c.sessions++
+			return c.must(checkoutBy(c.sessions, "ann", "sculpt", 1)).Leases[0]
+		}
+		c.equal("overdraft while three seats are in use", restart().Overdraft, true)
+		c.exit(3)
+		c.equal(fmt.Sprint("overdraft with two seats in use at log version ", version), restart().Overdraft, want)
+		c.equal("seats in use", c.used("studio"), 2)
+	}
+}
+
 func TestOverdraftThatCoversARunningProgramIsNotGrantedAgain(t *testing.T) {
 	c := &customer{world: newWorld(t)}
 	old := next(feature("cad", 2))

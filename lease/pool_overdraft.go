@@ -96,7 +96,7 @@ func (ld *Ledger) planLeavingSuiteOverdraft(p *plan, req *request, earlier []pla
 			continue
 		}
 		mustStay := func(slot leaseSlot) bool { return ld.inUse(slot) || ld.holderOf(slot) != req.who.Principal }
-		if !ld.isNeedlessOverdraft(groupInPool{payer, found.group}) || slices.ContainsFunc(ld.leasesOn(draw), mustStay) {
+		if !ld.suiteIsNeedlessOverdraft(payer, draw) || slices.ContainsFunc(ld.leasesOn(draw), mustStay) {
 			return false
 		}
 		p.draw.takesOver = draw
@@ -104,6 +104,16 @@ func (ld *Ledger) planLeavingSuiteOverdraft(p *plan, req *request, earlier []pla
 		return true
 	}
 	return false
+}
+
+// suiteIsNeedlessOverdraft is isNeedlessOverdraft for suite seats and their components. A component can be granted as overdraft
+// on paid suite seats, if an earlier grant of another component accounts for the suite's overdraft.
+func (ld *Ledger) suiteIsNeedlessOverdraft(suite poolSlot, draw drawSlot) bool {
+	if ld.isNeedlessOverdraft(groupInPool{suite, groupOfDraw(draw)}) {
+		return true
+	}
+	needless := func(charge chargeSlot) bool { return ld.isNeedlessOverdraft(groupInPool{suite, seatGroup(charge)}) }
+	return ld.applies(componentsLeaveOverdraft) && slices.ContainsFunc(ld.draws.At(draw).Charges, needless)
 }
 
 func (ld *Ledger) grantedAsOverdraft(g seatGroup) bool {

@@ -286,6 +286,9 @@ const (
 	// overdraftLeavesPaidRoom lets a paid seat move to a renewal even if an overdraft seat has moved there first. Before log
 	// version 8, the overdraft seat took the paid seat's room.
 	overdraftLeavesPaidRoom ruleChange = 8
+	// componentsLeaveOverdraft gives a paid seat to a user whose shared suite seat lingers with a component that was granted as
+	// overdraft. Before log version 8, the suite seat itself had to be overdraft.
+	componentsLeaveOverdraft ruleChange = 8
 )
 
 // mechanisms holds the parts of the ledger that a log version has replaced as a whole.
