@@ -30,6 +30,8 @@ import (
 func TestProcedureNoLeader(t *testing.T) {
 	p := startProcedure(t, "No leader")
 	status := p.command("seatkeeper status") + " || echo exit $?"
+	// A new node saves the access tokens within a second. It needs them to accept a token without a leader.
+	p.waitForCount(onMachines("ls /var/lib/seatkeeper", 2, 3), "tokens", 2)
 	p.sh(onMachines(powerCut, 2, 3))
 	p.waitForOutput(status, "exit 2", "unreachable")
 	p.succeeds(curlCheckout+" -i | tr A-Z a-z", " 503", "retry-after")
