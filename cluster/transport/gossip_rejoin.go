@@ -143,6 +143,16 @@ func (g *Gossip) missing() (addresses []string, incomplete bool) {
 	return addresses, incomplete || len(g.members) < 2
 }
 
+// anyNeighbour returns the address of one other live member, if there is one.
+func (g *Gossip) anyNeighbour() []string {
+	for _, n := range g.neighbours() {
+		if n.ID != g.name {
+			return []string{n.node.Address()}
+		}
+	}
+	return nil
+}
+
 // Join exchanges member lists with the nodes at the given addresses. Join fails if none of the nodes responds.
 func (g *Gossip) Join(addresses ...string) error {
 	_, err := g.list.Load().Join(addresses)
@@ -150,7 +160,8 @@ func (g *Gossip) Join(addresses ...string) error {
 }
 
 // keepJoining also tries often while this node sees fewer nodes than the cluster should have, because a node with an
-// empty data directory may know no address and wait to be contacted.
+// empty data directory may know no address and wait to be contacted. Such a node may hear of only one member, so it
+// asks that member for the others.
 func (g *Gossip) keepJoining(ctx context.Context, join []string, wanted int) {
 	var last time.Time
 	for running := true; running; running = sleep.For(ctx, rejoinMissing) == nil {
@@ -159,7 +170,7 @@ func (g *Gossip) keepJoining(ctx context.Context, join []string, wanted int) {
 			continue
 		}
 		last = time.Now()
-		addresses = append(addresses, join...)
+		addresses = slices.Concat(addresses, join, g.anyNeighbour())
 		slices.Sort(addresses)
 		var tries sync.WaitGroup // join in parallel, because an unresponsive address takes gossipTimeout
 		for _, address := range slices.Compact(addresses) {

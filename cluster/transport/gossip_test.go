@@ -60,6 +60,19 @@ func TestLeaveMessageIsNotOverriddenByOutOfOrderGossip(t *testing.T) {
 	}
 }
 
+// A node that lost its data may have no address to join. It can still hear of one member from a broadcast that was sent to its
+// former self.
+func TestNodeWithoutJoinAddressesAsksALiveMemberForTheMissingOnes(t *testing.T) {
+	t.Parallel()
+	a, _ := openPorts(t, "a")
+	b, _ := openPorts(t, "b")
+	must(t, b.gossip.Join(a.gossip.Address()))
+	rebuilt, _ := openPorts(t, "c")
+	rebuilt.gossip.NotifyJoin(a.gossip.list.Load().LocalNode())
+	rebuilt.gossip.Expect([]string{"a", "b", "c"})
+	eventually(t, "the node sees all three members", func() bool { return len(rebuilt.gossip.Members()) == 3 })
+}
+
 func TestGossipKeyIDIsShortStableAndDistinguishesKeys(t *testing.T) {
 	one, two := []byte(strings.Repeat("o", 32)), []byte(strings.Repeat("n", 32))
 	if GossipKeyID(one) == GossipKeyID(two) || GossipKeyID(one) != GossipKeyID(slices.Clone(one)) || len(GossipKeyID(one)) != 8 {
