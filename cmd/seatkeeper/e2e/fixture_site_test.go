@@ -171,6 +171,12 @@ func (s *site) waitUntilHealthy(voters int) {
 	s.waitForCount("seatkeeper leases", " ann ", 1)
 }
 
+// waitUntilFailed waits until the leader's gossip reports a machine as failed.
+func (s *site) waitUntilFailed(machine int) {
+	s.t.Helper()
+	s.waitForOutput(fmt.Sprintf("%s | grep '^node-%d-'", autopilotState, machine), " failed ")
+}
+
 // step runs a part of a test and logs how long it takes.
 func (s *site) step(name string, do func()) {
 	s.t.Helper()

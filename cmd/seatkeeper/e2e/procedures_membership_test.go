@@ -63,7 +63,7 @@ func TestProcedureReplaceNode(t *testing.T) {
 	p := startProcedure(t, "Replace a node")
 	old := p.memberID(2)
 	p.sh(onMachines(powerCut, 2))
-	p.waitForOutput(autopilotState, " failed ")
+	p.waitUntilFailed(2)
 	p.succeeds(p.joinCommand(4, ""), "is not a voter", "seatkeeper operator raft retire-peer "+old)
 	p.retireNode(2, 3)
 	p.checkServing(3)
@@ -95,7 +95,7 @@ func TestProcedureReplaceNodeOnSameMachine(t *testing.T) {
 	// Node 1 loses both its data directory and its configuration.
 	old = p.memberID(1)
 	p.sh(onMachines(powerCut+"; rm -r /var/lib/seatkeeper /etc/seatkeeper/*", 1))
-	p.waitForOutput(p.command("seatkeeper operator autopilot state"), " failed ")
+	p.waitUntilFailed(1)
 	p.join(1, "")
 	p.sh(p.command("seatkeeper operator raft remove-peer", "OLD-ID", old))
 	p.checkServing(3)
@@ -195,6 +195,10 @@ func TestProcedureShrinkCluster(t *testing.T) {
 	p.join(4, "--voters 5")
 	p.join(5, "--voters 5")
 	p.waitUntilHealthy(5)
+	// A running client can take five minutes to learn of new members. A redirect to one of them makes it learn at once.
+	p.makeLeader(5)
+	p.checkSeatKept()
+	p.makeLeader(1)
 	shrinkTo := func(remaining ...int) {
 		t.Helper()
 		p.waitForOutput("seatkeeper doctor -q", "quorum/missing")

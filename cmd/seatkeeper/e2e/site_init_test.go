@@ -88,7 +88,7 @@ func TestSiteCreatedWithInitAndJoinCommandsSurvivesTheLossOfAnyNode(t *testing.T
 	})
 	s.step("a reinstalled machine joins again", func() {
 		s.sh(onMachines("systemctl power-cut; rm -r /var/lib/seatkeeper /etc/seatkeeper/*", 3))
-		s.waitForCount("seatkeeper operator autopilot state || true", " failed ", 1)
+		s.waitUntilFailed(3)
 		s.sh(regexp.MustCompile(`seatkeeper operator raft replace-peer .*`).FindString(s.join(3, "")))
 		s.waitUntilHealthy(3)
 	})
