@@ -24,6 +24,10 @@ const (
 	minLive = 4 << 20
 	// percentStep keeps the percentage from changing often, because each change stops the world.
 	percentStep = 10
+	// A percentage above Go's default is checked at short intervals, because it must not apply to a heap that has
+	// suddenly grown. A busy node learns of a collection too late for that: cleanups run only after the sweep.
+	defaultPercent = 100
+	recheckEvery   = 5 * time.Millisecond
 )
 
 // gcPercent returns the GOGC for the bytes of live data and the bytes that are allocated in a second.
@@ -49,10 +53,15 @@ func paceCollector(ctx context.Context) {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
+		var recheck <-chan time.Time
+		if percent > defaultPercent {
+			recheck = time.After(recheckEvery)
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-collected: // the percentage of a small heap must not apply to one that has suddenly grown
+		case <-recheck:
+		case <-collected:
 			collected = nextCollection()
 		case <-seconds.C:
 			_, allocated = readHeap()
