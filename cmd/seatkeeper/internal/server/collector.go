@@ -24,10 +24,9 @@ const (
 	minLive = 4 << 20
 	// percentStep keeps the percentage from changing often, because each change stops the world.
 	percentStep = 10
-	// A percentage above Go's default is checked at short intervals, because it must not apply to a heap that has
-	// suddenly grown. A busy node learns of a collection too late for that: cleanups run only after the sweep.
-	defaultPercent = 100
-	recheckEvery   = 5 * time.Millisecond
+	// recheckEvery is how often a node that uses its whole allowance checks the percentage, which must not apply to a
+	// heap that has suddenly grown. Such a node learns of a collection too late, because cleanups run after the sweep.
+	recheckEvery = 5 * time.Millisecond
 )
 
 // gcPercent returns the GOGC for the bytes of live data and the bytes that are allocated in a second.
@@ -49,12 +48,13 @@ func paceCollector(ctx context.Context) {
 	var beforeThisSecond, inLastSecond uint64
 	for {
 		live, allocated := readHeap()
-		if want := gcPercent(live, max(inLastSecond, allocated-beforeThisSecond)); want != percent {
+		perSecond := max(inLastSecond, allocated-beforeThisSecond)
+		if want := gcPercent(live, perSecond); want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
 		var recheck <-chan time.Time
-		if percent > defaultPercent {
+		if allowanceSeconds*perSecond >= maxAllowance {
 			recheck = time.After(recheckEvery)
 		}
 		select {
