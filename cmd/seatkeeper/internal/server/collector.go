@@ -24,8 +24,8 @@ const (
 	minLive = 4 << 20
 	// percentStep keeps the percentage from changing often, because each change stops the world.
 	percentStep = 10
-	// recheckEvery is how often a node that uses its whole allowance checks the percentage, which must not apply to a
-	// heap that has suddenly grown. Such a node learns of a collection too late, because cleanups run after the sweep.
+	// recheckEvery is how often a node that allocates fast recalculates the percentage. The high percentage of a small
+	// heap would let a larger heap grow far past maxAllowance, and nextCollection can signal late on a busy node.
 	recheckEvery = 5 * time.Millisecond
 )
 
