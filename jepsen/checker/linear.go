@@ -85,8 +85,10 @@ type timed struct {
 	op            int64 // index in the history, or -1 if the step comes only from the log
 	began         int64 // when the request was sent; unlike call, this time is never adjusted
 	settled       int64 // when a later response revealed the outcome (only in the search without the log)
-	sdk           bool  // sent by the SDK, which automatically releases leases that the application never received
 	maybeReplayed bool  // the response may repeat the result of an earlier attempt (only in the search without the log)
+	// mayEndEarly is true if a lease that the response did not report may end before it expires. The SDK releases such a
+	// lease automatically, and the lease of a fenced checkout has ended when the response arrives.
+	mayEndEarly bool
 }
 
 // firstLicenseChange returns when a license first changed while clients were active. A license change can resize pools,

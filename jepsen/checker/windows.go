@@ -23,6 +23,8 @@ type view struct {
 	pool  *Pool
 	ops   []timed // operations with and without a response, sorted by call time
 	known map[uint64]bool
+	// owners holds the session of each lease that an operator listed or killed.
+	owners map[uint64]string
 	// first holds the first response that reported each lease. The first response is normally the checkout response,
 	// but a heartbeat response can arrive earlier.
 	first map[uint64]*history.Op
@@ -108,7 +110,7 @@ func (v *view) processes(at, size int) int {
 
 // view collects the operations on a pool.
 func (r *Run) view(p *Pool, until int64) *view {
-	v := &view{pool: p, known: map[uint64]bool{}, first: map[uint64]*history.Op{}, earliestExpiry: map[uint64]int64{}, broken: r.clockBroken, ended: map[uint64]bool{}, unanswered: map[numbered]bool{}}
+	v := &view{pool: p, known: map[uint64]bool{}, owners: map[uint64]string{}, first: map[uint64]*history.Op{}, earliestExpiry: map[uint64]int64{}, broken: r.clockBroken, ended: map[uint64]bool{}, unanswered: map[numbered]bool{}}
 	of := map[string][2]string{} // user and host by session
 	for _, pair := range r.Pairs {
 		if c, ok := pair.Invoke.Value.(*history.Checkout); ok {
@@ -118,6 +120,9 @@ func (r *Run) view(p *Pool, until int64) *view {
 			v.unanswered[numberOf(pair)] = true
 		}
 		if pair.OK() {
+			for _, x := range shownToOperator(pair.Done) {
+				v.owners[x.ID] = "session " + x.Session
+			}
 			for _, x := range leasesIn(pair.Done) {
 				v.known[x.ID] = true
 				if f := v.first[x.ID]; f == nil || pair.Done.Time < f.Time {
@@ -138,12 +143,14 @@ func (r *Run) view(p *Pool, until int64) *view {
 			op = pair.Done
 		}
 		session := sessionOf(pair)
-		t := timed{call: pair.Invoke.Time, began: pair.Invoke.Time, ret: forever, process: int(pair.Invoke.Process), op: op.Index, sdk: pair.Invoke.Transport == "sdk"}
+		t := timed{call: pair.Invoke.Time, began: pair.Invoke.Time, ret: forever, process: int(pair.Invoke.Process), op: op.Index}
+		t.mayEndEarly = pair.Invoke.Transport == "sdk" || history.ResultOf(op.Value) == history.Fenced
 		if pair.OK() {
 			t.ret = pair.Done.Time
 		}
 		for _, s := range r.stepsOf(v, pair, op, "session "+session, of[session]) {
 			s.known = v.known
+			s.owners = v.owners
 			s.optional = s.optional || !pair.OK()
 			t.step, t.maybeReplayed = s, v.unanswered[numberOf(pair)]
 			if s.optional && s.reason == anyLease {
@@ -159,6 +166,17 @@ func (r *Run) view(p *Pool, until int64) *view {
 	}
 	slices.SortStableFunc(v.byReturn, func(a, b int) int { return cmp.Compare(v.ops[a].ret, v.ops[b].ret) })
 	return v
+}
+
+// shownToOperator returns the leases of any session that a response lists.
+func shownToOperator(op *history.Op) []history.Lease {
+	switch x := op.Value.(type) {
+	case *history.Leases:
+		return x.Leases
+	case *history.Kill:
+		return x.Killed
+	}
+	return nil
 }
 
 func numberOf(pair history.Pair) numbered {
@@ -187,10 +205,10 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 	}
 	switch x := op.Value.(type) {
 	case *history.Checkout:
-		if !pair.OK() {
+		if !pair.OK() || x.Result == history.Fenced { // see neverGranted
 			for _, it := range x.Items {
 				if ofPool(it.Feature) {
-					return []step{{kind: stepGrant, session: session, group: group, count: it.Count}}
+					return []step{{kind: stepGrant, session: session, group: group, count: it.Count, optional: true}}
 				}
 			}
 			return nil
@@ -243,11 +261,9 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 		}
 	case *history.Kill:
 		var ids []uint64
-		owners := map[uint64]string{}
 		for _, y := range x.Killed {
 			if ofPool(y.Feature) {
 				ids = append(ids, y.ID)
-				owners[y.ID] = "session " + y.Session
 			}
 		}
 		if !pair.OK() {
@@ -255,7 +271,7 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 		}
 		var steps []step
 		if len(ids) > 0 {
-			steps = append(steps, step{kind: stepRelease, leases: ids, owners: owners})
+			steps = append(steps, step{kind: stepRelease, leases: ids})
 		}
 		return append(steps, earlierTry(x, ids)...)
 	case *history.Status:
@@ -334,7 +350,7 @@ func (v *view) window(at, size int) (poolState, []timed) {
 	}
 	for _, o := range list { // a lease that no response reported may expire
 		earliestExpiry := v.expiryBound(o.began, v.pool.term())
-		if o.sdk {
+		if o.mayEndEarly {
 			earliestExpiry = o.began
 		}
 		if o.kind == stepGrant && o.lease == 0 && earliestExpiry < end {
@@ -374,7 +390,9 @@ func (v *view) carry(at int, start int64) {
 		o := v.ops[v.byReturn[v.next]]
 		switch o.kind {
 		case stepGrant:
-			v.carryGrant(o)
+			if o.lease != 0 { // the lease of a fenced checkout has ended
+				v.carryGrant(o)
+			}
 		case stepRelease:
 			for _, id := range slices.Concat(o.leases, o.gone) {
 				v.ended[id] = true
@@ -419,20 +437,27 @@ func (v *view) carryGrant(o timed) {
 
 // settle finds the next response to the same session for each unanswered operation, and records when that response
 // arrived. A session runs its operations in sequence, so the next response reveals the outcome of the unanswered
-// operation.
+// operation. A refused or replayed check-in may concern another pool, so it reveals nothing about a checkout.
 func (v *view) settle() {
-	first := map[string]int64{} // earliest later response by session
+	anyResponse := map[string]int64{} // earliest later response by session
+	aboutPool := map[string]int64{}   // the same, without refused and replayed check-ins
 	for i := len(v.ops) - 1; i >= 0; i-- {
 		o := &v.ops[i]
 		o.settled = forever
 		if o.session == "" {
 			continue
 		}
-		if t, ok := first[o.session]; ok {
-			o.settled = t
+		reveals := anyResponse
+		if o.kind == stepGrant {
+			reveals = aboutPool
 		}
-		if t, ok := first[o.session]; !o.optional && (!ok || o.ret < t) {
-			first[o.session] = o.ret
+		o.settled = cmp.Or(reveals[o.session], forever)
+		if o.optional {
+			continue
+		}
+		anyResponse[o.session] = min(o.ret, cmp.Or(anyResponse[o.session], forever))
+		if o.reason != ownLease {
+			aboutPool[o.session] = min(o.ret, cmp.Or(aboutPool[o.session], forever))
 		}
 	}
 }
