@@ -205,7 +205,8 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 	}
 	switch x := op.Value.(type) {
 	case *history.Checkout:
-		if !pair.OK() || x.Result == history.Fenced { // see neverGranted
+		// A checkout that ends with "fenced" may have been granted a lease that was revoked before the response.
+		if !pair.OK() || x.Result == history.Fenced {
 			for _, it := range x.Items {
 				if ofPool(it.Feature) {
 					return []step{{kind: stepGrant, session: session, group: group, count: it.Count, optional: true}}
@@ -390,7 +391,7 @@ func (v *view) carry(at int, start int64) {
 		o := v.ops[v.byReturn[v.next]]
 		switch o.kind {
 		case stepGrant:
-			if o.lease != 0 { // the lease of a fenced checkout has ended
+			if o.lease != 0 { // only a fenced checkout gets a response without a lease ID, and its lease has ended
 				v.carryGrant(o)
 			}
 		case stepRelease:
