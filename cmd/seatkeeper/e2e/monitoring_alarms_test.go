@@ -212,7 +212,13 @@ func startAlarmSurfaces(t *testing.T) *alarmSurfaces {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = node.Shutdown(context.Background()) })
-	eventually(t, "the node to lead at the latest log version", func() error { return node.CheckVersion("the test", fsm.LatestVersion) })
+	// A new leader raises the log version before it accepts requests, so the version alone does not show that it is ready.
+	eventually(t, "the node to lead at the latest log version", func() error {
+		if !node.Leading() {
+			return errors.New("the node is not the leader")
+		}
+		return node.CheckVersion("the test", fsm.LatestVersion)
+	})
 	s := &alarmSurfaces{node: &troubledNode{Node: node, t: t}, metrics: prometheus.NewRegistry()}
 	api, err := rpc.New(rpc.Config{Node: s.node, Registerer: s.metrics, Gatherer: s.metrics, Diagnosis: diagnosis.Process{Backups: s.node.backupStatus}})
 	if err != nil {
