@@ -86,6 +86,7 @@ func findReadyNode(r dev.Ready, id string) dev.ReadyNode {
 
 // The subtests share one dev cluster, because none of them kills a node.
 func TestDevClusterAnswersCLICommandsAndHTTPRequests(t *testing.T) {
+	t.Parallel()
 	cluster, ready := startDev(t, devCommand{})
 	t.Run("curl gets a seat from each node", func(t *testing.T) { testCurl(t, ready) })
 	t.Run("checkout, renew and checkin commands", func(t *testing.T) { testSessionCommands(t, ready) })
@@ -421,6 +422,7 @@ func testTransfer(t *testing.T, ready dev.Ready) {
 
 func TestLeasesAndStateSurviveALeaderKillAndRestart(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	cluster, ready := startDev(t, devCommand{})
 	state := filepath.Join(t.TempDir(), "s")
 	var before pb.CheckoutResponse
@@ -472,6 +474,7 @@ func TestLeasesAndStateSurviveALeaderKillAndRestart(t *testing.T) {
 }
 
 func TestDevServersExitWhenTheirParentIsKilled(t *testing.T) {
+	t.Parallel()
 	cluster, ready := startDev(t, devCommand{})
 	t.Cleanup(func() { os.RemoveAll(ready.DataDir) })
 	cluster.signal(os.Kill)
@@ -489,6 +492,7 @@ func TestDevServersExitWhenTheirParentIsKilled(t *testing.T) {
 }
 
 func TestDemoRunsToCompletionAndCleansUp(t *testing.T) {
+	t.Parallel()
 	p := start(t, nil, "demo")
 	out, _ := io.ReadAll(p.stdout)
 	if code := p.exitCode(); code != 0 || !strings.Contains(string(out), "cleaned up: stopped three servers and removed") {
@@ -512,6 +516,7 @@ func TestDevPassesOnlyAValidRaftTimeoutToItsServers(t *testing.T) {
 
 func TestDevClusterKeepsLeasesAcrossRestart(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	command := devCommand{port: reservePorts(t), flags: []string{"--nodes", "1", "--data-dir", t.TempDir()}}
 	first, ready := startDev(t, command)
 	runAt(ready, t, 0, "checkout", "cad", "--user", "ann", "--host", "h")

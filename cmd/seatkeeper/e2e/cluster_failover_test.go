@@ -60,6 +60,7 @@ func TestFiftyClientsSurviveALeaderKill(t *testing.T) {
 // All nodes are killed at once, and stay down for longer than a lease's TTL plus grace period. Clients could not renew during the
 // outage, so it must not count against their leases.
 func TestLeasesSurviveFullOutageLongerThanTheirTTL(t *testing.T) {
+	t.Parallel()
 	profile := lease.Profile{Lifespan: 2 * time.Second, Grace: 3 * time.Second}
 	patient := lease.Profile{Lifespan: profile.Lifespan, Grace: longGraceProfile.Grace}
 	s := startCluster(t, withFeatures(sampleFeature("kept", 10, patient), sampleFeature("late", 10, patient), sampleFeature("silent", 10, profile)))

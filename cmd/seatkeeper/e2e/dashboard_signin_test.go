@@ -8,7 +8,6 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -24,8 +23,7 @@ import (
 // URL. The provider has no groups, so a user's first name serves as the group and the last name as the tenant.
 func startProvider(t *testing.T, s *testCluster, otherPages ...string) string {
 	t.Helper()
-	binary := filepath.Join(t.TempDir(), "provider")
-	goBuild(t, "../../../tools/provider", "-o", binary, ".")
+	binary := buildOnce(t, "provider", func(path string) { goBuild(t, "../../../tools/provider", "-o", path, ".") })
 	cmd := exec.CommandContext(t.Context(), binary, writeTempFile(t, "users.json", `{
 		"1": {"ID": "1", "Username": "zoë", "Password": "pw", "FirstName": "cad-team", "LastName": "default"},
 		"2": {"ID": "2", "Username": "eve", "Password": "pw", "FirstName": "guests", "LastName": "default"}}`))

@@ -56,6 +56,7 @@ func (s *testCluster) startLoadBalancer(live *atomic.Int32) string {
 // The client is confined to a proxy that allows only the load balancer, so the nodes' own addresses are unreachable.
 func TestDoctorAndDebugBundleWorkThroughALoadBalancer(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	s := startCluster(t, withFeatures(sampleFeature("cad", 10, longGraceProfile)))
 	env := s.adminEnv()
 	var live atomic.Int32

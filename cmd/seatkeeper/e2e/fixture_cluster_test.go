@@ -93,10 +93,7 @@ func plainIn(dir string) clusterOption {
 func withRelease(binary string) clusterOption {
 	return func(o *clusterOptions) {
 		o.kind, o.binary = kindPlain, binary
-		o.changes = append(o.changes, func(c *config.Config) {
-			defaults := config.Default()
-			c.Raft.Timeout, c.Client = defaults.Raft.Timeout, defaults.Client
-		})
+		o.changes = append(o.changes, func(c *config.Config) { c.Client = config.Default().Client })
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -180,11 +181,28 @@ func openTerminal(t *testing.T) (keyboard *os.File, attach func(*exec.Cmd)) {
 	}
 }
 
+// buildLocks has a mutex for each program of buildOnce.
+var buildLocks sync.Map
+
+// buildOnce returns the path of a program that several tests share. Only the first test calls build, which must write that file.
+func buildOnce(t *testing.T, name string, build func(path string)) string {
+	t.Helper()
+	stored, _ := buildLocks.LoadOrStore(name, &sync.Mutex{})
+	mu := stored.(*sync.Mutex)
+	mu.Lock()
+	defer mu.Unlock()
+	path := filepath.Join(filepath.Dir(programUnderTest(t)), "built", name) // TestMain removes the directory
+	if _, err := os.Stat(path); err != nil {
+		build(path)
+	}
+	return path
+}
+
 // goBuild runs "go build" in a directory. It uses the lowest priority, because a compiler that occupies every core
 // causes elections in the clusters of other tests.
 func goBuild(t *testing.T, dir string, args ...string) {
 	t.Helper()
-	build := exec.CommandContext(t.Context(), "nice", append([]string{"-n", "19", "go", "build", "-C", dir}, args...)...)
+	build := exec.CommandContext(t.Context(), "nice", append([]string{"-n", "19", "go", "build", "-C", dir, "-ldflags", "-s -w"}, args...)...)
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build %q in %s: %v\n%s", args, dir, err, out)

@@ -24,6 +24,7 @@ import (
 // The test sets up a cluster manually, as an operator would: it creates keys, a license and three config files, and starts three
 // servers. It then calls the JSON API of each node as curl would.
 func TestManuallyConfiguredClusterServesJSONAPIOnEveryNode(t *testing.T) {
+	t.Parallel()
 	dir, block := t.TempDir(), reserveAddresses(t)
 	ips := []string{block.nextIP(), block.nextIP(), block.nextIP()}
 	address := func(i, k int) string { return hostPort(ips[i], nodePort+k) }

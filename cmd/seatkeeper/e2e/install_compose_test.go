@@ -134,6 +134,7 @@ func TestComposeFileUsesSafeSettings(t *testing.T) {
 // loopback addresses, and each container is replaced by a local process with the same command line and environment.
 func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	blocks := containerBlocks(t, "Docker Compose")
 	if len(blocks) != 3 {
 		t.Fatalf("%d blocks of commands, want 3", len(blocks))

@@ -21,6 +21,7 @@ import (
 // addresses replace the three machines.
 func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	blocks := installBlocks(t, "Three hosts: Debian, Ubuntu, Red Hat")
 	if len(blocks) != 3 {
 		t.Fatalf("%d blocks of commands, want 3", len(blocks))

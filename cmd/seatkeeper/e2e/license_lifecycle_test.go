@@ -20,17 +20,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// buildAgainstRelease builds a program from testdata with the SDK of a release.
-func buildAgainstRelease(t *testing.T, commit, name string) string {
-	t.Helper()
-	source, program := releasedSource(t, commit), filepath.Join(t.TempDir(), name)
-	if err := os.CopyFS(filepath.Join(source, name), os.DirFS("testdata/"+name)); err != nil {
-		t.Fatal(err)
-	}
-	goBuild(t, source, "-o", program, "./"+name)
-	return program
-}
-
 // A licensee is a vendor's customer. Its programs can reach only one follower of its cluster.
 type licensee struct {
 	*testCluster
@@ -122,7 +111,7 @@ func TestProgramsObeyEachLicenseChangeFromTrialToRevocation(t *testing.T) {
 	t.Parallel()
 	acme, rotated, zeta := newKeyPair(t, "acme"), newKeyPair(t, "acme"), newKeyPair(t, "zeta")
 	c := newLicensee(t, acme.public, zeta.public)
-	for _, commit := range sdkReleases {
+	for _, commit := range sdkReleases() {
 		c.releasedPrograms[commit] = buildAgainstRelease(t, commit, "shippedprogram")
 	}
 	entry := func(serial, variant string, count int, expiry, more string) string {

@@ -32,7 +32,11 @@ func (s *testCluster) wantNoPlace(t *testing.T, user string) {
 func TestManagerNamesUsersAndGivesALeaversPlaceToASuccessor(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	program := buildAgainstRelease(t, version7Release, "shippedprogram")
+	release := latestRelease
+	if *allReleases {
+		release = version7Release // its SDK knows nothing of named users
+	}
+	program := buildAgainstRelease(t, release, "shippedprogram")
 	s := startCluster(t, withFeatures(sampleFeature("mesh", 1, longTTLProfile)))
 	s.awaitClusterKey(t)
 	manager := s.envWithToken(s.newToken(t, "--role", "manager", "--tenant", "default"))

@@ -23,7 +23,7 @@ const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off\nend-at-
 func TestOldSDKsAcceptLicensesThatHaveNewerFields(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	for _, commit := range sdkReleases {
+	for _, commit := range sdkReleases() {
 		t.Run(commit[:7], func(t *testing.T) {
 			acceptsTheNewVendorTerms(t, buildAgainstRelease(t, commit, "vendorprogram"))
 		})

@@ -20,6 +20,7 @@ import (
 )
 
 func TestLicenseTrustCommandMakesAllNodesTrustAVendorKey(t *testing.T) {
+	t.Parallel()
 	s := startCluster(t)
 	admin := s.adminEnv(s.follower(t))
 	says := func(code int, env map[string]string, want string, args ...string) string {

@@ -118,6 +118,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 
 func TestKubernetesControllerReportsWhyItCannotStart(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	s := startCluster(t, withNodes(1))
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
 	defer refusing.Close()
@@ -142,6 +143,7 @@ func TestKubernetesControllerReportsWhyItCannotStart(t *testing.T) {
 
 func TestKubernetesControllerWaitsForAnAccessTokenWithTheRightRole(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	s := startKubeSite(t, "")
 	s.installLicense(t, unsharedFeature("cad", 2, longGraceProfile))
 	viewer := s.newToken(t, "--role", "viewer")
@@ -166,6 +168,7 @@ func TestKubernetesControllerWaitsForAnAccessTokenWithTheRightRole(t *testing.T)
 
 func TestOrphansCommandListsAndFreesTheSeatsOfFinishedPods(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	s := startKubeSite(t, "")
 	s.installLicense(t, unsharedFeature("cad", 3, longGraceProfile))
 	c := &kubeCase{s.kube.In("removed"), s}

@@ -33,6 +33,7 @@ func (v *borrower) startProgram(t *testing.T) (stop func()) {
 }
 
 func TestBorrowAndReturnSayWhenTheUsersProgramIsInTheWay(t *testing.T) {
+	t.Parallel()
 	v := newBorrower(t, "van", 2)
 	stop := v.startProgram(t)
 	v.mustRun(t, nil, "borrow", "van", "--for", "2h")
@@ -62,6 +63,7 @@ func TestBorrowAndReturnSayWhenTheUsersProgramIsInTheWay(t *testing.T) {
 }
 
 func TestRenewalRepairsABorrowedSeatAfterTheClockWasWrong(t *testing.T) {
+	t.Parallel()
 	v := newBorrower(t, "van", 1)
 	var seat seats.Shown
 	v.mustRun(t, &seat, "borrow", "van", "--for", "8h")
@@ -83,6 +85,7 @@ func TestRenewalRepairsABorrowedSeatAfterTheClockWasWrong(t *testing.T) {
 }
 
 func TestProgramWithoutAUserActsForTheUserOfItsAccessToken(t *testing.T) {
+	t.Parallel()
 	checkProgramsActForTheUserOfTheToken(t, newBorrower(t, "van", 1))
 }
 

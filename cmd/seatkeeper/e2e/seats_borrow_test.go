@@ -68,6 +68,7 @@ func (v *borrower) mustFail(t *testing.T, code int, words string, args ...string
 // A borrowed seat outlives its session and a leader failure, and the new leader keeps the key that signs borrow tokens.
 func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	v := newBorrower(t, "van", 2)
 	var got, renewed seats.Shown
 	v.mustRun(t, &got, "borrow", "van", "--for", "1h")
@@ -159,6 +160,7 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 // and returns seats once the cluster is back.
 func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	v := newBorrower(t, "van", 1)
 	var got seats.Shown
 	v.mustRun(t, &got, "borrow", "van", "--for", "1h")
@@ -286,6 +288,7 @@ func (v *borrower) checkTamperedTokens(t *testing.T) {
 // leader is killed.
 func TestBorrowedSeatIsRenewedAcrossALeaderKill(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	v := newBorrower(t, "van", 1)
 	c := v.clientConn.Client
 	cfg := client.BorrowConfig{Item: client.Item{Feature: "van"}, For: 30 * time.Second, Folder: v.borrowDir, Principal: lease.Principal{User: "ann", Host: "laptop"}}
@@ -318,6 +321,7 @@ func TestBorrowedSeatIsRenewedAcrossALeaderKill(t *testing.T) {
 // Borrowing a seat that is already checked out converts its lease in one step, so a waiting client cannot get the seat in
 // between. The test borrows with the SDK first, and then with the CLI.
 func TestWaitingClientCannotTakeASeatWhileItsHolderBorrowsIt(t *testing.T) {
+	t.Parallel()
 	v := newBorrower(t, "van", 1)
 	_, ann := v.newSDKSession(t, "ann", nil, client.SessionConfig{})
 	held, err := ann.Checkout(t.Context(), client.Item{Feature: "van", Count: 1})

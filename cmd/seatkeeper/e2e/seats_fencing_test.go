@@ -75,6 +75,7 @@ func (s *testCluster) waitForLeaseState(t *testing.T, feature string, want lease
 
 // The subtests follow a lease and its fencing token through missed heartbeats, crashes, seat sharing and revocation.
 func TestLeaseLifecycleFromCheckoutToExpiryOrRevocation(t *testing.T) {
+	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("beat", 2, lease.Profile{Lifespan: shortTTL, Grace: 3 * shortGrace}), unsharedFeature("app", 2, longGraceProfile),
 		unsharedFeature("crash", 2, longGraceProfile), sampleFeature("shared", 2, lease.DefaultProfile), sampleFeature("loop", 2, lease.DefaultProfile), unsharedFeature("killed", 2, longGraceProfile)))
 	stop := s.trackPeakUsage(t)
@@ -280,6 +281,7 @@ func leaseRefOf(l *pb.Lease) *pb.LeaseRef {
 // A client is paused until its seat has been granted to another client. When it resumes, its requests must be rejected, and must
 // not affect the new holder.
 func TestClientThatLostItsLeaseCannotAffectNewHolder(t *testing.T) {
+	t.Parallel()
 	s := startCluster(t, withFeatures(unsharedFeature("process", 1, shortProfile), unsharedFeature("short", 1, shortProfile), unsharedFeature("long", 1, lease.DefaultProfile), unsharedFeature("older", 2, longGraceProfile)))
 	stop := s.trackPeakUsage(t)
 	runConcurrently(t, map[string]func(*testing.T){

@@ -20,6 +20,7 @@ import (
 // the server still sees the old connection and counts the client twice. Every pool in this test has spare seats, so that such a
 // double count would be visible.
 func TestReconnectTakesNoSecondSeat(t *testing.T) {
+	t.Parallel()
 	counts := map[string]int{"one": 1, "five": 5}
 	parts := map[string]func(*testing.T, *testCluster, string, int){
 		"sdk": testSDKReconnect, "curl": testHTTPReconnect, "sdk-unheard": testSDKLostResponse, "curl-unheard": testHTTPLostResponse,

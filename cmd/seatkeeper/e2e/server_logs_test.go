@@ -61,6 +61,7 @@ func TestCheckoutsContinueWhileNobodyReadsTheLeadersLog(t *testing.T) {
 
 func TestCheckoutsResumeIfTheLeadersDataAndLogAreFrozen(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount a file system")
 	}
@@ -150,6 +151,7 @@ func freeze(t *testing.T, mountPoint string) (thaw func()) {
 
 func TestClosedLogEndsNoLongRunningProcess(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	s := startCluster(t, withNodes(1))
 	// Each process logs a line before it does the work that the test waits for.
 	check := func(t *testing.T, env map[string]string, works func() error, args ...string) {

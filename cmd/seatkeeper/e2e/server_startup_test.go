@@ -17,6 +17,7 @@ import (
 )
 
 func TestHealthCommandReportsWhetherTheLocalNodeIsReady(t *testing.T) {
+	t.Parallel()
 	port := reservePorts(t)
 	// The node tries to join a cluster that does not exist, so it is live but not ready.
 	config := writeTempFile(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: 0.0.0.0:%d, advertise: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\nbootstrap_expect: 0\njoin: [%s]\ninsecure: true\n",
@@ -83,6 +84,7 @@ func TestSecretsAreReadFromFilesNamedInEnvironmentVariables(t *testing.T) {
 }
 
 func TestServerReportsAStartupFailureInOneLine(t *testing.T) {
+	t.Parallel()
 	const port = nodePort
 	ip := reserveIP(t)
 	address := func(p int) string { return hostPort(ip, p) }

@@ -11,25 +11,27 @@ import (
 	"testing"
 )
 
-// The test creates a cluster with "init" and "join" of the latest release, and upgrades it to this build. It takes the backup
-// that "operator upgrade" advises at the last moment, when the leader already runs this build, and then follows the manual's
-// steps for a downgrade.
-func TestDowngradeToLatestReleaseAfterTheLogVersionWasRaised(t *testing.T) {
+// The test creates a cluster with "init" and "join" of the last release with a lower log version, and upgrades it to this build.
+// It takes the backup that "operator upgrade" advises at the last moment, when the leader already runs this build, and then
+// follows the manual's steps for a downgrade.
+func TestDowngradeAfterTheLogVersionWasRaised(t *testing.T) {
 	const (
+		release, releaseLogVersion = version7Release, 7
+
 		installOld = "mount --bind /mnt/admin/released /mnt/bin/seatkeeper"
 		installNew = "umount --lazy /mnt/bin/seatkeeper"
 		progress   = "seatkeeper operator upgrade"
 	)
 	finishedAt := func(version uint32) string { return fmt.Sprintf("log version %d, and every node supports it", version) }
 	s := newSite(t)
-	if err := os.WriteFile(filepath.Join(s.dir, "admin", "released"), readAll(t, releasedBuild(t, latestRelease)), 0o755); err != nil {
+	if err := os.WriteFile(filepath.Join(s.dir, "admin", "released"), readAll(t, releasedBuild(t, release)), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	s.sh(onMachines(installOld, 1, 2, 3))
 	s.initAndJoin()
 	s.waitUntilHealthy(3)
 	s.sh(asClient("seatkeeper run cad --user early -- true"))
-	s.waitForOutput(progress, finishedAt(latestReleaseLogVersion))
+	s.waitForOutput(progress, finishedAt(releaseLogVersion))
 
 	upgrade := func(machine int) {
 		s.sh(onMachines(installNew+restartNode, machine))
@@ -57,7 +59,7 @@ func TestDowngradeToLatestReleaseAfterTheLogVersionWasRaised(t *testing.T) {
 		t.Errorf("the new cluster does not use the old CA:\n%s", out)
 	}
 
-	s.waitForOutput(progress, finishedAt(latestReleaseLogVersion))
+	s.waitForOutput(progress, finishedAt(releaseLogVersion))
 	s.checkSeatKept()
 	s.waitUntilHealthy(3)
 	s.waitForOutput("seatkeeper usage", " early ")

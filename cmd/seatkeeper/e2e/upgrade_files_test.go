@@ -74,6 +74,7 @@ func withReleasedFiles(dir, logStore string) []clusterOption {
 // log store wrote it, and clients must resume their sessions from the archived state files.
 func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 	skipIfShort(t)
+	t.Parallel()
 	sets, err := filepath.Glob(filepath.Join(releasedDir, "v*"))
 	if err != nil || len(sets) == 0 {
 		t.Fatalf("no sets in %s: %v", releasedDir, err)

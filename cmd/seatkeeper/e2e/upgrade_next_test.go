@@ -34,9 +34,9 @@ func buildNextVersion(t *testing.T) string {
 	if _, err := exec.LookPath("go"); err != nil {
 		t.Skip("the next version is built from source: no go command here")
 	}
-	out := filepath.Join(t.TempDir(), "seatkeeper-next")
-	goBuild(t, "..", "-tags", "hashicorpmetrics,nextversion", "-ldflags", "-X main.version=next", "-o", out, ".")
-	return out
+	return buildOnce(t, "seatkeeper-next", func(path string) {
+		goBuild(t, "..", "-tags", "hashicorpmetrics,nextversion", "-ldflags", "-s -w -X main.version=next", "-o", path, ".")
+	})
 }
 
 // postNote sends a node the command that only the next version supports.

@@ -56,7 +56,7 @@ func recordSurface(t *testing.T, commit string) {
 		}
 	}
 	binary := releasedBuild(t, commit)
-	added := slices.DeleteFunc(publicSurface(t, filepath.Dir(binary), binary, publicGoNames), func(item string) bool { return recorded[item] })
+	added := slices.DeleteFunc(publicSurface(t, releasedSource(t, commit), binary, publicGoNames), func(item string) bool { return recorded[item] })
 	if err := os.WriteFile(file, []byte(strings.Join(added, "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
