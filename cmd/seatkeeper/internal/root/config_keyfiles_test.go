@@ -1,4 +1,4 @@
-package config_test
+package root_test
 
 import (
 	"net/http"
