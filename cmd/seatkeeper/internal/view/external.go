@@ -2,7 +2,6 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -37,14 +36,6 @@ func PoolName(p *pb.PoolStatus) string {
 		name += " on " + PoolServer(p)
 	}
 	return name
-}
-
-// EditionName is like PoolName, but also names the pool's variant.
-func EditionName(p *pb.PoolStatus) string {
-	if variant := p.GetTerms().GetVariant(); variant != "" {
-		return fmt.Sprintf("%s (edition %q)", PoolName(p), variant)
-	}
-	return PoolName(p)
 }
 
 // LeaseServer returns the third-party server on which a lease was checked out, or "" if this cluster granted it.

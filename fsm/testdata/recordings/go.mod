@@ -1,0 +1,2 @@
+// This file keeps the recordings out of the module that "go get" downloads for the SDK.
+module recordings
