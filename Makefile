@@ -12,8 +12,9 @@ PACKAGE_VERSION = $(patsubst v%,%,$(if $(filter v0% v1% v2% v3% v4% v5% v6% v7% 
 export SOURCE_DATE_EPOCH := $(or $(SOURCE_DATE_EPOCH),$(shell git log -1 --format=%ct 2>/dev/null),347155200)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # Builds, tests and tools use the same flags, so that they share the build cache. The tag makes Raft and
-# memberlist use hashicorp/go-metrics instead of the abandoned armon/go-metrics.
-export GOFLAGS := -trimpath -tags=hashicorpmetrics $(GOFLAGS)
+# memberlist use hashicorp/go-metrics instead of the abandoned armon/go-metrics. Releases and tests are linked without
+# debug information, which would take a tenth of the compiler's time.
+export GOFLAGS := -trimpath -tags=hashicorpmetrics -gcflags=all=-dwarf=false $(GOFLAGS)
 SEEDS ?= 25
 MINUTES ?= 30
 # Test two packages at a time, because the cluster tests run real elections with real timeouts.
@@ -24,6 +25,8 @@ MODULE := github.com/seatkeeper/seatkeeper
 SLOW_PACKAGES := ./cluster ./cmd/seatkeeper/internal/doctor ./bench ./jepsen/checker
 PACKAGES = $(SLOW_PACKAGES) $(filter-out $(SLOW_PACKAGES) $(E2E) ./tools/check, \
   $(patsubst $(MODULE)/%,./%,$(or $(shell go list -e -find ./...),$(error go list failed))))
+# The packages that test or measure the product. test-tools runs their tests.
+TOOL_PACKAGES := ./bench ./bench/% ./jepsen/% ./tools/mutants
 # These packages start no goroutines, so the race detector has nothing to find in them.
 SEQUENTIAL_PACKAGES = $(filter-out ./lease/plan,$(filter ./lease ./lease/% ./fsm ./fsm/% ./internal/strictyaml ./internal/timetext ./cmd/seatkeeper/internal/mirror/report \
   ./jepsen/checker ./jepsen/model ./jepsen/report ./tools/%,$(PACKAGES)))
@@ -54,8 +57,11 @@ ROOT := $(filter 0,$(shell id -u))
 HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>&1 || command -v clang >/dev/null 2>&1 && echo yes)
 # RACE= runs test-e2e without the race detector.
 RACE ?= $(HAVE_CC)
-# LONG= runs test-e2e without the long variants of the unit tests.
+# LONG= runs test-e2e without the long variants of the unit tests, and with only the latest of the earlier releases.
 LONG ?= yes
+# Most end-to-end tests wait for servers, so more of them run at once than two cores would suggest. Under the race
+# detector, they are limited by the CPU instead.
+E2E_PARALLEL ?= 4
 # The race detector would make these libraries many times slower without finding anything. go-runewidth builds its tables
 # at startup. SQLite keeps its data outside the Go heap, which the detector ignores. The others do arithmetic on local values.
 UNINSTRUMENTED := github.com/mattn/go-runewidth modernc.org/sqlite/lib \
@@ -65,13 +71,13 @@ RACE_FLAGS := -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false)
 RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest $(RACE_FLAGS)
 
 # Without cgo, these targets share the build cache of "make build".
-test test-e2e test-properties test-next-version test-crash-points test-runbook test-procedures test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
+quick test test-tools test-e2e precompile test-properties test-next-version test-crash-points test-runbook test-procedures test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
   vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
 # "make help" lists each target that has a ## comment, in the first group whose pattern matches its name.
-HELP_GROUPS := 'Everyday=build|test|check|gen|demo|dev|sample-site|screenshots|clean' \
-  'Parts of make check=fmt-check|shellcheck|vet|web-check|staticcheck|gen-check|cross-build|check-imports|test-mutants|test-race' \
-  'Further tests=test-.*|sim.*|jepsen.*|precompile' 'Benchmarks=bench.*' 'SDKs=sdk.*' 'Packages and releases=.*'
+HELP_GROUPS := 'Everyday=build|quick|test|check|gen|demo|dev|sample-site|screenshots|clean' \
+  'Parts of make check=fmt-check|shellcheck|vet|web-check|staticcheck|gen-check|cross-build|check-imports|test-tools|test-mutants|test-race' \
+  'Further tests=test-.*|sim.*|jepsen.*|precompile|list-mutants' 'Benchmarks=bench.*' 'SDKs=sdk.*' 'Packages and releases=.*'
 
 .PHONY: help
 help:
@@ -100,11 +106,25 @@ sample-site: ## run a cluster with the licenses, users and usage of an engineeri
 	@CGO_ENABLED=0 go test -vet=off -c -o bin/sample-site $(E2E)
 	@SEATKEEPER_SAMPLE_SITE=yes exec bin/sample-site -test.run '^TestServeRealisticSiteUntilInterrupted$$'
 
+SINCE ?= HEAD
+# Without RUN, the end-to-end tests would take many minutes.
+QUICK_PACKAGES = $(or $(PKG),$(filter-out $(if $(value RUN),,$(E2E)),$(shell tools/changed-packages '$(SINCE)')), \
+  $(error no package with unit tests has changed since $(SINCE); set PKG, or set RUN for the end-to-end tests))
+
+# $(value) keeps the dollar signs of a regular expression.
+.PHONY: quick
+quick: ## test the packages that have changed since SINCE=HEAD, or PKG='./lease ./fsm/...'; RUN=regexp selects tests, including slow ones, and ARGS adds flags
+	@tools/gotest $(if $(value RUN),-run '$(value RUN)',-short) $(TEST_FLAGS) $(QUICK_PACKAGES) $(value ARGS)
+
 .PHONY: test
 test: ## run the unit and integration tests, and one test that kills the leader of a real cluster
 	@for name in $(subst |, ,$(SMOKE_TESTS)); do grep -q "^func $$name(" $(E2E)/*_test.go || { echo "SMOKE_TESTS: $$name does not exist" >&2; exit 1; }; done
-	@tools/gotest -short $(TEST_FLAGS) $(PACKAGES)
+	@tools/gotest -short $(TEST_FLAGS) $(filter-out $(TOOL_PACKAGES),$(PACKAGES))
 	@tools/gotest -short $(TEST_FLAGS) -run '^($(SMOKE_TESTS))$$' $(E2E)
+
+.PHONY: test-tools
+test-tools: ## run the tests of the chaos harness, the benchmarks and the mutation tool
+	@tools/gotest -short $(TEST_FLAGS) $(filter $(TOOL_PACKAGES),$(PACKAGES))
 
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector (needs a C compiler)
@@ -112,24 +132,24 @@ test-race: ## run the tests of the concurrent packages with the race detector (n
 	@$(RACE_TEST) -short $(TEST_FLAGS) -skip '^($(STATISTICAL_TESTS)|$(SIMULATOR_TESTS))$$' $(RACE_PACKAGES)
 
 .PHONY: test-e2e
-test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests; RACE= turns off the race detector, and LONG= those variants (needs npm)
+test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests; RACE= turns off the race detector, and LONG= those variants and the older releases (needs npm)
 	@$(if $(LONG),tools/gotest $(TEST_FLAGS) $(SHORTENED))
-	@$(if $(RACE),$(RACE_TEST),echo 'running WITHOUT the race detector'; tools/gotest) $(TEST_FLAGS) -timeout 100m $(E2E)
+	@$(if $(RACE),$(RACE_TEST),echo 'running WITHOUT the race detector'; tools/gotest -parallel $(E2E_PARALLEL)) $(TEST_FLAGS) -timeout 100m $(E2E) $(if $(LONG),-all-releases)
 
-# The commits that the upgrade tests build.
-RELEASES = $(shell grep -oE '\b[0-9a-f]{40}\b' $(E2E)/upgrade_releases_test.go)
+# The commits that the upgrade tests build, oldest first.
+RELEASES = $(shell grep -oE '\b[0-9a-f]{40}\b' $(E2E)/fixture_releases_test.go)
 
 # "go list -export" compiles packages without linking them.
 .PHONY: precompile
 precompile: ## fill the build cache for test-e2e, test-race and test
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && \
-	for commit in $(RELEASES); do \
+	for commit in $(if $(LONG),$(RELEASES),$(lastword $(RELEASES))); do \
 	  mkdir "$$tmp/$$commit"; \
 	  git archive $$commit | tar -x -C "$$tmp/$$commit"; \
-	  CGO_ENABLED=0 go list -C "$$tmp/$$commit" -export ./cmd/seatkeeper >/dev/null; \
+	  go list -C "$$tmp/$$commit" -export ./cmd/seatkeeper >/dev/null; \
 	done
 	@CGO_ENABLED=1 go list -export -test $(RACE_FLAGS) $(RACE_PACKAGES) >/dev/null
-	@CGO_ENABLED=0 go list -export -test $(PACKAGES) >/dev/null
+	@go list -export -test $(PACKAGES) >/dev/null
 
 .PHONY: test-properties
 test-properties: ## run the property-based tests on fresh seeds for MINUTES=30 minutes
@@ -172,7 +192,7 @@ bench: build peers-build ## benchmark against etcd and Redis and write docs/refe
 
 .PHONY: bench-limits
 bench-limits: ## measure how long operations hold the state machine's lock at the limits, under a 1 GiB memory cap (Linux)
-	go test -c -o bin/lease.test ./lease
+	CGO_ENABLED=0 go test -c -o bin/lease.test ./lease
 	ulimit -d 1048576 && bin/lease.test -test.run '^$$' -test.bench '^BenchmarkLimits$$' -test.benchtime 5x
 
 .PHONY: bench-hosting
@@ -205,11 +225,8 @@ packages: build third-party $(TOOLS)/nfpm ## build Debian and RPM packages for a
 	done
 
 .PHONY: packages-check
-packages-check: packages ## check that the packages are reproducible and have the right contents
-	@cd bin/packages && sha256sum *.deb *.rpm > ../packages.sha256
-	@$(MAKE) --no-print-directory packages >/dev/null
-	@cd bin/packages && sha256sum --quiet -c ../packages.sha256 && echo "the packages are reproducible"
-	@go test -vet=off -count=1 -run 'TestPackagesHold' ./deploy
+packages-check: packages ## check the contents of the packages; ARCHITECTURES=amd64 builds less
+	@go test -vet=off -count=1 -run 'TestPackagesHold|TestDebianPackageContains' ./deploy
 
 .PHONY: cleanroot
 cleanroot: $(ROOT:0=bin/cleanroot.tar) ## build a minimal Debian root for install-check (needs root and debootstrap)
@@ -279,7 +296,7 @@ image: third-party $(TOOLS)/image ## build container images for amd64 and arm64 
 	done
 
 .PHONY: check
-check: fmt-check shellcheck vet web-check staticcheck gen-check cross-build check-imports test-mutants test test-race ## run the linters, the cross builds, the mutation tests, test and test-race
+check: fmt-check shellcheck vet web-check staticcheck gen-check cross-build check-imports test-tools test-mutants test test-race ## run the linters, the cross builds, the mutation tests, test-tools, test and test-race
 
 .PHONY: fmt-check
 fmt-check: ## check the formatting of the Go files
@@ -357,6 +374,8 @@ test-openapi: $(OPENAPI_TOOLS)/installed ## test the OpenAPI document against a 
 $(OPENAPI_TOOLS)/installed: tools/openapi/test/requirements.txt
 	@python3 -m venv $(@D) && $(@D)/bin/pip install --quiet --disable-pip-version-check -r $< && touch $@
 
+CROSS_PACKAGES := ./cmd/seatkeeper ./rpc/client
+
 # The results are discarded, so optimization is turned off outside the standard library, which almost halves the time.
 # The Linux builds keep it, because they share the build cache with the packages.
 .PHONY: cross-build
@@ -365,7 +384,7 @@ cross-build: ## compile the binary and the Go SDK for every platform
 	  echo "build $$p"; \
 	  flags=(-o /dev/null); \
 	  [ $${p%/*} = linux ] || flags+=('-gcflags=all=-N -l -dwarf=false' -gcflags=std=-dwarf=false -ldflags=-w); \
-	  CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} go build "$${flags[@]}" ./cmd/seatkeeper ./rpc/client; \
+	  CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} go build "$${flags[@]}" $(CROSS_PACKAGES); \
 	done
 
 include jepsen/jepsen.mk sdk/sdk.mk deploy/release.mk

@@ -69,7 +69,7 @@ func TestEveryKindOfCommandAndSnapshotRecordHasAFixture(t *testing.T) {
 	found := kindFixtures(t)
 	for _, kind := range append(kindsOf("command", &logv1.Command{}), kindsOf("record", &logv1.SnapshotRecord{})...) {
 		if len(found[kind]) == 0 {
-			t.Errorf("no fixture of %s: go test ./fsm -run TestWriteKinds -update writes those that are missing into a new file", kind)
+			t.Errorf("no fixture of %s: make quick PKG=./fsm RUN=TestWriteKinds ARGS=-update writes those that are missing into a new file", kind)
 		}
 	}
 	for kind, list := range found {

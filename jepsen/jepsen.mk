@@ -4,11 +4,12 @@ NODES ?= 3
 HOURS ?= 1
 WORKLOAD ?= all
 
-.PHONY: test-mutants guards
+.PHONY: test-mutants list-mutants
 test-mutants: ## mutation tests: disable each safety check and verify that a test fails; MUTANTS=a,b selects mutants
 	@CGO_ENABLED=0 go run ./tools/mutants test $(MUTANTS)
 
-guards: test-mutants
+list-mutants: ## list the mutants of test-mutants
+	@CGO_ENABLED=0 go run ./tools/mutants list
 
 .PHONY: jepsen-build
 jepsen-build: build

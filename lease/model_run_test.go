@@ -13,7 +13,7 @@ import (
 // The test compares the ledger with a simple reference model on random command sequences. Each part of the model understands
 // only some commands, so each part has its own generator. See proptest.Test for how to run other seeds.
 func TestLedgerAgreesWithANaiveModel(t *testing.T) {
-	proptest.Test(t, "go test ./lease", []proptest.Property{
+	proptest.Test(t, "make quick PKG=./lease", []proptest.Property{
 		{Name: "sessions", Run: runSessionProgram, Seeds: 12, Cases: sessionCases},
 		{Name: "policies", Run: runPolicyProgram, Seeds: 60, Cases: policyCases, MinCount: 50},
 		{Name: "queue", Run: runQueueProgram, Seeds: 48, Cases: queueCases},

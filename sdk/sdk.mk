@@ -104,7 +104,7 @@ sdk-lint: sdk-c-lint $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/stat
 	@shellcheck sdk/build-from-source.sh sdk/c/check-runtime.sh sdk/conformance/*.sh
 	@cd sdk/python && $(PYTHON_TOOLS)/ruff format --no-cache --check && $(PYTHON_TOOLS)/ruff check --no-cache && \
 	  $(PYTHON_TOOLS)/mypy --cache-dir $(CURDIR)/$(STAGE)/mypy
-	@$(foreach p,$(CLIENT_PLATFORMS),$(call compiler,$p) $(ADDON_FLAGS) -Werror -fsyntax-only $(call addon_sources,$p);)
+	@$(foreach p,$(AVAILABLE_PLATFORMS),$(call compiler,$p) $(ADDON_FLAGS) -Werror -fsyntax-only $(call addon_sources,$p);)
 	@cd sdk/node && npm run --silent lint
 	@cd sdk/java && $(MAVEN) fmt:check
 	@$(DOTNET_ENV) $(DOTNET) format whitespace sdk/dotnet --folder --verify-no-changes
@@ -113,7 +113,7 @@ sdk-lint: sdk-c-lint $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/stat
 SDK_TEST_FLAGS ?= -v
 
 sdk-test: build sdk $(addprefix archive-,$(filter windows-%,$(CLIENT_PLATFORMS))) ## install each SDK package and run the conformance suite against a three-node cluster (Linux)
-	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -vet=off -count=1 -timeout 20m -parallel 4 $(SDK_TEST_FLAGS) . -platforms '$(CLIENT_PLATFORMS)'
+	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -vet=off -count=1 -timeout 20m -parallel 4 . -platforms '$(CLIENT_PLATFORMS)' $(SDK_TEST_FLAGS)
 
 sdk-test-installs: build sdk-python ## install the Python and Node SDKs from the last git commit, and build a program with PyInstaller (Linux)
 	@cd sdk/conformance && go test -count=1 -timeout 30m -run 'TestSDKInstallsWithPipNpmAndPyInstaller|TestExampleProgramsOfTheVendorGuideBuildAndRun' -v . -repository 'file://$(CURDIR)'

@@ -48,7 +48,7 @@ func configForSeed(seed uint64) Config {
 
 // reproCommand returns the command line that repeats one run.
 func reproCommand(cfg Config) string {
-	return fmt.Sprintf("go test ./cluster/sim -run TestInvariantsHoldUnderFaults -ruled=%t -seeds 1 -seed %d -length %v -raft-timeout %v", *ruled, cfg.Seed, cfg.Length, cfg.RaftTimeout)
+	return fmt.Sprintf("make quick PKG=./cluster/sim RUN=TestInvariantsHoldUnderFaults ARGS='-ruled=%t -seeds 1 -seed %d -length %v -raft-timeout %v'", *ruled, cfg.Seed, cfg.Length, cfg.RaftTimeout)
 }
 
 // runParallel calls do for each number below n, on all cores, until a call returns false.

@@ -13,7 +13,7 @@ import (
 var avoidable = flag.Int("avoidable", 0, "print the share of avoidable denials in this many histories")
 
 func TestProperties(t *testing.T) {
-	proptest.Test(t, "go test ./fsm/contract", []proptest.Property{
+	proptest.Test(t, "make quick PKG=./fsm/contract", []proptest.Property{
 		{Name: "NamedSeatsGoToTheUsersWithAPlace", Run: playNamedHistory, Seeds: 1500, Weight: 2,
 			Cases: []string{"a grant from a named pool", "a denial of a user with a place", "a booking of a floating seat"}},
 		{Name: "TheLedgerGrantsWhatWasSold", Run: setup{logVersion: lease.LatestLogVersion}.run, Seeds: 3000, Weight: 4},

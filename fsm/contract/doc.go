@@ -19,9 +19,9 @@
 //
 // # Running the tests
 //
-//	go test -short ./fsm/contract                                    300 histories
-//	SEATKEEPER_PROGRAMS_FOR=5m go test -run Properties ./fsm/contract  fresh histories for five minutes
-//	go test -v -run Avoidable ./fsm/contract -avoidable 500          the share of avoidable denials
+//	make quick PKG=./fsm/contract                                           300 histories
+//	SEATKEEPER_PROGRAMS_FOR=5m make quick PKG=./fsm/contract RUN=Properties fresh histories for five minutes
+//	make quick PKG=./fsm/contract RUN=Avoidable ARGS='-v -avoidable 500'    the share of avoidable denials
 //
 // For a number of fresh histories, set SEATKEEPER_PROPERTY_SEEDS to that number and SEATKEEPER_PROGRAM to the
 // first seed.

@@ -63,7 +63,7 @@ func TestMain(m *testing.M) {
 // TestProperties runs fixed seeds. The environment variables that proptest.Test describes select other seeds, and
 // SEATKEEPER_LOG_VERSION=4 selects the rules of an earlier log version.
 func TestProperties(t *testing.T) {
-	command := "go test ./fsm/invariants"
+	command := "make quick PKG=./fsm/invariants"
 	version := uint64(fsm.LatestVersion)
 	if text := os.Getenv("SEATKEEPER_LOG_VERSION"); text != "" {
 		var err error

@@ -74,7 +74,7 @@ func (f *Failure) String() string {
 }
 
 // Test runs each property as a subtest, with its fixed seeds. The command is the one that runs the package's
-// tests, such as "go test ./lease". These environment variables change what runs:
+// tests, such as "make quick PKG=./lease". These environment variables change what runs:
 //
 //	SEATKEEPER_PROPERTY_SEEDS=n  n seeds of each property
 //	SEATKEEPER_PROGRAMS_FOR=30m  fresh seeds; the time is divided among all properties by their weights
@@ -95,7 +95,7 @@ func Test(t *testing.T, command string, properties []Property) {
 	for _, p := range properties {
 		s.duration = total / time.Duration(weights) * time.Duration(max(1, p.Weight))
 		t.Run(p.Name, func(t *testing.T) {
-			summary, err := p.search(s, fmt.Sprintf("%s -run '^%s$'", command, strings.ReplaceAll(t.Name(), "/", "$/^")))
+			summary, err := p.search(s, fmt.Sprintf("%s RUN='^%s$'", command, strings.ReplaceAll(t.Name(), "/", "$/^")))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -7,7 +7,8 @@ cross.windows-amd64 := x86_64-w64-mingw32-
 cross.$(NATIVE) :=
 
 # By default, build for this machine and for every platform whose cross compiler is installed.
-CLIENT_PLATFORMS ?= $(sort $(NATIVE) $(foreach p,linux-amd64 linux-arm64 windows-amd64,$(if $(shell command -v $(cross.$p)gcc),$p)))
+AVAILABLE_PLATFORMS := $(sort $(NATIVE) $(foreach p,linux-amd64 linux-arm64 windows-amd64,$(if $(shell command -v $(cross.$p)gcc),$p)))
+CLIENT_PLATFORMS ?= $(AVAILABLE_PLATFORMS)
 
 # The Linux libraries are built against the headers and libraries of this glibc, so that they load on RHEL 8. They are
 # installed from conda-forge into SYSROOT. Run "make SYSROOT=" to use the build machine's glibc instead.
@@ -110,7 +111,7 @@ library-%: core-% $(NOTICES)
 	  printf '%s\r\n' 'LIBRARY libseatkeeper.dll' EXPORTS $(API_FUNCTIONS) > seatkeeper.def)
 	@echo $(CLIENTS)/$*
 
-sdk-c-lint: $(CLIENT_PLATFORMS:%=sysroot-%)
+sdk-c-lint: $(AVAILABLE_PLATFORMS:%=sysroot-%)
 	@clang-format --dry-run --Werror $$(git ls-files -co --exclude-standard 'sdk/*.[ch]' 'sdk/*.[ch]pp')
 	@cppcheck --quiet --error-exitcode=1 --enable=warning,performance,portability -D__linux__ -Isdk/{c,cpp}/include sdk/{c,cpp}
-	@$(foreach p,$(CLIENT_PLATFORMS),$(call compiler,$p) $(C_FLAGS) -Werror -fsyntax-only $(call c_sources,$p);)
+	@$(foreach p,$(AVAILABLE_PLATFORMS),$(call compiler,$p) $(C_FLAGS) -Werror -fsyntax-only $(call c_sources,$p);)

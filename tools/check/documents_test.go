@@ -43,7 +43,7 @@ func TestEveryTestCitedInTheDocumentationExists(t *testing.T) {
 	named := 0
 	pages := documents(t)
 	for page, text := range pages {
-		for _, m := range regexp.MustCompile(`(-run .?)?\b((?:Test|Fuzz)[A-Z]\w*)`).FindAllStringSubmatch(fencedCode.ReplaceAllString(text, ""), -1) {
+		for _, m := range regexp.MustCompile(`(-run .?|RUN=.?)?\b((?:Test|Fuzz)[A-Z]\w*)`).FindAllStringSubmatch(fencedCode.ReplaceAllString(text, ""), -1) {
 			named++
 			name, prefix := m[2], m[1] != ""
 			if !slices.ContainsFunc(there, func(test string) bool { return test == name || prefix && strings.HasPrefix(test, name) }) {
@@ -63,7 +63,7 @@ func TestEveryTestCitedInTheDocumentationExists(t *testing.T) {
 
 // A pattern that matches no test makes "go test" pass without running anything.
 func TestEveryDocumentedTestCommandSelectsATest(t *testing.T) {
-	command := regexp.MustCompile(`go test \./([\w/]+) [^\n` + "`" + `]*?-run '?([A-Z][^\s/'` + "`" + `]*)`)
+	command := regexp.MustCompile(`(?:go test |make quick PKG=)\./([\w/]+) [^\n` + "`" + `]*?(?:-run |RUN=)'?([A-Z][^\s/'` + "`" + `]*)`)
 	commands := 0
 	for page, text := range documents(t) {
 		for _, m := range command.FindAllStringSubmatch(text, -1) {
