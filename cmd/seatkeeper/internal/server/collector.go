@@ -22,8 +22,6 @@ const (
 	maxAllowance = 64 << 20
 	// minLive is the least that the runtime applies the percentage to.
 	minLive = 4 << 20
-	// percentStep keeps the percentage from changing often, because each change stops the world.
-	percentStep = 10
 	// recheckEvery is how often a node that allocates fast recalculates the percentage. The high percentage of a small
 	// heap would let a larger heap grow far past maxAllowance, and nextCollection can signal late on a busy node.
 	recheckEvery = 5 * time.Millisecond
@@ -32,8 +30,7 @@ const (
 // gcPercent returns the GOGC for the bytes of live data and the bytes that are allocated in a second.
 func gcPercent(live, allocated uint64) int {
 	allowance := min(allowanceSeconds*allocated, maxAllowance)
-	percent := int(100 * allowance / max(live, minLive))
-	return basePercent + percent - percent%percentStep
+	return basePercent + int(100*allowance/max(live, minLive))
 }
 
 // paceCollector adjusts the garbage collector until ctx ends. It does nothing if GOGC or GOMEMLIMIT is set.

@@ -31,7 +31,7 @@ func currentGCPercent() uint64 {
 func TestCollectorFollowsTheAllocationRate(t *testing.T) {
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "")
-	defer debug.SetGCPercent(debug.SetGCPercent(basePercent + 1))
+	defer debug.SetGCPercent(debug.SetGCPercent(2 * basePercent))
 	ctx, cancel := context.WithCancel(t.Context())
 	stopped := make(chan struct{})
 	go func() {
@@ -50,9 +50,10 @@ func TestCollectorFollowsTheAllocationRate(t *testing.T) {
 			runtime.KeepAlive(make([]byte, allocate))
 		}
 	}
-	await("an idle", 0, func(percent uint64) bool { return percent == basePercent })
+	nearBase := func(percent uint64) bool { return percent < basePercent+10 } // the polling allocates a little
+	await("an idle", 0, nearBase)
 	await("a busy", 1<<20, func(percent uint64) bool { return percent > 2*basePercent })
-	await("an idle", 0, func(percent uint64) bool { return percent == basePercent })
+	await("an idle", 0, nearBase)
 }
 
 func TestGOGCAndGOMEMLIMITReplaceThePacing(t *testing.T) {
