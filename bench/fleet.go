@@ -241,7 +241,7 @@ func (f *fleetRun) reconnect(ctx context.Context, holders int) error {
 	if err != nil {
 		return err
 	}
-	countElections := f.elections(ctx, ValueKillElections)
+	countElections := f.t.watchElections(ctx, ValueKillElections)
 	if err := f.t.Nodes.Kill(leader); err != nil {
 		return err
 	}
@@ -255,7 +255,10 @@ func (f *fleetRun) reconnect(ctx context.Context, holders int) error {
 		f.r.Add(ValueAllRenewed, row.Latency.Max/1e6, "s")
 	}
 	f.r.Notes = append(f.r.Notes, "a holder renews when its next heartbeat is due, so the renewals after the leader kill are spread over one heartbeat interval (a third of the TTL)")
-	countElections()
+	countElections(f.r)
+	if _, err := f.wire.Find(ctx); err != nil { // the connections of the new leader are counted
+		return err
+	}
 	survivors := slices.DeleteFunc(slices.Clone(f.t.Addresses), func(a string) bool { return a == leader })
 	f.connections(ctx, survivors, ValueOpenAfterKill, ValueDrainedAfterKill)
 	if err := f.exitHolders(load.RowExit, holders); err != nil {
@@ -324,14 +327,14 @@ func (f *fleetRun) storm(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	countElections := f.elections(ctx, ValueStormElections)
+	countElections := f.t.watchElections(ctx, ValueStormElections)
 	_, finished := f.t.watch("connection storm", f.StormDuration, 0)
 	row, err := f.programs.Storm(RowStorm, f.StormCallers, leader, f.StormDuration)
 	finished()
 	if err != nil {
 		return err
 	}
-	countElections()
+	countElections(f.r)
 	var refused int64
 	for reason, n := range row.Errors {
 		if strings.HasPrefix(reason, httpReason) {
@@ -342,26 +345,6 @@ func (f *fleetRun) storm(ctx context.Context) error {
 	f.r.Add(ValueStormRefused, float64(refused), "requests")
 	f.r.Add(ValueStormFailed, float64(row.Failed()-refused), "requests")
 	return f.exitHolders(RowStormExit, holders)
-}
-
-// elections returns a function that adds the number of elections since this call to the report. Each new Raft term
-// counts as one election.
-func (f *fleetRun) elections(ctx context.Context, name string) (report func()) {
-	before, errBefore := f.term(ctx)
-	return func() {
-		after, err := f.term(ctx)
-		err = cmp.Or(errBefore, err)
-		if err != nil {
-			f.r.Notes = append(f.r.Notes, fmt.Sprintf("the number of %s is unknown: %v", name, err))
-			return
-		}
-		f.r.Add(name, float64(after-before), "times")
-	}
-}
-
-func (f *fleetRun) term(ctx context.Context) (uint64, error) {
-	s, err := f.wire.status(ctx)
-	return s.GetTerm(), err
 }
 
 // leader returns the index of the leader in Target.Addresses.

@@ -44,6 +44,8 @@ type Target struct {
 	// PID returns the process ID of the server with the given address. PID is nil if the benchmark did not start the
 	// servers.
 	PID func(address string) int
+	// Logs returns the log of each server by its name. Logs is nil if the benchmark did not start the servers.
+	Logs func() (map[string]string, error)
 	// Progress, if not nil, is called at the start of every step.
 	Progress Progress
 	// SetRoundTrip sets the delay of Raft messages, and ClientToken creates an access token with the client role. Only
@@ -105,26 +107,19 @@ type Benchmark interface {
 	Run(context.Context, *Target, *load.Report) error
 }
 
-// ValueElections names the number of leader elections during a run. Load alone should not cause an election.
-const ValueElections = "elections during the run"
-
 // Measure runs a benchmark and reports the number of elections during the run.
 func (t *Target) Measure(ctx context.Context, r *load.Report, b Benchmark) error {
-	before, err := t.term(ctx)
-	if err != nil {
+	if _, err := t.term(ctx); err != nil { // fails early if the cluster has no leader
 		return err
 	}
+	addElections := t.watchElections(ctx, ValueElections)
 	if err := t.diskAlarm(ctx); err != nil {
 		return err
 	}
 	if err := b.Run(ctx, t, r); err != nil {
 		return errors.Join(err, t.diskAlarm(context.WithoutCancel(ctx)))
 	}
-	after, err := t.term(ctx)
-	if err != nil {
-		return err
-	}
-	r.Add(ValueElections, float64(after-before), "times")
+	addElections(r)
 	return nil
 }
 
@@ -137,20 +132,6 @@ func (t *Target) diskAlarm(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// term returns the current Raft term, which increases with each election.
-func (t *Target) term(ctx context.Context) (uint64, error) {
-	w, err := t.Dial(ctx, 1)
-	if err != nil {
-		return 0, err
-	}
-	defer w.Close()
-	s, err := w.status(ctx)
-	if err != nil {
-		return 0, err
-	}
-	return s.Term, nil
 }
 
 // LeaderVersion returns the release that the leader runs.

@@ -107,3 +107,6 @@ func (r *Report) Find(name string) (Value, bool) {
 	}
 	return Value{}, false
 }
+
+// NoteElection begins each note that quotes a node's log line about an election.
+const NoteElection = "election: "

@@ -107,17 +107,14 @@ Traffic is the total that the nodes send to each other, including packet headers
 	if !r.Isolated {
 		m.line("It also includes other loopback traffic of the machine, because the benchmark could not create a network namespace.")
 	}
-	m.line(`A shorter election timeout gives a faster failover, but needs more Raft heartbeats. Seatkeeper's default is 200 ms and etcd's is 1 s, so
-Seatkeeper is also measured with ` + "`raft.timeout: 1s`" + `.
+	m.line(`Both systems use their default election timeout of 1 s.
 
-| Measurement | Seatkeeper, 200 ms | Seatkeeper, 1 s | etcd, 1 s | Ratio with the defaults | Ratio with equal timeouts |
-|---|---|---|---|---|---|`)
+| Measurement | Seatkeeper | etcd | Ratio |
+|---|---|---|---|`)
 	for _, row := range r.idleRows() {
 		ours := row.of(runFleet)
-		equal := row.of(runEqualTimeout)
 		etcd := row.of(runEtcdFleet)
-		m.line("| %s | %s | %s | %s | %s | %s |", row.what, ours.only(spread.median), equal.only(spread.median), etcd.only(spread.median),
-			over(ours, etcd), over(equal, etcd))
+		m.line("| %s | %s | %s | %s |", row.what, ours.only(spread.median), etcd.only(spread.median), over(ours, etcd))
 	}
 	m.line("\n![Idle cluster](%s/idle.svg)", plots)
 }

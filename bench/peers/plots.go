@@ -82,10 +82,7 @@ func drawFleet(r *results, dir string) error {
 		programs = append(programs, panel{row.what, []bar{{"Seatkeeper", row.of(runFleet), false}, {"etcd", row.of(runEtcdFleet), true}}})
 	}
 	for _, row := range r.idleRows() {
-		idle = append(idle, panel{row.what, []bar{
-			{"Seatkeeper, election timeout 200 ms (default)", row.of(runFleet), false},
-			{"Seatkeeper, election timeout 1 s", row.of(runEqualTimeout), false},
-			{"etcd, election timeout 1 s (default)", row.of(runEtcdFleet), true}}})
+		idle = append(idle, panel{row.what, []bar{{"Seatkeeper", row.of(runFleet), false}, {"etcd", row.of(runEtcdFleet), true}}})
 	}
 	return errors.Join(drawChart(filepath.Join(dir, "programs.svg"), programs), drawChart(filepath.Join(dir, "idle.svg"), idle))
 }

@@ -69,14 +69,13 @@ const (
 
 // Names of the benchmarks that run in each round.
 const (
-	runEqualTimeout = "idle, election timeout of etcd"
-	runFleet        = "fleet"
-	runEtcdFleet    = "etcd, fleet"
-	runCycle        = "cycle"
-	runSDK          = "cycle, Go SDK"
-	runHeartbeat    = "heartbeat"
-	runEtcd         = "etcd"
-	runRedis        = "redis"
+	runFleet     = "fleet"
+	runEtcdFleet = "etcd, fleet"
+	runCycle     = "cycle"
+	runSDK       = "cycle, Go SDK"
+	runHeartbeat = "heartbeat"
+	runEtcd      = "etcd"
+	runRedis     = "redis"
 )
 
 // plan holds the sizes and durations of the benchmarks.
@@ -147,7 +146,6 @@ func (c *comparison) fleet() schedule {
 		round: []command{
 			{runFleet, append(c.ours("fleet", "--phases", "hold,start"), shape...)},
 			{runEtcdFleet, append([]string{c.self, "fleet"}, shape...)},
-			{runEqualTimeout, c.ours("fleet", "--phases", "hold", "--raft-timeout", "1s", "--idle", p.idleTime, "--programs", "1", "--hold", "1s")},
 		}}
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
@@ -102,6 +103,22 @@ In the middle of the run, a follower is frozen with SIGSTOP for %s. Heartbeat la
 		result{"Second tenant: p99 heartbeat latency (ms)", "%.0f", row(rowSecondBeats, p99, 1e3)},
 		result{"Second tenant: median latency of a checkout and check-in (ms)", "%.0f", row(rowSecondCycles, p50, 1e3)},
 		result{fmt.Sprintf("One tenant with %g heartbeats per second (5,000 programs): log entries per second", smallSiteRate), "%.1f", value(entriesOfRow + small)})
+	m.electionLines(r.Single[runSite])
+}
+
+// electionLines quotes what the nodes have logged about elections.
+func (m *markdown) electionLines(reports []*load.Report) {
+	var lines []string
+	for _, report := range reports {
+		for _, note := range report.Notes {
+			if line, quoted := strings.CutPrefix(note, load.NoteElection); quoted {
+				lines = append(lines, "    "+line)
+			}
+		}
+	}
+	if len(lines) > 0 {
+		m.line("\nThe nodes logged these lines about elections:\n\n%s", strings.Join(lines, "\n"))
+	}
 }
 
 func (m *markdown) largeFleet(r *results) {

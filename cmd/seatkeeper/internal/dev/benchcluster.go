@@ -56,6 +56,7 @@ func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds
 	t.DataDir = d.Dir
 	t.Nodes = benchNodes{d}
 	t.PID = benchNodes{d}.pid
+	t.Logs = benchNodes{d}.logs
 	if needs.delayed {
 		t.SetRoundTrip = d.relays.setRoundTrip
 	}
@@ -226,6 +227,18 @@ func (b benchNodes) pid(address string) int {
 		return 0
 	}
 	return n.PID()
+}
+
+func (b benchNodes) logs() (map[string]string, error) {
+	logs := map[string]string{}
+	for _, n := range b.d.Nodes {
+		log, err := os.ReadFile(n.LogPath())
+		if err != nil {
+			return nil, err
+		}
+		logs[n.Name] = string(log)
+	}
+	return logs, nil
 }
 
 func (b benchNodes) Kill(address string) error {
