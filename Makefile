@@ -61,7 +61,7 @@ RACE ?= $(HAVE_CC)
 LONG ?= yes
 # Most end-to-end tests wait for servers, so more of them run at once than two cores would suggest. Under the race
 # detector, they are limited by the CPU instead.
-E2E_PARALLEL ?= 4
+E2E_PARALLEL ?= 6
 # The race detector would make these libraries many times slower without finding anything. go-runewidth builds its tables
 # at startup. SQLite keeps its data outside the Go heap, which the detector ignores. The others do arithmetic on local values.
 UNINSTRUMENTED := github.com/mattn/go-runewidth modernc.org/sqlite/lib \
@@ -71,7 +71,7 @@ RACE_FLAGS := -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false)
 RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest $(RACE_FLAGS)
 
 # Without cgo, these targets share the build cache of "make build".
-quick test test-tools test-e2e precompile test-properties test-next-version test-crash-points test-runbook test-procedures test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
+quick test test-tools test-e2e precompile test-properties test-next-version test-crash-points test-runbook test-procedures test-degraded test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
   vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
 # "make help" lists each target that has a ## comment, in the first group whose pattern matches its name.
@@ -244,6 +244,10 @@ test-runbook: $(ROOT:0=bin/systemdroot.tar) packages image ## run the operating 
 test-procedures: ## run every procedure of the troubleshooting, membership and recovery pages on clusters from init and join; RUN=name selects tests (needs root and jq)
 	@unshare --net true || { echo 'the procedure tests need root and network namespaces' >&2; exit 1; }
 	@go test -vet=off -count=1 -v -timeout 45m -parallel 4 -run '^TestProcedure.*$(RUN)' $(E2E) -procedures
+
+.PHONY: test-degraded
+test-degraded: ## measure how real clusters serve with slow disks and degraded nodes; RUN=name selects tests (needs root, FUSE and a quiet machine)
+	@go test -vet=off -count=1 -v -timeout 45m -parallel 6 -run '^TestSweep.*$(RUN)' $(E2E) -sweep
 
 bin/cleanroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@

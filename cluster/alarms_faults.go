@@ -33,6 +33,8 @@ const (
 	FaultOverwritten  = "overwritten"
 	FaultAudit        = "audit"
 	FaultDiskFilling  = "disk_filling"
+	FaultSlowDisk     = "slow_disk"
+	FaultSlowAPI      = "slow_api"
 )
 
 var faultTexts = map[string]string{
@@ -44,6 +46,8 @@ var faultTexts = map[string]string{
 	FaultMTU:          "large packets from it do not reach another node (MTU mismatch)",
 	FaultAudit:        "it is not writing its audit log",
 	FaultDiskFilling:  "its disk is filling up",
+	FaultSlowDisk:     "it writes its log too slowly",
+	FaultSlowAPI:      "its API responds slowly or not at all",
 	FaultNotify:       "it cannot deliver notifications",
 	FaultHistory:      "it cannot write its usage history, or found it damaged or incomplete",
 	FaultHistorySpace: "it has deleted usage history early for lack of space",
@@ -148,6 +152,13 @@ func (f *faults) historyRevision(id string) uint32 {
 	return f.said[id].History
 }
 
+// condition returns a member's condition as of its last response, or nil.
+func (f *faults) condition(id string) *transport.Condition {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.said[id].Condition
+}
+
 // alarms returns the faults of all members, and an alarm if they trust different keys. A difference between their
 // configurations is harmless if the cluster stores the keys in question. Equal configurations never raise the alarm, not
 // even if a member lags behind a change of the stored keys.
@@ -171,12 +182,23 @@ func (f *faults) alarms() (out []lease.Alarm) {
 			byKeys[keys] = append(byKeys[keys], id)
 		}
 	}
+	out = mergeSlowAPIs(out, len(said))
 	if len(configs) > 1 && len(byKeys) > 1 {
 		out = append(out, lease.Alarm{Kind: AlarmTrustedKeys,
 			Text: fmt.Sprintf("trusted_keys differ on %s, so whether a license is accepted depends on which node is the leader",
 				strings.Join(smallestGroup(byKeys), ", "))})
 	}
 	return out
+}
+
+// mergeSlowAPIs replaces the alarms about slow APIs with a single one if every member has that fault.
+func mergeSlowAPIs(alarms []lease.Alarm, members int) []lease.Alarm {
+	rest := slices.DeleteFunc(slices.Clone(alarms), func(a lease.Alarm) bool { return a.Kind == FaultSlowAPI })
+	if members < 2 || len(alarms)-len(rest) < members {
+		return alarms
+	}
+	return append(rest, lease.Alarm{Kind: FaultSlowAPI,
+		Text: "no node can reach another node's API, or all of them respond slowly, so the leader stays, and followers may fail to forward requests to it"})
 }
 
 // nameAlarms returns an alarm for each pair of running nodes that share a name. Two server IDs at the same address

@@ -44,7 +44,10 @@ type report struct {
 // askMembers queries every server in the Raft configuration, including non-voters, for its build
 // information. If upTo is a nonzero log index, the query also requests the state hash at that index.
 func (n *Node) askMembers(ctx context.Context, upTo uint64) []report {
-	servers := n.configuration().Servers
+	return n.askServers(ctx, n.configuration().Servers, upTo)
+}
+
+func (n *Node) askServers(ctx context.Context, servers []raft.Server, upTo uint64) []report {
 	reports := make([]report, len(servers))
 	var wg sync.WaitGroup
 	for i, s := range servers {
@@ -116,6 +119,9 @@ func (n *Node) Answer(q transport.Question) transport.Answer {
 	a.KeysID, a.UnstoredKeysID = n.faults.keysIDs()
 	a.Settings, a.Proxies = n.faults.sharedSettings()
 	a.Certificates = n.faults.ownCertificates()
+	a.Condition = n.degradation.condition()
+	a.AskerUnresponsive = n.degradation.accuses(q.From)
+	a.Orphan = n.elections.orphan.Load()
 	if store := n.History(); store != nil {
 		a.History = store.Revision()
 	}

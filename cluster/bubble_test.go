@@ -22,20 +22,41 @@ import (
 // These tests run complete nodes on virtual time. synctest.Test fails if a goroutine is still running when the test returns.
 
 // hangableLog is an in-memory log store whose writes can be blocked and released, to simulate a hung disk.
+// They can also be slow.
 type hangableLog struct {
 	*raft.InmemStore
 	mu   sync.Mutex
 	hung chan struct{}
+	sync atomic.Int64 // the duration of a sync
 }
 
-func (s *hangableLog) StoreLogs(logs []*raft.Log) error {
+// wait takes as long as the given number of syncs.
+func (s *hangableLog) wait(syncs time.Duration) {
 	s.mu.Lock()
 	hung := s.hung
 	s.mu.Unlock()
 	if hung != nil {
 		<-hung
 	}
+	if each := time.Duration(s.sync.Load()); each > 0 {
+		time.Sleep(syncs * each)
+	}
+}
+
+func (s *hangableLog) StoreLogs(logs []*raft.Log) error {
+	s.wait(1)
 	return s.InmemStore.StoreLogs(logs)
+}
+
+// Set and SetUint64 take two syncs, as a transaction of bolt does.
+func (s *hangableLog) Set(key, value []byte) error {
+	s.wait(2)
+	return s.InmemStore.Set(key, value)
+}
+
+func (s *hangableLog) SetUint64(key []byte, value uint64) error {
+	s.wait(2)
+	return s.InmemStore.SetUint64(key, value)
 }
 
 func (s *hangableLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
@@ -231,7 +252,8 @@ func TestUnrenewedLeasesExpireAfterTTLAndGracePeriod(t *testing.T) {
 func TestFailoverAfterPartitionKeepsClusterTimeMonotonic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newTestCluster(t, 3, 0)
+		// This transport cannot send queries, so only Raft's own timers notice the partition.
+		b := newTestClusterWith(t, 3, 0, func(c *Config) { c.HeartbeatTimeout = 200 * time.Millisecond })
 		leader := leaderOf(t, b.nodes...)
 		time.Sleep(30 * time.Second)
 		a := propose(t, leader)
@@ -332,7 +354,7 @@ func TestWatchdogStopsALeaderWithAHungDisk(t *testing.T) {
 		}
 		began := time.Now()
 		reason := <-b.fatal
-		if waited := time.Since(began); waited > DefaultWatchdog+time.Second {
+		if waited := time.Since(began); waited > n.cfg.Watchdog+time.Second {
 			t.Errorf("the hung disk was detected only after %v: %s", waited, reason)
 		}
 		free()
@@ -384,6 +406,8 @@ func TestWatchdogDoesNotStopAnIdleLeader(t *testing.T) {
 	})
 }
 
+func never() bool { return false }
+
 func TestWatchdogStopsALeaderStuckInALeadershipTransfer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -392,7 +416,7 @@ func TestWatchdogStopsALeaderStuckInALeadershipTransfer(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var p progress
-		go n.runWatchdog(ctx, &p, func() bool { return false })
+		go n.runWatchdog(ctx, &p, never, never)
 		refuse := func(d time.Duration) {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(DefaultTick) {
 				p.transferring.Add(1)

@@ -23,9 +23,9 @@ import (
 
 // Default settings and limits of a node.
 const (
-	// DefaultRaftTimeout is Raft's heartbeat and election timeout. The timeout is short enough for fast failover on a
-	// local network, and long enough that a slow fsync does not trigger an election.
-	DefaultRaftTimeout = 200 * time.Millisecond
+	// DefaultRaftTimeout is Raft's heartbeat and election timeout. It outlasts a short pause, and the slow sync that
+	// delays a follower's response to a heartbeat. A leader whose process has exited is replaced sooner (see elections).
+	DefaultRaftTimeout = time.Second
 	// DefaultCommitTimeout is how long an idle leader waits before it sends the commit index to followers. The
 	// transport does not send the commit index again if the index has not changed.
 	DefaultCommitTimeout = 50 * time.Millisecond
@@ -63,9 +63,8 @@ const (
 	// MaxBootstrapExpect allows the usual three to five nodes, plus two for a rolling replacement. In a larger
 	// cluster, every write would wait for too many disks.
 	MaxBootstrapExpect = 7
-	// DefaultWatchdog is how long a leader waits for a commit before it assumes that its disk is hung and exits. Losing
-	// the quorum does not trigger the watchdog, because the leader then steps down much earlier. The timeout is far
-	// above any normal fsync time, but short enough that leases with a short TTL survive the wait.
+	// DefaultWatchdog is the least time that a leader waits for a commit before it assumes that its disk is hung and exits.
+	// Losing the quorum does not trigger the watchdog, because the leader then steps down much earlier.
 	DefaultWatchdog = 4 * time.Second
 	// watchdogElections is the shortest allowed watchdog timeout, as a multiple of the election timeout. The minimum
 	// keeps a leader from exiting only because its followers were slow.

@@ -24,7 +24,7 @@ func TestInvalidConfigIsRefusedWithAOneLineError(t *testing.T) {
 		{"too many entries in flight", func(c *Config) { c.EntriesInFlight = MaxEntriesInFlight + 1 }, "entries in flight"},
 		{"slow tick", func(c *Config) { c.Tick = 2 * time.Second }, "tick"},
 		{"watchdog timeout too short", func(c *Config) { c.Watchdog = time.Second }, "watchdog"},
-		{"leader lease above heartbeat timeout", func(c *Config) { c.LeaderLeaseTimeout = time.Second }, "raft timeouts"},
+		{"leader lease above heartbeat timeout", func(c *Config) { c.LeaderLeaseTimeout = 2 * DefaultRaftTimeout }, "raft timeouts"},
 		{"no data directory", func(c *Config) { c.DataDir = "" }, "data directory is not set"},
 		{"raft address without port", func(c *Config) { c.RaftAddr = "127.0.0.1" }, "must be host:port"},
 		{"port out of range", func(c *Config) { c.RaftAddr = "127.0.0.1:70000" }, "port"},
@@ -45,7 +45,7 @@ func TestInvalidConfigIsRefusedWithAOneLineError(t *testing.T) {
 }
 
 func TestDefaultsAreValidWithEveryRaftTimeout(t *testing.T) {
-	for _, timeout := range []time.Duration{0, 100 * time.Millisecond, time.Second} {
+	for _, timeout := range []time.Duration{0, 100 * time.Millisecond, 2 * time.Second} {
 		if err := (Config{Name: "n", APIAddress: "n:7800", HeartbeatTimeout: timeout}).Validate(); err != nil {
 			t.Errorf("%v: %v", timeout, err)
 		}

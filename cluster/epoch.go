@@ -62,7 +62,7 @@ func (n *Node) followLeadership(ctx context.Context) {
 func (n *Node) establish(ctx context.Context) *epoch {
 	ctx, cancel := context.WithCancel(ctx)
 	e := &epoch{cancel: cancel}
-	e.tasks.Go(func() { n.runWatchdog(ctx, &e.progress, n.quorumIsCatchingUp) })
+	e.tasks.Go(func() { n.runWatchdog(ctx, &e.progress, n.deposed, n.quorumIsCatchingUp) })
 	e.tasks.Go(func() {
 		// Request the other members' state hashes while this leader's first entry commits, so that the check
 		// does not slow down failover. The hashes are compared once this node has applied all earlier entries.

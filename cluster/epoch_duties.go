@@ -77,7 +77,7 @@ const transferStuck = 5 * time.Second
 // applying older entries, for example after a restart, is not considered stuck, and neither is one that waits for a
 // follower to catch up. The watchdog counts ticks instead of reading the clock, so that a suspended process does not
 // exit when it resumes.
-func (n *Node) runWatchdog(ctx context.Context, p *progress, catchingUp func() bool) {
+func (n *Node) runWatchdog(ctx context.Context, p *progress, deposed, catchingUp func() bool) {
 	const every = 500 * time.Millisecond
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
@@ -90,6 +90,16 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress, catchingUp func() b
 		case <-ticker.C:
 		case <-ctx.Done():
 			return
+		}
+		if deposed() {
+			// Raft reports the end of the leadership only after it has stored the new term and its vote, which takes six
+			// syncs. Meanwhile, clients must look for the new leader, and only a write that does not end is fatal.
+			n.current.Store(nil)
+			if took := n.raftLog.WriteTime(); took >= n.cfg.Watchdog {
+				n.fail(fmt.Sprintf("the former leader has not finished a write for %v: check whether its disk is hung", took.Round(time.Second)))
+				return
+			}
+			continue
 		}
 		now := p.committed.Load()
 		progressed := now != committed
@@ -120,10 +130,11 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress, catchingUp func() b
 	}
 }
 
+func (n *Node) deposed() bool { return n.raft.State() != raft.Leader }
+
 // quorumIsCatchingUp reports whether the leader cannot commit only because the voters that it needs for a quorum are
 // still receiving entries or a snapshot. If a quorum already has the whole log, the cause must be on the leader.
 func (n *Node) quorumIsCatchingUp() bool {
-	const recently = 2 * time.Second
 	term := n.raft.CurrentTerm()
 	last := n.raft.LastIndex()
 	var voters, complete, advancing int
@@ -135,7 +146,7 @@ func (n *Node) quorumIsCatchingUp() bool {
 		switch id := string(s.ID); {
 		case id == n.id || n.acks.Index(s.ID, term) >= last:
 			complete++
-		case n.acks.Receiving(s.ID) || n.inContact(id) && n.acks.Stalled(s.ID, term, last) < recently:
+		case n.acks.Receiving(s.ID) || n.inContact(id) && n.acks.Stalled(s.ID, term, last) < StallLimit:
 			advancing++
 		}
 	}

@@ -14,8 +14,8 @@ import (
 
 // Thresholds for a healthy member.
 const (
-	// contactLimit is how long a healthy member may go without responding. The leader contacts each member every 20 to
-	// 40 ms, so a member that is silent for one second has missed about 30 messages.
+	// contactLimit is how long a healthy member may go without responding. The leader contacts each member every 100 to
+	// 200 ms by default, so a member that is silent for one second has missed at least five messages.
 	contactLimit = time.Second
 	// maxTrail is how many entries a healthy member may lag behind. Under full load a few hundred entries are in
 	// transit, and a thousand can be replayed within 100 ms.
@@ -205,7 +205,7 @@ func (ms *membership) healthOf(p Peer, term uint64, now time.Time) ServerHealth 
 		h.LastTerm, h.LastIndex = ack.Term, ack.Index
 	}
 	h.Healthy = h.Contact && h.LastContact <= contactLimit && h.LastTerm == term && h.LastIndex+maxTrail >= last &&
-		n.acks.Stalled(raft.ServerID(p.ID), term, last) < StallLimit &&
+		n.acks.Replicating(raft.ServerID(p.ID)) && n.acks.Stalled(raft.ServerID(p.ID), term, last) < StallLimit &&
 		(p.Health == "alive" || p.Health == "unknown") && !slices.Contains(n.divergence.disputed().members, p.ID)
 	return h
 }

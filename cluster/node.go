@@ -90,24 +90,27 @@ type Node struct {
 	stopping     atomic.Bool
 	transferring atomic.Int32 // number of requested leadership transfers in progress
 	restoring    atomic.Bool  // a restore is in progress
+	reloading    sync.Mutex   // see reloadRaft
 	tryingDisk   singleflight.Group
 	epochOver    chan *epoch                        // capacity 1; see restartEpoch
 	spent        atomic.Pointer[storage.SpentError] // set when the data directory has been invalidated
 
 	// The components are described in DESIGN.md.
-	faults     faults
-	space      spaceMonitor
-	divergence divergence
-	forks      forks
-	reverts    revertGuard
-	upgrades   upgrades
-	dates      dates
-	history    *historyLink // nil if no history is kept
-	tokens     savedTokens
-	keyring    keyring
-	succession succession
-	discovery  discovery
-	membership membership
+	faults      faults
+	space       spaceMonitor
+	divergence  divergence
+	forks       forks
+	reverts     revertGuard
+	upgrades    upgrades
+	dates       dates
+	history     *historyLink // nil if no history is kept
+	tokens      savedTokens
+	keyring     keyring
+	succession  succession
+	elections   elections
+	degradation degradation
+	discovery   discovery
+	membership  membership
 
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup // goroutines that exit soon after cancel
@@ -169,6 +172,10 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.tasks.Go(func() { n.followLeadership(ctx) })
 	n.tasks.Go(func() { n.snapshotBySize(ctx, parts.Snapshots) })
 	n.tasks.Go(func() { n.succession.run(ctx) })
+	n.tasks.Go(func() { n.elections.lengthen(ctx) })
+	if n.locator != nil {
+		n.tasks.Go(func() { n.elections.replaceLostLeader(ctx, gate) })
+	}
 	if n.asker != nil {
 		n.tasks.Go(func() { n.divergence.run(ctx) })
 		n.tasks.Go(func() { n.forks.run(ctx) })
@@ -208,6 +215,8 @@ func (n *Node) initComponents(parts Parts) {
 	n.tokens = savedTokens{node: n}
 	n.keyring = keyring{node: n, configured: n.cfg.GossipKeys}
 	n.succession = succession{node: n}
+	n.elections = elections{node: n}
+	n.degradation = degradation{node: n}
 	n.discovery = discovery{node: n}
 	n.membership = membership{node: n, changed: make(chan struct{}, 1)}
 }
@@ -227,6 +236,7 @@ func (n *Node) startRaft(parts Parts) (_ *transport.Gate, err error) {
 	}()
 	rc := n.raftConfig()
 	trans := transport.Wrap(parts.Transport, n.acks, n.raftLog.CapCommit)
+	bootstrapped := false
 	if n.cfg.BootstrapExpect == 1 {
 		// A single node can bootstrap without waiting for other nodes. An existing cluster is left unchanged.
 		alone := raft.Configuration{Servers: []raft.Server{{ID: rc.LocalID, Address: trans.LocalAddr()}}}
@@ -234,6 +244,7 @@ func (n *Node) startRaft(parts Parts) (_ *transport.Gate, err error) {
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 			return nil, fmt.Errorf("raft: %w", err)
 		}
+		bootstrapped = err == nil
 	}
 	if err := n.reverts.heedPeers(parts.StableStore, parts.Peers); err != nil {
 		return nil, err
@@ -243,7 +254,21 @@ func (n *Node) startRaft(parts Parts) (_ *transport.Gate, err error) {
 		return nil, fmt.Errorf("raft: %w", err)
 	}
 	n.raftLog.SetLeading(func() bool { return n.raft.State() == raft.Leader })
+	if bootstrapped {
+		gate.Campaign() // a new cluster of one node has no leader to wait for
+	}
 	return gate, nil
+}
+
+// reloadRaft changes Raft's settings. Raft replaces all of them at once, so concurrent changes need a lock.
+func (n *Node) reloadRaft(change func(*raft.ReloadableConfig)) {
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
+	rc := n.raft.ReloadableConfig()
+	change(&rc)
+	if err := n.raft.ReloadConfig(rc); err != nil {
+		n.log.Warn("failed to change Raft's settings", "error", err)
+	}
 }
 
 func (n *Node) raftConfig() *raft.Config {

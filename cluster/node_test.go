@@ -52,6 +52,8 @@ func testConfig(t testing.TB, name, dir string, expect int, join ...string) Conf
 	}
 	if w, ok := fakeNetworks.Load(t); ok {
 		w.(*fakeNetwork).attach(&cfg)
+	} else {
+		cfg.HeartbeatTimeout = 200 * time.Millisecond // on real time, every first election waits for this timeout
 	}
 	return cfg
 }

@@ -88,7 +88,7 @@ func TestNodesRevertedToOldDataDoNotElectALeaderAmongThemselves(t *testing.T) {
 				r.restartSlowly(t)
 				r.startReverted(t)
 				crash(t, r.witness)
-				time.Sleep(10 * time.Second)
+				time.Sleep(2 * heldBackAfter * DefaultRaftTimeout)
 				for _, n := range r.reverted {
 					if n.Leading() {
 						t.Fatalf("%s leads without the license", n.Name())

@@ -90,14 +90,7 @@ func (n *Node) keepTrailing(log fsm.LogSize, state int64) {
 	}
 	keep := max(n.cfg.TrailingLogs, entriesIn(state, log))
 	keep = max(min(keep, entriesIn(maxTrailing, log)), MaxEntriesInFlight+1)
-	rc := n.raft.ReloadableConfig()
-	if rc.TrailingLogs == keep {
-		return
-	}
-	rc.TrailingLogs = keep
-	if err := n.raft.ReloadConfig(rc); err != nil {
-		n.log.Warn("failed to change the number of log entries kept after a snapshot", "error", err)
-	}
+	n.reloadRaft(func(rc *raft.ReloadableConfig) { rc.TrailingLogs = keep })
 }
 
 // replaying reports whether this node is far behind the commit index, as it is after a restart. Taking a snapshot would

@@ -170,19 +170,19 @@ func TestWatchdogDoesNotStopALeaderThatIsReplayingEntries(t *testing.T) {
 		n := &Node{fsm: fsm.New(fsm.Options{}), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
 		var p progress
 		p.inFlight.Add(1) // simulate the new leader's first entry, which waits until the older entries are replayed
-		go n.runWatchdog(t.Context(), &p, func() bool { return false })
+		go n.runWatchdog(t.Context(), &p, never, never)
 		lead, err := fsm.EncodeLead(fsm.Lead{Node: "n2", APIAddress: "n2:7800", ClusterID: "c"}, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range 10 * DefaultWatchdog / DefaultTick {
+		for i := range 10 * n.cfg.Watchdog / DefaultTick {
 			n.fsm.Apply(&raft.Log{Index: uint64(i + 1), Term: 1, Data: lead})
 			time.Sleep(DefaultTick)
 		}
 		if len(fatal) > 0 {
 			t.Fatalf("a replay was mistaken for a hung disk: %s", <-fatal)
 		}
-		time.Sleep(2 * DefaultWatchdog)
+		time.Sleep(2 * n.cfg.Watchdog)
 		if len(fatal) == 0 {
 			t.Error("a disk that hangs after the replay was not noticed")
 		}

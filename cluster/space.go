@@ -291,7 +291,7 @@ func (sm *spaceMonitor) voterWithSpace(disks map[string]fullness) string {
 		return ""
 	}
 	for _, s := range n.succession.successors() {
-		if disk, lives := disks[string(s.ID)]; lives && disk == hasSpace {
+		if disk, lives := disks[string(s.ID)]; lives && disk == hasSpace && !wouldHandBack(s.condition, n.degradation.condition()) {
 			return string(s.ID)
 		}
 	}

@@ -8,15 +8,19 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
 const (
 	// successorInterval is how often the leader checks which voters could take over. A voter counts as caught up if it
 	// has the entries that were committed one to two intervals ago.
 	successorInterval = 500 * time.Millisecond
-	// tieBreakerPause is the minimum time between a tie-breaker's attempts to transfer leadership. Raft rejects entries
-	// during each attempt, so a voter that cannot take over must not be tried continuously.
-	tieBreakerPause = 10 * time.Second
+	// handoverPause is the minimum time between a leader's attempts to hand over. Raft rejects entries during each
+	// attempt, so a voter that cannot take over must not be tried continuously.
+	handoverPause = 10 * time.Second
+	// maxHandoverPause limits the pause of a node that is degraded again and again, and only while it leads.
+	maxHandoverPause = 10 * time.Minute
 )
 
 // succession ranks the voters that could take over from this leader.
@@ -30,13 +34,14 @@ type successor struct {
 	raft.Server
 	ready      bool // the voter is healthy and has caught up
 	disk       fullness
+	condition  *transport.Condition
 	tieBreaker bool
 	index      uint64
 }
 
 // successors returns the voters that could take over, best first. A voter that is ready is best, then one with more
-// disk space, then one that is not a tie-breaker, and then the one with the longest log. Disk space comes first because
-// a leader with a nearly full disk would transfer leadership again.
+// disk space, then one that is not degraded, then one that is not a tie-breaker, and then the one with the longest log.
+// Disk space comes first because a leader with a nearly full disk would transfer leadership again.
 func (sc *succession) successors() (list []successor) {
 	n := sc.node
 	disks := n.space.disks()
@@ -48,10 +53,12 @@ func (sc *succession) successors() (list []successor) {
 		}
 		h := n.membership.healthOf(p, term, now)
 		list = append(list, successor{Server: raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Address)},
-			ready: h.Healthy && h.LastIndex >= sc.caughtUpIndex.Load(), disk: disks[p.ID], tieBreaker: p.TieBreaker, index: h.LastIndex})
+			ready: h.Healthy && h.LastIndex >= sc.caughtUpIndex.Load(), disk: disks[p.ID],
+			condition: n.faults.condition(p.ID), tieBreaker: p.TieBreaker, index: h.LastIndex})
 	}
 	slices.SortStableFunc(list, func(a, b successor) int {
-		return cmp.Or(trueFirst(a.ready, b.ready), cmp.Compare(a.disk, b.disk), trueFirst(!a.tieBreaker, !b.tieBreaker), cmp.Compare(b.index, a.index))
+		return cmp.Or(trueFirst(a.ready, b.ready), cmp.Compare(a.disk, b.disk), trueFirst(!isDegraded(a.condition), !isDegraded(b.condition)),
+			trueFirst(!a.tieBreaker, !b.tieBreaker), cmp.Compare(b.index, a.index))
 	})
 	return list
 }
@@ -66,14 +73,15 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// run keeps caughtUpIndex current until ctx is done. If this node is a tie-breaker and the leader, it also
-// transfers leadership.
+// run keeps caughtUpIndex current until ctx is done. If this node is the leader and another voter would be a better
+// one, it also transfers leadership.
 func (sc *succession) run(ctx context.Context) {
 	n := sc.node
 	ticker := time.NewTicker(successorInterval)
 	defer ticker.Stop()
 	var committed uint64 // the commit index at the previous check
 	var tried time.Time
+	pause := handoverPause
 	for wasLeading := false; ; wasLeading = n.Leading() {
 		committed = n.raft.CommitIndex()
 		select {
@@ -82,21 +90,59 @@ func (sc *succession) run(ctx context.Context) {
 			return
 		}
 		sc.caughtUpIndex.Store(committed)
-		tieBreakerLeads := n.cfg.TieBreaker && wasLeading && n.Leading()
-		if !tieBreakerLeads || n.restoring.Load() || time.Since(tried) < tieBreakerPause {
+		if !wasLeading || !n.Leading() || n.restoring.Load() || time.Since(tried) < pause {
 			continue
 		}
-		// A voter with less disk space than this node would transfer leadership back.
-		list := sc.successors()
-		own := n.space.own()
-		at := slices.IndexFunc(list, func(s successor) bool { return s.ready && !s.tieBreaker && s.disk <= own })
-		if at < 0 {
+		to, degraded, found := sc.betterLeader()
+		if !found {
 			continue
 		}
+		again := time.Since(tried) < pause+maxHandoverPause
 		tried = time.Now()
-		n.log.Info("transferring leadership because this node is a tie-breaker", "to", list[at].ID)
-		if err := n.TransferLeadership(ctx, string(list[at].ID)); err != nil && ctx.Err() == nil {
-			n.log.Warn("leadership transfer failed: this tie-breaker may still be the leader", "error", err, "again_in", tieBreakerPause)
+		if sc.handOver(ctx, to.ID, degraded) && degraded && again {
+			// The cause may follow the leadership from node to node, and each transfer would add to it.
+			pause = min(2*pause, maxHandoverPause)
+		} else {
+			pause = handoverPause
 		}
 	}
+}
+
+// betterLeader returns a voter that should lead instead of this node. The reason is either that this node is degraded, or
+// that it is a tie-breaker.
+func (sc *succession) betterLeader() (to successor, degraded, found bool) {
+	n := sc.node
+	own := n.degradation.condition()
+	if !n.cfg.TieBreaker && !isDegraded(own) {
+		return to, false, false
+	}
+	for _, s := range sc.successors() {
+		switch {
+		case !s.ready:
+		case n.degradation.isWorseThan(s.condition):
+			return s, true, true
+		case s.disk > n.space.own() || wouldHandBack(s.condition, own): // that voter would transfer leadership back
+		case n.cfg.TieBreaker && !s.tieBreaker:
+			return s, false, true
+		}
+	}
+	return to, false, false
+}
+
+// handOver transfers leadership, and reports whether this node has lost it.
+func (sc *succession) handOver(ctx context.Context, to raft.ServerID, degraded bool) bool {
+	n := sc.node
+	reason := "a tie-breaker"
+	if degraded {
+		reason = "degraded"
+	}
+	n.log.Info("transferring leadership because this node is "+reason, "to", to)
+	err := n.TransferLeadership(ctx, string(to))
+	if err == nil || n.deposed() { // on a slow disk, Raft reports the success too late
+		return true
+	}
+	if ctx.Err() == nil {
+		n.log.Warn("leadership transfer failed: this node may still be the leader", "error", err, "again_in", handoverPause)
+	}
+	return false
 }

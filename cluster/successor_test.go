@@ -23,7 +23,7 @@ func startWithTieBreakers(t *testing.T, marked int) (nodes []*Node, disks map[st
 // leadershipSettles waits for pending leadership transfers, checks that no more follow, and returns the leader.
 func leadershipSettles(t *testing.T, nodes []*Node) *Node {
 	t.Helper()
-	time.Sleep(tieBreakerPause + 3*time.Second)
+	time.Sleep(handoverPause + 3*time.Second)
 	leader := leaderOf(t, nodes...)
 	term := leader.raft.CurrentTerm()
 	time.Sleep(spaceTransferInterval + 3*time.Second)

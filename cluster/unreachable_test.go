@@ -19,6 +19,7 @@ func TestNodeAdvertisingAStaleAddressRaisesUnreachableAlarm(t *testing.T) {
 		cfg.RaftAdvertise = cfg.RaftAddr
 		cfg.RaftAddr = "127.0.0.1:0"
 		moved = start(t, cfg)
+		time.Sleep(heldBackAfter * DefaultRaftTimeout)
 		for range 20 {
 			time.Sleep(3 * time.Second)
 			if own := moved.faults.ofSelf(); len(own) != 1 || !strings.Contains(own["unreachable"], cfg.RaftAdvertise) {

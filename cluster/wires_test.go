@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -131,7 +132,19 @@ func (p *fakePort) connect(_ context.Context, host string) (net.Conn, error) {
 		}
 	}
 	here.Close()
+	if other != nil && other.isClosed() {
+		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+	}
 	return nil, errDown
+}
+
+func (p *fakePort) isClosed() bool {
+	select {
+	case <-p.closed:
+		return true
+	default:
+		return false
+	}
 }
 
 func (p *fakePort) Accept() (net.Conn, error) {
@@ -190,10 +203,8 @@ func (p gossipPort) DialTimeout(addr string, _ time.Duration) (net.Conn, error) 
 }
 
 func (p gossipPort) WriteTo(b []byte, addr string) (time.Time, error) {
-	select {
-	case <-p.closed:
+	if p.isClosed() {
 		return time.Time{}, net.ErrClosed
-	default:
 	}
 	select {
 	case p.network.find(addr).packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: p.Addr(), Timestamp: time.Now()}:

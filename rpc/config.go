@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
@@ -32,9 +31,8 @@ const (
 	// block the response.
 	DefaultStatusWait = 500 * time.Millisecond
 	// DefaultLeaderlessAfter is how long a node may be without a leader before it gracefully closes its clients'
-	// connections. The value is ten election timeouts, whereas a normal election takes two to four.
-	DefaultLeaderlessAfter = LeaderlessTimeouts * cluster.DefaultRaftTimeout
-	LeaderlessTimeouts     = 10
+	// connections. It is longer than an ordinary election.
+	DefaultLeaderlessAfter = 2 * time.Second
 	// DefaultWaiters is the maximum number of requests that wait for seats at once. The limit is needed because each
 	// waiting request retries its checkout. One tenant may use at most three quarters of this limit.
 	DefaultWaiters = 1000

@@ -100,19 +100,28 @@ func (p *peerConns) drop(address string, c *grpc.ClientConn) {
 	}
 }
 
-// status asks another node for its local status. If an established connection times out, status closes it. Reusing the
+// call sends a request to another node. If an established connection times out, call closes it. Reusing the
 // connection after a network partition would be slow, because TCP can delay retransmissions for as long as the
 // partition lasted.
-func (p *peerConns) status(ctx context.Context, address string) (*pb.StatusResponse, error) {
+func (p *peerConns) call(address string, send func(*grpc.ClientConn) error) error {
 	conn, err := p.to(address)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	wasReady := conn.GetState() == connectivity.Ready
-	st, err := pb.NewClusterClient(conn).Status(ctx, &pb.StatusRequest{Stale: true})
+	err = send(conn)
 	if wasReady && status.Code(err) == codes.DeadlineExceeded {
 		p.drop(address, conn)
 	}
+	return err
+}
+
+// status asks another node for its local status.
+func (p *peerConns) status(ctx context.Context, address string) (st *pb.StatusResponse, err error) {
+	err = p.call(address, func(conn *grpc.ClientConn) error {
+		st, err = pb.NewClusterClient(conn).Status(ctx, &pb.StatusRequest{Stale: true})
+		return err
+	})
 	return st, err
 }
 

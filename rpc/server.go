@@ -38,7 +38,7 @@ type Server struct {
 	auth             auth.Authenticator
 	knownTenants     knownTenants
 	peers            *peerConns
-	statusPeers      *peerConns // separate connections for status requests, which close them on a timeout
+	statusPeers      *peerConns // separate connections for status requests and probes, which close them on a timeout
 	waiters          *tenantLimit
 	openReports      *tenantLimit
 	requestMemory    *tenantLimit

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -48,6 +49,9 @@ type ParallelLog struct {
 	writing  bool        // the writer goroutine is running
 	flushing bool        // the writer should exit when the queue is empty
 	failed   error       // first error from writing the queue; no write follows it
+	// writeBegan is the start of the write in progress, or zero. lastWrite is the duration of the write before it.
+	writeBegan time.Time
+	lastWrite  time.Duration
 	// cache holds copies of recent entries. Raft's LogCache is not used because it keeps pointers to entries. On a
 	// leader, those pointers would also keep the responses to all cached entries in memory.
 	cache [cachedEntries]raft.Log
@@ -129,8 +133,13 @@ func (p *ParallelLog) StoreLogs(logs []*raft.Log) error {
 
 // writeThrough writes entries to disk. The caller must hold mu, which is released during the write.
 func (p *ParallelLog) writeThrough(logs []*raft.Log) error {
+	p.writeBegan = time.Now()
 	p.mu.Unlock()
-	defer p.mu.Lock()
+	defer func() {
+		p.mu.Lock()
+		p.lastWrite = time.Since(p.writeBegan)
+		p.writeBegan = time.Time{}
+	}()
 	if p.refusing.Load() {
 		return errRefused
 	}
@@ -139,6 +148,16 @@ func (p *ParallelLog) writeThrough(logs []*raft.Log) error {
 		return errRefused
 	}
 	return err
+}
+
+// WriteTime returns how long the last write took, or how long the write in progress has taken if that is longer.
+func (p *ParallelLog) WriteTime() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.writeBegan.IsZero() {
+		return p.lastWrite
+	}
+	return max(p.lastWrite, time.Since(p.writeBegan))
 }
 
 // writeQueue writes queued entries until Flush is called. The writer is one long-lived goroutine,

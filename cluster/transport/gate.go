@@ -170,6 +170,12 @@ func (g *Gate) drain() bool {
 		Command: &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}})
 }
 
+// Campaign makes Raft start an election at once, as it does when the leader transfers leadership to this node.
+func (g *Gate) Campaign() {
+	g.pass(raft.RPC{RespChan: make(chan raft.RPCResponse, 1),
+		Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}})
+}
+
 // Close ends Run and closes the inner transport, if it can be closed.
 func (g *Gate) Close() error {
 	g.close()

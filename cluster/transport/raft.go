@@ -22,6 +22,8 @@ const (
 	// raftIOTimeout limits how long a Raft message may make no progress (see progressConn), so that a peer whose host
 	// went down is retried soon after it comes back.
 	raftIOTimeout = 2 * time.Second
+	// voteAttempts gives a voter whose syncs take a second enough time.
+	voteAttempts = 4
 	// maxMessage limits the total size of the entries in one Raft message, so that a follower behind a slow link
 	// advances in small steps and loses little if a connection breaks. The limit fits two entries of maximum size,
 	// which is as much as a leader has in flight by default.
@@ -99,8 +101,17 @@ func (r *Raft) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *r
 	return r.NetworkTransport.AppendEntries(id, r.withID(id, target), req, resp)
 }
 
-func (r *Raft) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return r.NetworkTransport.RequestVote(id, r.withID(id, target), req, resp)
+// RequestVote repeats a request that times out, because a voter needs six syncs to store its vote. It then confirms that
+// vote without another write.
+func (r *Raft) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) (err error) {
+	for range voteAttempts {
+		began := time.Now()
+		err = r.NetworkTransport.RequestVote(id, r.withID(id, target), req, resp)
+		if err == nil || time.Since(began) < raftIOTimeout { // Raft's decoder does not keep the type of a timeout
+			break
+		}
+	}
+	return err
 }
 
 func (r *Raft) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {

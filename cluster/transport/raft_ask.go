@@ -85,8 +85,30 @@ type Answer struct {
 	History uint32 `json:"usage,omitempty"`
 	// AskerRetired is true if the sender of the query is locked out because it was retired.
 	AskerRetired bool `json:"retired,omitempty"`
+	// AskerUnresponsive is true if the API of the query's sender has failed the responder's last probe.
+	AskerUnresponsive bool `json:"unresponsive,omitempty"`
+	// Condition is nil if the responder has not checked itself yet, and from an older build.
+	Condition *Condition `json:"condition,omitempty"`
+	// Orphan is set while the responder has lost its leader.
+	Orphan *Orphan `json:"orphan,omitempty"`
 	// Position is sent only in response to a query that is not addressed to the responder's ID. Older builds omit it.
 	Position *Position `json:"position,omitempty"`
+}
+
+// Condition says how well a server could lead.
+type Condition struct {
+	// APIDoubtful is true if the server's API has recently failed a check.
+	APIDoubtful bool `json:"api,omitempty"`
+	// WriteMS is the duration of the slowest recent write to the server's log, in milliseconds.
+	WriteMS int64 `json:"write,omitempty"`
+}
+
+// Orphan describes a follower whose leader refuses connections, or has been silent for the Raft timeout.
+type Orphan struct {
+	Term  uint64 `json:"term"`  // the lost leader's term
+	Index uint64 `json:"index"` // the follower's last entry
+	// Reluctant is true if the follower would hand the leadership over again.
+	Reluctant bool `json:"reluctant,omitempty"`
 }
 
 // Digest returns the state digest, if the response contains one.

@@ -3,10 +3,12 @@ package transport
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -92,6 +94,17 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 		defer s.mu.Unlock()
 		delete(s.dialed, raw)
 	}}, nil
+}
+
+// Refuses reports whether the server's host responds within the given time that nothing listens on its Raft port.
+func (r *Raft) Refuses(ctx context.Context, s raft.Server, wait time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	conn, err := r.connect(ctx, string(r.Locate(s).Address))
+	if err == nil {
+		conn.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // dialed is an outgoing Raft connection.

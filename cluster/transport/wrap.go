@@ -24,6 +24,8 @@ type Ack struct {
 	sent  uint64    // sequence number of that request
 	Index uint64    // highest log index known to match the leader's in that term
 	At    time.Time // when the acknowledgment arrived
+	// replicated is the sequence number of the newest acknowledged request that was more than a heartbeat.
+	replicated uint64
 	// advanced is when Index last grew, or when the server began to respond again after an absence.
 	advanced time.Time
 }
@@ -78,6 +80,9 @@ func (a *Acks) record(id raft.ServerID, sent uint64, req *raft.AppendEntriesRequ
 		if index > p.Index || now.Sub(p.At) > stallTimeout && a.transfers[id].aborted < maxAborted {
 			p.advanced = now
 		}
+		if index > 0 {
+			p.replicated = max(p.replicated, sent)
+		}
 		p.sent = max(p.sent, sent)
 		p.Index = max(p.Index, index)
 		p.At = now
@@ -91,6 +96,14 @@ func (a *Acks) Last(id raft.ServerID) Ack {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.peers[id]
+}
+
+// Replicating reports whether the server has acknowledged more than a heartbeat since a request to it last failed. After an
+// absence, Raft resumes heartbeats at once, but can wait for ten seconds before it sends entries again.
+func (a *Acks) Replicating(id raft.ServerID) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.peers[id].replicated > a.failed[id]
 }
 
 // Mark returns the sequence number of the last request sent. All future requests have higher numbers.

@@ -66,6 +66,7 @@ type Listener struct {
 	budget   int  // connections that may still be sent elsewhere before the next Rebalance
 	sweeping bool // a sweep is scheduled
 	closed   bool
+	crowded  time.Time // see LastCrowded
 }
 
 // Listen opens the socket for a Listener. TCP probes a connection after two silent minutes, and closes it if the other
@@ -134,6 +135,7 @@ func (l *Listener) track(socket net.Conn) (*trackedConn, error) {
 // makeRoom evicts a connection if it can, and then waits briefly for any connection to close.
 func (l *Listener) makeRoom() {
 	l.mu.Lock()
+	l.crowded = time.Now()
 	c := l.evictable(firstCallGrace, true)
 	l.mu.Unlock()
 	if c != nil && !l.handshakes.refuse(&c.turn) { // a refused handshake sends a TLS alert and then closes itself
@@ -145,6 +147,13 @@ func (l *Listener) makeRoom() {
 	case <-l.freed:
 	case <-timer.C:
 	}
+}
+
+// LastCrowded returns when a new connection last had to wait because the limit was reached, or the zero time.
+func (l *Listener) LastCrowded() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.crowded
 }
 
 // evictable returns the oldest connection that has had the time grace for an authenticated call and has made none, or

@@ -283,6 +283,18 @@ var single = []mutant{
 		edits: []edit{{"cluster/storage/identity.go", "rand.Read(random[:])", ""}},
 	},
 
+	// Slow and degraded nodes.
+	{
+		name: "hand-over", what: "a degraded leader keeps its leadership",
+		edits: []edit{{"cluster/successor.go", "case n.degradation.isWorseThan(s.condition):", "case false:"}},
+		tests: []test{{pkg: "cluster", run: "^TestLeaderWithADegradedAPIHandsOverAndIsNamed$", want: "still leads"}},
+	},
+	{
+		name: "longer-elections", what: "elections that fail do not get longer",
+		edits: []edit{{"cluster/elections.go", "timeout = max(timeout, min(2*timeout, maxElectionTimeout))", ""}},
+		tests: []test{{pkg: "cluster", run: "^TestSlowDisksElectALeader$", want: "a leader is serving"}},
+	},
+
 	// The simulator's client.
 	{
 		name: "send-time", what: "a client counts its deadline from the response instead of the request",

@@ -92,7 +92,7 @@ var siteFaults = []siteFault{
 		finding: `FAIL  backup: node node-3.*/var/backups.*make sure that backups.dir exists`, alarm: "cannot write backups", fix: onMachines("install -d -o seatkeeper /var/backups", 3)},
 	{name: "another gossip key", inject: onMachines(editConfig("/^gossip/s|key: .*|key: $(head -c 32 /dev/urandom | base64)}|")+reloadNode, 3),
 		finding: `FAIL  gossip/key: .*on node-3.*same gossip.key`, fix: onMachines(restoreGoodFiles+restartNode, 3)},
-	{name: "another raft.timeout", inject: onMachines(editConfig("s/timeout: 1s/timeout: 900ms/")+restartNode, 3),
+	{name: "another raft.timeout", inject: onMachines(editConfig("s/raft: {/raft: {timeout: 900ms, /")+restartNode, 3),
 		finding: `WARN  raft/timeout: .*900ms on node-3.*same raft.timeout`, fix: onMachines(restoreGoodFiles+restartNode, 3)},
 	{name: "dead join address", inject: onMachines(editConfig("/^join/s/node-3/node-5/")+restartNode, 3),
 		finding: `WARN  reach/join: .*node-5.*remove the address from join`, fix: onMachines(restoreGoodFiles+restartNode, 3)},

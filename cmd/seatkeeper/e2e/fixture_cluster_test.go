@@ -93,7 +93,12 @@ func plainIn(dir string) clusterOption {
 func withRelease(binary string) clusterOption {
 	return func(o *clusterOptions) {
 		o.kind, o.binary = kindPlain, binary
-		o.changes = append(o.changes, func(c *config.Config) { c.Client = config.Default().Client })
+		o.changes = append(o.changes, func(c *config.Config) {
+			c.Client = config.Default().Client
+			// Earlier releases have a shorter default, which causes elections on a busy machine. Only a value that is not
+			// spelled like today's default is written to the file.
+			c.Raft.Timeout = "1000ms"
+		})
 	}
 }
 
@@ -239,11 +244,6 @@ func (s *testCluster) configureByHand(t testing.TB, n *dev.Node) {
 func (s *testCluster) adaptConfig(t testing.TB, n *dev.Node, change func(*config.Config)) {
 	t.Helper()
 	editNodeConfig(t, n, func(c *config.Config) {
-		// Use the longer Raft timeout that the manual recommends for a busy machine. Several clusters run at once under the race
-		// detector, so the default timeout would cause unexpected elections. A one-node cluster has no such elections.
-		if s.options.nodes > 1 {
-			c.Raft.Timeout = "1s"
-		}
 		change(c)
 		for _, change := range s.options.changes {
 			change(c)

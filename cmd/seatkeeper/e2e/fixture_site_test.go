@@ -223,8 +223,7 @@ func (s *site) inlineCommand(title, prefix string) string {
 // are applied to the page's commands.
 func (s *site) install(changes ...string) {
 	s.t.Helper()
-	// The longer Raft timeout prevents elections in the middle of a command on a busy machine.
-	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", s.signLicense(sampleFeature("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})), "raft: {", "raft: {timeout: 1s, ")...).Replace
+	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", s.signLicense(sampleFeature("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})))...).Replace
 	blocks := installBlocks(s.t, "Three hosts: Debian, Ubuntu, Red Hat")
 	s.sh(adapt(blocks[0] + blocks[1]))
 	s.waitForCount(onMachines("seatkeeper health --config "+nodeConfig, 1), "\n", 1)

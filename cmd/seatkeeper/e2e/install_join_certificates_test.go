@@ -48,7 +48,6 @@ func TestJoinAndDoctorCommandsWorkWhenClientCertificatesAreRequired(t *testing.T
 	second.ip, second.port = "127.0.0.1", reservePorts(t) // the client reaches the second node as localhost
 	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
 	first.replaceInConfig(`client_certs: "none"`, `client_certs: "required"`)
-	first.replaceInConfig("  timeout: ", "  timeout: 1s # ") // a longer Raft timeout prevents elections on a busy machine
 	first.mustRun("tls", "cert", "create", "ann", "--client", "--dir", first.dir)
 	withCertificate := func(args ...string) []string {
 		return append(args, "--client-cert", first.file("ann.pem"), "--client-key", first.file("ann-key.pem"), "--timeout", "1m")

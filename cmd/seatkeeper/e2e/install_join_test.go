@@ -170,7 +170,6 @@ func TestCertificatesRenewUnderLoad(t *testing.T) {
 	first := hosts[0]
 	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
 	first.replaceInConfig("  peer_name:", fmt.Sprintf("  cert_lifetime: %v\n  peer_name:", *certLifetime))
-	first.replaceInConfig("  timeout: ", "  timeout: 1s # ") // a longer Raft timeout prevents elections on a busy machine
 	first.start()
 	addresses := "https://" + first.apiAddress()
 	for _, h := range hosts[1:] {

@@ -191,7 +191,7 @@ func TestProcedureRebuildLostClusterBesideItsBackups(t *testing.T) {
 
 	p.sh(onMachines("mkdir /var/lib/seatkeeper; cp -a /root/backups "+backupDir+"; cp /root/seatkeeper/ca*.pem /etc/seatkeeper", 1))
 	token := joinTokenText.FindString(p.sh(onMachines("seatkeeper init", 1)))
-	p.sh(onMachines(editConfig(settings+"; s/timeout: .*/timeout: 1s/")+restartNode, 1))
+	p.sh(onMachines(editConfig(settings)+restartNode, 1))
 	p.waitForCount(onMachines("seatkeeper join "+token, 2, 3), "has joined the cluster", 2)
 	p.sh("cp /mnt/node-1/etc/admin.yaml .")
 	p.makeLeader(1)

@@ -279,7 +279,6 @@ func (d *drill) destroyAndRestore() {
 	d.sh("seatkeeper snapshot save cluster.snap; host destroy 1 3 4")
 	d.sh("host install 1 3 4")
 	token := joinTokenText.FindString(d.sh(onMachines("cp /mnt/admin/ca.pem /mnt/admin/ca-key.pem /etc/seatkeeper; seatkeeper init", 1)))
-	d.sh(onMachines(editConfig("s/timeout: .*/timeout: 1s/")+restartNode, 1)) // as in initAndJoin
 	d.sh(onMachines("seatkeeper join "+token, 3, 4))
 	d.waitForOutput(onMachines(autopilotState, 1), "Healthy: true\nFailure Tolerance: 1")
 	d.sh(onMachines("seatkeeper snapshot restore /mnt/admin/cluster.snap --force-cluster-id --yes", 1))

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -77,13 +78,15 @@ func TestCheckoutsResumeIfTheLeadersDataAndLogAreFrozen(t *testing.T) {
 
 	thaw := freeze(t, disk)
 	s.awaitCheckout(t, withoutNode(s.Nodes, n)...)
-	thaw()
+	// The process cannot be reaped while one of its threads waits for the disk, but its main thread ends.
 	eventually(t, "the former leader to exit", func() error {
-		if !dev.IsClosed(n.Exited) {
-			return errNotYet
+		if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.PID())); err == nil && !strings.Contains(string(stat), ") Z ") {
+			return errors.New(string(stat))
 		}
 		return nil
 	})
+	thaw()
+	<-n.Exited
 	if code := n.Cmd.ProcessState.ExitCode(); code != cli.ExitError1 {
 		t.Errorf("the former leader exited with %d", code)
 	}

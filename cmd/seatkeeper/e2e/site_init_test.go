@@ -30,9 +30,6 @@ func (s *site) initAndJoin(more ...dev.SampleFeature) {
 	blocks := shellBlocks(sectionOf(s.t, "docs/deploy/install.md", "Create a cluster"))
 	key := s.signLicense(append(more, sampleFeature("cad", 5, siteProfile))...)
 	token := joinTokenText.FindString(s.sh(onMachines(blocks[0], 1)))
-	// The longer Raft timeout prevents elections in the middle of a command on a busy machine. Nodes that join later inherit the
-	// setting.
-	s.sh(onMachines(editConfig("s/timeout: .*/timeout: 1s/")+"; systemctl restart seatkeeper", 1))
 	s.waitForCount(onMachines(strings.ReplaceAll(blocks[1], "skj_AbCd", token), 2, 3), "has joined the cluster", 2)
 	s.sh(onMachines(strings.NewReplacer("acme+1b2c3d4e+AbCd", key, "floating.lic", "/mnt/admin/floating.lic").Replace(blocks[2]), 1))
 	s.waitForCount(onMachines(blocks[3], 1), "skc_", 1)

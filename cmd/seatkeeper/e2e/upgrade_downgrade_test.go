@@ -52,7 +52,7 @@ func TestDowngradeAfterTheLogVersionWasRaised(t *testing.T) {
 	s.sh(onMachines(steps[0]+"\n"+installOld, 1, 2, 3))
 	p := s.procedure("Restore into a new cluster")
 	token := joinTokenText.FindString(s.sh(onMachines("seatkeeper init", 1)))
-	s.sh(onMachines(editConfig("s/timeout: .*/timeout: 1s/")+restartNode, 1)) // as in initAndJoin
+	s.sh(onMachines(editConfig("s/timeout: .*/timeout: 1s/")+restartNode, 1)) // the release's own timeout causes elections on a busy machine
 	s.waitForCount(onMachines("seatkeeper join "+token, 2, 3), "has joined the cluster", 2)
 	restore := p.command("seatkeeper snapshot restore", "FILE", "/mnt/admin/before-upgrade.snap")
 	if out := s.sh(onMachines(p.command("export SEATKEEPER_CONFIG")+";"+withConfirmation(restore), 1)); strings.Contains(out, "another CA") {

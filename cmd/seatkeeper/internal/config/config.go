@@ -87,9 +87,15 @@ type Raft struct {
 	TieBreaker bool `yaml:"tie_breaker"`
 }
 
-// With a Raft timeout below MinRaftTimeout, a slow fsync or a busy CPU could trigger an election. MaxRaftTimeout is
-// three times the round-trip time to the other side of the world. A failover takes two to four times the Raft timeout.
-const MinRaftTimeout, MaxRaftTimeout = 100 * time.Millisecond, time.Second
+// With a Raft timeout below MinRaftTimeout, a slow fsync or a busy CPU could trigger an election. Above
+// MaxRaftTimeout, Raft's messages and the SDKs would time out first.
+const MinRaftTimeout, MaxRaftTimeout = 100 * time.Millisecond, 2 * time.Second
+
+// HasDefaultTimeout reports whether a config file can leave the Raft timeout out.
+func (r Raft) HasDefaultTimeout() bool {
+	timeout, _ := r.Patience()
+	return timeout == cluster.DefaultRaftTimeout
+}
 
 // Patience returns the Raft timeout as a duration, or an error if the setting is invalid.
 func (r Raft) Patience() (time.Duration, error) {

@@ -76,7 +76,7 @@ that includes this year labels it as sample data.
 
 Press Ctrl-C to stop the servers. Unless you use --data-dir, all data is then deleted.
 A server that exits is not restarted, so you can kill one to watch a failover.
-If a busy machine causes unwanted elections, set SEATKEEPER_RAFT_TIMEOUT=1s.`,
+If a busy machine causes unwanted elections, set SEATKEEPER_RAFT_TIMEOUT=2s.`,
 		Example: `  seatkeeper dev
   seatkeeper dev --sample-history
   seatkeeper dev --nodes 5 --port 9800 --data-dir cluster`,

@@ -20,6 +20,8 @@ var alarmChecks = map[string]string{
 	cluster.FaultBootstrap:    "config/bootstrap",
 	cluster.FaultDataDir:      "disk/gone",
 	cluster.FaultDiskFilling:  "disk/space",
+	cluster.FaultSlowDisk:     "disk/sync",
+	cluster.FaultSlowAPI:      "reach/api",
 	cluster.FaultMTU:          "reach/mtu",
 	cluster.FaultNotify:       "notify",
 	cluster.FaultUnreachable:  "reach/raft",

@@ -40,8 +40,8 @@ const (
 	// snapshots.
 	LagWarn = 5000
 	LagFail = cluster.DefaultSnapshotThreshold
-	// Doctor warns if a follower has not heard from the leader for longer than silentWarn. The threshold is many times
-	// the default election timeout.
+	// Doctor warns if a follower has not heard from the leader for longer than silentWarn. That is the longest
+	// Raft timeout.
 	silentWarn = 2 * time.Second
 )
 
@@ -201,7 +201,11 @@ func (d *Doctor) checkQuorum(nodes []*Visit) {
 		}
 	}
 	leaders := d.leaders(nodes)
+	slow := slowDisks(nodes)
 	switch {
+	case len(leaders) == 0 && len(missing) == 0 && len(slow) > 0:
+		d.Fail("quorum", "", fmt.Sprintf("no leader, although all voters (%d) are reachable; the probable cause is slow disks on %s, because an election needs up to twelve syncs in a row", voters, strings.Join(slow, ", ")),
+			"make the disks faster, for example by pausing a backup of their datastore, and use a raft.timeout of at least 1s (see docs/operate/troubleshooting.md)")
 	case len(leaders) == 0 && len(missing) == 0:
 		d.Fail("quorum", "", fmt.Sprintf("no leader, although all voters (%d) are reachable", voters), "look for the cause in the other findings and in the nodes' logs (see docs/operate/troubleshooting.md)")
 	case len(leaders) == 0:
@@ -219,6 +223,18 @@ func (d *Doctor) checkQuorum(nodes []*Visit) {
 	case voters > 0 && voters%2 == 0:
 		d.warn("quorum", "", fmt.Sprintf("%d voters tolerate no more node failures (%d) than %d would", voters, (voters-1)/2, voters-1), "add or remove a node, so that there are three or five voters")
 	}
+}
+
+// slowDisks returns the names of the nodes whose disks are too slow for an election within their Raft timeout.
+func slowDisks(nodes []*Visit) (names []string) {
+	const syncsPerElection = 12
+	for _, v := range nodes {
+		median := time.Duration(v.Who.Disk.GetFsyncMedianUs()) * time.Microsecond
+		if syncsPerElection*median > raftTimeoutOf(v.Who) || v.Who.Faults[cluster.FaultSlowDisk] != "" {
+			names = append(names, v.Who.Name)
+		}
+	}
+	return names
 }
 
 // checkVotes reports why members have not been promoted to voters. A node that cannot join the cluster raises an alarm,
@@ -363,24 +379,32 @@ func (d *Doctor) gossipKeyInUse(configured [][]byte) []byte {
 	return keys[0]
 }
 
-// raftTimeoutOf returns a node's Raft timeout. Older releases do not report their Raft timeout, so doctor assumes the
+// raftTimeoutOf returns a node's Raft timeout. Older releases do not report their Raft timeout, so doctor assumes their
 // default.
 func raftTimeoutOf(w *pb.ExamineResponse) time.Duration {
 	if ms := w.RaftState.GetTimeoutMs(); ms > 0 {
 		return time.Duration(ms) * time.Millisecond
 	}
-	return cluster.DefaultRaftTimeout
+	return 200 * time.Millisecond
 }
 
 func (d *Doctor) checkTimeouts(nodes []*Visit) {
 	by := map[string][]string{}
+	short := false
 	for _, v := range nodes {
-		t := raftTimeoutOf(v.Who).String()
-		by[t] = append(by[t], v.Who.Name)
+		t := raftTimeoutOf(v.Who)
+		by[t.String()] = append(by[t.String()], v.Who.Name)
+		short = short || t < cluster.DefaultRaftTimeout
 	}
-	if len(by) > 1 {
+	remove := fmt.Sprintf("upgrade the nodes if they run an earlier release, remove raft.timeout from every node's config to use the default of %v, and restart the nodes one at a time", cluster.DefaultRaftTimeout)
+	switch {
+	case len(by) > 1 && short:
+		d.warn("raft/timeout", "", "raft.timeout differs between nodes: "+describeByValue(by), "all nodes need the same raft.timeout; "+remove)
+	case len(by) > 1:
 		d.warn("raft/timeout", "", "raft.timeout differs between nodes: "+describeByValue(by),
 			"set the same raft.timeout in every node's config and restart the nodes one at a time; the shortest timeout causes needless elections")
+	case short && len(nodes) > 1:
+		d.warn("raft/timeout", "", "raft.timeout is so short that a slow disk or a brief pause causes elections: "+describeByValue(by), remove)
 	}
 }
 

@@ -213,10 +213,23 @@ var plantedFaults = []plantedFault{
 		for port := range doctor.PortNames {
 			w.probe(1, 0, port).TookUs = 300_000
 		}
+		w.nodes[1].response.RaftState.TimeoutMs = 0 // an old node, which has that release's default
 	}, level: doctor.LevelFail, check: "reach/distance", what: "the round-trip time from node-2 to node-1 is 300ms", do: "less than raft.timeout (200ms); reduce the latency, or raise raft.timeout", code: 1},
 	{name: "node with a shorter Raft timeout", plant: func(w *doctorWorld) {
-		w.nodes[0].response.RaftState.TimeoutMs, w.nodes[2].response.RaftState.TimeoutMs = 1000, 1000
+		w.nodes[1].response.RaftState.TimeoutMs = 200
 	}, level: doctor.LevelWarn, check: "raft/timeout", what: "1s on node-1, node-3; 200ms on node-2", do: "same raft.timeout"},
+	{name: "the Raft timeout that earlier releases wrote", plant: func(w *doctorWorld) {
+		for _, n := range w.nodes {
+			n.response.RaftState.TimeoutMs = 200
+		}
+	}, level: doctor.LevelWarn, check: "raft/timeout", what: "200ms on node-1, node-2, node-3", do: "remove raft.timeout"},
+	{name: "no leader because of slow disks", plant: func(w *doctorWorld) {
+		w.leaderless = true
+		for _, n := range w.nodes {
+			n.response.RaftState.State, n.response.RaftState.Leader = "candidate", ""
+			n.response.Disk.FsyncMedianUs = 110_000
+		}
+	}, level: doctor.LevelFail, check: "quorum", what: "the probable cause is slow disks on node-1, node-2, node-3", do: "make the disks faster", code: 1},
 	{name: "no leader although all voters are reachable", plant: func(w *doctorWorld) {
 		w.leaderless = true
 		for _, n := range w.nodes {

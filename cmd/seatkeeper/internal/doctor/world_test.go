@@ -117,7 +117,7 @@ func newDoctorWorld(t *testing.T) *doctorWorld {
 	for i := range 3 {
 		w.nodes = append(w.nodes, &doctorNode{w: w, clockRate: 1, started: time.Now(), response: &pb.ExamineResponse{
 			Id: fmt.Sprintf("node-%d-0000000%d", i+1, i+1), Name: fmt.Sprintf("node-%d", i+1), Version: "v1", ClusterId: "c1", ClusterName: "seatkeeper",
-			RaftState: &pb.RaftState{State: "follower", Term: 3, Leader: "node-1-00000001", CommitIndex: 100, AppliedIndex: 100, Heard: true, LastContactMs: 20},
+			RaftState: &pb.RaftState{State: "follower", Term: 3, Leader: "node-1-00000001", CommitIndex: 100, AppliedIndex: 100, Heard: true, LastContactMs: 20, TimeoutMs: 1000},
 			Disk:      &pb.DiskProbe{Dir: "/d", FreeBytes: 60 << 30, TotalBytes: 100 << 30, Fsyncs: 8, FsyncMedianUs: 900, FsyncMaxUs: 2000},
 			Limits:    &pb.ProcessLimits{OpenFiles: 65536, Connections: 10000}, GossipKeyId: "aa11",
 		}})

@@ -211,7 +211,7 @@ func TestNumericSettingsAreRangeChecked(t *testing.T) {
 		{"raft.timeout", func(c *config.Config) { c.Raft.Timeout = config.MinRaftTimeout.String() }, true},
 		{"raft.timeout", func(c *config.Config) { c.Raft.Timeout = "99ms" }, false},
 		{"raft.timeout", func(c *config.Config) { c.Raft.Timeout = config.MaxRaftTimeout.String() }, true},
-		{"raft.timeout", func(c *config.Config) { c.Raft.Timeout = "1001ms" }, false},
+		{"raft.timeout", func(c *config.Config) { c.Raft.Timeout = "2001ms" }, false},
 		{"raft.timeout", func(c *config.Config) { c.Raft.Timeout = "200" }, false},
 		{"snapshots.entries", func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries - 1 }, false},
 		{"snapshots.entries", func(c *config.Config) { c.Snapshots.Entries = config.MinSnapshotEntries }, true},

@@ -128,13 +128,13 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	served := rpc.Config{
 		Node: node, Version: cli.BuildVersion(), TrustedKeys: l.TrustedKeys,
 		Limits: inFlight(&l.Limits), Connections: connectionLimit(l.Limits.Connections, log), Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
-		StatusWait:     max(rpc.DefaultStatusWait, 5*settings.HeartbeatTimeout/2), // allows four round trips on a new connection
+		StatusWait:     max(rpc.DefaultStatusWait, 3*settings.HeartbeatTimeout/4), // two round trips, and less than the 2 s that a client waits
 		TokensRequired: l.ACL.Required, SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: localnode.ConfirmReset(l.DataDir),
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs, ProbeProvider: signIn.Probe},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
 	served.Clients = l.ClientSettings()
-	served.LeaderlessAfter = rpc.LeaderlessTimeouts * settings.HeartbeatTimeout
+	served.LeaderlessAfter = max(rpc.DefaultLeaderlessAfter, 2*settings.HeartbeatTimeout)
 	served.Diagnosis.CheckFiles = fileChecker(node, l.DataDir, keys)
 	if keys != nil {
 		served.TLS = keys.API()
@@ -162,6 +162,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	node.SetSettingsInUse(l.SettingsInUse())
 	watchFaults(watching, node, served.Diagnosis.CheckFiles, l.BootstrapExpect)
 	go notify.New(production{node}, backups.status, l.ClusterName, func() *config.Config { return &running.Load().Config }, log.Named("notify")).Run(watching)
+	go node.WatchDegradation(watching, api.Vitals())
 	if backups != nil {
 		go backups.run(watching)
 	}

@@ -25,7 +25,9 @@ api:
 raft:
   bind: {{q .Raft.Bind}}
   advertise: {{q .Raft.Advertise}}
+{{- if not .Raft.HasDefaultTimeout}}
   timeout: {{q .Raft.Timeout}}
+{{- end}}
 {{- if .Raft.TieBreaker}}
   tie_breaker: true
 {{- end}}

@@ -1,0 +1,238 @@
+//go:build linux
+
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/jepsen/disk"
+)
+
+// The tests in this file measure the limits that docs/start/guarantees.md states for slow nodes. They depend on real time.
+var sweep = flag.Bool("sweep", false, "measure how a cluster serves with slow disks and degraded nodes; needs root and a quiet machine")
+
+const (
+	// settleWithin is how long after the start of a fault programs may fail to start.
+	settleWithin = 20 * time.Second
+	// observeFor is long enough for a program with the ci profile to lose its seat.
+	observeFor = 40 * time.Second
+)
+
+func beginSweep(t *testing.T) {
+	if !*sweep {
+		t.Skip("slow: make test-degraded runs it")
+	}
+	t.Parallel()
+}
+
+// slowableDisks has the disk of each node.
+type slowableDisks map[*dev.Node]*disk.Disk
+
+// startOnSlowableDisks starts a cluster, and moves the data of each node to a file system that can delay syncs.
+func startOnSlowableDisks(t *testing.T) (*testCluster, slowableDisks) {
+	s := startCluster(t, withCIProfile())
+	disks := slowableDisks{}
+	for _, n := range s.nodesLeaderLast(t) {
+		stopNode(n)
+		backing := t.TempDir()
+		if err := os.Rename(n.Dir, filepath.Join(backing, "data")); err != nil {
+			t.Fatal(err)
+		}
+		d, err := disk.New(n.Dir, backing)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			d.SetFaults(disk.Faults{})
+			n.Kill()
+			if err := d.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+		if err := d.Mount(); err != nil {
+			t.Fatal(err)
+		}
+		disks[n] = d
+	}
+	s.startAll(t)
+	s.waitForVoters(t)
+	return s, disks
+}
+
+func (s *testCluster) startAll(t *testing.T) {
+	for _, n := range s.Nodes {
+		startNode(t, n)
+	}
+}
+
+func (d slowableDisks) delay(sync time.Duration, nodes ...*dev.Node) {
+	for _, n := range nodes {
+		d[n].SetFaults(disk.Faults{SyncDelay: sync})
+	}
+}
+
+// observe starts a fault of one node. Running programs must keep their seats, and after settleWithin, every start must succeed.
+// It returns the duration of the slowest of those starts.
+func (s *testCluster) observe(t *testing.T, n *dev.Node, inject func()) (slowest time.Duration) {
+	var holders []*process
+	for _, first := range s.Nodes {
+		holders = append(holders, s.startHolder(t, s.startingWith(first)...))
+	}
+	inject()
+	for began := time.Now(); time.Since(began) < observeFor; time.Sleep(time.Second) {
+		started := time.Now()
+		err := s.tryStart(t, s.startingWith(n)...)
+		if started.Sub(began) < settleWithin {
+			continue
+		}
+		slowest = max(slowest, time.Since(started))
+		if err != nil {
+			t.Errorf("a start failed %v after the fault began: %v", started.Sub(began), err)
+		}
+	}
+	for _, holder := range holders {
+		wantStillRunning(t, holder)
+	}
+	for _, node := range s.Nodes {
+		if dev.IsClosed(node.Exited) {
+			t.Errorf("%s has exited: %s", node.Name, node.LastLog())
+		}
+	}
+	t.Logf("the slowest start took %v", slowest.Round(10*time.Millisecond))
+	return slowest
+}
+
+func TestSweepOneSlowDisk(t *testing.T) {
+	beginSweep(t)
+	for _, ms := range []time.Duration{50, 100, 230, 250, 450, 700, 1200, 2500} {
+		for role, choose := range map[string]func(*testCluster, *testing.T) *dev.Node{"leader": (*testCluster).leader, "follower": (*testCluster).follower} {
+			sync := ms * time.Millisecond
+			t.Run(fmt.Sprint(sync, " on a ", role), func(t *testing.T) {
+				t.Parallel()
+				s, disks := startOnSlowableDisks(t)
+				n := choose(s, t)
+				s.observe(t, n, func() { disks.delay(sync, n) })
+				if err := s.checkReplacedAndNamed(t, n, cluster.FaultSlowDisk); ms > 250 && err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	}
+}
+
+func TestSweepAllDisksSlow(t *testing.T) {
+	beginSweep(t)
+	for _, sync := range []time.Duration{50 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond} {
+		t.Run(sync.String(), func(t *testing.T) {
+			t.Parallel()
+			s, disks := startOnSlowableDisks(t)
+			before := s.status(t).Term
+			s.observe(t, s.leader(t), func() { disks.delay(sync, s.Nodes...) })
+			if after := s.status(t).Term; after != before {
+				t.Errorf("the term rose from %d to %d", before, after)
+			}
+		})
+	}
+}
+
+// Above 250 ms, the test only reports the result.
+func TestSweepElectionsOnSlowDisks(t *testing.T) {
+	beginSweep(t)
+	const giveUp = 2 * time.Minute
+	faults := map[string]func(*testing.T, *testCluster, *dev.Node){
+		"kill": func(_ *testing.T, _ *testCluster, leader *dev.Node) { leader.Kill() },
+		"restart": func(t *testing.T, s *testCluster, _ *dev.Node) {
+			s.killAll()
+			s.startAll(t)
+		},
+	}
+	for _, c := range []struct {
+		ms     time.Duration
+		fault  string
+		within time.Duration
+	}{
+		{110, "kill", 30 * time.Second}, {110, "restart", 45 * time.Second}, {250, "kill", giveUp}, {250, "restart", giveUp},
+		{450, "kill", 0}, {450, "restart", 0}, {700, "kill", 0}, {1200, "kill", 0},
+	} {
+		t.Run(fmt.Sprint(c.ms*time.Millisecond, " ", c.fault), func(t *testing.T) {
+			t.Parallel()
+			s, disks := startOnSlowableDisks(t)
+			leader := s.leader(t)
+			disks.delay(c.ms*time.Millisecond, s.Nodes...)
+			time.Sleep(3 * time.Second)
+			began := time.Now()
+			faults[c.fault](t, s, leader)
+			err := s.tryStart(t)
+			for ; err != nil && time.Since(began) < giveUp; err = s.tryStart(t) {
+				time.Sleep(200 * time.Millisecond)
+			}
+			took := time.Since(began)
+			t.Logf("after %v, the error of a start is %v", took.Round(100*time.Millisecond), err)
+			if c.within > 0 && (err != nil || took > c.within) {
+				t.Errorf("no program started within %v", c.within)
+			}
+		})
+	}
+}
+
+func TestSweepLeaderThatCannotServe(t *testing.T) {
+	beginSweep(t)
+	for name, prepare := range apiFaults {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startCluster(t, withCIProfile())
+			n, inject := prepare(t, s)
+			named := make(chan error, 1)
+			slowest := s.observe(t, n, func() {
+				inject()
+				time.AfterFunc(28*time.Second, func() { named <- s.checkReplacedAndNamed(t, n, alarmsAbout(name)...) })
+			})
+			if err := <-named; err != nil || slowest > 5*time.Second {
+				t.Errorf("the slowest start took %v; the alarm: %v", slowest, err)
+			}
+		})
+	}
+}
+
+func TestSweepOnePauseOfTheLeaderChangesNothing(t *testing.T) {
+	beginSweep(t)
+	s := startCluster(t, withCIProfile())
+	leader, before := s.leader(t), s.status(t).Term
+	s.observe(t, leader, func() { pause(leader, 700*time.Millisecond) })
+	alarmed := slices.ContainsFunc(s.Nodes, func(n *dev.Node) bool { return strings.Contains(string(readAll(t, n.LogPath())), "kind=slow_") })
+	if after := s.status(t).Term; after != before || alarmed {
+		t.Errorf("the term was %d and is %d; a node raised an alarm: %t", before, after, alarmed)
+	}
+}
+
+// The latest release wrote a Raft timeout of 200 ms into every config.
+func TestSweepUpgradeAndRemovalOfAShortRaftTimeoutLoseNoSeat(t *testing.T) {
+	beginSweep(t)
+	s := startRelease(t, latestRelease, withConfig(func(c *config.Config) { c.Raft.Timeout = "200ms" }))
+	s.rollingUpgradeFrom(t, latestReleaseLogVersion)
+	s.applyLicense(t, "held", unsharedEntry("cad", 1000))
+	holder := s.startHolder(t)
+	c, end := s.startWorkload(t, upgradeClients)
+	defer end()
+	for _, n := range s.nodesLeaderLast(t) {
+		stopNode(n)
+		editNodeConfig(t, n, func(c *config.Config) { c.Raft.Timeout = config.Default().Raft.Timeout })
+		startNode(t, n)
+		s.waitForVoters(t)
+		c.waitForOperations(t, 200)
+	}
+	end()
+	s.waitForSameState(t)
+	c.checkSeatsInUse(t)
+	wantStillRunning(t, holder)
+}
