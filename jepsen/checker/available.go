@@ -13,30 +13,30 @@ import (
 // CheckAvailable implements check C9, availability. During and right after each fault, the longest time without a
 // response must stay within the limit. Only clients that can reach a quorum and have a request pending are considered.
 // If a fault leaves no quorum, the measurement starts when the fault ends. Stale reads do not count as responses.
+// The same limit applies to the clients that connect again for every request, because open connections can hide a fault.
 func CheckAvailable(r *Run) Verdict {
 	vb := newVerdictBuilder("C9", "the service stays available")
-	var served []history.Pair
-	for _, p := range r.Pairs {
-		if p.OK() && !isStale(p.Done) && p.Invoke.F != history.FWrite {
-			served = append(served, p)
-		}
-	}
-	slices.SortStableFunc(served, func(a, b history.Pair) int { return cmp.Compare(a.Done.Time, b.Done.Time) })
 	longest := map[string]int64{}
-	for i := range r.Faults {
-		w := &r.Faults[i]
-		gap, at, ok := r.longestGap(w, served)
-		if !ok {
-			continue // no client that could reach a quorum sent a request; CheckEnough detects a lack of activity
-		}
-		vb.checked++
-		longest[w.Family] = max(longest[w.Family], gap)
-		limit := r.Limits.GapNS
-		if x, ok := r.Limits.GapsNS[w.Family]; ok {
-			limit = x
-		}
-		if limit > 0 && gap > limit {
-			vb.violation("fault %s (%s): clients got no response for %s, starting at %s; the limit is %s", w.ID, w.Family, seconds(gap), seconds(at), seconds(limit))
+	for _, clients := range []struct {
+		who string
+		run *Run
+	}{{"clients", r}, {"newly connected clients", r.newcomers()}} {
+		served := clients.run.served()
+		for i := range r.Faults {
+			w := &r.Faults[i]
+			gap, at, ok := clients.run.longestGap(w, served)
+			if !ok {
+				continue // no client that could reach a quorum sent a request; CheckEnough detects a lack of activity
+			}
+			vb.checked++
+			longest[w.Family] = max(longest[w.Family], gap)
+			limit := r.Limits.GapNS
+			if x, ok := r.Limits.GapsNS[w.Family]; ok {
+				limit = x
+			}
+			if limit > 0 && gap > limit {
+				vb.violation("fault %s (%s): %s got no response for %s, starting at %s; the limit is %s", w.ID, w.Family, clients.who, seconds(gap), seconds(at), seconds(limit))
+			}
 		}
 	}
 	var parts []string
@@ -46,16 +46,27 @@ func CheckAvailable(r *Run) Verdict {
 	return vb.done("longest outage: %s", strings.Join(parts, ", "))
 }
 
-// Gaps returns the longest outage for each fault, in the order of the run's faults. The value for a fault is -1 if no
-// client that could reach a quorum sent a request.
-func Gaps(r *Run) []int64 {
-	var served []history.Pair
+// newcomers returns the run with only the operations of the clients that connect again for every request.
+func (r *Run) newcomers() *Run {
+	pairs := slices.DeleteFunc(slices.Clone(r.Pairs), func(p history.Pair) bool { return !strings.HasPrefix(p.Invoke.Client, history.Newcomer) })
+	return &Run{Facts: r.Facts, Pairs: pairs}
+}
+
+// served returns the operations that count as a response of the service, in the order of their completion.
+func (r *Run) served() (served []history.Pair) {
 	for _, p := range r.Pairs {
 		if p.OK() && !isStale(p.Done) && p.Invoke.F != history.FWrite {
 			served = append(served, p)
 		}
 	}
 	slices.SortStableFunc(served, func(a, b history.Pair) int { return cmp.Compare(a.Done.Time, b.Done.Time) })
+	return served
+}
+
+// Gaps returns the longest outage for each fault, in the order of the run's faults. The value for a fault is -1 if no
+// client that could reach a quorum sent a request.
+func Gaps(r *Run) []int64 {
+	served := r.served()
 	list := make([]int64, len(r.Faults))
 	for i := range r.Faults {
 		gap, _, ok := r.longestGap(&r.Faults[i], served)

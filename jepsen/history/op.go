@@ -127,3 +127,6 @@ func (o *Op) UnmarshalJSON(data []byte) error {
 	o.Value = value
 	return json.Unmarshal(*record.Value, value)
 }
+
+// Newcomer begins the names of the clients that open new connections for every request.
+const Newcomer = "newcomer"

@@ -213,7 +213,7 @@ func backupRestore(_ context.Context, a *attempt) (*active, error) {
 // All returns the regular kinds of fault. Faults that cannot be undone come last.
 func All() []Family {
 	var all []Family
-	for _, list := range [][]Family{networkFamilies(), processFamilies(), diskFamilies(), clockFamilies(), clusterFamilies()} {
+	for _, list := range [][]Family{networkFamilies(), processFamilies(), diskFamilies(), degradedFamilies(), clockFamilies(), clusterFamilies()} {
 		all = append(all, list...)
 	}
 	return all

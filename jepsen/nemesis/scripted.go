@@ -28,6 +28,7 @@ func Stories() []Family {
 		{Name: "answers-lost-restart", For: 3 * time.Second, Alone: true, begin: answersLostRestart},
 		{Name: "late-answers-cut", For: 7 * time.Second, begin: lateAnswersCut},
 		{Name: "leader-writes-late", For: 2 * time.Second, Alone: true, begin: leaderWritesLate},
+		{Name: "stalled-leader", For: 3700 * time.Millisecond, Alone: true, begin: stalledLeader},
 		{Name: "empty-disk-votes", For: 3 * time.Second, Alone: true, begin: emptyDiskVotes},
 	}
 }

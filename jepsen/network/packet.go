@@ -22,3 +22,13 @@ func addresses(packet []byte) (src, dst netip.Addr, ok bool) {
 	}
 	return netip.AddrFrom4([4]byte(packet[12:16])), netip.AddrFrom4([4]byte(packet[16:20])), true
 }
+
+// tcpPort returns the destination port of an IPv4 packet, or 0 if it is not a TCP packet.
+func tcpPort(packet []byte) uint16 {
+	const protocolTCP = 6
+	header := 4 * int(packet[0]&0x0f)
+	if packet[9] != protocolTCP || len(packet) < header+4 {
+		return 0
+	}
+	return binary.BigEndian.Uint16(packet[header+2:])
+}

@@ -19,6 +19,8 @@ func (l Link) String() string { return l.From + ">" + l.To }
 
 // Rule is what a fault does to the packets of one link. The zero Rule does nothing.
 type Rule struct {
+	// Port, if not zero, limits the rule to the TCP packets for that port.
+	Port uint16
 	// Cut drops every packet.
 	Cut bool
 	// Each packet is delayed by Delay plus a random time of up to Jitter. Jitter can reorder packets.
@@ -285,7 +287,7 @@ func (s *Switch) forward(from *port, packet []byte) {
 		s.pass(to, packet, count)
 		return
 	}
-	copies, delay, ok := s.applyRules(rules, len(packet), count)
+	copies, delay, ok := s.applyRules(rules, packet, count)
 	if !ok {
 		return
 	}
@@ -303,13 +305,16 @@ func (s *Switch) forward(from *port, packet []byte) {
 
 // applyRules applies the rules to one packet and updates the counters. The last result is false if the packet
 // is dropped.
-func (s *Switch) applyRules(rules []activeRule, bytes int, count *counters) (copies int, delay time.Duration, ok bool) {
+func (s *Switch) applyRules(rules []activeRule, packet []byte, count *counters) (copies int, delay time.Duration, ok bool) {
 	copies = 1
 	for _, a := range rules {
+		if a.Port != 0 && a.Port != tcpPort(packet) {
+			continue
+		}
 		f := &a.fault.counters
 		waits, room := time.Duration(0), true
 		if a.Line != nil {
-			waits, room = a.Line.carry(bytes)
+			waits, room = a.Line.carry(len(packet))
 		}
 		switch {
 		case a.Cut:

@@ -23,10 +23,10 @@ var faultClasses = []struct {
 	name     string
 	prefixes []string
 }{
-	{"network", []string{"partition", "client-", "connection-limit", "half-open", "delay", "loss", "retry-storm", "slow-link", "duplicate", "reorder"}},
+	{"network", []string{"partition", "client-", "connection-limit", "half-open", "delay", "loss", "retry-storm", "slow-link", "api-closed", "duplicate", "reorder"}},
 	{"process", []string{"kill", "pause", "freeze", "starve", "rolling-restart", "revert", "fork"}},
 	{"power", []string{"power"}},
-	{"disk", []string{"slow-disk", "hung-disk", "eio", "full-disk", "lying-fsync", "bit-flip", "truncate", "empty-disk"}},
+	{"disk", []string{"slow-disk", "very-slow-disk", "hung-disk", "eio", "full-disk", "lying-fsync", "bit-flip", "truncate", "empty-disk"}},
 	{"clock", []string{"clock", "uptime"}},
 	{"cluster", []string{"transfer", "leader-flap", "membership", "backup", "restore", "old-nodes-return"}},
 }

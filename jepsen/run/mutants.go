@@ -66,7 +66,13 @@ var (
 	// stalledDisk blocks the leader's commits for longer than the maximum single advance of cluster time, but not so
 	// long that the leader steps down.
 	stalledDisk = &Scene{Name: "stalled-disk", Crew: workload.Crew{GRPC: 4, HTTP: 2, Readers: 2}, Rate: 8, Warm: 8 * time.Second, Term: 3 * time.Second, After: 3 * time.Second,
-		Faults: []string{"hung-disk", "hung-disk"}, Last: 3700 * time.Millisecond}
+		Faults: []string{"stalled-leader", "stalled-leader"}}
+	// closedAPI leaves the leader with a working Raft port and no API.
+	closedAPI = &Scene{Name: "closed-api", Crew: workload.Crew{GRPC: 4, HTTP: 2, Newcomers: 1}, Rate: 8, Warm: 3 * time.Second, After: 2 * time.Second,
+		Faults: []string{"api-closed"}}
+	// slowElection makes the nodes elect a leader on slow disks.
+	slowElection = &Scene{Name: "slow-election", Crew: workload.Crew{GRPC: 4, HTTP: 2, Newcomers: 1}, Rate: 8, Warm: 3 * time.Second, After: 2 * time.Second,
+		Faults: []string{"slow-disks-kill"}}
 	// powerCut simulates a power failure on all nodes at once.
 	powerCut = &Scene{Name: "power-cut", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 2}, Rate: 8, Warm: 3 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"power-all"}}
@@ -111,6 +117,8 @@ func Mutants() []Mutant {
 		{Name: "cap-not-kept", Server: "max", Checker: "R5", Scene: rules, What: "the policy's caps are not enforced"},
 		{Name: "excluded-served", Server: "exclude", Checker: "R5", Scene: rules, What: "a user whom the policy excludes is granted seats"},
 		{Name: "empty-disk-votes", Server: "identity", Checker: "C8", Scene: newDisk, What: "a node with a wiped disk votes under its old identity"},
+		{Name: "degraded-stays", Server: "hand-over", Checker: "C9", Scene: closedAPI, What: "a leader whose API is unreachable keeps its leadership"},
+		{Name: "short-elections", Server: "longer-elections", Checker: "C9", Scene: slowElection, What: "elections that fail do not get longer"},
 		{Name: "own-write", Server: "own-write", Checker: "C8", Scene: writesLate, What: "the leader acknowledges an entry that a follower has, before its own disk has it"},
 	}
 }

@@ -246,7 +246,7 @@ func dialFrom(g *node.Group) func(ctx context.Context, address string) (net.Conn
 func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	cfg := workload.Config{Addresses: w.cluster.Addresses(), Seed: w.cfg.Seed, Rate: w.cfg.Rate, Pools: map[string]int{"cad": 5, "solver": 3, "mesh": 2},
 		Guarded: guarded, Bug: w.cfg.Bug, Dir: filepath.Join(w.cfg.Dir, "clients"),
-		Crew: workload.Crew{SDK: 3, Agents: 3, GRPC: 3, HTTP: 3, Reconnect: 2, Crash: 2, Fenced: 2, Readers: 2, Surge: 6}}
+		Crew: workload.Crew{SDK: 3, Agents: 3, GRPC: 3, HTTP: 3, Reconnect: 2, Crash: 2, Fenced: 2, Readers: 2, Surge: 6, Newcomers: 1}}
 	if w.ruled() {
 		cfg.Queued, cfg.Booked, cfg.Borrowed, cfg.Crew = queuedPool, bookedPool, borrowedPool, ruledCrew
 		cfg.Editions = w.editions
@@ -287,16 +287,16 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	return workload.Start(ctx, cfg, w.rec)
 }
 
-// singleFaultOutage is the longest outage that a single fault may cause. A leader with a hung disk takes four seconds
-// to step down, and the election and the clients' retries take additional time.
+// singleFaultOutage is the longest outage that a single fault may cause. A degraded leader takes up to seven seconds
+// to hand over, and the election and the clients' retries take additional time.
 const singleFaultOutage = 10 * time.Second
 
 // describe fills in the parameters of the run for test.json.
 func (w *world) describe(load workload.Config, concurrency int) {
 	version, _ := w.cluster.Command("version")
 	w.test = checker.Test{Seed: w.cfg.Seed, Name: w.cfg.Name, Started: w.began.UTC().Format(time.RFC3339), Concurrency: concurrency,
-		Workload: fmt.Sprintf("sdk %d, agents %d, grpc %d, http %d, reconnect %d, crash %d, fenced %d, readers %d, surge %d at %.1f/s each",
-			load.SDK, load.Agents, load.GRPC, load.HTTP, load.Reconnect, load.Crash, load.Fenced, load.Readers, load.Surge, load.Rate),
+		Workload: fmt.Sprintf("sdk %d, agents %d, grpc %d, http %d, reconnect %d, crash %d, fenced %d, readers %d, surge %d, newcomers %d at %.1f/s each",
+			load.SDK, load.Agents, load.GRPC, load.HTTP, load.Reconnect, load.Crash, load.Fenced, load.Readers, load.Surge, load.Newcomers, load.Rate),
 		Versions: map[string]string{"seatkeeper": string(version), "go": runtime.Version()},
 		Limits:   checker.DefaultLimits(), Require: checker.DefaultRequire()}
 	for _, n := range w.cluster.Nodes {
@@ -309,6 +309,7 @@ func (w *world) describe(load workload.Config, concurrency int) {
 	if w.cfg.Mixed == 0 {
 		w.test.Limits.GapNS = int64(singleFaultOutage)
 	}
+	w.test.Limits.GapsNS = map[string]int64{nemesis.SlowElection: int64(nemesis.SlowElectionLimit)}
 	if w.ruled() {
 		describeRuled(&w.test, load)
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/jepsen/history"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -92,6 +93,8 @@ type Config struct {
 // used only in scenarios that test a deliberate bug.
 type Crew struct {
 	SDK, GRPC, HTTP, Reconnect, Crash, Fenced, Readers, Surge, Late int
+	// Newcomers is the number of programs that connect again for every request.
+	Newcomers int
 	// Agents is the number of applications that share one SDK client, which batches their heartbeats.
 	Agents int
 	// Steady is the number of programs that hold one seat for the whole run, each with its own SDK client.
@@ -105,7 +108,7 @@ type Crew struct {
 
 // Workers returns the total number of workers.
 func (c Crew) Workers() int {
-	return c.SDK + c.GRPC + c.HTTP + c.Reconnect + c.Crash + c.Fenced + c.Readers + c.Surge + c.Late + c.Agents + c.Steady +
+	return c.SDK + c.GRPC + c.HTTP + c.Reconnect + c.Crash + c.Fenced + c.Readers + c.Surge + c.Late + c.Newcomers + c.Agents + c.Steady +
 		c.Waiters + c.HTTPWaiters + c.SDKWaiters + c.Jobs + c.Borrowers + c.Operators + c.EditionUsers + c.Renewers
 }
 
@@ -182,6 +185,7 @@ func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 		{"reader", "http", cfg.Readers, runReader},
 		{"surge", "grpc", cfg.Surge, runSurge},
 		{"late", "grpc", cfg.Late, runLate},
+		{history.Newcomer, "grpc", cfg.Newcomers, runNewcomer},
 		{"waiter", "grpc", cfg.Waiters, runWaiter},
 		{"webwaiter", "http", cfg.HTTPWaiters, runWaiter},
 		{"sdkwaiter", "sdk", cfg.SDKWaiters, runSDKWaiter},
