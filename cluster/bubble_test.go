@@ -108,9 +108,16 @@ func newTestClusterWith(t *testing.T, size, nonVoters int, set func(*Config)) *t
 		first.Servers = append(first.Servers, s)
 	}
 	for i, s := range first.Servers {
-		b.add(t, s, b.nets[i], first, set)
+		b.add(t, s, copyingTransport{b.nets[i]}, first, set)
 	}
 	return b
+}
+
+// copyingTransport gives the receiver a copy of each request, as a network does. Raft reuses a request after a timeout.
+type copyingTransport struct{ *raft.InmemTransport }
+
+func (c copyingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	return c.InmemTransport.AppendEntries(id, target, new(*req), resp)
 }
 
 // add starts s, one of the cluster's initial members, on an empty disk.
@@ -289,7 +296,7 @@ func TestShutdownTransfersLeadershipWithoutAnElectionTimeout(t *testing.T) {
 		if _, err := leader.Propose(t.Context(), lease.Tick{}); !errors.Is(err, ErrStopped) {
 			t.Errorf("propose on a stopped node: %v", err)
 		}
-		time.Sleep(DefaultRaftTimeout / 2) // too short for a follower's election timeout to fire
+		time.Sleep(DefaultRaftTimeout / 10) // too short for the followers to miss the leader
 		led := false
 		for _, n := range others(b.nodes, leader) {
 			led = led || n.Leading()
