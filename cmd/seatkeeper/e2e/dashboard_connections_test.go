@@ -186,7 +186,6 @@ func TestDashboardMarksStaleDataAndRecovers(t *testing.T) {
 	}
 	p.waitForText("#link", "Live")
 	p.waitFor("no banner", `document.getElementById('banner').hidden && !document.title.startsWith('Disconnected')`)
-	p.allowNetworkErrors("")
 }
 
 // The proxy behaves like nginx with "location /licenses/ { proxy_pass http://node/; }". It removes the prefix, replaces

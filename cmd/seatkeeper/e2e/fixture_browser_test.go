@@ -35,6 +35,7 @@ type page struct {
 	mu              sync.Mutex
 	consoleMessages []string
 	downAddress     string // the address of a node that is down; network errors for it are expected
+	left            bool   // the test has left the page, which cuts off the page's requests
 }
 
 // openBrowser opens a tab, or skips the test where there is no browser. The browser accepts the CA of any test cluster.
@@ -96,25 +97,35 @@ func (p *page) recordConsoleEvent(event any) {
 	p.consoleMessages = append(p.consoleMessages, text)
 }
 
-// allowNetworkErrors ignores the errors that the browser logs for failed requests to the node at an address. An empty
-// address means that all nodes are up again. All other console messages still fail the test.
+// allowNetworkErrors ignores the errors that the browser logs for failed requests to the node at an address. That
+// lasts until the test ends, because the browser can log such an error after the node has returned. All other console
+// messages still fail the test.
 func (p *page) allowNetworkErrors(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.downAddress = address
 }
 
-// isExpectedNetworkError reports whether a console entry is the browser's own error for a request to the node that is down.
+// isExpectedNetworkError reports whether a console entry is the browser's own error for a request to the node that
+// is down, or for a request that the test has cut off.
 func (p *page) isExpectedNetworkError(e *log.Entry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if e.Source != log.EntrySourceNetwork || !strings.HasPrefix(e.Text, "Failed to load resource: net::ERR_") {
+		return false
+	}
+	if p.left {
+		return true
+	}
 	at, err := url.Parse(e.URL)
-	return err == nil && p.downAddress != "" && at.Host == p.downAddress && (at.Path == "/ui/events" || at.Path == "/ui/icon.svg" || strings.HasPrefix(at.Path, "/v1/")) &&
-		e.Source == log.EntrySourceNetwork && strings.HasPrefix(e.Text, "Failed to load resource: net::ERR_")
+	return err == nil && p.downAddress != "" && at.Host == p.downAddress && (at.Path == "/ui/events" || at.Path == "/ui/icon.svg" || strings.HasPrefix(at.Path, "/v1/"))
 }
 
 // leave navigates away, so that the page stops sending requests before its servers stop.
 func (p *page) leave() {
+	p.mu.Lock()
+	p.left = true
+	p.mu.Unlock()
 	_ = chromedp.Do(p.ctx, chromedp.Navigate("about:blank"))
 }
 
