@@ -27,6 +27,9 @@ const (
 	// fasterDisk is how many times faster another node's disk must be to count as better. Disks that share a datastore
 	// differ by less.
 	fasterDisk = 4
+	// doubtFor is how long a bad check of its API counts against a successor. A cause that affects all nodes now and then,
+	// such as a busy host, would otherwise leave one of them looking healthy by chance.
+	doubtFor = 15 * time.Second
 )
 
 // A strain sums up the recent checks of one subject. It reaches highStrain after three bad checks in a row, or if more
@@ -68,6 +71,8 @@ type degradation struct {
 // An assessment is the result of a node's checks of itself.
 type assessment struct {
 	api, disk strain
+	// badAPI is the time of the last bad check of the API.
+	badAPI time.Time
 	// write is the duration of the last write to the log. slowestWrite follows it upward at once, and downward slowly.
 	write, slowestWrite time.Duration
 }
@@ -124,10 +129,13 @@ func (d *degradation) checkSelf(ctx context.Context, api API) {
 
 		trouble := d.apiTrouble(api, late)
 		a.api = a.api.after(trouble != nil)
+		if trouble != nil {
+			a.badAPI = time.Now()
+		}
 		d.setFault(FaultSlowAPI, a.api, trouble)
 
 		a.write = d.node.raftLog.WriteTime()
-		a.slowestWrite = max(a.write, a.slowestWrite*3/4)
+		a.slowestWrite = max(a.write, a.slowestWrite*7/8)
 		trouble = nil
 		if a.write > slowAfter {
 			trouble = fmt.Errorf("a write to the Raft log took %v", a.write.Round(time.Millisecond))
@@ -176,7 +184,7 @@ func (d *degradation) condition() *transport.Condition {
 	if a == nil {
 		return nil
 	}
-	return &transport.Condition{APIDoubtful: a.api > 0, WriteMS: a.slowestWrite.Milliseconds()}
+	return &transport.Condition{APIDoubtful: a.api > 0 || time.Since(a.badAPI) < doubtFor, WriteMS: a.slowestWrite.Milliseconds()}
 }
 
 // isWorseThan reports whether this node is degraded, and a member in the given condition would be a better leader. A

@@ -148,6 +148,25 @@ func TestLeaderStaysIfNoNodeCanReachAnothersAPI(t *testing.T) {
 	})
 }
 
+func TestLeaderStaysIfAllNodesAreDegradedNowAndThen(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		nodes := startThree(t)
+		apis := watchDegradation(t, nodes...)
+		wantNoElection(t, leaderOf(t, nodes...), func() {
+			for range 4 {
+				for _, a := range apis {
+					a.noDescriptors.Store(true)
+				}
+				time.Sleep(checkInterval)
+				for n, a := range apis {
+					a.noDescriptors.Store(n.Leading()) // the leader has more work, so it suffers for longer
+				}
+				time.Sleep(9 * checkInterval)
+			}
+		})
+	})
+}
+
 func TestOverloadedLeaderStaysAndRaisesNoAlarm(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)

@@ -236,3 +236,41 @@ func TestSweepUpgradeAndRemovalOfAShortRaftTimeoutLoseNoSeat(t *testing.T) {
 	c.checkSeatsInUse(t)
 	wantStillRunning(t, holder)
 }
+
+func TestSweepTieBreakerReceivesASnapshotOverTheSlowestLink(t *testing.T) {
+	if !*sweep {
+		t.Skip("slow: make test-degraded runs it")
+	}
+	s := newSite(t)
+	s.install()
+	s.waitUntilHealthy(3)
+	s.makeLeader(1)
+	s.sh(onMachines("systemctl stop seatkeeper; "+editConfig("s/raft: {/raft: {tie_breaker: true, /")+"; systemctl start seatkeeper", 3))
+	size := 0
+	for i := range 15 {
+		size += s.signLargeLicense(fmt.Sprint("large-", i))
+		s.sh("seatkeeper license apply large.lic")
+	}
+	s.waitUntilHealthy(3)
+	const term = `seatkeeper status -o json | grep '^  "term"'`
+	before := s.sh(term)
+	sent := s.limitTrafficTo(3)
+	began := time.Now()
+	s.sh("seatkeeper snapshot save large.snap; seatkeeper snapshot restore --yes large.snap") // every follower then needs the snapshot
+	eventually(t, "the transfer of the snapshot", func() error {
+		if has := s.lastIndex(3); sent() < size || has < s.lastIndex(1)-100 {
+			return fmt.Errorf("node 3 has entry %d, and has received %d bytes", has, sent())
+		}
+		return nil
+	})
+	s.waitUntilHealthy(3)
+	t.Logf("%d bytes took %v", sent(), time.Since(began).Round(time.Second))
+	if after := s.sh(term); after != before {
+		t.Errorf("the term was %s and is %s", before, after)
+	}
+	for machine := 1; machine <= 3; machine++ {
+		if journal := s.sh(onMachines("journalctl --unit seatkeeper", machine)); strings.Contains(journal, "kind=slow_") {
+			t.Errorf("node %d raised an alarm:\n%s", machine, journal)
+		}
+	}
+}
