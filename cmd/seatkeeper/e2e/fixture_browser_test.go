@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/chromedp/cdproto/emulation"
@@ -52,7 +53,8 @@ func openBrowser(t *testing.T) *page {
 		t.Skip("no Chromium found: apt-get install chromium")
 	}
 	alloc, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(binary), chromedp.NoSandbox, chromedp.IgnoreCertErrors, chromedp.WindowSize(1360, 900), chromedp.Flag("lang", "en"))...)
+		chromedp.ExecPath(binary), chromedp.ModifyCmdFunc(keepNormalPriority), chromedp.NoSandbox,
+		chromedp.IgnoreCertErrors, chromedp.WindowSize(1360, 900), chromedp.Flag("lang", "en"))...)
 	t.Cleanup(stop)
 	ctx, cancel := chromedp.NewContext(alloc)
 	t.Cleanup(cancel)
@@ -72,6 +74,15 @@ func openBrowser(t *testing.T) *page {
 		}
 	})
 	return p
+}
+
+// keepNormalPriority keeps a browser that runs as root from raising its own priority, with which it would starve the nodes.
+func keepNormalPriority(cmd *exec.Cmd) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // as chromedp does by default
+	if setpriv, err := exec.LookPath("setpriv"); err == nil && os.Geteuid() == 0 {
+		cmd.Args = append([]string{setpriv, "--bounding-set=-sys_nice", cmd.Path}, cmd.Args[1:]...)
+		cmd.Path = setpriv
+	}
 }
 
 func (p *page) recordConsoleEvent(event any) {
