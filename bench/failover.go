@@ -23,6 +23,8 @@ type Failover struct {
 	Clients int
 	// Rest is how long the cluster runs with all nodes up before the next leader is killed.
 	Rest time.Duration
+	// Freeze stops the leader with SIGSTOP, so that its connections stay open, and kills it only after the failover.
+	Freeze bool
 }
 
 // Names of the report rows of the failover benchmark.
@@ -76,7 +78,7 @@ func (f Failover) Run(ctx context.Context, t *Target, r *load.Report) error {
 	defer load1.stop()
 	done, finished := t.watch("kills", 0, int64(f.Kills))
 	defer finished()
-	k := kills{w: w, load: load1, raw: load.NewSample(), sdk: load.NewSample(), follows: load.NewSample()}
+	k := kills{freeze: f.Freeze, w: w, load: load1, raw: load.NewSample(), sdk: load.NewSample(), follows: load.NewSample()}
 	for i := range f.Kills {
 		if err := k.once(ctx); err != nil {
 			return fmt.Errorf("kill %d of %d: %w", i+1, f.Kills, err)
@@ -95,11 +97,15 @@ func (f Failover) Run(ctx context.Context, t *Target, r *load.Report) error {
 		fmt.Sprintf("the leader is killed with SIGKILL (kills: %d) while raw clients (%d) and SDK clients (%d) check seats out and in continuously", f.Kills, f.Clients, f.Clients),
 		"failover time runs from just before the signal to the first acknowledged checkout that was sent after the process exited; a request whose response was lost is retried with the same sequence number",
 		"the killed node is restarted and rejoins the cluster before the next kill")
+	if f.Freeze {
+		r.Notes = append(r.Notes, "the failover time begins when the leader is frozen with SIGSTOP, and the leader is killed only afterward")
+	}
 	return nil
 }
 
 // kills collects the measurements of a series of leader kills.
 type kills struct {
+	freeze              bool
 	w                   *Wire
 	load                *failoverLoad
 	raw, sdk, follows   *load.Sample
@@ -113,7 +119,12 @@ func (k *kills) once(ctx context.Context) error {
 		return err
 	}
 	nodes, killed := k.w.target.Nodes, time.Now()
-	if err := nodes.Kill(leader); err != nil {
+	if k.freeze {
+		_, err = load.Freeze(k.w.target.PID(leader))
+	} else {
+		err = nodes.Kill(leader)
+	}
+	if err != nil {
 		return err
 	}
 	// Start waiting for a checkout only after the old leader has exited, because until then the old leader could still
@@ -131,6 +142,11 @@ func (k *kills) once(ctx context.Context) error {
 		each.Note(took)
 		if took > lateAck {
 			k.lateAcks++
+		}
+	}
+	if k.freeze {
+		if err := nodes.Kill(leader); err != nil {
+			return err
 		}
 	}
 	began := time.Now()

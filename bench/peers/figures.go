@@ -10,6 +10,7 @@ import (
 // package bench checks that the reports contain them.
 const (
 	rowFailover       = "failover"
+	rowFailoverSDK    = "failover, SDK"
 	valueAloneRatio   = "checkout alone / bare steps (medians)"
 	valueAloneSum     = "the bare steps, each in a loop of its own (sum of medians)"
 	valueAlive        = "cores of the leader, heartbeats of all leases, batched"
@@ -121,6 +122,9 @@ func (r *results) failoverFigures() []figure {
 	return []figure{
 		{fmt.Sprintf("Median failover time over %.0f kills (s)", r.single("failover", valueKills, 1).median()), r.singleRow("failover", rowFailover, p50, 1e6)},
 		{"p95 failover time (s)", r.singleRow("failover", rowFailover, p95, 1e6)},
+		{"With a frozen leader: median failover time (s)", r.singleRow("frozen", rowFailover, p50, 1e6)},
+		{"With a frozen leader: p95 failover time (s)", r.singleRow("frozen", rowFailover, p95, 1e6)},
+		{"With a frozen leader: median time until a connected SDK client gets a seat (s)", r.singleRow("frozen", rowFailoverSDK, p50, 1e6)},
 	}
 }
 

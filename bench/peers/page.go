@@ -100,7 +100,7 @@ with a client certificate, with a separate certificate for the API, or if a load
 }
 
 func (m *markdown) failover(r *results, _ string) {
-	m.line("\n## Failover\n\nThe benchmark kills the leader with SIGKILL, under load and with default settings. The failover time ends when the cluster first\nacknowledges a checkout that was sent after the kill.")
+	m.line("\n## Failover\n\nThe benchmark kills the leader with SIGKILL, under load and with default settings. The failover time ends when the cluster first\nacknowledges a checkout that was sent after the kill. A second run freezes the leader with SIGSTOP instead, so that it goes silent like a\nmachine without power.")
 	m.figures(r.failoverFigures())
 }
 

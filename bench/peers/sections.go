@@ -108,7 +108,7 @@ var (
 	// are low enough for a slow machine with two cores. The idle time covers two forced garbage collections, so that
 	// the memory has settled.
 	fullPlan = plan{rounds: 3, clients: "1,64,256", beatCount: "1,64", duration: "4s", warmup: "1s", beatTime: "3s", beatWarm: "1s", probe: "1500ms",
-		sessions: "20000", kills: "50", leases: "1000000", fall: "100000", singleTime: "10s", surgeTime: "10s", expiryLife: "30s",
+		sessions: "20000", kills: "30", leases: "1000000", fall: "100000", singleTime: "10s", surgeTime: "10s", expiryLife: "30s",
 		programs: "5000", startRate: "70", idleTime: "5m", holdTime: "40s", startTime: "5s",
 		stormHolders: "500", stormCallers: "3000", stormTime: "45s",
 		siteSessions: "100000", siteRate: "2800", siteTime: "5m", freezeTime: "1m", siteSteps: "112,140,280,1120,1680", stepTime: "15s",
@@ -172,7 +172,10 @@ func (c *comparison) throughput() schedule {
 }
 
 func (c *comparison) failover() schedule {
-	return schedule{single: []command{{"failover", c.ours("failover", "--kills", c.plan.kills)}}}
+	return schedule{single: []command{
+		{"failover", c.ours("failover", "--kills", c.plan.kills)},
+		{"frozen", c.ours("failover", "--kills", c.plan.kills, "--freeze")},
+	}}
 }
 
 // fairness repeats its benchmark for each round, because a single p99 latency depends on few samples.

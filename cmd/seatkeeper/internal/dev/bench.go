@@ -152,6 +152,7 @@ func benchFailoverCommand(a *cli.App, f *benchFlags) *cobra.Command {
 		Args:        cobra.NoArgs,
 	}
 	cmd.Flags().IntVar(&b.Kills, "kills", b.Kills, "number of times to kill the leader with SIGKILL")
+	cmd.Flags().BoolVar(&b.Freeze, "freeze", false, "freeze the leader until it is replaced, like a machine that has lost its power")
 	cmd.Flags().IntVar(&b.Clients, "clients", b.Clients, "number of raw gRPC clients, and also of SDK clients, that check out continuously")
 	cmd.Flags().DurationVar(&b.Rest, "rest", b.Rest, "time to run with all nodes up between two kills")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
