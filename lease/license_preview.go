@@ -46,6 +46,7 @@ func (v *View) effectWarnings(x *License) []string {
 	p := whole.narrowedTo(names)
 	moments := p.moments()
 	list := p.seatWarnings(moments[0].before, moments[0].after)
+	list = append(list, p.kindWarnings(moments)...)
 	list = append(list, p.unusableWarnings(moments)...)
 	list = append(list, whole.omissionWarnings()...)
 	list = append(list, v.endingWarnings(p, moments)...)
@@ -147,17 +148,21 @@ func withOnly(names map[string]bool, licenses []*License) (list []*License) {
 
 // count returns a ledger that has only the licenses of one side of the preview, with their totals on a date.
 func (p *preview) count(side *previewSide, date Date) *Ledger {
+	return side.count(p.license.Tenant, date)
+}
+
+func (side *previewSide) count(tenant string, date Date) *Ledger {
 	ld := NewLedger()
 	ld.Header = side.Header
 	ld.Header.Calendar = date
 	ld.chooseMechanisms()
-	ld.licenses.Set(p.license.Tenant, side.licenses)
-	ld.cutoffs.Set(p.license.Tenant, side.cutoffs)
+	ld.licenses.Set(tenant, side.licenses)
+	ld.cutoffs.Set(tenant, side.cutoffs)
 	for _, x := range side.licenses {
 		x.eachLine(func(e *Entitlement, _ string) { ld.ensurePool(x.poolKey(e)) })
 	}
-	if ld.poolIndex.hasPools(p.license.Tenant) {
-		ld.countTotals(p.license.Tenant)
+	if ld.poolIndex.hasPools(tenant) {
+		ld.countTotals(tenant)
 	}
 	return ld
 }

@@ -3,27 +3,32 @@ package lease
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 )
 
 // This file warns of what a license takes from those who rely on a seat: running programs, reservations and bookings. It names
 // conditions instead of counting programs, because only the ledger's own choice of excess seats could tell how many end.
 
-// unusableWarnings names the features that lose their last seat together with a suite or license tokens, or to a higher price.
-// Separate seats have a warning of their own.
+// unusableWarnings names the features that lose their last seat, or their last floating seat, together with a suite or license
+// tokens, or to a higher price. Separate seats have a warning of their own.
 func (p *preview) unusableWarnings(moments []moment) (list []string) {
-	named := map[editionKey]bool{}
+	reported := map[editionKey]bool{}
 	for _, m := range moments {
 		left := m.after.editionsOf(p.license)
-		var names []string
+		names := map[string][]string{} // by what they lose
 		for k, seats := range m.before.editionsOf(p.license) { // nameList sorts the names
-			if seats.Paid > 0 && left[k].Seats == 0 && !named[k] {
-				named[k] = true
-				names = append(names, k.name())
+			switch {
+			case seats.Paid == 0 || reported[k]:
+			case left[k].Seats == 0:
+				reported[k] = true
+				names["seats"] = append(names["seats"], k.name())
+			case left[k].Seats == left[k].Named && seats.Seats > seats.Named:
+				names["floating seats"] = append(names["floating seats"], k.name())
 			}
 		}
-		if len(names) > 0 {
-			list = append(list, m.prefix+"this file leaves no seats of "+nameList(names)+checkTheOrder)
+		for _, lost := range slices.Sorted(maps.Keys(names)) {
+			list = append(list, m.prefix+"this file leaves no "+lost+" of "+nameList(names[lost])+checkTheOrder)
 		}
 	}
 	return list
@@ -35,7 +40,17 @@ func (p *preview) noteShrinking(first, second *Ledger, selected func(k familyKey
 	after, _ := second.productsOf(p.license.Tenant)
 	for _, k := range order {
 		was, now := before[k], after[k]
-		if selected(k, was, now) && (now.usable < was.usable || now.price > was.price || keepsFewer(was.versions, now.versions)) {
+		if selected(k, was, now) && (now.usable < was.usable || now.price > was.price || now.losesAKindOf(was) || keepsFewer(was.versions, now.versions)) {
+			p.shrinking[k.editionKey] = true
+		}
+	}
+	for _, i := range first.poolsOf(p.license.Tenant) { // programs that must leave a named pool can move to floating seats
+		pool := first.pools.At(i)
+		k := pool.family()
+		if !pool.NamedUsers || after[k].floating() == 0 {
+			continue
+		}
+		if same := second.findPool(pool.PoolKey); first.hasSeats(i) && (same == 0 || second.poolIndex.total(same) < first.poolIndex.total(i)) {
 			p.shrinking[k.editionKey] = true
 		}
 	}
@@ -64,8 +79,8 @@ func (v *View) endingWarnings(p *preview, moments []moment) []string {
 	for _, m := range moments {
 		p.noteShrinking(m.before, m.after, func(familyKey, productSeats, productSeats) bool { return true })
 		// Holders whose own license has expired meanwhile can move to the new seats, and be ended there or displace others.
-		p.noteShrinking(moments[0].before, m.after, func(k familyKey, was, now productSeats) bool {
-			return was.outlivesLicense || seats[k.editionKey] > now.usable
+		p.noteShrinking(moments[0].before, m.after, func(k familyKey, was, _ productSeats) bool {
+			return was.outlivesLicense || seats[k.editionKey] > 0
 		})
 	}
 	x := p.license

@@ -15,6 +15,7 @@ const checkTheOrder = "; check that this is what you ordered"
 type productSeats struct {
 	// signed is the count of the license lines. usable is lower if the license tokens or suite seats cannot pay for that many.
 	signed, usable, inGrace int
+	named                   int // the part of signed that is for named users
 	price                   int // the highest, in license tokens
 	uncounted               bool
 	highest                 string // version
@@ -46,6 +47,9 @@ func (ld *Ledger) productsOf(tenant string) (seats map[familyKey]productSeats, o
 		sum.signed = min(sum.signed+st.signed, MaxSeats)
 		sum.usable = min(sum.usable+st.total, MaxSeats)
 		sum.inGrace = min(sum.inGrace+st.inGrace, MaxSeats)
+		if p.NamedUsers {
+			sum.named = min(sum.named+st.signed, MaxSeats)
+		}
 		if p.Draw.costsTokens() {
 			sum.price = max(sum.price, p.Draw.Cost)
 		}

@@ -26,8 +26,8 @@ type EditionChange struct {
 	Omitted bool
 }
 
-// Loses reports whether the edition has fewer seats afterward.
-func (c *EditionChange) Loses() bool { return c.After.Seats < c.Before.Seats }
+// Loses reports whether the edition has fewer seats afterward, or fewer floating ones.
+func (c *EditionChange) Loses() bool { return c.After.fewerThan(&c.Before) }
 
 // EditionSeats sums up the valid seats of an edition.
 type EditionSeats struct {
@@ -36,12 +36,18 @@ type EditionSeats struct {
 	Uncounted bool
 	// Paid is how many of the seats cost suite seats or license tokens, which other features can also use.
 	Paid int
+	// Named is how many of the seats are for named users.
+	Named int
 	// Ends lists the dates on which seats expire, earliest first. The remaining seats are permanent.
 	Ends []End
 }
 
+func (s *EditionSeats) fewerThan(t *EditionSeats) bool {
+	return s.Seats < t.Seats || !s.Uncounted && s.Seats-s.Named < t.Seats-t.Named
+}
+
 func (s *EditionSeats) equal(t *EditionSeats) bool {
-	return s.Seats == t.Seats && s.Paid == t.Paid && slices.Equal(s.Versions, t.Versions) && slices.Equal(s.Ends, t.Ends)
+	return s.Seats == t.Seats && s.Paid == t.Paid && s.Named == t.Named && slices.Equal(s.Versions, t.Versions) && slices.Equal(s.Ends, t.Ends)
 }
 
 // editionsOf returns the valid seats of a vendor's editions.
@@ -60,6 +66,9 @@ func (ld *Ledger) editionsOf(x *License) map[editionKey]EditionSeats {
 		s.Uncounted = s.Uncounted || ld.uncounted(p)
 		if p.Draw.Of != "" {
 			s.Paid = min(s.Paid+st.total, MaxSeats)
+		}
+		if p.NamedUsers {
+			s.Named = min(s.Named+st.total, MaxSeats)
 		}
 		editions[k] = s
 		if ends[k] == nil {
@@ -117,7 +126,7 @@ func (v *View) Changes(x *License) (rows []EditionChange) {
 			switch {
 			case !expires && row.Before.equal(&today) && row.After.equal(&otherwise):
 				continue
-			case today.Seats < row.Before.Seats && !today.equal(&row.After), !expires && row.After.equal(&otherwise):
+			case today.fewerThan(&row.Before) && !today.equal(&row.After), !expires && row.After.equal(&otherwise):
 				row.After = today // the loss of today matters more, or the change is over by that date
 			case !today.equal(&row.After):
 				row.From = date.at

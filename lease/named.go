@@ -37,10 +37,11 @@ func (e *Entitlement) checkNamedUsers() *Refusal {
 
 // userNames numbers the users whom a policy names exactly, so that a list of any length is a small bit set.
 type userNames struct {
-	fold      bool
-	number    map[string]int
-	names     []string         // by number, as first written
-	ofSubject map[uint16][]int // the user or the members of a group, in their order
+	fold       bool
+	number     map[string]int
+	names      []string         // by number, as first written
+	ofSubject  map[uint16][]int // the user or the members of a group, in their order
+	hasPattern map[uint16]bool  // the subjects that also match users whom they do not name
 }
 
 func (u *userNames) key(name string) string {
@@ -52,6 +53,7 @@ func (u *userNames) key(name string) string {
 
 func (u *userNames) add(subject uint16, name string) {
 	if strings.ContainsAny(name, "*?") {
+		u.hasPattern[subject] = true
 		return
 	}
 	n, known := u.number[u.key(name)]
@@ -65,7 +67,7 @@ func (u *userNames) add(subject uint16, name string) {
 
 func (t *tenantRules) userNames(fold bool) *userNames {
 	p := t.policy
-	u := &userNames{fold: fold, number: map[string]int{}, ofSubject: map[uint16][]int{}}
+	u := &userNames{fold: fold, number: map[string]int{}, ofSubject: map[uint16][]int{}, hasPattern: map[uint16]bool{}}
 	for _, g := range p.Groups {
 		if g.Hosts {
 			continue

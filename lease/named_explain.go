@@ -1,9 +1,7 @@
 package lease
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -11,27 +9,73 @@ import (
 // maxListedUsers limits the names in one list of a finding.
 const maxListedUsers = 50
 
-// namedFindings says who has the places of each named product. The receiver must come from withPolicy.
-func (ld *Ledger) namedFindings(tenant string) (list []Finding) {
-	products := ld.namedProducts(tenant)
-	byName := func(x, y familyKey) int {
-		return cmp.Or(cmp.Compare(x.feature, y.feature), cmp.Compare(x.variant, y.variant), cmp.Compare(x.vendor, y.vendor), compareBool(x.suite, y.suite))
-	}
-	for _, product := range slices.SortedFunc(maps.Keys(products), byName) {
-		l := ld.rulesOf(products[product][0]).list
-		if l.places == 0 {
-			continue
+// namedFindings says who has the places of each named product, and which floating seats only they can reach. A later period
+// adds only the findings that differ from those of the period before it.
+func namedFindings(periods []namedPeriod) (list []Finding) {
+	var previous map[Finding]bool
+	for n, period := range periods {
+		var findings []Finding
+		for _, p := range period.places {
+			f := Finding{Rule: -1, Group: -1, Means: period.ld.productName(p) + " is licensed for " + countText(p.Count, "named user")}
+			f.Severity, f.Now = p.list.describe(p.Feature)
+			findings = append(findings, f)
 		}
-		name := editionText(product.feature, product.variant)
-		otherVendor := func(i poolSlot) bool { return ld.pools.At(i).Vendor != product.vendor }
-		if slices.ContainsFunc(ld.poolIndex.ofFeature(featureKey{tenant, product.feature}), otherVendor) {
-			name += " of vendor " + product.vendor
+		findings = append(findings, closedSeatFindings(periods[n:])...)
+		current := map[Finding]bool{}
+		for _, f := range findings {
+			known := previous[f] || current[f]
+			current[f] = true
+			if period.from != "" {
+				f.Means = "from " + period.from + ", " + f.Means
+			}
+			if !known {
+				list = append(list, f)
+			}
 		}
-		f := Finding{Rule: -1, Group: -1, Means: name + " is licensed for " + countText(l.places, "named user")}
-		f.Severity, f.Now = l.describe(product.feature)
-		list = append(list, f)
+		previous = current
 	}
 	return list
+}
+
+// productName adds the vendor to the name of a product if several have its feature.
+func (ld *Ledger) productName(p Places) string {
+	otherVendor := func(i poolSlot) bool { return ld.pools.At(i).Vendor != p.Vendor }
+	if slices.ContainsFunc(ld.poolIndex.ofFeature(featureKey{p.Tenant, p.Feature}), otherVendor) {
+		return p.Name() + " of vendor " + p.Vendor
+	}
+	return p.Name()
+}
+
+// closedSeatFindings warns of the floating seats of the first period that only users with a place can reach. The places of
+// later periods count too, because a list that is written in advance already applies to the seats that it will replace.
+func closedSeatFindings(periods []namedPeriod) (list []Finding) {
+	ld := periods[0].ld
+	for _, period := range periods {
+		for _, p := range period.places {
+			closed := func(i poolSlot) bool {
+				return ld.hasSeats(i) && !ld.pools.At(i).NamedUsers && p.list.hasAllOf(ld.rulesOf(i))
+			}
+			if slices.ContainsFunc(ld.poolIndex.ofFeature(featureKey{p.Tenant, p.Feature}), closed) {
+				list = append(list, Finding{Rule: -1, Group: -1, Severity: FindingWarning, Means: p.Feature + " also has floating seats",
+					Now: fmt.Sprintf(`only users with a place can use them; to open them to everyone, add the include rule {feature: %q, user: "*"}`, p.Feature)})
+			}
+		}
+	}
+	return list
+}
+
+// hasAllOf reports whether a pool has INCLUDE rules, and all users whom they admit have a place.
+func (l *namedList) hasAllOf(x *poolRules) bool {
+	if x == nil || len(x.rules[RuleInclude]) == 0 {
+		return false
+	}
+	admitsOthers := func(rule uint16) bool {
+		kind := x.rule(int(rule)).Who.Type
+		subject := x.tenant.who[rule]
+		lacksPlace := func(n int) bool { return !l.placed.has(n) }
+		return kind != SubjectUser && kind != SubjectGroup || l.users.hasPattern[subject] || slices.ContainsFunc(l.users.ofSubject[subject], lacksPlace)
+	}
+	return !slices.ContainsFunc(x.rules[RuleInclude], admitsOthers)
 }
 
 func (l *namedList) describe(feature string) (Severity, string) {
@@ -49,7 +93,8 @@ func (l *namedList) describe(feature string) (Severity, string) {
 	}
 	switch {
 	case count == 0:
-		return FindingWarning, "no users are named, so these seats cannot be used; name the users in an include rule for " + feature
+		return FindingWarning, fmt.Sprintf("no users are named, so these seats cannot be used; name the users in an include rule for %s, "+
+			"such as {feature: %[1]q, user: NAME} or {feature: %[1]q, group: GROUP}", feature)
 	case count > l.places:
 		return FindingWarning, fmt.Sprintf("%d named (%s), 0 free; no place is left for %s", l.places, someOf(placed, l.places), someOf(rest, count-l.places))
 	}
@@ -65,38 +110,44 @@ func someOf(names []string, total int) string {
 	return text
 }
 
-// NamedUserFindings says who has the places of the named products that a license changes, once it is installed. It also
-// describes the places after the license has started and the seats that it renews have ended, if they are different.
-func (v *View) NamedUserFindings(x *License) (list []Finding) {
+// namedFindings returns the findings of today, and of each date on which the licenses change the places.
+func (side *previewSide) namedFindings(tenant string, policy *Policy) []Finding {
 	named := func(x *License) bool {
 		return slices.ContainsFunc(x.Entitlements, func(e Entitlement) bool { return e.NamedUsers })
 	}
-	if !named(x) && !slices.ContainsFunc(v.t.licensesOf(x.Tenant), named) {
+	if !slices.ContainsFunc(side.licenses, named) {
 		return nil
 	}
+	periods := []namedPeriod{side.periodOn(tenant, policy, calendarDate{at: side.Calendar})}
+	for _, date := range side.namedDates() {
+		periods = append(periods, side.periodOn(tenant, policy, date))
+	}
+	return namedFindings(periods)
+}
+
+// NamedUserFindings says who has the places of the named products that a license changes, once it is installed. It also
+// describes the places after the license has started and the seats that it renews have ended, if they are different.
+func (v *View) NamedUserFindings(x *License) []Finding {
 	whole, names := v.wholePreview(x)
 	if whole == nil {
 		return nil
 	}
-	p := whole.narrowedTo(names)
-	policy := cmp.Or(v.t.policyOf(x.Tenant), &Policy{Tenant: x.Tenant})
-	findingsOn := func(date Date) []Finding {
-		ld := p.count(&p.after, date)
-		return ld.withPolicy(ld.compileTenant(policy)).namedFindings(x.Tenant)
-	}
-	today := findingsOn(v.t.Calendar)
-	list = today
-	later := calendarDate{at: p.takeoverDate()}
-	for i := range x.Entitlements {
-		if e := &x.Entitlements[i]; e.NamedUsers {
-			later = calendarDate{max(later.at, e.Start), e.Zone}
+	return whole.narrowedTo(names).after.namedFindings(x.Tenant, v.t.policyOf(x.Tenant))
+}
+
+// Mentions describes the groups and rules that name a user exactly.
+func (p *Policy) Mentions(user string) string {
+	var list []string
+	for _, g := range p.Groups {
+		same := func(member string) bool { return p.SameUser(g.Vendor, member, user) }
+		if !g.Hosts && slices.ContainsFunc(g.Members, same) {
+			list = append(list, "the group "+g.Name)
 		}
 	}
-	for _, f := range findingsOn(later.at) {
-		if !slices.Contains(today, f) {
-			f.Means = "from " + later.String() + ", " + f.Means
-			list = append(list, f)
+	for i := range p.Rules {
+		if r := &p.Rules[i]; r.Who.Type == SubjectUser && p.SameUser(r.Vendor, r.Who.Name, user) {
+			list = append(list, fmt.Sprintf("the rule %q", r.Explain()))
 		}
 	}
-	return list
+	return someOf(list[:min(len(list), maxListedUsers)], len(list))
 }

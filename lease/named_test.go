@@ -175,3 +175,83 @@ func TestDenialCountsOnlyTheSeatsThatTheUserCouldHave(t *testing.T) {
 	w.must(checkoutBy(1, "bob", "cad", 1))
 	w.mustDeny(lease.NoSeats, "(1 of 1 in use)", checkoutBy(2, "cy", "cad", 1))
 }
+
+// warningsOf returns the warnings among the findings about a policy.
+func (w *world) warningsOf(rules ...lease.Rule) string {
+	var list []string
+	for _, f := range w.Freeze().ExplainPolicy(lease.Policy{Rules: rules}) {
+		if f.Severity == lease.FindingWarning {
+			list = append(list, f.Means+": "+f.Now)
+		}
+	}
+	return strings.Join(list, "\n")
+}
+
+// renewedAsNamed returns a world whose four floating seats are renewed as two named seats in ten days, and that date.
+func renewedAsNamed(t *testing.T) (*world, string) {
+	w := newWorld(t)
+	old := feature("cad", 4)
+	old.Expiry = w.Calendar() + lease.Date(10*day/time.Millisecond)
+	renewal := namedFeature("cad", 2)
+	renewal.Start = old.Expiry
+	w.must(lease.InstallLicense{Licence: license("old", old)})
+	w.must(lease.InstallLicense{Licence: license("renewal", renewal)})
+	return w, old.Expiry.Time().Format(time.DateOnly)
+}
+
+func TestPolicyCheckNamesWhoWillHaveNoPlaceWhenAnInstalledLicenseStarts(t *testing.T) {
+	w, date := renewedAsNamed(t)
+	w.equal("a long list", w.warningsOf(naming("cad", "ann", "bob", "cy", "*")...),
+		"from "+date+", cad is licensed for 2 named users: 2 named (ann, bob), 0 free; no place is left for cy")
+	w.equal("a list that fits", w.warningsOf(naming("cad", "ann", "*")...), "")
+}
+
+func TestPolicyCheckWarnsIfOnlyUsersWithAPlaceCanReachTheFloatingSeats(t *testing.T) {
+	const closed = `cad also has floating seats: only users with a place can use them; to open them to everyone, add the include rule {feature: "cad", user: "*"}`
+	inAdvance, _ := renewedAsNamed(t)
+	for name, w := range map[string]*world{"both kinds": newWorld(t, feature("cad", 2), namedFeature("cad", 2)), "a list in advance": inAdvance} {
+		w.equal(name, w.warningsOf(naming("cad", "ann", "bob")...), closed)
+		w.equal(name+", with the rule", w.warningsOf(naming("cad", "ann", "bob", "*")...), "")
+		lab := lease.Rule{Kind: lease.RuleInclude, Feature: "cad", Who: lease.Subject{Type: lease.SubjectHost, Name: "lab"}}
+		w.equal(name+", with a host", w.warningsOf(append(naming("cad", "ann"), lab)...), "")
+	}
+}
+
+func TestPolicyCheckNamesTheWaitingRequestsAndBookedJobsThatItWouldDeny(t *testing.T) {
+	w := newWorld(t)
+	other := license("other", feature("cad", 1), feature("mesh", 1))
+	other.Tenant = "lab" // its pools take the first slots
+	w.must(lease.InstallLicense{Licence: other})
+	w.must(lease.InstallLicense{Licence: license("own", feature("cad", 2), namedFeature("pcb", 1))})
+	w.policy(naming("pcb", "dee")...)
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(checkoutBy(2, "dee", "pcb", 1))
+	w.policy(naming("pcb", "eve")...)
+	one := []lease.Item{{Feature: "cad", Count: 1}}
+	w.must(lease.MakeBooking{ID: "job", Items: one, For: time.Hour, Job: lease.Job{Identity: lease.Principal{User: "bob"}}})
+	for i, waiter := range [][2]string{{"cy", "cad"}, {"eve", "pcb"}} {
+		c := checkoutBy(byte(3+i), waiter[0], waiter[1], 1)
+		c.Wait = time.Hour
+		w.mustRefuse(lease.InQueue, c)
+	}
+	w.equal("a policy that denies nobody", w.warningsOf(naming("pcb", "eve", "*")...), "")
+	got := w.warningsOf(append(naming("cad", "ann"), naming("pcb", "dee", "*")...)...)
+	for _, want := range []string{"the waiting requests of 1 user (cy", "the booked jobs of 1 user (bob)", "named seats: the policy would deny the waiting requests of 1 user (eve"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the warnings lack %q:\n%s", want, got)
+		}
+	}
+}
+
+func TestPreviewKeepsFloatingAndNamedSeatsApart(t *testing.T) {
+	w := newWorld(t)
+	w.must(lease.InstallLicense{Licence: license("order", feature("cad", 8), namedFeature("cad", 2))})
+	renewal := license("order", feature("cad", 2), namedFeature("cad", 8))
+	view := w.Freeze()
+	w.equal("the warnings", strings.Join(view.InstallWarnings(&renewal), "\n"),
+		"this file leaves cad with 2 floating and 8 named seats instead of 8 floating and 2 named seats; check that this is what you ordered")
+	rows := view.Changes(&renewal)
+	if len(rows) != 1 || rows[0].Before.Named != 2 || rows[0].After.Named != 8 || !rows[0].Loses() {
+		t.Errorf("the rows are %+v", rows)
+	}
+}

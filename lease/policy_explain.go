@@ -94,7 +94,7 @@ type Finding struct {
 }
 
 // ExplainPolicy describes each group and rule of a policy, and its effect on the current licenses and leases.
-// One finding for each product with named users comes first.
+// The findings about products with named users come first.
 // ApplyPolicy would refuse a policy that has a finding of severity FindingError. ExplainPolicy scans all
 // leases, so a server should call View.ExplainPolicy instead, which needs no lock.
 func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
@@ -107,7 +107,7 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 	}
 	wrong := slices.ContainsFunc(list, func(f Finding) bool { return f.Severity == FindingError })
 	e := explainer{ld: ld, p: &p, used: map[string]bool{}}
-	var denied map[*Rule]map[string]bool
+	var denied denials
 	var named []Finding
 	if !wrong {
 		if r := cmp.Or(ld.checkGroupNamesV4(&p), ld.checkPolicySize(&p)); r != nil {
@@ -116,8 +116,13 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 		e.t = ld.compileTenant(&p)
 		trial := ld.withPolicy(e.t)
 		e.count(trial)
-		denied = trial.deniedHolders()
-		named = trial.namedFindings(p.Tenant)
+		denied = trial.deniedClients(p.Tenant)
+		named = ld.installed(p.Tenant).namedFindings(p.Tenant, &p)
+	}
+	if denied[nil] != nil {
+		f := Finding{Rule: -1, Group: -1, Means: "only users with a place can use named seats"}
+		f.warnOfDenied(denied[nil])
+		named = append(named, f)
 	}
 	for i := range p.Rules {
 		if w := p.Rules[i].Who; w.Type >= SubjectGroup {

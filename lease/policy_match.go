@@ -61,6 +61,16 @@ func (p *Policy) foldsFor(vendor string) bool {
 	return p.FoldCase || slices.Contains(p.FoldCaseOf, vendor)
 }
 
+// SameUser reports whether the policy takes two names for one user in the rules of a vendor. The receiver may be nil.
+func (p *Policy) SameUser(vendor, x, y string) bool {
+	return x == y || p != nil && p.foldFor(vendor, x) == p.foldFor(vendor, y)
+}
+
+// SameUser runs [Policy.SameUser] on a tenant's policy.
+func (ld *Ledger) SameUser(tenant, vendor, x, y string) bool {
+	return ld.policyOf(tenant).SameUser(vendor, x, y)
+}
+
 func (p *Policy) foldFor(vendor, name string) string {
 	if p.foldsFor(vendor) {
 		return strings.ToLower(name)

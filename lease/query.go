@@ -22,6 +22,8 @@ type Filter struct {
 	Vendor                      string
 	// IncludeDrawn makes Feature also match the leases that its license tokens or suite seats pay for.
 	IncludeDrawn bool
+	// FoldUser makes User ignore letter case wherever the policy does.
+	FoldUser bool
 }
 
 // selects reports whether a filter selects a value. The zero filter selects every value.
@@ -92,7 +94,9 @@ func (ld *Ledger) matches(slot leaseSlot, f Filter) bool {
 		return false
 	case !selects(f.Feature, p.Feature) && !(f.IncludeDrawn && f.Feature == p.Draw.Of):
 		return false
-	case f.User != "" && f.User != ld.holderOf(slot).User, f.Host != "" && f.Host != ld.holderOf(slot).Host:
+	case f.User != "" && f.User != ld.holderOf(slot).User && !(f.FoldUser && ld.SameUser(p.Tenant, p.Vendor, f.User, ld.holderOf(slot).User)):
+		return false
+	case f.Host != "" && f.Host != ld.holderOf(slot).Host:
 		return false
 	case f.State != 0 && f.State != ld.stateOf(slot), f.Handle != 0 && f.Handle != ld.handleOf(slot):
 		return false

@@ -470,14 +470,15 @@ func (ld *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out
 	return ld.QueueOfUser(tenant, feature, "", after, limit)
 }
 
-// QueueOfUser is like QueueAfter, but lists only the requests of one user. An empty user selects all requests.
+// QueueOfUser is like QueueAfter, but lists only the requests of one user, whose name it compares as the policy does. An empty
+// user selects all requests.
 func (ld *Ledger) QueueOfUser(tenant, feature, user string, after Turn, limit int) (out []QueueEntry, more bool) {
 	var slots []entrySlot
 	last := QueueRecord{Priority: after.Priority, Ticket: after.Ticket}
 	selected := func(it Item) bool { return selects(feature, it.Feature) }
 	for slot, p := range ld.eachEntry {
 		follows := after == Turn{} || compareEntries(&last, p) < 0
-		if p.Cancelled || !follows || user != "" && user != ld.principalOf(p.session()).User {
+		if p.Cancelled || !follows || user != "" && !ld.SameUser(ld.owner(p.session()).tenant(), "", user, ld.principalOf(p.session()).User) {
 			continue
 		}
 		if selects(tenant, ld.owner(p.session()).tenant()) && slices.ContainsFunc(p.Items, selected) {

@@ -42,8 +42,8 @@ func (v *View) ExplainPolicy(p Policy) []Finding {
 	return v.withPoolsOf(p.Tenant).ExplainPolicy(p)
 }
 
-// withPoolsOf returns a ledger that has only one tenant's pools, with their totals, charges and draws. The pools get the
-// lowest slots, because the indexes grow with the highest slot. Callers may reach leases only through the charges.
+// withPoolsOf returns a ledger that has only one tenant's pools, with their totals, charges, draws and bookings. The pools
+// get the lowest slots, because the indexes grow with the highest slot. Callers may reach leases only through the charges.
 func (v *View) withPoolsOf(tenant string) *Ledger {
 	ld := NewLedger()
 	empty := ld.tables
@@ -51,9 +51,12 @@ func (v *View) withPoolsOf(tenant string) *Ledger {
 	ld.pools = empty.pools
 	ld.charges = empty.charges
 	ld.draws = empty.draws
+	ld.bookings = empty.bookings
 	ld.indexExternalPools()
+	slots := map[poolSlot]uint32{}
 	for _, original := range v.pools.Of(tenant) {
 		pool := ld.poolIndex.slots.Take()
+		slots[original] = uint32(pool)
 		p := ld.pools.Edit(ld.gen, pool)
 		*p = *v.t.pools.At(original)
 		ld.indexPool(pool, p)
@@ -72,6 +75,18 @@ func (v *View) withPoolsOf(tenant string) *Ledger {
 	if ld.poolIndex.hasPools(tenant) {
 		ld.countTotals(tenant)
 	}
+	v.t.eachBooking(func(slot bookingSlot, r *BookingRecord) bool {
+		if r.Tenant == tenant {
+			own := *r
+			own.Lines = slices.Clone(r.Lines)
+			for i, l := range r.Lines {
+				own.Lines[i].Pool = slots[l.pool()]
+				own.Lines[i].Payer = slots[l.payer()]
+			}
+			*ld.bookings.Edit(ld.gen, slot) = &own
+		}
+		return true
+	})
 	return ld
 }
 

@@ -40,7 +40,8 @@
 //	vendor     random purchases
 //	history    random users and dates
 //	named      histories of named users, and the checks of their places
-//	warnings   the comparison of the warnings about a file with what it does; replay has its ledgers
+//	warnings   the comparison of the warnings about a file with what it does; replay has its ledgers, and
+//	           warnings_named its named users
 //	site       the ledger under test
 //	report     the description of a failed history
 //	contract   the tests

@@ -23,11 +23,13 @@ type change struct {
 	warnings      []string
 	reserved      string // the feature of which the owner has a reserved seat
 	booked        string // the feature of which a job has a booked seat
+	named         bool   // the licenses have named entries, and the policy has lists of names
 }
 
 var changeCases = []string{
 	"a change", "a feature loses all seats", "a program is ended", "a reservation stops holding", "a booking stops holding",
 	"a stated reduction", "a stated addition", "a stated loss of all seats", "a full renewal", "an omitted feature", "a row that changes later",
+	"a user is locked out", "a row with both kinds of seats",
 }
 
 // playChange plays a purchase history, and then one more file.
@@ -47,7 +49,17 @@ func playChange(r *proptest.Run) {
 		c.checkRenewal(h)
 		return
 	}
+	if c.named = r.OneIn(3); c.named {
+		c.installNamedSeats()
+	}
 	_, c.doc = h.nextSale()
+	if c.named {
+		c.doc.each(func(e *entry) { e.named = e.named && e.share == namedShare && e.overdraft == 0 })
+		c.sellToNamedUsers(c.doc)
+		c.doc.each(func(e *entry) {
+			e.named = e.named && e.kind != "package" && e.price == 0 && e.count != uncounted && e.name != tokenFeature
+		})
+	}
 	if !h.installable(c.doc) {
 		return
 	}
@@ -56,6 +68,12 @@ func playChange(r *proptest.Run) {
 	x := c.doc.signed()
 	view := c.with.Freeze()
 	c.warnings = view.InstallWarnings(&x)
+	for _, f := range view.NamedUserFindings(&x) {
+		if f.Severity == lease.FindingWarning {
+			c.warnings = append(c.warnings, f.Means+": "+f.Now)
+		}
+	}
+	denials := c.denials(c.without)
 	s.logf("the last file is %s\nits warnings are %s", c.doc, strings.Join(c.warnings, "\n    "))
 	rows := view.Changes(&x)
 	c.with.mustApply(lease.InstallLicense{Licence: x, Replace: true})
@@ -63,6 +81,7 @@ func playChange(r *proptest.Run) {
 		s.logf("compared on %s", date)
 		c.checkPrograms(c.with.passTo(date), c.without.passTo(date))
 		c.checkFeatures()
+		c.checkUsers(denials)
 		c.checkStatements(date)
 	}
 	c.checkPromises()
@@ -101,6 +120,9 @@ func (c *change) reserveAndBook() {
 	policy := c.with.Policy(c.doc.tenant)
 	owner := lease.Subject{Type: lease.SubjectUser, Name: "owner"}
 	policy.Rules = append(slices.Clone(policy.Rules), lease.Rule{Kind: lease.RuleReserve, Feature: c.reserved, Vendor: c.doc.vendor, Who: owner, Seats: 1})
+	if c.named {
+		policy.Rules = append(policy.Rules, c.lists()...)
+	}
 	for _, l := range []*replay{c.with, c.without} {
 		l.mustApply(lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion})
 		l.apply(lease.MakeBooking{Tenant: c.doc.tenant, ID: "job", Items: c.item(c.booked), For: lease.MaxBooking})
@@ -169,8 +191,12 @@ var (
 )
 
 // soldOn returns the seats of the products that the warnings call by a name, according to the manual.
-func (c *change) soldOn(docs []*document, date day, name string) (seats int) {
-	for _, l := range sell(docs, date) {
+func (c *change) soldOn(docs []*document, date day, name string) int {
+	return c.seatsOf(sell(docs, date), name)
+}
+
+func (c *change) seatsOf(lines []*line, name string) (seats int) {
+	for _, l := range lines {
 		p := l.key.product
 		own := editionName(p.name, p.edition)
 		if p.suite {
@@ -263,6 +289,9 @@ func (c *change) checkRows(rows []lease.EditionChange) {
 			sold := c.soldOn(side.docs, side.date, name)
 			agrees := side.got.Seats-side.got.Paid == sold || side.got.Uncounted && sold == uncounted
 			proptest.Require(agrees, "%s has %d seats on %s, but its row is %+v", name, sold, side.date, row)
+			named := c.namedOn(side.docs, side.date, name)
+			c.Note("a row with both kinds of seats", named > 0 && named < sold)
+			proptest.Require(side.got.Paid > 0 || side.got.Named == named, "%s has %d named seats on %s, but its row is %+v", name, named, side.date, row)
 		}
 	}
 	for _, l := range slices.Concat(sell(c.site.docs, c.site.today), sell(c.after(), c.site.today)) {
