@@ -67,6 +67,7 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 			p.External = &pb.ExternalPool{Server: "27000@lic1", HighestVersion: "8.0", Stale: stale}
 		}
 	}
+	named := func(p *pb.PoolStatus) { p.Terms = &pb.PoolTerms{NamedUsers: true} }
 	edition := func(name string) func(*pb.PoolStatus) {
 		return func(p *pb.PoolStatus) { p.Terms = &pb.PoolTerms{Variant: name} }
 	}
@@ -97,6 +98,10 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 		{"short-lived, distant and long-expired access tokens",
 			Facts{Tokens: []access.Token{signedIn, joining, token("day", "", -time.Hour, 23*time.Hour), token("far", "", 0, 31*day), token("old", "", -90*day, -8*day)}}, nil},
 
+		{"free named seats do not hide that the floating ones are in use",
+			Facts{Pools: []*pb.PoolStatus{pool("cad", "1", 2, 2), with(pool("cad", "1", 3, 0), named), with(pool("bim", "1", 1, 1), named),
+				pool("pcb", "1", 2, 0), with(pool("pcb", "2", 1, 1), named)}},
+			[]string{"info pool_full t/bim/1|1 of 1 in use", "info pool_full t/cad/1|2 of 2 in use"}},
 		{"shared tables", Facts{Tables: []lease.TableUse{{Name: "notes", Used: 79, Limit: 100}, {Name: "policies", Used: 80, Limit: 100}, {Name: "prices", Used: 9, Limit: 9}}},
 			[]string{"critical table_filling prices|limit of 9 prices", "warning table_filling policies|80 policies"}},
 

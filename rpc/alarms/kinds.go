@@ -30,6 +30,7 @@ const (
 	LicenseEnds        = "licence_ends"
 	LicenseExpired     = "licence_expired"
 	RenewalDue         = "renewal_due"
+	NamesMissing       = "names_missing"
 	PoolFull           = "pool_full"
 	Overdraft          = "overdraft"
 	TableFilling       = "table_filling"
@@ -153,6 +154,8 @@ var Kinds = []Kind{
 	legacy(lease.AlarmMirror, Warning, "flexnet/mirror.md#failures-and-alarms",
 		"fix the cause that the mirror's log or seatkeeper mirror check reports; if the mirror is no longer needed, run seatkeeper mirror remove NAME"),
 	{Name: LicenseExpired, Severity: Critical, Page: licensePage, Delay: faultDelay, Advice: RenewLicenseAdvice},
+	{Name: NamesMissing, Severity: Warning, Page: "administer/policy.md#named-users", Delay: longDelay,
+		Advice: "name the users in an include rule for the feature, under Policy in the dashboard, or with seatkeeper policy apply FILE"},
 	legacy(lease.AlarmOverUse, Critical, fullPage, "wait until the excess seats are released, or revoke their leases"),
 	legacy(lease.AlarmReclaimed, Warning, referencePage,
 		"stop the programs whose leases were revoked; the alarm clears at their next heartbeat, or when their leases would have expired"),

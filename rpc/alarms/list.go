@@ -29,6 +29,8 @@ type Facts struct {
 
 	Pools    []*pb.PoolStatus
 	Products []lease.Product
+	// Places has the named products of today, followed by those of the dates on which licenses start soon.
+	Places []lease.Places
 	// Removable has the IDs of the licenses whose entries have all expired, by the subjects of the alarms that they cause.
 	// It is nil if the licenses are unknown.
 	Removable map[string]string
@@ -58,7 +60,7 @@ func (f *Facts) List() []Alarm {
 		return described(f.Raised[at : at+1]) // a retired node's view of the cluster is outdated
 	}
 	list := ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(), f.fillingTables(),
-		f.expiringCertificates(), f.expiringTokens(), f.expiringSeats(), f.dueRenewals(), f.overdrafts(), f.fullPools()))
+		f.expiringCertificates(), f.expiringTokens(), f.expiringSeats(), f.dueRenewals(), f.missingNames(), f.overdrafts(), f.fullPools()))
 	for _, a := range list {
 		if f.SelectsTenant && a.Tenant != "" && a.Tenant != lease.DefaultTenant {
 			a.Advice += "; in commands, select the tenant with --tenant"

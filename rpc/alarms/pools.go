@@ -127,6 +127,7 @@ func (f *Facts) fullPools() (list []Alarm) {
 
 // full returns the pools that are full. A pool is not full if a higher version has a free seat, because higher versions
 // can serve requests for lower ones. Another edition or vendor can serve them too, unless requests have failed in spite of it.
+// Named seats do not count beside floating ones, because most people cannot use them.
 func (x *feature) full() (pools []*pb.PoolStatus) {
 	editionKey := func(p *pb.PoolStatus) string {
 		if x.wanted() {
@@ -134,13 +135,18 @@ func (x *feature) full() (pools []*pb.PoolStatus) {
 		}
 		return ""
 	}
+	counted := x.pools
+	named := func(p *pb.PoolStatus) bool { return p.Terms.GetNamedUsers() }
+	if slices.ContainsFunc(counted, func(p *pb.PoolStatus) bool { return !named(p) && p.Total > 0 }) {
+		counted = slices.DeleteFunc(slices.Clone(counted), named)
+	}
 	highestFree := map[string]string{}
-	for _, p := range x.pools {
+	for _, p := range counted {
 		if len(x.starved) == 0 && freeSeats(p) > 0 && lease.CompareVersions(versionOf(p), highestFree[editionKey(p)]) >= 0 {
 			highestFree[editionKey(p)] = versionOf(p)
 		}
 	}
-	for _, p := range x.pools {
+	for _, p := range counted {
 		version, free := highestFree[editionKey(p)]
 		used, left := overdraftOf(p)
 		switch {

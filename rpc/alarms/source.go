@@ -102,6 +102,7 @@ type Reading struct {
 	raised    []lease.Alarm
 	products  []lease.Product
 	removable map[string]string
+	places    func() []lease.Places // may be nil
 	// tables is nil if the reader may not know about other tenants.
 	tables     []lease.TableUse
 	logVersion uint32
@@ -117,6 +118,9 @@ func Read(ld *lease.Ledger, scope Scope) Reading {
 		r.Pools = slices.DeleteFunc(r.Pools, func(p lease.PoolStatus) bool { return p.Vendor != scope.Vendor })
 	}
 	r.removable = removableLicenses(ld, r.Pools)
+	if slices.ContainsFunc(r.Pools, func(p lease.PoolStatus) bool { return p.NamedUsers }) {
+		r.places = ld.PlacesUntil(scope.Tenant, lease.DateOf(r.today.Time().Add(Notice)))
+	}
 	if scope.readsState() {
 		r.products = ld.Products(scope.Tenant)
 	}
@@ -145,6 +149,9 @@ func ReadFaults(ld *lease.Ledger, reader *access.Token) Reading {
 func (s Source) Facts(r Reading) *Facts {
 	f := &Facts{Today: r.today.Time(), Now: time.Now(), Raised: r.raised, Pools: encode.Pools(r.Pools), Products: r.products, Removable: r.removable,
 		SelectsTenant: r.scope.wide()}
+	if r.places != nil {
+		f.Places = slices.DeleteFunc(r.places(), func(p lease.Places) bool { return r.scope.Vendor != "" && p.Vendor != r.scope.Vendor })
+	}
 	n := s.Node
 	if n == nil {
 		return f

@@ -67,6 +67,8 @@ type Caller struct {
 	User string
 	// ShowHolders is true if the caller is a client, and the site lets clients see who holds seats.
 	ShowHolders bool
+	// node has the policy by which a client's name is compared with those in a listing.
+	node Node
 }
 
 // CallerKey is the context key of the Caller of an authenticated call.
@@ -134,6 +136,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 			who.Name = "token:" + token.ID
 		}
 		who.Token = token
+		who.node = a.Node
 		who.ShowHolders = who.IsClient() && a.ClientSettings().ShowHolders
 		if err := r.Authorize(token, who.ShowHolders); err != nil {
 			if byNetwork(token) {

@@ -89,7 +89,13 @@ func tokenOf(me *pb.WhoAmIResponse) *access.Token {
 func (c Caller) IsClient() bool { return c.Token != nil && c.Token.Role == access.Client }
 
 // isSelf reports whether a record with the given user is the client's own.
-func (c Caller) isSelf(user string) bool { return user != "" && user == c.Token.User }
+func (c Caller) isSelf(tenant, vendor, user string) bool {
+	same := user == c.Token.User
+	if !same && c.node != nil && c.Token.User != "" {
+		c.node.ReadStale(func(ld *lease.Ledger) { same = ld.SameUser(tenant, vendor, user, c.Token.User) })
+	}
+	return same && user != ""
+}
 
 // redactForClient removes what a client may not know about other users. Even if it may see who holds seats, it does not
 // get the values with which it could pose as the holder.
@@ -97,14 +103,14 @@ func (c Caller) redactForClient(response any) {
 	switch r := response.(type) {
 	case *pb.LeasesResponse:
 		for _, l := range r.Leases {
-			if !c.isSelf(l.User) {
+			if !c.isSelf(l.Tenant, l.Vendor, l.User) {
 				l.SessionId = ""
 				l.FencingToken = 0
 			}
 		}
 	case *pb.QueueListResponse:
 		for _, p := range r.Places {
-			if !c.isSelf(p.User) {
+			if !c.isSelf(p.Tenant, "", p.User) {
 				p.SessionId = ""
 				p.Booking = ""
 				p.Books = ""

@@ -48,7 +48,7 @@ func poolEnds(ends []lease.End) (out []*pb.PoolEnd) {
 // Changes converts the table of what a license changes.
 func Changes(rows []lease.EditionChange) (out []*pb.EditionChange) {
 	seats := func(s lease.EditionSeats) *pb.EditionSeats {
-		return &pb.EditionSeats{Versions: s.Versions, Seats: int32(s.Seats), Uncounted: s.Uncounted, Paid: int32(s.Paid), Ends: poolEnds(s.Ends)}
+		return &pb.EditionSeats{Versions: s.Versions, Seats: int32(s.Seats), Uncounted: s.Uncounted, Paid: int32(s.Paid), Named: int32(s.Named), Ends: poolEnds(s.Ends)}
 	}
 	for _, c := range rows {
 		out = append(out, &pb.EditionChange{

@@ -110,7 +110,23 @@ func (h *accessService) revokeSeveral(ctx context.Context, r *pb.TokenRevokeRequ
 			return nil, err
 		}
 	}
+	if user := r.GetUser(); user != "" {
+		h.noteWhatRemains(tenant, user, answer)
+	}
 	return answer, nil
+}
+
+// noteWhatRemains says what a user keeps after the revocation. Everybody who may revoke tokens may read the policy.
+func (h *accessService) noteWhatRemains(tenant, user string, answer *pb.TokenRevokeResponse) {
+	var policy lease.Policy
+	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { policy = ld.Policy(tenant) })
+	if mentions := policy.Mentions(user); mentions != "" {
+		answer.PolicyNote = new(fmt.Sprintf("The policy still names %s in %s. Remove the name there to free any place or reserved seat.", user, mentions))
+	}
+	if slices.ContainsFunc(answer.Revoked, func(t *pb.AccessToken) bool { return t.Description == access.SignInDescription }) {
+		answer.SignInNote = new(fmt.Sprintf("%s can sign in again until you remove the person at the identity provider. "+
+			"Programs that use a shared connection string keep running, and can still start.", user))
+	}
 }
 
 // revokeListed lists the access tokens once, and revokes those that the request covers. It returns true if one of them

@@ -29,6 +29,7 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	if err != nil {
 		return nil, err
 	}
+	filter.FoldUser = true
 	size, err := decode.PageSize(r.GetPageSize())
 	if err != nil {
 		return nil, err

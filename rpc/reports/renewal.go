@@ -70,7 +70,7 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		answer.From = encode.Date(q.From)
 		answer.To = encode.Date(to)
 		answer.Coverage, answer.Truncated = r.coverage(c, q.To)
-		answer.Notes = renewalNotes(report, rows)
+		answer.Notes = append(report.noteIdleUsers(rows), renewalNotes(report, rows)...)
 		for _, row := range rows {
 			if len(row.tiers) == 0 { // a product has the remarks of the feature that decides its seats
 				row.addRemarks()

@@ -26,6 +26,7 @@ type survey struct {
 	today       lease.Date
 	packages    []lease.PackageCapacity
 	products    []lease.Product
+	places      []lease.Places
 	rules       map[string]plan.Rules // by tenant
 	pricedSince map[featureKey]lease.Date
 
@@ -66,6 +67,7 @@ func (s *Service) newSurvey(tenant string, req surveyRequest) (v *survey, err er
 		for _, c := range licensed {
 			if _, known := v.rules[c.Tenant]; !known {
 				v.rules[c.Tenant] = plan.Rules{Pools: ld.Pools(c.Tenant), Policy: lease.SitePolicy(ld.Policy(c.Tenant))}
+				v.places = append(v.places, ld.PlacesOf(c.Tenant)...)
 			}
 		}
 	})

@@ -26,6 +26,8 @@ type Rules struct {
 	VendorClaim string
 	// HostedDomains, unless empty, lists the Google Workspace domains whose accounts may sign in.
 	HostedDomains []string
+	// LoginDomains lists the domains that are removed from a client's name, so that it equals the login name.
+	LoginDomains []string
 }
 
 // maxName limits the length of a user name. The name and the access token's ID must fit together into a 128-byte field
@@ -170,6 +172,10 @@ func (r *Rules) client(c claims, user string, tenantIsOptional bool) (t access.T
 		return t, fmt.Errorf("%s has no login name: the claim %s must contain exactly one printable name of at most %d bytes; ask an admin to check oidc.name_claim",
 			user, r.NameClaim, maxName)
 	}
+	login, domain, _ := strings.Cut(user, "@")
+	if login != "" && slices.ContainsFunc(r.LoginDomains, func(listed string) bool { return equalDomains(listed, domain) }) {
+		user = login
+	}
 	t = access.Token{Role: access.Client, User: user, Tenant: lease.DefaultTenant}
 	if r.TenantClaim == "" || tenantIsOptional && c.values(r.TenantClaim) == nil {
 		return t, nil
@@ -177,6 +183,9 @@ func (r *Rules) client(c claims, user string, tenantIsOptional bool) (t access.T
 	t.Tenant, err = c.only(r.TenantClaim, "tenant", user)
 	return t, err
 }
+
+// equalDomains ignores only the case of ASCII letters, because a domain with a similar letter has another owner.
+func equalDomains(x, y string) bool { return len(x) == len(y) && strings.EqualFold(x, y) }
 
 // only returns the single value of the claim that names a user's tenant or vendor.
 func (c claims) only(name, what, user string) (string, error) {

@@ -192,6 +192,25 @@ func TestSignInRefusesAccountsOutsideTheAllowedGoogleWorkspaceDomains(t *testing
 	}
 }
 
+func TestOnlyListedDomainsAreRemovedFromTheNamesOfClients(t *testing.T) {
+	listed := Rules{NameClaim: "name", RolesClaim: "role", Viewers: []string{"staff"}, Clients: []string{"engineers"}, LoginDomains: []string{"desk.example"}}
+	for _, c := range []struct{ name, role, want string }{
+		{"ann@desk.example", "engineers", "ann"},
+		{"Ann@DESK.example", "engineers", "Ann"},
+		{"ann", "engineers", "ann"},
+		{"ann@guest.example", "engineers", "ann@guest.example"},
+		{"ann@my.desk.example", "engineers", "ann@my.desk.example"},
+		{"ann@des\u212a.example", "engineers", "ann@des\u212a.example"}, // the Kelvin sign
+		{"ann@guest.example@desk.example", "engineers", "ann@guest.example@desk.example"},
+		{"@desk.example", "engineers", "@desk.example"},
+		{"ann@desk.example", "staff", "ann@desk.example"},
+	} {
+		if token, err := listed.mapClaims(claims{"name": c.name, "role": c.role}); err != nil || token.User != c.want {
+			t.Errorf("%+v: %q, %v", c, token.User, err)
+		}
+	}
+}
+
 func TestSignedInClientAlwaysHasATenant(t *testing.T) {
 	r := newTestSSO(t)
 	r.provider.Vendors = []string{"suppliers"}

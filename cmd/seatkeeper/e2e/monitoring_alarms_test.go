@@ -179,6 +179,9 @@ func alarmCases() map[string]alarmCase {
 				n.apply(lease.SetProducts{Tenant: fmt.Sprint("buyer", i), Changes: changes})
 			}
 		}},
+		alarms.NamesMissing: {words: "until the policy names their users", cause: func(n *troubledNode) {
+			n.install(lease.Entitlement{Feature: "named", Terms: lease.Terms{NamedUsers: true}, Share: lease.ShareRule{By: lease.MaskUser, MaxSessions: 2, Total: 2}}, 0)
+		}},
 		alarms.RenewalDue: {words: "are due for renewal", cause: func(n *troubledNode) {
 			renewal := lease.DateOf(time.Now().Add(11 * day).Truncate(day))
 			n.apply(lease.SetProducts{Tenant: "default", Changes: []lease.ProductChange{{Vendor: "acme", Name: "Studio", Features: []string{"full"}, Renewal: renewal}}})

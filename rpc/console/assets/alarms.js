@@ -15,6 +15,7 @@ const SEVERITIES = { critical: 'Critical', warning: 'Warning', info: 'Info' };
 /** @type {Record<string, string>} the section that has the details of a kind of alarm */
 const SECTIONS = {
   licence_ends: '#licenses', licence_expired: '#licenses', grace: '#licenses', renewal_due: '#renewal', mirror: '#mirrors', booking_unused: '#queue', token_ends: '#tokens',
+  names_missing: '#policy',
 };
 
 /** isProblem is false for an alarm that is only for information. @param {Api.Alarm} a */

@@ -2,12 +2,12 @@
 import { h, button, card, facts, labelled, report } from './dom.js';
 import { byName, number, plural, when } from './format.js';
 import { post } from './api.js';
-import { userColumn } from './pages.js';
+import { urlOf, userColumn } from './pages.js';
 import { grouped, multiTenant } from './pools.js';
 import { Table, actionColumn } from './table.js';
 import { matches } from './filters.js';
 import { reader } from './reader.js';
-import { confirm } from './dialog.js';
+import { confirm, modal } from './dialog.js';
 import { revokeAll } from './takeback.js';
 import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
 /** @import { App } from './app.js' */
@@ -34,16 +34,25 @@ function add(app) {
 /** @param {App} app @param {Colleague} colleague */
 function remove(app, { tenant, user, tokens }) {
   async function run() {
-    const { revoked, remaining } = await post('/v1/tokens/revoke', { tenant, user });
+    const { revoked, remaining, policy_note: named, sign_in_note: signIn } = await post('/v1/tokens/revoke', { tenant, user });
     const others = remaining ? `. ${user} still has ${plural(remaining, 'access token')} that only an admin can revoke` : '';
     const outcome = `Revoked ${plural(revoked.length, 'access token')} of ${user}${others}`;
     dialog.close();
-    revokeAll(app, { tenant, user }, `${outcome}.`).catch((err) => report(`${outcome}. The seats could not be listed: ${app.explain(err)}`));
+    const freeSeats = () => revokeAll(app, { tenant, user }, `${outcome}.`).catch((err) => report(`${outcome}. The seats could not be listed: ${app.explain(err)}`));
+    if (named || signIn) {
+      const remains = modal('remains', `What remains of ${user}`,
+        named && h('p', null, `${named} `, h('a', { href: urlOf('policy', { tenant: multiTenant(app.status, [{ tenant }]) ? tenant : '' }), text: 'Open the policy' })),
+        signIn && h('p', { text: signIn }),
+        h('div', { class: 'buttons' }, button('Continue', () => remains.close())));
+      remains.addEventListener('close', freeSeats);
+    } else {
+      freeSeats();
+    }
     return outcome;
   }
   const dialog = confirm(app, { id: 'remove', title: `Remove ${user}?`, yes: 'Remove', danger: true, run },
     facts({ Tenant: multiTenant(app.status, [{ tenant }]) && tenant, 'Access tokens': tokens.map((t) => `${t.id} (${t.role})`).join(', ') }),
-    h('p', { text: 'These access tokens are revoked, and the user’s programs lose their seats. This cannot be undone. If the user holds seats, you can free them at once in the next step.' }));
+    h('p', { text: 'These access tokens are revoked, and the programs that use them lose their seats. This cannot be undone. If the user holds seats, you can free them at once in the next step.' }));
 }
 
 /** expiryOf returns when a colleague's last access token expires. @param {Colleague} c */

@@ -18,9 +18,12 @@ async function encode(file) {
 /** terms describes the seats of an edition, with their versions and last days. @param {Api.EditionSeats | null} [edition] */
 function terms(edition) {
   if (!edition?.seats) return 'no seats';
-  const { seats, uncounted, versions, paid, ends } = edition;
+  const { seats, uncounted, versions, paid, named, ends } = edition;
+  const floating = uncounted ? 'uncounted' : number(seats - named);
+  const kinds = `${named < seats ? `${floating} floating and ` : ''}${plural(named, 'named seat')}`;
+  const all = uncounted ? 'uncounted' : plural(seats, 'seat');
   return [
-    uncounted ? 'uncounted' : plural(seats, 'seat'),
+    named ? kinds : all,
     `version ${versions.join(' and ')}`,
     paid && `${number(paid)} shared with other features`,
     ...ends.map((e) => (e.seats < seats && !uncounted ? `${number(e.seats)} until ` : 'until ') + lastDay(e.at, e.tz)),
@@ -28,8 +31,11 @@ function terms(edition) {
   ].filter(Boolean).join(', ');
 }
 
+/** @param {Api.EditionSeats | null | undefined} s */
+const floatingOf = (s) => (s?.seats ?? 0) - (s?.uncounted ? 0 : s?.named ?? 0);
+
 /** @param {Api.EditionChange} c */
-const loses = (c) => (c.after?.seats ?? 0) < (c.before?.seats ?? 0);
+const loses = (c) => (c.after?.seats ?? 0) < (c.before?.seats ?? 0) || floatingOf(c.after) < floatingOf(c.before);
 
 /** @param {App} app @param {string} file in base64 */
 async function review(app, file) {

@@ -13,6 +13,8 @@ const SEVERITIES = ['error', 'warning', 'ok'];
 const EXAMPLE = `
 # groups:
 #   - {name: designers, members: [ann, bob]}
+# include:
+#   - {feature: cad, group: designers}
 # reserve:
 #   - {feature: cad, group: designers, seats: 2}
 # max:

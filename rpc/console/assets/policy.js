@@ -42,7 +42,8 @@ export function policy(app) {
     groupCard.hidden = !p.groups.length;
     setText(whose, joined(multiTenant(app.status, [p]) && `tenant ${app.oneTenant}`, Number(p.version) && `version ${p.version}`));
     return [
-      !p.rules.length && 'No rules are defined, so all users can check out all features.',
+      !p.rules.length && 'No rules are defined, so all users can check out all floating seats.',
+      app.alarms.some((a) => a.kind === 'names_missing' && a.tenant === app.oneTenant) && 'Some named seats have no users yet. Edit the policy to name them.',
       Math.max(p.rules.length, p.groups.length) > SHOWN && `Showing the first ${SHOWN}. To see all, run: seatkeeper policy show.`,
       multiTenant(app.status, [p]) && 'Each tenant has its own policy. Select another tenant in the header.',
     ].filter(Boolean).join(' ');

@@ -84,7 +84,7 @@ export function user(app, params) {
   }));
   const ended = endedLeases(app, filter, () => Boolean(which.value));
   const held = holders(app, subject, () => true);
-  const waiting = waiters(app, tenant, (place) => place.user === name);
+  const waiting = waiters(app, tenant, (place) => app.onlyOwn || place.user === name);
   const used = sums(app, { filter, grouping: () => 'feature', period: days.params, most: 100, brief: true });
   const toDenials = h('a', { text: 'All denials' });
 

@@ -31,6 +31,7 @@ type OIDC struct {
 	AllTenants    []string `yaml:"all_tenants"`
 	VendorClaim   string   `yaml:"vendor_claim"`
 	HostedDomains []string `yaml:"hosted_domains"`
+	LoginDomains  []string `yaml:"login_domains"`
 }
 
 // maxSignIn is the maximum of oidc.valid_for. The maximum limits how long a user keeps a role after the identity
@@ -67,10 +68,17 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 	if o.VendorClaim != "" && len(o.Vendors) == 0 {
 		bad("oidc.vendor_claim", "needs oidc.vendors, because it applies only to users with the role vendor")
 	}
-	for _, domain := range o.HostedDomains {
-		if !strings.Contains(domain, ".") || strings.ContainsAny(domain, "@*/: ") {
-			bad("oidc.hosted_domains", "%q is not a domain name such as example.com", domain)
+	checkDomains := func(key string, domains []string) {
+		for _, domain := range domains {
+			if !strings.Contains(domain, ".") || strings.ContainsAny(domain, "@*/: ") {
+				bad(key, "%q is not a domain name such as example.com", domain)
+			}
 		}
+	}
+	checkDomains("oidc.hosted_domains", o.HostedDomains)
+	checkDomains("oidc.login_domains", o.LoginDomains)
+	if len(o.LoginDomains) > 0 && len(o.Clients) == 0 {
+		bad("oidc.login_domains", "needs oidc.clients, because it applies only to users with the role client")
 	}
 }
 
@@ -79,7 +87,7 @@ func (o *OIDC) Settings() (signin.Config, error) {
 	cfg := signin.Config{Issuer: o.Issuer, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, Rules: signin.Rules{
 		NameClaim: o.NameClaim, RolesClaim: o.RolesClaim, TenantClaim: o.TenantClaim, AllTenants: o.AllTenants,
 		Admins: o.Admins, Operators: o.Operators, Managers: o.Managers, Viewers: o.Viewers, Vendors: o.Vendors, Clients: o.Clients,
-		VendorClaim: o.VendorClaim, HostedDomains: o.HostedDomains,
+		VendorClaim: o.VendorClaim, HostedDomains: o.HostedDomains, LoginDomains: o.LoginDomains,
 	}}
 	cfg.ValidFor, _ = timetext.ParseDuration(o.ValidFor)
 	if o.CA == "" {

@@ -45,6 +45,7 @@ var alarmChecks = map[string]string{
 	alarms.LicenseEnds:        "licence",
 	alarms.LicenseExpired:     "licence",
 	alarms.RenewalDue:         "licence",
+	alarms.NamesMissing:       "licence",
 	lease.AlarmGrace:          "licence",
 	alarms.PoolFull:           "pool",
 	alarms.Overdraft:          "pool",

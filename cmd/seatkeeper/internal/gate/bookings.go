@@ -110,7 +110,7 @@ func (g *gate) extend(ctx context.Context, w *workload, b *pb.Booking) (exists b
 // The shrink method returns the seats that the remaining pods of a Job do not need. A cluster that is being upgraded
 // refuses that, so the Job keeps its seats until a later attempt succeeds.
 func (g *gate) shrink(ctx context.Context, w *workload, b *pb.Booking) (*pb.Booking, error) {
-	items, invalid := w.items()
+	items, invalid := g.items(w)
 	if w.job == nil || invalid != nil || w.size >= w.capacity(b) || time.Now().Before(w.nextShrink) {
 		return b, nil
 	}

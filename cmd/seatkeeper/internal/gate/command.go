@@ -18,7 +18,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
 	"github.com/seatkeeper/seatkeeper/lease"
-	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
@@ -134,7 +133,7 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 	defer stop()
 	log := cli.Logger(a)
 	o.tenant = cmp.Or(conn.Client.Tenant(), lease.DefaultTenant)
-	c := newController(o.settings, kube, pb.NewQueueClient(cluster), cluster.checkRole, log)
+	c := newController(o.settings, kube, cluster, cluster.checkRole, log)
 	if o.listen != "" {
 		listener, err := net.Listen("tcp", o.listen)
 		if err != nil {

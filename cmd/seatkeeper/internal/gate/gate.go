@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -39,17 +41,18 @@ type controller struct {
 	settings
 	kube      *kubernetes
 	queue     pb.QueueClient
+	cluster   pb.ClusterClient
 	checkRole func(context.Context) error // fails if the gate may not book seats
 	log       *slog.Logger
 	monitor   *monitor
 }
 
-func newController(s settings, kube *kubernetes, queue pb.QueueClient, checkRole func(context.Context) error, log *slog.Logger) *controller {
+func newController(s settings, kube *kubernetes, conn grpc.ClientConnInterface, checkRole func(context.Context) error, log *slog.Logger) *controller {
 	s.namespaces = slices.Compact(slices.Sorted(slices.Values(s.namespaces)))
 	if len(s.namespaces) == 0 {
 		s.namespaces = []string{""}
 	}
-	return &controller{s, kube, queue, checkRole, log, newMonitor(s.namespaces)}
+	return &controller{s, kube, pb.NewQueueClient(conn), pb.NewClusterClient(conn), checkRole, log, newMonitor(s.namespaces)}
 }
 
 // The run method manages pods until ctx is canceled. Bookings remain valid after the controller stops.
@@ -91,7 +94,9 @@ type gate struct {
 	// the IDs that it would give them, which are the keys.
 	inherited map[string]bookingRef
 
-	seatsRead     time.Time // when a pass last read the bookings
+	seatsRead     time.Time        // when a pass last read the bookings
+	pools         []*pb.PoolStatus // nil unless some have named seats
+	poolsRead     time.Time
 	hadJobs       bool      // the gate has been allowed to watch Jobs
 	jobsDenied    time.Time // since when it has not been allowed to
 	priorities    map[string]int

@@ -20,6 +20,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/rpctest"
 )
@@ -123,6 +124,21 @@ func (m *crashingConn) RoundTrip(r *http.Request) (*http.Response, error) {
 	return m.transport.RoundTrip(r)
 }
 
+// statusConn responds to status requests with the ledger's pools, because the test cluster has no real nodes.
+type statusConn struct {
+	grpc.ClientConnInterface
+	w *world
+}
+
+func (c statusConn) Invoke(ctx context.Context, method string, args, reply any, options ...grpc.CallOption) error {
+	status, isStatus := reply.(*pb.StatusResponse)
+	if !isStatus {
+		return c.ClientConnInterface.Invoke(ctx, method, args, reply, options...)
+	}
+	c.w.Read(func(ld *lease.Ledger) { status.Pools = encode.Pools(ld.Pools(args.(*pb.StatusRequest).Tenant)) })
+	return nil
+}
+
 // neverKilled, passed as the number of calls after which a gate controller is killed, lets the controller run until the test
 // ends.
 const neverKilled = 0
@@ -141,7 +157,7 @@ func (w *world) start(calls int) (life context.Context, left *atomic.Int64) {
 func (w *world) run(ctx context.Context, kube http.RoundTripper, cluster grpc.ClientConnInterface) {
 	settings := w.settings
 	settings.name, settings.tenant = cmp.Or(settings.name, "prod"), cmp.Or(settings.tenant, lease.DefaultTenant)
-	c := newController(settings, &kubernetes{http: &http.Client{Transport: kube}, server: w.URL}, pb.NewQueueClient(cluster),
+	c := newController(settings, &kubernetes{http: &http.Client{Transport: kube}, server: w.URL}, statusConn{cluster, w},
 		func(context.Context) error { return nil }, // the cluster has no authentication
 		slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})))
 	w.monitor = c.monitor

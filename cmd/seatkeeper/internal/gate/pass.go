@@ -61,6 +61,11 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 		}
 		g.seatsRead = time.Now()
 	}
+	if g.pools != nil && time.Since(g.poolsRead) >= requestInterval {
+		if err := g.readPools(ctx); err != nil {
+			return false, err
+		}
+	}
 	all := g.workloads(ctx, p.seats)
 	for id := range g.progress {
 		if all[id] != nil {
@@ -80,9 +85,11 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 	}
 	sorted := slices.SortedFunc(maps.Values(all), compareWorkloads)
 	begun := time.Now()
-	waiting := 0
+	waiting, booked := 0, 0
 	for _, w := range sorted {
-		if p.seats.bookings[w.id] == nil {
+		if p.seats.bookings[w.id] != nil {
+			booked++
+		} else if !g.needsNoBooking(w) {
 			waiting++
 			if time.Since(begun) > passBudget {
 				more = true
@@ -94,7 +101,7 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 		}
 	}
 	g.monitor.waiting.WithLabelValues(g.scope).Set(float64(waiting))
-	g.monitor.bookings.WithLabelValues(g.scope).Set(float64(len(sorted) - waiting))
+	g.monitor.bookings.WithLabelValues(g.scope).Set(float64(booked))
 	begun = time.Now()
 	for _, w := range sorted {
 		if g.explain(ctx, w) && time.Since(begun) > eventBudget {
@@ -121,6 +128,11 @@ func (p *pass) advance(ctx context.Context, w *workload) error {
 	switch {
 	case w.awaitsResume() && w.job.admission() == admitPods:
 		return p.admit(ctx, w, 0)
+	case b == nil && p.needsNoBooking(w):
+		if !w.rejected {
+			w.reason = event{}
+		}
+		return p.admit(ctx, w, w.size)
 	case b == nil, len(w.admitted) == 0 && (w.job == nil || w.awaitsResume()): // the request may have changed since it was granted
 		return p.wait(ctx, w, b != nil)
 	}
@@ -158,7 +170,7 @@ func (p *pass) rest(ctx context.Context, w *workload, b *pb.Booking) (err error)
 
 // The wait method decides whether a workload belongs in the wait queue, and sends its request if one is due.
 func (p *pass) wait(ctx context.Context, w *workload, granted bool) (err error) {
-	items, _ := w.items() // p.request reports an invalid annotation
+	items, _ := p.items(w) // p.request reports an invalid annotation
 	identity := p.identity(w)
 	kind := fmt.Sprintf("%q %q", identity.User, identity.Project)
 	for _, it := range items {
@@ -226,22 +238,25 @@ func (p *pass) request(ctx context.Context, w *workload) error {
 	w.rejected, w.nextRequest = false, time.Now().Add(requestInterval)
 	ticket := p.seats.entries[w.id]
 	delete(p.seats.entries, w.id)
-	items, invalid := w.items()
+	items, invalid := p.items(w)
 	if invalid != nil {
 		return errors.Join(p.cancel(ctx, w.id, false), p.refuse(ctx, w, invalid))
 	}
 	err := p.hold(ctx, w, items, lease.MaxBookingWait)
-	if client.ReasonOf(err) == lease.Invalid { // the request may have changed while the workload was queued
+	if client.ReasonOf(err) == lease.Invalid { // the request may have changed while the workload was queued, or include named seats
 		ticket = 0
 		err = p.cancel(ctx, w.id, false)
-		if err == nil {
+		if err == nil && time.Since(p.poolsRead) >= pollInterval {
+			err = p.readPools(ctx)
+		}
+		if items, _ = p.items(w); err == nil && len(items) > 0 {
 			err = p.hold(ctx, w, items, lease.MaxBookingWait)
 		}
 	}
 	refusal, _ := errors.AsType[*client.Error](err)
 	switch {
 	case err == nil:
-		if !w.announced {
+		if !w.announced && len(items) > 0 {
 			p.log.Info("seats booked", w.subject.logAttr(), "seats", w.seats())
 		}
 		w.reason, w.announced = event{}, true

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -65,8 +66,8 @@ func (w *workload) wantsSeats() bool {
 	return len(w.admitted) > 0 || w.awaitsResume() || len(w.ready) > 0 && len(w.blocked) == 0
 }
 
-// The items method returns the seats of all of the workload's pods.
-func (w *workload) items() ([]*pb.Item, error) {
+// The items method returns the seats to book for all of a workload's pods.
+func (g *gate) items(w *workload) ([]*pb.Item, error) {
 	if w.job != nil && !slices.Contains([]string{"", admitJob, admitPods}, w.job.admission()) {
 		return nil, fmt.Errorf("annotation %s: invalid value %.60q: use %s or %s", admitKey, w.job.admission(), admitJob, admitPods)
 	}
@@ -74,16 +75,18 @@ func (w *workload) items() ([]*pb.Item, error) {
 	for _, it := range items {
 		it.Count = int32(min(int64(it.Count)*int64(w.size), lease.MaxCount))
 	}
-	return items, err
+	return seatrequest.Bookable(g.pools, items), err
 }
 
 // The capacity method returns how many of the workload's pods a booking has seats for.
 func (w *workload) capacity(b *pb.Booking) int {
 	items, _ := parseSeats(w.template.Metadata.Annotations[seatsKey]) // an invalid annotation has no items
-	if len(items) == 0 || len(items) != len(b.Items) {
-		return 0
+	for _, it := range items {                                        // the booking lacks the features that had only named seats
+		if booked := b.Items[0]; it.Feature == booked.Feature && it.Accept.GetVariant() == booked.Accept.GetVariant() {
+			return int(booked.Count / it.Count)
+		}
 	}
-	return int(b.Items[0].Count / items[0].Count)
+	return 0
 }
 
 func (g *gate) identity(w *workload) *pb.JobIdentity {

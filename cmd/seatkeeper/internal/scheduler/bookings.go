@@ -80,11 +80,10 @@ func (s *site) prolog(ctx context.Context, sch scheduler, args []string) *refusa
 				return &refusal{err: fmt.Errorf("%s: the job requests more than %d seats of %s", lease.TooManyRequested, lease.MaxCount, feature), never: true}
 			}
 		}
-		_, err := seatrequest.HoldBooking(ctx, s.app, c, &pb.BookingHoldRequest{
+		return refusalOf(s.book(ctx, c, &pb.BookingHoldRequest{
 			Id: s.prefix + sch.booking(args), Items: s.resources.items(d), User: j.user,
 			Job: identity(j.owner, j.host.name, ip), Label: printable(j.label, maxLabel),
-		}, s.span, wait)
-		return refusalOf(err)
+		}, wait))
 	})
 	if r != nil && lookupErr != nil && cli.ReasonOf(r.err) == string(lease.NotIncluded) { // a rule may include the host
 		r = &refusal{err: fmt.Errorf("%w, but the lookup of the job's host failed: %w", r.err, lookupErr), byPolicy: true}
@@ -96,6 +95,28 @@ func (s *site) prolog(ctx context.Context, sch scheduler, args []string) *refusa
 		}
 	}
 	return r
+}
+
+// book books the seats of a job. It leaves out the features that have only seats for named users, which the cluster refuses.
+func (s *site) book(ctx context.Context, c *cli.Conn, req *pb.BookingHoldRequest, wait time.Duration) error {
+	_, refusal := seatrequest.HoldBooking(ctx, s.app, c, req, s.span, wait)
+	if client.ReasonOf(refusal) != lease.Invalid {
+		return refusal
+	}
+	pools, err := seatrequest.Pools(ctx, s.app, c)
+	if err != nil {
+		return err
+	}
+	items := seatrequest.Bookable(pools, req.Items)
+	switch len(items) {
+	case 0:
+		return nil
+	case len(req.Items):
+		return refusal
+	}
+	req.Items = items
+	_, err = seatrequest.HoldBooking(ctx, s.app, c, req, s.span, wait)
+	return err
 }
 
 // firstAvailable books the first alternative that has free seats. If none has, it waits for the first one that can get
@@ -186,9 +207,14 @@ func (s *site) bookings(ctx context.Context, c *cli.Conn) ([]*pb.Booking, error)
 // are reserved for one of the given jobs. Caps and exclusions do not lower the result. A job that they affect must reach
 // the prolog, which tells its owner the reason.
 func (s *site) free(ctx context.Context, c *cli.Conn, feature string, jobs []*pb.JobIdentity) (int64, error) {
-	unreserved, err := seatrequest.FreeSeats(ctx, s.app, c, s.resources.item(feature, 1))
+	pools, err := seatrequest.Pools(ctx, s.app, c)
 	if err != nil {
 		return 0, err
+	}
+	item := s.resources.item(feature, 1)
+	unreserved, err := seatrequest.FreeSeats(pools, item)
+	if err != nil || seatrequest.OnlyPlaces(pools, item) > 0 {
+		return unreserved, err
 	}
 	bookable, err := s.bookable(ctx, c, feature, jobs)
 	if client.ReasonOf(err) != client.NotUpgraded {

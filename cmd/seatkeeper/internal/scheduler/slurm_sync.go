@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -36,6 +37,10 @@ func (s slurm) sync(ctx context.Context, c *cli.Conn) (map[string]int64, error) 
 	if err != nil {
 		return nil, err
 	}
+	pools, err := seatrequest.Pools(ctx, s.app, c)
+	if err != nil {
+		return nil, err
+	}
 	own := s.resources.bookedSeats(bookings, s.prefix+slurmBookingPrefix(cluster))
 	free := map[string]int64{}
 	var failures []error
@@ -46,8 +51,10 @@ func (s slurm) sync(ctx context.Context, c *cli.Conn) (map[string]int64, error) 
 			continue
 		}
 		free[feature], err = s.free(ctx, c, feature, placements(ownersOf(jobs, feature), hosts))
-		// Add back the seats of Slurm's own jobs, because Slurm subtracts those itself.
-		failures = append(failures, err, s.offer(ctx, feature, licenses, own[feature]+free[feature]))
+		// Add back the seats of Slurm's own jobs, because Slurm subtracts those itself. Named seats have no booking that
+		// says which of them those jobs hold.
+		offered := max(own[feature]+free[feature], seatrequest.OnlyPlaces(pools, s.resources.item(feature, 1)))
+		failures = append(failures, err, s.offer(ctx, feature, licenses, offered))
 	}
 	return free, errors.Join(append(failures, s.postponeBlocked(ctx, c, jobs, hosts, free))...)
 }

@@ -2,6 +2,7 @@ package seatrequest
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -12,36 +13,56 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// FreeSeats returns the most unreserved seats of a feature that one request could get now.
-func FreeSeats(ctx context.Context, a *cli.App, c *cli.Conn, it *pb.Item) (int64, error) {
+// Pools returns the pools of the caller's tenant.
+func Pools(ctx context.Context, a *cli.App, c *cli.Conn) ([]*pb.PoolStatus, error) {
 	tenant, err := cli.OwnTenant(ctx, a, c)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: tenant})
-	if err != nil {
-		return 0, cli.APIError(err)
+	return status.GetPools(), cli.APIError(err)
+}
+
+// OnlyPlaces returns the seats of an item if all of its valid pools are for named users, and otherwise 0.
+func OnlyPlaces(pools []*pb.PoolStatus, it *pb.Item) (places int64) {
+	for _, p := range pools {
+		if p.Total == 0 || !accepts(it, p) {
+			continue
+		}
+		if !p.Terms.GetNamedUsers() {
+			return 0
+		}
+		places += int64(p.Total)
 	}
-	return freeSeats(status.Pools, it)
+	return places
+}
+
+// Bookable leaves out the items that have only seats for named users. A job's programs check those out without a booking.
+func Bookable(pools []*pb.PoolStatus, items []*pb.Item) []*pb.Item {
+	return slices.DeleteFunc(slices.Clone(items), func(it *pb.Item) bool { return OnlyPlaces(pools, it) > 0 })
 }
 
 // accepts reports whether an item accepts the seats of a pool.
 func accepts(it *pb.Item, p *pb.PoolStatus) bool {
+	if p.Feature != it.Feature || p.GetTerms().GetSuite() {
+		return false
+	}
+	version := view.PoolVersion(p)
+	if known := p.External == nil || version != ""; known && lease.CompareVersions(version, it.Version) < 0 {
+		return false
+	}
 	a, _ := decode.Accept(it.Accept) // already validated
 	return a.Matches(p.Vendor, p.GetTerms().GetVariant()) && a.Allows(p.Vendor, lease.Provenance{Keys: strings.Join(p.GetTerms().GetSignedBy(), " ")})
 }
 
-// freeSeats returns the largest number of seats of a feature that one checkout could get. Pools are not added up,
+// FreeSeats returns the largest number of unreserved seats of a feature that one checkout could get. Pools are not added up,
 // because a request is served from one pool. Any license tokens or suite seats that the request needs also come from a
-// single pool.
-func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
+// single pool. Named seats do not count beside floating ones, because most users cannot get them.
+func FreeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 	err = cli.Refusal(lease.NoFeature, "no license includes the feature "+view.ItemsText([]*pb.Item{it}), true)
+	onlyNamed := OnlyPlaces(pools, it) > 0
 	for _, p := range pools {
-		if p.Feature != it.Feature || p.GetTerms().GetSuite() || !accepts(it, p) {
-			continue
-		}
-		version := view.PoolVersion(p)
-		if known := p.External == nil || version != ""; known && lease.CompareVersions(version, it.Version) < 0 {
+		if !accepts(it, p) || p.Terms.GetNamedUsers() && p.Total > 0 && !onlyNamed {
 			continue
 		}
 		if p.Free == nil {

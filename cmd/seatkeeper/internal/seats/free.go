@@ -51,7 +51,11 @@ job, and respects the policy's caps and exclusions.`,
 					_, err = fmt.Fprintln(a.Stdout, response.Free)
 					return err
 				}
-				free, err := seatrequest.FreeSeats(cmd.Context(), a, c, items[0])
+				pools, err := seatrequest.Pools(cmd.Context(), a, c)
+				if err != nil {
+					return err
+				}
+				free, err := seatrequest.FreeSeats(pools, items[0])
 				if err != nil {
 					return err
 				}

@@ -39,6 +39,15 @@ func editionSeatsText(s *pb.EditionSeats) string {
 	if s.Uncounted {
 		seats = "uncounted"
 	}
+	switch {
+	case s.Named == 0:
+	case s.Uncounted:
+		seats = fmt.Sprintf("uncounted floating and %s", cli.Plural(s.Named, "named seat"))
+	case s.Named < s.Seats:
+		seats = fmt.Sprintf("%d floating and %s", s.Seats-s.Named, cli.Plural(s.Named, "named seat"))
+	default:
+		seats = cli.Plural(s.Named, "named seat")
+	}
 	parts := []string{seats, "version " + strings.Join(s.Versions, " and ")}
 	if s.Paid > 0 {
 		parts = append(parts, fmt.Sprintf("%d shared with other features", s.Paid))

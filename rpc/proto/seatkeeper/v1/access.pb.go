@@ -738,7 +738,11 @@ type TokenRevokeResponse struct {
 	// With `user` or `all`, the tokens that were revoked.
 	Revoked []*AccessToken `protobuf:"bytes,1,rep,name=revoked,proto3" json:"revoked,omitempty"`
 	// With `user` or `all`, the number of valid tokens that remain because only an admin can revoke them.
-	Remaining     uint32 `protobuf:"varint,2,opt,name=remaining,proto3" json:"remaining,omitempty"`
+	Remaining uint32 `protobuf:"varint,2,opt,name=remaining,proto3" json:"remaining,omitempty"`
+	// With `user`, a sentence about the groups and rules of the policy that still name the user, if there are any.
+	PolicyNote *string `protobuf:"bytes,3,opt,name=policy_note,json=policyNote,proto3,oneof" json:"policy_note,omitempty"`
+	// With `user`, a sentence about what the revocation does not end, if the user had signed in by single sign-on.
+	SignInNote    *string `protobuf:"bytes,4,opt,name=sign_in_note,json=signInNote,proto3,oneof" json:"sign_in_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -785,6 +789,20 @@ func (x *TokenRevokeResponse) GetRemaining() uint32 {
 		return x.Remaining
 	}
 	return 0
+}
+
+func (x *TokenRevokeResponse) GetPolicyNote() string {
+	if x != nil && x.PolicyNote != nil {
+		return *x.PolicyNote
+	}
+	return ""
+}
+
+func (x *TokenRevokeResponse) GetSignInNote() string {
+	if x != nil && x.SignInNote != nil {
+		return *x.SignInNote
+	}
+	return ""
 }
 
 // WhoAmIRequest is the request for `Access.WhoAmI`.
@@ -1377,10 +1395,16 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x10\n" +
-	"\x03all\x18\x04 \x01(\bR\x03all\"i\n" +
+	"\x03all\x18\x04 \x01(\bR\x03all\"\xd7\x01\n" +
 	"\x13TokenRevokeResponse\x124\n" +
 	"\arevoked\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\arevoked\x12\x1c\n" +
-	"\tremaining\x18\x02 \x01(\rR\tremaining\"\x0f\n" +
+	"\tremaining\x18\x02 \x01(\rR\tremaining\x12$\n" +
+	"\vpolicy_note\x18\x03 \x01(\tH\x00R\n" +
+	"policyNote\x88\x01\x01\x12%\n" +
+	"\fsign_in_note\x18\x04 \x01(\tH\x01R\n" +
+	"signInNote\x88\x01\x01B\x0e\n" +
+	"\f_policy_noteB\x0f\n" +
+	"\r_sign_in_note\"\x0f\n" +
 	"\rWhoAmIRequest\"\x90\x02\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -1493,6 +1517,7 @@ func file_seatkeeper_v1_access_proto_init() {
 	if File_seatkeeper_v1_access_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_access_proto_msgTypes[9].OneofWrappers = []any{}
 	file_seatkeeper_v1_access_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -3601,7 +3601,9 @@ type EditionSeats struct {
 	// How many of the seats cost suite seats or license tokens, which other features can also use.
 	Paid int32 `protobuf:"varint,4,opt,name=paid,proto3" json:"paid,omitempty"`
 	// When the seats expire, earliest first. The remaining seats are permanent.
-	Ends          []*PoolEnd `protobuf:"bytes,5,rep,name=ends,proto3" json:"ends,omitempty"`
+	Ends []*PoolEnd `protobuf:"bytes,5,rep,name=ends,proto3" json:"ends,omitempty"`
+	// How many of the seats are for named users.
+	Named         int32 `protobuf:"varint,6,opt,name=named,proto3" json:"named,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3669,6 +3671,13 @@ func (x *EditionSeats) GetEnds() []*PoolEnd {
 		return x.Ends
 	}
 	return nil
+}
+
+func (x *EditionSeats) GetNamed() int32 {
+	if x != nil {
+		return x.Named
+	}
+	return 0
 }
 
 // License describes a signed license file.
@@ -4861,13 +4870,14 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02tz\x18\a \x01(\tR\x02tz\x12\x15\n" +
 	"\x06in_use\x18\b \x01(\x05R\x05inUse\x12\x18\n" +
-	"\aomitted\x18\t \x01(\bR\aomitted\"\x9e\x01\n" +
+	"\aomitted\x18\t \x01(\bR\aomitted\"\xb4\x01\n" +
 	"\fEditionSeats\x12\x1a\n" +
 	"\bversions\x18\x01 \x03(\tR\bversions\x12\x14\n" +
 	"\x05seats\x18\x02 \x01(\x05R\x05seats\x12\x1c\n" +
 	"\tuncounted\x18\x03 \x01(\bR\tuncounted\x12\x12\n" +
 	"\x04paid\x18\x04 \x01(\x05R\x04paid\x12*\n" +
-	"\x04ends\x18\x05 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04ends\"\xb3\x02\n" +
+	"\x04ends\x18\x05 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04ends\x12\x14\n" +
+	"\x05named\x18\x06 \x01(\x05R\x05named\"\xb3\x02\n" +
 	"\aLicense\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +

@@ -2724,6 +2724,8 @@ type RenewalPool struct {
 	// The further seats of this pool that packages provide, if the pool also has other seats or is in several packages.
 	// `seats` and the recommendation leave them out.
 	PackagedSeats int32 `protobuf:"varint,34,opt,name=packaged_seats,json=packagedSeats,proto3" json:"packaged_seats,omitempty"`
+	// The users who have a named place and no checkout in the time range, up to 1,000.
+	IdleUsers     []string `protobuf:"bytes,35,rep,name=idle_users,json=idleUsers,proto3" json:"idle_users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2994,6 +2996,13 @@ func (x *RenewalPool) GetPackagedSeats() int32 {
 		return x.PackagedSeats
 	}
 	return 0
+}
+
+func (x *RenewalPool) GetIdleUsers() []string {
+	if x != nil {
+		return x.IdleUsers
+	}
+	return nil
 }
 
 // RenewalCost is the part of one month's license cost that falls to one group, project or user. Each feature's cost is
@@ -3431,7 +3440,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06server\x18\b \x01(\tR\x06server\x12#\n" +
 	"\rexclude_users\x18\t \x03(\tR\fexcludeUsers\x12'\n" +
 	"\x0fexclude_periods\x18\n" +
-	" \x03(\tR\x0eexcludePeriods\"\xa9\t\n" +
+	" \x03(\tR\x0eexcludePeriods\"\xc8\t\n" +
 	"\vRenewalPool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3470,7 +3479,9 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x11no_recommendation\x18\x1f \x01(\tR\x10noRecommendation\x12\x1a\n" +
 	"\bwarnings\x18  \x03(\tR\bwarnings\x12\x1a\n" +
 	"\bfeatures\x18! \x03(\tR\bfeatures\x12%\n" +
-	"\x0epackaged_seats\x18\" \x01(\x05R\rpackagedSeatsB\x14\n" +
+	"\x0epackaged_seats\x18\" \x01(\x05R\rpackagedSeats\x12\x1d\n" +
+	"\n" +
+	"idle_users\x18# \x03(\tR\tidleUsersB\x14\n" +
 	"\x12_hours_at_capacityB\x0e\n" +
 	"\f_recommendedB\b\n" +
 	"\x06_priceB\x0e\n" +

@@ -24,8 +24,8 @@ func tokenRevokeCommand(a *cli.App) *cobra.Command {
 		Long: `Revokes the access token with an ID from "token list".
 
 With --user, it revokes all tokens with which that user can act in the tenant.
-It then says whether the user still holds seats, or has tokens that only an
-admin can revoke.
+It then says whether the user still holds seats, is still named in the policy,
+or has tokens that only an admin can revoke.
 
 With --all, it revokes all tokens that are scoped to the tenant in --tenant.`,
 		Example: `  seatkeeper token revoke 5f2c81d09ab34e67
@@ -113,6 +113,7 @@ func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, user string) error
 	}
 	name := cli.Printable(user)
 	if len(answer.Revoked) == 0 && answer.Remaining == 0 {
+		printNotes(a, answer)
 		return cli.Exitf(cli.ExitError1, "%s has no access token for tenant %s: run `seatkeeper token list` to see the users, and revoke a shared token by its ID", name, tenant)
 	}
 	fmt.Fprintf(a.Stderr, "revoked %s of %s\n", cli.Plural(len(answer.Revoked), "access token"), name)
@@ -125,5 +126,14 @@ func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, user string) error
 		fmt.Fprintf(a.Stderr, "%s still holds %s; to free the seats now, run `seatkeeper kill --user NAME` for the same tenant\n",
 			name, cli.Plural(len(held.Killed), "lease"))
 	}
+	printNotes(a, answer)
 	return a.PrintIfStructured(answer)
+}
+
+func printNotes(a *cli.App, answer *pb.TokenRevokeResponse) {
+	for _, note := range []*string{answer.PolicyNote, answer.SignInNote} {
+		if note != nil {
+			fmt.Fprintln(a.Stderr, cli.Printable(*note))
+		}
+	}
 }
