@@ -14,11 +14,6 @@ import (
 // API returns the TLS configuration of the API listener. The listener prefers HTTP/2, so that all tabs of a browser
 // share one connection.
 func (f *Files) API() *tls.Config {
-	// Even if clients need no certificate, other nodes present one, and it must be verified.
-	clientAuth := tls.VerifyClientCertIfGiven
-	if f.clientCerts == config.ClientCertsRequired {
-		clientAuth = tls.RequireAndVerifyClientCert
-	}
 	var minVersion uint16 = tls.VersionTLS12
 	if f.minVersion == config.TLS13 {
 		minVersion = tls.VersionTLS13
@@ -30,11 +25,24 @@ func (f *Files) API() *tls.Config {
 		if c.api != nil && !wantsNode && c.api.Leaf.VerifyHostname(requestedHost(hello)) == nil {
 			pair = *c.api
 		}
-		return &tls.Config{MinVersion: minVersion, Certificates: []tls.Certificate{pair}, ClientCAs: c.roots, ClientAuth: clientAuth,
+		return &tls.Config{MinVersion: minVersion, Certificates: []tls.Certificate{pair}, ClientCAs: c.roots, ClientAuth: f.clientAuth(hello),
 			NextProtos: []string{"h2", "http/1.1"}, CipherSuites: tls12Suites, VerifyConnection: f.refuseNodeWithTLS12,
 			// With TLS 1.2, the key of a session ticket would also decrypt recorded traffic.
 			SessionTicketsDisabled: !slices.Contains(hello.SupportedVersions, tls.VersionTLS13)}, nil
 	}}
+}
+
+// clientAuth decides whether a caller is asked for a certificate. A browser that is asked may show a dialog or fail, and only
+// its offer of HTTP/1.1 identifies it. Nodes must always be asked, and so must the SDKs, which then save a round trip.
+func (f *Files) clientAuth(hello *tls.ClientHelloInfo) tls.ClientAuthType {
+	mayBeBrowser := slices.Contains(hello.SupportedProtos, "http/1.1") && hello.ServerName != f.peerName
+	switch {
+	case f.clientCerts == config.ClientCertsRequired:
+		return tls.RequireAndVerifyClientCert
+	case f.clientCerts == config.ClientCertsNone && mayBeBrowser:
+		return tls.NoClientCert
+	}
+	return tls.VerifyClientCertIfGiven
 }
 
 // tls12Suites lists the cipher suites of TLS 1.2 that have forward secrecy and authenticated encryption.

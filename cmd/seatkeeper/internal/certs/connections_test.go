@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 )
 
 func TestClientsMayUseTLS12ButNodesMustUseTLS13(t *testing.T) {
@@ -36,6 +37,39 @@ func TestClientsMayUseTLS12ButNodesMustUseTLS13(t *testing.T) {
 	} {
 		if err := tryHandshake(c.dial, c.accept); (err == nil) != c.connects {
 			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}
+
+// Browsers show a dialog or fail when they are asked for a certificate. The SDKs save a round trip only if they are asked.
+func TestBrowsersAreAskedForACertificateOnlyIfClientCertificatesAreEnabled(t *testing.T) {
+	p := newPKI(t)
+	const peerName = "nodes.example.com"
+	for _, mode := range []string{config.ClientCertsNone, config.ClientCertsOptional, config.ClientCertsRequired} {
+		files := p.open(p.nodeConfig(config.TLS{CAKey: p.key, ClientCerts: mode, PeerName: peerName}))
+		for _, c := range []struct {
+			name, server string
+			protocols    []string
+			alwaysAsked  bool
+		}{
+			{"a browser", "localhost", []string{"h2", "http/1.1"}, false},
+			{"a browser that connects by address", "127.0.0.1", []string{"h2", "http/1.1"}, false},
+			{"a browser without HTTP/2", "localhost", []string{"http/1.1"}, false},
+			{"a gRPC client", "localhost", []string{"h2"}, true},
+			{"an SDK with a connection string", "localhost", []string{"h2", connection.NodeCertificateALPN}, true},
+			{"a node", peerName, []string{"h2"}, true},
+			{"a node that offers HTTP/1.1", peerName, []string{"h2", "http/1.1"}, true},
+		} {
+			asked := false
+			dial := &tls.Config{ServerName: c.server, NextProtos: c.protocols, InsecureSkipVerify: true}
+			dial.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+				asked = true
+				return &files.DialNode().Certificates[0], nil
+			}
+			err := tryHandshake(dial, files.API())
+			if want := c.alwaysAsked || mode != config.ClientCertsNone; err != nil || asked != want {
+				t.Errorf("client_certs %s, %s: asked is %t, want %t (%v)", mode, c.name, asked, want, err)
+			}
 		}
 	}
 }
