@@ -5,21 +5,14 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
 // This file decides which line of the machine licenses a seat uses.
 
-// maxTrial is the longest term of a line that counts as a trial. Vendors choose the names of editions and files freely, so
-// only the dates tell a trial from a purchase. The extra day is the last one, which an expiry date includes.
-const maxTrial = (90 + 1) * 24 * time.Hour
-
-func (l machineLine) trial() bool {
-	begins := min(l.file.Issued, cmp.Or(l.Start, l.file.Issued))
-	return l.Expiry != 0 && l.Expiry.Time().Add(time.Duration(l.Zone)*time.Minute).Sub(begins.Time()) <= maxTrial
-}
+func (l machineLine) trial() bool { return license.IsTrial(l.file, l.Entitlement) }
 
 func (l machineLine) ends() lease.Date { return cmp.Or(l.Expiry, math.MaxInt64) }
 

@@ -209,7 +209,7 @@ func signingWarnings(a *cli.App, signed []byte, requests int, earlierFiles []str
 		warnings = append(warnings, fmt.Sprintf("the license is for %d machines, because a request contains several codes: %s", len(l.Machines), strings.Join(l.Machines, " ")))
 	}
 	if len(l.Machines) > 0 { // the remaining warnings are about clusters
-		return warnings, nil
+		return append(warnings, license.TrialWarnings(&l)...), nil
 	}
 	if l.Cluster == "" && !l.Revoked {
 		warnings = append(warnings, "the license is not bound, so it works on any number of clusters; to bind it, add --for with the customer's license request")
@@ -261,6 +261,9 @@ trusts, run "license apply FILE --dry-run".`,
 			}
 			if err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
+			}
+			for _, warning := range license.TrialWarnings(&l) {
+				a.Warnf("%s: %s", args[0], warning)
 			}
 			now := lease.DateOf(time.Now())
 			if err := checkOnThisHost(l, now); err != nil {

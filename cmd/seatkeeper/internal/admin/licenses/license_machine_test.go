@@ -3,6 +3,8 @@ package licenses_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -95,4 +97,50 @@ func TestSigningAMachineLicenseReportsLikelyMistakes(t *testing.T) {
 	run(sign+"--for "+one[:len(one)-1], 1, "mistyped")
 	run(sign+"--for "+license.MachineCode("one", "zeta"), 1, "not made for vendor acme")
 	run(sign+"--for machine-request.txt", 1, "no such file")
+}
+
+func TestSignAndVerifyNameEachTrialAndTheStartDateThatPreventsIt(t *testing.T) {
+	run := inVendorDirectory(t)
+	code := license.MachineCode("other", "acme")
+	const yearly = "feature: paint\nversion: 1\ncount: 1\nserial: 2\nexpiry: 2020-12-31\n"
+	const monthly = "feature: print\nversion: 1\ncount: 1\nserial: 3\nexpiry: 2020-01-31\n"
+	for i, c := range []struct {
+		terms string
+		trial bool
+	}{
+		{"2020-03-31\n", true},
+		{"2020-04-01\n", false},
+		{"2020-03-31\nstart: 2020-01-01\n", true},
+		{"2020-03-31\nstart: 2019-12-31\n", false},
+		{"2020-03-31\ntz: +14:00\n", true},
+		{"2020-03-31\ntz: +14:00\nstart: 2019-12-31\n", false},
+		{"2020-03-31\ntz: -12:00\n", true},
+		{"2020-03-31\ntz: -12:00\nstart: 2019-12-31\n", false},
+	} {
+		writeFile(t, "terms.txt", machineOrder+c.terms+yearly+monthly)
+		file := strconv.Itoa(i) + ".lic"
+		signed := run("sign terms.txt --key acme.signer.key --for "+code+" --out "+file, 0)
+		verified := run("verify "+file+" --key acme.verifier.key", 1, "another machine")
+		for _, output := range []string{signed, verified} {
+			advised := regexp.MustCompile(`entry for draw .*counts as a trial.*"start: 2019-12-31"`).MatchString(output)
+			if advised != c.trial || strings.Contains(output, "entry for draw") != c.trial || strings.Contains(output, "paint") || !strings.Contains(output, "entry for print") {
+				t.Errorf("expiry: %sgives\n%s", c.terms, output)
+			}
+		}
+	}
+	if output := run("sign terms.txt --key acme.signer.key --out floating.lic", 0); strings.Contains(output, "trial") {
+		t.Errorf("a license for a cluster gives\n%s", output)
+	}
+}
+
+func TestTrialIsValidOnItsMachine(t *testing.T) {
+	code, err := machine.Code("acme")
+	if err != nil {
+		t.Skip(err)
+	}
+	run := inVendorDirectory(t)
+	day := func(days int) string { return time.Now().AddDate(0, 0, days).Format(time.DateOnly) }
+	writeFile(t, "trial.txt", strings.Replace(machineOrder, "2020-01-01", day(-3), 1)+day(28)+"\n")
+	run("sign trial.txt --key acme.signer.key --out trial.lic --for "+code, 0, "counts as a trial")
+	run("verify trial.lic --key acme.verifier.key", 0, "counts as a trial", "is valid on this machine")
 }
