@@ -2,13 +2,12 @@ package client
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
 )
 
 // This file measures the borrow period on a clock that the user can set. A seat's file records the latest time (Seen)
@@ -75,7 +74,7 @@ func (s *BorrowedSeat) checkTime(c offline.Claims, now time.Time) error {
 			}
 			f.Seen = later(f.Seen, now)
 		})
-		if err != nil && (!counted.running() || errors.Is(err, fs.ErrNotExist)) {
+		if err != nil && (!counted.running() || disk.Deleted(s.path, err)) {
 			return &offline.Error{
 				Code:    offline.Unreadable,
 				Message: "cannot use the borrowed seat, because the current time cannot be saved to its file: " + err.Error(),

@@ -448,7 +448,7 @@ func (s *BorrowedSeat) reload(h offline.Holder) error {
 	saved, err := readSaved(s.path)
 	keys, keysErr := readKeys(filepath.Dir(s.path), s.examiner)
 	claims, _ := offline.Peek(saved.Token)
-	gone := errors.Is(err, fs.ErrNotExist) || err == nil && claims.Ref() != s.ref()
+	gone := disk.Deleted(s.path, err) || err == nil && claims.Ref() != s.ref()
 	s.mu.Lock()
 	inUse := s.countdown.running()
 	if err == nil && !gone {

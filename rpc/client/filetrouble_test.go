@@ -71,15 +71,66 @@ func TestMachineLicenseLastsUntilItsDeadlineWhicheverFileFails(t *testing.T) {
 	}
 }
 
-func TestRemovedMachineLicenseEndsASeatUnderEndAtExpiry(t *testing.T) {
+// takeAway makes a directory unreachable, as the loss of a file server does. The result brings it back.
+func (w *workstation) takeAway(dir string) (bringBack func()) {
+	away := filepath.Join(w.t.TempDir(), "away")
+	w.must(os.Rename(dir, away))
+	return func() { w.must(os.Rename(away, dir)) }
+}
+
+func TestMachineLicenseLastsUntilItsDeadlineWhileItsDirectoryIsUnreachable(t *testing.T) {
+	// The SDK's own records are in the same profile, so writing them could create the license's parent directory again.
+	for _, path := range []string{"app/licenses", "app/licenses/a.lic", "licenses", "a.lic", "../link"} {
+		t.Run(path, func(t *testing.T) {
+			onWorkstation(t, func(t *testing.T, w *workstation) {
+				profile := filepath.Join(t.TempDir(), "profile")
+				w.home = filepath.Join(profile, "seatkeeper")
+				for _, dir := range []string{"app/licenses", "licenses", "."} {
+					w.licenses = filepath.Join(profile, dir)
+					w.must(os.MkdirAll(w.licenses, 0o700))
+					w.save("a.lic", w.sign("a", trial...))
+				}
+				w.must(os.Symlink(profile, filepath.Join(profile, "../link")))
+				w.licenses = filepath.Join(profile, path)
+				w.jump(10*day - time.Hour)
+				l := w.start()
+				w.takeAway(profile)
+				w.wantExactDeadline(l, time.Hour, lease.LicenseExpired)
+			})
+		})
+	}
+}
+
+func TestMachineLicenseIsRenewedWhenItsDirectoryIsReachableAgain(t *testing.T) {
 	onWorkstation(t, func(t *testing.T, w *workstation) {
+		profile := w.licenses
+		w.licenses = filepath.Join(profile, "licenses")
+		w.must(os.Mkdir(w.licenses, 0o700))
 		w.save("a.lic", w.sign("a", trial...))
-		w.save("damaged.lic", []byte("{"))
+		w.jump(10*day - time.Hour)
 		l := w.start()
-		w.must(os.Remove(filepath.Join(w.licenses, "a.lic")))
-		w.Advance(time.Minute)
-		wantLost(t, l, lease.LicenseExpired)
+		bringBack := w.takeAway(profile)
+		w.Advance(5 * time.Minute)
+		bringBack()
+		w.save("b.lic", w.sign("b", "start: 2020-03-11", "expiry: 2020-03-11", "tz: +00:00"))
+		w.Advance(time.Hour)
+		w.wantRemaining(l, day-5*time.Minute)
 	})
+}
+
+func TestRemovedMachineLicenseEndsASeatUnderEndAtExpiry(t *testing.T) {
+	for _, c := range []struct{ configured, removed string }{{".", "a.lic"}, {"a.lic", "a.lic"}, {".", "."}} {
+		onWorkstation(t, func(t *testing.T, w *workstation) {
+			w.save("a.lic", w.sign("a", trial...))
+			w.save("damaged.lic", []byte("{"))
+			removed := filepath.Join(w.licenses, c.removed)
+			w.licenses = filepath.Join(w.licenses, c.configured)
+			l := w.start()
+			w.must(os.RemoveAll(removed))
+			w.Advance(time.Minute)
+			wantLost(t, l, lease.LicenseExpired)
+		})
+	}
 }
 
 // startBorrowed starts an offline program on a seat that is borrowed for an hour.
@@ -105,6 +156,21 @@ func TestBorrowedSeatLastsUntilItsDeadlineWhicheverFileFails(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestBorrowedSeatLastsUntilItsDeadlineWhileItsDirectoryIsUnreachable(t *testing.T) {
+	for _, comesBack := range []bool{false, true} {
+		onWorkstation(t, func(t *testing.T, w *workstation) {
+			l := w.startBorrowed()
+			left := l.Remaining()
+			bringBack := w.takeAway(w.SessionConfig().BorrowFolder)
+			w.Advance(5 * time.Minute)
+			if comesBack {
+				bringBack()
+			}
+			w.wantExactDeadline(l, left-5*time.Minute, lease.Reason(offline.Expired))
+		})
 	}
 }
 

@@ -58,7 +58,9 @@ func (r *clockRecords) check(l machineLine, wall time.Time, unfit *misfits) bool
 			l.name, least.UTC().Format(time.RFC3339), wall.UTC().Format(time.RFC3339), l.file.Vendor).Detail = string(offline.ClockBack)
 		return false
 	}
-	if latest.Sub(recorded) > seenStep && r.dir != "" && !r.readOnly {
+	// If a running program created the directories of an unreachable volume again, its licenses there would seem deleted.
+	unreachable := running && !disk.HasParent(r.dir)
+	if latest.Sub(recorded) > seenStep && r.dir != "" && !r.readOnly && !unreachable {
 		// A failure is ignored, because a user who can prevent the record can also delete it.
 		_ = disk.WriteLine(filepath.Join(r.dir, name), []byte(latest.UTC().Format(time.RFC3339)), atomicfile.NoSync)
 	}

@@ -39,13 +39,15 @@ type machineLine struct {
 	name string // of the file
 }
 
-// readLines returns the lines of the requested feature in the genuine licenses for this machine. If a file is still there but
+// readLines returns the lines of the requested feature in the genuine licenses for this machine. If a file was not deleted but
 // cannot be read or verified, its last good content counts, so that trouble with a file costs a running program no seat.
 func (m *machineSeat) readLines(unfit *misfits) (lines []machineLine) {
 	cfg := &m.c.cfg
 	paths, err := licenseFiles(cfg.LicensePath, unfit)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		unfit.add(lease.NoFeature, "%v", err)
+	}
+	if err != nil && !disk.Deleted(cfg.LicensePath, err) {
 		paths = slices.Collect(maps.Keys(m.files))
 	}
 	known := m.files
@@ -108,7 +110,7 @@ func licenseFiles(path string, unfit *misfits) (files []string, err error) {
 	if err == nil {
 		entries, err = os.ReadDir(path)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		return nil, err
 	}
 	for _, entry := range entries {
@@ -166,7 +168,9 @@ func (c *Client) withMachineRefusal(err error, refusal *Error) error {
 		return err
 	}
 	var ignored misfits
-	if files, trouble := licenseFiles(c.cfg.LicensePath, &ignored); e.Reason == lease.NoSeats && trouble == nil && len(files)+len(ignored) == 0 {
+	files, trouble := licenseFiles(c.cfg.LicensePath, &ignored)
+	noLicenses := errors.Is(trouble, fs.ErrNotExist) || trouble == nil && len(files)+len(ignored) == 0
+	if e.Reason == lease.NoSeats && noLicenses {
 		return err // this site uses floating seats
 	}
 	both := *e

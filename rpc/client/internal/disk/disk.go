@@ -28,6 +28,22 @@ func Read(path string, limit int64) ([]byte, error) {
 	return data, err
 }
 
+// Deleted reports whether an error from using a path means that the path was deleted. A path on an unreachable volume gives
+// the same error, but then its directory is missing too, or the path is a link to that volume.
+func Deleted(path string, err error) bool {
+	if !errors.Is(err, fs.ErrNotExist) || !HasParent(path) {
+		return false
+	}
+	_, err = os.Lstat(path) // the volume may have come back since the first error
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// HasParent reports whether the directory above a path exists.
+func HasParent(path string) bool {
+	_, err := os.Stat(filepath.Dir(filepath.Clean(path)))
+	return err == nil
+}
+
 // Remove deletes a file if it exists.
 func Remove(path string) error {
 	err := atomicfile.Retry(func() error { return os.Remove(path) })
