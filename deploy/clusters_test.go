@@ -64,6 +64,7 @@ func TestDashboardShowsOnlyTheSelectedClusterWithOneMinuteScrapes(t *testing.T) 
 			}
 			for cluster, want := range map[string]string{"a": "[{labels: '{}', value: 1}]", "b": "[]"} {
 				expr := strings.NewReplacer("$job", "seatkeeper", "$namespace", "", "$cluster", cluster, "$tenant", ".*", "$feature", ".*", "$__rate_interval", window).Replace(x.Expr)
+				expr = strings.TrimSuffix(expr, " or vector(0)") // a tile's value for a cluster without data has its own test
 				fmt.Fprintf(&queries, "      - {expr: 'group(%s)', eval_time: 15m30s, exp_samples: %s}\n", expr, want)
 			}
 		}
