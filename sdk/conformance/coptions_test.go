@@ -31,6 +31,7 @@ func optionsReachTheCluster(m *machine) {
 	start(plain, "steady", "booking=none", "booking_optional=true")
 	start(plain, "steady", "check_interval_ms=10000", "attempt_timeout_ms=9000", "retry_count=9", "retry_interval_ms=1000")
 	start("invalid", "steady", "retry_count=0")
+	start("invalid: option license_path is not valid UTF-8", "steady", "license_path=J\xfcrgen")
 	for _, host := range hosts {
 		host.exit()
 	}

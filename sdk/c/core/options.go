@@ -40,6 +40,9 @@ func parseOptions(options []string) (set settings, err error) {
 	}
 	for i, option := range options {
 		name, value, ok := strings.Cut(option, "=")
+		if ok && fields[name] != nil && !utf8.ValidString(value) {
+			return set, invalid("option %s is not valid UTF-8: convert its value from the system's encoding", name)
+		}
 		if !ok || !utf8.ValidString(option) {
 			return set, invalid("option %d must be a UTF-8 string of the form name=value", i+1) // do not quote the option, because it may hold a secret
 		}

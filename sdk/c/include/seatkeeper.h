@@ -220,7 +220,10 @@ SEATKEEPER_API seatkeeper_session seatkeeper_open(const char *const *options,
  */
 SEATKEEPER_API bool seatkeeper_close(seatkeeper_session session, seatkeeper_error *error);
 
-/* Closes all sessions without waiting for running callbacks. Use it in exit handlers. */
+/*
+ * Closes all sessions without waiting for running callbacks. Use it in a program's exit handlers.
+ * A plug-in must not call it, because other plug-ins may share the library.
+ */
 SEATKEEPER_API void seatkeeper_close_all(void);
 
 /*

@@ -29,8 +29,9 @@ final class NativeLibraryLoader {
       // JNA extracts a library of its own to the same directory, and usually fails on that first.
       String advice =
           bundled
-              ? "If the temporary or cache directory is read-only or mounted noexec, start Java with"
-                  + " -Djna.tmpdir=DIRECTORY, where DIRECTORY is writable and allows execution."
+              ? "If the temporary or cache directory is read-only, is mounted noexec or has a path"
+                  + " that is not ASCII, start Java with -Djna.tmpdir=DIRECTORY, where DIRECTORY"
+                  + " is writable, allows execution and has an ASCII path."
               : "This jar has no library for "
                   + Platform.RESOURCE_PREFIX
                   + ". Build it with \"make sdk\" on that platform.";
