@@ -10,7 +10,8 @@ image:
 imagePullSecrets: []
 
 # Use 3 or 5 nodes, or 1 for a trial. The number must be odd, because a fourth node enlarges the
-# quorum without tolerating more failures.
+# quorum without tolerating more failures. Lowering it causes outages unless you first retire the
+# surplus pods: see docs/deploy/containers.md#shrink-a-cluster-on-kubernetes.
 nodes: 3
 
 # Nodes with different cluster names never join each other. Defaults to the release's name.
