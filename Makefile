@@ -277,6 +277,17 @@ bin/gridengine:
 chart-check: image ## validate the Helm chart and the Compose file, and run their documented steps (needs root)
 	@cd tools/chart && go vet . && go test -vet=off -count=1 .
 
+.PHONY: test-compose
+test-compose: ARCHITECTURES = $(shell go env GOHOSTARCH)
+test-compose: bin/docker image ## follow the manual with Docker Compose, on an engine of its own (needs root, Debian, micromamba, iproute2, iptables and curl)
+	@for program in ip iptables curl; do \
+	  [ "$(ROOT)" ] && command -v $$program >/dev/null || { echo "$@ needs root and $$program: apt-get install iproute2 iptables curl" >&2; exit 1; }; \
+	done
+	@cd tools/chart && UNPACKED_DOCKER=$(CURDIR)/bin/docker go test -vet=off -count=1 -v -timeout 15m -run WithDocker .
+
+bin/docker:
+	@deploy/fetch-docker.sh $@
+
 # The directory that contains kube-apiserver, kube-scheduler, kube-controller-manager and etcd.
 KUBERNETES ?= bin/kubernetes/bin
 
@@ -286,6 +297,16 @@ test-kubernetes: $(KUBERNETES) ## test the scheduling gate against a local Kuber
 
 bin/kubernetes/bin:
 	@micromamba create -y -q -p $(CURDIR)/bin/kubernetes -c conda-forge kubernetes-server=1.34 etcd
+
+.PHONY: test-arm64
+test-arm64: bin/qemu ## run the demo with the arm64 binary under qemu-user (needs Debian, iproute2 and Linux 6.7)
+	@CGO_ENABLED=0 GOOS=linux GOARCH=arm64 go build -ldflags '$(LDFLAGS)' -o bin/seatkeeper-arm64 ./cmd/seatkeeper
+	@deploy/emulate-arm64.sh bin/qemu/usr/bin/qemu-aarch64-static bin/seatkeeper-arm64 demo
+
+# The packages are only unpacked, because installing them would register the emulators for the whole machine.
+bin/qemu:
+	@mkdir -p $@.debs && cd $@.debs && apt-get download -qq qemu-user qemu-user-static && \
+	for deb in *.deb; do dpkg -x $$deb root || exit; done && mv root ../qemu && rm -r ../qemu.debs
 
 .PHONY: image-check
 image-check: ## check that the container image is reproducible and runs (needs root)

@@ -21,9 +21,8 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Each connection uses a file descriptor.
-  ulimits:
-    nofile: 524288
+  # Nodes call each other at their advertised API addresses. In a container, the host's name may be unknown or mean loopback.
+  extra_hosts: ["${SEATKEEPER_HOST}:host-gateway"]
   configs:
     - source: seatkeeper
       target: /etc/seatkeeper/seatkeeper.yaml

@@ -25,10 +25,11 @@ const hangTimeout = 90 * time.Second
 // host simulates a container host. It has a private network with a bridge, and the image that "make image" builds. The
 // test binary runs again in new namespaces, so all ports are free and nothing is left behind.
 type host struct {
-	t      *testing.T
-	image  imageConfig
-	layers []string
-	names  map[string]string // maps container names to IP addresses
+	t         *testing.T
+	imageFile string
+	image     imageConfig
+	layers    []string
+	names     map[string]string // maps container names to IP addresses
 }
 
 // imageConfig holds the image's settings for running a container.
@@ -55,7 +56,7 @@ func reexecInNamespaces(t *testing.T) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("unshare", "--net", "--mount-proc", "--propagation", "private", "--pid", "--fork", "--kill-child",
+	cmd := exec.Command("unshare", "--net", "--uts", "--mount-proc", "--propagation", "private", "--pid", "--fork", "--kill-child",
 		self, "-test.run", "^"+t.Name()+"$", "-test.v", "-test.timeout", "5m")
 	cmd.Env = append(os.Environ(), "INSIDE=1")
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
@@ -79,7 +80,7 @@ func newHost(t *testing.T) *host {
 	if err != nil || len(list) != 1 {
 		t.Fatalf("images: %v (%v): make image", list, err)
 	}
-	h := &host{t: t, names: map[string]string{}}
+	h := &host{t: t, imageFile: list[0], names: map[string]string{}}
 	dir := t.TempDir()
 	shell(t, `tar -C "$1" -xf "$2"`, dir, list[0])
 	var manifest []struct {
@@ -286,13 +287,18 @@ func (p *page) mockCommand(name, script string) {
 // run runs a block of commands. Variables from earlier blocks stay set, as if all blocks ran in one shell.
 func (p *page) run(block string) string {
 	p.t.Helper()
+	out, err := p.try(block)
+	if err != nil {
+		p.t.Fatalf("the commands of docs/deploy/containers.md fail: %v\n%s\n%s", err, block, out)
+	}
+	return out
+}
+
+func (p *page) try(block string) (string, error) {
 	script := "set -eu\nif [ -e " + p.state + " ]; then . " + p.state + "; fi\n" + p.moved.Replace(block) +
 		"\nexport -p | grep -vE ' (PATH|PWD|OLDPWD|_)=' > " + p.state + "\nset | grep -E '^(SEATKEEPER_[A-Z]*|VERSION|VENDOR_KEY)=' >> " + p.state + " || true\n"
 	cmd := exec.Command("sh", "-c", script)
 	cmd.Dir, cmd.Env = p.dir, []string{"PATH=" + p.bin + ":" + os.Getenv("PATH"), "HOME=" + p.dir}
 	out, err := cmd.CombinedOutput()
-	if err != nil {
-		p.t.Fatalf("the commands of docs/deploy/containers.md fail: %v\n%s\n%s", err, block, out)
-	}
-	return string(out)
+	return string(out), err
 }

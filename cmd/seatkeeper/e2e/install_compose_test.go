@@ -67,7 +67,7 @@ type composeService struct {
 	ReadOnly    bool              `yaml:"read_only"`
 	CapDrop     []string          `yaml:"cap_drop"`
 	SecurityOpt []string          `yaml:"security_opt"`
-	Ulimits     map[string]int    `yaml:"ulimits"`
+	ExtraHosts  []string          `yaml:"extra_hosts"`
 	Configs     []composeMount    `yaml:"configs"`
 	Hostname    string            `yaml:"hostname"`
 	Environment map[string]string `yaml:"environment"`
@@ -109,6 +109,9 @@ func TestComposeFileUsesSafeSettings(t *testing.T) {
 		}
 		if !s.ReadOnly || !slices.Contains(s.CapDrop, "ALL") || len(s.SecurityOpt) == 0 {
 			t.Errorf("%s has more privileges than it needs", name)
+		}
+		if !slices.Contains(s.ExtraHosts, "${SEATKEEPER_HOST}:host-gateway") {
+			t.Errorf("%s must resolve the advertised name to the host, but has the extra hosts %q", name, s.ExtraHosts)
 		}
 		if s.Hostname != name || s.Environment["SEATKEEPER_NAME"] != name {
 			t.Errorf("%s is called %s and %s", name, s.Hostname, s.Environment["SEATKEEPER_NAME"])
