@@ -40,7 +40,9 @@ func (p *preview) noteShrinking(first, second *Ledger, selected func(k familyKey
 	after, _ := second.productsOf(p.license.Tenant)
 	for _, k := range order {
 		was, now := before[k], after[k]
-		if selected(k, was, now) && (now.usable < was.usable || now.price > was.price || now.losesAKindOf(was) || keepsFewer(was.versions, now.versions)) {
+		// One request cannot combine the license tokens of several pools.
+		split := k.payer != "" && !k.paidBySuite && len(after[k.payerKey()].versions) > max(1, len(before[k.payerKey()].versions))
+		if selected(k, was, now) && (split || now.usable < was.usable || now.price > was.price || now.losesAKindOf(was) || keepsFewer(was.versions, now.versions)) {
 			p.shrinking[k.editionKey] = true
 		}
 	}
@@ -230,10 +232,12 @@ func (v *View) promiseWarnings(p *preview, moments []moment) (list []string) {
 	today := moments[0].before
 	for _, i := range v.pools.Of(tenant) {
 		pool := v.t.pools.At(i)
-		if counted := today.findPool(pool.PoolKey); counted != 0 && promised[pool.Feature] && pool.Vendor == p.license.Vendor {
-			if st := &today.poolIndex.states[counted]; int(pool.Charged) > st.total+st.overdraft {
-				names = append(names, pool.Feature)
-			}
+		if !promised[pool.Feature] || pool.Vendor != p.license.Vendor || len(today.poolIndex.ofFeature(pool.feature())) == 0 {
+			continue
+		}
+		// Programs can outlast the last entry of their pool.
+		if counted := today.findPool(pool.PoolKey); pool.Charged > 0 && (counted == 0 || int(pool.Charged) > today.poolIndex.total(counted)) {
+			names = append(names, pool.Feature)
 		}
 	}
 	if len(names) > 0 {

@@ -38,6 +38,12 @@ func TestManagerRenewsToNamedSeatsAndReplacesALeaverInTheBrowser(t *testing.T) {
 		p.fill("policy-text", text)
 		p.waitForText(".editor .checked", finding)
 	}
+	applyPolicy := func() {
+		t.Helper()
+		p.press("Apply…")
+		p.waitForText("#apply", "added")
+		p.confirmDialog("apply")
+	}
 
 	p.dropFile(string(renewal))
 	p.waitForText("#apply", "0 floating and 2 named seats instead of 4 floating")
@@ -55,8 +61,7 @@ func TestManagerRenewsToNamedSeatsAndReplacesALeaverInTheBrowser(t *testing.T) {
 	editPolicy(list, "add the include rule "+open)
 	p.screenshot("named-policy")
 	editPolicy(list+"  - "+open+"\n", "user * may use cad")
-	p.press("Apply…")
-	p.confirmDialog("apply")
+	applyPolicy()
 	p.open("overview")
 	p.waitForCount(".findings li", "nobody can use", 0)
 
@@ -68,8 +73,7 @@ func TestManagerRenewsToNamedSeatsAndReplacesALeaverInTheBrowser(t *testing.T) {
 	p.press("Open the policy")
 	p.press("Edit…")
 	editPolicy(strings.Replace(list, "bob", "cy", 1)+"  - "+open+"\n", "2 named (ann, cy), 0 free")
-	p.press("Apply…")
-	p.confirmDialog("apply")
+	applyPolicy()
 	s.expect(t, cli.ExitOK, "policy show", "user: cy")
 }
 
