@@ -71,7 +71,7 @@ RACE_FLAGS := -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false)
 RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest $(RACE_FLAGS)
 
 # Without cgo, these targets share the build cache of "make build".
-quick test test-tools test-e2e precompile test-properties test-next-version test-crash-points test-runbook test-procedures test-degraded test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
+quick test test-tools test-e2e precompile test-properties test-next-version test-crash-points test-runbook test-procedures test-degraded test-floods test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
   vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
 # "make help" lists each target that has a ## comment, in the first group whose pattern matches its name.
@@ -248,6 +248,10 @@ test-procedures: ## run every procedure of the troubleshooting, membership and r
 .PHONY: test-degraded
 test-degraded: ## measure how real clusters serve with slow disks and degraded nodes; RUN=name selects tests (needs root, FUSE and a quiet machine)
 	@go test -vet=off -count=1 -v -timeout 45m -parallel 6 -run '^TestSweep.*$(RUN)' $(E2E) -sweep
+
+.PHONY: test-floods
+test-floods: ## flood every route of a real node with unfinished requests and unread responses, in the long form
+	@go test -vet=off -count=1 -v -timeout 90m -run '^TestFlood(OfStalledCalls|WithoutAToken)' $(E2E) -long-floods
 
 bin/cleanroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@

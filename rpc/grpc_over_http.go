@@ -23,7 +23,8 @@ func (s *Server) routeByContentType(next http.Handler) http.Handler {
 			body := newPacedBody(r.Body)
 			r = r.WithContext(context.WithValue(r.Context(), pacedBodyKey{}, body))
 			r.Body = body
-			s.grpcOverHTTP.ServeHTTP(&timedWriter{w, http.NewResponseController(w)}, r)
+			responses := claim{s: s, ctx: r.Context(), request: r, writer: w, grpcResponse: true}
+			s.grpcOverHTTP.ServeHTTP(&timedWriter{w, http.NewResponseController(w), responses}, r)
 			return
 		}
 		if r.ProtoMajor == 1 && conn.Leaving() {
@@ -37,10 +38,13 @@ func (s *Server) routeByContentType(next http.Handler) http.Handler {
 // blocks the handler until the response has been sent.
 type timedWriter struct {
 	http.ResponseWriter
-	conn *http.ResponseController
+	conn  *http.ResponseController
+	claim claim
 }
 
 func (w *timedWriter) Write(p []byte) (int, error) {
+	w.claim.Wait(streamWindow + len(p)) // the client can send further messages meanwhile
+	defer w.claim.Resume()
 	defer w.conn.SetWriteDeadline(time.Time{})
 	return chunked{writerFunc(func(p []byte) (int, error) {
 		_ = w.conn.SetWriteDeadline(time.Now().Add(gateway.WriteTimeout))
@@ -49,6 +53,8 @@ func (w *timedWriter) Write(p []byte) (int, error) {
 }
 
 func (w *timedWriter) Flush() {
+	w.claim.Wait(streamWindow)
+	defer w.claim.Resume()
 	defer w.conn.SetWriteDeadline(time.Time{})
 	_ = w.conn.SetWriteDeadline(time.Now().Add(gateway.WriteTimeout))
 	_ = w.conn.Flush()
@@ -116,7 +122,13 @@ func (b *pacedBody) Close() error {
 
 // grantReadCredit releases the next message of a stream from its pacedBody, if it has one.
 func grantReadCredit(ctx context.Context) {
-	if body, ok := ctx.Value(pacedBodyKey{}).(*pacedBody); ok {
+	if body := pacedBodyOf(ctx); body != nil {
 		body.grant()
 	}
+}
+
+// pacedBodyOf returns nil unless net/http serves the gRPC call.
+func pacedBodyOf(ctx context.Context) *pacedBody {
+	body, _ := ctx.Value(pacedBodyKey{}).(*pacedBody)
+	return body
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -30,12 +31,46 @@ var requestCodec = wire.NewCodec(decode.ChecksUTF8)
 type transportStream interface {
 	ReadMessageHeader(prefix []byte) error
 	Read(length int) (mem.BufferSlice, error)
+	// WriteStatus ends the call, and so interrupts the other methods.
+	WriteStatus(*status.Status) error
 }
+
+func streamOf(ctx context.Context) transportStream {
+	return grpc.ServerTransportStreamFromContext(ctx).(transportStream)
+}
+
+var statusTooSlow = status.New(codes.DeadlineExceeded, "the request was incomplete or arrived too slowly")
 
 // messageReader receives the messages of one gRPC call, and claims the memory for each before it reads and decodes it.
 type messageReader struct {
 	claim
 	prefix [messagePrefix]byte
+	// timer and expired are reused, so that a call needs no allocation for its timeout.
+	timer   *time.Timer
+	expired chan struct{}
+}
+
+// inTime runs a function that receives a message. The call counts as waiting meanwhile, and has the timeout of a JSON body.
+func (r *messageReader) inTime(receive func(any) error, m any) error {
+	if r.timer == nil {
+		r.expired = make(chan struct{}, 1)
+		r.timer = time.AfterFunc(r.s.messageTimeout, r.expire)
+	} else {
+		r.timer.Reset(r.s.messageTimeout)
+	}
+	r.Wait(0)
+	err := receive(m)
+	r.Resume()
+	if !r.timer.Stop() {
+		<-r.expired // the reader must not be reused before expire has finished
+		return statusTooSlow.Err()
+	}
+	return err
+}
+
+func (r *messageReader) expire() {
+	_ = streamOf(r.ctx).WriteStatus(statusTooSlow) // an error means that the call has ended anyway
+	r.expired <- struct{}{}
 }
 
 // receive reads the next message. It returns io.EOF if the client has sent its last one.
@@ -56,13 +91,9 @@ func (r *messageReader) receive(m any) error {
 	return nil
 }
 
-func (r *messageReader) stream() transportStream {
-	return grpc.ServerTransportStreamFromContext(r.ctx).(transportStream)
-}
-
 // read returns the uncompressed bytes of the next message.
 func (r *messageReader) read() (mem.BufferSlice, error) {
-	if err := r.stream().ReadMessageHeader(r.prefix[:]); err != nil {
+	if err := streamOf(r.ctx).ReadMessageHeader(r.prefix[:]); err != nil {
 		return nil, readStatus(err)
 	}
 	length := binary.BigEndian.Uint32(r.prefix[1:])
@@ -72,7 +103,7 @@ func (r *messageReader) read() (mem.BufferSlice, error) {
 	if err := r.Add(gateway.BodyCopies * int(length)); err != nil {
 		return nil, err
 	}
-	data, err := r.stream().Read(int(length))
+	data, err := streamOf(r.ctx).Read(int(length))
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
@@ -120,7 +151,7 @@ func (r *messageReader) receiveOnly(m any) error {
 	if err != nil {
 		return err
 	}
-	switch err := r.stream().ReadMessageHeader(r.prefix[:]); err {
+	switch err := streamOf(r.ctx).ReadMessageHeader(r.prefix[:]); err {
 	case io.EOF:
 		return nil
 	case nil:
@@ -143,11 +174,15 @@ func (g claimingServer) RegisterService(desc *grpc.ServiceDesc, service any) {
 	for i, method := range desc.Methods {
 		name := "/" + desc.ServiceName + "/" + method.MethodName
 		claiming.Methods[i].Handler = func(service any, ctx context.Context, _ func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
-			call := unaryCalls.Get().(*unaryCall)
+			call := g.s.unaryCalls.Get().(*unaryCall)
 			defer call.end()
 			call.method = name
 			call.claim = claim{s: g.s, ctx: ctx}
-			return method.Handler(service, ctx, call.decode, intercept)
+			response, err := method.Handler(service, ctx, call.decode, intercept)
+			if err != nil {
+				return nil, err
+			}
+			return g.s.watchResponse(ctx, response, 0), nil
 		}
 	}
 	g.Server.RegisterService(&claiming, service)
@@ -160,17 +195,14 @@ type unaryCall struct {
 	decode func(m any) error // receiveRequest
 }
 
-var unaryCalls = sync.Pool{New: func() any {
+func newUnaryCall() any {
 	call := &unaryCall{}
 	call.decode = call.receiveRequest
 	return call
-}}
+}
 
 func (c *unaryCall) receiveRequest(m any) error {
-	err := c.open()
-	if err == nil {
-		err = c.receiveOnly(m)
-	}
+	err := c.inTime(c.receiveOnly, m)
 	if err != nil && strings.HasPrefix(c.method, ownServices) { // the call does not reach the interceptor
 		c.s.sendClusterID(c.ctx)
 		c.s.metrics.Ended(c.method, status.Convert(err))
@@ -179,9 +211,10 @@ func (c *unaryCall) receiveRequest(m any) error {
 }
 
 func (c *unaryCall) end() {
+	s := c.s
 	c.Release()
 	c.claim = claim{}
-	unaryCalls.Put(c)
+	s.unaryCalls.Put(c)
 }
 
 // claimingStream is a stream that receives its messages through a messageReader. A message keeps its memory until the
@@ -189,17 +222,25 @@ func (c *unaryCall) end() {
 type claimingStream struct {
 	grpc.ServerStream
 	oneMessage bool
+	anonymous  bool // the method needs no access token, and has no timeouts of its own
 
 	mu     sync.Mutex // a handler may leave a goroutine in RecvMsg when it returns
 	reader messageReader
 	ended  bool
 }
 
-// newClaimingStream wraps a stream. The caller must call end when the handler has returned, and also after an error.
-func (s *Server) newClaimingStream(stream grpc.ServerStream, info *grpc.StreamServerInfo) (*claimingStream, error) {
-	c := &claimingStream{ServerStream: stream, oneMessage: !info.IsClientStream}
+// newClaimingStream wraps a stream. The caller must call end when the handler has returned.
+func (s *Server) newClaimingStream(stream grpc.ServerStream, info *grpc.StreamServerInfo) *claimingStream {
+	c := &claimingStream{ServerStream: stream, oneMessage: !info.IsClientStream, anonymous: !strings.HasPrefix(info.FullMethod, ownServices)}
 	c.reader.claim = claim{s: s, ctx: stream.Context()}
-	return c, c.reader.open()
+	return c
+}
+
+func (c *claimingStream) SendMsg(m any) error {
+	if c.anonymous {
+		m = c.reader.s.watchResponse(c.Context(), m, streamWindow) // the client can send further messages meanwhile
+	}
+	return c.ServerStream.SendMsg(m)
 }
 
 func (c *claimingStream) RecvMsg(m any) error {
@@ -210,9 +251,12 @@ func (c *claimingStream) RecvMsg(m any) error {
 	}
 	grantReadCredit(c.Context())
 	if c.oneMessage {
-		return c.reader.receiveOnly(m)
+		return c.reader.inTime(c.reader.receiveOnly, m)
 	}
 	c.reader.reset()
+	if c.anonymous {
+		return c.reader.inTime(c.reader.receive, m)
+	}
 	return c.reader.receive(m)
 }
 

@@ -32,7 +32,7 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 	mux.Handle(console.Path, console.New(mux, s.stopping))
 	mux.Handle("/{$}", gateway.ReadOnly(http.HandlerFunc(console.Redirect)))
 	mux.Handle("/ui", gateway.ReadOnly(http.HandlerFunc(console.Redirect)))
-	return gateway.Bounded(s.claimJSON, s.rejectCrossSite(console.Refusals(gateway.OneSlash(gateway.ForwardByDefault(mux, s.ownAddress))))), nil
+	return gateway.Bounded(s.claimHTTP, s.rejectCrossSite(console.Refusals(gateway.OneSlash(gateway.ForwardByDefault(mux, s.ownAddress))))), nil
 }
 
 // handWrittenRoutes returns the API's routes that have no gRPC method, by path. proto/openapi.base.yaml describes them.

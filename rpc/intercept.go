@@ -109,11 +109,8 @@ func (s *Server) interceptStream(service any, stream grpc.ServerStream, info *gr
 	conn := listener.PeerOf(stream.Context())
 	conn.Begin()
 	defer conn.End()
-	claiming, err := s.newClaimingStream(stream, info)
+	claiming := s.newClaimingStream(stream, info)
 	defer claiming.end()
-	if err != nil {
-		return err
-	}
 	stream = claiming
 	defer func() {
 		if bug := recover(); bug != nil {

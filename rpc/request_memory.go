@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
-	"github.com/seatkeeper/seatkeeper/rpc/listener"
 )
 
 // Limits on the memory of the requests in flight, as estimated before they are read and decoded.
@@ -18,8 +18,10 @@ const (
 	requestMemory = 48 << 20
 	// unverifiedMemory is a separate limit for callers whose right to call depends on the request or on the leader.
 	unverifiedMemory = 8 << 20
-	// anonymousCalls limits the open calls on a connection on which no call has been authenticated.
-	anonymousCalls = 32
+	// tinyRequest is the part of a request that callMemory covers.
+	tinyRequest = 4 << 10
+	// responseMemory limits the large JSON responses that have not been written yet.
+	responseMemory = 48 << 20
 )
 
 var errTooManyItems = apierror.Invalid("the lists in this request have more items than any valid request; check the limits in docs/reference/limits.md")
@@ -27,60 +29,78 @@ var errTooManyItems = apierror.Invalid("the lists in this request have more item
 // claim is the memory that one request has reserved. A request that does not fit is refused, because a request that
 // waited would keep its bytes in the transport's buffers, or block the other calls on its connection.
 type claim struct {
-	s       *Server
-	ctx     context.Context
-	request *http.Request  // set for JSON, where the context does not have the access token yet
-	counted *listener.Peer // the connection, if the call counts toward anonymousCalls
+	s   *Server
+	ctx context.Context
+	// request and writer are set for HTTP, where the context does not have the access token yet.
+	request *http.Request
+	writer  http.ResponseWriter
+	// grpcResponse is true if the claim is only for the responses of a gRPC call.
+	grpcResponse bool
 
 	bytes    int
 	limit    *tenantLimit // nil until the request has become large
 	owner    string
 	reserved int
+
+	wait          wait
+	response      int // reserved in responseMemory
+	responseOwner string
 }
 
-// claimJSON returns the claim for an HTTP request that has a body.
-func (s *Server) claimJSON(r *http.Request) (gateway.Claim, error) {
-	c := &claim{s: s, ctx: r.Context(), request: r}
-	return c, c.open()
-}
-
-// open counts the call toward anonymousCalls, and treats a call above that limit as a large request. The caller must call
-// Release, even after an error.
-func (c *claim) open() error {
-	conn := listener.PeerOf(c.ctx)
-	if conn == nil || conn.Accepted.Load() {
-		return nil
-	}
-	c.counted = conn
-	if conn.Anonymous.Add(1) <= anonymousCalls {
-		return nil
-	}
-	return c.Add(smallRequest + 1)
+// claimHTTP returns the claim for an HTTP request.
+func (s *Server) claimHTTP(w http.ResponseWriter, r *http.Request) gateway.Claim {
+	return &claim{s: s, ctx: r.Context(), request: r, writer: w}
 }
 
 // Add reserves more memory, or returns the status with which to refuse the request.
 func (c *claim) Add(bytes int) error {
+	if c.wait.active && c.bytes <= tinyRequest && c.bytes+bytes > tinyRequest {
+		c.Wait(smallRequest)
+	}
 	c.bytes += bytes
 	if c.bytes <= smallRequest {
 		return nil
 	}
 	if err := c.reserve(); err != nil {
-		st := c.s.errorStatus(err)
-		if c.request != nil {
-			c.s.metrics.Ended(unknownMethods, st) // the request is never routed to its method
-		}
-		return st.Err()
+		return c.refuse(err)
 	}
 	return nil
 }
 
+// AddResponse reserves the memory of a response until Release, or returns the status with which to refuse the request. A
+// tenant's only large response is always admitted, because it could otherwise never be read.
+func (c *claim) AddResponse(bytes int) error {
+	if bytes <= smallRequest {
+		return nil
+	}
+	who, _, _ := c.screen() // the call has been authenticated
+	bytes = min(bytes, c.s.responseMemory.share())
+	if !c.s.responseMemory.addAtLeastOne(who.Tenant(), bytes) {
+		return c.refuse(apierror.Overloaded("this node is sending too many large responses; try again"))
+	}
+	c.responseOwner = who.Tenant()
+	c.response = bytes
+	return nil
+}
+
+func (c *claim) refuse(err error) error {
+	st := c.s.errorStatus(err)
+	if c.request != nil {
+		c.s.metrics.Ended(unknownMethods, st) // the interceptor does not see this refusal
+	}
+	return st.Err()
+}
+
+func (c *claim) screen() (who auth.Caller, verified bool, err error) {
+	if c.request != nil {
+		return c.s.auth.Screen(contextWithMetadata(c.request))
+	}
+	return c.s.auth.Screen(c.ctx)
+}
+
 func (c *claim) reserve() error {
 	if c.limit == nil {
-		ctx := c.ctx
-		if c.request != nil {
-			ctx = contextWithMetadata(c.request)
-		}
-		who, verified, err := c.s.auth.Screen(ctx)
+		who, verified, err := c.screen()
 		if err != nil {
 			return err
 		}
@@ -112,8 +132,9 @@ func (c *claim) reset() {
 // Release ends the claim.
 func (c *claim) Release() {
 	c.reset()
-	if c.counted != nil {
-		c.counted.Anonymous.Add(-1)
-		c.counted = nil
+	c.Resume()
+	if c.response > 0 {
+		c.s.responseMemory.remove(c.responseOwner, c.response)
+		c.response = 0
 	}
 }

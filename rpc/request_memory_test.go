@@ -259,15 +259,6 @@ func wantResults(t *testing.T, results <-chan string, n int, code codes.Code) {
 	}
 }
 
-func TestConnectionWithoutATokenCannotKeepManyCallsOpen(t *testing.T) {
-	node := newFakeNode(t)
-	node.createToken(t, access.Token{Role: access.Admin})
-	a := startAPI(t, node, nil)
-	results, cancel := openGRPCStreams(t, a, 100, "", nil)
-	defer cancel()
-	wantResults(t, results, 100-32, codes.Unauthenticated)
-}
-
 // largestPolicy has as many items as the limits on a policy allow.
 func largestPolicy() *pb.Policy {
 	p := &pb.Policy{}

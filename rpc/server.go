@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/semaphore"
@@ -43,13 +44,18 @@ type Server struct {
 	openReports      *tenantLimit
 	requestMemory    *tenantLimit
 	unverifiedMemory *tenantLimit
+	responseMemory   *tenantLimit
+	waits            atomic.Int64 // calls that wait for their callers
+	stalls           stalls
+	unaryCalls       sync.Pool
 	queueWatch       *queueWatch
 	pipelines        atomic.Int64
 	clusterID        atomic.Pointer[clusterIDCopy]
 	streamedRenewals *semaphore.Weighted // limits the heartbeats and check-ins in flight on pipelines
 	pipelineTimes    pipelineTimes
-	grpc             *grpc.Server // serves connections that carry only gRPC
-	grpcOverHTTP     *grpc.Server // serves the gRPC calls that arrive through http
+	messageTimeout   time.Duration // how long a gRPC client may take to send a request, or to read a watched response
+	grpc             *grpc.Server  // serves connections that carry only gRPC
+	grpcOverHTTP     *grpc.Server  // serves the gRPC calls that arrive through http
 	tlsTickets       tlsTicketKeys
 	leaderless       atomic.Bool // the node has had no leader for Config.LeaderlessAfter
 	http             *http.Server
@@ -104,9 +110,13 @@ func New(cfg Config) (*Server, error) {
 		openReports:      newTenantLimit(maxReports),
 		requestMemory:    newTenantLimit(requestMemory),
 		unverifiedMemory: newTenantLimit(unverifiedMemory),
+		responseMemory:   newTenantLimit(responseMemory),
+		stalls:           stalls{calls: map[*stall]struct{}{}},
+		unaryCalls:       sync.Pool{New: newUnaryCall},
 		queueWatch:       newQueueWatch(cfg.Node),
 		streamedRenewals: semaphore.NewWeighted(maxStreamedRenewals),
 		pipelineTimes:    defaultPipelineTimes,
+		messageTimeout:   gateway.BodyTimeout,
 		signer:           proof.NewSigner(),
 		stopping:         make(chan struct{}),
 	}
@@ -225,7 +235,7 @@ func (s *Server) SetLimits(l admission.Limits) error {
 
 func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 	g := grpc.NewServer(append(options,
-		grpc.ForceServerCodecV2(requestCodec),
+		grpc.ForceServerCodecV2(watchingCodec{requestCodec}),
 		grpc.UnaryInterceptor(s.intercept),
 		grpc.StreamInterceptor(s.interceptStream),
 		grpc.UnknownServiceHandler(s.unknownMethod),

@@ -20,10 +20,16 @@ func (w *tenantLimit) share() int { return (3*w.most + 3) / 4 }
 func (w *tenantLimit) enter(tenant string) bool { return w.add(tenant, 1) }
 func (w *tenantLimit) leave(tenant string)      { w.remove(tenant, 1) }
 
-func (w *tenantLimit) add(tenant string, n int) bool {
+func (w *tenantLimit) add(tenant string, n int) bool { return w.take(tenant, n, false) }
+
+// addAtLeastOne is like add, but exceeds the limit for a tenant that uses nothing yet.
+func (w *tenantLimit) addAtLeastOne(tenant string, n int) bool { return w.take(tenant, n, true) }
+
+func (w *tenantLimit) take(tenant string, n int, atLeastOne bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.all+n > w.most || w.of[tenant]+n > w.share() {
+	fits := w.all+n <= w.most && w.of[tenant]+n <= w.share()
+	if !fits && (!atLeastOne || w.of[tenant] > 0) {
 		return false
 	}
 	w.all += n

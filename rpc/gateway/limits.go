@@ -25,34 +25,41 @@ const (
 	writePiece = 64 << 10
 )
 
-// Bounded wraps a handler so that each request body is read in advance, with a size limit and a timeout. The request keeps
-// a claim on its memory until the handler returns. Writing the response also has a timeout.
-func Bounded(claimFor func(*http.Request) (Claim, error), next http.Handler) http.Handler {
+// Bounded wraps a handler so that each request body is read in advance, with a size limit and a timeout. Writing the
+// response also has a timeout. The request keeps a claim on its memory until the response has been written.
+func Bounded(claimFor func(http.ResponseWriter, *http.Request) Claim, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor == 2 && r.Context().Err() != nil {
+			return // the stream has been closed already
+		}
+		claim := claimFor(w, r)
+		defer claim.Release()
 		conn := http.NewResponseController(w)
+		out := &deadlineWriter{w, conn, claim}
 		// Reading and writing have separate deadlines, because a timeout on the whole request would cut off checkouts
 		// that wait for seats.
 		_ = conn.SetReadDeadline(time.Now().Add(BodyTimeout))
 		_ = conn.SetWriteDeadline(time.Now().Add(BodyTimeout + WriteTimeout)) // covers writing "100 Continue"
 		body := &readBody{}
+		var limited io.Reader
+		var err error
 		if r.ContentLength != 0 {
-			claim, err := claimFor(r)
-			defer claim.Release()
-			limited := http.MaxBytesReader(w, r.Body, MaxBody)
-			if err == nil {
-				err = body.fill(limited, claim)
-			}
-			if err != nil {
-				*body = readBody{} // the rest of the upload may take long
-				claim.Release()
-				refuseBody(w, r, limited, err)
-				return
-			}
+			limited = http.MaxBytesReader(w, r.Body, MaxBody)
+			err = body.fill(limited, claim)
 		}
-		_ = conn.SetReadDeadline(time.Time{})
-		_ = conn.SetWriteDeadline(time.Time{})
-		r.Body = body
-		next.ServeHTTP(&deadlineWriter{w, conn}, r)
+		if err != nil {
+			*body = readBody{} // the rest of the upload may take long
+			claim.Release()
+			refuseBody(out, r, limited, err)
+		} else {
+			_ = conn.SetReadDeadline(time.Time{})
+			_ = conn.SetWriteDeadline(time.Time{})
+			r.Body = body
+			next.ServeHTTP(out, r)
+		}
+		if r.ProtoMajor == 2 {
+			_ = out.FlushError() // net/http would otherwise wait for the client after the claim has ended
+		}
 	})
 }
 
@@ -63,7 +70,9 @@ type readBody struct {
 }
 
 func (b *readBody) fill(r io.Reader, claim Claim) (err error) {
+	claim.Wait(0)
 	b.data, err = ReadClaimed(r, claim)
+	claim.Resume()
 	if err != nil {
 		return err
 	}
@@ -75,6 +84,9 @@ func (*readBody) Close() error { return nil }
 
 // refuseBody responds to a request whose body could not be read, or whose claim was refused.
 func refuseBody(w http.ResponseWriter, r *http.Request, rest io.Reader, err error) {
+	if r.ProtoMajor == 2 {
+		_ = r.Body.Close() // discards what has arrived
+	}
 	if _, refused := status.FromError(err); refused {
 		if r.ProtoMajor == 1 {
 			// Closing the connection during an upload would make the client lose the response.
@@ -96,7 +108,8 @@ func refuseBody(w http.ResponseWriter, r *http.Request, rest io.Reader, err erro
 // over a slow link.
 type deadlineWriter struct {
 	http.ResponseWriter
-	conn *http.ResponseController
+	conn  *http.ResponseController
+	claim Claim
 }
 
 func (w *deadlineWriter) WriteHeader(code int) {
@@ -105,6 +118,8 @@ func (w *deadlineWriter) WriteHeader(code int) {
 }
 
 func (w *deadlineWriter) Write(p []byte) (n int, err error) {
+	w.claim.Wait(len(p))
+	defer w.claim.Resume()
 	for more := true; more && err == nil; more = len(p) > 0 {
 		_ = w.conn.SetWriteDeadline(time.Now().Add(WriteTimeout))
 		var k int
@@ -113,6 +128,14 @@ func (w *deadlineWriter) Write(p []byte) (n int, err error) {
 		p = p[k:]
 	}
 	return n, err
+}
+
+// FlushError is what http.ResponseController calls to flush.
+func (w *deadlineWriter) FlushError() error {
+	w.claim.Wait(0)
+	defer w.claim.Resume()
+	_ = w.conn.SetWriteDeadline(time.Now().Add(WriteTimeout))
+	return w.conn.Flush()
 }
 
 // Unwrap lets http.ResponseController reach the connection.

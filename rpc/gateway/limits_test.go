@@ -28,6 +28,17 @@ func (l oneConn) Accept() (net.Conn, error) {
 func (l oneConn) Close() error   { close(l.done); return nil }
 func (l oneConn) Addr() net.Addr { return &net.TCPAddr{} }
 
+// noClaim is a Claim without limits.
+type noClaim struct{}
+
+func claimNothing(http.ResponseWriter, *http.Request) Claim { return noClaim{} }
+
+func (noClaim) Add(int) error         { return nil }
+func (noClaim) AddResponse(int) error { return nil }
+func (noClaim) Wait(int)              {}
+func (noClaim) Resume()               {}
+func (noClaim) Release()              {}
+
 func TestSlowReaderOfALargeResponseIsNotDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, piece = 4 << 20, 64 << 10
@@ -35,7 +46,7 @@ func TestSlowReaderOfALargeResponseIsNotDisconnected(t *testing.T) {
 		near, far := net.Pipe()
 		defer near.Close()
 		l.conn <- far
-		s := &http.Server{Handler: Bounded(nil, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(make([]byte, size)) }))}
+		s := &http.Server{Handler: Bounded(claimNothing, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(make([]byte, size)) }))}
 		go func() { _ = s.Serve(l) }()
 		defer s.Close()
 		if _, err := io.WriteString(near, "GET / HTTP/1.1\r\nHost: n1\r\n\r\n"); err != nil {

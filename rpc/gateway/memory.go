@@ -1,7 +1,12 @@
 package gateway
 
 import (
+	"context"
 	"io"
+	"net/http"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -11,14 +16,39 @@ const (
 	BodyCopies = 3
 	// objectBytes covers a message that a JSON object decodes to, and its copy for the handler.
 	objectBytes = 512
+	// responseFactor converts the size of a response in protobuf to the memory of its messages and its JSON text.
+	responseFactor = 16
 )
 
 // Claim reserves the memory of one request.
 type Claim interface {
 	// Add reserves more memory, or returns the gRPC status with which to refuse the request.
 	Add(bytes int) error
+	// AddResponse is like Add, for the response.
+	AddResponse(bytes int) error
+	// Wait and Resume enclose a wait for the client, during which the given bytes are in memory.
+	Wait(bytes int)
+	Resume()
 	// Release frees all memory. It may be called more than once.
 	Release()
+}
+
+// claimResponse reserves the memory of a response before it is converted to JSON. It skips calls that may have had an
+// effect, because they can no longer be refused.
+func claimResponse(ctx context.Context, w http.ResponseWriter, response proto.Message) error {
+	if method, _ := runtime.RPCMethod(ctx); wire.Methods[method].Safety(nil) != wire.ReadOnly {
+		return nil
+	}
+	for {
+		switch outer := w.(type) {
+		case *deadlineWriter:
+			return outer.claim.AddResponse(responseFactor * wire.Size(response))
+		case interface{ Unwrap() http.ResponseWriter }:
+			w = outer.Unwrap()
+		default:
+			return nil // the dashboard's event stream calls the API from within the node
+		}
+	}
 }
 
 // ReadClaimed is like io.ReadAll, but reserves memory as the bytes arrive. A slow sender therefore occupies little.

@@ -35,6 +35,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 		runtime.WithDisablePathLengthFallback(), // do not treat a form POST as a GET
 		runtime.WithDisableHTTPMethodOverride(),
 		runtime.WithWriteContentLength(),
+		runtime.WithForwardResponseOption(claimResponse),
 	)
 	ctx := context.Background()
 	return headAsGet(api), errors.Join(

@@ -18,7 +18,8 @@ type trackedConn struct {
 	l          *Listener
 	addr       Peer
 	opened     time.Time
-	transient  bool // the connection was opened while all resident connections were taken
+	closed     chan struct{} // closed by Listener.forget
+	transient  bool          // the connection was opened while all resident connections were taken
 	turn       handshakeTurn
 	// offersHTTP1 is true if the TLS ClientHello offered HTTP/1.1. Browsers and curl offer it, but gRPC clients rarely
 	// do.
@@ -40,7 +41,7 @@ type trackedConn struct {
 }
 
 func newConn(l *Listener, socket net.Conn) *trackedConn {
-	c := &trackedConn{l: l, opened: time.Now()}
+	c := &trackedConn{l: l, opened: time.Now(), closed: make(chan struct{})}
 	c.addr.Addr = socket.RemoteAddr()
 	c.addr.IP = ipOf(socket.RemoteAddr())
 	c.addr.conn = c
@@ -56,6 +57,20 @@ func newConn(l *Listener, socket net.Conn) *trackedConn {
 // RemoteAddr returns the connection's *Peer. Both the gRPC and the HTTP server pass this address to their handlers,
 // which is how PeerOf finds it.
 func (c *trackedConn) RemoteAddr() net.Addr { return &c.addr }
+
+// Read waits for any write to finish, unless the client has authenticated. A client that does not read its responses
+// could otherwise make gRPC queue thousands of them.
+func (c *trackedConn) Read(p []byte) (int, error) {
+	if !c.addr.Accepted.Load() {
+		c.awaitWrite()
+	}
+	return c.replayConn.Read(p)
+}
+
+func (c *trackedConn) awaitWrite() {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+}
 
 func (c *trackedConn) Close() error {
 	c.l.forget(c)

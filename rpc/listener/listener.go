@@ -194,6 +194,11 @@ func (l *Listener) markUsed(c *trackedConn) {
 func (l *Listener) forget(c *trackedConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	select {
+	case <-c.closed:
+	default:
+		close(c.closed)
+	}
 	delete(l.nodes, c)
 	if c.openEntry != nil {
 		l.remove(c)

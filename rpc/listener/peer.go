@@ -17,8 +17,7 @@ type Peer struct {
 	net.Addr
 	InFlight  atomic.Int64 // calls that are subject to admission control
 	Pipelines atomic.Int64
-	Anonymous atomic.Int64 // open calls that began before Accepted was set
-	Accepted  atomic.Bool  // true once a call on the connection has been authenticated
+	Accepted  atomic.Bool // true once a call on the connection has been authenticated
 
 	// These fields are set before the first request.
 	IP      string            // from the socket or from a trusted proxy's PROXY header; empty if it is not an IP address
@@ -48,6 +47,12 @@ func (p *Peer) End() {
 		p.calls.Add(-1)
 	}
 }
+
+// Abort closes the connection at once, and so ends all its calls.
+func (p *Peer) Abort() { p.conn.abort() }
+
+// Closed returns a channel that is closed with the connection.
+func (p *Peer) Closed() <-chan struct{} { return p.conn.closed }
 
 // MarkUsedForSeats records that the connection has carried a call that requests, renews or releases seats.
 func (p *Peer) MarkUsedForSeats() {

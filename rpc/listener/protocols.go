@@ -58,7 +58,7 @@ func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listene
 // sniff reads any PROXY header, completes any TLS handshake, and detects the protocol from the first bytes.
 func (c *trackedConn) sniff() (onlyGRPC bool, err error) {
 	_ = c.SetDeadline(time.Now().Add(HandshakeTimeout))
-	if proxies := c.l.cfg.TrustedProxies; proxies != nil && proxies().trusts(c.addr.IP) {
+	if proxies := c.l.cfg.TrustedProxies; proxies != nil && proxies().Trusts(c.addr.IP) {
 		if err := c.readProxyHeader(); err != nil {
 			return false, err
 		}

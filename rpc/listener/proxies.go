@@ -50,7 +50,8 @@ func ParseNetwork(text string) (netip.Prefix, error) {
 	return network.Masked(), nil
 }
 
-func (p Proxies) trusts(ip string) bool {
+// Trusts reports whether an address is that of a trusted proxy.
+func (p Proxies) Trusts(ip string) bool {
 	if len(p) == 0 {
 		return false
 	}
@@ -65,11 +66,11 @@ func (p Proxies) trusts(ip string) bool {
 // The result is empty if a trusted proxy did not say who its client is, or if the proxy that opened the connection is no
 // longer trusted.
 func (p Proxies) ClientIP(conn *Peer, forwardedFor func() []string) string {
-	if conn.announcedBy != "" && !p.trusts(conn.announcedBy) {
+	if conn.announcedBy != "" && !p.Trusts(conn.announcedBy) {
 		return ""
 	}
 	ip := conn.IP
-	if !p.trusts(ip) {
+	if !p.Trusts(ip) {
 		return ip
 	}
 	for _, entry := range slices.Backward(strings.Split(strings.Join(forwardedFor(), ","), ",")) {
@@ -83,7 +84,7 @@ func (p Proxies) ClientIP(conn *Peer, forwardedFor func() []string) string {
 			return ""
 		}
 		ip = canonical(a).String()
-		if !p.trusts(ip) {
+		if !p.Trusts(ip) {
 			return ip
 		}
 	}

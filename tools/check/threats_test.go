@@ -60,6 +60,7 @@ var threatTests = []struct{ test, threat string }{
 
 	{"TestLeaderServesClientsWithBoundedMemoryDuringATrafficFlood", "An attacker sends floods, malformed data, huge requests or very slow requests"},
 	{"TestFloodOfExpensiveRequestsUsesBoundedMemoryAndSparesOtherTenants", "An attacker sends small requests that are expensive to decode"},
+	{"TestFloodOfStalledCallsOnEveryRouteUsesBoundedMemoryAndSparesOthers", "An attacker leaves requests unfinished or responses unread"},
 	{"TestUnknownTenantsDoNotSlowDownAKnownTenant", "An attacker invents tenant names to get more capacity"},
 	{"TestLedgerStoresALimitedNumberOfSessionsThatNeverGotASeat", "An attacker creates many sessions with checkouts that are refused"},
 	{"TestConnectionLimitEvictsTheOldestUnusedConnection", "An attacker opens many connections and leaves them unused"},

@@ -236,7 +236,7 @@ func startAlarmSurfaces(t *testing.T) *alarmSurfaces {
 		s.notified.Store(new(*s.notified.Load() + notice.Kind + ": " + notice.Text + "\n"))
 	}))
 	t.Cleanup(hook.Close)
-	notifier := notify.New(s.node, s.node.backupStatus, "test", func() *config.Config { return &config.Config{Notify: config.Notify{URL: hook.URL}} }, hclog.NewNullLogger())
+	notifier := notify.New(s.node, s.node.backupStatus, "test", func() *config.Config { return &config.Config{Notify: config.Notify{URL: hook.URL, TenantAlarms: true}} }, hclog.NewNullLogger())
 	notifier.Delay = func(string) time.Duration { return 0 }
 	go notifier.Run(t.Context())
 	return s

@@ -9,6 +9,7 @@ import (
 	_ "embed"
 	"fmt"
 	"html/template"
+	"io"
 	"io/fs"
 	"net/http"
 	"path"
@@ -40,6 +41,8 @@ type site struct {
 	pages  map[string]*page
 	menu   []menuGroup
 	layout *template.Template
+	// html has the complete pages by name. All readers share them.
+	html map[string][]byte
 }
 
 // menuGroup is a section of the index, with the pages that it lists.
@@ -53,7 +56,7 @@ func loadSite(files fs.FS) (*site, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &site{pages: map[string]*page{}, layout: layout}
+	s := &site{pages: map[string]*page{}, layout: layout, html: map[string][]byte{}}
 	err = fs.WalkDir(files, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || path.Ext(name) != ".md" {
 			return err
@@ -75,7 +78,21 @@ func loadSite(files fs.FS) (*site, error) {
 	for _, section := range index.Sections {
 		s.addToMenu(section)
 	}
+	for name, p := range s.pages {
+		if s.html[name], err = s.render(name, view{Title: p.Title, Page: p}); err != nil {
+			return nil, err
+		}
+	}
 	return s, nil
+}
+
+// render puts a view into the layout, for the given path.
+func (s *site) render(name string, v view) ([]byte, error) {
+	v.Root = "./" + strings.Repeat("../", strings.Count(name, "/"))
+	v.Menu = s.menu
+	var body bytes.Buffer
+	err := s.layout.Execute(&body, v)
+	return body.Bytes(), err
 }
 
 // addToMenu adds a section of the index to the menu, if its list items begin with links to pages.
@@ -117,25 +134,29 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if name == "" {
 		name = indexPage
 	}
-	v := view{Root: "./" + strings.Repeat("../", strings.Count(name, "/")), Menu: s.menu, Page: s.pages[name]}
+	body, found := s.html[name]
 	status := http.StatusOK
 	switch {
-	case v.Page != nil:
-		v.Title = v.Page.Title
+	case found:
 	case name == searchPage:
+		var v view
 		status = s.answer(&v, r.URL.Query().Get("q"))
+		body, err = s.render(name, v)
 	default:
 		status = http.StatusNotFound
-		v.Title = "Page not found"
-		v.Message = "The manual has no such page. Search for its subject, or choose a page from the contents."
+		body, err = s.render(name, view{Title: "Page not found", Message: "The manual has no such page. Search for its subject, or choose a page from the contents."})
 	}
-	var body bytes.Buffer
-	if err := s.layout.Execute(&body, v); err != nil {
+	if err != nil {
 		http.Error(w, "cannot render the page: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-cache")
 	w.WriteHeader(status)
-	_, _ = body.WriteTo(w) // an error means that the browser has disconnected
+	if found {
+		// A write counts as the reader's own memory, so a shared page is written in pieces.
+		_, _ = io.CopyN(w, bytes.NewReader(body), int64(len(body)))
+		return
+	}
+	_, _ = w.Write(body) // an error means that the browser has disconnected
 }

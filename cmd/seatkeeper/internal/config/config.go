@@ -232,6 +232,7 @@ func Default() Config {
 		Snapshots: Snapshots{Entries: cluster.DefaultSnapshotThreshold, Bytes: cluster.DefaultSnapshotBytes},
 		Disk:      Disk{LowPercent: cluster.DefaultLowPercent, LowMiB: cluster.DefaultLowMiB},
 		History:   defaultHistory(),
+		Notify:    Notify{TenantAlarms: true},
 		Tracing:   Tracing{SampleRatio: defaultSampleRatio},
 		Backups:   Backups{Every: "1h", Keep: 48},
 		Client:    Client{Addr: loopback(APIPort), Tenant: lease.DefaultTenant, Format: "table"},

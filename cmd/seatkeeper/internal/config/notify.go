@@ -38,6 +38,8 @@ type Notify struct {
 	Repeat string `yaml:"repeat"`
 	// MinSeverity is the lowest severity that is sent. If it is empty, all alarms are sent.
 	MinSeverity string `yaml:"min_severity"`
+	// TenantAlarms sends the alarms that have a tenant. A vendor that hosts its customers turns it off.
+	TenantAlarms bool `yaml:"tenant_alarms"`
 }
 
 // HeaderLines holds HTTP headers in the form "Name: value".

@@ -158,6 +158,8 @@ func wanted(a alarms.Alarm, settings *config.Config) bool {
 	switch {
 	case a.Kind == cluster.FaultNotify, a.Kind == alarms.NoLeader:
 		return false
+	case a.Tenant != "" && !settings.Notify.TenantAlarms:
+		return false
 	case lowest == "":
 		return true
 	case onlyForTenant && settings.Access.HideNodeAlarms: // the hook belongs to a vendor that hosts its customers

@@ -26,7 +26,7 @@ const (
 )
 
 // unpaced is a hook that gets any number of notifications in one poll.
-var unpaced = config.Notify{Command: config.CommandLine{"true"}}
+var unpaced = config.Notify{Command: config.CommandLine{"true"}, TenantAlarms: true}
 
 // world is the test environment: two nodes that share a real ledger and a mock webhook, running on virtual time.
 type world struct {
@@ -89,7 +89,7 @@ func (n node) Propose(_ context.Context, c lease.Command) (cluster.Applied, erro
 
 func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, ledger: lease.NewLedger(), leader: "a", faults: map[string]error{}, duringHook: func() {}, hook: config.Notify{URL: "set"}}
+		w := &world{t: t, ledger: lease.NewLedger(), leader: "a", faults: map[string]error{}, duringHook: func() {}, hook: config.Notify{URL: "set", TenantAlarms: true}}
 		w.ledger.Advance(0, lease.DateOf(time.Now()))
 		w.restart()
 		test(w)

@@ -46,10 +46,10 @@ func TestFirstDeliveriesToAWebhookAreASecondApart(t *testing.T) {
 
 func TestCommandsAndRepetitionsAreNotPaced(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.hook = config.Notify{Command: config.CommandLine{"true"}, Repeat: "1h"}
+		w.hook = config.Notify{Command: config.CommandLine{"true"}, Repeat: "1h", TenantAlarms: true}
 		w.raiseWarnings(40)
 		w.expect(15*time.Second, slices.Repeat([]string{"warning"}, 40)...)
-		w.hook = config.Notify{URL: "set", Repeat: "1h"}
+		w.hook = config.Notify{URL: "set", Repeat: "1h", TenantAlarms: true}
 		times := w.recordTimes()
 		w.expect(90*time.Minute, slices.Repeat([]string{"warning"}, 40)...)
 		if took := (*times)[39].Sub((*times)[0]); took != 0 {

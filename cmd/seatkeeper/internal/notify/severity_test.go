@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/alarms"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func TestNotificationSaysHowUrgentItIsWhomItConcernsAndWhatToDo(t *testing.T) {
@@ -107,5 +109,23 @@ func TestHostingVendorSkipsWhatOnlyACustomerCanActOnIfBothSettingsAreSet(t *test
 			w.takeSeat(lease.DefaultTenant)
 			w.expect(time.Hour, c.want...)
 		})
+	}
+}
+
+func TestHookWithoutTenantAlarmsSkipsEveryAlarmThatHasATenant(t *testing.T) {
+	for _, lowest := range []string{"", alarms.Critical} {
+		for _, kind := range []string{alarms.LicenseEnds, alarms.PoolFull, "a kind of a later release"} {
+			for section, want := range map[string]bool{"url: http://hook": true, "url: http://hook, tenant_alarms: false": false} {
+				settings := &config.Config{Notify: mustLoad(t, "%s, min_severity: %q", section, lowest)}
+				a := alarms.Alarm{Alarm: &pb.Alarm{Kind: kind, Severity: alarms.Critical}}
+				if !wanted(a, settings) {
+					t.Errorf("with %s, %s is skipped although it has no tenant", section, kind)
+				}
+				a.Tenant = lease.DefaultTenant
+				if got := wanted(a, settings); got != want {
+					t.Errorf("with %s and the severity %q, a tenant's %s is sent: %t", section, lowest, kind, got)
+				}
+			}
+		}
 	}
 }

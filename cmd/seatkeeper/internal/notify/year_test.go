@@ -61,12 +61,32 @@ func manualExample(t *testing.T, pattern string) string {
 	return string(match[1])
 }
 
-// playYear plays a site with the manual's settings. If it has several tenants, it is a vendor that hosts its customers.
+// hostingSettings returns the settings of the hosting page.
+func hostingSettings(t *testing.T) *config.Config {
+	t.Helper()
+	page, err := os.ReadFile("../../../../docs/integrate/hosting.md")
+	match := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)
+	if match == nil {
+		t.Fatalf("the hosting page has no settings (%v)", err)
+	}
+	l, err := config.Load(writeFile(t, string(match[1])), os.LookupEnv, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &l.Config
+}
+
+// playYear plays a site with the manual's settings. If it has several tenants, it hides the nodes' alarms from them.
 func playYear(t *testing.T, tenants, people int, neglect string, check func(*site)) {
 	hook := mustLoad(t, "%s, resolved: true", manualExample(t, `notify: \{(url: .*)\}`))
+	playYearWith(t, hook, config.Access{HideNodeAlarms: tenants > 1}, tenants, people, neglect, func(*site) {}, check)
+}
+
+// playYearWith also calls hourly, for further events.
+func playYearWith(t *testing.T, hook config.Notify, rules config.Access, tenants, people int, neglect string, hourly, check func(*site)) {
 	inWorld(t, func(w *world) {
 		w.hook = hook
-		w.access = config.Access{HideNodeAlarms: tenants > 1}
+		w.access = rules
 		s := &site{world: w, rand: rand.New(rand.NewPCG(uint64(tenants), uint64(people))), start: time.Now(), neglect: neglect,
 			certificates: map[string][]*x509.Certificate{}, freeBytes: diskBytes * 7 / 10, renewals: map[[2]string][]time.Time{}}
 		s.issue(access.Token{Role: access.Admin}, 0)
@@ -79,6 +99,7 @@ func playYear(t *testing.T, tenants, people int, neglect string, check func(*sit
 				s.replaceTokens(x)
 				s.work(x)
 			}
+			hourly(s)
 			s.renewCertificates()
 			s.useDisk()
 			w.pass(time.Hour, time.Hour)
@@ -258,9 +279,57 @@ func TestWellRunSiteIsNotifiedOnlyOfRenewalsForAYear(t *testing.T) {
 	playYear(t, 1, 25, "", (*site).checkQuiet)
 }
 
-func TestHostingVendorIsNotifiedOnlyOfRenewalsForAYear(t *testing.T) {
+// shop plays the customers whom a hosting vendor has besides those with yearly licenses.
+type shop struct {
+	// paidUntil has the monthly subscribers.
+	paidUntil map[string]time.Time
+	trials    int
+	payments  int
+}
+
+// issueOrder installs a customer's only license, or replaces it.
+func (s *site) issueOrder(customer string, end time.Time) {
+	line := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Serial: customer, Expiry: lease.DateOf(end), Profile: lease.DefaultProfile}
+	s.apply(lease.InstallLicense{Replace: true, Licence: lease.License{ID: customer, Vendor: "acme", Tenant: customer, Entitlements: []lease.Entitlement{line}}})
+}
+
+// trade starts a trial every two weeks, which nobody buys or revokes. Subscribers pay in the last hours of their month.
+func (p *shop) trade(s *site) {
+	if time.Since(s.start) >= time.Duration(p.trials)*2*week {
+		p.trials++
+		s.issueOrder(fmt.Sprint("trial", p.trials), time.Now().Add(30*day))
+	}
+	for _, customer := range []string{"monthly1", "monthly2", "monthly3"} {
+		if time.Until(p.paidUntil[customer]) <= 2*time.Hour {
+			p.payments++
+			p.paidUntil[customer] = time.Now().Add(s.between(28*day, 31*day))
+			s.issueOrder(customer, p.paidUntil[customer])
+		}
+	}
+}
+
+func TestHostingVendorIsNotNotifiedOfItsCustomersForAYear(t *testing.T) {
 	t.Parallel()
-	playYear(t, 50, 2, "", (*site).checkQuiet)
+	page := hostingSettings(t)
+	page.Notify.URL = "set"
+	p := &shop{paidUntil: map[string]time.Time{}}
+	playYearWith(t, page.Notify, page.Access, 20, 2, "", p.trade, func(s *site) {
+		if len(s.delivered) > 0 {
+			s.t.Fatalf("%d notifications, such as %+v", len(s.delivered), s.delivered[0])
+		}
+		expired := slices.DeleteFunc(alarms.Source{Node: node{s.world, "a"}}.Facts(alarms.Read(s.ledger, alarms.Scope{})).List(),
+			func(a alarms.Alarm) bool { return !strings.HasPrefix(a.Tenant, "trial") })
+		if len(expired) == 0 || p.payments < 3*12 {
+			s.t.Errorf("the year ends with %d alarms about trials, after %d payments", len(expired), p.payments)
+		}
+		s.alarms = []lease.Alarm{{Kind: cluster.FaultDiskFilling, Subject: "a", Text: "its disk is filling up"}}
+		s.expect(time.Hour, "its disk is filling up")
+	})
+}
+
+func TestSiteWithSeveralTenantsIsNotifiedOnlyOfRenewalsForAYear(t *testing.T) {
+	t.Parallel()
+	playYear(t, 5, 2, "", (*site).checkQuiet)
 }
 
 func TestEachNeglectIsNotifiedWellBeforeItsHarm(t *testing.T) {

@@ -1,0 +1,313 @@
+//go:build linux
+
+package e2e
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+var longFloods = flag.Bool("long-floods", false, "flood each route by itself, with more connections and for longer, as make test-floods does")
+
+// connectionKiB is the memory that docs/reference/limits.md allows for each connection.
+const connectionKiB = 50
+
+// floodedNode is a node whose memory and other users are checked during floods.
+type floodedNode struct {
+	*testCluster
+	node *dev.Node
+	// before is the node's memory in MiB before the first flood, and connections is the most that a flood has opened.
+	before, connections int
+}
+
+func startFloodedNode(t *testing.T) *floodedNode {
+	s := startCluster(t, withNodes(1), withFeatures(sampleFeature("cad", 100, longTTLProfile)))
+	n := &floodedNode{testCluster: s, node: s.leader(t)}
+	n.before = s.memoryMiB(t, n.node)
+	return n
+}
+
+func (s *testCluster) gauge(t *testing.T, n *dev.Node, name string) float64 {
+	t.Helper()
+	value, err := strconv.ParseFloat(textBetween(s.get(t, n, "/metrics"), "\n"+name+" ", "\n"), 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return value
+}
+
+// withstand runs a flood. Meanwhile and afterward, everybody else must be served, and the memory must stay within the bound
+// that docs/reference/security.md states.
+func (n *floodedNode) withstand(t *testing.T, f stallFlood) {
+	t.Helper()
+	what := fmt.Sprintf("%d × %d %s over %s (token: %t, routes: %d from %s)", f.connections, f.calls, f.manner, f.protocol, f.token != "", len(f.routes), f.routes[0].path)
+	var stop func()
+	var err error
+	sent := make(chan struct{})
+	go func() {
+		defer close(sent)
+		stop, err = f.run(n.testCluster, n.node)
+	}()
+	for last := false; !last; {
+		last = dev.IsClosed(sent)
+		if err := n.serveOthers(t); err != nil {
+			t.Errorf("during %s: %v", what, err)
+		}
+	}
+	defer stop()
+	if err != nil {
+		t.Fatalf("%s: %v", what, err)
+	}
+	eventually(t, "the node has processed the calls", func() error {
+		if calls := n.gauge(t, n.node, "seatkeeper_rpc_in_flight"); calls > 1 { // a dashboard's stream may be polling
+			return fmt.Errorf("%v are in flight", calls)
+		}
+		return nil
+	})
+	n.connections = max(n.connections, f.connections)
+	bound := floodMemory + n.connections*connectionKiB>>10
+	grown := n.memoryMiB(t, n.node) - n.before
+	t.Logf("%s: grown by %d MiB", what, grown)
+	if grown >= bound {
+		t.Fatalf("after %s, the node has grown by %d MiB, want less than %d", what, grown, bound)
+	}
+}
+
+// serveOthers makes a checkout of the default tenant. Without a token and on new connections, it also checks the node's
+// health, asks how to sign in, and loads the dashboard.
+func (n *floodedNode) serveOthers(t *testing.T) error {
+	n.mustCheckoutAs(t, "cad", "quiet")()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	conn, err := grpc.NewClient(n.node.API, grpc.WithTransportCredentials(credentials.NewTLS(n.tlsConfig())))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if _, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{}); err != nil {
+		return fmt.Errorf("gRPC health check: %w", err)
+	}
+	if _, err := pb.NewSignInClient(conn).SignInOptions(ctx, &pb.SignInOptionsRequest{}); err != nil {
+		return fmt.Errorf("sign-in: %w", err)
+	}
+	balancer := &http.Client{Timeout: waitTimeout, Transport: &http.Transport{TLSClientConfig: n.tlsConfig()}}
+	defer balancer.CloseIdleConnections()
+	browser := &http.Client{Timeout: waitTimeout, Transport: &http.Transport{TLSClientConfig: n.tlsConfig(), ForceAttemptHTTP2: true}}
+	defer browser.CloseIdleConnections()
+	if err := errors.Join(fetchAll(balancer, n.url(n.node)+"/readyz"), fetchAll(browser, n.url(n.node)+"/ui/")); err != nil {
+		return err
+	}
+	var files errgroup.Group
+	for _, path := range dashboardFiles(t) {
+		files.Go(func() error { return fetchAll(browser, n.url(n.node)+path) })
+	}
+	return files.Wait()
+}
+
+func fetchAll(c *http.Client, url string) error {
+	response, err := c.Get(url)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if _, err := io.Copy(io.Discard, response.Body); err != nil || response.StatusCode != http.StatusOK {
+		return fmt.Errorf("GET %s: %s (%v)", url, response.Status, err)
+	}
+	return nil
+}
+
+func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
+	skipIfShort(t)
+	get := func(path string) []floodRoute { return []floodRoute{{method: http.MethodGet, path: path}} }
+	upload := []floodRoute{{method: http.MethodPost, path: "/v1/checkout"}}
+	call := []floodRoute{{method: http.MethodPost, path: pb.Seats_Checkout_FullMethodName}}
+	reflection := slices.DeleteFunc(grpcRoutes(t), func(r floodRoute) bool { return !strings.Contains(r.path, "reflection") })
+	report := get("/v1/usage/concurrency?step_ms=60000&from=" + time.Now().UTC().AddDate(0, 0, -69).Format(time.RFC3339))
+	for name, f := range map[string]stallFlood{
+		"manual":       {protocol: overHTTP2, manner: unread, routes: get("/ui/docs/reference/api-reference.md"), connections: 1, calls: 2000},
+		"OpenAPI":      {protocol: overHTTP2, manner: unread, routes: get("/v1/openapi.json"), connections: 1, calls: 2000},
+		"reflection":   {protocol: overGRPC, manner: unread, routes: reflection, connections: 8, calls: 2000},
+		"JSON uploads": {protocol: overHTTP2, manner: unfinished, routes: upload, connections: 300, calls: 32},
+		"gRPC uploads": {protocol: overGRPC, manner: unfinished, routes: call, connections: 500, calls: 32},
+		"gRPC errors":  {protocol: overGRPC, manner: unreadSocket, routes: call, encoding: strings.Repeat("~", 12_000), connections: 12, calls: 3000},
+		"reports":      {protocol: overHTTP2, manner: unread, routes: report, connections: 1, calls: 60},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startFloodedNode(t)
+			if name == "reports" {
+				f.token = n.newToken(t, "--role", "viewer", "--tenant", "default")
+				f.routes = get(f.routes[0].path + "&feature=cad")
+			}
+			n.withstand(t, f)
+		})
+	}
+}
+
+// floodsOf returns a flood over all routes for each protocol and manner.
+func (s *testCluster) floodsOf(t *testing.T, n *dev.Node, token string, scale int) (floods []stallFlood) {
+	routes := map[bool][]floodRoute{false: s.httpRoutes(t, n), true: grpcRoutes(t)}
+	for _, protocol := range floodProtocols {
+		for _, manner := range floodManners {
+			f := stallFlood{protocol: protocol, manner: manner, token: token, routes: routes[protocol.isGRPC()], connections: 60 * scale, calls: 60}
+			switch {
+			case protocol == overHTTP1 && manner == unreadSocket:
+				continue
+			case protocol == overHTTP1 && manner == unfinished:
+				f.connections, f.calls = len(f.routes)*scale, 1
+			case manner == unreadSocket:
+				f.connections, f.calls = 3*scale, 2000
+			}
+			floods = append(floods, f)
+		}
+	}
+	return floods
+}
+
+func TestFloodOfStalledCallsOnEveryRouteUsesBoundedMemoryAndSparesOthers(t *testing.T) {
+	skipIfShort(t)
+	for name, withToken := range map[string]bool{"without a token": false, "with a tenant's token": true} {
+		t.Run(name, func(t *testing.T) {
+			n := startFloodedNode(t)
+			token := ""
+			if withToken {
+				token = n.newToken(t, "--role", "manager", "--tenant", "loud")
+			}
+			scale := 1
+			if *longFloods {
+				scale = 5
+			}
+			for _, f := range n.floodsOf(t, n.node, token, scale) {
+				n.withstand(t, f)
+				if !*longFloods || f.manner != unread || f.protocol == overHTTP1 {
+					continue
+				}
+				for _, route := range f.routes {
+					n.withstand(t, stallFlood{protocol: f.protocol, manner: unread, token: token, routes: []floodRoute{route}, connections: 1, calls: 2000})
+				}
+			}
+			if withToken {
+				if err := fetchAll(n.httpClient(token, nil), n.url(n.node)+"/v1/whoami"); err != nil {
+					t.Errorf("the floods' token was not valid throughout: %v", err)
+				}
+			}
+		})
+	}
+}
+
+// connectionStorm opens new connections until ctx is done, and keeps the newest 640 open. Half of them complete the TLS
+// handshake, and none makes a call.
+func (s *testCluster) connectionStorm(ctx context.Context, n *dev.Node) {
+	const workers, kept = 64, 10
+	settings := s.tlsConfig()
+	settings.ServerName = ipOf(n)
+	var all sync.WaitGroup
+	for worker := range workers {
+		all.Go(func() {
+			var open []net.Conn
+			for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+				attempt, cancel := context.WithTimeout(ctx, blockedAfter)
+				if socket, err := new(net.Dialer).DialContext(attempt, "tcp", n.API); err == nil {
+					open = append(open, socket)
+					if worker%2 == 0 {
+						_ = tls.Client(socket, settings).HandshakeContext(attempt) // the node may refuse it
+					}
+				}
+				cancel()
+				if len(open) > kept {
+					open[0].Close()
+					open = open[1:]
+				}
+			}
+			for _, socket := range open {
+				socket.Close()
+			}
+		})
+	}
+	all.Wait()
+}
+
+func TestFloodWithoutATokenCausesNoChangeOfLeaderAndNoAlarm(t *testing.T) {
+	skipIfShort(t)
+	// The storm outlasts two of the probes that open a connection. The long one outlasts the delay of a notification too.
+	const limit, aftermath = 200, 15 * time.Second
+	storm := 25 * time.Second
+	if *longFloods {
+		storm = alarms.KindOf(cluster.FaultSlowAPI).Delay + 30*time.Second
+	}
+	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		t.Errorf("a notification was sent: %s", body)
+	}))
+	t.Cleanup(hook.Close)
+	s := startCluster(t, withCIProfile(), withConfig(func(c *config.Config) {
+		c.Limits.Connections = limit
+		c.Notify.URL, c.Notify.MinSeverity = hook.URL, alarms.Warning
+	}))
+	leader := s.leader(t)
+	holder := s.startHolder(t, s.startingWith(leader)...)
+	before := s.status(t)
+	floods := s.floodsOf(t, leader, "", 1)
+
+	watch := func(phase string, run func()) {
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			run()
+		}()
+		defer func() { <-done }()
+		for !dev.IsClosed(done) {
+			st := s.status(t)
+			if st.Leader != before.Leader || st.Term != before.Term {
+				t.Fatalf("%s: the leader is %s in term %d, want %s in term %d", phase, st.Leader, st.Term, before.Leader, before.Term)
+			}
+			if i := slices.IndexFunc(st.ActiveAlarms, func(a *pb.Alarm) bool { return a.Kind == cluster.FaultSlowAPI }); i >= 0 {
+				t.Fatalf("%s: %v", phase, st.ActiveAlarms[i])
+			}
+			elapse(t, 250*time.Millisecond)
+		}
+	}
+	watch("stalled calls", func() {
+		for _, f := range floods {
+			stop, _ := f.run(s, leader) // at its limit, the node refuses some handshakes
+			stop()
+		}
+	})
+	refused := s.gauge(t, leader, "seatkeeper_rpc_connections_refused_total")
+	watch("a storm of connections", func() {
+		ctx, cancel := context.WithTimeout(t.Context(), storm)
+		defer cancel()
+		s.connectionStorm(ctx, leader)
+	})
+	watch("after the storm", func() { elapse(t, aftermath) })
+
+	refused = s.gauge(t, leader, "seatkeeper_rpc_connections_refused_total") - refused
+	t.Logf("the leader closed %v connections of the storm", refused)
+	if refused < limit {
+		t.Error("the storm did not keep the leader at its connection limit")
+	}
+	wantStillRunning(t, holder)
+}
