@@ -36,8 +36,11 @@ type wait struct {
 func (c *claim) Wait(bytes int) {
 	c.Resume()
 	c.wait.active = true
-	if c.s.waits.Add(1) <= uncheckedWaits || c.response > 0 {
+	if c.s.waits.Add(1) <= uncheckedWaits {
 		return
+	}
+	if c.response > 0 {
+		return // responseMemory covers it
 	}
 	conn := listener.PeerOf(c.ctx)
 	if conn == nil || conn.Cert != nil && c.s.auth.IsMember(conn) {
@@ -45,7 +48,7 @@ func (c *claim) Wait(bytes int) {
 	}
 	who, verified, _ := c.screen() // the call checks its access token itself
 	if verified && c.grpcResponse {
-		return // see "Remaining risks" in docs/reference/security.md
+		return // an exception that docs/reference/security.md states
 	}
 	bytes += c.overhead()
 	if verified && c.s.requestMemory.add(who.Tenant(), bytes) {
@@ -154,7 +157,7 @@ func (l *stalls) add(call *stall) {
 
 // slowestCaller returns the caller whose calls have waited longest in total. If each has one call, that is the caller of
 // the oldest. The age of a single call would not do, because one connection can replace all calls within milliseconds.
-// The caller must hold mu.
+// It needs mu to be held.
 func (l *stalls) slowestCaller() (slowest caller) {
 	now := time.Now()
 	waited := map[caller]time.Duration{}

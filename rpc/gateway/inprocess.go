@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // InProcess connects the JSON gateway to the services without a socket. JSON calls go through the same interceptor and
@@ -55,9 +56,20 @@ func (c *InProcess) Invoke(ctx context.Context, method string, args, reply any, 
 	if err != nil {
 		return err
 	}
+	if wire.Methods[method].Report {
+		shareFields(reply.(proto.Message), resp.(proto.Message)) // a copy could take tens of megabytes
+		return nil
+	}
 	proto.Merge(reply.(proto.Message), resp.(proto.Message))
 	repeatSecret(args, reply)
 	return nil
+}
+
+// shareFields makes a shallow copy of a message.
+func shareFields(to, from proto.Message) {
+	for field, value := range from.ProtoReflect().Range {
+		to.ProtoReflect().Set(field, value)
+	}
 }
 
 // repeatSecret copies the session secret from a successful JSON request into its response. Some scripts always save the

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // JsonCodec encodes and decodes the API's JSON. The codec uses snake_case names, includes fields with zero values,
@@ -39,7 +40,9 @@ func (JsonCodec) Marshal(v any) ([]byte, error) {
 		text, err := json.Marshal(v)
 		return append(text, '\n'), err
 	}
-	text, err := jsonOut.Marshal(m)
+	// A buffer that grows to the size of a large report leaves five times as much garbage.
+	size := wire.Size(m)
+	text, err := jsonOut.MarshalAppend(make([]byte, 0, size+min(7*size, 16<<20)), m)
 	if err != nil {
 		return nil, err
 	}

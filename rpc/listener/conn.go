@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,8 +34,9 @@ type trackedConn struct {
 
 	ca atomic.Pointer[x509.Certificate] // the CA that the client certificate was verified with, or nil
 
-	leaving atomic.Bool // the client was asked to disconnect
-	wrote   atomic.Bool // data was written since the last sweep
+	leaving atomic.Bool  // the client was asked to disconnect
+	wrote   atomic.Bool  // data was written since the last sweep
+	reads   atomic.Int64 // reads before the first authenticated call
 
 	writing sync.Mutex
 	frames  *frameTracker // nil unless the connection uses HTTP/2
@@ -58,11 +60,16 @@ func newConn(l *Listener, socket net.Conn) *trackedConn {
 // which is how PeerOf finds it.
 func (c *trackedConn) RemoteAddr() net.Addr { return &c.addr }
 
-// Read waits for any write to finish, unless the client has authenticated. A client that does not read its responses
-// could otherwise make gRPC queue thousands of them.
+// freeReads is how many reads a client may cause before it is slowed down. They cover its first call.
+const freeReads = 32
+
+// Read slows down a client that has not authenticated, so that it cannot start calls faster than the node finishes them.
 func (c *trackedConn) Read(p []byte) (int, error) {
-	if !c.addr.Accepted.Load() {
-		c.awaitWrite()
+	if !c.addr.Accepted.Load() && c.reads.Add(1) > freeReads {
+		if c.addr.Cert == nil {
+			runtime.Gosched() // thousands of runnable calls would delay Raft and everybody else
+		}
+		c.awaitWrite() // gRPC would queue thousands of responses behind a blocked write
 	}
 	return c.replayConn.Read(p)
 }

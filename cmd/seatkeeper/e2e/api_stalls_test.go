@@ -82,15 +82,17 @@ func (n *floodedNode) withstand(t *testing.T, f stallFlood) {
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
+	n.connections = max(n.connections, f.connections)
+	bound := floodMemory + n.connections*connectionKiB>>10
+	var grown int
 	eventually(t, "the node has processed the calls", func() error {
-		if calls := n.gauge(t, n.node, "seatkeeper_rpc_in_flight"); calls > 1 { // a dashboard's stream may be polling
+		calls := n.gauge(t, n.node, "seatkeeper_rpc_in_flight")
+		grown = n.memoryMiB(t, n.node) - n.before
+		if calls > 1 && grown < bound { // a dashboard's stream may be polling
 			return fmt.Errorf("%v are in flight", calls)
 		}
 		return nil
 	})
-	n.connections = max(n.connections, f.connections)
-	bound := floodMemory + n.connections*connectionKiB>>10
-	grown := n.memoryMiB(t, n.node) - n.before
 	t.Logf("%s: grown by %d MiB", what, grown)
 	if grown >= bound {
 		t.Fatalf("after %s, the node has grown by %d MiB, want less than %d", what, grown, bound)
@@ -146,7 +148,7 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 	upload := []floodRoute{{method: http.MethodPost, path: "/v1/checkout"}}
 	call := []floodRoute{{method: http.MethodPost, path: pb.Seats_Checkout_FullMethodName}}
 	reflection := slices.DeleteFunc(grpcRoutes(t), func(r floodRoute) bool { return !strings.Contains(r.path, "reflection") })
-	report := get("/v1/usage/concurrency?step_ms=60000&from=" + time.Now().UTC().AddDate(0, 0, -69).Format(time.RFC3339))
+	report := get("/v1/usage/concurrency?feature=cad&step_ms=60000&from=" + time.Now().UTC().AddDate(0, 0, -69).Format(time.RFC3339))
 	for name, f := range map[string]stallFlood{
 		"manual":       {protocol: overHTTP2, manner: unread, routes: get("/ui/docs/reference/api-reference.md"), connections: 1, calls: 2000},
 		"OpenAPI":      {protocol: overHTTP2, manner: unread, routes: get("/v1/openapi.json"), connections: 1, calls: 2000},
@@ -160,7 +162,6 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 			n := startFloodedNode(t)
 			if name == "reports" {
 				f.token = n.newToken(t, "--role", "viewer", "--tenant", "default")
-				f.routes = get(f.routes[0].path + "&feature=cad")
 			}
 			n.withstand(t, f)
 		})
@@ -168,18 +169,18 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 }
 
 // floodsOf returns a flood over all routes for each protocol and manner.
-func (s *testCluster) floodsOf(t *testing.T, n *dev.Node, token string, scale int) (floods []stallFlood) {
+func (s *testCluster) floodsOf(t *testing.T, n *dev.Node, token string) (floods []stallFlood) {
 	routes := map[bool][]floodRoute{false: s.httpRoutes(t, n), true: grpcRoutes(t)}
 	for _, protocol := range floodProtocols {
 		for _, manner := range floodManners {
-			f := stallFlood{protocol: protocol, manner: manner, token: token, routes: routes[protocol.isGRPC()], connections: 60 * scale, calls: 60}
+			f := stallFlood{protocol: protocol, manner: manner, token: token, routes: routes[protocol.isGRPC()], connections: 60, calls: 60}
 			switch {
 			case protocol == overHTTP1 && manner == unreadSocket:
 				continue
 			case protocol == overHTTP1 && manner == unfinished:
-				f.connections, f.calls = len(f.routes)*scale, 1
+				f.connections, f.calls = len(f.routes), 1
 			case manner == unreadSocket:
-				f.connections, f.calls = 3*scale, 2000
+				f.connections, f.calls = 3, 2000
 			}
 			floods = append(floods, f)
 		}
@@ -196,13 +197,15 @@ func TestFloodOfStalledCallsOnEveryRouteUsesBoundedMemoryAndSparesOthers(t *test
 			if withToken {
 				token = n.newToken(t, "--role", "manager", "--tenant", "loud")
 			}
-			scale := 1
-			if *longFloods {
-				scale = 5
-			}
-			for _, f := range n.floodsOf(t, n.node, token, scale) {
+			for _, f := range n.floodsOf(t, n.node, token) {
+				// The manual states no bound for these responses, so they get only the short flood.
+				exception := withToken && f.protocol.isGRPC() && f.manner != unfinished
+				long := *longFloods && !exception
+				if long {
+					f.connections *= 5
+				}
 				n.withstand(t, f)
-				if !*longFloods || f.manner != unread || f.protocol == overHTTP1 {
+				if !long || f.manner != unread || f.protocol == overHTTP1 {
 					continue
 				}
 				for _, route := range f.routes {
@@ -270,7 +273,7 @@ func TestFloodWithoutATokenCausesNoChangeOfLeaderAndNoAlarm(t *testing.T) {
 	leader := s.leader(t)
 	holder := s.startHolder(t, s.startingWith(leader)...)
 	before := s.status(t)
-	floods := s.floodsOf(t, leader, "", 1)
+	floods := s.floodsOf(t, leader, "")
 
 	watch := func(phase string, run func()) {
 		done := make(chan struct{})
