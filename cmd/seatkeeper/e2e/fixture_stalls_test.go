@@ -223,7 +223,7 @@ func (f stallFlood) sendHTTP2(conn net.Conn, first int) {
 		close(received)
 	} else {
 		_ = frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize})
-		go awaitPingResponse(frames, received)
+		go f.awaitReceipt(frames, received)
 	}
 	for i := range f.calls {
 		r := f.routes[(first+i)%len(f.routes)]
@@ -245,16 +245,26 @@ func (f stallFlood) sendHTTP2(conn net.Conn, first int) {
 	<-received
 }
 
-// awaitPingResponse discards frames until the connection fails. It closes received then, or at the response to a ping.
-func awaitPingResponse(frames *http2.Framer, received chan struct{}) {
+// awaitReceipt discards frames until the connection fails. It closes received then, or once the node has begun or reset all
+// responses. Unfinished requests get none, so for them the response to the final ping counts.
+func (f stallFlood) awaitReceipt(frames *http2.Framer, received chan struct{}) {
 	signal := sync.OnceFunc(func() { close(received) })
 	defer signal()
+	answered := map[uint32]bool{}
 	for {
 		frame, err := frames.ReadFrame()
 		if err != nil {
 			return
 		}
-		if ping, ok := frame.(*http2.PingFrame); ok && ping.IsAck() {
+		switch frame := frame.(type) {
+		case *http2.HeadersFrame, *http2.RSTStreamFrame:
+			answered[frame.Header().StreamID] = true
+		case *http2.PingFrame:
+			if frame.IsAck() && f.manner == unfinished {
+				signal()
+			}
+		}
+		if len(answered) == f.calls {
 			signal()
 		}
 	}
