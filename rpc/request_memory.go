@@ -18,8 +18,6 @@ const (
 	requestMemory = 48 << 20
 	// unverifiedMemory is a separate limit for callers whose right to call depends on the request or on the leader.
 	unverifiedMemory = 8 << 20
-	// tinyRequest is the part of a request that callMemory covers.
-	tinyRequest = 4 << 10
 	// responseMemory limits the large JSON responses that have not been written yet.
 	responseMemory = 48 << 20
 )
@@ -54,7 +52,8 @@ func (s *Server) claimHTTP(w http.ResponseWriter, r *http.Request) gateway.Claim
 
 // Add reserves more memory, or returns the status with which to refuse the request.
 func (c *claim) Add(bytes int) error {
-	if c.wait.active && c.bytes <= tinyRequest && c.bytes+bytes > tinyRequest {
+	const tiny = gateway.BodyCopies * tinyMessage
+	if c.wait.active && c.bytes <= tiny && c.bytes+bytes > tiny {
 		c.Wait(smallRequest)
 	}
 	c.bytes += bytes

@@ -19,6 +19,8 @@ const (
 	stalledMemory = 32 << 20
 	// callMemory covers the goroutine and the buffers of a call. net/http needs as much again.
 	callMemory = 16 << 10
+	// tinyMessage is the part of a request or response that callMemory covers.
+	tinyMessage = 4 << 10
 	// headerMemory covers the map entry of one header.
 	headerMemory = 64
 )
@@ -38,6 +40,9 @@ func (c *claim) Wait(bytes int) {
 	c.wait.active = true
 	if c.s.waits.Add(1) <= uncheckedWaits {
 		return
+	}
+	if c.request != nil && c.request.ProtoMajor == 1 && bytes <= tinyMessage {
+		return // it is the only call on its connection, and needs little more than the connection does
 	}
 	if c.response > 0 {
 		return // responseMemory covers it

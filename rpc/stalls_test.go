@@ -92,7 +92,12 @@ func (c *h2Client) beginUploads(calls int, begin []byte, header ...string) *uplo
 		context.AfterFunc(c.t.Context(), func() { _ = w.CloseWithError(context.Canceled) })
 		u.rest = append(u.rest, w)
 		go func() {
-			response, err := c.do(http.MethodPost, path, io.MultiReader(bytes.NewReader(begin), rest), header...)
+			// The transport reports a reset only after it has interrupted its read by closing the body.
+			body := struct {
+				io.Reader
+				io.Closer
+			}{io.MultiReader(bytes.NewReader(begin), rest), rest}
+			response, err := c.do(http.MethodPost, path, body, header...)
 			if err == nil {
 				_, err = io.Copy(io.Discard, response.Body)
 			}
