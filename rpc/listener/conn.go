@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +19,8 @@ type trackedConn struct {
 	l          *Listener
 	addr       Peer
 	opened     time.Time
-	transient  bool // the connection was opened while all resident connections were taken
+	closed     chan struct{} // closed by Listener.forget
+	transient  bool          // the connection was opened while all resident connections were taken
 	turn       handshakeTurn
 	// offersHTTP1 is true if the TLS ClientHello offered HTTP/1.1. Browsers and curl offer it, but gRPC clients rarely
 	// do.
@@ -32,15 +34,16 @@ type trackedConn struct {
 
 	ca atomic.Pointer[x509.Certificate] // the CA that the client certificate was verified with, or nil
 
-	leaving atomic.Bool // the client was asked to disconnect
-	wrote   atomic.Bool // data was written since the last sweep
+	leaving atomic.Bool  // the client was asked to disconnect
+	wrote   atomic.Bool  // data was written since the last sweep
+	reads   atomic.Int64 // reads before the first authenticated call
 
 	writing sync.Mutex
 	frames  *frameTracker // nil unless the connection uses HTTP/2
 }
 
 func newConn(l *Listener, socket net.Conn) *trackedConn {
-	c := &trackedConn{l: l, opened: time.Now()}
+	c := &trackedConn{l: l, opened: time.Now(), closed: make(chan struct{})}
 	c.addr.Addr = socket.RemoteAddr()
 	c.addr.IP = ipOf(socket.RemoteAddr())
 	c.addr.conn = c
@@ -56,6 +59,25 @@ func newConn(l *Listener, socket net.Conn) *trackedConn {
 // RemoteAddr returns the connection's *Peer. Both the gRPC and the HTTP server pass this address to their handlers,
 // which is how PeerOf finds it.
 func (c *trackedConn) RemoteAddr() net.Addr { return &c.addr }
+
+// freeReads is how many reads a client may cause before it is slowed down. They cover its first call.
+const freeReads = 32
+
+// Read slows down a client that has not authenticated, so that it cannot start calls faster than the node finishes them.
+func (c *trackedConn) Read(p []byte) (int, error) {
+	if !c.addr.Accepted.Load() && c.reads.Add(1) > freeReads {
+		if c.addr.Cert == nil {
+			runtime.Gosched() // thousands of runnable calls would delay Raft and everybody else
+		}
+		c.awaitWrite() // gRPC would queue thousands of responses behind a blocked write
+	}
+	return c.replayConn.Read(p)
+}
+
+func (c *trackedConn) awaitWrite() {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+}
 
 func (c *trackedConn) Close() error {
 	c.l.forget(c)
