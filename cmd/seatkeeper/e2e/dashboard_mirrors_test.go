@@ -101,6 +101,42 @@ func TestDashboardShowsThirdPartyLicenseServersAndImportedDebugLogs(t *testing.T
 	})
 }
 
+// The report of the second server names no vendor, but its log does.
+func TestOverviewChartsIncludeTheUseInDebugLogs(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startCluster(t)
+	defer p.leave()
+	at := func(hoursAgo time.Duration) string {
+		return time.Now().UTC().Add(-hoursAgo * time.Hour).Format(time.RFC3339)
+	}
+	for _, x := range []struct {
+		name, format, report, daemon, feature string
+		users                                 int
+	}{
+		{"eu", "lmstat", lmstatReport("eu", lmstatUsersLine("draw", 10, 0)), "flex", "draw", 6},
+		{"us", "list", "total fea 5\n", "omega", "fea", 3},
+	} {
+		log := at(30) + " (lmgrd) started\n"
+		for _, step := range [][2]string{{at(5), "OUT"}, {at(3), "IN"}} {
+			for user := range x.users {
+				log += fmt.Sprintf("%s (%s) %s: %q user%d@ws1\n", step[0], x.daemon, step[1], x.feature, user)
+			}
+		}
+		config := fmt.Sprintf("mirror: {name: %s, format: %s, command: [cat, %q], debug_logs: [%q]}",
+			x.name, x.format, writeTempFile(t, "report.txt", x.report), writeTempFile(t, "debug.log", log))
+		start(t, environment(s.envWithRole(t, "mirror")), "mirror", "--config", writeTempFile(t, "mirror.yaml", config)).waitForStderr("imported the debug log")
+	}
+	p.setDisplay(1440, 900, false)
+	p.openDashboard(s, s.Nodes[0], "")
+	p.waitForText(".plot .now", "0 of 10, peak 6")
+	p.waitForText(".plot .now", "0 of 5, peak 3")
+	p.waitForText(".card", "last 24 hours")
+	p.waitFor("two lines that rise in the column Today", `[...document.querySelectorAll('.spark .line')].filter((line) => line.getBBox().height > 50).length === 2`)
+	p.screenshot("overview-logged")
+}
+
 // checkDesktopAndPhone checks a page's accessibility at a width of 1,440 pixels, and that the page fits a phone's screen.
 func (p *page) checkDesktopAndPhone(name string) {
 	p.t.Helper()

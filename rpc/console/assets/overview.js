@@ -1,7 +1,7 @@
 // The Overview section has three summary tiles, the alarms, who waits or was denied, a table of pools and charts of the last 24 hours.
 import { h, setText, setAttr, card, legend, tile, Rows } from './dom.js';
 import { byName, joined, nodeName, number, plural } from './format.js';
-import { counted, editionOf, free, grouped, isRetired, multiTenant, productKey, versionKey } from './pools.js';
+import { counted, editionOf, free, grouped, isRetired, multiTenant, productKey } from './pools.js';
 import { featurePage, qualifiers } from './pages.js';
 import { Filters, choice, matches, offerVendors, searchField } from './filters.js';
 import { coverageNotice } from './coverage.js';
@@ -9,6 +9,7 @@ import { alarmsCard, isAboutNodes, isProblem } from './alarms.js';
 import { demand } from './demand.js';
 import { fullness, poolTable } from './seats.js';
 import { plot } from './chart.js';
+import { seriesKey } from './history.js';
 /** @import { App, View } from './app.js' */
 
 const SHOWN = 100; // the maximum number of pools in the table
@@ -80,8 +81,9 @@ export function overview(app) {
   const { table, legend: colours } = poolTable(app, changed);
   const rest = h('p', { class: 'empty', role: 'status' });
   const plots = h('div', { class: 'plots' });
-  const curves = new Rows(plots, versionKey, (/** @type {Api.PoolStatus} */ p) => {
-    const charted = app.past.isShared(p) ? { ...p, variant: 'all editions' } : p;
+  const curves = new Rows(plots, seriesKey, (/** @type {Api.PoolStatus} */ p) => {
+    const whole = p.external ? { ...p, version: 'all versions' } : { ...p, variant: 'all editions' };
+    const charted = app.past.isShared(p) ? whole : p;
     const curve = plot(p.feature, joined(qualifiers(app.status, charted), multiTenant(app.status) && p.tenant), featurePage(app.status, p));
     return { el: curve.el, update: (q) => curve.update(app.past.day(q)) };
   });
