@@ -108,6 +108,18 @@ func (ld *Ledger) ExternalQueues(tenant, feature string, limit int) (pools []Ext
 	return pools
 }
 
+// ReservedExternalPools returns the external pools that have reservations, even if their owners now use all of the seats. An
+// empty tenant means all tenants.
+func (ld *Ledger) ReservedExternalPools(tenant string) (pools []ExternalPoolRecord) {
+	reserves := func(r ExternalReservation) bool { return r != ExternalReservation{} }
+	for _, p := range ld.eachExternalPool {
+		if selects(tenant, p.Tenant) && slices.ContainsFunc(p.Reservations, reserves) {
+			pools = append(pools, *p)
+		}
+	}
+	return pools
+}
+
 // ExternalStatus describes the third-party side of a mirrored pool.
 type ExternalStatus struct {
 	ExternalSource

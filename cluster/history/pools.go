@@ -80,20 +80,6 @@ func (s Source) locate(p *hv1.Pool) {
 	}
 }
 
-// Logged returns the periods that some debug logs cover. The first callback selects the logs by their server, and the second
-// by the features that they list.
-func (r *Reader) Logged(selects func(*hv1.Pool) bool, covers func(listed []string) bool) Ranges {
-	selected := map[Source]bool{}
-	return r.withLag(r.logs.where(func(l *Log) bool {
-		if _, known := selected[l.Source]; !known {
-			p := &hv1.Pool{Tenant: l.Tenant, Vendor: l.Vendor}
-			l.locate(p)
-			selected[l.Source] = selects(p)
-		}
-		return selected[l.Source] && covers(l.Features)
-	}).periods())
-}
-
 // servers is the part of a tally that adds up the use of each feature on each server.
 type servers struct {
 	tally     *tally

@@ -21,6 +21,8 @@ type Reader struct {
 	mask     *mask                    // of the day that was read last
 	mirrored map[polled]bool          // the features that are or were mirrored; nil until needed
 	located  map[loggedPool]*hv1.Pool // see Locate
+	winning  map[int64]Ranges         // see Logged
+	silent   map[Source]Ranges        // see silence
 	// handoverOf caches the handovers by the ID of their log.
 	handoverOf map[int64]*handover
 }

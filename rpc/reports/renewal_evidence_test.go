@@ -273,6 +273,7 @@ func TestRenewalReportRecommendsNothingIfImportedUsageExceedsTheLicensedSeats(t 
 	s.want("6 true true", row.Peak, row.Recommended == nil, row.AnnualSaving == nil)
 	wantWarning(t, row.Warnings, "The peak of 6 is above the 2 licensed seats")
 	wantWarning(t, []string{row.NoRecommendation}, "--share")
+	wantWarning(t, []string{row.NoRecommendation}, "after 2026-02-28")
 }
 
 func TestRenewalReportWarnsOfAUserWhoCausesMostDenialsAndCanExcludeThatUser(t *testing.T) {

@@ -16,7 +16,10 @@ func (c *costReport) groupNotes(r reader, rows []*row, period history.Range) []s
 		return nil
 	}
 	note := "Some costs have no group. Usage keeps the groups that the policy defined when it was recorded or imported."
-	logged := func(x *row) bool { return c.survey.logged(r, x.feature).Within(period).Length() > 0 }
+	logged := func(x *row) bool {
+		logs, _ := c.survey.logsOf(r, x.feature) // an error costs only a sentence of the note
+		return logs.All.Within(period).Length() > 0
+	}
 	if slices.ContainsFunc(rows, func(x *row) bool { return slices.ContainsFunc(x.pools(), logged) }) {
 		note += " To regroup a debug log, apply a policy with the groups, and import the log again with seatkeeper usage import --replace and its earlier options."
 	}

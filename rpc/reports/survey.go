@@ -28,6 +28,7 @@ type survey struct {
 	products    []lease.Product
 	rules       map[string]plan.Rules // by tenant
 	pricedSince map[featureKey]lease.Date
+	reserved    []lease.ExternalPoolRecord
 
 	features map[tenantFeature][]*featureUse
 	users    map[string]int // numbers the users
@@ -62,6 +63,7 @@ func (s *Service) newSurvey(tenant string, req surveyRequest) (v *survey, err er
 		licensed = ld.Capacities(tenant)
 		v.packages = ld.PackageCapacities(tenant)
 		v.products = ld.Products(tenant)
+		v.reserved = ld.ReservedExternalPools(tenant)
 		prices = ld.Prices(tenant)
 		for _, c := range licensed {
 			if _, known := v.rules[c.Tenant]; !known {
@@ -138,23 +140,21 @@ func (s *survey) find(p *hv1.Pool) *featureUse {
 
 func sourceOf(f *featureUse) *hv1.Pool { return f.source }
 
-// logged returns the periods that debug logs cover for a feature. A log counts only if its records would count toward it, and if
-// its daemon is known to have the feature.
-func (s *survey) logged(r reader, f *featureUse) history.Ranges {
+// logsOf returns the periods of the debug logs whose records would count toward a feature.
+func (s *survey) logsOf(r reader, f *featureUse) (history.LoggedPeriods, error) {
 	all := s.features[tenantFeature{f.source.Tenant, f.source.Feature}]
-	unseen := !slices.Contains(all, f)
-	covers := func(listed []string) bool {
-		sameDaemon := f.source.Vendor != lease.UnknownVendor && (unseen || len(listed) == 0 || f.all.used())
-		return sameDaemon || slices.Contains(listed, f.source.Feature)
+	if slices.Contains(all, f) {
+		return r.Logged(f.source.Feature, func(log *hv1.Pool) bool {
+			i := history.FindServer(all, sourceOf, log)
+			return i >= 0 && all[i] == f
+		})
 	}
-	return r.Logged(func(log *hv1.Pool) bool {
-		if unseen {
-			sameServer := f.source.Server == "" || history.SameServer(f.source.Server, cmp.Or(log.Server, log.Host, f.source.Server))
-			return log.Tenant == f.source.Tenant && log.Vendor == f.source.Vendor && sameServer
-		}
-		i := history.FindServer(all, sourceOf, log)
-		return i >= 0 && all[i] == f
-	}, covers)
+	logs, err := r.Logged(f.source.Feature, func(log *hv1.Pool) bool {
+		sameServer := f.source.Server == "" || history.SameServer(f.source.Server, cmp.Or(log.Server, log.Host, f.source.Server))
+		return log.Tenant == f.source.Tenant && log.Vendor == f.source.Vendor && sameServer
+	})
+	logs.Unchanged = logs.All // the product of a feature without any record has a warning of its own
+	return logs, err
 }
 
 // rulesOf returns the rules for a replay of some features of the same name. A feature without a license, such as one that
@@ -193,11 +193,13 @@ func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, histor
 	c, err := r.Summarize(s.query, func(p *history.Piece) error {
 		for _, pool := range p.Excepted {
 			s.find(pool).exclude(pool)
+			s.find(pool).noteUse(p)
 		}
 		if s.exclusions.has((p.From() + p.To()) / 2) {
 			for _, u := range p.Pools {
 				if u.OfPool && u.Total.GetPeak()+u.Total.GetShortages()+u.Waits > 0 {
 					s.find(u.Pool).exclude(u.Pool)
+					s.find(u.Pool).noteUse(p)
 				}
 			}
 			return nil

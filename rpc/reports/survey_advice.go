@@ -1,9 +1,12 @@
 package reports
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -39,6 +42,12 @@ func (s *survey) evaluate(x *row, r reader, c history.Coverage, period history.R
 	if slices.ContainsFunc(x.ownPools(), s.hasNamedSeats) {
 		x.withheld = namedSeats
 	}
+	for _, p := range x.ownPools() {
+		if s.lacksReservations(p) {
+			x.warn("Its server reserves seats of %s that the policy does not, so the need may be higher. "+
+				"Import the server's options file with seatkeeper policy apply --from-options FILE, or add a reserve rule to the policy.", p.Feature)
+		}
+	}
 	x.recommend(x.need)
 	for _, p := range x.parts {
 		if x.product == nil && p.PaidBy == "" { // the component also has seats that are bought separately
@@ -71,26 +80,18 @@ func (x *row) recommend(need plan.Recommendation) {
 	}
 }
 
-// observe finds the time for which a pool has data.
+// observe finds the time for which a pool has data. If that is too short although its server has more, the row says why.
 func (s *survey) observe(x *row, r reader, c history.Coverage, period history.Range) error {
 	f := x.feature
 	gaps, err := r.GapsOf(f.source, c.Polled)
-	var served, logged history.Ranges
-	if history.External(f.source) || f.logged() || x.SeatsUnknown {
-		logged = s.logged(r, f)
+	if err != nil {
+		return err
 	}
-	if history.External(f.source) {
-		var uncovered history.Ranges
-		for _, g := range gaps {
-			uncovered = uncovered.With(history.Dates(g.From, g.To))
-			if !g.Stale {
-				served = served.With(history.Dates(g.From, g.To))
-			}
+	var logs history.LoggedPeriods
+	if history.External(f.source) || f.logged() || x.SeatsUnknown {
+		if logs, err = s.logsOf(r, f); err != nil {
+			return err
 		}
-		uncovered = uncovered.Without(logged)
-		x.LowerBound = float64(uncovered.Length()) > notableShare*float64(uncovered.Union(logged).Within(period).Length())
-	} else if !x.SeatsUnknown {
-		served = x.use.licensedTime(period)
 	}
 	lacking := s.exclusions.periods
 	var outages history.Ranges
@@ -102,8 +103,49 @@ func (s *survey) observe(x *row, r reader, c history.Coverage, period history.Ra
 			outages = outages.With(gap)
 		}
 	}
-	x.observed = served.Without(outages).Union(logged).Without(lacking).Within(period).Length()
-	return err
+	// The feature exists from its first use or its first recorded seats, if not earlier.
+	shown := min(cmp.Or(f.firstUse, math.MaxInt64), f.all.firstRecorded())
+	earlier := history.Ranges{history.Dates(0, shown)}
+	logged := logs.Listed
+	if f.source.Vendor != lease.UnknownVendor { // otherwise the remaining logs may be those of another daemon
+		logged = logged.Union(logs.Unchanged).Union(logs.All.Without(earlier))
+	}
+	logged = logged.Without(logs.Silent)
+	var served history.Ranges
+	existed := period
+	if history.External(f.source) {
+		var polled history.Ranges
+		for _, g := range gaps {
+			polled = polled.With(history.Dates(g.From, g.To))
+			if !g.Stale {
+				served = served.With(history.Dates(g.From, g.To))
+			}
+		}
+		addedLater := served.Without(outages).Without(lacking).Within(earlier[0]).Length() > millisPerHour
+		unnamed := func(g history.ExternalGap) bool { return g.Vendor == lease.UnknownVendor }
+		seatsHidden := s.query.Vendor != "" && slices.ContainsFunc(gaps, unnamed) // the filter leaves out pools without a vendor
+		if addedLater && !seatsHidden {
+			_, to := period.Span()
+			existed = history.Dates(min(shown, to), to)
+		}
+		uncovered := polled.Without(logged).Within(existed)
+		x.LowerBound = float64(uncovered.Length()) > notableShare*float64(uncovered.Union(logged).Within(existed).Length())
+	} else if !x.SeatsUnknown {
+		served = x.use.licensedTime(period)
+	}
+	observed := served.Without(outages).Union(logged).Without(lacking).Within(existed)
+	x.observed = observed.Length()
+	possible := served.Without(outages).Union(logs.All).Without(lacking).Within(period)
+	switch {
+	case x.observed >= minObserved || possible.Length() < minObserved:
+	case len(logs.Silent.Within(period)) > 0:
+		x.remark("The debug log of %s has a long period without any checkout, which does not count. If its options file has NOLOG IN or NOLOG OUT, "+
+			"remove those lines. A mirror also collects the missing days.", x.Vendor)
+	case len(observed) > 0:
+		from, _ := observed[0].Span()
+		x.remark("No log or mirror shows that its server had %s before %s. Run the report again when it has more days.", x.Feature, dayText(from))
+	}
+	return nil
 }
 
 // licensedTime returns the time in which a pool had seats. Records of an earlier release have no capacity, so they count
@@ -122,6 +164,37 @@ func (u *poolUse) licensedTime(period history.Range) (list history.Ranges) {
 	}
 	return list
 }
+
+// lacksReservations reports whether the server of a pool reserves more seats than the policy. Only the policy names the members
+// of a group, so only its reservations are a part of the need.
+func (s *survey) lacksReservations(x *row) bool {
+	missing := 0
+	for _, p := range s.reserved {
+		onServer := p.Mirror == x.feature.source.Mirror && p.Server == x.feature.source.Server
+		sameVendor := p.Vendor == x.Vendor || p.Vendor == lease.UnknownVendor
+		sameVersion := p.Version == x.Version || p.Version == "" || x.Version == ""
+		if p.Tenant == x.Tenant && p.Feature == x.Feature && onServer && sameVendor && sameVersion {
+			unused := 0
+			for _, r := range p.Reservations {
+				unused += r.Seats
+			}
+			missing += max(unused, 1) // a report shows only the unused seats of a reservation
+		}
+	}
+	if missing == 0 {
+		return false
+	}
+	for _, rule := range cmp.Or(s.trial, new(s.rules[x.Tenant].Policy)).Rules {
+		feature, _, _ := strings.Cut(rule.Feature, ":")
+		if rule.Kind == lease.RuleReserve && feature == x.Feature && cmp.Or(rule.Vendor, x.Vendor) == x.Vendor {
+			missing -= rule.Seats
+		}
+	}
+	return missing > 0
+}
+
+// dayText returns the day of a date in UTC.
+func dayText(date lease.Date) string { return date.Time().UTC().Format(time.DateOnly) }
 
 // measure fills in the figures of a pool.
 func (s *survey) measure(x *row) {
@@ -217,6 +290,14 @@ func (x *row) checkPeak(seats int) {
 		return (history.External(p.feature.source) || p.SeatsUnknown) && p.use.peak > max(p.use.mostSeats(), int64(seats))
 	}
 	if slices.ContainsFunc(x.pools(), impossible) {
-		x.withheld = "Its sessions may share seats, or it may have had more seats earlier. Import the log again with --share, or leave out that period."
+		var last lease.Date
+		for _, p := range x.pools() {
+			for peak, day := range p.use.lastDays {
+				if peak > int64(seats) {
+					last = max(last, day)
+				}
+			}
+		}
+		x.withheld = "Its sessions may share seats, or it may have had more seats earlier. Import the log again with --share, or choose a period after " + dayText(last) + "."
 	}
 }

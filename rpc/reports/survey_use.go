@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"maps"
 	"math/big"
 	"math/bits"
@@ -22,6 +23,8 @@ type featureUse struct {
 	all      poolUse
 	editions map[string]*poolUse
 	pools    map[poolName]*poolUse
+	// firstUse is the start of the first piece of the history with any use, or 0.
+	firstUse lease.Date
 	// rules is nil unless the current rules change the need.
 	rules      *plan.Rules
 	rulesKnown bool
@@ -50,6 +53,9 @@ func (f *featureUse) add(p *history.Piece, u *hv1.PoolUse, number func(user stri
 	}
 	if u.OfServer {
 		f.all.add(&day)
+		if u.Total.GetPeak()+u.Total.GetShortages()+u.Waits > 0 {
+			f.noteUse(p)
+		}
 	}
 	if u.OfEdition {
 		entry(f.editions, u.Pool.Variant).add(&day)
@@ -58,6 +64,8 @@ func (f *featureUse) add(p *history.Piece, u *hv1.PoolUse, number func(user stri
 		entry(f.pools, poolName{u.Pool.Version, u.Pool.Variant}).add(&day)
 	}
 }
+
+func (f *featureUse) noteUse(p *history.Piece) { f.firstUse = cmp.Or(f.firstUse, p.From()) }
 
 // exclude records that the report leaves out some use of a pool. A feature without a license then keeps its row and its
 // server, even if no other use remains.
@@ -100,6 +108,8 @@ type poolUse struct {
 	users                             big.Int          // a bit for each user's number
 	need                              plan.Need
 	capacity                          capacityHistory
+	// lastDays has the start of the last piece that had each peak.
+	lastDays map[int64]lease.Date
 	// levels has the time for which each number of seats was in use, and full is the time in which all seats were.
 	levels histogram
 	full   int64
@@ -118,6 +128,10 @@ func (u *poolUse) add(day *dayUse) {
 	t := day.GetTimeline()
 	peak := day.Total.GetPeak()
 	u.peak = max(u.peak, peak)
+	if u.lastDays == nil {
+		u.lastDays = map[int64]lease.Date{}
+	}
+	u.lastDays[peak] = day.from
 	u.checkouts += day.Total.GetCheckouts()
 	u.charged += day.Total.GetCharged()
 	u.lastUse = max(u.lastUse, t.GetLastUse())

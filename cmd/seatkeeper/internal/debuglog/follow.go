@@ -75,6 +75,8 @@ type follower struct {
 	ctx     context.Context
 	pause   time.Duration
 	problem string
+	// checking is true for Check.
+	checking bool
 	// importing is true from the log message about the start of an import until the one about its end.
 	importing bool
 	// warned has the warnings that have been logged, because each is logged only once.
@@ -101,17 +103,30 @@ func (f *follower) setProblem(text string) {
 	}
 }
 
-// follow follows the log until something fails.
-func (f *follower) follow() error {
-	o := &Options{Client: f.Client, Tenant: f.Tenant, Mirror: f.Mirror, Server: f.Server, Prefix: f.Prefix, Zone: cmp.Or(f.Zone, time.Local),
-		Encoding: f.Encoding, Sharing: f.Sharing, following: true}
+// Check reads the log and its rotated files as Follow would, but needs no cluster and imports nothing.
+func Check(ctx context.Context, cfg FollowConfig) (*Summary, error) {
+	f := &follower{FollowConfig: cfg, ctx: ctx, warned: map[string]bool{}, checking: true}
 	current, err := f.openTail()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer func() { current.Close() }()
+	defer current.Close()
+	if err := f.readRotated(current); err != nil {
+		return nil, err
+	}
+	if err := f.r.read(f.Path, current.contents(), current.first); err != nil {
+		return nil, err
+	}
+	f.warnOfSettings()
+	return f.r.finish()
+}
+
+// readRotated surveys all files of the log, and imports the rotated ones.
+func (f *follower) readRotated(current *tail) error {
+	o := &Options{Client: f.Client, Tenant: f.Tenant, Mirror: f.Mirror, Server: f.Server, Prefix: f.Prefix, Zone: cmp.Or(f.Zone, time.Local),
+		Encoding: f.Encoding, Sharing: f.Sharing, DryRun: f.checking, following: true}
 	older, skipped := f.openRotated(o.Zone)
-	defer func() { closeAll(older) }()
+	defer closeAll(older)
 	// A file that was rotated recently may have no date yet. It then continues its predecessor.
 	if err := current.findStart(o.Zone); err != nil && (len(older) == 0 || !errors.Is(err, errNoDate) && current.info.Size() > 0) {
 		if current.info.Size() > 0 {
@@ -131,10 +146,19 @@ func (f *follower) follow() error {
 	f.late = false
 	f.lines = 0
 	f.examples = 0
-	if err := f.r.readAll(older, &progress{}); err != nil {
+	return f.r.readAll(older, &progress{})
+}
+
+// follow follows the log until something fails.
+func (f *follower) follow() error {
+	current, err := f.openTail()
+	if err != nil {
 		return err
 	}
-	closeAll(older)
+	defer func() { current.Close() }()
+	if err := f.readRotated(current); err != nil {
+		return err
+	}
 	for {
 		if err := f.r.read(f.Path, current, current.first); err != nil {
 			return err
@@ -147,7 +171,7 @@ func (f *follower) follow() error {
 		current.Close()
 		current = next
 		// A file that was replaced by a copy of itself has lines that were read before.
-		if err := current.findStart(o.Zone); err != nil || !current.first.Before(f.r.clock.now) {
+		if err := current.findStart(f.r.Zone); err != nil || !current.first.Before(f.r.clock.now) {
 			current.first = time.Time{}
 		}
 	}
@@ -263,7 +287,13 @@ func (f *follower) warnOfSettings() {
 	if f.r.summary.NoGroups {
 		warn("groups", "the policy defines no groups; to report by group, apply a policy with groups, and import the log again with seatkeeper usage import --replace")
 	}
+	if len(f.r.daemons) == 0 {
+		warn("empty", "the debug log has no usage line yet; if the options file has a DEBUGLOG line, list the file that it names in mirror.debug_logs")
+	}
 	for _, d := range f.r.daemons {
+		if d.outs == 0 {
+			warn("nolog "+d.Vendor, "the debug log has no OUT line yet; if the options file has NOLOG IN or NOLOG OUT, remove those lines", "vendor", d.Vendor)
+		}
 		if p := d.Parallel; p != nil {
 			warn("sharing "+d.Vendor, "one user has many checkouts on one host; if they share a seat, set mirror.debug_log_sharing",
 				"vendor", d.Vendor, "feature", p.Feature, "user", p.User, "host", p.Host, "checkouts", p.Sessions)
@@ -273,7 +303,7 @@ func (f *follower) warnOfSettings() {
 
 // logStart logs the start of an import, unless this attempt repeats one that failed.
 func (f *follower) logStart(files []*file) {
-	if f.importing {
+	if f.importing || f.checking {
 		return
 	}
 	var size int64

@@ -18,7 +18,7 @@ import (
 
 // Options says where a log comes from and where its records go.
 type Options struct {
-	// Client is the connection to the cluster, usually a *client.Client.
+	// Client is the connection to the cluster, usually a *client.Client. In a dry run, nil stands for an empty cluster.
 	Client grpc.ClientConnInterface
 	Tenant string
 	// Mirror and Server name the log's server as the mirrored pools do. If Server is empty, the cluster looks for the

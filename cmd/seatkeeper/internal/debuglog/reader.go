@@ -171,9 +171,7 @@ func (r *reader) apply(l *line, at millis) error {
 	if l.server != "" {
 		f.host = strings.ToLower(l.server)
 	}
-	if r.survey == nil {
-		r.noteListing(l)
-	}
+	r.noteListing(l, at)
 	switch l.kind {
 	case other:
 		return nil

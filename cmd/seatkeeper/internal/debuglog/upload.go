@@ -22,6 +22,8 @@ type upload struct {
 	at      millis // everything before this time has been added
 	sending bool   // the cluster lacks the period at that time
 	id      int64  // the import to continue, or 0
+	// listed has the features that the daemon had during that import.
+	listed []string
 	// The batch has the records from the time "from" on.
 	from      millis
 	checkouts []*checkout
@@ -61,6 +63,9 @@ func newUpload(d *daemon) (*upload, error) {
 
 func (u *upload) state(resume millis) (*pb.DebugLogStateResponse, error) {
 	r := u.d.r
+	if r.Client == nil {
+		return &pb.DebugLogStateResponse{Source: u.source, NowMs: time.Now().UnixMilli(), StartedMs: math.MaxInt64, StoresSharedSeats: true}, nil
+	}
 	return pb.NewDebugLogsClient(r.Client).DebugLogState(r.ctx, &pb.DebugLogStateRequest{Tenant: r.Tenant, Source: u.source, ResumeMs: resume})
 }
 
@@ -160,6 +165,7 @@ func (u *upload) resume(at millis) error {
 	u.from = at
 	u.sending = true
 	u.id = 0
+	u.listed = u.d.r.listings[u.d.Vendor].before(at)
 	u.checkouts = nil
 	if slices.ContainsFunc(u.imported, func(p *pb.DebugLogPeriod) bool { return p.ToMs == at }) {
 		state, err := u.state(at)
@@ -188,6 +194,13 @@ func (u *upload) flush() error {
 	if !u.sending || u.at == u.from {
 		return nil
 	}
+	r := u.d.r
+	// An import has one list of features, so a changed list begins another import.
+	if features := r.listings[u.d.Vendor].before(u.at); !slices.Equal(features, u.listed) {
+		u.listed = features
+		u.id = 0
+		u.restate()
+	}
 	// A checkout that began and ended in this batch is listed twice.
 	listed := map[*checkout]bool{}
 	checkouts := slices.DeleteFunc(u.checkouts, func(c *checkout) bool {
@@ -195,11 +208,10 @@ func (u *upload) flush() error {
 		listed[c] = true
 		return repeated
 	})
-	r := u.d.r
 	for denials, last := u.denials, false; !last && !r.DryRun; {
 		req := &pb.DebugLogAppendRequest{Tenant: r.Tenant, Source: u.source, ImportId: u.id, FromMs: u.from, ToMs: u.from}
-		if list := r.survey.listings[u.d.Vendor]; list != nil && (u.id == 0 || u.sent.IsZero()) {
-			req.Features = list.features
+		if u.id == 0 {
+			req.Features = u.listed
 		}
 		n := min(len(checkouts), history.MaxLogBatch)
 		m := min(len(denials), history.MaxLogBatch-n)

@@ -42,6 +42,10 @@ line can still name the server or the date, as the text after it explains.
 After the lines, it lists each pool with its holders, server, vendor, version,
 expiry, reserved seats and queued requests.
 
+Without FILE, it also reads each log in mirror.debug_logs with its rotated files,
+and says on standard error what the mirror would import into an empty cluster.
+A problem with a log causes only a warning.
+
 Exits with 1 if a line is not understood, if the report says that a server or
 vendor daemon is down, or if the report is empty or unusable. If the format is
 set to list, an empty report causes at most a warning. Exits with the usual
@@ -76,6 +80,9 @@ codes if the cluster is unreachable or refuses the access token.`,
 			}
 			for _, text := range r.Warnings {
 				a.Warnf("%s", text)
+			}
+			if len(args) == 0 {
+				checkLogs(cmd.Context(), a, r.Pools)
 			}
 			if err := cmp.Or(parseErr, incomplete(r)); err != nil || len(args) > 0 {
 				return err

@@ -2,6 +2,10 @@ package mirror_test
 
 import (
 	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -99,6 +103,44 @@ func TestMirrorCheckCommandWarnsOfEachCountThatItLowers(t *testing.T) {
 		code, _, stderr := check(t, text)
 		if code != 0 || strings.Count(stderr, "lowered") != len(want) || slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(stderr, w) }) {
 			t.Errorf("%q: exit code %d, want 0 and %q: %s", text, code, want, stderr)
+		}
+	}
+}
+
+func TestMirrorCheckCommandTriesEachDebugLog(t *testing.T) {
+	if _, err := exec.LookPath("cat"); err != nil {
+		t.Skip(err)
+	}
+	const start = " 8:00:00 (lmgrd) TIMESTAMP 2/10/2025\n"
+	const use = " 9:00:00 (acme) OUT: \"dual\" ann@ws1\n10:00:00 (acme) IN: \"dual\" ann@ws1\n"
+	const denial = "11:00:00 (acme) DENIED: \"dual\" eve@ws2  (No seats. (-4,342))\n"
+	report := clitest.WriteFile(t, "report.txt", twoServers)
+	for name, c := range map[string]struct {
+		files    map[string]string
+		want     string
+		warnings int
+	}{
+		"good": {map[string]string{"debug.log": start + use + denial}, "1 checkout and 1 denial of acme, from 2025-02-10 08:00:00 to 2025-02-10 11:00:00", 0},
+		"rotated": {map[string]string{"debug.log": "", "debug.log.1": strings.Replace(start, "2/10", "2/9", 1) + use, "debug.log.2": strings.Replace(start, "2/10", "2/8", 1) + use},
+			"2 checkouts and 0 denials of acme, from 2025-02-08", 0},
+		"damaged rotated file": {map[string]string{"debug.log": start + use, "debug.log.1.gz": "\x1f\x8b\x08\x00\x00"}, "1 checkout", 1},
+		"missing":              {nil, "debug.log", 2},
+		"not a log":            {map[string]string{"debug.log": "SERVER a ANY\n"}, "not a FlexNet debug log", 2},
+		"log of lmgrd":         {map[string]string{"debug.log": start}, "DEBUGLOG", 2},
+		"NOLOG":                {map[string]string{"debug.log": start + denial}, "NOLOG", 1},
+		"another server":       {map[string]string{"debug.log": start + strings.ReplaceAll(use, "acme", "zeta")}, "no debug log has usage lines of the vendor daemon acme", 1},
+	} {
+		dir := t.TempDir()
+		for file, text := range c.files {
+			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		config := clitest.WriteFile(t, "mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [cat, %q], debug_logs: [%q]}", report, "1@a="+filepath.Join(dir, "debug.log")))
+		code, stdout, stderr := clitest.Run(t, nil, "mirror", "check", "--config", config, "-o", "json")
+		warnings := strings.Count(strings.ToLower(stderr), "warn") - strings.Count(stderr, "client.addr is not set")
+		if code != 0 || !json.Valid([]byte(stdout)) || !strings.Contains(stderr, c.want) || warnings != c.warnings {
+			t.Errorf("%s: exit code %d, want 0, %d warnings and %q:\n%s", name, code, c.warnings, c.want, stderr)
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/debuglog"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
 )
 
 // followSettings returns the settings that all followed logs have in common.
@@ -41,6 +43,41 @@ func followLogs(ctx context.Context, s *settings, common debuglog.FollowConfig, 
 			defer cfg.Problem("")
 			_ = debuglog.Follow(ctx, cfg) // fails only when ctx is done
 		})
+	}
+}
+
+// checkLogs says what a mirror would import from its debug logs. It only warns of problems, because the mirror polls its
+// server even without a log. Its text goes to standard error, where it does not disturb the scripts that read the report.
+func checkLogs(ctx context.Context, a *cli.App, pools []report.Pool) {
+	c := &a.Cfg.Mirror
+	cfg, err := followSettings(c)
+	if err != nil {
+		a.Warnf("%v", err)
+		return
+	}
+	cfg.Logger = cli.Logger(a)
+	logged := map[string]bool{"": true} // a report may name no vendor
+	for _, entry := range c.DebugLogs {
+		cfg.Server, cfg.Path = splitLog(entry)
+		summary, err := debuglog.Check(ctx, cfg)
+		if err != nil {
+			a.Warnf("cannot import the debug log %s: %s", cfg.Path, cli.Printable(files.Message(err)))
+			continue
+		}
+		for _, v := range summary.Vendors {
+			logged[v.Vendor] = true
+			fmt.Fprintf(a.Stderr, "%s: the mirror would import %s and %s of %s, from %s to %s\n", cfg.Path, cli.Plural(v.Checkouts, "checkout"),
+				cli.Plural(v.Denials, "denial"), cli.Printable(v.Vendor), v.From.In(cfg.Zone).Format(time.DateTime), v.To.In(cfg.Zone).Format(time.DateTime))
+		}
+		for _, x := range summary.Examples {
+			a.Warnf("%s:%d: not understood: %s", x.File, x.Line, cli.Printable(x.Text))
+		}
+	}
+	for _, p := range pools {
+		if len(c.DebugLogs) > 0 && !logged[p.Vendor] {
+			logged[p.Vendor] = true
+			a.Warnf("no debug log has usage lines of the vendor daemon %s: check mirror.debug_logs", cli.Printable(p.Vendor))
+		}
 	}
 }
 

@@ -34,11 +34,11 @@ Pass a config file like this one with --config:
     mirror:
       name: old
       command: [/opt/flexnet/lmutil, lmstat, -a, -i, -c, 27000@old.example.com]
-      headroom_seats: 1
+      debug_logs: [/var/log/flexnet/debug.log]
 
 A second process with the same config file runs as a standby. If no process
 delivers a report for the time set in mirror.stale, the cluster stops granting
-the mirrored seats. See docs/flexnet/mirror.md.`,
+the mirrored seats. See docs/flexnet/first-report.md and docs/flexnet/mirror.md.`,
 		Example:     `  seatkeeper mirror --config mirror.yaml`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Service, cli.LongRunning),
 		Args:        cobra.NoArgs,

@@ -115,6 +115,9 @@ func warnOfImport(a *cli.App, s *debuglog.Summary, o *debuglog.Options) {
 			cli.Plural(s.UnknownEncoding, "line"), again)
 	}
 	for _, v := range s.Vendors {
+		if v.Denials > 0 && v.Checkouts+v.Skipped+v.TooOld == 0 {
+			warn("the vendor daemon %s has denials but no OUT line: if its options file has NOLOG IN or NOLOG OUT, remove those lines", v.Vendor)
+		}
 		if p := v.Parallel; p != nil {
 			warn("%s@%s had %d checkouts of %s at once, and each counts as a seat: if the server lets them share one, add --share %s=user+host%s",
 				p.User, p.Host, p.Sessions, p.Feature, v.Vendor, again)
