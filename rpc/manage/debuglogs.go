@@ -317,8 +317,15 @@ func (h *debugLogsService) DebugLogList(ctx context.Context, r *pb.DebugLogListR
 		return nil, importError(err)
 	}
 	response := &pb.DebugLogListResponse{}
-	for _, l := range logs {
+	latest := map[history.Source]int{}
+	for i, l := range logs {
 		response.Imports = append(response.Imports, importMessage(l))
+		if before, found := latest[l.Source]; len(l.Features) > 0 && (!found || logs[before].To <= l.To) {
+			latest[l.Source] = i
+		}
+	}
+	for _, i := range latest { // the lists of all imports could exceed the size of a response
+		response.Imports[i].Features = logs[i].Features
 	}
 	return response, nil
 }

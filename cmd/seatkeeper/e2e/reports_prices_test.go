@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -13,6 +14,7 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 	s := startCluster(t, withFeatures(sampleFeature("cad", 2, longTTLProfile)))
 	s.applyLicenseFile(t, s.signFeatures(t, "office", "package: office\nversion: 1\ncount: 3\nexpiry: never\nserial: o-1\ncomponent: write\ncomponent: sheet\n"))
 	s.mustSucceed(t, "usage", "import", "--zone", "UTC", writeTempFile(t, "lmgrd.log", ` 8:00:00 (lmgrd) TIMESTAMP 12/1/2026
+ 8:00:00 (flex) Server started on lic1 for: mesh view idle
  9:00:00 (flex) OUT: "mesh" ann@ws1
  9:00:00 (flex) OUT: "view" ann@ws1
  9:00:00 (other) OUT: "view" ann@ws1
@@ -49,7 +51,7 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		good := file("=Mesh Suite;mesh, view;5;1.299,50 €;31.03.2027;lic1\n=Mesh Suite;mesh;2;;;lic2\noffice;;;;;\n")
 		s.expect(t, cli.ExitOK, "price import --dry-run "+good, "3 added", "nothing was stored")
 		s.expect(t, cli.ExitError1, "price import "+file("cad;;1;1;;\nview;;1;1;;\n"), "line 3, column 2", "flex or other")
-		s.expect(t, cli.ExitError1, "price import "+file("new;;1;1;;\n"), "line 2", "unknown", "--vendor")
+		s.expect(t, cli.ExitError1, "price import "+file("new;;1;1;;\n"), "no row", `column "vendor"`)
 		s.expect(t, cli.ExitUsage, "price import "+file("A;cad;1;1;;\nA;cad;;1;;\n"), "cannot be added up")
 		s.waitForReportRows(t, "price products", columns)
 
@@ -88,6 +90,16 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		s.expect(t, cli.ExitOK, "price import "+file(byServer+"flex,Plastics,plastics,1,lic2\n"), "replaces the product")
 		s.waitForReportRows(t, "price products --tenant default", columns, "'=Mesh Suite|flex|6|1299.50", "'=Mesh Suite|flex|2|9.00",
 			"Mesher|flex|20|1300.00", "Plastics|flex|1|3000.00", "Plastics|flex|1|3000.00", "Mesher|zeta|7|", "Solver|Omega|1|")
+	})
+
+	t.Run("products that no server has are skipped", func(t *testing.T) {
+		sheet := writeTempFile(t, "sheet.csv", "product,seats,price\nplotter,5,100\ncad,2,1000\nscanner,1,5\nidle,3,10\n")
+		code, stdout, stderr := s.cli(t, "price", "import", "--dry-run", sheet)
+		if code != cli.ExitOK || strings.Count(stderr, "warning") != 1 || strings.Contains(stderr, "--vendor") {
+			t.Errorf("exit code %d, want 0 and one warning: %s", code, stderr)
+		}
+		wantWords(t, "the warning", stderr, `"plotter" (line 2), "scanner" (line 4)`)
+		wantWords(t, "the products", strings.Join(strings.Fields(stdout), " "), "2 added", "idle idle 3 10.00 - flex")
 	})
 
 	t.Run("an order that has expired is not added to its renewal silently", func(t *testing.T) {

@@ -827,7 +827,10 @@ type DebugLogImport struct {
 	// When the import was started.
 	ImportedMs int64 `protobuf:"varint,6,opt,name=imported_ms,json=importedMs,proto3" json:"imported_ms,omitempty"`
 	// True if the leader lacks records of the import that have neither expired nor been imported again.
-	Missing       bool `protobuf:"varint,7,opt,name=missing,proto3" json:"missing,omitempty"`
+	Missing bool `protobuf:"varint,7,opt,name=missing,proto3" json:"missing,omitempty"`
+	// The features that the daemon listed when it started, including unused ones. `DebugLogList` sets them only for the latest
+	// period of each daemon that has such a list.
+	Features      []string `protobuf:"bytes,8,rep,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -909,6 +912,13 @@ func (x *DebugLogImport) GetMissing() bool {
 		return x.Missing
 	}
 	return false
+}
+
+func (x *DebugLogImport) GetFeatures() []string {
+	if x != nil {
+		return x.Features
+	}
+	return nil
 }
 
 // DebugLogListRequest is the request for `DebugLogs.DebugLogList`.
@@ -1178,7 +1188,7 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"T\n" +
 	"\x14DebugLogSyncResponse\x12\x1a\n" +
 	"\bfetching\x18\x01 \x03(\tR\bfetching\x12 \n" +
-	"\vunreachable\x18\x02 \x03(\tR\vunreachable\"\xd8\x01\n" +
+	"\vunreachable\x18\x02 \x03(\tR\vunreachable\"\xf4\x01\n" +
 	"\x0eDebugLogImport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x125\n" +
@@ -1187,7 +1197,8 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"\x05to_ms\x18\x05 \x01(\x03R\x04toMs\x12\x1f\n" +
 	"\vimported_ms\x18\x06 \x01(\x03R\n" +
 	"importedMs\x12\x18\n" +
-	"\amissing\x18\a \x01(\bR\amissing\"-\n" +
+	"\amissing\x18\a \x01(\bR\amissing\x12\x1a\n" +
+	"\bfeatures\x18\b \x03(\tR\bfeatures\"-\n" +
 	"\x13DebugLogListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"O\n" +
 	"\x14DebugLogListResponse\x127\n" +

@@ -25,7 +25,8 @@ type catalog struct {
 	client   pb.PricesClient
 	status   *pb.StatusResponse
 	products []*pb.Product
-	// used returns the features in the usage history. It is called only if needed, because it reads the whole history.
+	// used returns the features in the usage history, including the unused ones that debug logs list. It is called only if
+	// needed, because it reads the whole history.
 	used func() []*pb.UsageSum
 }
 
@@ -49,7 +50,15 @@ func withCatalog(ctx context.Context, a *cli.App, run func(*catalog) error) erro
 			if err != nil {
 				a.Warnf("failed to look up features in the usage history: %v", cli.APIError(err))
 			}
-			return sums.GetSums()
+			features := sums.GetSums()
+			// An earlier release may lack this call, and then has no lists either.
+			logs, _ := pb.NewDebugLogsClient(conn.Client).DebugLogList(ctx, &pb.DebugLogListRequest{Tenant: tenantOfPrice(a)})
+			for _, l := range logs.GetImports() {
+				for _, name := range l.Features {
+					features = append(features, &pb.UsageSum{Vendor: l.Source.GetVendor(), Feature: name})
+				}
+			}
+			return features
 		})
 		return run(c)
 	})

@@ -3,6 +3,7 @@ package reports
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,8 +25,9 @@ func priceImportCommand(a *cli.App) *cobra.Command {
 		Short: "Enter the products that you bought, from a CSV file",
 		Long: `The file has the columns product, features, seats, price and renewal date, and
 optionally vendor and server. The price is that of one seat for one year. Rows
-with the same product are added up, and products can share features. Either all
-rows are stored or none is. Products that are not in the file remain.`,
+with the same product are added up, and products can share features. A row without a
+vendor is skipped if no license, mirror or debug log has any of its features. If
+any row is invalid, none is stored. Products that are not in the file remain.`,
 		Example: `  seatkeeper price import products.csv --dry-run
   seatkeeper price import products.csv --vendor acme --from 2027-01-01`,
 		Annotations: cli.Traits(cli.PerTenant),
@@ -69,16 +71,26 @@ rows are stored or none is. Products that are not in the file remain.`,
 	return cmd
 }
 
-// productsOf completes and checks the rows of a file.
+var errNoVendor = errors.New("no license, mirror or debug log has their features")
+
+// productsOf completes and checks the rows of a file. It removes the rows whose vendor is unknown from the file.
 func (c *catalog) productsOf(file *productfile.File, vendor string) (products []*pb.Product, err error) {
+	const remedy = `name the vendor in a column "vendor"`
+	var kept []productfile.Row
+	var skipped []string
 	for _, row := range file.Rows {
 		if tenant := tenantOfPrice(c.a); cmp.Or(row.Tenant, tenant) != tenant {
 			return nil, file.Errorf(row.Line, productfile.Tenant, "the row is for the tenant %.80q, but the import is for %s: import each tenant's rows with --tenant", row.Tenant, tenant)
 		}
 		p := &pb.Product{Vendor: cmp.Or(row.Vendor, vendor), Server: row.Server, Name: row.Name, Features: row.Features}
 		if p.Vendor == "" {
-			if p.Vendor, err = c.vendorOfProduct(p); err != nil {
-				return nil, file.Errorf(row.Line, productfile.Features, "%v: add --vendor, or name the vendor in a column \"vendor\"", err)
+			p.Vendor, err = c.vendorOfProduct(p)
+			if errors.Is(err, errNoVendor) {
+				skipped = append(skipped, fmt.Sprintf("%q (line %d)", p.Name, row.Line))
+				continue
+			}
+			if err != nil {
+				return nil, file.Errorf(row.Line, productfile.Features, "%v: %s", err, remedy)
 			}
 		}
 		if row.Seats != nil {
@@ -91,7 +103,15 @@ func (c *catalog) productsOf(file *productfile.File, vendor string) (products []
 			p.Renewal = row.Renewal.Time().Format(time.DateOnly)
 		}
 		products = append(products, p)
+		kept = append(kept, row)
 	}
+	if len(skipped) > 0 && len(kept) == 0 {
+		return nil, fmt.Errorf("no row was imported, because %w: start the mirror or import the log first, check the features' names, or %s", errNoVendor, remedy)
+	}
+	if len(skipped) > 0 {
+		c.a.Warnf("these products were skipped, because %v: %s", errNoVendor, strings.Join(skipped, ", "))
+	}
+	file.Rows = kept
 	if file.VendorMayBeCompany() {
 		c.resolveCompanies(file, products, vendor)
 	}
@@ -143,7 +163,7 @@ func (c *catalog) vendorOfProduct(p *pb.Product) (string, error) {
 	case len(stored) == 1:
 		return stored[0], nil
 	case len(all) == 0:
-		return "", fmt.Errorf("the vendor of %q is unknown, because no license, mirror or usage record has its features", p.Name)
+		return "", errNoVendor
 	}
 	slices.Sort(all)
 	return "", fmt.Errorf("the vendor of %q could be %s", p.Name, strings.Join(slices.Compact(all), " or "))
