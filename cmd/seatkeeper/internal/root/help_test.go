@@ -100,3 +100,12 @@ func TestExtraArgumentIsNotReportedAsAnUnknownCommand(t *testing.T) {
 		}
 	})
 }
+
+func TestRootHelpListsTheMirrorForLicenseAdministrators(t *testing.T) {
+	_, help, _ := clitest.Run(t, nil, "--help")
+	_, group, _ := strings.Cut(help, "For license administrators:")
+	group, _, _ = strings.Cut(group, "\n\n")
+	if !strings.Contains(group, "\n  mirror ") {
+		t.Errorf("the commands for license administrators are:%s", group)
+	}
+}

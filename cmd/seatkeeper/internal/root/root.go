@@ -106,7 +106,7 @@ func Command(a *cli.App) *cobra.Command {
 	group("For users:",
 		seats.BorrowCommand(a), tokens.ConnectCommand(a), reports.DenialsCommand(a), seats.PreviewCommand(a), seats.ReturnCommand(a), seats.RunCommand(a))
 	group("For license administrators:",
-		tokens.ConnectionStringCommand(a), leases.KillCommand(a), leases.LeasesCommand(a), reports.PlanCommand(a), policies.PolicyCommand(a),
+		tokens.ConnectionStringCommand(a), leases.KillCommand(a), leases.LeasesCommand(a), mirror.Command(a), reports.PlanCommand(a), policies.PolicyCommand(a),
 		reports.PriceCommand(a), seats.QueueCommand(a), tenants.TenantCommand(a), tokens.TokenCommand(a), top.TopCommand(a), reports.UsageCommand(a))
 	group("For cluster operators:",
 		tokens.ACLCommand(a), operator.AuditCommand(a), dev.BenchCommand(a), server.ConfigCommand(a), doctor.DebugCommand(a), doctor.DoctorCommand(a),
@@ -114,7 +114,7 @@ func Command(a *cli.App) *cobra.Command {
 		server.ServerCommand(a), backups.SnapshotCommand(a), certificates.TLSCommand(a))
 	group("For vendors and integrations:",
 		agent.AgentCommand(a), seats.BookingCommand(a), seats.CheckinCommand(a), seats.CheckoutCommand(a), dev.DevCommand(a), seats.FreeCommand(a),
-		gate.Command(a), flexnet.LmutilCommand(a), mirror.Command(a), seats.RenewCommand(a), scheduler.Command(a), seats.VerifyCommand(a))
+		gate.Command(a), flexnet.LmutilCommand(a), seats.RenewCommand(a), scheduler.Command(a), seats.VerifyCommand(a))
 	root.AddCommand(a.VersionCommand(), manCommand(a))
 	root.AddCommand(shortcuts(a)...)
 	addHelp(root)
