@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -215,11 +216,28 @@ func TestSweepOnePauseOfTheLeaderChangesNothing(t *testing.T) {
 	}
 }
 
+// Only the first status has to wait for the frozen node, because gossip soon reports it as failed.
+func TestSweepStatusShowsTheLeaderRightAfterAFollowerFreezes(t *testing.T) {
+	beginSweep(t)
+	for _, timeout := range []time.Duration{cluster.DefaultRaftTimeout, config.MaxRaftTimeout} {
+		s := startCluster(t, withConfig(func(c *config.Config) { c.Raft.Timeout = timeout.String() }))
+		frozen := s.follower(t)
+		frozen.Signal(syscall.SIGSTOP)
+		_, stdout, stderr := run(t, s.adminEnv(withoutNode(s.Nodes, frozen)...), "status")
+		frozen.Signal(syscall.SIGCONT)
+		if !strings.Contains(stdout, "unreachable") || strings.Contains(stdout+stderr, "no leader") {
+			t.Errorf("with raft.timeout %v, the status is:\n%s%s", timeout, stdout, stderr)
+		}
+	}
+}
+
 // The latest release wrote a Raft timeout of 200 ms into every config.
 func TestSweepUpgradeAndRemovalOfAShortRaftTimeoutLoseNoSeat(t *testing.T) {
 	beginSweep(t)
 	s := startRelease(t, latestRelease, withConfig(func(c *config.Config) { c.Raft.Timeout = "200ms" }))
 	s.rollingUpgradeFrom(t, latestReleaseLogVersion)
+	s.mustSucceed(t, "kill", "--feature", "crowd") // the next workload does not know the leases of the first
+	s.waitInUse(t, "crowd", 0)
 	s.applyLicense(t, "held", unsharedEntry("cad", 1000))
 	holder := s.startHolder(t)
 	c, end := s.startWorkload(t, upgradeClients)
@@ -245,18 +263,19 @@ func TestSweepTieBreakerReceivesASnapshotOverTheSlowestLink(t *testing.T) {
 	s.install()
 	s.waitUntilHealthy(3)
 	s.makeLeader(1)
-	s.sh(onMachines("systemctl stop seatkeeper; "+editConfig("s/raft: {/raft: {tie_breaker: true, /")+"; systemctl start seatkeeper", 3))
+	s.sh(onMachines("systemctl stop seatkeeper; "+editConfig("s/raft: {/raft: {tie_breaker: true, /"), 3))
 	size := 0
 	for i := range 15 {
 		size += s.signLargeLicense(fmt.Sprint("large-", i))
 		s.sh("seatkeeper license apply large.lic")
 	}
-	s.waitUntilHealthy(3)
+	s.sh("seatkeeper snapshot save large.snap; seatkeeper snapshot restore --yes large.snap") // the log cannot replace this snapshot
+	s.waitForOutput("seatkeeper license apply large.lic --replace")
 	const term = `seatkeeper status -o json | grep '^  "term"'`
 	before := s.sh(term)
 	sent := s.limitTrafficTo(3)
 	began := time.Now()
-	s.sh("seatkeeper snapshot save large.snap; seatkeeper snapshot restore --yes large.snap") // every follower then needs the snapshot
+	s.sh(onMachines("systemctl start seatkeeper", 3))
 	eventually(t, "the transfer of the snapshot", func() error {
 		if has := s.lastIndex(3); sent() < size || has < s.lastIndex(1)-100 {
 			return fmt.Errorf("node 3 has entry %d, and has received %d bytes", has, sent())

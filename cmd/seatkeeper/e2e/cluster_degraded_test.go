@@ -174,22 +174,6 @@ func TestLeaderThatCannotServeHandsOverAndIsNamed(t *testing.T) {
 	}
 }
 
-func TestStatusShowsTheLeaderWhileAFollowerIsFrozen(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	s := startCluster(t, withConfig(func(c *config.Config) { c.Raft.Timeout = config.MaxRaftTimeout.String() }))
-	frozen := s.follower(t)
-	frozen.Signal(syscall.SIGSTOP)
-	defer frozen.Signal(syscall.SIGCONT)
-	eventually(t, "a status with a leader", func() error {
-		_, stdout, stderr := run(t, s.adminEnv(withoutNode(s.Nodes, frozen)...), "status")
-		if !strings.Contains(stdout, "unreachable") || strings.Contains(stdout+stderr, "no leader") {
-			return errors.New(stdout + stderr)
-		}
-		return nil
-	})
-}
-
 func TestOnlyARaftTimeoutThatASiteHasChosenIsWrittenToNewConfigs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
