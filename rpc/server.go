@@ -45,6 +45,7 @@ type Server struct {
 	requestMemory    *tenantLimit
 	unverifiedMemory *tenantLimit
 	responseMemory   *tenantLimit
+	waitMemory       *tenantLimit
 	waits            atomic.Int64 // calls that wait for their callers
 	stalls           stalls
 	unaryCalls       sync.Pool
@@ -111,6 +112,7 @@ func New(cfg Config) (*Server, error) {
 		requestMemory:    newTenantLimit(requestMemory),
 		unverifiedMemory: newTenantLimit(unverifiedMemory),
 		responseMemory:   newTenantLimit(responseMemory),
+		waitMemory:       newTenantLimit(waitMemory),
 		stalls:           stalls{calls: map[*stall]struct{}{}},
 		unaryCalls:       sync.Pool{New: newUnaryCall},
 		queueWatch:       newQueueWatch(cfg.Node),

@@ -15,6 +15,9 @@ const (
 	// uncheckedWaits is how many calls may wait without a check of their callers. An ordinary wait takes microseconds, so
 	// ordinary calls do not pay for that check.
 	uncheckedWaits = 128
+	// waitMemory limits the waiting calls that have an access token. It is separate from requestMemory, so that they
+	// cannot displace large requests.
+	waitMemory = 48 << 20
 	// stalledMemory limits the waiting calls that have no access token, or no room in their tenant's share.
 	stalledMemory = 32 << 20
 	// callMemory covers the goroutine and the buffers of a call. net/http needs as much again.
@@ -29,7 +32,7 @@ const (
 type wait struct {
 	active   bool
 	tenant   string
-	reserved int    // in the tenant's share of requestMemory
+	reserved int    // in the tenant's share of waitMemory
 	stall    *stall // nil unless the call counts toward stalledMemory
 }
 
@@ -56,7 +59,7 @@ func (c *claim) Wait(bytes int) {
 		return // an exception that docs/reference/security.md states
 	}
 	bytes += c.overhead()
-	if verified && c.s.requestMemory.add(who.Tenant(), bytes) {
+	if verified && c.s.waitMemory.add(who.Tenant(), bytes) {
 		c.wait.tenant = who.Tenant()
 		c.wait.reserved = bytes
 		return
@@ -76,7 +79,7 @@ func (c *claim) Resume() {
 		c.s.waits.Add(-1)
 	}
 	if c.wait.reserved > 0 {
-		c.s.requestMemory.remove(c.wait.tenant, c.wait.reserved)
+		c.s.waitMemory.remove(c.wait.tenant, c.wait.reserved)
 	}
 	if c.wait.stall != nil {
 		c.s.stalls.remove(c.wait.stall)

@@ -182,6 +182,9 @@ func TestClusterWithoutAuthenticationServesAConnectionFullOfSlowCalls(t *testing
 	a := startAPI(t, newFakeNode(t), nil)
 	slow := newH2Client(t, a).beginUploads(calls, []byte("{"))
 	awaitWaits(t, a, calls)
+	if _, err := pb.NewPoliciesClient(a.dial(t)).PolicyCheck(t.Context(), &pb.PolicyCheckRequest{Policy: largestPolicy()}); err != nil {
+		t.Errorf("a large request beside the slow calls: %v", err)
+	}
 	slow.wantServed(t)
 	awaitWaits(t, a, 0)
 }

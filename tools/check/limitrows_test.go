@@ -23,6 +23,7 @@ var limitRows = map[string]string{
 	"connection.MaxBytes":       "Length of a connection string",
 	"rpc.requestMemory":         "Memory of all [large requests](#large-requests) on a node",
 	"rpc.stalledMemory":         "Memory of the [stalled calls](#stalled-calls-and-large-responses) without an access token on a node",
+	"rpc.waitMemory":            "Memory of the stalled calls with an access token on a node",
 	"rpc.responseMemory":        "Memory of the large JSON responses that a node has not yet written",
 	"gateway.BodyTimeout":       "Time to send a request's body or gRPC message",
 	"gateway.WriteTimeout":      "Time to read the next 64 KiB of a response",
