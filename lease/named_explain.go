@@ -19,6 +19,10 @@ func namedFindings(periods []namedPeriod) (list []Finding) {
 			f := Finding{Rule: -1, Group: -1, Means: period.ld.productName(p) + " is licensed for " + countText(p.Count, "named user")}
 			f.Severity, f.Now = p.list.describe(p.Feature)
 			findings = append(findings, f)
+			if names := period.ld.excludedFrom(p); len(names) > 0 {
+				findings = append(findings, Finding{Rule: -1, Group: -1, Severity: FindingWarning, Means: "an exclude rule frees no place of " + period.ld.productName(p),
+					Now: "these users have a place that they cannot use: " + nameList(names) + "; remove them from the include rules or groups instead"})
+			}
 		}
 		findings = append(findings, closedSeatFindings(periods[n:])...)
 		current := map[Finding]bool{}
@@ -44,6 +48,24 @@ func (ld *Ledger) productName(p Places) string {
 		return p.Name() + " of vendor " + p.Vendor
 	}
 	return p.Name()
+}
+
+// excludedFrom returns the users with a place whom an EXCLUDE rule names for one of the product's valid pools.
+func (ld *Ledger) excludedFrom(p Places) (names []string) {
+	for _, i := range ld.poolIndex.ofFeature(featureKey{p.Tenant, p.Feature}) {
+		x := ld.rulesOf(i)
+		if x == nil || x.list != p.list || !ld.hasSeats(i) {
+			continue
+		}
+		for _, rule := range x.rules[RuleExclude] {
+			for _, n := range p.list.users.ofSubject[x.tenant.who[rule]] {
+				if p.list.placed.has(n) {
+					names = append(names, p.list.users.names[n])
+				}
+			}
+		}
+	}
+	return names
 }
 
 // closedSeatFindings warns of the floating seats of the first period that only users with a place can reach. The places of

@@ -217,6 +217,14 @@ func TestPolicyCheckWarnsIfOnlyUsersWithAPlaceCanReachTheFloatingSeats(t *testin
 	}
 }
 
+func TestPolicyCheckWarnsOfAnExcludedUserWhoKeepsAPlace(t *testing.T) {
+	w := newWorld(t, namedFeature("cad", 2))
+	leaver := lease.Rule{Kind: lease.RuleExclude, Who: lease.Subject{Type: lease.SubjectUser, Name: "bob"}}
+	w.equal("a leaver on the list", w.warningsOf(append(naming("cad", "ann", "bob"), leaver)...),
+		"an exclude rule frees no place of cad: these users have a place that they cannot use: bob; remove them from the include rules or groups instead")
+	w.equal("a leaver who is not on the list", w.warningsOf(append(naming("cad", "ann"), leaver)...), "")
+}
+
 func TestPolicyCheckNamesTheWaitingRequestsAndBookedJobsThatItWouldDeny(t *testing.T) {
 	w := newWorld(t)
 	other := license("other", feature("cad", 1), feature("mesh", 1))

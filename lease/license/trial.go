@@ -34,7 +34,7 @@ func TrialWarnings(l *lease.License) (warnings []string) {
 		}
 		start := localEnd(e).Add(-maxTrial).AddDate(0, 0, -1).Format(time.DateOnly)
 		warnings = append(warnings, fmt.Sprintf("the entry for %s (serial %s) counts as a trial, because it lasts at most %d days, "+
-			"so programs may prefer a longer license; if it is a purchase, sign it with \"start: %s\" or an earlier date", e.Feature, e.Serial, maxTrialDays, start))
+			"so programs may prefer a longer license; if it is a purchase, add \"start: %s\" or an earlier date to that entry, and sign it again", e.Feature, e.Serial, maxTrialDays, start))
 	}
 	return warnings
 }

@@ -107,3 +107,25 @@ func TestRenewalReportStatesTheShareOfRequestsThatMayBeRefused(t *testing.T) {
 	_, answer := s.renewal(&pb.RenewalRequest{})
 	wantWarning(t, answer.Notes, "1% of the requests")
 }
+
+func TestLargeReservationKeepsTheSavingUnlessTheFeatureIsUnused(t *testing.T) {
+	s := newEmptySite(t)
+	boss := lease.Subject{Type: lease.SubjectUser, Name: "boss"}
+	update := lease.UpdateMirror{Tenant: lease.DefaultTenant, Name: "eu", Complete: true}
+	update.Claim = s.Apply(lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "eu", Process: "p", StaleAfter: time.Hour}).Claim
+	var rules []lease.Rule
+	for _, feature := range []string{"cam", "idle"} {
+		update.Pools = append(update.Pools, lease.ExternalChange{ExternalKey: lease.ExternalKey{Server: "27000@eu", Vendor: "acme", Feature: feature},
+			ExternalFacts: lease.ExternalFacts{Total: 10, Reservations: []lease.ExternalReservation{{For: boss, Seats: 5}}}})
+		rules = append(rules, lease.Rule{Kind: lease.RuleReserve, Feature: feature, Who: boss, Seats: 5})
+		s.price(feature, 100_00)
+	}
+	s.Apply(update)
+	s.applyRules(rules...)
+	l := &debugLog{Source: history.Source{Vendor: "acme", Mirror: "eu", Server: "27000@eu"}}
+	l.everyDay("cam", 2, 9*hour)
+	s.importFebruary(l)
+	rows := s.rowsByFeature(&pb.RenewalRequest{})
+	s.want("7 300 true", rows["cam"].GetRecommended(), rows["cam"].GetAnnualSaving(), rows["idle"].AnnualSaving == nil)
+	wantWarning(t, rows["idle"].Warnings, "Remove that reservation")
+}

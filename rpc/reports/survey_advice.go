@@ -43,9 +43,13 @@ func (s *survey) evaluate(x *row, r reader, c history.Coverage, period history.R
 		x.withheld = namedSeats
 	}
 	for _, p := range x.ownPools() {
-		if s.lacksReservations(p) {
+		switch reserved := s.reservedOnServer(p); {
+		case reserved == 0:
+		case reserved > s.reservedByPolicy(p):
 			x.warn("Its server reserves seats of %s that the policy does not, so the need may be higher. "+
 				"Import the server's options file with seatkeeper policy apply --from-options FILE, or add a reserve rule to the policy.", p.Feature)
+		case reserved > p.need.Seats:
+			x.warn("Its server reserves more seats of %s than were needed. Remove that reservation before you renew fewer seats.", p.Feature)
 		}
 	}
 	x.recommend(x.need)
@@ -165,10 +169,8 @@ func (u *poolUse) licensedTime(period history.Range) (list history.Ranges) {
 	return list
 }
 
-// lacksReservations reports whether the server of a pool reserves more seats than the policy. Only the policy names the members
-// of a group, so only its reservations are a part of the need.
-func (s *survey) lacksReservations(x *row) bool {
-	missing := 0
+// reservedOnServer returns how many seats of a pool its third-party server reserves at least.
+func (s *survey) reservedOnServer(x *row) (seats int) {
 	for _, p := range s.reserved {
 		onServer := p.Mirror == x.feature.source.Mirror && p.Server == x.feature.source.Server
 		sameVendor := p.Vendor == x.Vendor || p.Vendor == lease.UnknownVendor
@@ -178,19 +180,22 @@ func (s *survey) lacksReservations(x *row) bool {
 			for _, r := range p.Reservations {
 				unused += r.Seats
 			}
-			missing += max(unused, 1) // a report shows only the unused seats of a reservation
+			seats += max(unused, 1) // a report shows only the unused seats of a reservation
 		}
 	}
-	if missing == 0 {
-		return false
-	}
+	return seats
+}
+
+// reservedByPolicy returns how many seats of a pool the policy reserves. Only the policy names the members of a group, so only
+// its reservations are a part of the need.
+func (s *survey) reservedByPolicy(x *row) (seats int) {
 	for _, rule := range cmp.Or(s.trial, new(s.rules[x.Tenant].Policy)).Rules {
 		feature, _, _ := strings.Cut(rule.Feature, ":")
 		if rule.Kind == lease.RuleReserve && feature == x.Feature && cmp.Or(rule.Vendor, x.Vendor) == x.Vendor {
-			missing -= rule.Seats
+			seats += rule.Seats
 		}
 	}
-	return missing > 0
+	return seats
 }
 
 // dayText returns the day of a date in UTC.
@@ -252,7 +257,7 @@ func (x *row) checkDenials() {
 		peak := max(int(u.peak), 1)
 		return seats >= manyTimes*peak && seats >= peak+manyTimes
 	}
-	if farAbovePeak(x.need.Seats) {
+	if farAbovePeak(x.need.Seats) && u.shortages+u.waits > 0 { // otherwise reservations explain the need
 		x.warn("The need of %d seats is several times the peak of %d. It is an estimate from the requests for %s that got no seat.", x.need.Seats, u.peak, x.Feature)
 	}
 	for user, n := range u.shortagesOf {

@@ -219,8 +219,8 @@ func TestSweepOnePauseOfTheLeaderChangesNothing(t *testing.T) {
 // Only the first status has to wait for the frozen node, because gossip soon reports it as failed.
 func TestSweepStatusShowsTheLeaderRightAfterAFollowerFreezes(t *testing.T) {
 	beginSweep(t)
-	for _, timeout := range []time.Duration{cluster.DefaultRaftTimeout, config.MaxRaftTimeout} {
-		s := startCluster(t, withConfig(func(c *config.Config) { c.Raft.Timeout = timeout.String() }))
+	for _, timeout := range []string{"1000ms", config.MaxRaftTimeout.String()} {
+		s := startCluster(t, withConfig(func(c *config.Config) { c.Raft.Timeout = timeout }))
 		frozen := s.follower(t)
 		frozen.Signal(syscall.SIGSTOP)
 		_, stdout, stderr := run(t, s.adminEnv(withoutNode(s.Nodes, frozen)...), "status")

@@ -103,6 +103,9 @@ func TestJobsAndCountsKeepNamedSeatsApartFromFloatingOnes(t *testing.T) {
 	runExpecting(t, cli.ExitOK, s.envWithToken(s.newToken(t, "--role", "client", "--user", "ann")), "run", "bim", "--", "true")
 	prolog(cli.ExitOK, "mixed", "bim,mesh")
 	wantFree("mesh", "0")
+	if denials := s.expect(t, cli.ExitOK, "denials"); strings.Contains(denials, "bim") {
+		t.Errorf("jobs that have started caused denials:\n%s", denials)
+	}
 	prolog(cli.ExitNoSeat, "unlicensed", "bim,gone")
 	prolog(cli.ExitOK, "floating", "cad")
 	wantFree("cad", "0")

@@ -71,6 +71,10 @@ func (s *site) prolog(ctx context.Context, sch scheduler, args []string) *refusa
 		return &refusal{err: err}
 	}
 	defer c.Close()
+	pools, err := seatrequest.Pools(ctx, s.app, c)
+	if cli.IsUnreachable(err) { // after any other failure, the booking gives the better reason
+		return &refusal{err: err}
+	}
 	ip, lookupErr := j.host.ip(ctx)
 	lookupErr = cmp.Or(j.hostErr, lookupErr)
 	waited := time.After(s.wait)
@@ -80,10 +84,15 @@ func (s *site) prolog(ctx context.Context, sch scheduler, args []string) *refusa
 				return &refusal{err: fmt.Errorf("%s: the job requests more than %d seats of %s", lease.TooManyRequested, lease.MaxCount, feature), never: true}
 			}
 		}
-		return refusalOf(s.book(ctx, c, &pb.BookingHoldRequest{
-			Id: s.prefix + sch.booking(args), Items: s.resources.items(d), User: j.user,
+		items := seatrequest.Bookable(pools, s.resources.items(d))
+		if len(items) == 0 {
+			return nil
+		}
+		_, err := seatrequest.HoldBooking(ctx, s.app, c, &pb.BookingHoldRequest{
+			Id: s.prefix + sch.booking(args), Items: items, User: j.user,
 			Job: identity(j.owner, j.host.name, ip), Label: printable(j.label, maxLabel),
-		}, wait))
+		}, s.span, wait)
+		return refusalOf(err)
 	})
 	if r != nil && lookupErr != nil && cli.ReasonOf(r.err) == string(lease.NotIncluded) { // a rule may include the host
 		r = &refusal{err: fmt.Errorf("%w, but the lookup of the job's host failed: %w", r.err, lookupErr), byPolicy: true}
@@ -95,28 +104,6 @@ func (s *site) prolog(ctx context.Context, sch scheduler, args []string) *refusa
 		}
 	}
 	return r
-}
-
-// book books the seats of a job. It leaves out the features that have only seats for named users, which the cluster refuses.
-func (s *site) book(ctx context.Context, c *cli.Conn, req *pb.BookingHoldRequest, wait time.Duration) error {
-	_, refusal := seatrequest.HoldBooking(ctx, s.app, c, req, s.span, wait)
-	if client.ReasonOf(refusal) != lease.Invalid {
-		return refusal
-	}
-	pools, err := seatrequest.Pools(ctx, s.app, c)
-	if err != nil {
-		return err
-	}
-	items := seatrequest.Bookable(pools, req.Items)
-	switch len(items) {
-	case 0:
-		return nil
-	case len(req.Items):
-		return refusal
-	}
-	req.Items = items
-	_, err = seatrequest.HoldBooking(ctx, s.app, c, req, s.span, wait)
-	return err
 }
 
 // firstAvailable books the first alternative that has free seats. If none has, it waits for the first one that can get
