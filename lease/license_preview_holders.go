@@ -16,7 +16,7 @@ func (p *preview) unusableWarnings(moments []moment) (list []string) {
 	reported := map[editionKey]bool{}
 	for _, m := range moments {
 		left := m.after.editionsOf(p.license)
-		names := map[string][]string{} // by what they lose
+		names := map[string][]string{}                         // by what they lose
 		for k, seats := range m.before.editionsOf(p.license) { // nameList sorts the names
 			switch {
 			case seats.Paid == 0 || reported[k]:

@@ -30,6 +30,8 @@ func TestSavingNeedsTheReservationsOfTheServerInThePolicy(t *testing.T) {
 		l.everyDay("mesh", 4, 9*hour)
 		if l != other {
 			l.everyDay("draw", 5, 9*hour)
+			l.everyDay("filled", 1, 9*hour)
+			l.everyDay("part", 1, 9*hour)
 		}
 		s.importFebruary(l)
 	}
