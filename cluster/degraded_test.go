@@ -157,7 +157,7 @@ func TestLeaderStaysIfAllNodesAreDegradedNowAndThen(t *testing.T) {
 				for _, a := range apis {
 					a.noDescriptors.Store(true)
 				}
-				time.Sleep(checkInterval)
+				time.Sleep(checkInterval * 11 / 10) // every node checks itself meanwhile
 				for n, a := range apis {
 					a.noDescriptors.Store(n.Leading()) // the leader has more work, so it suffers for longer
 				}

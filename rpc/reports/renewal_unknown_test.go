@@ -124,6 +124,7 @@ func TestLargeReservationKeepsTheSavingUnlessTheFeatureIsUnused(t *testing.T) {
 	}
 	s.Apply(update)
 	s.applyRules(rules...)
+	s.store.Persist()
 	l := &debugLog{Source: history.Source{Vendor: "acme", Mirror: "eu", Server: "27000@eu"}}
 	l.everyDay("cam", 2, 9*hour)
 	s.importFebruary(l)
