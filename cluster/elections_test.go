@@ -78,6 +78,25 @@ func TestSilentLeaderIsReplacedSoonAfterTheTimeout(t *testing.T) {
 	})
 }
 
+// Until then, a load balancer keeps sending clients to the follower, and their calls hang.
+func TestFollowerThatIsCutOffSoonKnowsNoLeader(t *testing.T) {
+	onSlowableDisks(t, 3, withDefaults, func(t *testing.T, b *testCluster, ports []*fakePort) {
+		for range 5 { // Raft's timer is random
+			follower := others(b.nodes, leaderOf(t, b.nodes...))[0]
+			ports[b.index(follower)].setLink(0, true)
+			time.Sleep(DefaultRaftTimeout * 8 / 5)
+			if _, known := follower.Leader(); known {
+				t.Error("the follower still knows a leader")
+			}
+			ports[b.index(follower)].setLink(0, false)
+			time.Sleep(15 * time.Second)
+			if _, known := follower.Leader(); !known {
+				t.Fatal("the follower has not found the leader again")
+			}
+		}
+	})
+}
+
 func TestOneFollowerThatLosesTheLeaderCausesNoElection(t *testing.T) {
 	onSlowableDisks(t, 3, withDefaults, func(t *testing.T, b *testCluster, ports []*fakePort) {
 		leader := leaderOf(t, b.nodes...)

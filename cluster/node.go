@@ -349,6 +349,8 @@ func (n *Node) Leader() (fsm.Epoch, bool) {
 	switch {
 	case id == "" || string(id) == n.id: // there is no leader, or this node was elected but is not serving yet
 		return last, false
+	case time.Since(n.raft.LastContact()) > max(n.cfg.HeartbeatTimeout, DefaultRaftTimeout)*3/2:
+		return last, false // Raft's timer can take three timeouts, during which clients would wait for a node that is cut off
 	case string(id) == last.Node:
 		return last, true
 	case n.gossip != nil:
