@@ -49,7 +49,8 @@ func playChange(r *proptest.Run) {
 		c.checkRenewal(h)
 		return
 	}
-	if c.named = r.OneIn(3); c.named {
+	c.named = r.OneIn(3)
+	if c.named {
 		c.installNamedSeats()
 	}
 	_, c.doc = h.nextSale()
