@@ -126,11 +126,13 @@ func costNotes(rows []*row, period lease.Date) (notes []string) {
 	if len(priced) == 0 {
 		return []string{"No pool in this report has a price, so there are no costs to divide."}
 	}
-	var withoutSeats []string
+	var withoutSeats, late []string
 	unobserved := false
 	for _, x := range priced {
 		if x.SeatsUnknown {
 			withoutSeats = append(withoutSeats, x.Feature)
+		} else if x.since() != 0 {
+			late = append(late, x.Feature+" before "+dayText(x.since()))
 		} else if x.observed < period-history.Day {
 			unobserved = true
 		}
@@ -139,10 +141,23 @@ func costNotes(rows []*row, period lease.Date) (notes []string) {
 		notes = append(notes, fmt.Sprintf("The costs leave out %s, because the seats on each server are unknown. Enter them with seatkeeper price import.",
 			strings.Join(slices.Compact(withoutSeats), ", ")))
 	}
+	if len(late) > 0 {
+		notes = append(notes, fmt.Sprintf("The costs leave out the time in which no log or mirror shows a feature on its server: %s.", strings.Join(slices.Compact(late), ", ")))
+	}
 	if unobserved {
 		notes = append(notes, "The cost of unused features also includes the time for which a row has no usage data. Those features may have been used.")
 	}
 	return notes
+}
+
+// since returns the date from which a row has a cost, or 0 if it may always have had one.
+func (x *row) since() (first lease.Date) {
+	for i, p := range x.ownPools() {
+		if i == 0 || p.feature.since < first {
+			first = p.feature.since
+		}
+	}
+	return first
 }
 
 // month is the part of a calendar month that a report covers.
@@ -162,7 +177,9 @@ func (c *costReport) closeMonth() {
 	m := month{c.months[0], c.months[1], startOfMonth(c.months[0], c.zone), lease.DateOf(calendarUnits["month"](local))}
 	cents := map[payer]int64{}
 	for _, x := range c.survey.costRows() {
-		cost := math.Round(c.survey.yearlyCostTime(x, m) / float64(m.end-m.start) / 12)
+		owned := m
+		owned.from = min(max(m.from, x.since()), m.to)
+		cost := math.Round(c.survey.yearlyCostTime(x, owned) / float64(m.end-m.start) / 12)
 		if cost == 0 {
 			continue
 		}

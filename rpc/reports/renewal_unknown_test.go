@@ -85,6 +85,35 @@ func TestFeatureThatAppearsOnAMirroredServerCountsFromThatDay(t *testing.T) {
 	}
 }
 
+func TestFeatureThatWasBoughtLateHasNoCostBeforeItsServerHadIt(t *testing.T) {
+	for name, asProduct := range map[string]bool{"a priced pool": false, "a product with entered seats": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newEmptySite(t)
+			l := s.mirror("acme", "27000@lic", map[string]int{"cad": 2, "idle": 1, "late": 10})
+			l.everyDay("cad", 1, 9*hour)
+			bought := march - 7*history.Day
+			s.importRecords(l.Source, l.records, february, bought, "cad", "idle")
+			s.importRecords(l.Source, l.records, bought, march, "cad", "idle", "late")
+			s.price("cad", 1200_00)
+			s.price("idle", 120_00)
+			if asProduct {
+				s.Apply(lease.SetProducts{Tenant: lease.DefaultTenant, Changes: []lease.ProductChange{
+					{Vendor: "acme", Name: "late", Features: []string{"late"}, Seats: new(int64(10)), Cents: new(int64(1200_00))}}})
+			} else {
+				s.price("late", 1200_00)
+			}
+			s.eachSource(func() {
+				r := inFebruary(&pb.RenewalRequest{})
+				s.want(`[2026-02 "" 260; 2026-02 "user0" 200;]`, s.costs(r)) // a month of idle, and a quarter of a month of late
+				_, answer := s.renewal(r)
+				wantWarning(t, answer.Notes, "late before 2026-02-22")
+				r.To = stamp((february + 14*history.Day).Time())
+				s.want(`[2026-02 "user0" 100; 2026-02 "" 5;]`, s.costs(r))
+			})
+		})
+	}
+}
+
 func TestLogWithoutCheckoutsDoesNotCountIfAMirrorSeesOne(t *testing.T) {
 	s := newEmptySite(t)
 	s.Pass(0)
@@ -110,7 +139,7 @@ func TestRenewalReportStatesTheShareOfRequestsThatMayBeRefused(t *testing.T) {
 	wantWarning(t, answer.Notes, "1% of the requests")
 }
 
-func TestLargeReservationKeepsTheSavingUnlessTheFeatureIsUnused(t *testing.T) {
+func TestLargeReservationIsNamedAsTheCauseOfAMissingSaving(t *testing.T) {
 	s := newEmptySite(t)
 	boss := lease.Subject{Type: lease.SubjectUser, Name: "boss"}
 	update := lease.UpdateMirror{Tenant: lease.DefaultTenant, Name: "eu", Complete: true}
@@ -129,6 +158,7 @@ func TestLargeReservationKeepsTheSavingUnlessTheFeatureIsUnused(t *testing.T) {
 	l.everyDay("cam", 2, 9*hour)
 	s.importFebruary(l)
 	rows := s.rowsByFeature(&pb.RenewalRequest{})
-	s.want("7 300 true", rows["cam"].GetRecommended(), rows["cam"].GetAnnualSaving(), rows["idle"].AnnualSaving == nil)
+	s.want("7 true true", rows["cam"].GetRecommended(), rows["cam"].AnnualSaving == nil, rows["idle"].AnnualSaving == nil)
+	wantWarning(t, rows["cam"].Warnings, "because the policy reserves seats")
 	wantWarning(t, rows["idle"].Warnings, "Remove that reservation")
 }

@@ -140,14 +140,20 @@ func (s *survey) observe(x *row, r reader, c history.Coverage, period history.Ra
 	observed := served.Without(outages).Union(logged).Without(lacking).Within(existed)
 	x.observed = observed.Length()
 	possible := served.Without(outages).Union(logs.All).Without(lacking).Within(period)
+	_, first := period.Span()
+	if len(observed) > 0 {
+		first, _ = observed[0].Span()
+	}
+	if (history.External(f.source) || x.SeatsUnknown) && possible.Without(logs.Silent).Within(history.Dates(0, first)).Length() > history.Day {
+		f.since = first
+	}
 	switch {
 	case x.observed >= minObserved || possible.Length() < minObserved:
 	case len(logs.Silent.Within(period)) > 0:
 		x.remark("The debug log of %s has a long period without any checkout, which does not count. If its options file has NOLOG IN or NOLOG OUT, "+
 			"remove those lines. A mirror also collects the missing days.", x.Vendor)
 	case len(observed) > 0:
-		from, _ := observed[0].Span()
-		x.remark("No log or mirror shows that its server had %s before %s. Run the report again when it has more days.", x.Feature, dayText(from))
+		x.remark("No log or mirror shows that its server had %s before %s. Run the report again when it has more days.", x.Feature, dayText(first))
 	}
 	return nil
 }
@@ -257,8 +263,12 @@ func (x *row) checkDenials() {
 		peak := max(int(u.peak), 1)
 		return seats >= manyTimes*peak && seats >= peak+manyTimes
 	}
-	if farAbovePeak(x.need.Seats) && u.shortages+u.waits > 0 { // otherwise reservations explain the need
+	switch {
+	case !farAbovePeak(x.need.Seats):
+	case u.shortages+u.waits > 0:
 		x.warn("The need of %d seats is several times the peak of %d. It is an estimate from the requests for %s that got no seat.", x.need.Seats, u.peak, x.Feature)
+	default:
+		x.warn("The need of %d seats is several times the peak of %d, because the policy reserves seats of %s. Check whether it must reserve that many.", x.need.Seats, u.peak, x.Feature)
 	}
 	for user, n := range u.shortagesOf {
 		if (farAbovePeak(x.need.High) || u.shortages >= manyDenials) && 2*n > u.shortages {

@@ -25,6 +25,8 @@ type featureUse struct {
 	pools    map[poolName]*poolUse
 	// firstUse is the start of the first piece of the history with any use, or 0.
 	firstUse lease.Date
+	// since is set if the data about a third-party server begins before any shows this feature. It is when the first does.
+	since lease.Date
 	// rules is nil unless the current rules change the need.
 	rules      *plan.Rules
 	rulesKnown bool
