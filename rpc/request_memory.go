@@ -24,6 +24,13 @@ const (
 
 var errTooManyItems = apierror.Invalid("the lists in this request have more items than any valid request; check the limits in docs/reference/limits.md")
 
+// ReservedMemory returns the bytes that large requests, large responses and stalled calls have reserved.
+func (s *Server) ReservedMemory() int {
+	s.stalls.mu.Lock()
+	defer s.stalls.mu.Unlock()
+	return s.stalls.bytes + s.waitMemory.used() + s.requestMemory.used() + s.unverifiedMemory.used() + s.responseMemory.used()
+}
+
 // claim is the memory that one request has reserved. A request that does not fit is refused, because a request that
 // waited would keep its bytes in the transport's buffers, or block the other calls on its connection.
 type claim struct {

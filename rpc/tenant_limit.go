@@ -17,6 +17,13 @@ func newTenantLimit(most int) *tenantLimit { return &tenantLimit{most: most, of:
 // share returns the most that one tenant may use.
 func (w *tenantLimit) share() int { return (3*w.most + 3) / 4 }
 
+// used returns what all tenants use together.
+func (w *tenantLimit) used() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.all
+}
+
 func (w *tenantLimit) enter(tenant string) bool { return w.add(tenant, 1) }
 func (w *tenantLimit) leave(tenant string)      { w.remove(tenant, 1) }
 

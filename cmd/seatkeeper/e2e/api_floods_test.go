@@ -38,10 +38,7 @@ func (s *testCluster) memoryMiB(t *testing.T, n *dev.Node) int {
 	return int(taken) >> 20
 }
 
-// floodMemory is the most memory, in MiB, that a node may use to handle the test's abusive traffic. It is twice what the node's
-// limits allow, to leave room for the garbage collector. Those limits are 128 Raft connections that have not completed the
-// handshake, 64 gossip streams of 256 KiB, about 2,000 API connections with 50 KiB of buffers and one request each, and 16
-// request bodies of 1 MiB.
+// floodMemory is the most memory, in MiB, that docs/reference/security.md allows a node to use for abusive traffic.
 const floodMemory = 256
 
 // startNormalClient starts a well-behaved client that checks a seat out and in until stop is called. A denial fails the test.

@@ -60,12 +60,21 @@ func (s *testCluster) gauge(t *testing.T, n *dev.Node, name string) float64 {
 	return value
 }
 
-// withstand runs a flood. Meanwhile and afterward, everybody else must be served, and the memory must stay within the bound
-// that docs/reference/security.md states.
-func (n *floodedNode) withstand(t *testing.T, f stallFlood) {
+// withstand runs floods, each of which stays open during the following ones. Meanwhile and afterward, everybody else must be
+// served, and the memory must stay within the bound that docs/reference/security.md states.
+func (n *floodedNode) withstand(t *testing.T, floods ...stallFlood) {
+	t.Helper()
+	open := 0
+	for _, f := range floods {
+		defer n.flood(t, f, open)()
+		open += f.connections
+	}
+}
+
+// flood runs one flood of withstand, beside the connections that are open already. It returns a function that ends the flood.
+func (n *floodedNode) flood(t *testing.T, f stallFlood, open int) (stop func()) {
 	t.Helper()
 	what := fmt.Sprintf("%d × %d %s over %s (token: %t, routes: %d from %s)", f.connections, f.calls, f.manner, f.protocol, f.token != "", len(f.routes), f.routes[0].path)
-	var stop func()
 	var err error
 	sent := make(chan struct{})
 	go func() {
@@ -78,11 +87,11 @@ func (n *floodedNode) withstand(t *testing.T, f stallFlood) {
 			t.Errorf("during %s: %v", what, err)
 		}
 	}
-	defer stop()
+	t.Cleanup(stop)
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
-	n.connections = max(n.connections, f.connections)
+	n.connections = max(n.connections, open+f.connections)
 	bound := floodMemory + n.connections*connectionKiB>>10
 	var grown int
 	eventually(t, "the node has processed the calls", func() error {
@@ -97,6 +106,7 @@ func (n *floodedNode) withstand(t *testing.T, f stallFlood) {
 	if grown >= bound {
 		t.Fatalf("after %s, the node has grown by %d MiB, want less than %d", what, grown, bound)
 	}
+	return stop
 }
 
 // serveOthers makes a checkout of the default tenant. Without a token and on new connections, it also checks the node's
@@ -142,13 +152,18 @@ func fetchAll(c *http.Client, url string) error {
 	return nil
 }
 
+// largestReport returns a request for nearly the most data points that a report may have.
+func largestReport() []floodRoute {
+	from := time.Now().UTC().AddDate(0, 0, -69).Format(time.RFC3339)
+	return []floodRoute{{method: http.MethodGet, path: "/v1/usage/concurrency?feature=cad&step_ms=60000&from=" + from}}
+}
+
 func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 	skipIfShort(t)
 	get := func(path string) []floodRoute { return []floodRoute{{method: http.MethodGet, path: path}} }
 	upload := []floodRoute{{method: http.MethodPost, path: "/v1/checkout"}}
 	call := []floodRoute{{method: http.MethodPost, path: pb.Seats_Checkout_FullMethodName}}
 	reflection := slices.DeleteFunc(grpcRoutes(t), func(r floodRoute) bool { return !strings.Contains(r.path, "reflection") })
-	report := get("/v1/usage/concurrency?feature=cad&step_ms=60000&from=" + time.Now().UTC().AddDate(0, 0, -69).Format(time.RFC3339))
 	for name, f := range map[string]stallFlood{
 		"manual":       {protocol: overHTTP2, manner: unread, routes: get("/ui/docs/reference/api-reference.md"), connections: 1, calls: 2000},
 		"OpenAPI":      {protocol: overHTTP2, manner: unread, routes: get("/v1/openapi.json"), connections: 1, calls: 2000},
@@ -156,7 +171,7 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 		"JSON uploads": {protocol: overHTTP2, manner: unfinished, routes: upload, connections: 300, calls: 32},
 		"gRPC uploads": {protocol: overGRPC, manner: unfinished, routes: call, connections: 500, calls: 32},
 		"gRPC errors":  {protocol: overGRPC, manner: unreadSocket, routes: call, encoding: strings.Repeat("~", 12_000), connections: 12, calls: 3000},
-		"reports":      {protocol: overHTTP2, manner: unread, routes: report, connections: 1, calls: 60},
+		"reports":      {protocol: overHTTP2, manner: unread, routes: largestReport(), connections: 1, calls: 60},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := startFloodedNode(t)
@@ -166,6 +181,24 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 			n.withstand(t, f)
 		})
 	}
+}
+
+// Two tenants and callers without a token fill all of the node's limits on memory, and then one tenant requests reports.
+func TestFloodOfAllKindsAtOnceUsesBoundedMemory(t *testing.T) {
+	skipIfShort(t)
+	n := startFloodedNode(t)
+	upload := []floodRoute{{method: http.MethodPost, path: "/v1/checkout"}}
+	var floods []stallFlood
+	for _, tenant := range []string{"loud", "louder"} {
+		token := n.newToken(t, "--role", "manager", "--tenant", tenant)
+		floods = append(floods,
+			stallFlood{protocol: overHTTP1, manner: unfinished, token: token, routes: upload, extraBytes: 900_000, connections: 20, calls: 1},
+			stallFlood{protocol: overHTTP2, manner: unfinished, token: token, routes: upload, connections: 20, calls: 32})
+	}
+	viewer := n.newToken(t, "--role", "viewer", "--tenant", "default")
+	n.withstand(t, append(floods,
+		stallFlood{protocol: overHTTP2, manner: unfinished, routes: upload, connections: 30, calls: 32},
+		stallFlood{protocol: overHTTP2, manner: unread, token: viewer, routes: largestReport(), connections: 1, calls: 20})...)
 }
 
 // floodsOf returns a flood over all routes for each protocol and manner.

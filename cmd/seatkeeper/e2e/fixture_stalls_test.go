@@ -143,6 +143,7 @@ type stallFlood struct {
 	manner             floodManner
 	token              string
 	encoding           string       // the header grpc-encoding, which a node quotes if it does not know it
+	extraBytes         int          // enlarges an unfinished request over HTTP/1.1
 	routes             []floodRoute // used in turn
 	connections, calls int          // calls is per connection
 }
@@ -202,7 +203,7 @@ func (f stallFlood) sendHTTP1(conn net.Conn, first int) {
 			fmt.Fprintf(w, "Authorization: Bearer %s\r\n", f.token)
 		}
 		if f.manner == unfinished {
-			fmt.Fprintf(w, "Content-Length: %d\r\n\r\n%*s", unfinishedBytes+1, unfinishedBytes, "")
+			fmt.Fprintf(w, "Content-Length: %d\r\n\r\n%*s", unfinishedBytes+f.extraBytes+1, unfinishedBytes+f.extraBytes, "")
 			return
 		}
 		fmt.Fprintf(w, "Content-Length: %d\r\n\r\n%s", len(r.body), r.body)

@@ -10,7 +10,8 @@ import (
 )
 
 // Between two garbage collections, the heap may grow by half of the live data plus ten seconds of allocations. A busy node
-// with a small heap then rarely collects, and an idle node keeps little garbage.
+// with a small heap then rarely collects, and an idle node keeps little garbage. The memory that requests have reserved is
+// subtracted from that growth, so that the garbage does not multiply the memory of a flood.
 const (
 	// basePercent is half of Go's default GOGC, because most of a large node's memory holds long-lived connections and
 	// leases.
@@ -20,6 +21,8 @@ const (
 	// A larger allowance would let a flood of requests use more memory (see
 	// TestLeaderServesClientsWithBoundedMemoryDuringATrafficFlood).
 	maxAllowance = 64 << 20
+	// minGrowth, plus a tenth of the live data, remains after the subtraction. With less, a flood would keep the collector busy.
+	minGrowth = 16 << 20
 	// minLive is the least that the runtime applies the percentage to.
 	minLive = 4 << 20
 	// recheckEvery is how often a node that allocates fast recalculates the percentage. The high percentage of a small
@@ -27,14 +30,17 @@ const (
 	recheckEvery = 5 * time.Millisecond
 )
 
-// gcPercent returns the GOGC for the bytes of live data and the bytes that are allocated in a second.
-func gcPercent(live, allocated uint64) int {
-	allowance := min(allowanceSeconds*allocated, maxAllowance)
-	return basePercent + int(100*allowance/max(live, minLive))
+// gcPercent returns the GOGC for the bytes of live data, the bytes that are allocated in a second, and those that requests
+// have reserved.
+func gcPercent(live, allocated, reserved uint64) int {
+	live = max(live, minLive)
+	growth := live*basePercent/100 + min(allowanceSeconds*allocated, maxAllowance)
+	dispensable := growth - min(growth, minGrowth+live/10)
+	return int(100 * (growth - min(reserved, dispensable)) / live)
 }
 
 // paceCollector adjusts the garbage collector until ctx ends. It does nothing if GOGC or GOMEMLIMIT is set.
-func paceCollector(ctx context.Context) {
+func paceCollector(ctx context.Context, reserved func() int) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
@@ -46,7 +52,7 @@ func paceCollector(ctx context.Context) {
 	for {
 		live, allocated := readHeap()
 		perSecond := max(inLastSecond, allocated-beforeThisSecond)
-		if want := gcPercent(live, perSecond); want != percent {
+		if want := gcPercent(live, perSecond, uint64(reserved())); want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}

@@ -13,7 +13,7 @@ func TestHeapGrowsByHalfOfTheLiveDataPlusABoundedAllowance(t *testing.T) {
 	for _, live := range []uint64{0, 8 << 20, 100 << 20, 5 << 30} {
 		for _, allocated := range []uint64{0, 200 << 10, 2 << 20, 1 << 40} {
 			basis := max(live, minLive)
-			growth := basis * uint64(gcPercent(live, allocated)) / 100
+			growth := basis * uint64(gcPercent(live, allocated, 0)) / 100
 			most := basis/2 + min(10*allocated, 64<<20)
 			if growth > most || growth < basis/2 || growth < most-basis/10 {
 				t.Errorf("with %d live bytes and %d bytes a second, the heap may grow by %d, want about %d", live, allocated, growth, most)
@@ -21,6 +21,17 @@ func TestHeapGrowsByHalfOfTheLiveDataPlusABoundedAllowance(t *testing.T) {
 		}
 	}
 }
+
+func TestReservedMemoryIsSubtractedFromTheGrowthOfTheHeap(t *testing.T) {
+	const live, busy = 100 << 20, 1 << 40 // a percent is then 1 MiB
+	for reservedMiB, want := range map[uint64]int{0: 114, 40: 74, 88: 26, 500: 26} {
+		if got := gcPercent(live, busy, reservedMiB<<20); got != want {
+			t.Errorf("with %d MiB reserved, GOGC is %d, want %d", reservedMiB, got, want)
+		}
+	}
+}
+
+func nothingReserved() int { return 0 }
 
 func currentGCPercent() uint64 {
 	s := []metrics.Sample{{Name: "/gc/gogc:percent"}}
@@ -35,7 +46,7 @@ func TestCollectorFollowsTheAllocationRate(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	stopped := make(chan struct{})
 	go func() {
-		paceCollector(ctx)
+		paceCollector(ctx, nothingReserved)
 		close(stopped)
 	}()
 	defer func() {
@@ -64,7 +75,7 @@ func TestGOGCAndGOMEMLIMITReplaceThePacing(t *testing.T) {
 	for name, value := range map[string]string{"GOGC": "123", "GOMEMLIMIT": "1GiB"} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(name, value)
-			paceCollector(ctx)
+			paceCollector(ctx, nothingReserved)
 			if got := currentGCPercent(); got != chosen {
 				t.Errorf("GOGC became %d", got)
 			}

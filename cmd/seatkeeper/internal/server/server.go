@@ -70,7 +70,13 @@ the system clock.`,
 // serve starts a node with a validated config and runs it until it stops.
 func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	setTimerSlack()
-	go paceCollector(ctx)
+	var serving atomic.Pointer[rpc.Server]
+	go paceCollector(ctx, func() int {
+		if api := serving.Load(); api != nil {
+			return api.ReservedMemory()
+		}
+		return 0
+	})
 	stopped := make(chan os.Signal, 1)
 	signal.Notify(stopped, cli.StopSignals...)
 	defer signal.Stop(stopped)
@@ -155,6 +161,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	if err != nil {
 		return errors.Join(err, node.Shutdown(ctx))
 	}
+	serving.Store(api)
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
 	node.SetTrustedKeys(l.TrustedKeys)
