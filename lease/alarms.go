@@ -12,13 +12,15 @@ type Alarm struct {
 	// Subject is a server ID, a tenant, or begins with TENANT/FEATURE. It is empty for an alarm about the whole cluster.
 	Subject string
 	Text    string
+	// Summary is Text without the tenant, the feature and any advice. It may be empty.
+	Summary string
 	// Tenant, Feature and Variant say what the alarm is about. Each is empty if it is not about exactly one.
 	Tenant, Feature, Variant string
 }
 
 // featureAlarm returns an alarm about one feature of a tenant.
-func featureAlarm(kind, tenant, feature, text string) Alarm {
-	return Alarm{Kind: kind, Subject: tenant + "/" + feature, Text: text, Tenant: tenant, Feature: feature}
+func featureAlarm(kind, tenant, feature, summary string) Alarm {
+	return Alarm{Kind: kind, Subject: tenant + "/" + feature, Text: "feature " + feature + ": " + summary, Summary: summary, Tenant: tenant, Feature: feature}
 }
 
 // The kinds of alarms that the ledger raises.
@@ -53,7 +55,7 @@ func (ld *Ledger) Raised(tenant string) (out []Alarm) {
 	out = append(out, ld.softAlarms(tenant)...)
 	out = append(out, ld.poolAlarms(tenant, "")...)
 	for _, o := range ld.Overdrawn(tenant) {
-		text := fmt.Sprintf("feature %s: borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.Feature, o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))
+		text := fmt.Sprintf("borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))
 		a := featureAlarm(AlarmRevoked, o.Tenant, o.Feature, text)
 		a.Subject += fmt.Sprintf("/%d", o.ID)
 		out = append(out, a)

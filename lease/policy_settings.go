@@ -143,8 +143,9 @@ func (ld *Ledger) softAlarms(tenant string) (list []Alarm) {
 			}
 			for _, x := range inUse[k] {
 				if x.seats > r.Seats {
-					list = append(list, featureAlarm(AlarmSoftLimit, name, x.feature,
-						fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", x.feature, name, seatsText(x.seats), r.Seats)))
+					a := featureAlarm(AlarmSoftLimit, name, x.feature, fmt.Sprintf("%s in use, above the soft limit of %d", seatsText(x.seats), r.Seats))
+					a.Text = fmt.Sprintf("feature %s of tenant %s: %s", x.feature, name, a.Summary)
+					list = append(list, a)
 				}
 			}
 		}

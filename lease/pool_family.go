@@ -313,11 +313,11 @@ func (ld *Ledger) oversoldAlarms(pool poolSlot, p *PoolRecord, used map[poolSlot
 		over -= heldBack
 	}
 	if over > 0 {
-		list = append(list, fmt.Sprintf("feature %s: %s %s in use beyond the licensed count", p.Feature, seatsText(over), isOrAre(over)))
+		list = append(list, fmt.Sprintf("%s %s in use beyond the licensed count", seatsText(over), isOrAre(over)))
 	}
 	if heldBack > 0 {
-		list = append(list, fmt.Sprintf("feature %s: %s of version %s %s in use beyond the licensed count, so the feature's other pools hold back the same number",
-			p.Feature, seatsText(heldBack), p.Version, isOrAre(heldBack)))
+		list = append(list, fmt.Sprintf("%s of version %s %s in use beyond the licensed count, so the feature's other pools hold back the same number",
+			seatsText(heldBack), p.Version, isOrAre(heldBack)))
 	}
 	return list
 }

@@ -204,7 +204,9 @@ func (ld *Ledger) poolAlarms(tenant, vendor string) (out []Alarm) {
 			out = append(out, p.alarm(AlarmOverUse, text))
 		}
 		if st := &ld.poolIndex.states[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= ld.Header.Calendar { // no alarm if the seats have been renewed
-			out = append(out, p.alarm(AlarmGrace, st.graceAlarm(p)))
+			a := p.alarm(AlarmGrace, st.graceAlarm(p))
+			a.Text += "; install a new license"
+			out = append(out, a)
 		}
 	}
 	return out
@@ -223,5 +225,5 @@ func (st *poolState) graceAlarm(p *PoolRecord) string {
 		what = "its license"
 	}
 	lastDay := (st.graceEnd - 1).Time().In(time.FixedZone("", st.zone*60)).Format(time.DateOnly)
-	return fmt.Sprintf("feature %s: %s has expired, and its grace days last until %s; install a new license", p.Feature, what, lastDay)
+	return fmt.Sprintf("%s has expired, and its grace days last until %s", what, lastDay)
 }

@@ -371,7 +371,7 @@ func (ld *Ledger) reclaimAlarms(tenant string) (list []Alarm) {
 	for _, k := range slices.SortedFunc(maps.Keys(running), compareFeatures) {
 		if excess := running[k] - ld.unusedSeats(k); excess > 0 {
 			list = append(list, featureAlarm(AlarmReclaimed, k.tenant, k.feature, fmt.Sprintf(
-				"feature %s: programs may be using %s more than the license allows, because reclaimed seats were granted again before their old holders noticed", k.feature, seatsText(excess))))
+				"programs may be using %s more than the license allows, because reclaimed seats were granted again before their old holders noticed", seatsText(excess))))
 		}
 	}
 	return list

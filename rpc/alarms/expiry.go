@@ -93,6 +93,9 @@ func (g *groups) add(a Alarm, name string) {
 func (g *groups) list() []Alarm {
 	for i, a := range g.alarms {
 		a.Text += listed(g.names[i])
+		if a.Summary != "" {
+			a.Summary += listed(g.names[i])
+		}
 	}
 	return g.alarms
 }
@@ -147,7 +150,8 @@ func (f *Facts) seatsEnd(p *pb.PoolStatus, e *pb.PoolEnd) (a Alarm, found bool) 
 	}
 	if server := serverOf(p); server != "" {
 		a.Subject += "/" + server
-		a.Advice = strings.Replace(a.Advice, RenewLicenseAdvice, "ask the vendor for a new license, and install it on "+server, 1)
+		a.Steps[0] = "ask the vendor for a new license, and install it on " + server
+		a.Advice = strings.Replace(a.Advice, RenewLicenseAdvice, a.Steps[0], 1)
 		event = "on " + server + " " + event
 	}
 	if expired && f.Removable != nil {
@@ -156,7 +160,11 @@ func (f *Facts) seatsEnd(p *pb.PoolStatus, e *pb.PoolEnd) (a Alarm, found bool) 
 	a.Tenant = p.Tenant
 	a.Feature = p.Feature
 	a.Variant = p.Terms.GetVariant()
+	a.Vendor = p.Vendor
+	a.Version = versionOf(p)
+	a.LastDay = last
 	a.Text = fmt.Sprintf("a license from vendor %s for tenant %s %s (last valid day %s): ", p.Vendor, p.Tenant, event, last)
+	a.Summary = fmt.Sprintf("a license from %s %s (last valid day %s). This affects ", p.Vendor, event, last)
 	return a, true
 }
 
@@ -166,12 +174,18 @@ func (a *Alarm) sayHowItEnds(removable string, ended, today time.Time) {
 	harmlessFrom := ended.Add(expiredNotice)
 	switch {
 	case removable != "":
-		a.Advice += fmt.Sprintf("; if the seats are no longer needed, remove the license %q with seatkeeper license remove", removable)
+		step := fmt.Sprintf("if the seats are no longer needed, remove the license %q", removable)
+		a.Steps = append(a.Steps, step)
+		a.Advice += "; " + step + " with seatkeeper license remove"
 	case today.Before(harmlessFrom):
-		a.Advice += "; if the seats are no longer needed, wait, because the alarm is only for information from " + harmlessFrom.UTC().Format(time.DateOnly)
+		step := "if the seats are no longer needed, wait, because the alarm is only for information from " + harmlessFrom.UTC().Format(time.DateOnly)
+		a.Steps = append(a.Steps, step)
+		a.Advice += "; " + step
 		a.Lapses = harmlessFrom
 	default:
-		a.Advice = "no action is needed unless you want these seats again; then " + a.Advice
+		const optional = "no action is needed unless you want these seats again; then "
+		a.Steps[0] = optional + a.Steps[0]
+		a.Advice = optional + a.Advice
 		a.Severity = Info
 	}
 }
@@ -222,6 +236,8 @@ func (f *Facts) dueRenewals() []Alarm {
 		a.Severity = Warning // the date does not stop any program
 		a.Tenant = p.Tenant
 		a.Text = fmt.Sprintf("products from vendor %s for tenant %s are due for renewal %s (on %s): ", p.Vendor, p.Tenant, within(end, f.Today), date)
+		a.Vendor = p.Vendor
+		a.Summary = fmt.Sprintf("these products are due for renewal %s (on %s): ", within(end, f.Today), date)
 		all.add(a, p.Name)
 	}
 	return all.list()

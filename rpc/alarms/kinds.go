@@ -171,6 +171,24 @@ var Kinds = []Kind{
 		Advice: "run seatkeeper usage renewal to see how many seats you need, and enter the next renewal date after you have ordered"},
 }
 
+const (
+	renewStep = "ask the vendor for a new license, and install it under Licenses"
+	lapseStep = "if you no longer need the seats, wait until the alarm ends"
+)
+
+// steps replaces the advice of the kinds whose commands have a page in the dashboard. That page shows each step only once.
+var steps = map[string][]string{
+	TokenEnds:            {"give their users new access tokens, and revoke the old ones", "an expired token stops counting after a week"},
+	lease.AlarmMirror:    {"fix the cause that the mirror's log reports"},
+	LicenseExpired:       {renewStep},
+	NamesMissing:         {"name the users in an include rule for the feature, under Policy"},
+	PoolFull:             {"check who holds the seats, and who was denied"},
+	lease.AlarmSoftLimit: {"check who holds the seats, or raise the limit under Policy"},
+	lease.AlarmGrace:     {renewStep, lapseStep},
+	LicenseEnds:          {renewStep, lapseStep},
+	RenewalDue:           {"check under Renewal how many seats you need, and enter the next renewal date after you have ordered"},
+}
+
 // unknownKind describes the alarms of a server that sends no kinds, or kinds that this build does not know.
 var unknownKind = legacy("", Warning, referencePage, "the alarm clears when its cause is fixed; for details, run seatkeeper monitor --level warn")
 

@@ -62,6 +62,10 @@ func (f *Facts) List() []Alarm {
 	list := ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(), f.fillingTables(),
 		f.expiringCertificates(), f.expiringTokens(), f.expiringSeats(), f.dueRenewals(), f.missingNames(), f.overdrafts(), f.fullPools()))
 	for _, a := range list {
+		a.Summary = cmp.Or(a.Summary, a.Text)
+		if a.Steps == nil {
+			a.Steps = []string{a.Advice}
+		}
 		if f.SelectsTenant && a.Tenant != "" && a.Tenant != lease.DefaultTenant {
 			a.Advice += "; in commands, select the tenant with --tenant"
 		}
@@ -76,13 +80,14 @@ func (f *Facts) raised(kind, subject string) bool {
 
 func newAlarm(kind, subject, text string) Alarm {
 	k := KindOf(kind)
-	return Alarm{Alarm: &pb.Alarm{Kind: kind, Subject: subject, Text: text, Severity: k.Severity, Advice: k.Advice, Page: "docs/" + k.Page}}
+	return Alarm{Alarm: &pb.Alarm{Kind: kind, Subject: subject, Text: text, Severity: k.Severity, Advice: k.Advice, Steps: slices.Clone(steps[kind]), Page: "docs/" + k.Page}}
 }
 
 // described completes the alarms that the ledger and the node have raised.
 func described(raised []lease.Alarm) (list []Alarm) {
 	for _, x := range raised {
 		a := newAlarm(x.Kind, x.Subject, x.Text)
+		a.Summary = x.Summary
 		a.Tenant = x.Tenant
 		a.Feature = x.Feature
 		a.Variant = x.Variant
@@ -105,6 +110,9 @@ func ordered(all []Alarm) (list []Alarm) {
 		if a.Text != "" {
 			known.Text += "; " + a.Text
 		}
+		if a.Summary != "" {
+			known.Summary += "; " + a.Summary
+		}
 		known.narrowTo(a)
 		if Rank(a.Severity) < Rank(known.Severity) {
 			known.Severity = a.Severity
@@ -122,13 +130,19 @@ func ordered(all []Alarm) (list []Alarm) {
 	return list
 }
 
-// narrowTo clears the feature and the edition of an alarm unless another one, which it now includes, has the same.
+// narrowTo clears each field that says what an alarm is about, unless another alarm, which it now includes, has the same.
 func (a Alarm) narrowTo(other Alarm) {
 	if a.Feature != other.Feature {
 		a.Feature = ""
 	}
 	if a.Feature == "" || a.Variant != other.Variant {
 		a.Variant = ""
+	}
+	if a.Feature == "" || a.Version != other.Version {
+		a.Version = ""
+	}
+	if a.Vendor != other.Vendor {
+		a.Vendor = ""
 	}
 }
 

@@ -17,6 +17,8 @@ func (f *Facts) missingNames() []Alarm {
 		a.Feature = p.Feature
 		a.Variant = p.Variant
 		a.Text = fmt.Sprintf("nobody can use the named seats from vendor %s for tenant %s until the policy names their users: ", p.Vendor, p.Tenant)
+		a.Vendor = p.Vendor
+		a.Summary = "nobody can use these named seats until the policy names their users: "
 		name := p.Name()
 		if p.From != "" {
 			name += " from " + p.From

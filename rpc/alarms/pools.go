@@ -32,14 +32,22 @@ func editionOf(p *pb.PoolStatus) string {
 // poolAlarm returns an alarm whose text names the pool and continues with the given words.
 func poolAlarm(kind string, p *pb.PoolStatus, words string) Alarm {
 	a := newAlarm(kind, p.Tenant+"/"+p.Feature+"/"+p.Version, editionOf(p))
-	if server := serverOf(p); server != "" {
-		a.Subject += "/" + server
-		a.Text += " on " + server
-	}
-	a.Text += " of tenant " + p.Tenant + " " + words
 	a.Tenant = p.Tenant
 	a.Feature = p.Feature
 	a.Variant = p.Terms.GetVariant()
+	a.Vendor = p.Vendor
+	a.Version = versionOf(p)
+	a.Summary = "the pool"
+	if a.Variant != "" { // the alarms of several editions are merged
+		a.Summary = fmt.Sprintf("the edition %q", a.Variant)
+	}
+	if server := serverOf(p); server != "" {
+		a.Subject += "/" + server
+		a.Text += " on " + server
+		a.Summary += " on " + server
+	}
+	a.Text += " of tenant " + p.Tenant + " " + words
+	a.Summary += " " + words
 	return a
 }
 
@@ -165,19 +173,22 @@ func (x *feature) fullAlarm(p *pb.PoolStatus) Alarm {
 	if len(x.starved) > 0 {
 		lack = "has too few free seats for " + listed(x.starved)
 	}
-	a := poolAlarm(PoolFull, p, fmt.Sprintf("%s: %d of %d in use, %d reserved, %d waiting", lack, p.InUse, p.Total, p.Reserved, x.queued))
+	words := fmt.Sprintf("%s: %d of %d in use, %d reserved, %d waiting", lack, p.InUse, p.Total, p.Reserved, x.queued)
 	if p.HeldBack > 0 {
-		a.Text += fmt.Sprintf(", %d held back for seats of other versions", p.HeldBack)
+		words += fmt.Sprintf(", %d held back for seats of other versions", p.HeldBack)
 	}
 	if x.denied {
-		a.Text += ", and a request was denied in the last hour"
+		words += ", and a request was denied in the last hour"
 	}
 	if _, left := overdraftOf(p); left > 0 {
-		a.Text += fmt.Sprintf("; the overdraft allows %d more", left)
+		words += fmt.Sprintf("; the overdraft allows %d more", left)
 	}
+	a := poolAlarm(PoolFull, p, words)
+	a.StarvedFeatures = x.starved[:min(len(x.starved), maxNamed)]
 	a.Advice = fmt.Sprintf("run seatkeeper leases --feature %s to see who holds the seats, and seatkeeper denials to see who was denied", p.Feature)
 	if p.InUse == 0 && p.Reserved > 0 {
 		a.Advice = "run seatkeeper status to see who the seats are reserved for"
+		a.Steps = []string{"check who the seats are reserved for"}
 	}
 	a.Advice += "; the alarm clears when a seat is free"
 	if x.wanted() {

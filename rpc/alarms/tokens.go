@@ -91,16 +91,22 @@ func (f *Facts) tokensEnd(tenant string, tokens []access.Token) Alarm {
 	subject := tenant + "/" + end.Format(time.DateOnly)
 	a := newAlarm(TokenEnds, subject+"/expired", "")
 	a.Lapses = end.Add(ExpiredTokenNotice)
-	var parts []string
 	if expired < len(tokens) {
 		a = announcement(TokenEnds, subject, end, f.Today)
-		parts = append(parts, tokensText(tokens[expired:], tenant, "expires "+within(end, f.Today), "expire soon, the first "+within(end, f.Today)))
 	}
-	if expired > 0 {
-		parts = append(parts, tokensText(tokens[:expired], tenant, "has expired, so its requests are rejected", "have expired, so their requests are rejected"))
+	describe := func(tenant string) string {
+		var parts []string
+		if expired < len(tokens) {
+			parts = append(parts, tokensText(tokens[expired:], tenant, "expires "+within(end, f.Today), "expire soon, the first "+within(end, f.Today)))
+		}
+		if expired > 0 {
+			parts = append(parts, tokensText(tokens[:expired], tenant, "has expired, so its requests are rejected", "have expired, so their requests are rejected"))
+		}
+		return strings.Join(parts, "; ")
 	}
 	a.Tenant = tenant
-	a.Text = strings.Join(parts, "; ")
+	a.Text = describe(tenant)
+	a.Summary = describe("")
 	return a
 }
 

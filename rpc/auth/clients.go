@@ -119,6 +119,7 @@ func (c Caller) redactForClient(response any) {
 	case *pb.StatusResponse:
 		for _, a := range r.ActiveAlarms {
 			a.Advice = "" // it is for administrators
+			a.Steps = nil
 			a.Page = ""
 		}
 		for _, p := range r.Pools {

@@ -551,9 +551,21 @@ type Alarm struct {
 	// The feature that the alarm is about, if it is about exactly one.
 	Feature string `protobuf:"bytes,8,opt,name=feature,proto3" json:"feature,omitempty"`
 	// The edition of that feature, if the alarm is about exactly one.
-	Variant       string `protobuf:"bytes,9,opt,name=variant,proto3" json:"variant,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Variant string `protobuf:"bytes,9,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The vendor that the alarm is about, if it is known to be exactly one.
+	Vendor string `protobuf:"bytes,10,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The version of the feature, if the alarm is known to be about exactly one.
+	Version string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`
+	// Like `text`, for a page that already names the tenant and the feature. Its wording may change.
+	Summary string `protobuf:"bytes,12,opt,name=summary,proto3" json:"summary,omitempty"`
+	// Like `advice`, for a user of the dashboard. It names commands only for what the dashboard cannot do.
+	Steps []string `protobuf:"bytes,13,rep,name=steps,proto3" json:"steps,omitempty"`
+	// The last valid day (YYYY-MM-DD), if the alarm is about a license that expires or has expired.
+	LastDay string `protobuf:"bytes,14,opt,name=last_day,json=lastDay,proto3" json:"last_day,omitempty"`
+	// The first ten features that a full pool of license tokens or suite seats cannot pay for.
+	StarvedFeatures []string `protobuf:"bytes,15,rep,name=starved_features,json=starvedFeatures,proto3" json:"starved_features,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Alarm) Reset() {
@@ -647,6 +659,48 @@ func (x *Alarm) GetVariant() string {
 		return x.Variant
 	}
 	return ""
+}
+
+func (x *Alarm) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *Alarm) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *Alarm) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *Alarm) GetSteps() []string {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Alarm) GetLastDay() string {
+	if x != nil {
+		return x.LastDay
+	}
+	return ""
+}
+
+func (x *Alarm) GetStarvedFeatures() []string {
+	if x != nil {
+		return x.StarvedFeatures
+	}
+	return nil
 }
 
 // TokenEnd is the expiry time of an access token. It contains no secrets.
@@ -1810,7 +1864,7 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12'\n" +
 	"\x0freported_issuer\x18\x03 \x01(\tR\x0ereportedIssuer\x12\x1c\n" +
 	"\tuntrusted\x18\x04 \x01(\bR\tuntrusted\x12 \n" +
-	"\vunreachable\x18\x05 \x01(\bR\vunreachable\"\xdd\x01\n" +
+	"\vunreachable\x18\x05 \x01(\bR\vunreachable\"\x85\x03\n" +
 	"\x05Alarm\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -1820,7 +1874,14 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\x04page\x18\x06 \x01(\tR\x04page\x12\x16\n" +
 	"\x06tenant\x18\a \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\b \x01(\tR\afeature\x12\x18\n" +
-	"\avariant\x18\t \x01(\tR\avariant\"H\n" +
+	"\avariant\x18\t \x01(\tR\avariant\x12\x16\n" +
+	"\x06vendor\x18\n" +
+	" \x01(\tR\x06vendor\x12\x18\n" +
+	"\aversion\x18\v \x01(\tR\aversion\x12\x18\n" +
+	"\asummary\x18\f \x01(\tR\asummary\x12\x14\n" +
+	"\x05steps\x18\r \x03(\tR\x05steps\x12\x19\n" +
+	"\blast_day\x18\x0e \x01(\tR\alastDay\x12)\n" +
+	"\x10starved_features\x18\x0f \x03(\tR\x0fstarvedFeatures\"H\n" +
 	"\bTokenEnd\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x18\n" +
