@@ -188,7 +188,7 @@ func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, pause tim
 		ListsAlarms bool      `json:"lists_alarms"`
 		Omitted     *struct{} `json:"omitted"`
 	}
-	if json.Unmarshal(f.Status, &sent) == nil && !sent.ListsAlarms {
+	if json.Unmarshal(f.Status, &sent) == nil && (!sent.ListsAlarms || sent.Omitted != nil) {
 		f.Status = withAlarms(f.Status)
 	}
 	pause = pauseAfter(len(f.Status))
@@ -209,13 +209,20 @@ func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, pause tim
 	return data, pause, nil
 }
 
-// withAlarms adds the list of alarms to the status from a leader that is too old to send it.
+// withAlarms adds the list of alarms to the status from a leader that is too old to send it. It also removes the texts
+// that the page does not show, which would be a large part of a shortened status.
 func withAlarms(status []byte) []byte {
 	st := &pb.StatusResponse{}
 	if protojson.Unmarshal(status, st) != nil {
 		return status
 	}
 	st.ActiveAlarms = alarms.OfStatus(st)
+	for _, a := range st.ActiveAlarms {
+		if a.Summary != "" {
+			a.Text = ""
+			a.Advice = ""
+		}
+	}
 	completed, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(st)
 	if err != nil {
 		return status

@@ -164,7 +164,7 @@ func testConsolePolicy(p *page) {
 
 func testConsoleSilenceAlarm(p *page) {
 	p.open("overview")
-	p.press("Silence… mesh 1.0 has no free seat")
+	p.press("Silence… mesh 1.0: The pool has no free seat")
 	p.fill("note", "<b>ordered</b>")
 	p.confirmDialog("aside")
 	p.do(chromedp.Reload())
@@ -172,12 +172,13 @@ func testConsoleSilenceAlarm(p *page) {
 	p.waitForText("#put-aside", "<b>ordered</b>")
 	p.checkAccessibility("put-aside")
 	p.press("Unsilence")
-	p.waitForText(".card > .findings", "mesh 1.0 has no free seat")
+	p.waitForText(".card > .findings", "The pool has no free seat")
 }
 
 func testConsoleDenials(t *testing.T, p *page) {
 	p.open("overview")
-	p.press("3 true denials")
+	p.waitForText(".demand p", "3 true denials")
+	p.press("Denied")
 	p.waitForText(".head", "3 true denials, 3 attempts, 3 users")
 	p.press("Show only no seats available")
 	p.waitForText(".head", "2 true denials, 2 attempts")

@@ -107,7 +107,7 @@ func TestDashboardSupportsOperatorTasksInARealBrowser(t *testing.T) {
 			p.checkAccessibleNames(section, 8) // every page has at least the navigation links
 			p.setDisplay(1100, 800, false)
 			if cut := eval[string](p, `[...document.querySelectorAll('button.kill, .level, td.ends')].filter((e) => e.checkVisibility()).filter((e) => {
-				const r = e.getBoundingClientRect();
+				const r = (e.matches('td') ? e.firstElementChild : e).getBoundingClientRect(); // a cell is as high as its whole row
 				return r.right > innerWidth || r.height > 48;
 			}).map((e) => e.textContent).join()`); cut != "" {
 				t.Errorf("%s: on a small desktop screen, these elements are cut off or wrapped: %s", section, cut)

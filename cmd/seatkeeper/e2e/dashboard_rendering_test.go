@@ -87,6 +87,7 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 	t.Parallel()
 	p := openBrowser(t)
 	mine, theirs := clitest.LeaseEntry(1, "cad", "kim", "a-host-with-a-name.far.too-long.example.com", 1), clitest.LeaseEntry(2, "cad", "a.user.with.a.name.far.too.long@example.com", "ws1", 1)
+	mine.Project = "gearbox-successor-2027-phase-two"
 	theirs.Tenant, mine.Display = "acme", "/dev/pts/3 of a long session"
 	ui := serveDashboard(t, map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-20T00:00:00Z", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader", Address: "127.0.0.1:1"}},
@@ -103,13 +104,15 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 	p.do(chromedp.Navigate(ui))
 	p.press("No free seat: ")
 	for text, to := range map[string]string{
-		"cad 1.0 of tenant acme has no free seat":                                "#feature?name=cad&tenant=acme",
-		"cad 1.0 of tenant default has no free seat":                             "#feature?name=cad",
-		"for tenant acme expires within 13 days (last valid day 2026-12-31)":     "#licenses",
-		"mesh 1.0 of tenant default has no free seat: 0 of 2 in use, 2 reserved": "#feature?name=mesh",
+		"cad 1.0 of tenant acme":     "#feature?name=cad&tenant=acme",
+		"cad 1.0 of tenant default":  "#feature?name=cad",
+		"of tenant acme":             "#licenses",
+		"mesh 1.0 of tenant default": "#feature?name=mesh",
 	} {
 		p.waitForText(`.findings a[href="`+to+`"]`, text)
 	}
+	p.waitForText(".findings p", "expires within 13 days (last valid day 2026-12-31)")
+	p.waitForText(".findings p", "has no free seat: 0 of 2 in use, 2 reserved")
 	p.waitForText("td.ends", "2026-12-31")
 	p.screenshot("tenants-overview")
 
@@ -151,7 +154,7 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
 			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}},
 			ListsAlarms: true, ActiveAlarms: []*pb.Alarm{{Kind: "node_lost", Subject: "n4", Severity: "warning", Text: "node n4 is unreachable"}}},
-	}, func() { p.waitForText(".findings [data-level=warn]", "node n4 is unreachable") })
+	}, func() { p.waitForText(".findings [data-level=warn]", "Node n4 is unreachable") })
 
 	with("a retired node says so instead of reporting a lost quorum", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Raised: []*pb.Alarm{{Kind: "retired", Subject: "n3", Text: "node n3: an administrator has retired it"}}},
@@ -168,8 +171,9 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 			Raised: []*pb.Alarm{{Kind: "over_use", Subject: "a/cad/pro", Text: over}, {Kind: "over_use", Subject: "b/cad/pro", Text: over}},
 			Pools:  []*pb.PoolStatus{{Tenant: "a", Feature: "cad", Total: 1, InUse: 1}, {Tenant: "b", Feature: "cad", Total: 1}}},
 	}, func() {
-		p.waitForText(".findings", "Tenant a, "+over)
-		p.waitForText(".findings", "Tenant b, "+over)
+		p.waitForCount(".findings p", "1 seat in use beyond", 2)
+		p.waitForText(".findings a", "of tenant a")
+		p.waitForText(".findings a", "of tenant b")
 	})
 
 	outsider := clitest.LeaseEntry(1, "mesh", "ann", "ws1", 1)
@@ -297,12 +301,12 @@ func (p *page) checkLightAndDark(name string) {
 
 func testOfficeFindings(p *page) {
 	p.run("an unreachable node ranks above expiring licenses", func(*testing.T) {
-		p.waitForText(".card > .findings > :first-child", "node node-3 is unreachable")
+		p.waitForText(".card > .findings > :first-child", "Node node-3 is unreachable")
 		p.press("1 more")
 	})
 	p.run("some of a pool's seats expire", func(*testing.T) { p.waitForText(".findings", "5 of 10 seats of maths 24.2") })
 	p.run("each problem raises only one alarm", func(*testing.T) {
-		p.waitForText(".findings [data-level=warn]", "feature mesh is in grace")
+		p.waitForText(".findings [data-level=warn]", "Feature mesh is in grace")
 		p.waitForText(".tile .value", "3 critical, 2 warnings")
 	})
 	p.run("the remaining overdraft is shown", func(*testing.T) { p.waitForText(".findings", "1 in use beyond the 20 licensed, 1 more allowed") })
@@ -334,7 +338,7 @@ func testOfficeOverview(p *page) {
 	})
 	p.run("colors have text labels", func(*testing.T) {
 		p.waitForText(".legend", "heartbeat overdue")
-		p.waitForText("td[data-label=Overdue]", "9")
+		p.waitForText("[data-label=Overdue]", "9")
 	})
 	p.run("names are not truncated", func(*testing.T) {
 		p.waitFor("no truncated cells", `[...document.querySelectorAll('td.first, .scroll')].every((e) => e.scrollWidth <= e.clientWidth)`)
@@ -364,8 +368,8 @@ func testOfficeOverview(p *page) {
 func testOfficeLeases(p *page) {
 	p.open("leases")
 	p.run("borrowed and overdraft seats are labeled", func(*testing.T) {
-		p.waitForText("td[data-label=State]", "borrowed until 2020-12-28")
-		p.waitForText("td[data-label=Seats]", "1 overdraft")
+		p.waitForText("td[data-label=State]", "borrowed\nuntil 2020-12-28")
+		p.waitForText("td[data-label=Seats]", "1\noverdraft")
 	})
 	p.run("focus stays below the header", func(t *testing.T) {
 		p.script(`const b = document.querySelectorAll('button.kill'); b[5].focus(); scrollBy(0, b[6].getBoundingClientRect().top - 5)`)

@@ -65,7 +65,7 @@ func TestDashboardShowsUsageReportsAndLicenseRenewalAdvice(t *testing.T) {
 	p.run("only a full pool that is in demand raises a warning", func(t *testing.T) {
 		p.waitForCell("Seats by feature", "render", "Free", "0 limited by studio")
 		p.waitForText(".tile .value", "No alarms")
-		if got := eval[string](p, `[...document.querySelectorAll('td.first a')].map((a) => a.text).join(' ')`); got != "cad paint studio cam units render Unused/#1" {
+		if got := eval[string](p, `[...document.querySelectorAll('td.first > span a')].map((a) => a.text).join(' ')`); got != "cad paint studio cam units render Unused/#1" {
 			t.Errorf("the features are in the order %s", got)
 		}
 		deny("paint", "eve")
@@ -89,7 +89,7 @@ func TestDashboardShowsUsageReportsAndLicenseRenewalAdvice(t *testing.T) {
 		p.waitForText("[aria-label='Current leases'] .head", "2 leases, 10 seats, 2 users")
 		p.waitForCell("Leases", "cam", "Project", "apollo")
 		p.waitForText(".plot .now", "peak 10, 20 licensed")
-		p.waitForCell("Renewal figures by version", "1", "Peak", "10")
+		p.waitForCell("Usage by version", "1", "Peak", "10")
 		p.waitForCount("[aria-label='Top users'] td.first a", "", 2)
 		p.waitForText("[aria-label='Top projects'] tbody tr", "100.0 %")
 		p.waitForReports()

@@ -93,7 +93,7 @@ func TestDashboardTellsAnEngineerWithoutATokenWhenASeatIsFree(t *testing.T) {
 		window.checks = 0;
 		window.fetch = (url, init) => send(url, init).finally(() => { checks += url.endsWith('/v1/preview'); })`)
 	p.press("Check now")
-	p.waitForText("#next", "access.show_holders")
+	p.waitForText("#next", "Who has the seats?")
 	p.press("Tell me when a seat is free")
 	p.waitFor("a repeated check", `checks >= 3`)
 	p.waitFor("no news yet", `document.title.startsWith('Waiting for cad') && !told.length && !document.body.textContent.includes('zoltan')`)
@@ -103,6 +103,20 @@ func TestDashboardTellsAnEngineerWithoutATokenWhenASeatIsFree(t *testing.T) {
 	p.waitForText(".verdict", "Yes")
 	p.open("overview")
 	p.waitFor("the usual title", `!document.title.includes('cad')`)
+
+	p.run("the wait lasts while the tab is open", func(t *testing.T) {
+		s.expect(t, 0, "checkout cad --user zoltan")
+		p.press("My page")
+		p.press("Check now")
+		p.press("Tell me when a seat is free")
+		p.open("leases")
+		p.do(chromedp.Reload())
+		p.waitFor("the wait after a reload", `document.title.startsWith('Waiting for cad')`)
+		p.open("overview")
+		s.mustSucceed(t, "kill", "--user", "zoltan", "--yes")
+		p.waitFor("the news on another page", `document.title.startsWith('cad was free at')`)
+		p.waitForText("#said", "cad was free at")
+	})
 }
 
 func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {

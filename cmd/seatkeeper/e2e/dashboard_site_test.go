@@ -35,6 +35,9 @@ func TestDashboardAtARealisticSite(t *testing.T) {
 	p.run("every pool has its own label and the figures of the API", func(t *testing.T) { testPoolsAgreeWithTheAPI(t, p, s) })
 	p.run("every license entry has its own label and the figures of the API", func(t *testing.T) { testEntriesAgreeWithTheAPI(t, p, s) })
 	p.run("the leases and the renewal report have the figures of the API", func(t *testing.T) { testListsAgreeWithTheAPI(t, p, s) })
+	p.run("no name is cut", func(*testing.T) { testNoNameIsCut(p) })
+	p.run("no column is mostly dashes", func(*testing.T) { testNoColumnIsMostlyDashes(p) })
+	p.run("the renewal report begins with the largest decisions", func(t *testing.T) { testRenewalOrder(t, p) })
 	p.run("a check agrees with a real checkout", func(t *testing.T) { testChecksAgreeWithCheckouts(t, p, s) })
 	p.run("a manager's pages are accessible", func(*testing.T) {
 		p.waitForMenu("Overview, Leases, Queue, Denials, Usage, Renewal, Licenses, Users, Policy, Mirrors, Access tokens, Cluster")
@@ -46,10 +49,11 @@ func TestDashboardAtARealisticSite(t *testing.T) {
 		p.waitForMenu("My page, Overview, Leases, Queue, Denials")
 		p.checkPages("client", "overview", "leases", "queue", "denials", "feature?name=cad", "user")
 		p.press("Check now whether cad premium")
-		p.waitForText("#next", "access.show_holders")
+		p.waitForText("#next", "Your license administrator can tell you")
 		p.waitForText("#next code", "seatkeeper run cad --variant premium --project pump --wait 30m -- PROGRAM")
 		p.checkLightAndDark("site-client-denied")
 	})
+	p.run("an end user reads no terms for administrators", func(*testing.T) { testEndUsersWords(p) })
 }
 
 func (p *page) switchUser(token, role string) {
@@ -95,11 +99,13 @@ func (p *page) cells(table string, columns ...string) []string {
 }
 
 func testFirstScreen(p *page) {
-	p.waitOnFirstScreen(".findings a", "seats of mesh 8.0")
+	p.waitOnFirstScreen(".findings p", "seats of mesh 8.0")
+	p.waitFor("a short link and a sentence", `((li) => li.querySelector('a').text === 'mesh 8.0' && /^A .*\.$/.test(li.querySelector('p').innerText))(document.querySelector('.findings li'))`)
+	p.waitForCount(".findings li", "nstall", 1)
 	p.waitFor("the same number of days in the alarm and in the table",
-		`document.querySelector('td.ends').innerText.includes(/expires within \d+ days/.exec(document.querySelector('.findings a').text)[0])`)
-	p.waitOnFirstScreen(".demand a", "quinn, priya for solver; nadia for mesh")
-	p.waitOnFirstScreen(".demand a", "true denials in the last 24 hours")
+		`document.querySelector('td.ends').innerText.includes(/expires within \d+ days/.exec(document.querySelector('.findings p').innerText)[0])`)
+	p.waitOnFirstScreen(".demand p", "quinn, priya for solver; nadia for mesh")
+	p.waitOnFirstScreen(".demand p", "true denials in the last 24 hours")
 	p.waitOnFirstScreen("#full summary", "cad 2026.0 · premium")
 	p.waitOnFirstScreen("tbody tr", "solver")
 	p.waitOnFirstScreen("tbody tr", "mesh")
@@ -200,6 +206,8 @@ func testEntriesAgreeWithTheAPI(t *testing.T, p *page, s *realisticSite) {
 			seats := "uncounted"
 			if e.Count > 0 {
 				seats = fmt.Sprint(e.Count)
+			} else if e.Tokens != nil {
+				seats = "license tokens"
 			}
 			want = append(want, strings.Join([]string{labelAtTheSite(e.Feature, e.Version, e.Lineage.GetVariant(), l.Vendor), seats, lastValidDay(t, e.Expiry)}, " | "))
 		}
@@ -303,12 +311,13 @@ func TestDashboardShowsWhatNeedsAttentionAmongTwoThousandFeatures(t *testing.T) 
 	for i := range 20 {
 		last := fmt.Sprintf("2026-12-%02d", 30-i)
 		alarm("licence_ends", fmt.Sprintf("vendor%02d/%s/30d", i, last), "warning", "a license expires on "+last)
+		status.ActiveAlarms[len(status.ActiveAlarms)-1].LastDay = last
 	}
 	defer p.leave()
 	p.setDisplay(1440, 900, false)
 	p.do(chromedp.Navigate(serveDashboard(t, map[string]proto.Message{"/v1/status": status})))
-	p.waitOnFirstScreen(".findings a", "expires on 2026-12-11")
-	p.waitOnFirstScreen(".findings a", "f0000 is in its grace days")
+	p.waitOnFirstScreen(".findings p", "expires on 2026-12-11")
+	p.waitOnFirstScreen(".findings p", "f0000 is in its grace days")
 	p.waitOnFirstScreen("tbody tr", "f1998")
 	p.waitOnFirstScreen("tbody tr", "f1999")
 }

@@ -89,7 +89,7 @@ func TestVendorFindsTenantsAndTheirAlarmsWithoutLoadingAll(t *testing.T) {
 	p.run("the first page has the most urgent alarms and no pools", func(t *testing.T) {
 		p.leave()
 		p.do(chromedp.Navigate(ui))
-		p.waitForText(".card > .findings", "for tenant "+urgent)
+		p.waitForText(".card > .findings", "of tenant "+urgent)
 		loaded := eval[float64](p, `performance.now()`)
 		started := time.Now()
 		frame := s.get(t, s.Nodes[0], "/ui/events?once=true")
@@ -115,7 +115,7 @@ func TestVendorFindsTenantsAndTheirAlarmsWithoutLoadingAll(t *testing.T) {
 	})
 	p.run("an alarm leads to its tenant", func(*testing.T) {
 		p.open("overview")
-		p.press("a license from vendor " + s.Vendor.Name + " for tenant " + urgent)
+		p.press("License from " + s.Vendor.Name + " of tenant " + urgent)
 		p.waitForText("#source", "tenant "+urgent)
 		p.waitForCount("tbody tr", urgent, 3)
 	})

@@ -40,10 +40,10 @@ type realisticSite struct {
 }
 
 var (
-	realisticDesigners   = strings.Fields("ann bob carla dev elena farid grace hugo ines jonas")
-	realisticAnalysts    = strings.Fields("kim lars mei nadia omar priya quinn rosa")
+	realisticDesigners   = strings.Fields("ann bob carolina devendra elisabeth farid graziella christopher ines maximilian")
+	realisticAnalysts    = strings.Fields("kim konstantinos mei nadia abdulrahman priya quinn rosa")
 	realisticElectronics = strings.Fields("sven tara uma victor")
-	realisticContractors = strings.Fields("wendy xavier yuki")
+	realisticContractors = strings.Fields("wendy jean-baptiste yuki")
 	realisticUsers       = slices.Concat(realisticDesigners, realisticAnalysts, realisticElectronics, realisticContractors)
 )
 
@@ -149,14 +149,16 @@ include:
   - {feature: pcb, user: uma}
 `, strings.Join(realisticDesigners, ", "), strings.Join(realisticAnalysts, ", "), strings.Join(realisticElectronics, ", "), strings.Join(realisticContractors, ", "))
 
-// realisticMirrorReport is the status of the third-party license server that the site mirrors.
-const realisticMirrorReport = `Users of flow:  (Total of 6 licenses issued;  Total of 2 licenses in use)
+// realisticMirrorReport is the status of the third-party license server that the site mirrors. Its parameter is the
+// start of the leases.
+const realisticMirrorReport = `License server status: 27000@lic1
+Users of flow:  (Total of 6 licenses issued;  Total of 2 licenses in use)
   "flow" v12.0, vendor: sigma, expiry: 1-jan-0
-    omar ws-omar :0 (v12.0) (lic1/27000 101), start Mon 2/10 9:00
-    rosa ws-rosa :0 (v12.0) (lic1/27000 102), start Mon 2/10 9:30
+    abdulrahman ws-abdulrahman.eng.example.com :0 (v12.0) (lic1/27000 101), start %[1]s
+    rosa ws-rosa.eng.example.com :0 (v12.0) (lic1/27000 102), start %[1]s
 Users of kinematics:  (Total of 3 licenses issued;  Total of 1 license in use)
   "kinematics" v12.0, vendor: sigma, expiry: 1-jan-0
-    hugo ws-hugo :0 (v12.0) (lic1/27000 201), start Mon 2/10 10:00
+    christopher ws-christopher.eng.example.com :0 (v12.0) (lic1/27000 201), start %[1]s
 `
 
 // A realisticRequest is a checkout request. An empty version, vendor or edition accepts any.
@@ -184,7 +186,7 @@ func (r realisticRequest) checkoutRequest() *pb.CheckoutRequest {
 
 func realisticPrincipal(user string) lease.Principal {
 	projects := []string{"turbine", "pump", "valve"}
-	return lease.Principal{User: user, Host: "ws-" + user, Project: projects[max(0, slices.Index(realisticUsers, user))%len(projects)]}
+	return lease.Principal{User: user, Host: "ws-" + user + ".eng.example.com", Project: projects[max(0, slices.Index(realisticUsers, user))%len(projects)]}
 }
 
 // realisticHolders lists the seats in use. The full pools are solver, mesh, the premium edition of cad, and delta's render.
@@ -193,24 +195,24 @@ var realisticHolders = []struct {
 	users   string
 }{
 	{realisticRequest{feature: "cad", edition: "premium"}, "ann"},
-	{realisticRequest{feature: "cad", edition: "standard"}, "carla dev elena farid"},
-	{realisticRequest{feature: "solver"}, "kim lars mei nadia omar"},
+	{realisticRequest{feature: "cad", edition: "standard"}, "carolina devendra elisabeth farid"},
+	{realisticRequest{feature: "solver"}, "kim konstantinos mei nadia abdulrahman"},
 	{realisticRequest{feature: "mesh"}, "kim priya"},
-	{realisticRequest{feature: "render", vendor: "delta"}, "grace wendy"},
-	{realisticRequest{feature: "render", vendor: "acme"}, "hugo"},
-	{realisticRequest{feature: "fem", count: 2}, "lars"},
+	{realisticRequest{feature: "render", vendor: "delta"}, "graziella wendy"},
+	{realisticRequest{feature: "render", vendor: "acme"}, "christopher"},
+	{realisticRequest{feature: "fem", count: 2}, "konstantinos"},
 	{realisticRequest{feature: "thermal"}, "mei nadia"},
-	{realisticRequest{feature: "cfd"}, "omar priya"},
-	{realisticRequest{feature: "cam"}, "dev"},
-	{realisticRequest{feature: "drafting"}, "bob elena"},
+	{realisticRequest{feature: "cfd"}, "abdulrahman priya"},
+	{realisticRequest{feature: "cam"}, "devendra"},
+	{realisticRequest{feature: "drafting"}, "bob elisabeth"},
 	{realisticRequest{feature: "pcb"}, "sven tara"},
 	{realisticRequest{feature: "spice"}, "uma"},
 	{realisticRequest{feature: "paint"}, "yuki"},
-	{realisticRequest{feature: "viewer"}, "ann bob quinn victor xavier"},
+	{realisticRequest{feature: "viewer"}, "ann bob quinn victor jean-baptiste"},
 }
 
 // realisticBorrowers have each borrowed a seat of the standard edition of cad for a week.
-var realisticBorrowers = []string{"ines", "jonas"}
+var realisticBorrowers = []string{"ines", "maximilian"}
 
 var realisticWaiters = []realisticRequest{
 	realisticRequest{feature: "solver"}.requestedBy("quinn"),
@@ -230,11 +232,11 @@ type realisticDenial struct {
 var realisticDenials = []realisticDenial{
 	{"no seats", realisticRequest{feature: "solver"}.requestedBy("rosa"), lease.NoSeats},
 	{"edition", realisticRequest{feature: "cad", edition: "premium"}.requestedBy("bob"), lease.NoSeats},
-	{"vendor", realisticRequest{feature: "render", vendor: "delta"}.requestedBy("carla"), lease.NoSeats},
-	{"version", realisticRequest{feature: "cad", version: "2027.0"}.requestedBy("hugo"), lease.BadVersion},
+	{"vendor", realisticRequest{feature: "render", vendor: "delta"}.requestedBy("carolina"), lease.NoSeats},
+	{"version", realisticRequest{feature: "cad", version: "2027.0"}.requestedBy("christopher"), lease.BadVersion},
 	{"count", realisticRequest{feature: "thermal", count: 3}.requestedBy("kim"), lease.NoSeats},
-	{"exclude rule", realisticRequest{feature: "cam"}.requestedBy("xavier"), lease.Excluded},
-	{"max rule", realisticRequest{feature: "fem"}.requestedBy("lars"), lease.MaxReached},
+	{"exclude rule", realisticRequest{feature: "cam"}.requestedBy("jean-baptiste"), lease.Excluded},
+	{"max rule", realisticRequest{feature: "fem"}.requestedBy("konstantinos"), lease.MaxReached},
 	{"not a named user", realisticRequest{feature: "pcb"}.requestedBy("victor"), lease.NotIncluded},
 }
 
@@ -339,13 +341,14 @@ func (s *realisticSite) createTokens(t *testing.T) {
 	s.managerToken = s.newToken(t, "--role", "manager", "--tenant", "default")
 	s.userTokens = map[string]string{}
 	for _, user := range realisticUsers {
-		s.userTokens[user] = s.newToken(t, "--role", "client", "--tenant", "default", "--user", user)
+		s.userTokens[user] = s.newToken(t, "--role", "client", "--tenant", "default", "--user", user, "--description", "connection string")
 	}
 }
 
 func (s *realisticSite) startMirror(t *testing.T) {
 	t.Helper()
-	settings := fmt.Sprintf("mirror: {name: lic1, command: [cat, %q]}", writeTempFile(t, "lmstat.txt", realisticMirrorReport))
+	report := fmt.Sprintf(realisticMirrorReport, time.Now().Add(-95*time.Minute).Format("Mon 1/2 15:04"))
+	settings := fmt.Sprintf("mirror: {name: lic1, command: [cat, %q]}", writeTempFile(t, "lmstat.txt", report))
 	start(t, environment(s.envWithRole(t, "mirror")), "mirror", "--config", writeTempFile(t, "mirror.yaml", settings))
 	s.waitInUse(t, "flow", 2)
 	s.waitInUse(t, "kinematics", 1)
@@ -438,7 +441,7 @@ func (s *realisticSite) requestSeats(t *testing.T) {
 		}
 	}
 	for _, user := range realisticBorrowers {
-		req := &pb.BorrowRequest{Feature: "cad", Count: 1, Accept: &pb.Accept{Variant: "standard"}, User: user, Host: "laptop-" + user,
+		req := &pb.BorrowRequest{Feature: "cad", Count: 1, Accept: &pb.Accept{Variant: "standard"}, User: user, Host: "laptop-" + user + ".eng.example.com",
 			Project: realisticPrincipal(user).Project, TermMs: uint64(7 * 24 * time.Hour / time.Millisecond)}
 		if _, err := pb.NewBorrowingClient(s.clientConn.Client).Borrow(t.Context(), req); err != nil {
 			t.Fatal(err)

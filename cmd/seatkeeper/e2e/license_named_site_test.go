@@ -53,7 +53,7 @@ func TestManagerRenewsToNamedSeatsAndReplacesALeaverInTheBrowser(t *testing.T) {
 	p.open("overview")
 	p.waitForText(".findings", "until the policy names their users: cad from "+start)
 	p.screenshot("named-alarm")
-	p.press("nobody can use the named seats")
+	p.script(`[...document.querySelectorAll('.findings li')].find((li) => li.textContent.includes('Nobody can use')).querySelector('a').click()`)
 	p.press("Edit…")
 	p.waitForText(".editor .checked", `such as {feature: "cad", user: NAME}`)
 	const list = "include:\n  - {feature: cad, user: ann}\n  - {feature: cad, user: bob}\n"
@@ -63,7 +63,7 @@ func TestManagerRenewsToNamedSeatsAndReplacesALeaverInTheBrowser(t *testing.T) {
 	editPolicy(list+"  - "+open+"\n", "user * may use cad")
 	applyPolicy()
 	p.open("overview")
-	p.waitForCount(".findings li", "nobody can use", 0)
+	p.waitForCount(".findings li", "Nobody can use", 0)
 
 	p.open("user")
 	p.press("Remove colleague bob")

@@ -292,8 +292,8 @@ func (s *alarmSurfaces) expect(t *testing.T, p *page, kinds []string) {
 		if !s.exported(t, "seatkeeper_alarms_active", kind) || s.exported(t, "seatkeeper_alarms_raised", kind) != alarms.KindOf(kind).Legacy {
 			t.Errorf("%s: the kind is missing from the metrics, or is in the wrong one", kind)
 		}
-		words = strings.ReplaceAll(words, " of tenant default", "") // the dashboard does not name the only tenant
-		p.waitFor("the dashboard to show "+kind, fmt.Sprintf(`[...document.querySelectorAll('.findings li')].filter((e) => e.textContent.includes(%q)).length === 1`, words))
+		words = strings.TrimPrefix(words, "full 1 of tenant default") // the dashboard names the pool in a link
+		p.waitFor("the dashboard to show "+kind, fmt.Sprintf(`[...document.querySelectorAll('.findings li')].filter((e) => e.textContent.toLowerCase().includes(%q)).length === 1`, strings.ToLower(words)))
 	}
 	eventually(t, "one notification for each alarm", func() (missing error) {
 		for _, kind := range kinds {

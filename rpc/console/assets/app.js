@@ -9,7 +9,7 @@ import { Link } from './link.js';
 import { History } from './history.js';
 import { Notes } from './notes.js';
 import { limitUserPages, urlOf } from './pages.js';
-import { isProblem } from './alarms.js';
+import { BOOKKEEPING, isProblem } from './alarms.js';
 import { SELECT_TENANT, offerTenants, tenantPage } from './tenants.js';
 import { closeDialogs } from './dialog.js';
 import { copyRows } from './table.js';
@@ -27,6 +27,7 @@ import { policy } from './policy.js';
 import { cluster } from './cluster.js';
 import { tokens } from './tokens.js';
 import { signIn, signOut } from './signin.js';
+import { endWatch, resumeWatch } from './watch.js';
 /** @import { Frame, State } from './stream.js' */
 
 /**
@@ -136,7 +137,7 @@ export class App {
 
   get status() { return this.frame.status; }
 
-  get alarms() { return this.#frame?.status.active_alarms ?? []; }
+  get alarms() { return this.#frame?.status.active_alarms.filter((a) => !this.isClient || !BOOKKEEPING.has(a.kind)) ?? []; }
 
   // problems has the alarms that are neither silenced nor only for information.
   get problems() { return this.alarms.filter((a) => isProblem(a) && !this.notes.of(a)); }
@@ -204,7 +205,7 @@ export class App {
     this.#view?.update?.();
     const omitted = this.#frame?.status.omitted;
     const wrong = this.problems.length + (omitted ? omitted.critical + omitted.warnings : 0);
-    const count = wrong ? `(${wrong}) ` : '';
+    const count = wrong && !this.isClient ? `(${wrong}) ` : '';
     const prefix = { live: count, opening: count, paused: '', lost: 'Disconnected: ' }[this.link.state];
     setText(byId('title'), joined(this.#news, `${prefix}${this.#view?.title ?? SECTIONS[this.#section].title}`, 'Seatkeeper'));
   }
@@ -238,6 +239,7 @@ export class App {
     this.past.add(frame.status.pools);
     this.redraw();
     if (first || resized) this.#route();
+    if (first) resumeWatch(this);
     if (resumed || licensed) offerTenants(this);
     if (resumed || licensed) this.checkServers();
     if (!resumed) return;
@@ -346,6 +348,8 @@ export class App {
   #signIn(why) {
     this.#stream.stop();
     this.#visit.abort();
+    endWatch();
+    this.announce('');
     clearInterval(this.#timer);
     for (const id of ['main', 'banner', 'session', 'nav', 'outcome']) byId(id).hidden = true;
     closeDialogs();

@@ -12,11 +12,11 @@ const FAILED = 'Unknown, because the list could not be loaded';
 
 /** @param {string} label @param {string} href */
 function line(label, href) {
-  const link = h('a', { href });
-  const el = h('li', { hidden: true }, h('span', { class: 'level', text: label }), link);
+  const who = h('p');
+  const el = h('li', { hidden: true }, h('a', { href, text: label }), who);
   /** @param {string} text */
   function set(text) {
-    setText(link, text);
+    setText(who, text);
     el.hidden = !text;
   }
   return { el, set };

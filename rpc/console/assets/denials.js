@@ -23,9 +23,10 @@ const OWN = 'Only your own denials are shown.';
 /** @param {Api.Denial} d */
 const cause = (d) => (d.paid_by && d.reason === 'no_seats' ? `not enough ${d.paid_by} available` : denialCause(d.reason));
 
-/** @param {Api.Denial} d */
-function outcome(d) {
+/** outcome avoids the reports' terms for an end user. @param {App} app @param {Api.Denial} d */
+function outcome(app, d) {
   if (d.served) return `granted at ${when(d.served)}`;
+  if (app.isClient) return d.retry ? 'denied again' : 'denied';
   return d.retry ? 'retry' : 'true denial';
 }
 
@@ -37,17 +38,17 @@ const columns = (app) => [
   userColumn,
   { name: 'Host', kind: 'name', text: (d) => d.host },
   { name: 'Seats', kind: 'num', text: (d) => number(d.count) },
-  { name: 'Reason', kind: 'text line', text: cause, detail: (d) => `(${d.reason})` },
-  { name: 'Rule', kind: 'text line', optional: true, text: (d) => d.rule ?? '' },
-  { name: 'Retryable', text: (d) => (d.final ? 'no' : 'yes') },
-  { name: 'Outcome', text: outcome },
+  { name: 'Reason', kind: 'text line', text: cause, detail: (d) => (app.isClient ? '' : `(${d.reason})`) },
+  { name: 'Rule', under: true, optional: true, text: (d) => d.rule ?? '' },
+  { name: 'Retryable', text: (d) => (d.final ? 'no' : 'yes'), shown: () => !app.isClient },
+  { name: 'Outcome', text: (d) => outcome(app, d) },
 ];
 
 /** @param {Api.Coverage | null} [coverage] */
-const none = (coverage) => (lowerBound(coverage) ? 'No denials were recorded. Those at the mirrored server are unknown.' : 'No denials in this period.');
+const none = (coverage) => (lowerBound(coverage) ? 'No denials were recorded. Those at third-party license servers are unknown.' : 'No denials in this period.');
 
-/** @param {{denials: number, true_denials: number}} c */
-const counts = (c) => `${plural(c.true_denials, 'true denial')}, ${plural(c.denials, 'attempt')}`;
+/** @param {App} app @param {{denials: number, true_denials: number}} c */
+const counts = (app, c) => `${plural(c.true_denials, app.isClient ? 'denial' : 'true denial')}, ${plural(c.denials, 'attempt')}`;
 
 /**
  * recentDenials lists the newest denials of one feature or user.
@@ -59,16 +60,16 @@ export function recentDenials(app, filter, action) {
   const kept = [{ ...feature, shown: (/** @type {Api.Denial[]} */ all) => Boolean(action) || all.some((d) => d.variant) }, ...rest];
   /** @type {Table<Api.Denial>} */
   const table = new Table('Denials', action
-    ? [...kept.map((c) => ({ ...c, ...(c.name === 'Reason' && { detail: undefined }), ...(c.name === 'Host' && { kind: 'text' }) })),
+    ? [...kept.map((c) => (c.name === 'Reason' ? { ...c, detail: undefined } : c)),
       { name: 'What to do', kind: 'text line', text: (d) => denialAdvice(d.reason) }, action]
     : kept);
   const count = h('span', { class: 'muted' });
   /** @param {Api.DenialsResponse} answer */
   function draw({ denials: found, totals, coverage, next_page_token: more }) {
     table.set(found.toReversed());
-    setText(count, totals?.denials ? counts(totals) : '');
+    setText(count, totals?.denials ? counts(app, totals) : '');
     if (app.isClient && !action) return OWN;
-    if (!found.length) return `${none(coverage)}${action ? ' If a checkout failed anyway, run seatkeeper doctor on the user’s computer.' : ''}`;
+    if (!found.length) return `${none(coverage)}${action ? ' If a checkout failed anyway, run seatkeeper doctor on the computer where it failed.' : ''}`;
     return more && `Showing the newest ${FEW} attempts.`;
   }
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: FEW }, signal);
@@ -110,7 +111,7 @@ export function denials(app) {
   const reason = choice('reason', { '': 'All reasons', ...Object.fromEntries(Object.keys(DENIED).map((code) => [code, denialCause(code)])) });
   const only = choice('only', { '': 'All attempts', true: 'True denials' });
   const days = period(7);
-  const filters = new Filters({ Search: search, Feature: feature, Reason: reason, Show: only, ...days.fields }, () => goToPage([]));
+  const filters = new Filters({ Search: search, Feature: feature, Reason: reason, ...(!app.isClient && { Show: only }), ...days.fields }, () => goToPage([]));
   const narrow = (/** @type {string} */ id) => (/** @type {string} */ key) => {
     filters.restore(new URLSearchParams({ ...filters.params(), [id]: key }));
     goToPage([]);
@@ -156,11 +157,12 @@ export function denials(app) {
     features.set(totals?.by_feature, totals?.denials);
     reasons.set(totals?.by_reason, totals?.denials);
     users.set(totals?.by_user, totals?.denials);
-    rankings.hidden = csv.hidden = !found.length;
+    csv.hidden = !found.length;
+    rankings.hidden = !found.length || app.isClient;
     newer.disabled = !pages.length;
     older.disabled = !next;
     pager.hidden = newer.disabled && older.disabled;
-    setText(count, totals?.denials ? `${counts(totals)}, ${plural(totals.users, 'user')}` : '');
+    setText(count, totals?.denials ? `${counts(app, totals)}, ${plural(totals.users, 'user')}` : '');
     if (app.isClient) return OWN;
     if (found.length) return 'A true denial is a request that did not get its seats within an hour. Its retries count only as attempts.';
     return [search, feature, reason, only].some((f) => f.value) ? 'No results.' : none(coverage);

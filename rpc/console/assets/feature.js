@@ -8,7 +8,7 @@ import { Table } from './table.js';
 import { Filters, period } from './filters.js';
 import { reader } from './reader.js';
 import { poolTable } from './seats.js';
-import { AMOUNTS, figures, hasData, rowKey, warningsOf } from './renewal.js';
+import { figures, hasData, rowKey } from './renewal.js';
 import { peaks } from './peaks.js';
 import { sums } from './sums.js';
 import { holders } from './leases.js';
@@ -19,18 +19,18 @@ import { recentDenials } from './denials.js';
 
 const TOP = 10;
 
-/** renewalFigures shows the feature's rows of the renewal report. @param {App} app @param {() => Filter} filter */
-function renewalFigures(app, filter) {
+/** usageFigures shows the feature's use, as the renewal report measures it. @param {App} app @param {() => Filter} filter */
+function usageFigures(app, filter) {
   let known = false;
   /** @type {Table<Api.RenewalPool>} */
-  const table = new Table('Renewal figures by version', [
+  const table = new Table('Usage by version', [
     { name: 'Version', text: (p) => (p.features.length ? p.feature : p.version), detail: (p) => joined(p.variant, p.vendor, p.server) },
-    ...figures(() => known), ...AMOUNTS], { key: rowKey });
+    ...figures(() => known)], { key: rowKey });
   /** @param {Api.RenewalResponse} answer */
   function draw(answer) {
     known = hasData(answer);
     table.set(answer.pools);
-    return answer.pools.length ? [...warningsOf(answer.pools), ...answer.notes].join(' ') : 'The feature was neither licensed nor used in this period.';
+    return answer.pools.length ? '' : 'The feature was neither licensed nor used in this period.';
   }
   return reader(app, { call: 'GET /v1/usage/renewal', ask: (signal) => get('/v1/usage/renewal', filter(), signal), draw }, table.el);
 }
@@ -56,7 +56,7 @@ export function feature(app, params) {
   const waiting = waiters(app, tenant, (place) => place.items.some((x) => x.feature === name || paidFor().includes(x.feature)));
   const booked = bookings(app, subject);
   const [users, projects] = ['user', 'project'].map((by) => sums(app, { filter, grouping: () => by, period: days.params, most: TOP, brief: true }));
-  const [overTime, renewal, denied] = [peaks(app, filter, days.params), renewalFigures(app, filter), recentDenials(app, filter)];
+  const [overTime, used, denied] = [peaks(app, filter, days.params), usageFigures(app, filter), recentDenials(app, filter)];
   const [toPlan, toDenials] = ['Plan capacity', 'All denials'].map((text) => h('a', { text }));
 
   function poll() { held.load(); booked.load(); waiting.load(); }
@@ -65,7 +65,7 @@ export function feature(app, params) {
     toPlan.href = urlOf('usage', { feature: name, plan: multiTenant(app.status) ? featureKey(subject) : name, ...days.params() });
     toDenials.href = urlOf('denials', { feature: name, ...days.params() });
     poll();
-    for (const part of [overTime, renewal, users, projects, denied]) part.load();
+    for (const part of [overTime, used, users, projects, denied]) part.load();
   }
 
   function update() {
@@ -87,7 +87,7 @@ export function feature(app, params) {
       heading(name, joined('Feature', vendor && `vendor ${vendor}`, multiTenant(app.status, [subject]) && `tenant ${tenant}`), filters.el),
       card('Seats', null, seats.table.el, seats.legend, unlicensed),
       card('Peak concurrent use', null, overTime.el),
-      card('Renewal figures', toPlan, renewal.el),
+      card('Usage', toPlan, used.el),
       card('Current leases', held.tools, held.el),
       card('Bookings', null, booked.el),
       card('Queue', null, waiting.el),

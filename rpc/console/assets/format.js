@@ -52,6 +52,9 @@ export function some(names, all = names.length, separator = ', ') {
   return named.join(separator) + (all > named.length ? ` and ${number(all - named.length)} more` : '');
 }
 
+/** sentence turns a message from the API into a sentence. @param {string} text */
+export const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+
 /** words turns a snake_case code from the API into words. @param {string} code */
 export const words = (code) => code.replaceAll('_', ' ');
 

@@ -16,7 +16,7 @@ import { revokeLease } from './takeback.js';
 const STATES = ['active', 'expiring', 'borrowed', 'lingering', 'quarantined'];
 const SIZES = [50, 100, 250, 1000];
 const FEW = 10; // the number of leases on the page of a feature or user
-const OWN = 'Only your own leases are shown. To show who holds the other seats, an administrator can turn on the setting access.show_holders.';
+const OWN = 'Only your own seats are shown. Your license administrator can tell you who has the others.';
 /** @type {Record<string, string>} maps sort keys in the URL to the API's names, where they differ */
 const ORDERS = { seats: 'count' };
 
@@ -37,11 +37,11 @@ const columns = (app) => [
   { ...userColumn, by: 'user' },
   { name: 'Host', kind: 'name', by: 'host', text: (l) => l.host },
   { name: 'Project', kind: 'name', optional: true, text: (l) => l.project },
-  { name: 'Server', kind: 'name', optional: true, text: (l) => serverName(l.external) },
+  { name: 'Server', under: true, optional: true, text: (l) => serverName(l.external) },
   { ...tenantColumn(app), by: 'tenant' },
-  { name: 'Seats', by: 'seats', text: (l) => number(l.count), hint: (l) => `seats ${seats(l.seats)}`,
+  { name: 'Seats', kind: 'stacked', by: 'seats', text: (l) => number(l.count), hint: (l) => `seats ${seats(l.seats)}`,
     detail: (l) => joined(l.draw && `(${number(l.draw.seats)} of ${l.draw.feature})`, l.sharers && `shared by ${number(l.sharers + 1)}`, l.overdraft && 'overdraft') },
-  { name: 'State', by: 'state', text: (l) => l.state, detail: due, level: (l) => (l.state === 'quarantined' ? 'bad' : l.state === 'expiring' && 'warn') },
+  { name: 'State', kind: 'stacked', by: 'state', text: (l) => l.state, detail: due, level: (l) => (l.state === 'quarantined' ? 'bad' : l.state === 'expiring' && 'warn') },
   { name: 'Since', kind: 'num', by: 'since', text: (l) => (l.external?.start_unknown ? UNKNOWN : when(l.since)) },
   { name: 'Duration', kind: 'num', text: (l) => (l.external?.start_unknown ? 'at least ' : '') + span(now() - Date.parse(l.since)) },
   actionColumn('Revoke…', {
@@ -138,7 +138,7 @@ export function leases(app) {
     setText(count, totals?.leases ? range + summary(totals) : '');
     if (app.onlyOwn) return OWN;
     if (found.length && !totals) return 'The leader runs an older release. Until it is upgraded, only the first page is shown, and it is not sorted.';
-    if (found.length) return app.may('POST /v1/kill') ? '' : `Revoking a lease requires the role operator or manager. You are signed in as ${app.frame.who.role}.`;
+    if (found.length) return app.may('POST /v1/kill') || app.isClient ? '' : `Revoking a lease requires the role operator or manager. You are signed in as ${app.frame.who.role}.`;
     if (!app.status.pools.length) return app.noLicense;
     return [search, feature, tenant, state].some((f) => f.value) ? 'No results.' : 'No seats are checked out.';
   }

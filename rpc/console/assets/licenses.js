@@ -63,16 +63,19 @@ async function saveRequest(app) {
   }
 }
 
+/** unlimited describes an entry without a count of its own. @param {Line} l */
+const unlimited = (l) => (l.tokens ? 'license tokens' : 'uncounted');
+
 /** @param {App} app @returns {Column<Line>[]} */
 const columns = (app) => [
   featureColumn(app),
   tenantColumn(app),
-  { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'uncounted'), detail: (l) => (l.named_users ? 'named users' : '') },
+  { name: 'Seats', kind: 'num stacked', text: (l) => (l.count ? number(l.count) : unlimited(l)), detail: (l) => (l.named_users ? 'named users' : '') },
   { name: 'Expires', kind: 'ends', text: (l) => lastDay(l.expiry, l.lineage?.tz), level: (l) => l.level },
-  { name: 'State', level: (l) => l.level,
+  { name: 'State', kind: 'text', level: (l) => l.level,
     text: (l) => (l.level && l.state === 'valid' ? `expires ${howSoon(l.expiry, today(app.status))}` : words(l.state)) },
   { name: 'Starts', optional: true, text: (l) => l.start && dayIn(Date.parse(l.start), l.lineage?.tz) },
-  { name: 'Serial', kind: 'name', text: (l) => l.serial },
+  { name: 'Serial', kind: 'text', text: (l) => l.serial },
   { name: 'License', kind: 'name', text: (l) => l.license.id },
   { name: 'Vendor', text: (l) => l.license.vendor },
   actionColumn('Remove license…', { shown: () => app.may('POST /v1/licenses/remove'), label: (l) => `Remove license ${l.license.id}`, run: (l) => remove(app, l.license) }),

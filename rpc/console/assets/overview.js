@@ -89,7 +89,8 @@ export function overview(app) {
   });
   const source = h('span', { class: 'muted' });
   const covered = coverageNotice();
-  const day = card('Recent usage', source, covered.el, plots, legend({ curve: 'seats in use', total: 'seats licensed', denied: 'true denials', blank: 'no data' }));
+  const day = card('Recent usage', source, covered.el, plots,
+    legend({ curve: 'seats in use', total: 'seats licensed', ...(!app.isClient && { denied: 'true denials', blank: 'no data' }) }));
 
   let query = ''; // the applied filter; the field itself may be half typed when a frame arrives
 

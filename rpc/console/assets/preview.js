@@ -1,6 +1,6 @@
 // The card that asks the cluster whether a user's checkout would be granted now, and what the user can do if not. It takes no seat.
 import { h, setText, setAttr, card, labelled } from './dom.js';
-import { minute, number, plural } from './format.js';
+import { minute, number, plural, sentence } from './format.js';
 import { post, retried } from './api.js';
 import { now } from './clock.js';
 import { editionOf, unpaid } from './pools.js';
@@ -8,7 +8,7 @@ import { labelOf, rivalVendor } from './pages.js';
 import { choice, offerVendors, setOptions, showField } from './filters.js';
 import { holders } from './leases.js';
 import { watcher } from './watch.js';
-import { denialCause } from './reasons.js';
+import { denialAdvice, denialCause } from './reasons.js';
 /** @import { App } from './app.js' */
 
 const TITLE = 'Can I get a seat now?';
@@ -32,6 +32,12 @@ function seatHolders(app, { tenant, feature, vendor, variant }) {
   return holders(app, { tenant, vendor, feature: payer || feature, include_drawn: true }, () => true, payer ? '' : variant);
 }
 
+/** explanation gives an end user advice instead of the server's message, unless only that message has the cause. @param {App} app @param {Api.PreviewItem} item */
+function explanation(app, { message, detail, rule, reason }) {
+  if (!app.isClient || detail) return sentence(message);
+  return `${rule ? `The rule is: ${rule}. ` : ''}${denialAdvice(reason)}`;
+}
+
 /** @param {App} app @param {{tenant: string, user: string}} subject */
 export function preview(app, subject) {
   const bound = app.frame.who.user;
@@ -46,7 +52,7 @@ export function preview(app, subject) {
   const form = h('form', { class: 'filters' }, labelled('Feature', feature), labelled('Version', version), labelled('Edition', edition),
     labelled('Vendor', vendor), labelled('Seats', count), labelled('Host', host), labelled('Project', project), start);
   const verdict = h('p', { class: 'verdict' });
-  const detail = h('p', { class: 'empty', text: 'The check takes no seat. Policy rules for IP addresses are evaluated with the address of your browser.' });
+  const detail = h('p', { class: 'empty', text: `The check takes no seat.${app.isClient ? '' : ' Policy rules for IP addresses are evaluated with the address of your browser.'}` });
   const next = h('div', { id: 'next' });
   let display = '';
   let running = new AbortController();
@@ -86,11 +92,11 @@ export function preview(app, subject) {
         return;
       }
       const queue = item.position && `The request would be number ${number(item.position)} in the queue.`;
-      say(`No: ${denialCause(item.reason)}.`, 'warn', [`The server says: ${item.message}.`, queue, `Checked at ${minute(now())}.`].filter(Boolean).join(' '));
+      say(`No: ${denialCause(item.reason)}.`, 'warn', [explanation(app, item), queue, `Checked at ${minute(now())}.`].filter(Boolean).join(' '));
       if (item.final) return;
       const held = seatHolders(app, whole);
       const command = h('p', { class: 'empty' }, 'To wait in the queue and then start the program, run: ', h('code', { text: waitCommand(whole) }));
-      next.append(watcher(app, asked, labelOf(app.status, whole), signal, yes), item.position ? command : '', h('h3', { text: 'Who has the seats?' }), held.el);
+      next.append(watcher(app, asked, labelOf(app.status, whole), () => !signal.aborted && yes()), item.position ? command : '', h('h3', { text: 'Who has the seats?' }), held.el);
       held.load();
     } catch (err) {
       if (!signal.aborted) say('', false, `The check failed: ${app.explain(err)}`);

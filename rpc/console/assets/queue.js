@@ -63,9 +63,9 @@ export function waiters(app, tenant, wanted) {
     { name: 'Position', text: (p) => number(p.position) },
     userColumn,
     { name: 'Host', kind: 'name', text: (p) => p.host },
-    { name: 'Server', kind: 'name', optional: true, text: (p) => p.server ?? '' },
-    { name: 'Job', kind: 'name', optional: true, text: (p) => p.label || p.books || p.booking },
-    { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
+    { name: 'Server', under: true, optional: true, text: (p) => p.server ?? '' },
+    { name: 'Job', under: true, optional: true, text: (p) => p.label || p.books || p.booking },
+    { name: 'Priority', under: true, optional: true, text: (p) => unlessZero(p.priority) },
     { name: 'Since', text: (p) => (p.server ? UNKNOWN : when(p.since)) },
     { name: 'Times out in', text: (p) => (p.books || p.server ? '' : span(p.remaining_ms)) }, // only the scheduler knows a booking's timeout
     actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings') || app.may('POST /v1/queue/cancel'),
@@ -79,7 +79,7 @@ export function waiters(app, tenant, wanted) {
     const places = wanted ? all.filter(wanted) : all;
     table.set(places, MAX_ROWS);
     if (answer.next_page_token || places.length > MAX_ROWS) return 'More requests are queued. To see all, run: seatkeeper queue';
-    if (app.onlyOwn) return 'Only your own requests are shown.';
+    if (app.onlyOwn) return places.length ? 'Only your own requests are shown.' : 'You have no waiting request.';
     if (places.length) return '';
     return wanted ? 'No requests are waiting.' : 'The queue is empty.';
   }

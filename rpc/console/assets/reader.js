@@ -47,7 +47,7 @@ export function reader(app, { call, ask, draw }, ...parts) {
     shown = { address, at: now() };
     setAttr(body, 'aria-busy', false);
     body.hidden = false;
-    covered.set(/** @type {{coverage?: Api.Coverage}} */ (answer).coverage);
+    covered.set(app.isClient ? null : /** @type {{coverage?: Api.Coverage}} */ (answer).coverage);
     const message = draw(answer);
     if (!signal.aborted) remark(message); // draw may have started to load another page
   }

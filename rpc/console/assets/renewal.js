@@ -1,9 +1,9 @@
 // The Renewal section compares each licensed pool with its use, and shows what the pools cost.
-import { h, setText, button, card, tile } from './dom.js';
+import { h, setText, setAttr, button, card, tile } from './dom.js';
 import { UNKNOWN, ZONE, day, decimal, instant, joined, lastDay, money, number, plural, signedMoney } from './format.js';
 import { get } from './api.js';
-import { multiTenant, sum, versionKey } from './pools.js';
-import { featurePage } from './pages.js';
+import { levelOf, multiTenant, sum, versionKey } from './pools.js';
+import { featurePage, poolsOf } from './pages.js';
 import { Table } from './table.js';
 import { Filters, choice, daysOf, period, searchField, setOptions, showField } from './filters.js';
 import { reader } from './reader.js';
@@ -49,7 +49,7 @@ const doubtOf = (p, warnings = p.warnings) => [...warnings, p.no_recommendation]
  * warningsOf returns a sentence for each of the rows that has a warning, unless a row that pays for it has the same one.
  * @param {Pool[]} rows @param {Pool[]} pools all rows of the report
  */
-export const warningsOf = (rows, pools = rows) => rows.flatMap((p) => {
+const warningsOf = (rows, pools = rows) => rows.flatMap((p) => {
   const own = p.warnings.filter((text) => !payersOf(p, pools).some((q) => q.warnings.includes(text)));
   return own.length ? [`Warning for ${joined(p.feature, p.variant, p.server)}: ${doubtOf(p, own)}`] : [];
 });
@@ -78,18 +78,17 @@ export function figures(anyData) {
     { name: 'Last use', by: 'last_use', value: (p) => p.last_use, text: (p) => (p.last_use ? day(Date.parse(p.last_use)) : (known(p) && p.observed_days >= MIN_DAYS && 'not used') || UNKNOWN) },
     { name: 'Days of data', kind: 'num', by: 'observed_days', value: (p) => p.observed_days, text: (p) => number(Math.floor(p.observed_days)),
       level: (p) => p.observed_days < MIN_DAYS && 'warn' },
-    { name: 'Recommended', kind: 'num strong stacked', by: 'recommended', value: (p) => p.recommended ?? -1, text: recommendation,
-      detail: (p) => (p.warnings.length && !p.paid_by ? 'see the warning' : ''), level: (p) => p.warnings.length > 0 && !p.paid_by && 'warn',
-      hint: (p) => doubtOf(p) },
   ];
 }
 
-/** @type {Column<Pool>[]} */
-export const AMOUNTS = [
-  { name: 'Annual cost', kind: 'num', optional: true, by: 'cost', value: (p) => p.annual_cost ?? -1, text: (p) => (p.annual_cost === undefined ? '' : money(p.annual_cost)) },
-  { name: 'Annual saving', kind: 'num strong', optional: true, by: 'saving', value: (p) => p.annual_saving ?? 0,
-    text: (p) => (p.annual_saving === undefined ? '' : signedMoney(p.annual_saving)), level: (p) => Number(p.annual_saving) > 0 && 'ok' },
-];
+/** urgency returns the level of the alarm about a row's expiry, or ''. @param {App} app @param {Pool} p */
+const urgency = (app, p) => levelOf(poolsOf(app.status, p).find((q) => versionKey(q) === versionKey(p) && q.expiry === p.expiry)?.ends[0]?.severity ?? '');
+
+/** needsDecision is true if a row should have other seats, has a warning or expires soon. @param {App} app @param {Pool} p */
+const needsDecision = (app, p) => p.warnings.length > 0 || (p.recommended ?? p.seats) !== p.seats || Boolean(urgency(app, p));
+
+/** stake returns the saving or the additional cost of a row. Without either, its whole cost is at stake. @param {Pool} p */
+const stake = (p) => Math.abs(p.annual_saving || p.annual_cost || 0);
 
 /** expiry returns the last valid day of a row. @param {App} app @param {Pool} p @param {string} unknown @param {string} removed */
 function expiry(app, p, unknown, removed) {
@@ -112,12 +111,17 @@ function columns(app, shown, dates, detailed) {
       detail: (p) => joined(p.version, p.variant, p.vendor, p.server, multiTenant(app.status, [p]) && p.tenant) },
     { name: 'Seats', kind: 'num strong', by: 'seats', value: (p) => (p.uncounted ? Infinity : p.seats), text: (p) => (p.uncounted ? 'uncounted' : seats(p)),
       detail: (p) => (p.packaged_seats ? `+ ${number(p.packaged_seats)} in packages` : '') },
-    { name: 'Expires', by: 'expires', value: expires, text: expires },
+    { name: 'Expires', by: 'expires', value: expires, text: expires, level: (p) => urgency(app, p) },
     ...figures(() => hasData(shown())).map((c) => (DETAILS.has(c.by ?? '') ? { ...c, shown: detailed } : c)),
+    { name: 'Recommended', kind: 'num strong stacked', by: 'recommended', value: (p) => p.recommended ?? -1, text: recommendation,
+      detail: (p) => (p.warnings.length && !p.paid_by ? 'see the warning' : ''), level: (p) => p.warnings.length > 0 && !p.paid_by && 'warn',
+      hint: (p) => doubtOf(p) },
     { name: 'Price per seat', kind: 'num', by: 'price', value: (p) => p.price ?? -1,
       ...(app.may('POST /v1/prices') ? { make: () => priceField(app, () => shown().pools) } : { text: (p) => (p.price === undefined ? '' : money(p.price)) }) },
-    ...AMOUNTS.map((c) => ({ ...c, optional: false })), // a column that appears would interrupt the entry of prices
-    { name: 'Warning', kind: 'text', optional: true, text: (p) => (p.warnings.length && !p.paid_by ? doubtOf(p) : '') },
+    { name: 'Annual cost', kind: 'num', by: 'cost', value: (p) => p.annual_cost ?? -1, text: (p) => (p.annual_cost === undefined ? '' : money(p.annual_cost)) },
+    { name: 'Annual saving', kind: 'num strong', by: 'saving', value: (p) => p.annual_saving ?? 0,
+      text: (p) => (p.annual_saving === undefined ? '' : signedMoney(p.annual_saving)), level: (p) => Number(p.annual_saving) > 0 && 'ok' },
+    { name: 'Warning', under: true, optional: true, level: () => 'warn', text: (p) => (p.warnings.length && !p.paid_by ? doubtOf(p) : '') },
   ];
 }
 
@@ -158,6 +162,8 @@ export function renewal(app) {
   const filters = new Filters(fields, () => { remember(); list.load(); });
   /** @type {Api.RenewalResponse} */
   let shown;
+  /** @type {Map<string, number>} by row; it is kept while the table has the focus, so that entering a price moves no row */
+  let stakes = new Map();
   const table = new Table('Pools', columns(app, () => shown, days.params, () => Boolean(view.value)), { key: rowKey, sorted() { remember(); table.set(rows(), SHOWN); } });
   table.el.classList.add('dense');
   const [summary, divided, notes] = [totals(), costs(app), h('ul', { class: 'notes' })];
@@ -171,8 +177,13 @@ export function renewal(app) {
 
   function remember() { app.address({ ...filters.params(), ...table.params() }); }
 
-  // rows returns one row for each purchase, and on request the features that the purchases pay for.
-  function rows() { return shown.pools.filter((p) => view.value === 'features' || !payersOf(p, shown.pools).length); }
+  // rows returns one row for each purchase, with the largest decisions first. On request, the features that they pay for follow.
+  function rows() {
+    const isPurchase = (/** @type {Pool} */ p) => !payersOf(p, shown.pools).length;
+    const stakeOf = (/** @type {Pool} */ p) => stakes.get(rowKey(p)) ?? 0;
+    const purchases = shown.pools.filter(isPurchase).toSorted((a, b) => Number(needsDecision(app, b)) - Number(needsDecision(app, a)) || stakeOf(b) - stakeOf(a));
+    return view.value === 'features' ? [...purchases, ...shown.pools.filter((p) => !isPurchase(p))] : purchases;
+  }
 
   /** @param {AbortSignal} signal */
   function ask(signal) {
@@ -184,6 +195,7 @@ export function renewal(app) {
     const whole = !excluded.exclude_users.length && !excluded.exclude_periods.length; // costs must add up, so they allow no exclusions
     showField(by, whole);
     showField(last, Boolean(first.value));
+    for (const field of [first, last]) setAttr(field, 'data-none', !field.value); // an empty field is not printed
     return get('/v1/usage/renewal', { tenant: app.tenant, vendor: vendor.value, cost_by: whole ? by.value : '', zone: ZONE, ...days.range(), ...excluded }, signal);
   }
 
@@ -192,6 +204,7 @@ export function renewal(app) {
   /** @param {Api.RenewalResponse} answer */
   function draw(answer) {
     shown = answer;
+    if (!table.el.contains(document.activeElement)) stakes = new Map(answer.pools.map((p) => [rowKey(p), stake(p)]));
     summary.set(answer);
     const listed = rows();
     table.set(listed, SHOWN);

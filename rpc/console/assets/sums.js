@@ -1,6 +1,6 @@
 // A table of the seat hours, peaks and denials in a period, for each feature, user or other grouping.
 import { h, setText, button } from './dom.js';
-import { decimal, joined, number, percent, unlessZero } from './format.js';
+import { decimal, joined, number, percent } from './format.js';
 import { get } from './api.js';
 import { sum, tenantColumn } from './pools.js';
 import { featurePage, userPage } from './pages.js';
@@ -57,8 +57,8 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
     { name: 'Seat hours', kind: 'num strong', by: 'hours', value: seatHours, text: (s) => decimal(seatHours(s)) },
     { name: 'Peak', kind: 'num', by: 'peak', value: (s) => s.peak, text: (s) => number(s.peak), shown: () => !oneFeature() },
     { name: 'Checkouts', kind: 'num', by: 'checkouts', value: (s) => s.checkouts, text: (s) => number(s.checkouts) },
-    { name: 'True denials', kind: 'num', by: 'denials', value: (s) => s.denials, text: (s) => unlessZero(s.denials) },
-    { name: 'Denied attempts', kind: 'num', by: 'attempts', value: (s) => s.denied_attempts, text: (s) => unlessZero(s.denied_attempts), shown: () => !oneFeature() },
+    { name: 'True denials', kind: 'num', by: 'denials', value: (s) => s.denials, text: (s) => number(s.denials) },
+    { name: 'Denied attempts', kind: 'num', by: 'attempts', value: (s) => s.denied_attempts, text: (s) => number(s.denied_attempts), shown: () => !oneFeature() },
   ], { sorted() { sorted?.(); table.set(rows, most); } });
   const total = h('span', { class: 'muted' });
   const csv = button('Download CSV', () => {

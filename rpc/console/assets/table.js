@@ -17,13 +17,17 @@ import { asText } from './csv.js';
  * @property {() => Part<T>} [make] creates custom content for a cell
  * @property {(items: T[]) => boolean} [shown]
  * @property {boolean} [optional] hides the column if it is empty in every row
+ * @property {boolean} [under] shows the value under the row's name, because most rows have none
  * @property {string} [by] the column's sort key
  * @property {(item: T) => string | number} [value] the value to sort by, unless the server sorts
  */
 
+const LONG_NAME = 16; // characters
+
 /** @template T @param {Column<T>} column @param {number} index @returns {Part<T>} */
 function cell(column, index) {
-  const el = h('td', { class: index ? column.kind : 'first', 'data-label': index ? column.name : '' });
+  const el = column.under ? h('small') : h('td', { class: index ? column.kind : 'first' });
+  el.dataset.label = index ? column.name : '';
   const part = column.make?.();
   if (part) {
     el.append(part.el);
@@ -41,10 +45,17 @@ function cell(column, index) {
       setAttr(text, 'href', column.link?.(item) || null);
       setAttr(el, 'data-level', column.level?.(item) || null);
       setAttr(el, 'data-none', !main && !more);
+      setAttr(el, 'data-long', el.textContent.length > LONG_NAME);
       setAttr(el, 'data-unknown', main === UNKNOWN);
-      setAttr(el, 'title', column.kind === 'name' ? el.textContent : column.hint?.(item)); // long names are truncated, so the tooltip has the full name
+      setAttr(el, 'title', column.hint?.(item));
     },
   };
+}
+
+/** tableRow puts cells into a row, and the values without a column of their own into the first cell. @param {Element[]} parts */
+function tableRow(parts) {
+  parts[0].append(...parts.filter((el) => el.matches('small')));
+  return h('tr', null, parts.filter((el) => !el.matches('small')));
 }
 
 /** @template T */
@@ -70,6 +81,13 @@ export class Table {
     this.orders.addEventListener('change', () => this.sort(this.orders.value.slice(1), this.orders.value[0] === '-'));
     this.el = h('div', { class: 'scroll', tabindex: '0', role: 'group', 'aria-label': label, hidden: true },
       sorted && h('div', { class: 'orders' }, labelled('Sort by', this.orders)), this.table);
+    new ResizeObserver(() => requestAnimationFrame(() => this.fit())).observe(this.el);
+  }
+
+  // fit lets long names wrap if the table is too wide without that.
+  fit() {
+    this.el.classList.remove('tight');
+    this.el.classList.toggle('tight', this.el.scrollWidth > this.el.clientWidth);
   }
 
   /** @param {string} by @param {boolean} turned */
@@ -104,6 +122,7 @@ export class Table {
     for (const [c, th] of this.heads) setAttr(th, 'aria-sort', c.by === this.by && (this.turned ? 'descending' : 'ascending'));
     this.orders.value = this.by && (this.turned ? '-' : '+') + this.by;
     this.el.hidden = !items.length;
+    this.fit();
   }
 
   /**
@@ -113,20 +132,20 @@ export class Table {
    */
   head({ name, kind, by }) {
     const click = () => (by && this.by !== by ? this.sort(by, false) : this.sort(this.turned ? '' : this.by, !this.turned));
-    return h('th', { scope: 'col', class: kind }, by && this.sorted ? button(name, click, 'sort') : name || h('span', { class: 'unseen', text: 'Action' }));
+    return h('th', { scope: 'col', class: kind }, by && this.sorted ? button(name, click, 'sort') : h('span', { class: !name && 'unseen', text: name || 'Action' }));
   }
 
   /** @param {Column<T>[]} columns */
   build(columns) {
     if (this.table.contains(document.activeElement)) this.el.focus({ preventScroll: true });
     const body = h('tbody');
-    this.heads = new Map(columns.map((c) => [c, this.head(c)]));
-    this.table.replaceChildren(h('thead', null, h('tr', null, [...this.heads.values()])), body);
+    this.heads = new Map(columns.map((c) => [c, c.under ? h('small', { hidden: true, text: c.name }) : this.head(c)]));
+    this.table.replaceChildren(h('thead', null, tableRow([...this.heads.values()])), body);
     this.orders.replaceChildren(new Option('Default order', ''),
       ...columns.flatMap((c) => (c.by ? [new Option(`${c.name} ↑`, `+${c.by}`), new Option(`${c.name} ↓`, `-${c.by}`)] : [])));
     this.rows = new Rows(body, this.key, () => {
       const cells = columns.map(cell);
-      return { el: h('tr', null, cells.map((c) => c.el)), update(item) { for (const c of cells) c.update(item); } };
+      return { el: tableRow(cells.map((c) => c.el)), update(item) { for (const c of cells) c.update(item); } };
     });
   }
 }
@@ -157,8 +176,8 @@ export function copyRows(event) {
   const range = selection?.rangeCount === 1 ? selection.getRangeAt(0) : null;
   const around = range?.commonAncestorContainer;
   if (!range || !(around instanceof Element) || around.closest('td, th')) return;
-  // Copy a date and its remark as separate fields, so that a spreadsheet recognizes the date.
-  const fields = (/** @type {Element} */ c) => (c.matches('td.ends:last-child') ? [...c.querySelectorAll('span > span')] : [c]);
+  // Copy a date and its remark as separate fields, so that a spreadsheet recognizes the date. Each value under a name is a field too.
+  const fields = (/** @type {Element} */ c) => [...(c.matches('td.ends:last-child') ? c.querySelectorAll('span > span') : c.children)];
   const lines = [...around.closest('.card')?.querySelectorAll('tr') ?? []]
     .map((tr) => [...tr.cells].filter((c) => range.intersectsNode(c) && !c.matches('.act, .wide, .day')))
     .filter((cells) => cells.length)

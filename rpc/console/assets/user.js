@@ -28,7 +28,7 @@ function endedLeases(app, filter, all) {
     /** @type {import('./table.js').Column<Api.UsageRecord>} */ (featureColumn(app)),
     { name: 'Ended', text: (r) => when(r.end) },
     { name: 'Held for', text: (r) => span(Number(r.duration_ms)) },
-    { name: 'Host', kind: 'text', text: (r) => r.host },
+    { name: 'Host', kind: 'name', text: (r) => r.host },
     { name: 'Reason', kind: 'text line', text: (r) => endCause(r.reason), level: (r) => wasLost(r.reason) && 'warn' },
     { name: 'What to do', kind: 'text line', optional: true, text: (r) => endAdvice(r.reason) },
   ]);

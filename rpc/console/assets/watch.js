@@ -1,11 +1,15 @@
-// Repeats a denied check while its page is open, and tells the user as soon as the request would be granted.
-import { h, setText, button } from './dom.js';
+// Repeats a denied check while the tab is open, and tells the user as soon as the request would be granted.
+import { h, setText, button, report } from './dom.js';
 import { minute } from './format.js';
 import { pause, post } from './api.js';
 import { now } from './clock.js';
 /** @import { App } from './app.js' */
+/** @typedef {{asked: Api.POST['/v1/preview']['request'], label: string}} Watched */
 
 const EVERY = 5000;
+const WATCHED = 'seatkeeper-watched';
+/** @type {Watched | undefined} */
+let current;
 
 /** notify shows a browser notification, if the user allows that. @param {string} text */
 function notify(text) {
@@ -15,30 +19,47 @@ function notify(text) {
 }
 
 /**
- * watcher offers to repeat a check.
- * @param {App} app @param {Api.POST['/v1/preview']['request']} asked @param {string} label @param {AbortSignal} signal ends the repetition
- * @param {() => void} granted
+ * watch repeats a check until it succeeds or another one replaces it, whichever page is shown.
+ * @param {App} app @param {Watched} watched
  */
-export function watcher(app, asked, label, signal, granted) {
-  const state = h('span');
-  const start = button('Tell me when a seat is free', watch);
-
-  async function watch() {
-    start.hidden = true;
-    setText(state, 'Keep this page open. The tab’s title tells you when a seat is free, and so does a notification if you allow it.');
-    globalThis.Notification?.requestPermission();
-    signal.addEventListener('abort', () => app.announce(''));
-    app.announce(`Waiting for ${label}`);
-    let free = false;
-    while (!free && !signal.aborted) {
-      await pause(EVERY);
-      free = await post('/v1/preview', asked, signal).then((answer) => answer.granted, (err) => !app.explain(err));
-    }
-    if (signal.aborted) return;
-    const news = `${label} was free at ${minute(now())}`;
-    app.announce(news);
-    notify(news);
-    granted();
+async function watch(app, watched) {
+  current = watched;
+  sessionStorage.setItem(WATCHED, JSON.stringify(watched));
+  app.announce(`Waiting for ${watched.label}`);
+  let free = false;
+  while (!free) {
+    await pause(EVERY);
+    free = await post('/v1/preview', watched.asked).then((answer) => answer.granted, (err) => !app.explain(err));
+    if (current !== watched) return false;
   }
+  endWatch();
+  const news = `${watched.label} was free at ${minute(now())}`;
+  app.announce(news);
+  app.leaving.addEventListener('abort', () => current || app.announce(''));
+  report(news);
+  notify(news);
+  return true;
+}
+
+export function endWatch() {
+  current = undefined;
+  sessionStorage.removeItem(WATCHED);
+}
+
+/** resumeWatch continues the wait that this tab had before it was reloaded. @param {App} app */
+export function resumeWatch(app) {
+  const saved = sessionStorage.getItem(WATCHED);
+  if (saved) watch(app, JSON.parse(saved));
+}
+
+/** watcher offers to repeat a check. @param {App} app @param {Watched['asked']} asked @param {string} label @param {() => unknown} granted */
+export function watcher(app, asked, label, granted) {
+  const state = h('span');
+  const start = button('Tell me when a seat is free', async () => {
+    start.hidden = true;
+    setText(state, 'Keep this tab open. Its title tells you when a seat is free, and so does a notification if you allow it.');
+    globalThis.Notification?.requestPermission();
+    if (await watch(app, { asked, label })) granted();
+  });
   return h('p', { class: 'empty', role: 'status' }, start, state);
 }

@@ -1,0 +1,83 @@
+//go:build linux
+
+package e2e
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// These parts of TestDashboardAtARealisticSite check that the pages are easy to read.
+
+func testNoNameIsCut(p *page) {
+	p.setDisplay(1366, 768, false)
+	defer p.setDisplay(1440, 900, false)
+	for _, fragment := range []string{"overview", "leases", "queue", "denials", "usage", "renewal", "licenses", "user", "policy", "mirrors", "tokens", "cluster",
+		"feature?name=cad", "feature?name=solver", "user?name=konstantinos"} {
+		p.visit(fragment)
+		cut := eval[[]string](p, `[...document.querySelectorAll('td, .plot strong, .scroll')]
+			.filter((e) => e.scrollWidth > e.clientWidth + 1 && !e.closest('#costs')).map((e) => e.ariaLabel ?? e.textContent)`)
+		if len(cut) > 0 {
+			p.t.Errorf("%s does not show the whole of %q", fragment, cut)
+		}
+		wrapped := eval[[]string](p, `[...document.querySelectorAll('td.name > span')]
+			.filter((e) => e.offsetHeight > 1.5 * parseFloat(getComputedStyle(e).lineHeight)).map((e) => e.textContent)`)
+		if len(wrapped) > 0 {
+			p.t.Errorf("%s wraps the names %q", fragment, wrapped)
+		}
+	}
+}
+
+func testNoColumnIsMostlyDashes(p *page) {
+	for _, fragment := range []string{"overview", "leases", "queue", "denials", "usage", "renewal", "licenses"} {
+		p.visit(fragment)
+		empty := eval[[]string](p, `[...document.querySelectorAll('th')].filter((th) => {
+			const cells = [...th.closest('table').tBodies[0].rows].map((row) => row.cells[th.cellIndex]);
+			return cells.filter((td) => td?.matches('[data-none]')).length > cells.length / 2;
+		}).map((th) => th.textContent)`)
+		if len(empty) > 0 {
+			p.t.Errorf("%s: most rows have a dash under %q", fragment, empty)
+		}
+	}
+}
+
+func testRenewalOrder(t *testing.T, p *page) {
+	p.visit("renewal")
+	var stakes []float64
+	for _, text := range p.cells("Pools", "Annual saving") {
+		if saving, err := strconv.ParseFloat(strings.NewReplacer(",", "", "−", "-").Replace(text), 64); err == nil && saving != 0 {
+			stakes = append(stakes, -math.Abs(saving))
+		}
+	}
+	if !slices.IsSorted(stakes) {
+		t.Errorf("the savings and additional costs are in the order %v", stakes)
+	}
+	rows := p.cells("Pools", "")
+	if expired, settled := slices.Index(rows, "harness 24.0 · corvid"), slices.Index(rows, "flow sigma · 27000@lic1"); expired < 0 || expired > settled {
+		t.Errorf("an expired license comes after a row that needs no decision: %q", rows)
+	}
+	p.visit("feature?name=solver")
+	p.waitForText("th", "Peak")
+	if heads := eval[string](p, `[...document.querySelectorAll('th')].map((th) => th.textContent).join()`); strings.Contains(heads, "Recommended") || strings.Contains(heads, "saving") {
+		t.Errorf("the page of a feature has the columns %s", heads)
+	}
+}
+
+func testEndUsersWords(p *page) {
+	for _, fragment := range []string{"overview", "leases", "queue", "denials", "feature?name=cad", "user"} {
+		p.visit(fragment)
+		if fragment == "user" {
+			p.press("Check now whether cad premium")
+			p.waitForText("#next", "Who has the seats?")
+		}
+		text := strings.ToLower(p.visibleText())
+		for _, term := range []string{"true denial", "debug log", "the server says", "no_seats", "show_holders", "the role", "feature cad", "reclaimed early"} {
+			if strings.Contains(text, term) {
+				p.t.Errorf("%s says %q", fragment, term)
+			}
+		}
+	}
+}
