@@ -31,8 +31,8 @@ const (
 	// block the response.
 	DefaultStatusWait = 500 * time.Millisecond
 	// DefaultLeaderlessAfter is how long a node may be without a leader before it gracefully closes its clients'
-	// connections. It is longer than an ordinary election.
-	DefaultLeaderlessAfter = 2 * time.Second
+	// connections. It is longer than an ordinary election, which begins only after the leader has been silent for a while.
+	DefaultLeaderlessAfter = time.Second
 	// DefaultWaiters is the maximum number of requests that wait for seats at once. The limit is needed because each
 	// waiting request retries its checkout. One tenant may use at most three quarters of this limit.
 	DefaultWaiters = 1000

@@ -140,7 +140,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
 	served.Clients = l.ClientSettings()
-	served.LeaderlessAfter = max(rpc.DefaultLeaderlessAfter, 2*settings.HeartbeatTimeout)
+	served.LeaderlessAfter = max(rpc.DefaultLeaderlessAfter, settings.HeartbeatTimeout)
 	served.Diagnosis.CheckFiles = fileChecker(node, l.DataDir, keys)
 	if keys != nil {
 		served.TLS = keys.API()
