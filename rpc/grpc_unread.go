@@ -57,10 +57,14 @@ func (s *Server) watchResponse(ctx context.Context, response any, extra int) any
 type watchingCodec struct{ *wire.Codec }
 
 func (c watchingCodec) Marshal(v any) (mem.BufferSlice, error) {
-	watched, ok := v.(*watchedResponse)
-	if !ok {
-		return c.Codec.Marshal(v)
+	switch response := v.(type) {
+	case *watchedResponse:
+		data, err := proto.MarshalOptions{}.MarshalAppend(make([]byte, 0, pooledSize), response.message)
+		return mem.BufferSlice{mem.NewBuffer(&data, response)}, err
+	case wire.Fast:
+	case proto.Message: // a buffer from gRPC's pool can be many times larger than what an unread response counts
+		data, err := proto.Marshal(response)
+		return mem.BufferSlice{mem.SliceBuffer(data)}, err
 	}
-	data, err := proto.MarshalOptions{}.MarshalAppend(make([]byte, 0, pooledSize), watched.message)
-	return mem.BufferSlice{mem.NewBuffer(&data, watched)}, err
+	return c.Codec.Marshal(v)
 }

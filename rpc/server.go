@@ -161,7 +161,7 @@ func New(cfg Config) (*Server, error) {
 	s.http = &http.Server{
 		Handler:           s.routeByContentType(handler),
 		ReadHeaderTimeout: headerTimeout,
-		IdleTimeout:       idleTimeout,
+		ConnState:         closeWhenIdle(idleTimeout),
 		MaxHeaderBytes:    MaxHeader,
 		ConnContext:       listener.WithPeer,
 		ErrorLog:          log.New(httpLog{cfg.Logger}, "", 0),

@@ -59,6 +59,9 @@ func Bounded(claimFor func(http.ResponseWriter, *http.Request) Claim, next http.
 		}
 		if r.ProtoMajor == 2 {
 			_ = out.FlushError() // net/http would otherwise wait for the client after the claim has ended
+			// A deadline that was set after the stream had closed would keep its whole connection in memory.
+			_ = conn.SetReadDeadline(time.Time{})
+			_ = conn.SetWriteDeadline(time.Time{})
 		}
 	})
 }

@@ -165,13 +165,14 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 	call := []floodRoute{{method: http.MethodPost, path: pb.Seats_Checkout_FullMethodName}}
 	reflection := slices.DeleteFunc(grpcRoutes(t), func(r floodRoute) bool { return !strings.Contains(r.path, "reflection") })
 	for name, f := range map[string]stallFlood{
-		"manual":       {protocol: overHTTP2, manner: unread, routes: get("/ui/docs/reference/api-reference.md"), connections: 1, calls: 2000},
-		"OpenAPI":      {protocol: overHTTP2, manner: unread, routes: get("/v1/openapi.json"), connections: 1, calls: 2000},
-		"reflection":   {protocol: overGRPC, manner: unread, routes: reflection, connections: 8, calls: 2000},
-		"JSON uploads": {protocol: overHTTP2, manner: unfinished, routes: upload, connections: 300, calls: 32},
-		"gRPC uploads": {protocol: overGRPC, manner: unfinished, routes: call, connections: 500, calls: 32},
-		"gRPC errors":  {protocol: overGRPC, manner: unreadSocket, routes: call, encoding: strings.Repeat("~", 12_000), connections: 12, calls: 3000},
-		"reports":      {protocol: overHTTP2, manner: unread, routes: largestReport(), connections: 1, calls: 60},
+		"manual":                      {protocol: overHTTP2, manner: unread, routes: get("/ui/docs/reference/api-reference.md"), connections: 1, calls: 2000},
+		"OpenAPI":                     {protocol: overHTTP2, manner: unread, routes: get("/v1/openapi.json"), connections: 1, calls: 2000},
+		"reflection":                  {protocol: overGRPC, manner: unread, routes: reflection, connections: 8, calls: 2000},
+		"reflection through net/http": {protocol: overSharedGRPC, manner: unread, routes: reflection, connections: 300, calls: 2},
+		"JSON uploads":                {protocol: overHTTP2, manner: unfinished, routes: upload, connections: 300, calls: 32},
+		"gRPC uploads":                {protocol: overGRPC, manner: unfinished, routes: call, connections: 500, calls: 32},
+		"gRPC errors":                 {protocol: overGRPC, manner: unreadSocket, routes: call, encoding: strings.Repeat("~", 12_000), connections: 12, calls: 3000},
+		"reports":                     {protocol: overHTTP2, manner: unread, routes: largestReport(), connections: 1, calls: 60},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := startFloodedNode(t)
