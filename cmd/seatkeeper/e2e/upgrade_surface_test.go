@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,7 +35,7 @@ func TestCurrentBuildKeepsThePublicInterfaceOfEarlierReleases(t *testing.T) {
 		recordSurface(t, *surfaceOf)
 	}
 	today := publicSurface(t, "../../..", programUnderTest(t), exportedGoNames)
-	for _, list := range readSourceFiles(t, "testdata/released/*/surface.txt") {
+	for _, list := range readSourceFiles(t, "testdata/released/*/surface*.txt") {
 		for item := range strings.SplitSeq(strings.TrimSpace(list), "\n") {
 			if _, there := slices.BinarySearch(today, item); !there && item != neverServedPath && !nonPublicReportNames.MatchString(item) {
 				t.Errorf("%s was released and is gone: leave an alias", item)
@@ -43,14 +44,14 @@ func TestCurrentBuildKeepsThePublicInterfaceOfEarlierReleases(t *testing.T) {
 	}
 }
 
-// recordSurface writes to surface.txt the items of a commit's public interface that are not recorded for an earlier release.
+// recordSurface writes the items of a commit's public interface that are not recorded for an earlier release.
 func recordSurface(t *testing.T, commit string) {
-	file := filepath.Join(releasedDir, releasedSet, "surface.txt")
+	file := filepath.Join(releasedDir, releasedSet, fmt.Sprintf("surface-%.8s.txt", commit))
 	if _, err := os.Stat(file); err == nil {
 		t.Fatalf("%s already exists, and a released set is never changed", file)
 	}
 	recorded := map[string]bool{}
-	for _, list := range readSourceFiles(t, releasedDir+"/*/surface.txt") {
+	for _, list := range readSourceFiles(t, releasedDir+"/*/surface*.txt") {
 		for item := range strings.SplitSeq(list, "\n") {
 			recorded[item] = true
 		}
