@@ -79,6 +79,7 @@ var limitRows = map[string]string{
 	"lease.MaxAllProductBytes":  "Names in the products of all tenants together",
 	"productfile.MaxFile":       "Size of a product file",
 	"productfile.maxTitleRows":  "Rows above the header of a product file",
+	"manual.maxRendering":       "Searches in the manual that a node runs at once",
 	"manual.MaxQuery":           "Length of a search in the manual, in characters",
 	"console.maxViewers":        "Dashboard tabs per node that get a stream of updates",
 	"manage.maxBriefTenants":    "Tenants that the dashboard shows together",

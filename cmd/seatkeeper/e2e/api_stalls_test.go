@@ -172,11 +172,12 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 		"JSON uploads":                {protocol: overHTTP2, manner: unfinished, routes: upload, connections: 300, calls: 32},
 		"gRPC uploads":                {protocol: overGRPC, manner: unfinished, routes: call, connections: 500, calls: 32},
 		"gRPC errors":                 {protocol: overGRPC, manner: unreadSocket, routes: call, encoding: strings.Repeat("~", 12_000), connections: 12, calls: 3000},
+		"searches":                    {protocol: overHTTP2, manner: unread, routes: get("/ui/docs/search?q=license+seat"), connections: 3, calls: 2000},
 		"reports":                     {protocol: overHTTP2, manner: unread, routes: largestReport(), connections: 1, calls: 60},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := startFloodedNode(t)
-			if name == "reports" {
+			if name == "reports" || name == "searches" {
 				f.token = n.newToken(t, "--role", "viewer", "--tenant", "default")
 			}
 			n.withstand(t, f)

@@ -15,11 +15,14 @@ import (
 	"path"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 const (
 	indexPage  = "README.md"
 	searchPage = "search"
+	// maxRendering limits the searches and error pages that are rendered at once, because each needs much more memory than its result.
+	maxRendering = 32
 )
 
 //go:embed page.html
@@ -29,6 +32,8 @@ var layoutText string
 type Handler struct {
 	files fs.FS
 	load  func() (*site, error)
+
+	rendering atomic.Int64
 }
 
 // New returns a Handler for the given files. It reads them when the first page is requested.
@@ -120,6 +125,22 @@ type view struct {
 	Message string
 }
 
+// renderOnDemand returns the results of a search, or an error page.
+func (h *Handler) renderOnDemand(s *site, name, query string) (status int, body []byte, err error) {
+	defer h.rendering.Add(-1)
+	if h.rendering.Add(1) > maxRendering {
+		return http.StatusServiceUnavailable, []byte("This node is running too many searches. Try again."), nil
+	}
+	v := view{Title: "Page not found", Message: "The manual has no such page. Search for its subject, or choose a page from the contents."}
+	status = http.StatusNotFound
+	if name == searchPage {
+		v = view{}
+		status = s.answer(&v, query)
+	}
+	body, err = s.render(name, v)
+	return status, body, err
+}
+
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Path
 	if ext := path.Ext(name); ext == ".png" || ext == ".svg" {
@@ -136,15 +157,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	body, found := s.html[name]
 	status := http.StatusOK
-	switch {
-	case found:
-	case name == searchPage:
-		var v view
-		status = s.answer(&v, r.URL.Query().Get("q"))
-		body, err = s.render(name, v)
-	default:
-		status = http.StatusNotFound
-		body, err = s.render(name, view{Title: "Page not found", Message: "The manual has no such page. Search for its subject, or choose a page from the contents."})
+	if !found {
+		status, body, err = h.renderOnDemand(s, name, r.URL.Query().Get("q"))
 	}
 	if err != nil {
 		http.Error(w, "cannot render the page: "+err.Error(), http.StatusInternalServerError)
