@@ -415,11 +415,47 @@ func TestWatchdogDoesNotStopAnIdleLeader(t *testing.T) {
 
 func never() bool { return false }
 
+// waitingStore is a log store whose writes wait for other transactions.
+type waitingStore struct {
+	raft.LogStore
+	free         <-chan struct{}
+	transactions atomic.Uint64
+}
+
+func (s *waitingStore) Transactions() uint64 { return s.transactions.Load() }
+
+func (s *waitingStore) StoreLogs([]*raft.Log) error {
+	<-s.free
+	return nil
+}
+
+func TestWatchdogStopsAFormerLeaderOnlyIfItsDiskFinishesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		fatal := make(chan string, 1)
+		store := &waitingStore{free: t.Context().Done()}
+		n := &Node{fsm: fsm.New(fsm.Options{}), raftLog: storage.NewParallelLog(store), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
+		go n.raftLog.StoreLog(&raft.Log{Index: 1})
+		go n.runWatchdog(t.Context(), &progress{}, func() bool { return true }, never)
+		for range 6 {
+			time.Sleep(n.cfg.Watchdog / 2)
+			store.transactions.Add(1)
+		}
+		if len(fatal) > 0 {
+			t.Fatalf("a slow disk was mistaken for a hung one: %s", <-fatal)
+		}
+		time.Sleep(2 * n.cfg.Watchdog)
+		if len(fatal) == 0 {
+			t.Error("a hung disk was not noticed")
+		}
+	})
+}
+
 func TestWatchdogStopsALeaderStuckInALeadershipTransfer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fatal := make(chan string, 1)
-		n := &Node{fsm: fsm.New(fsm.Options{}), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
+		n := &Node{fsm: fsm.New(fsm.Options{}), raftLog: storage.NewParallelLog(nil), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var p progress

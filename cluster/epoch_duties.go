@@ -81,7 +81,8 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress, deposed, catchingUp
 	const every = 500 * time.Millisecond
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
-	var stalled, stuck time.Duration
+	var stalled, stuck, silent time.Duration
+	var transactions uint64
 	committed := p.committed.Load()
 	refused := p.transferring.Load()
 	applied := n.fsm.Status().AppliedIndex
@@ -91,11 +92,17 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress, deposed, catchingUp
 		case <-ctx.Done():
 			return
 		}
+		silent += every
+		if finished := n.raftLog.Transactions(); finished != transactions {
+			transactions = finished
+			silent = 0
+		}
 		if deposed() {
 			// Raft reports the end of the leadership only after it has stored the new term and its vote, which takes six
-			// syncs. Meanwhile, clients must look for the new leader, and only a write that does not end is fatal.
+			// syncs. Meanwhile, clients must look for the new leader, and only a write that does not end is fatal. A write can
+			// also wait for those syncs, so a disk that finishes other transactions is not hung.
 			n.current.Store(nil)
-			if took := n.raftLog.WriteTime(); took >= n.cfg.Watchdog {
+			if took := n.raftLog.WriteTime(); min(took, silent) >= n.cfg.Watchdog {
 				n.fail(fmt.Sprintf("the former leader has not finished a write for %v: check whether its disk is hung", took.Round(time.Second)))
 				return
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -167,7 +168,7 @@ func TestWatchdogDoesNotStopALeaderThatIsReplayingEntries(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fatal := make(chan string, 1)
-		n := &Node{fsm: fsm.New(fsm.Options{}), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
+		n := &Node{fsm: fsm.New(fsm.Options{}), raftLog: storage.NewParallelLog(nil), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
 		var p progress
 		p.inFlight.Add(1) // simulate the new leader's first entry, which waits until the older entries are replayed
 		go n.runWatchdog(t.Context(), &p, never, never)

@@ -214,6 +214,9 @@ func (c *Log) countTransaction(err error) error {
 	return err
 }
 
+// Transactions returns a number that rises with each transaction of the database.
+func (c *Log) Transactions() uint64 { return c.txid.Load() }
+
 // Get returns the value of a key. If the key does not exist, the error text is "not found", as Raft expects.
 func (c *Log) Get(key []byte) ([]byte, error) {
 	sealed, err := c.bolt.Get(key)

@@ -160,6 +160,14 @@ func (p *ParallelLog) WriteTime() time.Duration {
 	return max(p.lastWrite, time.Since(p.writeBegan))
 }
 
+// Transactions is like Log.Transactions. It returns 0 for a store that does not count them.
+func (p *ParallelLog) Transactions() uint64 {
+	if counted, ok := p.LogStore.(interface{ Transactions() uint64 }); ok {
+		return counted.Transactions()
+	}
+	return 0
+}
+
 // writeQueue writes queued entries until Flush is called. The writer is one long-lived goroutine,
 // because a new goroutine for each write would have to grow its stack every time.
 func (p *ParallelLog) writeQueue() {
