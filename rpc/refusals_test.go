@@ -127,7 +127,7 @@ func TestRefusalBecauseOfFullDisksStatesItsCause(t *testing.T) {
 // Google's load balancer reuses an idle connection for 600 seconds, and requires its backend to keep the connection open for
 // longer than that.
 func TestIdleConnectionTimeoutIsLongerThanThatOfALoadBalancer(t *testing.T) {
-	if idle := startAPI(t, newFakeNode(t), nil).http.IdleTimeout; idle <= 600*time.Second {
-		t.Errorf("idle connections are closed after %v", idle)
+	if idleTimeout <= 600*time.Second {
+		t.Errorf("idle connections are closed after %v", idleTimeout)
 	}
 }
