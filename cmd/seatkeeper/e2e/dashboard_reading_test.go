@@ -44,6 +44,12 @@ func testNoColumnIsMostlyDashes(p *page) {
 	}
 }
 
+func testUnknownDenialsAreALowerBound(p *page) {
+	p.visit("usage")
+	p.waitForCell("Usage by feature", "flow", "True denials", "≥ 0")
+	p.waitForCell("Usage by feature", "viewer", "True denials", "0")
+}
+
 func testRenewalOrder(t *testing.T, p *page) {
 	p.visit("renewal")
 	var stakes []float64

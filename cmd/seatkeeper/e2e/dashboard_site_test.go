@@ -37,6 +37,7 @@ func TestDashboardAtARealisticSite(t *testing.T) {
 	p.run("the leases and the renewal report have the figures of the API", func(t *testing.T) { testListsAgreeWithTheAPI(t, p, s) })
 	p.run("no name is cut", func(*testing.T) { testNoNameIsCut(p) })
 	p.run("no column is mostly dashes", func(*testing.T) { testNoColumnIsMostlyDashes(p) })
+	p.run("unknown denials are not shown as none", func(*testing.T) { testUnknownDenialsAreALowerBound(p) })
 	p.run("the renewal report begins with the largest decisions", func(t *testing.T) { testRenewalOrder(t, p) })
 	p.run("a check agrees with a real checkout", func(t *testing.T) { testChecksAgreeWithCheckouts(t, p, s) })
 	p.run("a manager's pages are accessible", func(*testing.T) {

@@ -3,7 +3,7 @@
 import { h, setMessage, setAttr, LOADING } from './dom.js';
 import { minute } from './format.js';
 import { now } from './clock.js';
-import { coverageNotice } from './coverage.js';
+import { coverageNotice, lacking } from './coverage.js';
 /** @import { App } from './app.js' */
 
 /**
@@ -47,7 +47,8 @@ export function reader(app, { call, ask, draw }, ...parts) {
     shown = { address, at: now() };
     setAttr(body, 'aria-busy', false);
     body.hidden = false;
-    covered.set(app.isClient ? null : /** @type {{coverage?: Api.Coverage}} */ (answer).coverage);
+    const { coverage } = /** @type {{coverage?: Api.Coverage}} */ (answer);
+    covered.set(app.isClient && coverage ? { ...coverage, gaps: lacking(coverage), external_gaps: [] } : coverage); // debug logs mean nothing to an end user
     const message = draw(answer);
     if (!signal.aborted) remark(message); // draw may have started to load another page
   }

@@ -41,6 +41,8 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
   // A token pool or suite has a row, and so do the features that it pays for. The total counts that time only once.
   const counted = (/** @type {Api.UsageSum} */ s) => seatHours(s) - (filter().feature ? 0 : s.drawn_seconds / 3600);
   const share = (/** @type {Api.UsageSum} */ s) => counted(s) / whole || 0;
+  /** denied marks a count that lacks the denials of a third-party server. @param {Api.UsageSum} s @param {number} n */
+  const denied = (s, n) => (coverage?.external_gaps?.some((g) => !s.vendor || g.vendor === s.vendor) ? '≥ ' : '') + number(n);
   const oneFeature = () => Boolean(brief && filter().feature);
   /** @type {Table<Api.UsageSum>} */
   const table = new Table(`Usage by ${GROUPINGS[grouping().split('-')[0]].toLowerCase()}`, [
@@ -57,8 +59,8 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
     { name: 'Seat hours', kind: 'num strong', by: 'hours', value: seatHours, text: (s) => decimal(seatHours(s)) },
     { name: 'Peak', kind: 'num', by: 'peak', value: (s) => s.peak, text: (s) => number(s.peak), shown: () => !oneFeature() },
     { name: 'Checkouts', kind: 'num', by: 'checkouts', value: (s) => s.checkouts, text: (s) => number(s.checkouts) },
-    { name: 'True denials', kind: 'num', by: 'denials', value: (s) => s.denials, text: (s) => number(s.denials) },
-    { name: 'Denied attempts', kind: 'num', by: 'attempts', value: (s) => s.denied_attempts, text: (s) => number(s.denied_attempts), shown: () => !oneFeature() },
+    { name: 'True denials', kind: 'num', by: 'denials', value: (s) => s.denials, text: (s) => denied(s, s.denials) },
+    { name: 'Denied attempts', kind: 'num', by: 'attempts', value: (s) => s.denied_attempts, text: (s) => denied(s, s.denied_attempts), shown: () => !oneFeature() },
   ], { sorted() { sorted?.(); table.set(rows, most); } });
   const total = h('span', { class: 'muted' });
   const csv = button('Download CSV', () => {
