@@ -37,7 +37,7 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 
 // handWrittenRoutes returns the API's routes that have no gRPC method, by path. proto/openapi.base.yaml describes them.
 func (s *Server) handWrittenRoutes() map[string]http.Handler {
-	metrics := s.withRole(auth.MetricsMethod, promhttp.HandlerFor(s.cfg.Gatherer, promhttp.HandlerOpts{}))
+	metrics := s.withRole(auth.MetricsMethod, gateway.InTurns(promhttp.HandlerFor(s.cfg.Gatherer, promhttp.HandlerOpts{})))
 	profile := s.withRole(pb.Diagnosis_Collect_FullMethodName, http.HandlerFunc(s.diagnosis.ServeProfile))
 	backup := withMetadata(http.HandlerFunc(s.operator.serveHTTP))
 	return map[string]http.Handler{

@@ -37,7 +37,7 @@ type wait struct {
 }
 
 // Wait records that the call is about to wait for its caller, with the given bytes of a request or response in memory.
-// It never refuses a call, but it may end this one or others to make room. The caller must call Resume after the wait.
+// It never refuses a call, but it may end this one or others to make room. The wait lasts until Resume or Release.
 func (c *claim) Wait(bytes int) {
 	c.Resume()
 	c.wait.active = true

@@ -26,7 +26,8 @@ const (
 )
 
 // Bounded wraps a handler so that each request body is read in advance, with a size limit and a timeout. Writing the
-// response also has a timeout. The request keeps a claim on its memory until the response has been written.
+// response also has a timeout. The request keeps a claim on its memory until the response has been written. It counts as
+// waiting throughout, except during an API call, because a burst of requests also piles up where it waits for the node.
 func Bounded(claimFor func(http.ResponseWriter, *http.Request) Claim, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 2 && r.Context().Err() != nil {
@@ -34,6 +35,7 @@ func Bounded(claimFor func(http.ResponseWriter, *http.Request) Claim, next http.
 		}
 		claim := claimFor(w, r)
 		defer claim.Release()
+		claim.Wait(0)
 		conn := http.NewResponseController(w)
 		out := &deadlineWriter{w, conn, claim}
 		// Reading and writing have separate deadlines, because a timeout on the whole request would cut off checkouts
@@ -73,9 +75,7 @@ type readBody struct {
 }
 
 func (b *readBody) fill(r io.Reader, claim Claim) (err error) {
-	claim.Wait(0)
 	b.data, err = ReadClaimed(r, claim)
-	claim.Resume()
 	if err != nil {
 		return err
 	}
@@ -116,13 +116,13 @@ type deadlineWriter struct {
 }
 
 func (w *deadlineWriter) WriteHeader(code int) {
+	w.claim.Wait(0)
 	_ = w.conn.SetWriteDeadline(time.Now().Add(WriteTimeout))
 	w.ResponseWriter.WriteHeader(code)
 }
 
 func (w *deadlineWriter) Write(p []byte) (n int, err error) {
 	w.claim.Wait(len(p))
-	defer w.claim.Resume()
 	for more := true; more && err == nil; more = len(p) > 0 {
 		_ = w.conn.SetWriteDeadline(time.Now().Add(WriteTimeout))
 		var k int
@@ -136,7 +136,6 @@ func (w *deadlineWriter) Write(p []byte) (n int, err error) {
 // FlushError is what http.ResponseController calls to flush.
 func (w *deadlineWriter) FlushError() error {
 	w.claim.Wait(0)
-	defer w.claim.Resume()
 	_ = w.conn.SetWriteDeadline(time.Now().Add(WriteTimeout))
 	return w.conn.Flush()
 }

@@ -26,7 +26,7 @@ type Claim interface {
 	Add(bytes int) error
 	// AddResponse is like Add, for the response.
 	AddResponse(bytes int) error
-	// Wait and Resume enclose a wait for the client, during which the given bytes are in memory.
+	// Wait begins a wait, during which the given bytes are in memory. The wait lasts until the next Wait, Resume or Release.
 	Wait(bytes int)
 	Resume()
 	// Release frees all memory. It may be called more than once.
@@ -36,17 +36,33 @@ type Claim interface {
 // claimResponse reserves the memory of a response before it is converted to JSON. It skips calls that may have had an
 // effect, because they can no longer be refused.
 func claimResponse(ctx context.Context, w http.ResponseWriter, response proto.Message) error {
-	if method, _ := runtime.RPCMethod(ctx); wire.Methods[method].Safety(nil) != wire.ReadOnly {
-		return nil
+	method, _ := runtime.RPCMethod(ctx)
+	if claim := claimOf(w); claim != nil && wire.Methods[method].Safety(nil) == wire.ReadOnly {
+		return claim.AddResponse(responseFactor * wire.Size(response))
 	}
+	return nil
+}
+
+// resumeForCall ends the request's wait. The API has its own limits, and a call may wait long for seats.
+func resumeForCall(next runtime.HandlerFunc) runtime.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
+		if claim := claimOf(w); claim != nil {
+			claim.Resume()
+		}
+		next(w, r, params)
+	}
+}
+
+// claimOf returns the claim of a request. It returns nil if the dashboard's event stream calls the API from within the node.
+func claimOf(w http.ResponseWriter) Claim {
 	for {
 		switch outer := w.(type) {
 		case *deadlineWriter:
-			return outer.claim.AddResponse(responseFactor * wire.Size(response))
+			return outer.claim
 		case interface{ Unwrap() http.ResponseWriter }:
 			w = outer.Unwrap()
 		default:
-			return nil // the dashboard's event stream calls the API from within the node
+			return nil
 		}
 	}
 }

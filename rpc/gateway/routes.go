@@ -29,7 +29,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 			WriteError(w, r, err)
 		}),
 		runtime.WithRoutingErrorHandler(RoutingError),
-		runtime.WithMiddlewares(answerMethodProbe, rejectMisplacedFields, dropUnprintableHeaders),
+		runtime.WithMiddlewares(answerMethodProbe, rejectMisplacedFields, dropUnprintableHeaders, resumeForCall, hideWriteErrors),
 		runtime.WithIncomingHeaderMatcher(passedHeader),
 		runtime.WithOutgoingHeaderMatcher(func(string) (string, bool) { return "", false }),
 		runtime.WithDisablePathLengthFallback(), // do not treat a form POST as a GET
@@ -98,6 +98,22 @@ func dropUnprintableHeaders(next runtime.HandlerFunc) runtime.HandlerFunc {
 		next(w, r, params)
 	}
 }
+
+// hideWriteErrors keeps grpc-gateway from logging an error for each client that disconnects before its response.
+func hideWriteErrors(next runtime.HandlerFunc) runtime.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
+		next(quietWriter{w}, r, params)
+	}
+}
+
+type quietWriter struct{ http.ResponseWriter }
+
+func (w quietWriter) Write(p []byte) (int, error) {
+	_, _ = w.ResponseWriter.Write(p) // the response is written in one piece, so nothing is left to stop
+	return len(p), nil
+}
+
+func (w quietWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // methodProbeKey marks an internal request that only tests whether a path supports an HTTP method. See allowed.
 type methodProbeKey struct{}

@@ -25,6 +25,7 @@ type trackedConn struct {
 	// offersHTTP1 is true if the TLS ClientHello offered HTTP/1.1. Browsers and curl offer it, but gRPC clients rarely
 	// do.
 	offersHTTP1 bool
+	sharedHTTP2 bool // net/http serves the connection with HTTP/2
 
 	// Listener.mu guards these fields.
 	openEntry, unusedEntry *list.Element // elements of Listener.open and Listener.unused, or nil
@@ -36,7 +37,7 @@ type trackedConn struct {
 
 	leaving atomic.Bool  // the client was asked to disconnect
 	wrote   atomic.Bool  // data was written since the last sweep
-	reads   atomic.Int64 // reads before the first authenticated call
+	reads   atomic.Int64 // calls of Read
 
 	writing sync.Mutex
 	frames  *frameTracker // nil unless the connection uses HTTP/2
@@ -63,9 +64,14 @@ func (c *trackedConn) RemoteAddr() net.Addr { return &c.addr }
 // freeReads is how many reads a client may cause before it is slowed down. They cover its first call.
 const freeReads = 32
 
-// Read slows down a client that has not authenticated, so that it cannot start calls faster than the node finishes them.
+// Read slows down a client, so that it cannot start calls faster than the node finishes them. It slows down most a client
+// that has not authenticated.
 func (c *trackedConn) Read(p []byte) (int, error) {
-	if !c.addr.Accepted.Load() && c.reads.Add(1) > freeReads {
+	reads := c.reads.Add(1)
+	if c.sharedHTTP2 && reads%freeReads == 0 {
+		runtime.Gosched() // a call counts toward no limit until its handler runs
+	}
+	if !c.addr.Accepted.Load() && reads > freeReads {
 		if c.addr.Cert == nil {
 			runtime.Gosched() // thousands of runnable calls would delay Raft and everybody else
 		}

@@ -80,6 +80,7 @@ func (c *trackedConn) sniff() (onlyGRPC bool, err error) {
 		if onlyGRPC, err = c.carriesOnlyGRPC(); err != nil {
 			return false, err
 		}
+		c.sharedHTTP2 = !onlyGRPC
 		c.writing.Lock()
 		c.frames = new(frameTracker)
 		c.writing.Unlock()

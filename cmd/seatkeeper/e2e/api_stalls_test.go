@@ -185,6 +185,22 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 	}
 }
 
+// The calls arrive faster than the node can answer them, so most of them wait inside the node and not for their caller.
+func TestBurstOfCallsWithATokenUsesBoundedMemory(t *testing.T) {
+	skipIfShort(t)
+	t.Run("all routes", func(t *testing.T) {
+		n := startFloodedNode(t)
+		token := n.newToken(t, "--role", "manager", "--tenant", "loud")
+		n.withstand(t, stallFlood{protocol: overHTTP2, manner: unreadSocket, token: token, routes: n.httpRoutes(t, n.node), connections: 15, calls: 2000})
+	})
+	t.Run("metrics", func(t *testing.T) {
+		n := startFloodedNode(t)
+		token := n.newToken(t, "--role", "admin")
+		metrics := []floodRoute{{method: http.MethodGet, path: "/metrics"}}
+		n.withstand(t, stallFlood{protocol: overHTTP2, manner: unreadSocket, token: token, routes: metrics, connections: 5, calls: 2000})
+	})
+}
+
 // Two tenants and callers without a token fill all of the node's limits on memory, and then one tenant requests reports.
 func TestFloodOfAllKindsAtOnceUsesBoundedMemory(t *testing.T) {
 	skipIfShort(t)

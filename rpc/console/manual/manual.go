@@ -6,6 +6,7 @@ package manual
 
 import (
 	"bytes"
+	"context"
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -31,14 +32,34 @@ var layoutText string
 // Handler serves the manual. The path of a request must be relative to the manual's root.
 type Handler struct {
 	files fs.FS
-	load  func() (*site, error)
+
+	load   sync.Once
+	loaded chan struct{} // closed when site and err have been set
+	site   *site
+	err    error
 
 	rendering atomic.Int64
 }
 
 // New returns a Handler for the given files. It reads them when the first page is requested.
 func New(files fs.FS) *Handler {
-	return &Handler{files: files, load: sync.OnceValues(func() (*site, error) { return loadSite(files) })}
+	return &Handler{files: files, loaded: make(chan struct{})}
+}
+
+// awaitSite returns the rendered manual. A canceled request stops waiting, so that such requests cannot pile up.
+func (h *Handler) awaitSite(ctx context.Context) (*site, error) {
+	h.load.Do(func() {
+		go func() {
+			defer close(h.loaded)
+			h.site, h.err = loadSite(h.files)
+		}()
+	})
+	select {
+	case <-h.loaded:
+		return h.site, h.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // site is the rendered manual.
@@ -147,7 +168,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.ServeFileFS(w, r, h.files, name)
 		return
 	}
-	s, err := h.load()
+	s, err := h.awaitSite(r.Context())
 	if err != nil {
 		http.Error(w, "cannot render the manual: "+err.Error(), http.StatusInternalServerError)
 		return

@@ -1,6 +1,7 @@
 package manual_test
 
 import (
+	"context"
 	"html"
 	"io/fs"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
 
 	"github.com/seatkeeper/seatkeeper/docs"
 	"github.com/seatkeeper/seatkeeper/rpc/console/manual"
@@ -32,6 +34,32 @@ func filesOf(pages map[string]string) fs.FS {
 		files[name] = &fstest.MapFile{Data: []byte(text)}
 	}
 	return files
+}
+
+// heldFiles cannot be read until release is closed.
+type heldFiles struct {
+	fs.FS
+	release chan struct{}
+}
+
+func (f heldFiles) Open(name string) (fs.File, error) {
+	<-f.release
+	return f.FS.Open(name)
+}
+
+func TestCanceledRequestDoesNotWaitForTheManualToLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		files := heldFiles{filesOf(map[string]string{"README.md": "# Manual"}), make(chan struct{})}
+		h := manual.New(files)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		// If the request waits, synctest reports a deadlock.
+		http.StripPrefix(root, h).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, root, nil))
+		close(files.release)
+		if status, _ := get(h, root); status != http.StatusOK {
+			t.Errorf("the next request got status %d", status)
+		}
+	})
 }
 
 func TestEveryManualPageIsInTheMenuAndNoLinkIsBroken(t *testing.T) {
