@@ -245,7 +245,7 @@ func startRealisticSite(t *testing.T, options ...clusterOption) *realisticSite {
 	t.Helper()
 	s := &realisticSite{testCluster: startCluster(t, options...), zone: afternoonZone(time.Now()), historyDays: 365}
 	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		s.historyDays = 14 // a year takes many minutes under the race detector
+		s.historyDays = 28 // a year takes many minutes under the race detector, and a recommendation needs 21 days
 	}
 	licenses := s.installLicenses(t)
 	s.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", realisticPolicy))
