@@ -6,7 +6,7 @@ import (
 )
 
 // InTurns wraps a handler that needs much more memory than its response, so that it serves two requests at a time. The
-// response is sent after the turn, so a client that does not read it delays nobody else.
+// response is sent after the turn, so a client that does not read it cannot delay other requests.
 func InTurns(next http.Handler) http.Handler {
 	turns := make(chan struct{}, 2)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -17,6 +17,7 @@ func InTurns(next http.Handler) http.Handler {
 			defer func() { <-turns }()
 			next.ServeHTTP(response, r)
 		case <-r.Context().Done():
+			w.WriteHeader(http.StatusServiceUnavailable) // a client that has only half-closed its connection still reads this
 		}
 	})
 }
