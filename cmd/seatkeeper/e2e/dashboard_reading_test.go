@@ -8,9 +8,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/chromedp/chromedp"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// These parts of TestDashboardAtARealisticSite check that the pages are easy to read.
+// These tests check that the pages are easy to read. Most are parts of TestDashboardAtARealisticSite.
 
 func testNoNameIsCut(p *page) {
 	p.setDisplay(1366, 768, false)
@@ -86,4 +91,19 @@ func testEndUsersWords(p *page) {
 			}
 		}
 	}
+}
+
+func TestRenewalReportOfANewSiteHasNoColumnOfSavings(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	pool := &pb.RenewalPool{Tenant: "default", Vendor: "acme", Feature: "cad", Seats: 10, Peak: 6, ObservedDays: 2,
+		NoRecommendation: "Too few days.", Price: new(10.0), AnnualCost: new(100.0)}
+	report := &pb.RenewalResponse{From: "2020-01-15T00:00:00Z", To: "2020-01-17T00:00:00Z", Coverage: &pb.Coverage{}, Pools: []*pb.RenewalPool{pool}}
+	ui := serveDashboard(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/usage/renewal": report})
+	defer p.leave()
+	p.do(chromedp.Navigate(ui + "#renewal"))
+	p.waitForText("[aria-label='Annual saving']", "too little data")
+	p.waitForCount("[aria-label=Pools] th", "Annual cost", 1)
+	p.waitForCount("[aria-label=Pools] th", "Annual saving", 0)
 }
