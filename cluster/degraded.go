@@ -184,7 +184,8 @@ func (d *degradation) condition() *transport.Condition {
 	if a == nil {
 		return nil
 	}
-	return &transport.Condition{APIDoubtful: a.api > 0 || time.Since(a.badAPI) < doubtFor, WriteMS: a.slowestWrite.Milliseconds()}
+	slowest := max(a.slowestWrite, d.node.raftLog.WriteTime()) // the disk may have slowed down since the last check
+	return &transport.Condition{APIDoubtful: a.api > 0 || time.Since(a.badAPI) < doubtFor, WriteMS: slowest.Milliseconds()}
 }
 
 // isWorseThan reports whether this node is degraded, and a member in the given condition would be a better leader. A

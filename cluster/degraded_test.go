@@ -331,6 +331,29 @@ func TestLeaderStaysIfAllDisksAreAboutEquallySlow(t *testing.T) {
 	})
 }
 
+// The followers' last responses to the periodic queries may be older than the fault.
+func TestLeaderStaysIfTheOtherDisksBecomeSlowOneWriteLater(t *testing.T) {
+	for _, timeout := range []time.Duration{DefaultRaftTimeout, 2 * DefaultRaftTimeout} {
+		t.Run(timeout.String(), func(t *testing.T) {
+			onSlowableDisks(t, 3, func(cfg *Config) { cfg.HeartbeatTimeout = timeout }, func(t *testing.T, b *testCluster, _ []*fakePort) {
+				leader := leaderOf(t, b.nodes...)
+				wantNoElection(t, leader, func() {
+					for range 10 {
+						b.slowDown(timeout*7/10, leader)
+						commitTick(t, b.nodes...)
+						b.slowDown(timeout*7/10, b.nodes...)
+						commitTick(t, b.nodes...)
+						time.Sleep(10 * time.Second)
+						b.slowDown(0, b.nodes...)
+						forAWhile()
+						time.Sleep(timeout / 10) // the next round begins at another point between two queries
+					}
+				})
+			})
+		})
+	}
+}
+
 func TestOneStallOfAllDisksCausesNoElectionAndNoAlarm(t *testing.T) {
 	onSlowableDisks(t, 3, withDefaults, func(t *testing.T, b *testCluster, _ []*fakePort) {
 		wantNoElection(t, leaderOf(t, b.nodes...), func() {

@@ -93,7 +93,7 @@ func (sc *succession) run(ctx context.Context) {
 		if !wasLeading || !n.Leading() || n.restoring.Load() || time.Since(tried) < pause {
 			continue
 		}
-		to, degraded, found := sc.betterLeader()
+		to, degraded, found := sc.betterLeader(ctx)
 		if !found {
 			continue
 		}
@@ -110,7 +110,7 @@ func (sc *succession) run(ctx context.Context) {
 
 // betterLeader returns a voter that should lead instead of this node. The reason is either that this node is degraded, or
 // that it is a tie-breaker.
-func (sc *succession) betterLeader() (to successor, degraded, found bool) {
+func (sc *succession) betterLeader(ctx context.Context) (to successor, degraded, found bool) {
 	n := sc.node
 	own := n.degradation.condition()
 	if !n.cfg.TieBreaker && !isDegraded(own) {
@@ -120,13 +120,24 @@ func (sc *succession) betterLeader() (to successor, degraded, found bool) {
 		switch {
 		case !s.ready:
 		case n.degradation.isWorseThan(s.condition):
-			return s, true, true
+			if sc.isStillBetter(ctx, s) {
+				return s, true, true
+			}
 		case s.disk > n.space.own() || wouldHandBack(s.condition, own): // that voter would transfer leadership back
 		case n.cfg.TieBreaker && !s.tieBreaker:
 			return s, false, true
 		}
 	}
 	return to, false, false
+}
+
+// isStillBetter asks a voter for its condition again, because a cause that affects all nodes may have reached it since its
+// last response. That response counts if the query fails, as it can on a leader without file descriptors.
+func (sc *succession) isStillBetter(ctx context.Context, s successor) bool {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	r := sc.node.query(ctx, s.Server, 0)
+	return r.err != nil || sc.node.degradation.isWorseThan(r.Condition)
 }
 
 // handOver transfers leadership, and reports whether this node has lost it.
