@@ -58,6 +58,8 @@ func (c *claim) Wait(bytes int) {
 	if verified && c.grpcResponse {
 		return // an exception that docs/reference/security.md states
 	}
+	conn.PauseReading() // calls that queue for the locks below count toward no limit yet
+	defer conn.ResumeReading()
 	bytes += c.overhead()
 	if verified && c.s.waitMemory.add(who.Tenant(), bytes) {
 		c.wait.tenant = who.Tenant()

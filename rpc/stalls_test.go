@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -216,6 +217,51 @@ func TestFullListEndsTheCallsOfTheCallerThatHasWaitedLongest(t *testing.T) {
 	}
 }
 
+// The calls that queue for the list count toward no limit yet, so a connection must not add to them.
+func TestConnectionIsNotReadWhileItsCallWaitsToBeCounted(t *testing.T) {
+	// A client that disables server push is served by net/http.
+	for contentType, settings := range map[string][]http2.Setting{"application/json": {{ID: http2.SettingEnablePush}}, "application/grpc": nil} {
+		t.Run(contentType, func(t *testing.T) {
+			node := newFakeNode(t)
+			node.createToken(t, access.Token{Role: access.Admin}) // turns on authentication
+			a := startAPI(t, node, nil)
+			a.waits.Add(uncheckedWaits)
+			conn := dialHTTP2(t, a, settings...)
+			frames := http2.NewFramer(conn, conn)
+			unlock := sync.OnceFunc(a.stalls.mu.Unlock)
+			a.stalls.mu.Lock()
+			defer unlock()
+
+			const calls = 200
+			for call := range uint32(calls) {
+				_ = frames.WriteHeaders(callHeaders(2*call+1, contentType))
+				_ = conn.SetDeadline(time.Now().Add(200 * time.Millisecond))
+				if awaitAcknowledgment(frames) == nil {
+					_ = frames.WriteSettings()
+					continue
+				}
+				unlock()
+				_ = conn.SetDeadline(time.Now().Add(testTimeout))
+				if err := awaitAcknowledgment(frames); err != nil {
+					t.Errorf("the node did not resume reading: %v", err)
+				}
+				return
+			}
+			t.Errorf("the node started %d calls while it could count none", calls)
+		})
+	}
+}
+
+// awaitAcknowledgment reads frames until the node confirms that it has read a SETTINGS frame.
+func awaitAcknowledgment(frames *http2.Framer) error {
+	for {
+		frame, err := frames.ReadFrame()
+		if settings, ok := frame.(*http2.SettingsFrame); err != nil || ok && settings.IsAck() {
+			return err
+		}
+	}
+}
+
 func TestUnfinishedGRPCRequestTimesOut(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	a.messageTimeout = 10 * time.Millisecond
@@ -262,26 +308,41 @@ func TestUnreadGRPCResponseWithoutATokenClosesItsConnection(t *testing.T) {
 
 // checkHealthWithoutAWindow makes a call on a direct gRPC connection that lets the node send no response.
 func checkHealthWithoutAWindow(t *testing.T, a *api) net.Conn {
+	conn := dialHTTP2(t, a, http2.Setting{ID: http2.SettingInitialWindowSize})
+	var request bytes.Buffer
+	frames := http2.NewFramer(&request, nil)
+	_ = frames.WriteHeaders(callHeaders(1, "application/grpc"))
+	_ = frames.WriteData(1, true, make([]byte, messagePrefix))
+	if _, err := request.WriteTo(conn); err != nil {
+		t.Fatal(err)
+	}
+	return conn
+}
+
+// dialHTTP2 opens a connection, and sends the preface and the settings.
+func dialHTTP2(t *testing.T, a *api, settings ...http2.Setting) net.Conn {
 	conn, err := net.Dial("tcp", a.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(testTimeout))
-	var block, request bytes.Buffer
-	encoder := hpack.NewEncoder(&block)
-	for _, field := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", healthpb.Health_Check_FullMethodName}, {":authority", "x"}, {"content-type", "application/grpc"}} {
-		_ = encoder.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]})
-	}
-	request.WriteString(http2.ClientPreface)
-	frames := http2.NewFramer(&request, nil)
-	_ = frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize})
-	_ = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndHeaders: true})
-	_ = frames.WriteData(1, true, make([]byte, messagePrefix))
+	request := bytes.NewBufferString(http2.ClientPreface)
+	_ = http2.NewFramer(request, nil).WriteSettings(settings...)
 	if _, err := request.WriteTo(conn); err != nil {
 		t.Fatal(err)
 	}
 	return conn
+}
+
+// callHeaders begins a call to the path of gRPC's health check.
+func callHeaders(stream uint32, contentType string) http2.HeadersFrameParam {
+	var block bytes.Buffer
+	encoder := hpack.NewEncoder(&block)
+	for _, field := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", healthpb.Health_Check_FullMethodName}, {":authority", "x"}, {"content-type", contentType}} {
+		_ = encoder.WriteField(hpack.HeaderField{Name: field[0], Value: field[1], Sensitive: true}) // not added to the table
+	}
+	return http2.HeadersFrameParam{StreamID: stream, BlockFragment: block.Bytes(), EndHeaders: true}
 }
 
 func TestLargeResponsesCountTowardTheirTenantsShareUntilTheyAreWritten(t *testing.T) {

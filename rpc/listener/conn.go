@@ -39,6 +39,7 @@ type trackedConn struct {
 	wrote   atomic.Bool  // data was written since the last sweep
 	reads   atomic.Int64 // calls of Read
 
+	pauses  sync.RWMutex // see Peer.PauseReading
 	writing sync.Mutex
 	frames  *frameTracker // nil unless the connection uses HTTP/2
 }
@@ -75,14 +76,15 @@ func (c *trackedConn) Read(p []byte) (int, error) {
 		if c.addr.Cert == nil {
 			runtime.Gosched() // thousands of runnable calls would delay Raft and everybody else
 		}
-		c.awaitWrite() // gRPC would queue thousands of responses behind a blocked write
+		awaitUnlocked(&c.writing) // gRPC would queue thousands of responses behind a blocked write
 	}
+	awaitUnlocked(&c.pauses)
 	return c.replayConn.Read(p)
 }
 
-func (c *trackedConn) awaitWrite() {
-	c.writing.Lock()
-	defer c.writing.Unlock()
+func awaitUnlocked(lock sync.Locker) {
+	lock.Lock()
+	defer lock.Unlock()
 }
 
 func (c *trackedConn) Close() error {

@@ -51,6 +51,12 @@ func (p *Peer) End() {
 // Abort closes the connection at once, and so ends all its calls.
 func (p *Peer) Abort() { p.conn.abort() }
 
+// PauseReading keeps the connection from starting further calls, until each caller has called ResumeReading.
+func (p *Peer) PauseReading() { p.conn.pauses.RLock() }
+
+// ResumeReading undoes PauseReading.
+func (p *Peer) ResumeReading() { p.conn.pauses.RUnlock() }
+
 // Closed returns a channel that is closed with the connection.
 func (p *Peer) Closed() <-chan struct{} { return p.conn.closed }
 
