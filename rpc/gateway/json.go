@@ -46,9 +46,8 @@ func (JsonCodec) Marshal(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var out bytes.Buffer
-	out.Grow(len(text) + 1)
-	if err := json.Compact(&out, text); err != nil {
+	out := bytes.NewBuffer(make([]byte, 0, len(text)+1)) // with the race detector, Grow would allocate this twice
+	if err := json.Compact(out, text); err != nil {
 		return nil, err
 	}
 	out.WriteByte('\n')
