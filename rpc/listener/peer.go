@@ -52,6 +52,7 @@ func (p *Peer) End() {
 func (p *Peer) Abort() { p.conn.abort() }
 
 // PauseReading keeps the connection from starting further calls, until each caller has called ResumeReading.
+// A read that has already begun still completes.
 func (p *Peer) PauseReading() { p.conn.pauses.RLock() }
 
 // ResumeReading undoes PauseReading.
