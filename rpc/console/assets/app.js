@@ -87,6 +87,7 @@ export class App {
   /** @type {View | undefined} */
   #view;
   #section = 'overview';
+  #hash = ''; // the URL fragment that the current view shows
   #timer = 0;
   #news = '';
   #visit = new AbortController();
@@ -218,12 +219,14 @@ export class App {
 
   /**
    * address stores the section's state in the URL and in its menu link, so that the state survives a reload or a
-   * shared link.
+   * shared link. It does nothing during a navigation, because the URL already names the next view.
    * @param {Record<string, string>} params @param {boolean} [step] adds a history entry, so that Back restores the previous state
    */
   address(params, step) {
+    if (location.hash !== this.#hash) return;
     const to = urlOf(this.#section, params);
     history[step ? 'pushState' : 'replaceState'](null, '', to);
+    this.#hash = location.hash;
     if (!SECTIONS[this.#section].named) this.#links[this.#section].href = to;
   }
 
@@ -304,6 +307,7 @@ export class App {
     const current = this.#links[this.#section];
     for (const a of Object.values(this.#links)) setAttr(a, 'aria-current', a === current && 'page');
     if (name === this.#section && !named) current.href = location.hash;
+    this.#hash = location.hash; // not earlier, because the previous view applies pending input when it loses the focus
     view.show?.(params);
     this.redraw();
     byId('nav').scrollLeft += current.getBoundingClientRect().left - byId('nav').clientWidth / 2; // on a phone, the menu is wider than the screen

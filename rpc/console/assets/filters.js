@@ -48,22 +48,27 @@ export function offerVendors(select, rows) {
 }
 
 export class Filters {
+  #typing = 0; // the timer that applies pending input
+
   /** @param {Record<string, HTMLInputElement | HTMLSelectElement>} fields by label @param {() => void} changed */
   constructor(fields, changed) {
     this.presets = new Map(Object.values(fields).map((f) => [f, f.value]));
     this.el = h('form', { class: 'filters', role: 'search' }, Object.entries(fields).map(([label, f]) => labelled(label, f)));
-    let typing = 0;
     const apply = () => {
-      clearTimeout(typing);
-      typing = 0;
+      this.#stopTimer();
       if (this.el.isConnected) changed();
     };
     this.el.addEventListener('submit', (e) => { e.preventDefault(); apply(); });
-    this.el.addEventListener('focusout', () => { if (typing) apply(); }); // apply pending input before a click switches sections
+    this.el.addEventListener('focusout', () => { if (this.#typing) apply(); }); // apply pending input before a click switches sections
     for (const f of this.presets.keys()) {
       if (f instanceof HTMLSelectElement) f.addEventListener('change', apply);
-      else f.addEventListener('input', () => { clearTimeout(typing); typing = setTimeout(apply, DEBOUNCE); });
+      else f.addEventListener('input', () => { this.#stopTimer(); this.#typing = setTimeout(apply, DEBOUNCE); });
     }
+  }
+
+  #stopTimer() {
+    clearTimeout(this.#typing);
+    this.#typing = 0;
   }
 
   // params returns the values that differ from the defaults.
@@ -73,6 +78,7 @@ export class Filters {
 
   /** @param {URLSearchParams} params */
   restore(params) {
+    this.#stopTimer();
     for (const [f, preset] of this.presets) {
       const value = params.get(f.id) ?? preset;
       f.value = value;
