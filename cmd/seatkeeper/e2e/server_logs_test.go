@@ -78,10 +78,9 @@ func TestCheckoutsResumeIfTheLeadersDataAndLogAreFrozen(t *testing.T) {
 
 	thaw := freeze(t, disk)
 	s.awaitCheckout(t, withoutNode(s.Nodes, n)...)
-	// The process cannot be reaped while one of its threads waits for the disk, but its main thread ends.
 	eventually(t, "the former leader to exit", func() error {
-		if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.PID())); err == nil && !strings.Contains(string(stat), ") Z ") {
-			return errors.New(string(stat))
+		if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID())); err == nil && !isExiting(string(status)) {
+			return errors.New(string(status))
 		}
 		return nil
 	})
@@ -90,6 +89,18 @@ func TestCheckoutsResumeIfTheLeadersDataAndLogAreFrozen(t *testing.T) {
 	if code := n.Cmd.ProcessState.ExitCode(); code != cli.ExitError1 {
 		t.Errorf("the former leader exited with %d", code)
 	}
+}
+
+// isExiting reports whether a process has called exit, given its status in /proc. It cannot be reaped while one of its
+// threads waits for the disk. The main thread has then ended or, if it is one of those, has a pending SIGKILL.
+func isExiting(status string) bool {
+	if strings.Contains(status, "State:\tZ") {
+		return true
+	}
+	_, signals, _ := strings.Cut(status, "SigPnd:\t")
+	var pending uint64
+	_, err := fmt.Sscanf(signals, "%x", &pending)
+	return err == nil && pending&(1<<(syscall.SIGKILL-1)) != 0
 }
 
 // startAsLeader starts a stopped node and transfers leadership to it.
