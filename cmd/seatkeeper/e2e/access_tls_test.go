@@ -278,6 +278,7 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 }
 
 // checkNoLeaks checks that no secret appears in logs, data directories, the output of "config show" or process arguments.
+// It stops the nodes, because a running node renames its files during the search, and may not have saved its access tokens yet.
 func (s *testCluster) checkNoLeaks(secrets map[string]string) {
 	s.t.Helper()
 	key, err := os.ReadFile(filepath.Join(s.Dir, "gossip.key"))
@@ -286,6 +287,15 @@ func (s *testCluster) checkNoLeaks(secrets map[string]string) {
 	}
 	secrets["gossip key"] = strings.TrimSpace(string(key))
 	places := map[string]string{}
+	for _, n := range s.Nodes {
+		if n.Cmd.ProcessState == nil {
+			args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", n.PID()))
+			places["arguments of "+n.Name] = string(args)
+		}
+	}
+	if err := s.Stop(); err != nil {
+		s.t.Fatal(err)
+	}
 	for _, n := range s.Nodes {
 		log, err := os.ReadFile(n.LogPath())
 		if err != nil {
@@ -306,10 +316,6 @@ func (s *testCluster) checkNoLeaks(secrets map[string]string) {
 			return err
 		}); err != nil {
 			s.t.Fatal(err)
-		}
-		if n.Cmd.ProcessState == nil {
-			args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", n.PID()))
-			places["arguments of "+n.Name] = string(args)
 		}
 		places["config show of "+n.Name], _ = runExpecting(s.t, 0, map[string]string{"SEATKEEPER_TOKEN": secrets["admin token"]}, "config", "show", "--config", n.Config, "-o", "json")
 	}
