@@ -193,6 +193,7 @@ func (ms *membership) neededChanges(term uint64, members []Member, goal uint64) 
 	ms.updateJoinAlarms(members, servers)
 	want := ms.wantedVoters(members)
 	changes = ms.addressChanges()
+	var promotions []memberChange
 	for _, m := range members {
 		s, known := servers[m.ID]
 		switch {
@@ -204,14 +205,14 @@ func (ms *membership) neededChanges(term uint64, members []Member, goal uint64) 
 		case s.Suffrage != raft.Voter && voters < want && goal > 0 && n.acks.Index(s.ID, term) >= goal:
 			voters++
 			m.RaftAddress = string(s.Address) // the address from gossip is not confirmed
-			changes = append(changes, memberChange{"promoting caught-up member to voter", true, m})
+			promotions = append(promotions, memberChange{"promoting caught-up member to voter", true, m})
 		}
 	}
-	changes = append(changes, ms.promotionsWithoutGossip(term, members, want-voters, goal)...)
-	if others := slices.DeleteFunc(slices.Clone(changes), func(c memberChange) bool { return c.voter }); len(changes)-len(others) == 1 && ms.promotesInPairs(want) {
-		return others
+	promotions = append(promotions, ms.promotionsWithoutGossip(term, members, want-voters, goal)...)
+	if len(promotions) == 1 && ms.promotesInPairs(want) {
+		return changes
 	}
-	return changes
+	return append(changes, promotions...)
 }
 
 // addressChanges returns a configuration change for each member, including the leader, that is confirmed to have a new

@@ -38,6 +38,34 @@ func TestClusterRecoversAfterAllNodesChangeAddresses(t *testing.T) {
 	}
 }
 
+// The first node is configured as "seatkeeper init" does it, so it promotes new nodes only in pairs.
+func TestAddressChangeOfTheOnlyVoterDoesNotCountAsAPromotion(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		cfg := testConfig(t, "n1", t.TempDir(), 1)
+		cfg.Voters = 3
+		first := start(t, cfg)
+		commitTick(t, first)
+		crash(t, first)
+		cfg.RaftAddr = "127.0.1.1:7801"
+		first = start(t, cfg)
+		leaderOf(t, first)
+		time.Sleep(10 * memberInterval)
+		if got, want := first.servers()[first.ID()], serverOf(first.self()); got != want {
+			t.Errorf("the Raft configuration has %v, want %v", got, want)
+		}
+
+		start(t, testConfig(t, "n2", t.TempDir(), 0, gossipAddr(first)))
+		eventually(t, "the second node is a member", func() bool { return len(first.Peers()) == 2 })
+		time.Sleep(10 * memberInterval)
+		if got := voters(first); got != 1 {
+			t.Errorf("a cluster of two nodes has %d voters, want 1", got)
+		}
+
+		start(t, testConfig(t, "n3", t.TempDir(), 0, gossipAddr(first)))
+		eventually(t, "all three nodes are voters", func() bool { return voters(first) == 3 })
+	})
+}
+
 func TestFalseRaftAddressInGossipIsIgnored(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
