@@ -38,7 +38,7 @@ func TestClusterRecoversAfterAllNodesChangeAddresses(t *testing.T) {
 	}
 }
 
-// The first node is configured as "seatkeeper init" does it, so it promotes new nodes only in pairs.
+// The first node has the voters setting that "seatkeeper init" writes, so it promotes new nodes only in pairs.
 func TestAddressChangeOfTheOnlyVoterDoesNotCountAsAPromotion(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		cfg := testConfig(t, "n1", t.TempDir(), 1)
