@@ -14,6 +14,16 @@ static BOOL being_replaced(const char *name) {
     return search != INVALID_HANDLE_VALUE && FindClose(search);
 }
 
+/* A rename keeps the file open for a moment after it has its new name. */
+static HANDLE open_when_unused(const char *name) {
+    for (;;) {
+        HANDLE file = CreateFileA(name, GENERIC_READ, FILE_SHARE_READ, NULL, OPEN_EXISTING, 0, 0);
+        if (file != INVALID_HANDLE_VALUE || GetLastError() != ERROR_SHARING_VIOLATION)
+            return file;
+        Sleep(5);
+    }
+}
+
 static void say(const char *line) {
     puts(line);
     fflush(stdout);
@@ -22,8 +32,7 @@ static void say(const char *line) {
 int main(int argc, char **argv) {
     char line[16];
     while (argc == 2 && fgets(line, sizeof line, stdin)) {
-        HANDLE file =
-            CreateFileA(argv[1], GENERIC_READ, FILE_SHARE_READ, NULL, OPEN_EXISTING, 0, 0);
+        HANDLE file = open_when_unused(argv[1]);
         say(file == INVALID_HANDLE_VALUE ? "failed" : "open");
         while (!being_replaced(argv[1]))
             Sleep(5);
