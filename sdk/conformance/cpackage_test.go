@@ -56,7 +56,8 @@ var cReleases = []cRelease{
 	{"1526bf820668ca23c4b666708eb107a81da94235", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 5
 	{"e89d3bf1c88bd546c8eae0d0c24c2e36dc4593ac", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 6
 	{"dc7398cebdf2bbbaf6ed18a4a59e159df0cec397", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 7
-	{"8597441cdc415e85b331924850ea7b82d8913911", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 8
+	{"8597441cdc415e85b331924850ea7b82d8913911", "sdk/c", "libseatkeeper.so.1"},      // the first release with Raft log version 8
+	{"e9d99f7138062081d8d260f4c250569e51f95862", "sdk/c", "libseatkeeper.so.1"},      // the latest release
 }
 
 // file returns a source file of the released library.

@@ -19,7 +19,8 @@ const (
 	version5Release = "1526bf820668ca23c4b666708eb107a81da94235"
 	version6Release = "e89d3bf1c88bd546c8eae0d0c24c2e36dc4593ac"
 	version7Release = "dc7398cebdf2bbbaf6ed18a4a59e159df0cec397"
-	latestRelease   = "8597441cdc415e85b331924850ea7b82d8913911"
+	version8Release = "8597441cdc415e85b331924850ea7b82d8913911" // the first with log version 8
+	latestRelease   = "e9d99f7138062081d8d260f4c250569e51f95862"
 
 	latestReleaseLogVersion = 8
 )
@@ -31,7 +32,7 @@ func sdkReleases() []string {
 	if !*allReleases {
 		return []string{latestRelease}
 	}
-	return []string{version4Release, version5Release, version6Release, version7Release, latestRelease}
+	return []string{version4Release, version5Release, version6Release, version7Release, version8Release, latestRelease}
 }
 
 // releasedSource unpacks the source of a release from the history of this repository. If the

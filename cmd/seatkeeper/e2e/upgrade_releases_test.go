@@ -20,6 +20,12 @@ func TestRollingUpgradeFromLatestReleaseKeepsWaitersAndSeatsHeldForJobs(t *testi
 	startRelease(t, latestRelease).rollingUpgradeWithWaitersFrom(t, latestReleaseLogVersion)
 }
 
+func TestRollingUpgradeFromLogVersion8KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	startRelease(t, version8Release).rollingUpgradeWithWaitersFrom(t, 8)
+}
+
 func TestRollingUpgradeFromLogVersion7KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
