@@ -74,6 +74,11 @@ RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest
 quick test test-tools test-e2e precompile test-properties test-next-version test-crash-points test-runbook test-procedures test-degraded test-floods test-slurm test-gridengine test-kubernetes test-openapi sim sim-long sim-rules \
   vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
+# The files of a release, and the targets that measure them, get the Go release that go.mod pins, whatever GOTOOLCHAIN says.
+# All other targets keep the user's setting.
+PINNED_GO := $(shell sed -n 's/^toolchain //p' go.mod)
+pinned-go release release-check packages image bench bench-limits bench-hosting test-floods: export GOTOOLCHAIN := $(PINNED_GO)
+
 # "make help" lists each target that has a ## comment, in the first group whose pattern matches its name.
 HELP_GROUPS := 'Everyday=build|quick|test|check|gen|demo|dev|sample-site|screenshots|clean' \
   'Parts of make check=fmt-check|shellcheck|vet|web-check|staticcheck|gen-check|cross-build|check-imports|test-tools|test-mutants|test-race' \
@@ -87,6 +92,12 @@ help:
 	  grep -E "^($${group#*=}):" <<<"$$left" | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'; \
 	  left=$$(grep -vE "^($${group#*=}):" <<<"$$left" || true); \
 	done
+
+.PHONY: pinned-go
+pinned-go:
+	@go version >/dev/null || { \
+	  echo 'cannot get $(PINNED_GO), which has the security fixes that this target needs.' >&2; \
+	  echo 'Install that version of Go, or allow its download through GOPROXY. To accept the installed version, add PINNED_GO=local.' >&2; exit 1; }
 
 .PHONY: build
 build: ## build bin/seatkeeper
@@ -185,18 +196,18 @@ peers-build:
 	@cd bench/peers && CGO_ENABLED=0 go build -o $(CURDIR)/bin/peers .
 
 .PHONY: bench
-bench: build peers-build ## benchmark against etcd and Redis and write docs/reference/benchmarks.md; SECTIONS=fleet,throughput and ROUNDS=2 for less, QUICK=1 for a trial, RESUME=1 to continue (needs redis-server)
+bench: pinned-go build peers-build ## benchmark against etcd and Redis and write docs/reference/benchmarks.md; SECTIONS=fleet,throughput and ROUNDS=2 for less, QUICK=1 for a trial, RESUME=1 to continue (needs redis-server)
 	@$(if $(findstring throughput,$(or $(SECTIONS),throughput)),command -v redis-server >/dev/null,true) || { echo 'redis-server is missing; install it with apt-get install redis-server' >&2; exit 1; }
 	@bin/peers compare $(if $(RESUME),-resume) $(if $(SECTIONS),-sections $(SECTIONS)) $(if $(ROUNDS),-rounds $(ROUNDS)) -seatkeeper bin/seatkeeper \
 	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out docs/reference/benchmarks.md -plots docs/bench)
 
 .PHONY: bench-limits
-bench-limits: ## measure how long operations hold the state machine's lock at the limits, under a 1 GiB memory cap (Linux)
+bench-limits: pinned-go ## measure how long operations hold the state machine's lock at the limits, under a 1 GiB memory cap (Linux)
 	CGO_ENABLED=0 go test -c -o bin/lease.test ./lease
 	ulimit -d 1048576 && bin/lease.test -test.run '^$$' -test.bench '^BenchmarkLimits$$' -test.benchtime 5x
 
 .PHONY: bench-hosting
-bench-hosting: ## compare a cluster of TENANTS=10000 tenants with one of ten (Linux)
+bench-hosting: pinned-go ## compare a cluster of TENANTS=10000 tenants with one of ten (Linux)
 	CGO_ENABLED=0 go test -vet=off -count=1 -timeout 30m -run '^$$' -bench '^BenchmarkHosting$$' -benchtime 200x $(E2E) -tenants $(or $(TENANTS),10000)
 
 .PHONY: screenshots
@@ -209,7 +220,7 @@ third-party: ## collect the license texts of all linked libraries in bin/third-p
 	@mkdir -p bin && CGO_ENABLED=0 GOOS=linux deploy/third-party.sh ./cmd/seatkeeper > bin/third-party.txt
 
 .PHONY: packages
-packages: build third-party $(TOOLS)/nfpm ## build Debian and RPM packages for amd64 and arm64 in bin/packages
+packages: pinned-go build third-party $(TOOLS)/nfpm ## build Debian and RPM packages for amd64 and arm64 in bin/packages
 	@rm -rf bin/packages && mkdir -p bin/packages/completion
 	@bin/seatkeeper completion bash > bin/packages/completion/seatkeeper.bash
 	@bin/seatkeeper completion zsh > bin/packages/completion/_seatkeeper
@@ -247,11 +258,11 @@ test-procedures: ## run every procedure of the troubleshooting, membership and r
 
 .PHONY: test-degraded
 test-degraded: ## measure how real clusters serve with slow disks and degraded nodes; RUN=name selects tests (needs root, FUSE and a quiet machine)
-	@go test -vet=off -count=1 -v -timeout 45m -parallel 6 -run '^TestSweep.*$(RUN)' $(E2E) -sweep
+	@go test -vet=off -count=1 -v -timeout 45m -parallel 6 -run '^TestSweep.*$(RUN)' $(E2E) -sweep -all-releases
 
 .PHONY: test-floods
-test-floods: ## flood every route of a real node with unfinished requests and unread responses, in the long form
-	@go test -vet=off -count=1 -v -timeout 90m -run '^TestFlood(OfStalledCalls|WithoutAToken)' $(E2E) -long-floods
+test-floods: pinned-go ## flood every route of a real node with unfinished requests and unread responses, in the long form; RUN=name selects tests
+	@go test -vet=off -count=1 -v -timeout 90m -run '^TestFlood.*$(RUN)' $(E2E) -long-floods
 
 bin/cleanroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@
@@ -317,7 +328,7 @@ image-check: ## check that the container image is reproducible and runs (needs r
 	@cd tools/image && go vet . && go test -vet=off -count=1 .
 
 .PHONY: image
-image: third-party $(TOOLS)/image ## build container images for amd64 and arm64 in bin/image (does not need Docker)
+image: pinned-go third-party $(TOOLS)/image ## build container images for amd64 and arm64 in bin/image (does not need Docker)
 	@rm -rf bin/image && mkdir -p bin/image
 	@for arch in $(ARCHITECTURES); do \
 	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -ldflags '$(LDFLAGS)' -o bin/image/seatkeeper-$$arch ./cmd/seatkeeper && \

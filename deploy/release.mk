@@ -21,7 +21,7 @@ archive-%: always
 
 # The umask is fixed, because npm and Maven store the modes of the files that they pack.
 .PHONY: release release-requirements release-check
-release: release-requirements ## build everything that a vendor hands out into bin/release; VERSION=v1.2.3 sets its version (Linux; needs the tools of "make sdk" and its cross compilers)
+release: pinned-go release-requirements ## build everything that a vendor hands out into bin/release; VERSION=v1.2.3 sets its version (Linux; needs the tools of "make sdk" and its cross compilers)
 	@rm -rf $(RELEASE) $(ARCHIVES)
 	@umask 022 && $(MAKE) --no-print-directory CLIENT_PLATFORMS='$(RELEASE_CLIENT_PLATFORMS)' packages image sdk $(subst /,-,$(PLATFORMS:%=archive-%))
 	@$(call restage,release) && cp $(ARCHIVES)/* bin/packages/*.{deb,rpm} $(CLIENTS)/*.{whl,tgz,jar,zip,nupkg} $$stage

@@ -60,8 +60,8 @@ func (w *timedWriter) Flush() {
 	_ = w.conn.Flush()
 }
 
-// pacedBody is the request body of a gRPC call that net/http serves. grpc.Server.ServeHTTP reads a body into memory as
-// fast as the client sends it, without flow control. pacedBody restores the flow control by releasing one message for
+// pacedBody is the request body of a gRPC call that net/http serves. grpc.Server.ServeHTTP reads 32 KiB of a body
+// ahead, in pieces as small as the client likes, and no claim covers that memory. pacedBody releases only one message for
 // each one that the handler asks for.
 type pacedBody struct {
 	body   io.ReadCloser
@@ -88,7 +88,7 @@ func (b *pacedBody) grant() {
 	}
 }
 
-// Read fills p as far as the current message allows, because gRPC keeps a whole buffer for each read, however short.
+// Read fills p as far as the current message allows, because gRPC keeps a buffer for each read, however short.
 func (b *pacedBody) Read(p []byte) (int, error) {
 	if b.left > 0 {
 		n, err := io.ReadFull(b.body, p[:min(len(p), b.left)])

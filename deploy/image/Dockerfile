@@ -2,14 +2,15 @@
 #   docker build --pull -f deploy/image/Dockerfile --build-arg VERSION=… -t seatkeeper:… .
 # The image contains no program except the static binary, which embeds the dashboard and uses UTC.
 # The public CA certificates are for webhooks and SSO. Between nodes, only the cluster's own CA (tls.ca) is trusted.
-# The golang tag omits the patch version, so that each build uses the latest patch release.
+# Whichever patch release the golang image has, the build downloads and uses the one that go.mod pins.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION=devel
-RUN CGO_ENABLED=0 go build -trimpath -tags hashicorpmetrics -ldflags "-s -w -X main.version=$VERSION" -o /out/usr/bin/seatkeeper ./cmd/seatkeeper \
+RUN export GOTOOLCHAIN="$(sed -n 's/^toolchain //p' go.mod)" \
+ && CGO_ENABLED=0 go build -trimpath -tags hashicorpmetrics -ldflags "-s -w -X main.version=$VERSION" -o /out/usr/bin/seatkeeper ./cmd/seatkeeper \
  && mkdir -p /out/usr/share/doc/seatkeeper \
  && CGO_ENABLED=0 deploy/third-party.sh -tags hashicorpmetrics ./cmd/seatkeeper > /out/usr/share/doc/seatkeeper/copyright \
  && mkdir -p -m 0700 /out/var/lib/seatkeeper && mkdir -p /out/etc/seatkeeper && mkdir -m 1777 /out/tmp \

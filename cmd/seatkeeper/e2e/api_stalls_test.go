@@ -185,6 +185,20 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 	}
 }
 
+// net/http keeps a map of the names that a Trailer header announces. Go 1.26.8 does not count it toward the limit on
+// headers, so this test needs the Go that builds a release.
+func TestFloodOfUploadsThatAnnounceTrailersUsesBoundedMemory(t *testing.T) {
+	if !*longFloods {
+		t.Skip("needs the pinned Go: make test-floods runs it")
+	}
+	var names []string
+	for i := range int64(3800) {
+		names = append(names, strconv.FormatInt(i, 36))
+	}
+	upload := []floodRoute{{method: http.MethodPost, path: "/v1/checkout"}}
+	startFloodedNode(t).withstand(t, stallFlood{protocol: overHTTP2, manner: unfinished, routes: upload, trailer: strings.Join(names, ","), connections: 9, calls: 100})
+}
+
 // The calls arrive faster than the node can answer them, so most of them wait inside the node and not for their caller.
 func TestBurstOfCallsWithATokenUsesBoundedMemory(t *testing.T) {
 	skipIfShort(t)
