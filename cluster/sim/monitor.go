@@ -36,10 +36,10 @@ type monitor struct {
 	tokens   map[seat]lease.Token
 	sessions map[lease.SessionID]*account
 	live     map[lease.ID]lease.Lease // active leases, as last seen in a response
-	effects  map[effect]bool
-	attempts map[string]bool  // checkout attempts that took effect
-	returned []lease.ID       // leases checked in by the current entry
-	overused map[poolName]int // seats in use beyond the total
+	effects  map[effect]uint64        // the index of the entry in which each request took effect
+	attempts map[string]bool          // checkout attempts that took effect
+	returned []lease.ID               // leases checked in by the current entry
+	overused map[poolName]int         // seats in use beyond the total
 	totals   map[poolName]int
 	editions map[string]editionUse
 	profiles map[string]lease.Profile
@@ -59,10 +59,18 @@ type seat struct {
 
 // account is the monitor's model of a session.
 type account struct {
-	renewed     lease.Time
-	rev         uint64
-	incarnation uint64
-	seq         uint64
+	renewed lease.Time
+	rev     uint64
+	progress
+	earlier []progress // oldest first, for a restore
+}
+
+// progress is a session's newest process and that process's newest request, as of a log entry.
+type progress struct{ index, incarnation, seq uint64 }
+
+func (a *account) advance(to progress) {
+	a.earlier = append(a.earlier, a.progress)
+	a.progress = to
 }
 
 // effect identifies a request, which must take effect at most once.
@@ -82,7 +90,7 @@ func newMonitor(w *world) monitor {
 		promised: newPromises(),
 		w:        w, first: map[uint64]entryResult{}, at: map[string]uint64{}, tokens: map[seat]lease.Token{},
 		sessions: map[lease.SessionID]*account{}, live: map[lease.ID]lease.Lease{},
-		effects: map[effect]bool{}, attempts: map[string]bool{}, overused: map[poolName]int{}, totals: map[poolName]int{}, profiles: profiles,
+		effects: map[effect]uint64{}, attempts: map[string]bool{}, overused: map[poolName]int{}, totals: map[poolName]int{}, profiles: profiles,
 	}
 }
 
@@ -253,8 +261,7 @@ func (m *monitor) account(s *logv1.SessionRef) *account {
 	case s.Incarnation < a.incarnation:
 		m.w.fail("I2", "a request from process %d of session %s took effect after process %d had taken over the session", s.Incarnation, id, a.incarnation)
 	case s.Incarnation > a.incarnation:
-		a.incarnation = s.Incarnation
-		a.seq = 0
+		a.advance(progress{index: m.high, incarnation: s.Incarnation})
 	}
 	return a
 }
@@ -264,15 +271,27 @@ func (m *monitor) account(s *logv1.SessionRef) *account {
 func (m *monitor) numbered(l *raft.Log, s *logv1.SessionRef) *account {
 	a := m.account(s)
 	e := effect{sessionID(s), s.Incarnation, s.Seq}
-	if m.effects[e] {
+	if m.effects[e] != 0 {
 		m.w.fail("I1", "entry %d: request %d of session %s had a second effect", l.Index, s.Seq, e.session)
 	}
-	m.effects[e] = true
+	m.effects[e] = l.Index
 	if s.Seq < a.seq {
 		m.w.fail("I2", "entry %d: request %d of session %s took effect after the later request %d", l.Index, s.Seq, e.session, a.seq)
 	}
-	a.seq = max(a.seq, s.Seq)
+	a.advance(progress{l.Index, a.incarnation, max(a.seq, s.Seq)})
 	return a
+}
+
+// forgetRequestsAfter undoes the requests that a restored backup does not contain, so that each may take effect again.
+func (m *monitor) forgetRequestsAfter(backup uint64) {
+	maps.DeleteFunc(m.effects, func(_ effect, index uint64) bool { return index > backup })
+	for _, a := range m.sessions {
+		for a.index > backup {
+			last := len(a.earlier) - 1
+			a.progress = a.earlier[last]
+			a.earlier = a.earlier[:last]
+		}
+	}
 }
 
 func (m *monitor) granted(l *raft.Log, r lease.Reply) {
@@ -426,7 +445,7 @@ func (m *monitor) finish() {
 
 // checkExclusive checks invariant L2: no two awake clients believe that they hold the same seat. The check runs
 // whenever a client gains or uses a lease. Clients that share a seat count as one holder. Leases that an operator
-// killed are exempt.
+// killed are exempt, and so is a lease whose client has not heard yet that it has moved.
 func (w *world) checkExclusive(c *client, h *holding) {
 	if w.killed[h.ID] || h.belief.State(c.now()) == lease.Gone {
 		return
@@ -443,10 +462,20 @@ func (w *world) checkExclusive(c *client, h *holding) {
 			if h.Feature == "shared" && o.user == c.user && o.host == c.host {
 				continue
 			}
+			if w.monitor.hasMoved(h.Lease) || w.monitor.hasMoved(x.Lease) {
+				continue
+			}
 			w.fail("L2", "%s (lease %d, token %d) and %s (lease %d, token %d) both believe that they hold seat %v of %s",
 				c.name, h.ID, h.Token, o.name, x.ID, x.Token, h.Seats, h.Feature)
 		}
 	}
+}
+
+// hasMoved reports whether the ledger still has a lease, but in another pool or on other seats than a response has said.
+func (m *monitor) hasMoved(heard lease.Lease) bool {
+	return slices.ContainsFunc(m.previous.leases, func(x lease.Lease) bool {
+		return x.Ref == heard.Ref && (poolOf(x) != poolOf(heard) || !slices.Equal(x.Seats, heard.Seats))
+	})
 }
 
 func overlap(a, b []int) bool {

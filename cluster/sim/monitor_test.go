@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 	"testing"
@@ -185,4 +186,110 @@ func TestInvariantMonitorReportsLeasesAndQueueEntriesThatFailToExpire(t *testing
 			}
 		}
 	})
+}
+
+// wantViolation checks that the monitor has reported the invariant, or nothing if code is empty.
+func (j *monitoredLog) wantViolation(code string) {
+	j.t.Helper()
+	got := j.w.report.Violations
+	found := slices.ContainsFunc(got, func(v string) bool { return strings.HasPrefix(v, code) })
+	if found != (code != "") {
+		j.t.Errorf("want %q, got the violations %q", code, got)
+	}
+}
+
+// hold checks out the basic edition for a new client, which keeps believing in that response.
+func (j *monitoredLog) hold(n byte) {
+	checkout := checkoutFor(n, 0)
+	checkout.Items = []lease.Item{editionItem("basic")}
+	j.entry(checkout)
+
+	c := newClient(j.w, int(n))
+	c.session = newSession(checkout.Session.ID, lease.SecretDigest{})
+	j.w.clients = append(j.w.clients, c)
+	for _, x := range j.w.monitor.live {
+		if x.Session == c.session.id {
+			c.confirm(c.session, x, c.now())
+		}
+	}
+}
+
+func TestSameSeatNumberIsAViolationUnlessALicenseChangeHasMovedALease(t *testing.T) {
+	moveAndRestoreTheVersion := func(j *monitoredLog) {
+		j.entry(lease.InstallLicense{Licence: j.w.license(3), Replace: true})
+		j.entry(lease.InstallLicense{Licence: j.w.license(2), Replace: true})
+	}
+	for name, c := range map[string]struct {
+		between func(j *monitoredLog)
+		want    string
+	}{
+		"the first lease has moved": {moveAndRestoreTheVersion, ""},
+		"the first lease has ended": {func(j *monitoredLog) { j.entry(checkInFor(1)) }, "L2"},
+		"the first lease has moved and ended": {func(j *monitoredLog) {
+			moveAndRestoreTheVersion(j)
+			j.entry(checkInFor(1))
+		}, "L2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				j := newMonitoredLog(t)
+				j.w.clients = nil
+				j.hold(1)
+				c.between(j)
+				j.hold(2)
+
+				var heard []lease.Lease
+				for _, holder := range j.w.clients {
+					heard = append(heard, holder.session.held[holder.session.refs()[0].ID].Lease)
+				}
+				if poolOf(heard[0]) != poolOf(heard[1]) || !overlap(heard[0].Seats, heard[1].Seats) {
+					t.Fatalf("the clients have heard of different seats: %+v", heard)
+				}
+				j.wantViolation(c.want)
+			})
+		})
+	}
+}
+
+// backUp takes a backup, and returns the function that restores it.
+func (j *monitoredLog) backUp() (restore func()) {
+	var file bytes.Buffer
+	if _, err := j.fsm.Backup("n1", "test", time.Now()).WriteTo(&file); err != nil {
+		j.t.Fatal(err)
+	}
+	backup, err := fsm.ReadBackup(bytes.NewReader(file.Bytes()))
+	if err != nil {
+		j.t.Fatal(err)
+	}
+	return func() {
+		j.entry(fsm.RestorePart{Sum: backup.Sum, Data: file.Bytes()})
+		j.entry(fsm.Restore{Sum: backup.Sum, Size: uint64(file.Len()), ClusterID: "c", BackupIndex: backup.Header.Index})
+	}
+}
+
+// A correct ledger never repeats a request that it still has, so the test shows the second effect to the monitor itself.
+func TestSecondEffectIsAViolationUnlessARestoreHasUndoneTheFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		session byte
+		want    string
+	}{
+		"a request before the backup": {1, "I1"},
+		"a request after the backup":  {2, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				j := newMonitoredLog(t)
+				j.entry(checkoutFor(1, 0, "cad"))
+				restore := j.backUp()
+				j.entry(checkoutFor(2, 0, "cad"))
+				j.entry(checkInFor(2))
+				restore()
+				j.wantViolation("")
+
+				id := lease.SessionID{c.session}
+				j.w.monitor.numbered(&raft.Log{Index: j.index + 1}, &logv1.SessionRef{Id: id[:], Incarnation: 1, Seq: 1})
+				j.wantViolation(c.want)
+			})
+		})
+	}
 }

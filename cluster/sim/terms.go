@@ -152,6 +152,7 @@ func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	case *logv1.Command_Restore:
 		if done {
 			h.restored = true
+			m.forgetRequestsAfter(k.Restore.BackupIndex)
 			m.w.report.Restored++
 			m.epochIndex = l.Index
 			m.epochTerm = l.Term

@@ -63,7 +63,7 @@ func CheckBelief(r *Run) Verdict {
 			if rival != nil && rival.group == s.group {
 				rival = other
 			}
-			if rival != nil && rival.to > s.from {
+			if rival != nil && rival.to > s.from && !r.mayHaveMoved(&rival.b.Lease, &s.b.Lease) {
 				vb.violation("seat %d of %s: %s (lease %d, token %d) and %s (lease %d, token %d) both believe that they hold it from %s to %s", k.number, k.feature,
 					rival.b.Client, rival.b.Lease.ID, rival.b.Lease.Token, s.b.Client, s.b.Lease.ID, s.b.Lease.Token, seconds(s.from), seconds(min(rival.to, s.to)))
 			}
@@ -78,6 +78,46 @@ func CheckBelief(r *Run) Verdict {
 		}
 	}
 	return vb.done("checked %d holding intervals of %d seats", len(r.Beliefs), len(order))
+}
+
+// mayHaveMoved reports whether a license change explains why two leases have the same version and seat number. That is so
+// if no license sold that version at some time between their grants, and the first lease was still live at the second.
+// The ledger then has them in different pools, which a client learns only with its next heartbeat.
+func (r *Run) mayHaveMoved(a, b *history.Lease) bool {
+	if a.Feature != r.Editions {
+		return false
+	}
+	var first uint64
+	var sold, lacked bool
+	isFirst := func(x history.AuditEnded) bool { return x.ID == first }
+	for _, e := range r.log.Entries {
+		if slices.ContainsFunc(r.log.ended[e.Index], isFirst) {
+			return false
+		}
+		for _, c := range e.Commands {
+			if c.Kind == history.KindInstall && c.Result.Reason == "" && sells(c.License, a.Feature, "") {
+				sold = sells(c.License, a.Feature, a.Version)
+			}
+			for _, x := range c.Result.Leases {
+				switch {
+				case x.ID != a.ID && x.ID != b.ID:
+				case first == 0:
+					first = x.ID
+				case x.ID != first:
+					return lacked || !sold
+				}
+			}
+			lacked = lacked || first != 0 && !sold
+		}
+	}
+	return false
+}
+
+// sells reports whether a license has a version of a feature. An empty version matches all.
+func sells(file *history.LicenseFile, feature, version string) bool {
+	return file != nil && slices.ContainsFunc(file.Entitlements, func(e history.Entitlement) bool {
+		return e.Feature == feature && (version == "" || e.Version == version)
+	})
 }
 
 // killed records when an operator asked to revoke each lease.
