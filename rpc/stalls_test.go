@@ -135,6 +135,22 @@ func awaitWaits(t *testing.T, a *api, n int64) {
 	eventually(t, "the number of waiting calls", func() bool { return a.waits.Load() == n })
 }
 
+func awaitNoReservedMemory(t *testing.T, a *api) {
+	t.Helper()
+	eventually(t, "all reserved memory is free again", func() bool { return a.ReservedMemory() == 0 })
+}
+
+func TestSlowCallWithATokenReturnsItsMemoryToItsTenant(t *testing.T) {
+	node := newFakeNode(t)
+	token := "Bearer " + node.createToken(t, access.Token{Role: access.Admin})
+	a := startAPI(t, node, nil)
+	a.waits.Add(uncheckedWaits)
+	slow := newH2Client(t, a).beginUploads(3, []byte("{"), "Authorization", token)
+	eventually(t, "the calls count toward their tenant's share", func() bool { return a.waitMemory.used() > 0 })
+	slow.wantServed(t)
+	awaitNoReservedMemory(t, a)
+}
+
 // floodCalls with floodBytes each exceed stalledMemory.
 const floodCalls, floodBytes = 600, 5000
 
@@ -188,6 +204,7 @@ func TestClusterWithoutAuthenticationServesAConnectionFullOfSlowCalls(t *testing
 	}
 	slow.wantServed(t)
 	awaitWaits(t, a, 0)
+	awaitNoReservedMemory(t, a)
 }
 
 func TestFullListEndsTheCallsOfTheCallerThatHasWaitedLongest(t *testing.T) {

@@ -72,7 +72,7 @@ var (
 		Faults: []string{"api-closed"}}
 	// slowElection makes the nodes elect a leader on slow disks.
 	slowElection = &Scene{Name: "slow-election", Crew: workload.Crew{GRPC: 4, HTTP: 2, Newcomers: 1}, Rate: 8, Warm: 3 * time.Second, After: 2 * time.Second,
-		Faults: []string{"slow-disks-kill"}}
+		Faults: []string{"slow-disks-kill", "slow-disks-kill", "slow-disks-kill"}} // one election can succeed by luck
 	// powerCut simulates a power failure on all nodes at once.
 	powerCut = &Scene{Name: "power-cut", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 2}, Rate: 8, Warm: 3 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"power-all"}}

@@ -167,3 +167,11 @@ func TestAdviceSaysToSelectTheTenantUnlessTheReaderHasOne(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceForOneServerDoesNotChangeThatOfOtherAlarms(t *testing.T) {
+	want := slices.Clone(newAlarm(LicenseExpired, "", "").Steps)
+	newAlarm(LicenseExpired, "", "").Steps[0] = "install it on lic2"
+	if got := newAlarm(LicenseExpired, "", "").Steps; !slices.Equal(got, want) {
+		t.Errorf("a later alarm has the steps %q, want %q", got, want)
+	}
+}
