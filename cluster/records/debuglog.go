@@ -42,6 +42,7 @@ type debugLog struct {
 
 	// Only the writer goroutine uses the following fields.
 	file    *os.File
+	sync    func() error // syncs file
 	text    *debugText
 	place   debugPlace
 	savedAt time.Time
@@ -79,7 +80,7 @@ func openDebugLog(path, dataDir string, zone *time.Location, headroom func(strin
 	if err != nil {
 		return nil, fmt.Errorf("cannot open the debug log: %w", err)
 	}
-	d := &debugLog{log: log, placePath: filepath.Join(dataDir, debugPlaceFile), file: f, space: spaceGuard{path: path, headroom: headroom}}
+	d := &debugLog{log: log, placePath: filepath.Join(dataDir, debugPlaceFile), file: f, sync: f.Sync, space: spaceGuard{path: path, headroom: headroom}}
 	if data, err := os.ReadFile(d.placePath); err == nil && json.Unmarshal(data, &d.place) != nil {
 		d.place = debugPlace{} // treat the log as new; the first snapshot reconciles it
 	}
@@ -152,11 +153,6 @@ func (d *debugLog) write(b batch[debugItem]) {
 		d.mu.Lock()
 		d.behind = true
 		d.mu.Unlock()
-	}
-	if b.sync {
-		if err := d.file.Sync(); err != nil {
-			d.logFailure(err)
-		}
 	}
 	if b.sync || time.Since(d.savedAt) >= debugPlaceEvery {
 		d.savePlace()
@@ -233,8 +229,11 @@ func (d *debugLog) logFailure(err error) {
 }
 
 // savePlace saves the write position. After a crash, the saved position may be behind the end of the file (see
-// debugLog.tail).
+// debugLog.tail). It must never be ahead, because a shorter file counts as rotated, and its missing lines are not replayed.
 func (d *debugLog) savePlace() {
+	if err := d.sync(); err != nil {
+		d.logFailure(err)
+	}
 	d.savedAt = time.Now()
 	d.place.Clock, d.place.Stamp = d.text.clock, d.text.stamp
 	data, _ := json.Marshal(d.place) // plain data: it cannot fail

@@ -2,6 +2,7 @@ package records
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -349,4 +351,46 @@ func TestDebugLogCatchesUpAfterDroppingEntries(t *testing.T) {
 	if !strings.HasSuffix(l.text(), `IN: "cad" ann@ws-0a`+"\n") {
 		t.Errorf("the seat is still out:\n%s", l.text())
 	}
+}
+
+// A power failure can keep the saved position, but lose the part of the log that was not synced.
+func TestDebugLogIsCompleteAfterAPowerFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const entries, perSecond = 25, 10
+		began := time.Now()
+		replay := func(l *testDebugLog) {
+			for i := range entries {
+				l.entry(uint64(i+1), began.Add(time.Duration(i)*time.Second), cadEvent(lease.Granted, fmt.Sprint("u", i), 1))
+				time.Sleep(time.Second / perSecond)
+			}
+		}
+		l := openTestDebugLog(t, t.TempDir(), time.UTC)
+		var durable []byte
+		syncs := 0
+		l.sync = func() (err error) {
+			syncs++
+			durable, err = os.ReadFile(l.path)
+			return err
+		}
+		replay(l)
+		synctest.Wait()
+		if syncs > entries/perSecond+1 {
+			t.Errorf("%d entries caused %d syncs", entries, syncs)
+		}
+
+		dir := t.TempDir()
+		place, err := os.ReadFile(l.placePath)
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, debugPlaceFile), place, 0o600), os.WriteFile(filepath.Join(dir, "debug.log"), durable, 0o600))
+		if err := errors.Join(err, l.close()); err != nil {
+			t.Fatal(err)
+		}
+		restarted := openTestDebugLog(t, dir, time.UTC)
+		replay(restarted)
+		if err := restarted.close(); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := withoutStamps(restarted.text()), withoutStamps(l.text()); got != want {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	})
 }
