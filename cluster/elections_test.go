@@ -146,3 +146,26 @@ func TestReturningFollowerCountsOnlyWhenItReceivesEntries(t *testing.T) {
 		})
 	}
 }
+
+// A former leader keeps its connections in Raft's pool, and does not notice that a peer has closed them.
+func TestFailoverIsQuickAlthoughAFormerLeadersConnectionsAreDead(t *testing.T) {
+	onSlowableDisks(t, 3, withDefaults, func(t *testing.T, b *testCluster, ports []*fakePort) {
+		for _, n := range []*Node{b.nodes[1], b.nodes[2], b.nodes[0]} {
+			if leader := leaderOf(t, b.nodes...); leader != n {
+				must(t, leader.TransferLeadership(t.Context(), n.ID()))
+			}
+			eventually(t, "the node leads", n.Leading)
+			b.slowDown(100*time.Millisecond, b.nodes...) // heartbeats overlap with entries, and so need more connections
+			time.Sleep(5 * time.Second)
+			b.slowDown(0, b.nodes...)
+			time.Sleep(time.Second)
+		}
+		ports[2].setLink(0, true) // closes its connections, as a restart does
+		ports[2].setLink(0, false)
+		time.Sleep(5 * time.Second)
+
+		if took := failover(t, b, func(leader *Node) { crash(t, leader) }); took > 500*time.Millisecond {
+			t.Errorf("the failover took %v", took)
+		}
+	})
+}

@@ -22,8 +22,8 @@ const (
 	// raftIOTimeout limits how long a Raft message may make no progress (see progressConn), so that a peer whose host
 	// went down is retried soon after it comes back.
 	raftIOTimeout = 2 * time.Second
-	// voteAttempts gives a voter whose syncs take a second enough time.
-	voteAttempts = 4
+	// voteTimeouts gives a voter whose syncs take a second enough time.
+	voteTimeouts = 4
 	// maxMessage limits the total size of the entries in one Raft message, so that a follower behind a slow link
 	// advances in small steps and loses little if a connection breaks. The limit fits two entries of maximum size,
 	// which is as much as a leader has in flight by default.
@@ -103,19 +103,29 @@ func (r *Raft) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *r
 
 // RequestVote repeats a request that times out, because a voter needs six syncs to store its vote. It then confirms that
 // vote without another write.
-func (r *Raft) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) (err error) {
-	for range voteAttempts {
-		began := time.Now()
-		err = r.NetworkTransport.RequestVote(id, r.withID(id, target), req, resp)
-		if err == nil || time.Since(began) < raftIOTimeout { // Raft's decoder does not keep the type of a timeout
-			break
-		}
-	}
-	return err
+func (r *Raft) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	return repeat(voteTimeouts, func() error { return r.NetworkTransport.RequestVote(id, r.withID(id, target), req, resp) })
 }
 
 func (r *Raft) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return r.NetworkTransport.RequestPreVote(id, r.withID(id, target), req, resp)
+	return repeat(1, func() error { return r.NetworkTransport.RequestPreVote(id, r.withID(id, target), req, resp) })
+}
+
+// repeat sends a request until it succeeds, has timed out the given number of times, or has failed on a new connection.
+// Raft never checks the connections in its pool, so each of them fails once after the peer has restarted.
+func repeat(timeouts int, request func() error) (err error) {
+	for failures := 0; timeouts > 0 && failures <= raftPool; {
+		began := time.Now()
+		if err = request(); err == nil {
+			break
+		}
+		if time.Since(began) < raftIOTimeout { // Raft's decoder does not keep the type of a timeout
+			failures++
+		} else {
+			timeouts--
+		}
+	}
+	return err
 }
 
 func (r *Raft) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest,
