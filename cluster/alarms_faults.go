@@ -35,6 +35,7 @@ const (
 	FaultDiskFilling  = "disk_filling"
 	FaultSlowDisk     = "slow_disk"
 	FaultSlowAPI      = "slow_api"
+	FaultNoForwarding = "no_forwarding"
 )
 
 var faultTexts = map[string]string{
@@ -48,6 +49,7 @@ var faultTexts = map[string]string{
 	FaultDiskFilling:  "its disk is filling up",
 	FaultSlowDisk:     "it writes its log too slowly",
 	FaultSlowAPI:      "its API responds slowly or not at all",
+	FaultNoForwarding: "it cannot reach the leader's API, so it cannot forward requests",
 	FaultNotify:       "it cannot deliver notifications",
 	FaultHistory:      "it cannot write its usage history, or found it damaged or incomplete",
 	FaultHistorySpace: "it has deleted usage history early for lack of space",

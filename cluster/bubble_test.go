@@ -82,6 +82,7 @@ type testCluster struct {
 	nets       []*raft.InmemTransport
 	fatal      chan string
 	beforeRaft atomic.Pointer[func(entry []byte)] // called with each entry before it is passed to Raft
+	noHistory  bool                               // the nodes keep no usage history, which takes most of their CPU time
 }
 
 func newTestCluster(t *testing.T, size, nonVoters int) *testCluster {
@@ -137,32 +138,41 @@ func (b *testCluster) add(t *testing.T, s raft.Server, trans raft.Transport, fir
 	if err := raft.BootstrapCluster(rc, disk, disk, snaps, trans, first); err != nil {
 		t.Fatal(err)
 	}
-	link := &historyLink{}
-	kept, err := records.Open(records.Config{DataDir: t.TempDir(), Logger: testLogger(name), History: link.config(Config{})})
-	if err != nil {
-		t.Fatal(err)
-	}
-	link.store = kept.History
-	machine := fsm.New(fsm.Options{Observe: kept.Observe, Restored: kept.Restored, Persisting: kept.Persist})
 	began := time.Now()
 	cfg := Config{Name: name, APIAddress: name + ":7800", Logger: testLogger(name),
 		Fatal: func(reason string) { b.fatal <- reason }}
 	set(&cfg)
-	n, err := New(cfg, Parts{
+	parts := Parts{
 		ID: string(s.ID), LogStore: disk, StableStore: disk, Snapshots: snaps, Transport: trans,
 		Clocks: Clocks{Mono: func() time.Duration { return time.Since(began) }, Wall: time.Now},
-		FSM:    machine, history: link, Close: kept.Close,
+		FSM:    fsm.New(fsm.Options{}),
 		HandOver: func(entry []byte) []byte {
 			if hold := b.beforeRaft.Load(); hold != nil {
 				(*hold)(entry)
 			}
 			return nil
 		},
-	})
+	}
+	if !b.noHistory {
+		addHistory(t, name, &parts)
+	}
+	n, err := New(cfg, parts)
 	if err != nil {
 		t.Fatal(err)
 	}
 	b.nodes, b.disks, b.snaps = append(b.nodes, n), append(b.disks, disk), append(b.snaps, snaps)
+}
+
+func addHistory(t *testing.T, name string, parts *Parts) {
+	link := &historyLink{}
+	kept, err := records.Open(records.Config{DataDir: t.TempDir(), Logger: testLogger(name), History: link.config(Config{})})
+	if err != nil {
+		t.Fatal(err)
+	}
+	link.store = kept.History
+	parts.FSM = fsm.New(fsm.Options{Observe: kept.Observe, Restored: kept.Restored, Persisting: kept.Persist})
+	parts.history = link
+	parts.Close = kept.Close
 }
 
 func (b *testCluster) stop(t *testing.T) {

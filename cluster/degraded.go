@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,12 +23,12 @@ const (
 	// connectEvery is how many probes pass between two that also open a new connection, because a firewall's rule may
 	// affect only new ones.
 	connectEvery = 10
-	// fasterDisk is how many times faster another node's disk must be to count as better. Disks that share a datastore
-	// differ by less.
-	fasterDisk = 4
 	// doubtFor is how long a bad check of its API counts against a successor. A cause that affects all nodes now and then,
 	// such as a busy host, would otherwise leave one of them looking healthy by chance.
 	doubtFor = 15 * time.Second
+	// noForwardingAfter is how long a follower's probes of the leader must fail without another explanation. The other
+	// followers may need connectEvery probes to notice the same fault.
+	noForwardingAfter = (connectEvery + 5) * checkInterval
 )
 
 // A strain sums up the recent checks of one subject. It reaches highStrain after three bad checks in a row, or if more
@@ -48,6 +47,23 @@ func (s strain) after(bad bool) strain {
 	}
 	return max(s-1, 0)
 }
+
+// checks has the results of the recent checks of one subject.
+type checks struct {
+	strain  strain
+	lastBad time.Time
+}
+
+func (c *checks) record(bad bool) {
+	c.strain = c.strain.after(bad)
+	if bad {
+		c.lastBad = time.Now()
+	}
+}
+
+// doubtful is true after a single bad check. A cause that affects all nodes therefore shows on the others before the
+// leader's strain is high.
+func (c checks) doubtful() bool { return c.strain > 0 || time.Since(c.lastBad) < doubtFor }
 
 // API is what a node needs to find out whether an API is degraded.
 type API interface {
@@ -70,15 +86,17 @@ type degradation struct {
 
 // An assessment is the result of a node's checks of itself.
 type assessment struct {
-	api, disk strain
-	// badAPI is the time of the last bad check of the API.
-	badAPI time.Time
+	// closed has only those bad checks of the API that are worse than a pause.
+	api, closed checks
+	disk        strain
+	// accused is true if most members' probes of this node have failed, even if an overload excuses that.
+	accused bool
 	// write is the duration of the last write to the log. slowestWrite follows it upward at once, and downward slowly.
 	write, slowestWrite time.Duration
 }
 
-// WatchDegradation raises FaultSlowAPI and FaultSlowDisk when they apply to this node, until ctx is done. A leader with
-// either fault hands over to a better node (see succession.run).
+// WatchDegradation raises FaultSlowAPI, FaultSlowDisk and FaultNoForwarding when they apply to this node, until ctx is
+// done. A leader with one of the first two may hand over (see chooseSuccessor).
 func (n *Node) WatchDegradation(ctx context.Context, api API) {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { n.degradation.probeMembers(ctx, api) })
@@ -122,17 +140,26 @@ func (d *degradation) accuses(id string) bool {
 // checkSelf assesses this node's API and disk.
 func (d *degradation) checkSelf(ctx context.Context, api API) {
 	var a assessment
+	forwarded := time.Now()
 	for due := time.Now().Add(checkInterval); sleep.For(ctx, time.Until(due)) == nil; {
+		overloaded := api.Overloaded()
 		late := time.Since(due)
 		// A fixed schedule meets periodic pauses in all their phases. The checks that a long pause has missed are skipped.
 		due = due.Add(checkInterval + late.Truncate(checkInterval))
 
-		trouble := d.apiTrouble(api, late)
-		a.api = a.api.after(trouble != nil)
-		if trouble != nil {
-			a.badAPI = time.Now()
+		a.accused = d.accusedByMost()
+		closed, trouble := d.apiTrouble(api, overloaded, a.accused, late)
+		a.closed.record(closed)
+		a.api.record(trouble != nil)
+		d.setFault(FaultSlowAPI, a.api.strain, trouble)
+
+		blocked := d.forwardingTrouble()
+		if blocked == nil || closed || overloaded {
+			forwarded = time.Now()
+			d.node.SetFault(FaultNoForwarding, nil)
+		} else if time.Since(forwarded) > noForwardingAfter {
+			d.node.SetFault(FaultNoForwarding, blocked)
 		}
-		d.setFault(FaultSlowAPI, a.api, trouble)
 
 		a.write = d.node.raftLog.WriteTime()
 		a.slowestWrite = max(a.write, a.slowestWrite*7/8)
@@ -147,28 +174,49 @@ func (d *degradation) checkSelf(ctx context.Context, api API) {
 	}
 }
 
-// apiTrouble returns why clients could not use this node's API during the last interval, or nil. The argument late says
-// how long this check had to wait for the CPU. An overload does not count, because it would follow the leadership.
-func (d *degradation) apiTrouble(api API, late time.Duration) error {
-	overloaded := api.Overloaded()
+// apiTrouble returns why clients could not use this node's API during the last interval, or nil. The result closed is false
+// for a mere pause. The argument late says how long this check had to wait for the CPU. An overload does not count,
+// because it would follow the leadership.
+func (d *degradation) apiTrouble(api API, overloaded, accused bool, late time.Duration) (closed bool, err error) {
 	switch err := api.CheckDescriptors(); {
 	case err != nil:
-		return err
+		return true, err
 	case overloaded:
-		return nil
+		return false, nil
+	case accused:
+		return true, errors.New("most other nodes get no response from " + d.node.cfg.APIAddress)
 	case late > slowAfter:
-		return fmt.Errorf("the process did not run for %v", late.Round(time.Millisecond))
-	case d.accusedByAll():
-		return errors.New("no other node gets a response from " + d.node.cfg.APIAddress)
+		return false, fmt.Errorf("the process did not run for %v", late.Round(time.Millisecond))
 	}
-	return nil
+	return false, nil
 }
 
-// accusedByAll reports whether this node's API has failed the probes of all members that respond to queries. A build that
+// accusedByMost reports whether this node's API has failed the probes of most members that respond to queries. A build that
 // sends no probes never accuses a node.
-func (d *degradation) accusedByAll() bool {
-	others := slices.DeleteFunc(slices.Clone(d.node.divergence.reports()), func(r report) bool { return r.err != nil || r.ID == d.node.id })
-	return len(others) > 0 && !slices.ContainsFunc(others, func(r report) bool { return !r.AskerUnresponsive })
+func (d *degradation) accusedByMost() bool {
+	others, accusers := 0, 0
+	for _, r := range d.node.divergence.reports() {
+		if r.err != nil || r.ID == d.node.id {
+			continue
+		}
+		others++
+		if r.AskerUnresponsive {
+			accusers++
+		}
+	}
+	return accusers >= majority(others)
+}
+
+// forwardingTrouble returns an error if this node cannot reach the leader's API, but most others can.
+func (d *degradation) forwardingTrouble() error {
+	leader, known := d.node.Leader()
+	if !known || !d.accuses(leader.Node) {
+		return nil
+	}
+	if c := d.node.faults.condition(leader.Node); c == nil || c.Accused {
+		return nil
+	}
+	return errors.New("no response from " + leader.APIAddress)
 }
 
 // setFault raises a fault when its strain is high, and clears it only when the strain is gone.
@@ -185,34 +233,23 @@ func (d *degradation) condition() *transport.Condition {
 		return nil
 	}
 	slowest := max(a.slowestWrite, d.node.raftLog.WriteTime()) // the disk may have slowed down since the last check
-	return &transport.Condition{APIDoubtful: a.api > 0 || time.Since(a.badAPI) < doubtFor, WriteMS: slowest.Milliseconds()}
+	return &transport.Condition{
+		APIDoubtful: a.api.doubtful(),
+		OnlyPaused:  a.api.doubtful() && !a.closed.doubtful(),
+		Accused:     a.accused,
+		WriteMS:     slowest.Milliseconds(),
+	}
 }
 
-// isWorseThan reports whether this node is degraded, and a member in the given condition would be a better leader. A
-// single bad check makes the member's API doubtful, so a cause that affects all nodes shows there before this node's
-// strain is high.
-func (d *degradation) isWorseThan(other *transport.Condition) bool {
+// standing returns the faults of this node that have lasted long enough to justify a handover.
+func (d *degradation) standing() (own standing) {
 	a := d.last.Load()
-	if a == nil || other == nil {
-		return false
+	if a == nil {
+		return own
 	}
-	slowAPI := a.api >= highStrain
-	if slowAPI && !other.APIDoubtful {
-		return true
-	}
-	slowDisk := a.disk >= highStrain && a.write > slowAfter
-	return slowDisk && fasterDisk*other.WriteMS < a.write.Milliseconds() && (slowAPI || !other.APIDoubtful)
-}
-
-// wouldHandBack reports whether a member in the given condition might find this node better, and return the leadership.
-func wouldHandBack(other, own *transport.Condition) bool {
-	if !isDegraded(other) || own == nil {
-		return false
-	}
-	return other.APIDoubtful && !own.APIDoubtful || other.WriteMS > max(slowAfter.Milliseconds(), fasterDisk*own.WriteMS)
-}
-
-// isDegraded reports whether a node in the given condition should lead only if no other can.
-func isDegraded(c *transport.Condition) bool {
-	return c != nil && (c.APIDoubtful || c.WriteMS > slowAfter.Milliseconds())
+	own.closed = a.closed.strain >= highStrain
+	own.slowAPI = a.api.strain >= highStrain
+	own.slowDisk = a.disk >= highStrain && a.write > slowAfter
+	own.write = a.write
+	return own
 }

@@ -19,13 +19,22 @@ import (
 type fakeAPI struct {
 	all *sync.Map // the *fakeAPI of each API address
 
-	hung, refusesNewConnections, overloaded, noDescriptors atomic.Bool
+	hung, refusesNewConnections, overloaded, noDescriptors, reachesNobody atomic.Bool
+
+	hiddenFrom sync.Map                 // has each *fakeAPI that cannot reach this one
+	port       atomic.Pointer[fakePort] // if set, the API pauses with that endpoint
 }
 
 func (a *fakeAPI) ProbePeer(ctx context.Context, address string, connect bool) error {
 	stored, _ := a.all.Load(address)
-	switch peer, watched := stored.(*fakeAPI); {
-	case !watched:
+	peer, watched := stored.(*fakeAPI)
+	if !watched {
+		return nil
+	}
+	_, hidden := peer.hiddenFrom.Load(a)
+	switch {
+	case hidden || a.reachesNobody.Load():
+		return errors.New("no route to host")
 	case peer.hung.Load():
 		<-ctx.Done()
 		return ctx.Err()
@@ -35,7 +44,10 @@ func (a *fakeAPI) ProbePeer(ctx context.Context, address string, connect bool) e
 	return nil
 }
 
-func (a *fakeAPI) Overloaded() bool { return a.overloaded.Load() }
+func (a *fakeAPI) Overloaded() bool {
+	a.port.Load().awaitRunning() // makes the node's check of itself late
+	return a.overloaded.Load()
+}
 
 func (a *fakeAPI) CheckDescriptors() error {
 	if a.noDescriptors.Load() {
@@ -113,6 +125,7 @@ func TestLeaderWithADegradedAPIHandsOverAndIsNamed(t *testing.T) {
 				}
 				wantNoElection(t, next, forAWhile)
 				wantAlarms(t, nodes, FaultSlowAPI, degraded)
+				wantAlarms(t, nodes, FaultNoForwarding)
 
 				fault(apis[degraded]).Store(false)
 				wantNoElection(t, next, forAWhile)
@@ -120,6 +133,23 @@ func TestLeaderWithADegradedAPIHandsOverAndIsNamed(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFollowerThatAloneCannotReachTheLeadersAPIIsNamedAndCausesNoHandover(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		nodes := startThree(t)
+		apis := watchDegradation(t, nodes...)
+		leader := leaderOf(t, nodes...)
+		blocked := others(nodes, leader)[0]
+		apis[blocked].reachesNobody.Store(true)
+		wantNoElection(t, leader, forAWhile)
+		wantAlarms(t, nodes, FaultSlowAPI)
+		wantAlarms(t, nodes, FaultNoForwarding, blocked)
+
+		apis[blocked].reachesNobody.Store(false)
+		wantNoElection(t, leader, forAWhile)
+		wantAlarms(t, nodes, FaultNoForwarding)
+	})
 }
 
 func TestLeaderStaysIfNoNodeCanReachAnothersAPI(t *testing.T) {
@@ -176,6 +206,7 @@ func TestOverloadedLeaderStaysAndRaisesNoAlarm(t *testing.T) {
 			apis[leader].overloaded.Store(true)
 			apis[leader].hung.Store(true)
 			forAWhile()
+			wantAlarms(t, nodes, FaultNoForwarding)
 			apis[leader].hung.Store(false)
 			apis[leader].overloaded.Store(false)
 			for range 30 {
@@ -246,7 +277,8 @@ func TestNodesOfAnEarlierReleaseNeitherRaiseNorCauseAnAlarm(t *testing.T) {
 func onSlowableDisks(t *testing.T, size int, set func(*Config), test func(t *testing.T, b *testCluster, ports []*fakePort)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, ports := newFakeNetworkCluster(t, size, set)
+		b := &testCluster{fatal: make(chan string, 10), noHistory: true}
+		ports := b.startOnFakeNetwork(t, size, set)
 		leaderOf(t, b.nodes...)
 		watchDegradation(t, b.nodes...)
 		test(t, b, ports)

@@ -112,32 +112,36 @@ func (sc *succession) run(ctx context.Context) {
 // that it is a tie-breaker.
 func (sc *succession) betterLeader(ctx context.Context) (to successor, degraded, found bool) {
 	n := sc.node
-	own := n.degradation.condition()
-	if !n.cfg.TieBreaker && !isDegraded(own) {
+	own := n.degradation.standing()
+	own.tieBreaker = n.cfg.TieBreaker
+	own.disk = n.space.own()
+	if !own.tieBreaker && !own.degraded() {
 		return to, false, false
 	}
-	for _, s := range sc.successors() {
-		switch {
-		case !s.ready:
-		case n.degradation.isWorseThan(s.condition):
-			if sc.isStillBetter(ctx, s) {
-				return s, true, true
-			}
-		case s.disk > n.space.own() || wouldHandBack(s.condition, own): // that voter would transfer leadership back
-		case n.cfg.TieBreaker && !s.tieBreaker:
-			return s, false, true
-		}
+
+	voters := slices.DeleteFunc(n.Peers(), func(p Peer) bool { return !p.Voter })
+	others := otherVoters{voters: sc.successors(), quorum: majority(len(voters)), timeout: n.cfg.HeartbeatTimeout}
+	if _, found = chooseSuccessor(own, others); found {
+		sc.refreshConditions(ctx, others.voters)
+		to, found = chooseSuccessor(own, others)
 	}
-	return to, false, false
+	return to, own.degraded(), found
 }
 
-// isStillBetter asks a voter for its condition again, because a cause that affects all nodes may have reached it since its
-// last response. That response counts if the query fails, as it can on a leader without file descriptors.
-func (sc *succession) isStillBetter(ctx context.Context, s successor) bool {
+// refreshConditions asks the voters again, because a cause that affects several nodes may have reached them since their
+// last responses. Such a response still counts if the query fails, as it can on a leader without file descriptors.
+func (sc *succession) refreshConditions(ctx context.Context, voters []successor) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	r := sc.node.query(ctx, s.Server, 0)
-	return r.err != nil || sc.node.degradation.isWorseThan(r.Condition)
+	var servers []raft.Server
+	for _, s := range voters {
+		servers = append(servers, s.Server)
+	}
+	for i, r := range sc.node.askServers(ctx, servers, 0) {
+		if r.err == nil {
+			voters[i].condition = r.Condition
+		}
+	}
 }
 
 // handOver transfers leadership, and reports whether this node has lost it.

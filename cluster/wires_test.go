@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -34,12 +35,29 @@ type fakePort struct {
 	accepted chan net.Conn
 	packets  chan *memberlist.Packet
 	closed   chan struct{}
+	pauses   atomic.Pointer[pauses]
 
 	mu        sync.Mutex
 	rate      int // bytes per second in each direction; 0 means unlimited
 	busyUntil [2]time.Time
 	down      bool
 	conns     []net.Conn
+}
+
+// pauses stop a process for a while at regular intervals.
+type pauses struct {
+	length, every time.Duration
+	first         time.Time
+}
+
+// awaitRunning waits while the endpoint's process is paused. The endpoint may be nil.
+func (p *fakePort) awaitRunning() {
+	if p == nil {
+		return
+	}
+	if s := p.pauses.Load(); s != nil && s.length > 0 && time.Since(s.first) >= 0 {
+		time.Sleep(s.length - time.Since(s.first)%s.every)
+	}
 }
 
 var errDown = &net.OpError{Op: "dial", Err: errors.New("nobody is there")}
@@ -83,6 +101,7 @@ func (p *fakePort) closeConns() {
 
 // transmit waits for as long as the link needs to carry the given number of bytes in one direction.
 func (p *fakePort) transmit(bytes, way int) {
+	p.awaitRunning()
 	p.mu.Lock()
 	if p.rate == 0 {
 		p.mu.Unlock()
@@ -167,7 +186,13 @@ func (p *fakePort) Addr() net.Addr { return &net.UnixAddr{Name: p.addr} }
 // newFakeNetworkCluster is like newTestCluster, but it uses the production Raft transport over a fakeNetwork.
 func newFakeNetworkCluster(t *testing.T, size int, set func(*Config)) (*testCluster, []*fakePort) {
 	t.Helper()
-	b, w := &testCluster{fatal: make(chan string, 10)}, &fakeNetwork{}
+	b := &testCluster{fatal: make(chan string, 10)}
+	return b, b.startOnFakeNetwork(t, size, set)
+}
+
+func (b *testCluster) startOnFakeNetwork(t *testing.T, size int, set func(*Config)) []*fakePort {
+	t.Helper()
+	w := &fakeNetwork{}
 	var first raft.Configuration
 	var ports []*fakePort
 	for i := range size {
@@ -183,7 +208,15 @@ func newFakeNetworkCluster(t *testing.T, size int, set func(*Config)) (*testClus
 		b.add(t, s, trans, first, set)
 		trans.SetResponder(b.nodes[len(b.nodes)-1].respond)
 	}
-	return b, ports
+
+	addresses := map[string]string{} // which the nodes would learn by gossip
+	for _, n := range b.nodes {
+		addresses[n.ID()] = n.cfg.APIAddress
+	}
+	for _, n := range b.nodes {
+		n.discovery.apiAddresses.Store(&addresses)
+	}
+	return ports
 }
 
 // gossipPort adapts a fakePort to memberlist.Transport.

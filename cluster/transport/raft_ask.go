@@ -99,6 +99,10 @@ type Answer struct {
 type Condition struct {
 	// APIDoubtful is true if the server's API has recently failed a check.
 	APIDoubtful bool `json:"api,omitempty"`
+	// OnlyPaused is true if pauses of the process are the only reason for that doubt. Older builds do not send it.
+	OnlyPaused bool `json:"paused,omitempty"`
+	// Accused is true if most members' last probes of the server's API have failed. Older builds do not send it.
+	Accused bool `json:"accused,omitempty"`
 	// WriteMS is the duration of the slowest recent write to the server's log, in milliseconds.
 	WriteMS int64 `json:"write,omitempty"`
 }

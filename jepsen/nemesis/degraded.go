@@ -30,6 +30,7 @@ func degradedFamilies() []Family {
 		{Name: "very-slow-disk", For: degradedFor, Alone: true, begin: func(_ context.Context, a *attempt) (*active, error) {
 			return a.badDisk(disk.Faults{SyncDelay: 2500 * time.Millisecond}, true)
 		}},
+		{Name: "slow-disks-quorum", For: degradedFor, Alone: true, begin: slowQuorum},
 		{Name: "api-closed", For: degradedFor, Alone: true, begin: apiClosed},
 	}
 }
@@ -65,6 +66,32 @@ func slowDisksKill(_ context.Context, a *attempt) (*active, error) {
 			leader.Name, delayed, len(rest), leaderless.Round(time.Millisecond)), leader.Start()
 	}}
 	return f.on(a.free, []*node.Node{leader}), nil
+}
+
+// slowQuorum slows down the disks of the leader and of so many followers that no quorum is fast. A handover would need
+// their votes, and leave the cluster without a leader.
+func slowQuorum(_ context.Context, a *attempt) (*active, error) {
+	leader := a.Probe.LeaderNode()
+	if leader == nil || len(a.free) < len(a.Cluster.Nodes) {
+		return nil, errNotNow
+	}
+	followers := slices.DeleteFunc(slices.Clone(a.free), func(x *node.Node) bool { return x == leader })
+	slow := append(followers[:len(a.free)/2], leader)
+	setAll := func(f disk.Faults) {
+		for _, x := range slow {
+			x.Disk.SetFaults(f)
+		}
+	}
+	before := leader.Disk.Counts()
+	f := &active{make: func(context.Context) error {
+		setAll(disk.Faults{SyncDelay: 600 * time.Millisecond})
+		return nil
+	}, end: func(context.Context) (bool, string, error) {
+		setAll(disk.Faults{})
+		delayed := leader.Disk.Counts().Minus(before).Delayed
+		return delayed > 0, fmt.Sprintf("%d disks were slow, and %s had %d delayed syncs", len(slow), leader.Name, delayed), nil
+	}}
+	return f.on(slow, nil), nil
 }
 
 // apiClosed drops all packets to the leader's API port, as a firewall does. Raft is not affected.

@@ -118,6 +118,8 @@ var Kinds = []Kind{
 		Advice: "put data_dir on a local SSD that is not busy with other work, and check that the node has enough CPU"},
 	{Name: cluster.FaultSlowAPI, Severity: Warning, Page: referencePage, Delay: lossDelay,
 		Advice: "if the process did not run, find out what takes its CPU; if it has no file descriptors, raise its limit of open files; otherwise allow connections to the API port in the firewall, also from the other nodes"},
+	{Name: cluster.FaultNoForwarding, Severity: Warning, Page: referencePage, Delay: lossDelay,
+		Advice: "allow connections from that node to the API ports of all other nodes"},
 	legacy(cluster.AlarmClock, Warning, clockPage, "correct the clocks of the nodes, for example with NTP"),
 	legacy(lease.AlarmCalendar, Warning, clockPage, "correct the clocks of the nodes; if the alarm remains, run seatkeeper operator confirm-date"),
 	legacy(cluster.AlarmJoin, Warning, troublePage+"#two-clusters-share-their-gossip",

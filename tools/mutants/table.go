@@ -286,7 +286,7 @@ var single = []mutant{
 	// Slow and degraded nodes.
 	{
 		name: "hand-over", what: "a degraded leader keeps its leadership",
-		edits: []edit{{"cluster/successor.go", "case n.degradation.isWorseThan(s.condition):", "case false:"}},
+		edits: []edit{{"cluster/successor.go", "own := n.degradation.standing()", "own := standing{}"}},
 		tests: []test{{pkg: "cluster", run: "^TestLeaderWithADegradedAPIHandsOverAndIsNamed$", want: "still leads"}},
 	},
 	{

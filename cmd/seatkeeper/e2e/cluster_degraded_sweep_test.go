@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/jepsen/disk"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // The tests in this file measure the limits that docs/start/guarantees.md states for slow nodes. They depend on real time.
@@ -146,6 +147,35 @@ func TestSweepAllDisksSlow(t *testing.T) {
 	}
 }
 
+// Every commit needs a slow disk, so a handover could only cause an election on slow disks.
+func TestSweepSlowLeaderStaysIfNoQuorumIsFast(t *testing.T) {
+	beginSweep(t)
+	for _, sync := range []time.Duration{450 * time.Millisecond, 700 * time.Millisecond} {
+		for name, second := range map[string]func(slowableDisks, *dev.Node){
+			"two of three slow":  func(d slowableDisks, n *dev.Node) { d.delay(sync, n) },
+			"one slow, one down": func(_ slowableDisks, n *dev.Node) { n.Kill() },
+		} {
+			t.Run(fmt.Sprint(name, " at ", sync), func(t *testing.T) {
+				t.Parallel()
+				s, disks := startOnSlowableDisks(t)
+				leader, follower, before := s.leader(t), s.follower(t), s.status(t).Term
+				s.observe(t, leader, func() {
+					second(disks, follower)
+					disks.delay(sync, leader)
+					if dev.IsClosed(follower.Exited) {
+						s.Nodes = withoutNode(s.Nodes, follower)
+					}
+				})
+				st := s.status(t)
+				named := slices.ContainsFunc(st.ActiveAlarms, func(a *pb.Alarm) bool { return a.Kind == cluster.FaultSlowDisk && s.Node(a.Subject) == leader })
+				if st.Term != before || !named {
+					t.Errorf("the term was %d and is %d; the alarms are %v", before, st.Term, st.ActiveAlarms)
+				}
+			})
+		}
+	}
+}
+
 // Above 250 ms, the test only reports the result.
 func TestSweepElectionsOnSlowDisks(t *testing.T) {
 	beginSweep(t)
@@ -231,11 +261,11 @@ func TestSweepStatusShowsTheLeaderRightAfterAFollowerFreezes(t *testing.T) {
 	}
 }
 
-// The latest release wrote a Raft timeout of 200 ms into every config.
+// The first release with log version 8 wrote a Raft timeout of 200 ms into every config.
 func TestSweepUpgradeAndRemovalOfAShortRaftTimeoutLoseNoSeat(t *testing.T) {
 	beginSweep(t)
-	s := startRelease(t, latestRelease, withConfig(func(c *config.Config) { c.Raft.Timeout = "200ms" }))
-	s.rollingUpgradeFrom(t, latestReleaseLogVersion)
+	s := startRelease(t, version8Release, withConfig(func(c *config.Config) { c.Raft.Timeout = "200ms" }))
+	s.rollingUpgradeFrom(t, 8)
 	s.mustSucceed(t, "kill", "--feature", "crowd") // the next workload does not know the leases of the first
 	s.waitInUse(t, "crowd", 0)
 	s.applyLicense(t, "held", unsharedEntry("cad", 1000))

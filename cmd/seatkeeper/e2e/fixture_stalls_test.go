@@ -143,6 +143,7 @@ type stallFlood struct {
 	manner             floodManner
 	token              string
 	encoding           string       // the header grpc-encoding, which a node quotes if it does not know it
+	trailer            string       // the header Trailer
 	extraBytes         int          // enlarges an unfinished request over HTTP/1.1
 	routes             []floodRoute // used in turn
 	connections, calls int          // calls is per connection
@@ -278,6 +279,9 @@ func (f stallFlood) headers(r floodRoute) []byte {
 	}
 	if f.token != "" {
 		fields = append(fields, [2]string{"authorization", "Bearer " + f.token})
+	}
+	if f.trailer != "" {
+		fields = append(fields, [2]string{"trailer", f.trailer})
 	}
 	if f.encoding != "" {
 		fields = append(fields, [2]string{"grpc-encoding", f.encoding})

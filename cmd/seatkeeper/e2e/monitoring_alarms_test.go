@@ -188,7 +188,7 @@ func alarmCases() map[string]alarmCase {
 		}},
 	}
 	for kind := range strings.FieldsSeq(`audit backup booking_unused bootstrap calendar certificate clock config data_dir disk disk_filling fence_lifted grace held_back
-		history history_space join ledger mirror mtu name notify over_use overwritten reclaimed rehearsal restored retired revoked settings
+		history history_space join ledger mirror mtu name no_forwarding notify over_use overwritten reclaimed rehearsal restored retired revoked settings
 		slow_api slow_disk soft_limit trusted_keys unreachable version`) {
 		cases[kind] = detectedFault(kind)
 	}

@@ -22,6 +22,7 @@ var alarmChecks = map[string]string{
 	cluster.FaultDiskFilling:  "disk/space",
 	cluster.FaultSlowDisk:     "disk/sync",
 	cluster.FaultSlowAPI:      "reach/api",
+	cluster.FaultNoForwarding: "reach/api",
 	cluster.FaultMTU:          "reach/mtu",
 	cluster.FaultNotify:       "notify",
 	cluster.FaultUnreachable:  "reach/raft",

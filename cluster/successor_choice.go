@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+)
+
+const (
+	// fasterDisk is how many times faster a quorum's disks must be to count as better. Disks that share a datastore differ
+	// by less.
+	fasterDisk = 4
+	// uselessAfter is how long a client waits for one attempt. A leader whose writes take longer serves nobody.
+	uselessAfter = 2 * time.Second
+)
+
+// standing is what a leader knows about itself.
+type standing struct {
+	// closed is true if clients cannot use the API at all. slowAPI is also true for repeated pauses.
+	closed, slowAPI, slowDisk bool
+	write                     time.Duration // the duration of the last write to the log
+	tieBreaker                bool
+	disk                      fullness
+}
+
+func (own standing) degraded() bool { return own.slowAPI || own.slowDisk }
+
+// otherVoters is what a leader knows about the other voters.
+type otherVoters struct {
+	voters  []successor // those that respond, best first
+	quorum  int
+	timeout time.Duration // Raft's. A quorum whose writes take longer keeps no leader.
+}
+
+// chooseSuccessor returns the voter under which the cluster would serve better than under the leader, if there is one.
+//
+// An election needs about twelve writes in a row on a quorum, and each commit needs one. One fast successor therefore
+// proves nothing: if it needs a slow node's vote, the cluster loses its leader for many seconds and gains nothing.
+func chooseSuccessor(own standing, others otherVoters) (successor, bool) {
+	var writes []time.Duration
+	for _, s := range others.voters {
+		writes = append(writes, writeTime(s.condition))
+	}
+	withoutLeader := slowestOfFastest(others.quorum, writes)
+	withLeader := slowestOfFastest(others.quorum, append(writes, own.write))
+
+	// A leader that serves nobody has nothing to lose, even by a slow election.
+	useless := own.closed || own.slowDisk && own.write > uselessAfter
+	usableWithin := min(others.timeout, uselessAfter/2)
+
+	isBetter := func(s successor) bool {
+		c := s.condition
+		write := writeTime(c)
+		switch {
+		case own.tieBreaker && !s.tieBreaker && !isDegraded(c) && withLeader <= slowAfter && s.disk <= own.disk:
+			return true
+		case c == nil || mayBeClosed(c):
+			return false
+		case useless && max(write, withLeader) < usableWithin:
+			return true
+		case own.slowDisk && fasterDisk*max(write, withoutLeader) < own.write:
+			return own.slowAPI || !c.APIDoubtful
+		}
+		return own.slowAPI && !isDegraded(c) && withoutLeader <= slowAfter
+	}
+	for _, s := range others.voters {
+		if s.ready && isBetter(s) {
+			return s, true
+		}
+	}
+	return successor{}, false
+}
+
+// slowestOfFastest returns the longest of the n shortest times. If there are fewer, the result exceeds every real time.
+func slowestOfFastest(n int, times []time.Duration) time.Duration {
+	if len(times) < n {
+		return math.MaxInt64 / fasterDisk
+	}
+	return slices.Sorted(slices.Values(times))[n-1]
+}
+
+// writeTime returns how long a member's writes take. A build that does not say counts as fast.
+func writeTime(c *transport.Condition) time.Duration {
+	if c == nil {
+		return 0
+	}
+	return time.Duration(c.WriteMS) * time.Millisecond
+}
+
+// isDegraded reports whether a node in the given condition should lead only if no other can.
+func isDegraded(c *transport.Condition) bool {
+	return c != nil && (c.APIDoubtful || writeTime(c) > slowAfter)
+}
+
+func mayBeClosed(c *transport.Condition) bool { return c.APIDoubtful && !c.OnlyPaused }
+
+// wouldHandBack reports whether a member in the given condition might find this node better, and return the leadership.
+func wouldHandBack(other, own *transport.Condition) bool {
+	if !isDegraded(other) || own == nil {
+		return false
+	}
+	worseAPI := other.APIDoubtful && !own.APIDoubtful || mayBeClosed(other) && !mayBeClosed(own)
+	return worseAPI || writeTime(other) > max(slowAfter, min(fasterDisk*writeTime(own), uselessAfter))
+}
