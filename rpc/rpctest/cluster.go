@@ -88,6 +88,7 @@ type node struct {
 	rpc.Node // nil, so calling a method that is not defined below panics
 	started  time.Time
 	logged   atomic.Int64
+	observe  func([]lease.Event) // may be nil; runs while mu is held
 
 	mu     sync.Mutex
 	ledger *lease.Ledger
@@ -97,7 +98,9 @@ type node struct {
 func (n *node) apply(cmd lease.Command) cluster.Applied {
 	n.index++
 	reply := n.ledger.Apply(n.index, cmd)
-	n.ledger.TakeEvents()
+	if events := n.ledger.TakeEvents(); n.observe != nil {
+		n.observe(events)
+	}
 	return cluster.Applied{Index: n.index, Term: 1, Now: n.ledger.Now(), Reply: &reply}
 }
 

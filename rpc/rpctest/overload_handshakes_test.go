@@ -1,0 +1,69 @@
+package rpctest
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts thousands of programs")
+	}
+}
+
+func TestGoodputStaysNearTheCapacityUnderAnyLoad(t *testing.T) {
+	skipIfShort(t)
+	for _, load := range []float64{0.5, 1, 2, 4} {
+		t.Run(fmt.Sprint("load ", load), func(t *testing.T) {
+			onFarm(t, 1, func(t *testing.T, f *farm) {
+				const warmUp, measured = 30 * time.Second, 30 * time.Second
+				programs := f.flow("default", load, warmUp, time.Hour)
+				from := time.Now()
+				offered := f.flow("default", load, measured, time.Hour)
+				served := f.count(append(programs, offered...), func(p *program) bool { return p.gotSeat() && p.ended.After(from) })
+
+				possible := min(float64(len(offered)), capacity*measured.Seconds())
+				t.Logf("the goodput is %.2f of what is possible", float64(served)/possible)
+				if float64(served) < 0.9*possible {
+					t.Errorf("%d programs got a seat, but %.0f could have", served, possible)
+				}
+			})
+		})
+	}
+}
+
+func TestNodeRecoversByItselfFromABurstOfStarts(t *testing.T) {
+	skipIfShort(t)
+	onFarm(t, 1, func(t *testing.T, f *farm) {
+		const load, burst = 0.7, 10 * capacity
+		for range burst {
+			f.start("default", 0, time.Second)
+		}
+		f.flow("default", load, 45*time.Second, time.Second) // the spare capacity drains the burst in 33 s
+		later := f.flow("default", load, 30*time.Second, time.Second)
+		time.Sleep(2 * time.Second)
+		f.wantNone(later, "have no seat after the burst has drained", func(p *program) bool { return !p.gotSeat() })
+	})
+}
+
+func TestEveryTaskOfAJobArrayGetsASeatFromThreeNodes(t *testing.T) {
+	skipIfShort(t)
+	onFarm(t, 3, func(t *testing.T, f *farm) {
+		tasks := f.flow("default", 20, 2*time.Second, time.Hour) // one node would need 40 s
+		time.Sleep(35 * time.Second)
+		f.wantNone(tasks, "have no seat", func(p *program) bool { return !p.gotSeat() })
+	})
+}
+
+func TestManyHoldersKeepTheirSeatsWhenTheyAllReconnect(t *testing.T) {
+	skipIfShort(t)
+	onFarm(t, 3, func(t *testing.T, f *farm) {
+		holders := f.flow("ci", 0.5, 60*time.Second, time.Hour) // the two other nodes need 15 s to reconnect them
+		time.Sleep(7 * time.Second)
+		f.killFirstNode()
+		time.Sleep(45 * time.Second)
+		f.wantNone(holders, "got no seat", (*program).failed)
+		f.wantNone(holders, "lost their seats", (*program).hasLost)
+	})
+}
