@@ -137,6 +137,13 @@ groups:
         annotations:
           summary: "Requests of class {{ $labels.class }} are being refused because of overload (limit: {{ $labels.limit }})"
           action: "Look for a client that sends too many requests, or raise the limits in the configuration. See docs/operate/troubleshooting.md#the-cluster-is-overloaded"
+      - alert: SeatkeeperHandshakesQueued
+        expr: avg_over_time(seatkeeper_rpc_tls_handshakes_queued[1m]) > 100
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients are connecting to {{ $labels.instance }} faster than it can accept them"
+          action: "Give the nodes more CPU, or start fewer programs at once. See docs/operate/troubleshooting.md#the-cluster-is-overloaded"
       - alert: SeatkeeperBackupFails
         expr: max by (job, namespace, cluster) (seatkeeper_alarms_raised{kind="backup"})
         for: 5m

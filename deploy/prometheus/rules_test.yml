@@ -207,6 +207,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, class: ask, limit: tenant}
             exp_annotations: {summary: "Requests of class ask are being refused because of overload (limit: tenant)", action: "Look for a client that sends too many requests, or raise the limits in the configuration. See docs/operate/troubleshooting.md#the-cluster-is-overloaded"}
+  - name: a lasting queue of handshakes fires an alert, and a short burst does not
+    interval: 15s
+    input_series:
+      - {series: 'seatkeeper_rpc_tls_handshakes_queued{instance="n1"}', values: '0x8 800x40'}
+      - {series: 'seatkeeper_rpc_tls_handshakes_queued{instance="n2"}', values: '0x16 2000 0x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: SeatkeeperHandshakesQueued
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "Clients are connecting to n1 faster than it can accept them", action: "Give the nodes more CPU, or start fewer programs at once. See docs/operate/troubleshooting.md#the-cluster-is-overloaded"}
   - name: a healthy cluster neither hides nor shares the alerts of others
     interval: 1m
     input_series:

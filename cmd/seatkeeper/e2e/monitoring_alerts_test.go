@@ -101,7 +101,8 @@ var alertTriggers = map[string]func(name string, s sample) string{
 		}
 		return ""
 	},
-	"SeatkeeperTimeLost": overrideMetric("seatkeeper_cluster_lost_seconds", "12x400"),
+	"SeatkeeperHandshakesQueued": overrideMetric("seatkeeper_rpc_tls_handshakes_queued", "500x400"),
+	"SeatkeeperTimeLost":         overrideMetric("seatkeeper_cluster_lost_seconds", "12x400"),
 	"SeatkeeperNodeBehind": func(name string, s sample) string {
 		if name == "seatkeeper_applied_index" && s.labels["instance"] == "node-1" {
 			return "1000000x400"
