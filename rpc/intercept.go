@@ -216,6 +216,9 @@ func (s *Server) serveLocally(ctx context.Context, req any, method string, who a
 			return nil, err
 		}
 	}
+	if err := s.deferWaiter(pass, tenant, req); err != nil {
+		return nil, err
+	}
 	if err := s.admit(ctx, pass); err != nil {
 		return nil, err
 	}

@@ -10,7 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -23,6 +25,33 @@ import (
 // queueTimeOf returns how long a checkout request may stay in the wait queue.
 func queueTimeOf(r *pb.CheckoutRequest) time.Duration {
 	return min(max(time.Duration(r.GetQueueMs())*time.Millisecond, waitOf(r)), lease.MaxWait)
+}
+
+// maxDeferral is the longest time for which a busy node sends a waiter away. A free seat can stay unused for that long.
+const maxDeferral = 15 * time.Second
+
+// deferWaiter refuses a repeated checkout that could only keep waiting, if the node is busy. It lets the checkout through
+// if the client has a seat to collect, or might otherwise return after its queue entry has expired.
+func (s *Server) deferWaiter(pass *admission.Pass, tenant string, req any) error {
+	r, ok := req.(*pb.CheckoutRequest)
+	if !ok || queueTimeOf(r) == 0 || r.GetSessionId() == "" || r.GetSeq() == 1 || !pass.Busy() {
+		return nil
+	}
+	session, sessionErr := decode.SessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
+	items, itemsErr := decode.Items(r, r.Count != nil)
+	if sessionErr != nil || itemsErr != nil {
+		return nil // the handler reports the error
+	}
+
+	var leeway lease.Leeway
+	var waits bool
+	s.cfg.Node.ReadStale(func(ld *lease.Ledger) { leeway, waits = ld.Leeway(tenant, session.ID, items) })
+	after := min(maxDeferral, leeway.TTL/lease.HeartbeatFraction)
+	latest := after * 3 / 2 // SDKs add up to half as jitter
+	if !waits || leeway.Silent+latest >= leeway.TTL || 2*latest >= queueTimeOf(r) {
+		return nil
+	}
+	return pass.Defer(after)
 }
 
 // checkoutOrWait proposes a checkout. If the checkout is queued, the call blocks until seats are granted or the wait
@@ -105,6 +134,9 @@ func (h *seatsService) await(ctx context.Context, x *waitingCheckout, applied cl
 		}
 		now := time.Now()
 		last := !now.Before(x.until)
+		if last && x.kept.After(x.until) && pass.Busy() {
+			return applied, queued // the client's next request finds out whether anything has changed
+		}
 		x.cmd.Wait = max(0, x.kept.Sub(now))
 		if last && !x.kept.After(x.until) {
 			x.cmd.Wait = 0 // remove the queue entry when the request returns

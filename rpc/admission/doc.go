@@ -8,4 +8,6 @@
 //
 // This package reads the local clock only to limit how long requests wait. The local clock never affects when a lease
 // expires.
+//
+// A checkout that can only keep waiting for seats gives way to all other requests of a busy tenant (see Pass.Busy).
 package admission

@@ -77,6 +77,8 @@ type bucket struct {
 	// throttled lists the concurrency slots that are temporarily kept empty (see throttle). Each element names the
 	// client that last used the slot.
 	throttled []Client
+	// lastCheckout is how long the last checkout has held its slot.
+	lastCheckout time.Duration
 }
 
 // clientUsage counts one client's checkouts and reads. requests includes both running and queued ones.

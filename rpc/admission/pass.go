@@ -120,6 +120,9 @@ func (p *Pass) Leave() {
 	p.ranBefore = true
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if p.Class == wire.Asking {
+		r.lastCheckout = time.Since(p.admittedAt)
+	}
 	a.countRunning(r, p, -1)
 	a.throttle(r, p)
 	a.letWaitersIn(r)
