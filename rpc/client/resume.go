@@ -18,8 +18,9 @@ import (
 // ErrStateInUse is returned when another process has locked the state file.
 var ErrStateInUse = statefile.ErrInUse
 
-// StatePath returns the path of the state file for an application name. The file is in seatkeeper/sessions in
-// the user's configuration directory ([os.UserConfigDir]). The name must be a valid file name.
+// StatePath returns the path of the state file for an application name. The file is in seatkeeper/sessions/host-HOST in
+// the user's configuration directory ([os.UserConfigDir]), so hosts that share a home directory never share the file. The name
+// must be a valid file name.
 func StatePath(application string) (string, error) {
 	reserved := application == "" || application == "." || application == ".."
 	if reserved || len(application) > lease.MaxNameLen || strings.ContainsAny(application, `/\:*?"<>|`+"\x00") {
@@ -29,11 +30,24 @@ func StatePath(application string) (string, error) {
 			Final:   true,
 		}
 	}
-	dir, err := os.UserConfigDir()
+	dir, err := hostStateDir()
 	if err != nil {
 		return "", fmt.Errorf("cannot determine the directory for the state file (%w): set StateFile", err)
 	}
-	return filepath.Join(dir, "seatkeeper", "sessions", application+".json"), nil
+	return filepath.Join(dir, application+".json"), nil
+}
+
+// hostStateDir returns the directory of this host's state files.
+func hostStateDir() (string, error) {
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		return "", err
+	}
+	host, err := os.Hostname()
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(dir, "seatkeeper", "sessions", statefile.HostDir(host)), nil
 }
 
 // LockState locks the state file at path, using a separate file with the suffix ".lock". The lock is held
@@ -98,7 +112,12 @@ func (s *Session) openState() (saved statefile.State, err error) {
 			return saved, err
 		}
 	}
-	s.state, saved, err = statefile.Open(path)
+
+	open := statefile.Open
+	if dir, _ := hostStateDir(); dir == filepath.Dir(path) {
+		open = statefile.OpenInHostDir
+	}
+	s.state, saved, err = open(path)
 	return saved, err
 }
 

@@ -35,7 +35,7 @@ type SessionConfig struct {
 	// period, or the SDK releases the lease.
 	//
 	// If StateFile is empty, the path is StatePath(Application). If both StateFile and Application are empty, the
-	// session is not saved.
+	// session is not saved. Hosts must not share a StateFile, because its lock may be local to each host.
 	StateFile, Application string
 	// Remember is an optional callback that saves the session in your storage instead of in StateFile. The SDK calls
 	// Remember before it uses new session credentials. The callback must not return until the data is durable, and must

@@ -191,8 +191,9 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  *                    denial, the library tries again once a minute. The seat stays lost only
  *                    if an operator revoked it, or if refuse_forked rejects the cluster.
  *     application    A name under which the session is saved, so that the program gets the
- *                    same seats back if it restarts after a crash.
+ *                    same seats back if it restarts on the same host after a crash.
  *     state_file     The file in which the session is saved. It overrides application.
+ *                    Hosts must not share this file.
  *
  * Identity:
  *     user           The user name. It defaults to the user that the access token is scoped to,

@@ -43,6 +43,8 @@ type State struct {
 type File struct {
 	path string
 	lock *os.File
+	// inHostDir is true if other hosts remove the file once it is stale.
+	inHostDir bool
 
 	mu        sync.Mutex
 	discarded bool // the path may now belong to another process
@@ -131,7 +133,7 @@ func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64, v
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.discarded {
+	if f.discarded || f.lostLock() {
 		return nil
 	}
 	data, err := json.Marshal(State{Version: stateVersion, SessionID: id.String(), Secret: secret, Incarnation: incarnation, VendorDefined: vendorDefined})
@@ -170,9 +172,9 @@ func (f *File) Discard() error {
 	return nil
 }
 
-// remove deletes the state file, unless it was discarded. The caller must hold mu.
+// remove deletes the state file, unless another process may own it. The caller must hold mu.
 func (f *File) remove() error {
-	if f.discarded {
+	if f.discarded || f.lostLock() {
 		return nil
 	}
 	return disk.Remove(f.path)
