@@ -267,6 +267,8 @@ type pendingCheckout struct {
 	onQueued func(position int)
 	// omitUser is true once a server of an earlier release has refused the default user.
 	omitUser bool
+	// expired is true once a lease was already lost when its grant arrived.
+	expired bool
 	// rejected is the error from a signed proof that failed verification, after which the checkout released its seats.
 	// again is true if another attempt may succeed. passed lists the clusters that the next attempt must skip.
 	rejected *Error
@@ -347,6 +349,14 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendi
 	if late {
 		// The response took longer than the lease's TTL, so send a heartbeat to get the current state.
 		_ = s.beat(ctx)
+	}
+	if slices.ContainsFunc(leases, func(l *Lease) bool { return !l.Valid() }) {
+		for _, l := range leases {
+			_ = l.CheckIn(ctx)
+		}
+		w.again = !w.expired // the program was probably suspended, so one more attempt is likely to succeed
+		w.expired = true
+		return nil, nil, &Error{Reason: Unreachable, Message: "the lease expired before the license server's response arrived: try again"}
 	}
 	return leases, refusedOf(resp.Refused), nil
 }
