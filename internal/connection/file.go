@@ -7,12 +7,12 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
 
+	"github.com/seatkeeper/seatkeeper/internal/account"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -37,11 +37,10 @@ func UserFile(env Lookup) string {
 	}
 	home := env.get("HOME")
 	if home == "" || runtime.GOOS == "windows" {
-		u, err := user.Current()
-		if err != nil || u.HomeDir == "" {
-			return ""
-		}
-		home = u.HomeDir
+		home = account.Current().Home
+	}
+	if home == "" {
+		return ""
 	}
 	dir := ".config"
 	switch runtime.GOOS {

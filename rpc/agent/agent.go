@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -11,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/account"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -36,6 +38,7 @@ type Agent struct {
 	metrics *metrics
 	since   time.Time
 	bounds  bounds
+	names   nameCache
 
 	// ctx is canceled when the agent stops.
 	ctx    context.Context
@@ -67,6 +70,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a := &Agent{cfg: cfg, set: cfg.Settings, log: cfg.Logger, store: st, since: time.Now(), bounds: bounds{headerTimeout, bodyTimeout, answerTimeout},
 		holders: map[string]*holder{}, processes: map[process]*holder{}, leaving: map[string]*holder{}}
+	a.names = nameCache{find: account.ByID, lookups: map[int]*nameLookup{}}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	if a.metrics, err = newMetrics(cfg.Registerer, a); err != nil {
 		st.close()
@@ -207,7 +211,7 @@ func (a *Agent) watchProcess(h *holder, p process) {
 }
 
 // claim returns the agent's record of the session that a checkout request refers to. If the session is new, claim
-// creates the record.
+// creates the record. That needs the caller's name, without which the error is errUnnamed.
 func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made bool, err error) {
 	var p process
 	if r.PID != 0 {
@@ -222,9 +226,11 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 		return nil, false, err
 	}
 	r.Booking, r.BookingOptional = bookingOf(c, r)
-	principal, err := a.principal(c, r)
-	if err != nil {
+	if err := r.checkLengths(); err != nil {
 		return nil, false, err
+	}
+	if r.User == numericName(c.uid) { // the name that earlier releases gave to a user of a directory
+		r.User = ""
 	}
 	id := strings.ToLower(r.SessionID)
 	if id != "" {
@@ -243,18 +249,22 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 		}
 		return nil, false, &refusal{reason: client.Unreachable, message: "this session's seats are still being released: try again shortly", retryMS: 200}
 	}
-	if have := a.holders[id]; have != nil {
-		if err := have.checkReuse(c, k, p, r, principal); err != nil {
-			return nil, false, err
-		}
-		return have, false, nil
+
+	have := a.holders[id]
+	if id == "" && k == byProcess {
+		have = a.processes[p]
 	}
-	if have := a.processes[p]; have != nil && k == byProcess && id == "" {
-		if err := have.checkReuse(c, k, p, r, principal); err != nil {
-			return nil, false, err
+	var mismatch error
+	if have != nil {
+		if mismatch = have.checkReuse(c, k, p, r); mismatch == nil {
+			return have, false, nil
 		}
-		return have, false, nil
 	}
+	principal, err := a.principal(c, r)
+	if err = cmp.Or(err, mismatch); err != nil {
+		return nil, false, err
+	}
+
 	if err := a.checkSessionLimits(c); err != nil {
 		return nil, false, err
 	}
@@ -293,10 +303,10 @@ func (a *Agent) checkSessionLimits(c caller) error {
 }
 
 // checkReuse returns an error unless the caller's checkout may be added to this existing session.
-func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, principal lease.Principal) error {
+func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest) error {
 	of := h.rec.Principal
-	otherUser := r.User != "" && principal.User != of.User
-	otherHost := r.Host != "" && principal.Host != of.Host
+	otherUser := r.User != "" && r.User != of.User
+	otherHost := r.Host != "" && r.Host != of.Host
 	switch {
 	case !h.ownedBy(c):
 		return notYours(h.id)
@@ -306,7 +316,7 @@ func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, pri
 		return refuse(lease.Invalid, "session %s belongs to process %d", h.id, h.rec.Process.PID)
 	case otherUser || otherHost:
 		return refuse(lease.Invalid, "session %s belongs to %s on %s, not to %s on %s: check in its seats first, or use another session_id",
-			h.id, of.User, of.Host, principal.User, principal.Host)
+			h.id, of.User, of.Host, cmp.Or(r.User, of.User), cmp.Or(r.Host, of.Host))
 	}
 	return nil
 }

@@ -2,11 +2,9 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
-	"os/user"
-	"strconv"
-	"strings"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -14,7 +12,8 @@ import (
 // caller identifies the peer of a connection.
 type caller struct {
 	uid int // noUID for callers on a TCP port
-	// user is the login name of uid.
+	// user is the login name of uid. It is looked up only for a checkout that opens a session, so that no other request
+	// depends on a directory service.
 	user string
 	// process is the calling process. The field is zero if the agent cannot see the process, for example because the
 	// process runs in another container.
@@ -43,13 +42,13 @@ func callerOf(ctx context.Context) caller {
 	return c
 }
 
-// identifyUser sets the caller's user name and privileges from its user ID.
+// identifyUser sets the caller's privileges from its user ID. A caller on a TCP port also gets its name.
 func (a *Agent) identifyUser(c caller) caller {
 	if c.uid == noUID {
 		c.user = a.cfg.User
 		c.privileged = true
+		c.trusted = true
 	} else {
-		c.user = userName(c.uid)
 		c.privileged = c.uid == 0 || c.uid == os.Getuid()
 	}
 	return c
@@ -64,23 +63,16 @@ func (c caller) userLimit(perUser int) int {
 	return perUser
 }
 
-// userName returns the login name of a user ID. If the user ID has no login name, the result has the form "uid-1234",
-// so that different users never get the same name.
-func userName(uid int) string {
-	u, err := user.LookupId(strconv.Itoa(uid))
-	if err != nil || u.Username == "" {
-		return "uid-" + strconv.Itoa(uid)
-	}
-	if _, after, ok := strings.Cut(u.Username, `\`); ok {
-		return after
-	}
-	return u.Username
-}
+// errUnnamed means that a checkout cannot continue until the caller's name has been looked up.
+var errUnnamed = errors.New("the caller has no name yet")
 
 // principal returns the user and host that the agent sends with a checkout. By default, these are the caller's user
 // name and the agent's host name. A trusted caller may name another user or host.
 func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error) {
 	p := lease.Principal{User: c.user, Host: a.cfg.Host, Display: r.Display, VendorDefined: r.VendorDefined, Project: r.Project}
+	if c.user == "" && c.uid != noUID {
+		return p, errUnnamed
+	}
 	if r.User != "" && r.User != p.User {
 		if !c.trusted {
 			return p, refuse(lease.Forbidden, "you are %s and cannot check out for another user: omit user, or ask an administrator to add %s to agent.trusted_users",
@@ -95,13 +87,18 @@ func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error)
 		}
 		p.Host = r.Host
 	}
-	for _, f := range []struct{ name, value string }{{"user", p.User}, {"host", p.Host}, {"display", p.Display},
-		{"vendor_defined", p.VendorDefined}, {"project", p.Project}, {"instance_id", r.InstanceID}, {"booking", r.Booking}} {
+	return p, nil
+}
+
+// checkLengths returns an error if a name in the request is too long for the cluster.
+func (r *checkoutRequest) checkLengths() error {
+	for _, f := range []struct{ name, value string }{{"user", r.User}, {"host", r.Host}, {"display", r.Display},
+		{"vendor_defined", r.VendorDefined}, {"project", r.Project}, {"instance_id", r.InstanceID}, {"booking", r.Booking}} {
 		if len(f.value) > lease.MaxNameLen {
-			return p, refuse(lease.Invalid, "%s has %d bytes: at most %d are allowed", f.name, len(f.value), lease.MaxNameLen)
+			return refuse(lease.Invalid, "%s has %d bytes: at most %d are allowed", f.name, len(f.value), lease.MaxNameLen)
 		}
 	}
-	return p, nil
+	return nil
 }
 
 // resolveProcess returns the process with the given PID. Unless the caller is privileged, that process must

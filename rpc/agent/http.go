@@ -7,7 +7,6 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -86,7 +85,6 @@ func (a *Agent) endpoint(path string, do call) http.Handler {
 			clearReadDeadline(w)
 		}
 		set := a.settings()
-		c.trusted = c.privileged || slices.Contains(set.TrustedUsers, c.user)
 		if !a.calls.enter(c.uid, set.InFlight, set.UserInFlight) {
 			a.metrics.refused.WithLabelValues("in_flight").Inc()
 			a.metrics.requests.WithLabelValues(name, "429").Inc()
@@ -207,6 +205,11 @@ func (a *Agent) take(r *http.Request, c caller, k kind, req *checkoutRequest) (h
 		return nil, nil, err
 	}
 	h, made, err := a.claim(c, k, req)
+	if errors.Is(err, errUnnamed) {
+		if c, err = a.named(r, c); err == nil {
+			h, made, err = a.claim(c, k, req)
+		}
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -5,13 +5,12 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/user"
-	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/seatkeeper/seatkeeper/internal/account"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
@@ -29,18 +28,11 @@ func fillPrincipal(p lease.Principal) lease.Principal {
 }
 
 var whoAmI = sync.OnceValue(func() lease.Principal {
-	name := cmp.Or(os.Getenv("USER"), os.Getenv("LOGNAME"), os.Getenv("USERNAME"))
-	if u, err := user.Current(); err == nil && u.Username != "" {
-		name = u.Username
-	}
-	if _, after, ok := strings.Cut(name, `\`); ok {
-		name = after // strip the DOMAIN\ prefix of a Windows user name
-	}
 	host, err := os.Hostname()
 	if err != nil {
 		host = ""
 	}
-	return lease.Principal{User: shortName(name), Host: shortName(host)}
+	return lease.Principal{User: shortName(account.Current().Name), Host: shortName(host)}
 })
 
 // shortName truncates a name to the maximum length that the cluster accepts.

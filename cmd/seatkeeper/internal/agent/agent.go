@@ -13,9 +13,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
-	"os/user"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -26,6 +24,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/account"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/rpc/agent"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -227,7 +226,11 @@ func listenSocket(log *slog.Logger, path string, c *config.Agent) (net.Listener,
 	}
 	if err := errors.Join(setGroup(path, c.SocketGroup), os.Chmod(path, mode)); err != nil {
 		l.Close()
-		return nil, cli.Exitf(cli.ExitConfig, "agent.socket %s: %s", path, cli.OneLine(err.Error()))
+		code := cli.ExitConfig
+		if errors.Is(err, context.DeadlineExceeded) {
+			code = cli.ExitError1 // so that systemd tries again
+		}
+		return nil, cli.Exitf(code, "agent.socket %s: %s", path, cli.OneLine(err.Error()))
 	}
 	return l, nil
 }
@@ -255,13 +258,14 @@ func setGroup(path, group string) error {
 	if group == "" {
 		return nil
 	}
-	g, err := user.LookupGroup(group)
-	if err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), account.Timeout)
+	defer cancel()
+	gid, err := account.GroupID(ctx, group)
+	if errors.Is(err, account.ErrUnknown) {
 		return fmt.Errorf("group %s: no such group", group)
 	}
-	gid, err := strconv.Atoi(g.Gid)
 	if err != nil {
-		return err
+		return fmt.Errorf("cannot look up group %s (%w): check this host's directory service", group, err)
 	}
 	return os.Chown(path, -1, gid)
 }

@@ -2,22 +2,12 @@ package config
 
 import (
 	"os"
-	"os/user"
-	"strings"
+
+	"github.com/seatkeeper/seatkeeper/internal/account"
 )
 
-// OSUser returns the name of the user who runs this process. Checkouts use that name by default. A Windows domain
-// prefix is removed, because user names on other systems contain no backslash.
-func OSUser() string {
-	u, err := user.Current()
-	if err != nil {
-		return ""
-	}
-	if i := strings.LastIndexByte(u.Username, '\\'); i >= 0 {
-		return u.Username[i+1:]
-	}
-	return u.Username
-}
+// OSUser returns the name of the user who runs this process. Checkouts use that name by default.
+func OSUser() string { return account.Current().Name }
 
 func OSHost() string {
 	h, err := os.Hostname()
