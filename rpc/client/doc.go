@@ -5,7 +5,7 @@
 //
 // [Checkout] connects to the cluster that SEATKEEPER_ADDR names and renews the seat in the background:
 //
-//	lic, err := client.Checkout(ctx, "cad", client.WithReacquire())
+//	lic, err := client.Checkout(ctx, "cad", client.WithApplication("cad"), client.WithReacquire())
 //	if err != nil {
 //		log.Fatal("no license: ", err)
 //	}
