@@ -103,7 +103,7 @@ func (f Failure) CannotConnect() bool { return f.ViaProxy || f.NoServer && !f.Ti
 // NoServerCause returns the operating system's words for a failure that has NoServer set.
 func (f Failure) NoServerCause() string { return noServerPattern.FindString(f.text) }
 
-const checkNetwork = ": check your network or VPN connection"
+const checkNetwork = ": check your network or VPN connection, or ask your administrator for a new connection string"
 
 // Describe returns a message for the user after a call has failed on all of the given addresses.
 func (f Failure) Describe(addresses []string) string {

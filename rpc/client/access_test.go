@@ -25,9 +25,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// securedFake is a fake cluster with one node, which has a CA and accepts one access token.
+// securedFake is a fake cluster that has a CA and accepts one access token. It begins with one node.
 type securedFake struct {
 	*fakeCluster
+	cert    tls.Certificate
 	token   atomic.Value
 	saved   connection.String
 	secrets []string // of all requests that have arrived
@@ -43,17 +44,22 @@ func newSecuredFake(t *testing.T, addr, token string) *securedFake {
 	ca, _ := x509.ParseCertificate(der)
 	fingerprint := connection.FingerprintOf(ca)
 	f := &securedFake{fakeCluster: newFake(t, addr), saved: connection.To([]string{addr}, [][]byte{fingerprint[:]}, "node")}
+	f.cert = tls.Certificate{Certificate: [][]byte{der, der}, PrivateKey: private}
 	f.useToken(token)
-	n := f.nodes[addr]
-	n.lis = bufconn.Listen(1 << 16)
-	server := grpc.NewServer(grpc.UnaryInterceptor(f.authenticate),
-		grpc.Creds(credentials.NewServerTLSFromCert(&tls.Certificate{Certificate: [][]byte{der, der}, PrivateKey: private})))
+	f.startNode(t, addr)
+	return f
+}
+
+// startNode serves the cluster at an address, without making that address a member.
+func (f *securedFake) startNode(t *testing.T, addr string) {
+	n := &fakeNode{f: f.fakeCluster, addr: addr, lis: bufconn.Listen(1 << 16)}
+	server := grpc.NewServer(grpc.UnaryInterceptor(f.authenticate), grpc.Creds(credentials.NewServerTLSFromCert(&f.cert)))
 	pb.RegisterSeatsServer(server, n)
 	pb.RegisterClusterServer(server, n)
 	go server.Serve(n.lis)
 	t.Cleanup(server.Stop)
 	n.srv = server
-	return f
+	f.set(func() { f.nodes[addr] = n })
 }
 
 func (f *securedFake) useToken(token string) {
@@ -68,7 +74,9 @@ func (f *securedFake) authenticate(ctx context.Context, req any, _ *grpc.UnarySe
 	if !slices.Contains(metadata.ValueFromIncomingContext(ctx, "authorization"), "Bearer "+f.token.Load().(string)) {
 		return nil, problem(codes.Unauthenticated, Unauthenticated, true, 0)
 	}
-	return next(metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", "Bearer secret-token")), req)
+	md, _ := metadata.FromIncomingContext(ctx)
+	md.Set("authorization", "Bearer secret-token")
+	return next(metadata.NewIncomingContext(ctx, md), req)
 }
 
 func (f *securedFake) connect(t *testing.T, file string) {

@@ -31,6 +31,7 @@ type Client struct {
 	links  *links
 	routes *route.Table
 	names  names
+	recall *recall
 	tls    *tlsCredentials // nil without TLS
 	// batcher is nil unless Config.BatchHeartbeats is set.
 	batcher *batcher
@@ -119,6 +120,7 @@ func newClient(cfg Config) (*Client, error) {
 		addresses = append(addresses, e.HostPort)
 	}
 	c.routes = route.New(addresses)
+	c.recall = newRecall(cfg, addresses)
 	if c.now == nil {
 		c.now = SystemClock
 	}
@@ -178,6 +180,9 @@ func (c *Client) Membership() pb.MembershipClient { return pb.NewMembershipClien
 
 // Tenants returns the gRPC client that reports on tenants and their usage. See [Client.Seats] for retries.
 func (c *Client) Tenants() pb.TenantsClient { return pb.NewTenantsClient(c) }
+
+// HasConnected reports whether any server has accepted a connection from the client so far.
+func (c *Client) HasConnected() bool { return c.links.accepted.Load() }
 
 // Tenant returns the tenant that the client sends with its requests. An empty string means the cluster's
 // default tenant.

@@ -78,4 +78,7 @@
 // A follower redirects the client to the leader. The client follows a redirect only if the target is a configured
 // address or is in the cluster's member list. If no configured node is reachable, the client requests the member list
 // from the members that it already knows.
+//
+// A client with a connection string also saves the member list in the user's cache directory. If no other address
+// responds, it tries the members that earlier programs have saved, and the addresses of a newly saved string.
 package client

@@ -65,6 +65,8 @@ type fakeNode struct {
 	acceptDelay time.Duration // how long the node takes to accept a connection
 	down        bool
 	dials       int
+	// retiredWith is the last member list of a node that was retired but still runs. Such a node knows no leader.
+	retiredWith []string
 }
 
 type fakeSession struct {
@@ -200,6 +202,9 @@ func serve[T any](n *fakeNode, ctx context.Context, method string, req any, do f
 	}
 	if f.leaderHint != "" {
 		hint = f.leaderHint
+	}
+	if n.retiredWith != nil {
+		leading, hint = false, ""
 	}
 	before, after := f.before, f.after
 	f.mu.Unlock()
@@ -373,6 +378,12 @@ func (n *fakeNode) StatusPeers(context.Context, *pb.StatusPeersRequest) (*pb.Sta
 	defer n.f.mu.Unlock()
 	n.f.calls = append(n.f.calls, "peers")
 	var resp pb.StatusPeersResponse
+	for _, a := range n.retiredWith {
+		resp.Peers = append(resp.Peers, &pb.Peer{ApiAddress: a, State: "follower"})
+	}
+	if n.retiredWith != nil {
+		return &resp, nil
+	}
 	for _, a := range n.f.peers {
 		resp.Peers = append(resp.Peers, &pb.Peer{ApiAddress: a})
 	}

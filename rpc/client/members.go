@@ -11,12 +11,15 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// membersEvery is how often the member list is refreshed. The interval is short enough, because replacing a node takes
-// an operator at least several minutes.
-const membersEvery = 5 * time.Minute
-
-// membersRetry is the delay before a failed refresh of the member list is retried.
-const membersRetry = 30 * time.Second
+const (
+	// membersEvery makes a session refresh the member list within five minutes, although its timer may fire late. The
+	// retirement of a node relies on that limit.
+	membersEvery = 5*time.Minute - 2*maxSleep
+	// membersRetry makes it refresh the list within 30 s after a failure, and while the cluster has fewer than
+	// usualMembers. Such a cluster may be about to grow.
+	membersRetry = 30*time.Second - maxSleep
+	usualMembers = 3
+)
 
 // follow returns the address to try after a redirect, or "" if the redirect must be ignored. Only redirects to known
 // members are followed. If the address is unknown, follow refreshes the member list first. One call refreshes each
@@ -75,15 +78,24 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 		if v.kind != done || c.routes.Foreign(v.cluster, cluster) {
 			continue
 		}
-		var members []string
+		var addresses []string
+		leaderless := true
 		for _, p := range answer.Peers {
-			if e, err := route.ParseAddress(p.ApiAddress); err == nil && len(members) < maxAddresses {
-				members = append(members, e.HostPort)
-			}
+			addresses = append(addresses, p.ApiAddress)
+			leaderless = leaderless && p.State == "follower"
 		}
+		members := hostPorts(addresses)
 		c.routes.Learn(v.cluster, members)
+		if leaderless {
+			continue // the node may have been retired, so look for a newer list
+		}
+
+		c.routes.ForgetRemembered()
+		c.recall.remember(members)
 		c.links.keepOnly(c.routes.Knows)
-		c.planMembers(cluster, membersEvery)
+		if len(answer.Peers) >= usualMembers {
+			c.planMembers(cluster, membersEvery)
+		}
 		return
 	}
 }

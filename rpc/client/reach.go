@@ -26,8 +26,12 @@ func (c *Client) reach(ctx context.Context, l *route.Lap, stagger, timeout time.
 		addr, _ := route.SplitEndpoint(endpoint)
 		return moreLaps && !slices.Contains(c.routes.Configured, addr)
 	}
-	for {
+	for recalled := false; ; {
 		if addr, ok = c.routes.Next(l, c.now()); !ok {
+			if !recalled && c.recallAddresses(ctx, l) {
+				recalled = true
+				continue
+			}
 			if i := slices.IndexFunc(l.Slow, c.links.dialEnded); i < 0 {
 				l.Slow = slices.DeleteFunc(l.Slow, optional)
 			}

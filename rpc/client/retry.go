@@ -42,7 +42,7 @@ type search struct {
 	tries, misconfigured int
 	tried                []string // addresses that were tried in any round
 	// mayRecover is true if any attempt failed for a reason other than a refused connection or a missing
-	// network. firstLap is when the first round finished.
+	// network. firstLap is when the last reported attempt of the first round failed.
 	mayRecover bool
 	firstLap   time.Time
 	// refusal is the most informative denial from the clusters that were skipped.
@@ -56,27 +56,14 @@ func (s *search) note(ctx context.Context, addr string, v verdict) {
 	if s.c.tls == nil && !s.plan.retryTLS && failure.ClosedAtOnce && s.c.speaksTLS(ctx, name) {
 		failure = connection.Classify(connection.RequiresTLS)
 	}
-	// "No leader" explains the failure better than "this node is down", so keep that error.
-	leaderless := s.last.err != nil && s.last.err.Reason == NotLeader && s.last.leader == "" && v.err.Reason == Unreachable
-	// The same is true of a wrong certificate or proxy.
-	wrongSetup := s.failure.WrongSetup() && failure.NoServer
-	informative := v.err.Message != "" && !errors.Is(v.err.Cause, context.Canceled)
-	if s.last.err == nil || informative && !leaderless && !wrongSetup {
-		s.last = v
-		s.failure = failure
-	}
-	if !slices.Contains(s.tried, name) {
-		s.tried = append(s.tried, name)
+	// An address from a file may be long gone, so the failure to reach it must neither prolong the call nor explain it.
+	if v.err.Reason != Unreachable || !s.c.routes.OnlyRecalled(addr) {
+		s.noteCause(name, v, failure)
 	}
 	s.hint = max(s.hint, v.err.RetryAfter)
-	s.tries++
 	if v.err.Reason != Unreachable {
 		s.plan.forward = false // the node may be unable to reach the leader
 	}
-	if v.kind == notHere && failure.WrongSetup() {
-		s.misconfigured++
-	}
-	s.mayRecover = s.mayRecover || v.err.Reason != Unreachable || !failure.NoServer
 	if v.kind == busy {
 		// The other nodes would only redirect back to this one, so finish the round and retry it after a
 		// delay.
@@ -94,10 +81,35 @@ func (s *search) note(ctx context.Context, addr string, v verdict) {
 	s.c.routes.Failed(addr, v.silent, s.c.now())
 }
 
+// noteCause records what a failed attempt means for the call's error, and for how long the call keeps trying.
+func (s *search) noteCause(name string, v verdict, failure connection.Failure) {
+	// "No leader" explains the failure better than "this node is down", so keep that error.
+	leaderless := s.last.err != nil && s.last.err.Reason == NotLeader && s.last.leader == "" && v.err.Reason == Unreachable
+	// The same is true of a wrong certificate or proxy.
+	wrongSetup := s.failure.WrongSetup() && failure.NoServer
+	informative := v.err.Message != "" && !errors.Is(v.err.Cause, context.Canceled)
+	if s.last.err == nil || informative && !leaderless && !wrongSetup {
+		s.last = v
+		s.failure = failure
+	}
+	if !slices.Contains(s.tried, name) {
+		s.tried = append(s.tried, name)
+	}
+
+	s.tries++
+	if v.kind == notHere && failure.WrongSetup() {
+		s.misconfigured++
+	}
+	s.mayRecover = s.mayRecover || v.err.Reason != Unreachable || !failure.NoServer
+	if s.laps == 0 {
+		s.firstLap = time.Now()
+	}
+}
+
 // nextLap waits and then starts another round over the nodes. It returns false if the call should give up.
 func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 	s.laps++
-	if s.laps == 1 {
+	if s.firstLap.IsZero() {
 		s.firstLap = time.Now()
 	}
 	p := s.plan

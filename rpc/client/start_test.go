@@ -120,7 +120,7 @@ func TestFirstCheckoutGivesUpEarlyOnlyIfNoNodeAcceptsAndTheProgramSetNoLimit(t *
 				if took := time.Since(start); (took-test.want).Abs() > time.Second || !errors.Is(err, context.DeadlineExceeded) || !reasonIs(err, Unreachable) {
 					t.Fatalf("after %v: %v", took, err)
 				}
-				for _, word := range []string{"a:1", "does not respond", "VPN"} {
+				for _, word := range []string{"a:1", "does not respond", "VPN", "new connection string"} {
 					if !strings.Contains(err.Error(), word) {
 						t.Errorf("%q does not say %q", err, word)
 					}

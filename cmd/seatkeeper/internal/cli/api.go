@@ -38,7 +38,7 @@ type Conn struct {
 func (a *App) Dial(wait time.Duration) (*Conn, error) {
 	c, err := DialCluster(a.Cfg.Client, a.RequestTimeout()+wait)
 	if err == nil && wait == 0 && !a.service { // services and commands that wait for seats report outages themselves
-		c.stopWatch = a.WatchReach(a.giveUp)
+		c.stopWatch = a.WatchReach(c.Client, a.giveUp)
 	}
 	return c, err
 }

@@ -23,9 +23,9 @@ const (
 )
 
 // WatchReach tells the user if no configured address accepts a connection, because the SDK retries silently. If every
-// address refuses the connection and --timeout is not set, it calls onRefused instead, unless that is nil. The returned
-// function stops the check.
-func (a *App) WatchReach(onRefused func()) (stop func()) {
+// address refuses the connection and --timeout is not set, it calls onRefused instead, unless that is nil. It does neither
+// if the client has found the cluster at another address. The returned function stops the check.
+func (a *App) WatchReach(c *client.Client, onRefused func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -35,7 +35,7 @@ func (a *App) WatchReach(onRefused func()) (stop func()) {
 		case <-time.After(reachDelay):
 		}
 		switch reached, refused := probe(ctx, a.Cfg.Client); {
-		case reached || ctx.Err() != nil:
+		case reached || c.HasConnected() || ctx.Err() != nil:
 		case refused && onRefused != nil && a.Timeout == 0:
 			onRefused()
 		default:

@@ -84,7 +84,7 @@ func (h *heldSeats) checkOut(ctx context.Context) (err error) {
 	}
 	ctx = seatrequest.ReportOutages(ctx, h.app, h.spec.Wait)
 	if h.spec.Wait == 0 {
-		defer h.app.WatchReach(func() {})() // the SDK gives up by itself if the connection is refused
+		defer h.app.WatchReach(h.client, func() {})() // the SDK gives up by itself if the connection is refused
 	}
 	if h.session, err = h.openSession(ctx); err != nil {
 		return cli.APIError(err)

@@ -43,6 +43,8 @@ type Table struct {
 	leader  map[string]string
 	// resolved lists the further endpoints of each configured name that has several IP addresses.
 	resolved map[string][]string
+	// saved lists the addresses of a newly saved connection string, and remembered the members that an earlier program saw.
+	saved, remembered []string
 	// cluster maps each address to its cluster ID.
 	cluster map[string]string
 	// silent lists the addresses whose last attempt timed out, with the time when each may be tried again.
@@ -76,8 +78,8 @@ type Lap struct {
 }
 
 // Next returns the next address to try. Next prefers the target of the last redirect, then the last known leader, then
-// the configured addresses, and then the discovered members. Addresses that recently timed out come last. ok is false
-// if no address is left in this round.
+// the configured addresses, the discovered members, and then the recalled addresses. Addresses that recently timed out
+// come last. ok is false if no address is left in this round.
 func (t *Table) Next(l *Lap, now lease.Instant) (addr string, ok bool) {
 	if l.Over {
 		return "", false
@@ -154,8 +156,11 @@ func (t *Table) Forwards(addr string, now lease.Instant) bool {
 	return f.sticks && now < f.until
 }
 
-// all returns the configured addresses, their further endpoints and the discovered members. The caller must hold mu.
-func (t *Table) all() []string {
+// all returns every address, in the order of preference. The caller must hold mu.
+func (t *Table) all() []string { return append(append(t.current(), t.saved...), t.remembered...) }
+
+// current returns the configured addresses, their further endpoints and the discovered members. The caller must hold mu.
+func (t *Table) current() []string {
 	all := slices.Clone(t.Configured)
 	for _, addr := range t.Configured {
 		all = append(all, t.resolved[addr]...)
@@ -242,7 +247,7 @@ func (t *Table) Failed(addr string, silent bool, now lease.Instant) {
 	}
 }
 
-// Knows reports whether addr is a configured address or a discovered member.
+// Knows reports whether addr is a configured address, a discovered member or a recalled address.
 func (t *Table) Knows(addr string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -256,6 +261,30 @@ func (t *Table) Learn(cluster string, members []string) {
 	delete(t.members, "") // drop the list from before the nodes were upgraded to report a cluster ID
 	t.members[cluster] = members
 	t.forgetUnknown()
+}
+
+// Recall replaces the addresses that the client has read from files.
+func (t *Table) Recall(saved, remembered []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.saved, t.remembered = saved, remembered
+	t.forgetUnknown()
+}
+
+// ForgetRemembered drops the members that an earlier program saw.
+func (t *Table) ForgetRemembered() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.remembered = nil
+	t.forgetUnknown()
+}
+
+// OnlyRecalled reports whether the client knows addr only from a file.
+func (t *Table) OnlyRecalled(addr string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	recalled := slices.Contains(t.saved, addr) || slices.Contains(t.remembered, addr)
+	return recalled && !slices.Contains(t.current(), addr)
 }
 
 // Resolved replaces the IP addresses of a configured name.
@@ -279,7 +308,8 @@ func (t *Table) forgetUnknown() {
 	maps.DeleteFunc(t.cluster, func(a, _ string) bool { return !slices.Contains(all, a) })
 }
 
-// Learnt returns the further endpoints of the configured names, and the members of a cluster that are not configured.
+// Learnt returns the further endpoints of the configured names, the members of a cluster and the recalled addresses, except
+// for those that are configured.
 func (t *Table) Learnt(cluster string) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -287,5 +317,6 @@ func (t *Table) Learnt(cluster string) []string {
 	for _, addr := range t.Configured {
 		learnt = append(learnt, t.resolved[addr]...)
 	}
-	return slices.DeleteFunc(append(learnt, t.members[cluster]...), func(a string) bool { return slices.Contains(t.Configured, a) })
+	learnt = slices.Concat(learnt, t.members[cluster], t.saved, t.remembered)
+	return slices.DeleteFunc(learnt, func(a string) bool { return slices.Contains(t.Configured, a) })
 }
