@@ -26,6 +26,7 @@ type epoch struct {
 
 	// Epoch is set once the leader's first log entry is committed.
 	fsm.Epoch
+	began      time.Time // when this node began to serve as the leader
 	proposer   *proposer
 	verifier   *verifier
 	progress   progress
@@ -178,6 +179,7 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 		n.upgrades.raiseVersionNow(ctx, e)
 		n.upgrades.makeClusterKey(ctx, e)
 	}
+	e.began = time.Now()
 	n.current.Store(e)
 	if ctx.Err() != nil { // revoke may have run before the store above
 		n.current.CompareAndSwap(e, nil)

@@ -277,6 +277,18 @@ func (ms *membership) promotesInPairs(want int) bool {
 // WantedVoters returns the target number of voters.
 func (n *Node) WantedVoters() int { return n.membership.wantedVoters(n.gossiped()) }
 
+// VotersForNewNode returns the voters setting for a node that joins. The setting of a voter that is down is unknown, and may
+// be the reason for the current number of voters. The node that replaces that voter must keep the number.
+func (n *Node) VotersForNewNode() int {
+	voters := n.membership.electorate()
+	for id := range voters {
+		if id != n.id && !n.aliveInGossip(id) {
+			return max(n.WantedVoters(), len(voters))
+		}
+	}
+	return n.WantedVoters()
+}
+
 // wantedVoters returns the target number of voters, which is the highest bootstrap_expect or voters setting
 // among the members. Using the highest value lets a cluster grow without restarting its existing nodes.
 func (ms *membership) wantedVoters(members []Member) int {

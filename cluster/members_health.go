@@ -143,11 +143,14 @@ func (ms *membership) refusedNodes() (list []WaitingServer) {
 func (ms *membership) whyNoVote(h ServerHealth, a Autopilot) string {
 	n := ms.node
 	want := ms.wantedVoters(n.gossiped())
+	isPartner := func(s ServerHealth) bool { return !s.Voter && s.Healthy && s.ID != h.ID }
 	switch {
 	case !n.inContact(h.ID):
 		return fmt.Sprintf("it is not responding at %s; start it, open that port, or remove it (seatkeeper operator raft remove-peer %s)", h.Address, h.ID)
 	case ms.promotesInPairs(want) && len(a.Servers) < 3:
 		return needsThirdNode
+	case ms.promotesInPairs(want) && h.Healthy && !slices.ContainsFunc(a.Servers, isPartner):
+		return "it gets its vote together with a third node, and no other node is ready; start or add another node"
 	case len(a.Voters) < want:
 		return fmt.Sprintf("it is catching up (at log entry %d of %d) and will then be promoted", h.LastIndex, n.raft.LastIndex())
 	}
@@ -178,7 +181,7 @@ func (ms *membership) whySpare(p Peer, a Autopilot, want int, hasVotersSetting b
 func (n *Node) WhyNewNodeWaits(name string) string {
 	ms := &n.membership
 	a, err := ms.autopilot()
-	switch want := n.WantedVoters(); {
+	switch want := n.VotersForNewNode(); {
 	case err != nil:
 		return ""
 	case len(a.Servers) >= want:

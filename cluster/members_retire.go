@@ -14,16 +14,37 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// contactPoll is how often the leader checks for new responses from the voters before it retires one of them.
-const contactPoll = 10 * time.Millisecond
+const (
+	// contactPoll is how often the leader checks for new responses from the members before it retires one of them.
+	contactPoll = 10 * time.Millisecond
+	// maxProgramWait limits how long a retirement waits for running programs. The SDKs refresh their member list that often.
+	maxProgramWait = 5 * time.Minute
+	// heartbeatSlack is the time for a heartbeat's redirect, and for the request for the member list that follows it.
+	heartbeatSlack = 3 * time.Second
+	// promotionWait limits how long a retirement waits for the promotion of a spare after a voter was removed.
+	promotionWait = 3 * memberInterval
+)
 
 // Retirement is a request to retire a node.
 type Retirement struct {
 	Node           string // a server ID or a name
 	DiscardHistory bool   // retire the node even if it has the last copy of some usage history
+	Wait           bool   // do not retire a running node while programs may know no other
 	By             string // the requester, for the audit log
+}
+
+// ErrHistoryNotCopied means that the leader's retirement must be repeated later.
+var ErrHistoryNotCopied = errors.New("no other node has fetched all of the leader's usage history")
+
+// ProgramsUnawareError means that a retirement must be repeated later, because running programs may know only that node.
+type ProgramsUnawareError struct{ Left time.Duration }
+
+func (e *ProgramsUnawareError) Error() string {
+	return "running programs learn of the remaining nodes with their next heartbeat"
 }
 
 // RetirePeer removes a node, even if it is running, and keeps it from joining again. It returns the node's server ID.
@@ -40,8 +61,26 @@ func (ms *membership) retirePeer(ctx context.Context, r Retirement) (id string, 
 	if id, err = ms.nodeToRetire(r.Node); err != nil {
 		return "", err
 	}
-	if err := ms.checkQuorumWithout(ctx, id); err != nil {
+	responding, err := ms.askMembers(ctx)
+	if err != nil {
 		return "", err
+	}
+
+	spare := ms.spareFor(id, responding)
+	if err := ms.checkQuorumWithout(id, spare.ID, responding); err != nil {
+		return "", err
+	}
+	recorded := n.fsm.Status().Retired.Has(id)
+	if !recorded && n.isMember(id) {
+		if err := ms.checkReadyToLeave(ctx, id, r, responding); err != nil {
+			return "", err
+		}
+	}
+
+	if spare.ID != "" && responding[id] {
+		if err := ms.changeMember(ctx, memberChange{"promoting spare to voter to replace " + id, true, spare}); err != nil {
+			return "", fmt.Errorf("promoting %s to voter: %w", spare.ID, err)
+		}
 	}
 	if id == n.id {
 		if err := n.TransferLeadership(ctx, ""); err != nil {
@@ -49,7 +88,8 @@ func (ms *membership) retirePeer(ctx context.Context, r Retirement) (id string, 
 		}
 		return "", &NotLeaderError{}
 	}
-	if !n.fsm.Status().Retired.Has(id) {
+
+	if !recorded {
 		if err := ms.recordRetirement(ctx, id, r); err != nil {
 			return "", err
 		}
@@ -62,7 +102,21 @@ func (ms *membership) retirePeer(ctx context.Context, r Retirement) (id string, 
 	if n.locator != nil {
 		n.locator.CloseRejected()
 	}
+
+	// The spare for a voter that is down is promoted by manageMembers. Let the caller see the result.
+	if spare.ID != "" {
+		pollFor(ctx, promotionWait, func() bool { return len(ms.electorate()) >= n.WantedVoters() || ms.electorate()[spare.ID] })
+	}
 	return id, nil
+}
+
+// pollFor waits until a condition holds, the time is up or ctx is done.
+func pollFor(ctx context.Context, limit time.Duration, holds func() bool) {
+	for end := time.Now().Add(limit); !holds() && time.Now().Before(end); {
+		if sleep.For(ctx, contactPoll) != nil {
+			return
+		}
+	}
 }
 
 // nodeToRetire resolves a name or server ID. The node need not be a member, because a removed node can come back.
@@ -109,45 +163,118 @@ func withName(ids []string, name string) (found []string) {
 	return slices.Compact(found)
 }
 
-// checkQuorumWithout returns an error unless the other voters would form a quorum. Only new responses count, so that a
-// voter that has just failed is not relied on.
-func (ms *membership) checkQuorumWithout(ctx context.Context, id string) error {
+// askMembers returns which members respond. Only new responses count, so that a member that has just failed is not relied
+// on, and a new leader does not take a running member for one that is down.
+func (ms *membership) askMembers(ctx context.Context) (responding map[string]bool, err error) {
 	n := ms.node
-	if id == n.id && !n.otherVoters() {
-		return fmt.Errorf("cannot retire %s: it is the only voter; add other nodes first", id)
-	}
 	mark := n.acks.Mark()
 	term := n.raft.CurrentTerm()
-	timeout := time.After(contactLimit)
-	for {
-		voters := ms.electorate()
-		for voter := range voters {
-			voters[voter] = voter == n.id || n.acks.AnsweredSince(raft.ServerID(voter), term, mark)
+	responding = map[string]bool{}
+	pollFor(ctx, contactLimit, func() bool {
+		all := true
+		for id := range n.servers() {
+			responding[id] = id == n.id || n.acks.AnsweredSince(raft.ServerID(id), term, mark)
+			all = all && responding[id]
 		}
-		err := voters.checkRemoval(id)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(contactPoll):
-		case <-timeout:
-			if !n.Leading() {
-				return n.notLeader()
-			}
-			return err
-		case <-ctx.Done():
-			return ctx.Err()
+		return all
+	})
+
+	if !n.Leading() {
+		return nil, n.notLeader()
+	}
+	return responding, ctx.Err()
+}
+
+// spareFor returns a healthy non-voter that is to take over the vote of a member. The ID is empty if there is none, or if
+// the other voters are enough.
+func (ms *membership) spareFor(id string, responding map[string]bool) Member {
+	n := ms.node
+	a, _ := ms.autopilot() // empty if leadership was just lost
+	if !slices.Contains(a.Voters, id) || len(a.Voters) > n.WantedVoters() {
+		return Member{}
+	}
+	for _, s := range a.Servers {
+		if !s.Voter && s.Healthy && responding[s.ID] && !n.fsm.Status().Retired.Has(s.ID) {
+			return Member{ID: s.ID, RaftAddress: string(n.servers()[s.ID].Address)}
 		}
 	}
+	return Member{}
+}
+
+// checkQuorumWithout returns an error unless the other voters would form a quorum. The spare, which may be empty, is one of
+// them if it gets its vote before the member leaves.
+func (ms *membership) checkQuorumWithout(id, spare string, responding map[string]bool) error {
+	voters := ms.electorate()
+	for voter := range voters {
+		voters[voter] = responding[voter]
+	}
+	if spare != "" && responding[id] {
+		voters[spare] = true
+	}
+
+	if id == ms.node.id && len(voters) == 1 {
+		return fmt.Errorf("cannot retire %s: it is the only voter; join another node first, and wait until seatkeeper operator autopilot state shows it as healthy", id)
+	}
+	return voters.checkRemoval(id)
+}
+
+// checkReadyToLeave returns an error if usage history or running programs still depend on a member.
+func (ms *membership) checkReadyToLeave(ctx context.Context, id string, r Retirement, responding map[string]bool) error {
+	n := ms.node
+	switch {
+	case r.DiscardHistory:
+	case id != n.id:
+		if err := n.CheckHistoryKept(ctx, id); err != nil {
+			return err
+		}
+	case r.Wait || !n.otherVoters():
+		if !ms.anotherHasHistory(ctx, responding) {
+			return fmt.Errorf("cannot retire %s yet: %w; try again in a few minutes, or add --discard-history", id, ErrHistoryNotCopied)
+		}
+	}
+
+	if !r.Wait || !responding[id] || id == n.id { // a leader's successor does the waiting
+		return nil
+	}
+	return ms.checkProgramsKnowLeader()
+}
+
+// anotherHasHistory reports whether another member has all of this node's usage history. A successor that has joined a
+// moment ago could not tell what it lacks.
+func (ms *membership) anotherHasHistory(ctx context.Context, responding map[string]bool) bool {
+	n := ms.node
+	for id, responds := range responding {
+		if id == n.id || !responds {
+			continue
+		}
+		if parts, err := n.HistoryPending(ctx, id); err == nil && parts == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// checkProgramsKnowLeader returns a *ProgramsUnawareError until every running program has had to send this leader a
+// heartbeat. An SDK that is redirected to an unknown leader fetches the member list, and has done so in every release.
+func (ms *membership) checkProgramsKnowLeader() error {
+	n := ms.node
+	e := n.current.Load()
+	if e == nil {
+		return n.notLeader()
+	}
+
+	var view *lease.View
+	n.ReadStale(func(ld *lease.Ledger) { view = fsm.Freeze(ld) })
+	longest := view.LongestHeartbeat()
+	left := min(longest+heartbeatSlack, maxProgramWait) - time.Since(e.began)
+	if longest == 0 || left <= 0 {
+		return nil
+	}
+	return &ProgramsUnawareError{left}
 }
 
 func (ms *membership) recordRetirement(ctx context.Context, id string, r Retirement) error {
 	n := ms.node
-	if !r.DiscardHistory && n.isMember(id) {
-		if err := n.CheckHistoryKept(ctx, id); err != nil {
-			return err
-		}
-	}
 	applied, err := n.Propose(ctx, fsm.RetireNode{ID: id, By: r.By})
 	if err != nil {
 		return err

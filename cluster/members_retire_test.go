@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -143,5 +145,185 @@ func TestRefusedRequestToRetireANodeChangesNothing(t *testing.T) {
 		retire(t, leader, followers[1].Name())
 		_, err := leader.RetirePeer(t.Context(), Retirement{Node: leader.Name()})
 		wantOneLineError(t, err, "it is the only voter")
+	})
+}
+
+// joinSpares starts nodes that join with the given voters setting, and waits until all members are healthy.
+func joinSpares(t *testing.T, leader *Node, voters int, names ...string) (spares []*Node) {
+	t.Helper()
+	for _, name := range names {
+		cfg := testConfig(t, name, t.TempDir(), 0, gossipAddr(leader))
+		cfg.Voters = voters
+		spare := start(t, cfg)
+		spares = append(spares, spare)
+		eventually(t, "the spare is a healthy member", func() bool {
+			a, _ := leader.Autopilot()
+			return leader.isMember(spare.ID()) && a.Healthy
+		})
+	}
+	return spares
+}
+
+// startSingle starts a node as "seatkeeper init" does.
+func startSingle(t *testing.T, voters int) *Node {
+	cfg := testConfig(t, "first", t.TempDir(), 1)
+	cfg.Voters = voters
+	return leaderOf(t, start(t, cfg))
+}
+
+// handOverForRetirement asks the leader to retire itself, and returns its successor.
+func handOverForRetirement(t *testing.T, leader *Node, rest ...*Node) *Node {
+	t.Helper()
+	_, err := leader.RetirePeer(t.Context(), Retirement{Node: leader.Name()})
+	if _, is := errors.AsType[*NotLeaderError](err); !is {
+		t.Fatalf("got %v, want a redirect", err)
+	}
+	return leaderOf(t, rest...)
+}
+
+func TestSingleServerIsReplacedByItsSpare(t *testing.T) {
+	for _, setting := range []int{1, 3} {
+		t.Run(fmt.Sprint("voters: ", setting), func(t *testing.T) {
+			onFakeNetwork(t, func(t *testing.T) {
+				old := startSingle(t, setting)
+				next := handOverForRetirement(t, old, joinSpares(t, old, setting, "next")...)
+				retire(t, next, old.Name())
+				wantLockedOut(t, old, next)
+			})
+		})
+	}
+}
+
+func TestQuickRetirementsKeepTheNumberOfVoters(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		leader, followers := startForRetirement(t)
+		spares := joinSpares(t, leader, 3, "s1", "s2", "s3", "s4")
+		check := func(leader *Node) {
+			t.Helper()
+			if voters(leader) != 3 {
+				t.Fatalf("%d voters are left", voters(leader))
+			}
+		}
+		for _, old := range followers {
+			retire(t, leader, old.Name())
+			check(leader)
+		}
+		next := handOverForRetirement(t, leader, spares...)
+		retire(t, next, leader.Name())
+		check(next)
+	})
+}
+
+func TestNodeWhosePartnerIsDownIsNotReportedAsCatchingUp(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		leader := startSingle(t, 3)
+		crash(t, joinSpares(t, leader, 3, "second")[0])
+		cfg := testConfig(t, "third", t.TempDir(), 0, gossipAddr(leader))
+		cfg.Voters = 3
+		third := start(t, cfg)
+		time.Sleep(time.Minute)
+		a, _ := leader.Autopilot()
+		at := slices.IndexFunc(a.Waiting, func(w WaitingServer) bool { return w.ID == third.ID() })
+		if at < 0 || !strings.Contains(a.Waiting[at].Why, "start or add another node") {
+			t.Errorf("waiting: %q", a.Waiting)
+		}
+	})
+}
+
+// holdSeat checks out a seat whose heartbeat interval is a third of the TTL. The lease outlasts the test.
+func holdSeat(t *testing.T, leader *Node, ttl time.Duration) {
+	t.Helper()
+	install(t, leader, lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
+		{Feature: "cad", Version: "1", Count: 1, Serial: "1", Profile: lease.Profile{Lifespan: ttl, Grace: time.Hour}}}})
+	if a, err := leader.Propose(t.Context(), checkoutOf(1)); err != nil || a.Reply.Refusal != nil {
+		t.Fatalf("error %v, reply %+v", err, a.Reply)
+	}
+}
+
+// retirementWait asks to retire a node with a wait, and returns how long the leader wants to wait. It is 0 if the node is retired.
+func retirementWait(t *testing.T, leader, out *Node) time.Duration {
+	t.Helper()
+	_, err := leader.RetirePeer(t.Context(), Retirement{Node: out.Name(), Wait: true})
+	unaware, waits := errors.AsType[*ProgramsUnawareError](err)
+	if waits != leader.isMember(out.ID()) || !waits && err != nil {
+		t.Fatalf("got %v; the node is a member: %t", err, leader.isMember(out.ID()))
+	}
+	if waits {
+		return unaware.Left
+	}
+	return 0
+}
+
+func TestRunningNodeLeavesOnlyAfterAnotherHasLedForAHeartbeat(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		const heartbeat = 10 * time.Second
+		old, followers := startForRetirement(t)
+		holdSeat(t, old, 3*heartbeat)
+		time.Sleep(2 * heartbeat)
+
+		first := handOverForRetirement(t, old, followers...)
+		if left := retirementWait(t, first, old); left < heartbeat || left > 2*heartbeat {
+			t.Fatalf("the first successor waits for %v", left)
+		}
+		time.Sleep(heartbeat - time.Second)
+		second := others(followers, first)[0]
+		must(t, first.TransferLeadership(t.Context(), second.ID()))
+		left := retirementWait(t, leaderOf(t, second), old)
+		if left < heartbeat {
+			t.Fatalf("after a change of leader, the wait is %v", left)
+		}
+
+		time.Sleep(left)
+		if left := retirementWait(t, second, old) + retirementWait(t, second, first); left > 0 {
+			t.Errorf("a leader that has led for long enough waits for %v", left)
+		}
+	})
+}
+
+func TestWaitForProgramsIsLimitedAndSkippedIfItIsUseless(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		leader, followers := startForRetirement(t)
+		spares := joinSpares(t, leader, 3, "s1", "s2", "s3")
+		if left := retirementWait(t, leader, spares[0]); left > 0 {
+			t.Errorf("without a seat in use, the wait is %v", left)
+		}
+
+		holdSeat(t, leader, time.Hour)
+		if left := retirementWait(t, leader, followers[0]); left < 4*time.Minute || left > 5*time.Minute || voters(leader) != 3 {
+			t.Errorf("with a heartbeat of 20 minutes, the wait is %v, and %d nodes vote meanwhile", left, voters(leader))
+		}
+		retire(t, leader, spares[1].Name()) // without the field Wait
+
+		crash(t, followers[0])
+		if left := retirementWait(t, leader, followers[0]); left > 0 || !listsAsVoter(leader, spares[2].ID()) {
+			t.Errorf("for a node that is down, the wait is %v; the spare votes: %t", left, listsAsVoter(leader, spares[2].ID()))
+		}
+	})
+}
+
+func TestSpareThatHasJustDiedGetsNoVote(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		leader, followers := startForRetirement(t)
+		spare := joinSpares(t, leader, 3, "spare")[0]
+		crash(t, spare)
+		retire(t, leader, followers[0].Name())
+		if listsAsVoter(leader, spare.ID()) {
+			t.Error("the dead spare is a voter")
+		}
+	})
+}
+
+func TestNodeThatReplacesAVoterKeepsTheNumberOfVoters(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		leader, _ := startForRetirement(t)
+		newest := joinSpares(t, leader, 5, "fourth", "fifth")
+		eventually(t, "five nodes vote", func() bool { return voters(leader) == 5 })
+		for _, n := range newest {
+			crash(t, n)
+		}
+		eventually(t, "gossip forgets the newest nodes", func() bool { return len(leader.gossiped()) == 3 })
+		if got := leader.VotersForNewNode(); got != 5 {
+			t.Errorf("a new node gets the setting %d", got)
+		}
 	})
 }

@@ -365,3 +365,27 @@ func TestALicenseCanForbidReclaimingABorrowedSeatImmediately(t *testing.T) {
 	w.must(lease.RevokeBorrow{ID: lent.ID})
 	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))
 }
+
+func TestLongestHeartbeatIsThatOfTheSlowestSessionThatMustRenew(t *testing.T) {
+	withTTL := func(name string, ttl time.Duration) lease.Entitlement {
+		e := borrowable(name, 5, 168)
+		e.Profile = lease.Profile{Lifespan: ttl, Grace: ttl}
+		return e
+	}
+	w := newBorrowWorld(t, withTTL("fast", 30*time.Second), withTTL("slow", 300*time.Second))
+	for _, step := range []struct {
+		name string
+		do   lease.Command
+		want time.Duration
+	}{
+		{"a borrowed seat", borrow(1, "slow", time.Hour), 0},
+		{"a short TTL", checkout(2, "fast", 1), 10 * time.Second},
+		{"a long TTL", checkout(3, "slow", 1), 100 * time.Second},
+		{"another short TTL", checkout(4, "fast", 1), 100 * time.Second},
+	} {
+		w.must(step.do)
+		if got := w.Freeze().LongestHeartbeat(); got != step.want {
+			t.Errorf("after %s: got %v, want %v", step.name, got, step.want)
+		}
+	}
+}

@@ -251,18 +251,18 @@ func (ld *Ledger) hasLease(ref Ref, id SessionID) bool {
 	return slot != 0 && ld.leases.At(slot).Token == ref.Token && ld.sessions.At(ld.leases.At(slot).Session).ID == id
 }
 
-func (ld *Ledger) poolAt(slot leaseSlot) poolSlot {
-	return ld.charges.At(ld.leases.At(slot).Charge).Pool
+func (t *tables) poolAt(slot leaseSlot) poolSlot {
+	return t.charges.At(t.leases.At(slot).Charge).Pool
 }
 
 // profileOf returns the TTL and grace period of a lease. The durations come from the policy that applied when the lease
 // was granted, or from the pool if the policy set none. The two durations never change, because a later policy must not
 // end a lease earlier than its holder was promised.
-func (ld *Ledger) profileOf(slot leaseSlot) Profile {
-	if p := ld.profiles.At(slot); p != nil && p.Lifespan > 0 {
+func (t *tables) profileOf(slot leaseSlot) Profile {
+	if p := t.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		return *p
 	}
-	return ld.pools.At(ld.poolAt(slot)).Profile
+	return t.pools.At(t.poolAt(slot)).Profile
 }
 
 // deadlineOf returns when the TTL of a lease runs out and its grace period begins.

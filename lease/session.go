@@ -242,18 +242,30 @@ func (ld *Ledger) forgetSession(slot sessionSlot) {
 	ld.sessionIndex.slots.Put(slot)
 }
 
-func (ld *Ledger) sessionInfo(s *sessionRow) SessionInfo {
-	shortest := ld.spanOf(s).Lifespan
-	ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
-		shortest = min(shortest, ld.profileOf(slot).Lifespan)
+func (t *tables) sessionInfo(s *sessionRow) SessionInfo {
+	shortest := t.spanOf(s).Lifespan
+	t.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
+		shortest = min(shortest, t.profileOf(slot).Lifespan)
 	})
 	return SessionInfo{ID: s.ID, Incarnation: s.Incarnation, Heartbeat: shortest / HeartbeatFraction}
 }
 
+// LongestHeartbeat returns the longest heartbeat interval of the sessions that must renew a lease, or 0 if there is none.
+func (v *View) LongestHeartbeat() (longest time.Duration) {
+	for _, s := range v.t.sessions.All {
+		renews := false
+		v.t.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) { renews = renews || v.t.pinAt(slot) == nil })
+		if renews {
+			longest = max(longest, v.t.sessionInfo(s).Heartbeat)
+		}
+	}
+	return longest
+}
+
 // eachLeaseOf visits the leases of a session in the order they were granted.
-func (ld *Ledger) eachLeaseOf(s *sessionRow, visit func(slot leaseSlot, l *leaseRow)) {
+func (t *tables) eachLeaseOf(s *sessionRow, visit func(slot leaseSlot, l *leaseRow)) {
 	for slot := s.First; slot != 0; {
-		l := ld.leases.At(slot)
+		l := t.leases.At(slot)
 		next := l.next()
 		visit(slot, l)
 		slot = next

@@ -293,6 +293,8 @@ func (n *fakeNode) RetirePeer(_ context.Context, r cluster.Retirement) (string, 
 	return r.Node, n.fail
 }
 
+func (n *fakeNode) WantedVoters() int { return 3 }
+
 func (n *fakeNode) LockedOut(id string) bool { return id == "retired-00000009" }
 
 func (n *fakeNode) ChangeGossipKeys(ids []string, _ []byte) ([]string, error) { return ids, nil }

@@ -101,3 +101,25 @@ func TestErrorOfAFailedMembershipChangeSaysWhetherItMayHaveBeenApplied(t *testin
 		}
 	}
 }
+
+func TestRetirementThatMustWaitSaysWhyAndForHowLong(t *testing.T) {
+	n := newFakeNode(t)
+	s := startAPI(t, n, nil)
+	for _, c := range []struct {
+		err    error
+		body   string
+		status int
+		want   string
+	}{
+		{&cluster.ProgramsUnawareError{Left: time.Microsecond}, `{"id":"n2","wait":true}`, 200, `"wait_ms":1,`},
+		{fmt.Errorf("n2: %w", cluster.ErrCopyingHistory), `{"id":"n2","wait":true}`, 200, "fetching usage history"},
+		{fmt.Errorf("n2: %w", cluster.ErrHistoryNotCopied), `{"id":"n2","wait":true}`, 200, "the leader's usage history"},
+		{fmt.Errorf("n2: %w", cluster.ErrCopyingHistory), `{"id":"n2"}`, 400, "fetching usage history"},
+		{nil, `{"id":"n2","wait":true}`, 200, `"failure_tolerance":0`},
+	} {
+		n.set(func() { n.fail = c.err })
+		if got := s.post(t, "/v1/operator/retire-peer", c.body); got.status != c.status || !strings.Contains(got.text, c.want) {
+			t.Errorf("%s after %v: %d %s", c.body, c.err, got.status, got.text)
+		}
+	}
+}

@@ -106,6 +106,8 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 			[]string{"critical table_filling prices|limit of 9 prices", "warning table_filling policies|80 policies"}},
 
 		{"missing voters", Facts{Peers: voters("a"), WantedVoters: 3}, []string{"warning voters_missing|only 1 of 3 voters has joined"}},
+		{"a non-voter is not counted as a voter", Facts{Peers: append(voters("a"), cluster.Peer{ID: "b"}), WantedVoters: 3},
+			[]string{"warning voters_missing|only 1 of 3 voters, and only 2 nodes have joined"}},
 		{"members that are not promoted", Facts{Peers: append(voters("a", "b"), cluster.Peer{ID: "c"}), WantedVoters: 3}, []string{"warning voters_missing|only 2 of 3"}},
 		{"no leader hides the missing voters", Facts{Node: "a", Leaderless: true, Peers: voters("a"), WantedVoters: 3}, []string{"critical no_leader|node a cannot"}},
 		{"a lost voter is more urgent than a lost non-voter", Facts{Health: cluster.Autopilot{Servers: []cluster.ServerHealth{

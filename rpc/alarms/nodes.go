@@ -72,9 +72,12 @@ func (f *Facts) missingVoters() []Alarm {
 		verb = "has"
 	}
 	a := newAlarm(VotersMissing, "", fmt.Sprintf("only %d of %d voters %s joined the cluster", len(f.Peers), f.WantedVoters, verb))
-	if len(f.Peers) >= f.WantedVoters {
+	switch {
+	case len(f.Peers) >= f.WantedVoters:
 		a.Text = fmt.Sprintf("the cluster has only %d of %d voters, because other members have not been promoted", voters, f.WantedVoters)
 		a.Advice = "run seatkeeper operator autopilot state to see why; the alarm clears when those members are healthy and have been promoted"
+	case len(f.Peers) > voters:
+		a.Text = fmt.Sprintf("the cluster has only %d of %d voters, and only %d nodes have joined it", voters, f.WantedVoters, len(f.Peers))
 	}
 	return []Alarm{a}
 }

@@ -1,9 +1,11 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +30,8 @@ type Membership interface {
 	ReplacePeer(ctx context.Context, old, next string, begun bool) (cluster.Replacement, error)
 	// RetirePeer removes a node, even if it is running, and keeps it out. It returns the node's server ID.
 	RetirePeer(ctx context.Context, r cluster.Retirement) (id string, err error)
+	// WantedVoters returns the target number of voters. It also works on a follower.
+	WantedVoters() int
 	// LockedOut reports whether a server is kept out because it was retired. LockedOut also works on a follower.
 	LockedOut(id string) bool
 	// CheckHistoryKept returns an error if removing a member would lose usage history. The error wraps
@@ -244,11 +248,32 @@ func (h *membershipService) RetirePeer(ctx context.Context, r *pb.RetirePeerRequ
 	if err := node.CheckVersion("retiring a node", fsm.RetirementVersion); err != nil {
 		return nil, err
 	}
-	id, err := node.RetirePeer(ctx, cluster.Retirement{Node: r.GetId(), DiscardHistory: r.GetDiscardHistory(), By: auth.CallerOf(ctx).Name})
+
+	id, err := node.RetirePeer(ctx, cluster.Retirement{Node: r.GetId(), DiscardHistory: r.GetDiscardHistory(), Wait: r.GetWait(), By: auth.CallerOf(ctx).Name})
+	if unaware, ok := errors.AsType[*cluster.ProgramsUnawareError](err); ok {
+		return retireLater(unaware.Left, unaware), nil
+	}
+	for _, copying := range []error{cluster.ErrCopyingHistory, cluster.ErrHistoryNotCopied} {
+		if r.GetWait() && errors.Is(err, copying) {
+			return retireLater(historyPoll, copying), nil
+		}
+	}
 	if err != nil {
 		return nil, membershipError(err)
 	}
-	return &pb.RetirePeerResponse{Id: id}, nil
+
+	answer := &pb.RetirePeerResponse{Id: id}
+	if a, err := node.Autopilot(); err == nil {
+		answer.FailureTolerance = new(uint32(a.FailureTolerance))
+	}
+	return answer, nil
+}
+
+// historyPoll is how often a retirement is repeated while the usage history is being copied.
+const historyPoll = time.Second
+
+func retireLater(wait time.Duration, reason error) *pb.RetirePeerResponse {
+	return &pb.RetirePeerResponse{WaitMs: uint32(wait.Milliseconds()) + 1, WaitReason: reason.Error()} // rounded up, because 0 means done
 }
 
 // AdmitPeer implements pb.MembershipServer. The leader adds the node once gossip shows it.
@@ -299,10 +324,17 @@ func (s *Services) connectionTarget() *pb.ConnectionTargetResponse {
 		return target
 	}
 	target := &pb.ConnectionTargetResponse{PeerName: cfg.PeerName, Addresses: settings.PublicAddresses}
-	for _, p := range cfg.Node.Peers() {
-		if p.APIAddress != "" && len(settings.PublicAddresses) == 0 {
-			target.Addresses = append(target.Addresses, p.APIAddress)
+	if len(settings.PublicAddresses) == 0 {
+		missing := cfg.Node.WantedVoters()
+		for _, p := range cfg.Node.Peers() {
+			if address := cmp.Or(p.APIAddress, p.LastAPIAddress); address != "" && !slices.Contains(target.Addresses, address) {
+				target.Addresses = append(target.Addresses, address)
+			}
+			if p.APIAddress != "" {
+				missing--
+			}
 		}
+		target.MissingNodes = uint32(max(missing, 0))
 	}
 	if cfg.Certificates != nil {
 		for _, ca := range cfg.Certificates()["ca"] {

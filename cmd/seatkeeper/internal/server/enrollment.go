@@ -48,7 +48,7 @@ func (e *enrollment) Settings() (*pb.JoinResponse, error) {
 	l := e.settings()
 	addresses := append(e.node.GossipAddresses(), config.Advertised(l.Gossip.Bind, l.Gossip.Advertise))
 	r := &pb.JoinResponse{CaCertificates: string(ca.Certificates), CaKey: string(ca.Key), ClusterName: l.ClusterName,
-		GossipAddresses: slices.Compact(slices.Sorted(slices.Values(addresses))), Voters: uint32(e.node.WantedVoters()), RaftTimeout: l.Raft.Timeout,
+		GossipAddresses: slices.Compact(slices.Sorted(slices.Values(addresses))), Voters: uint32(e.node.VotersForNewNode()), RaftTimeout: l.Raft.Timeout,
 		TrustedKeys: l.TrustedKeys, TrustedProxies: l.TrustedProxies, ClientCerts: l.TLS.ClientCerts, BindUser: l.TLS.BindUser, CertLifetime: l.TLS.CertLifetime}
 	for _, key := range e.node.GossipKeys() {
 		r.GossipKeys = append(r.GossipKeys, base64.StdEncoding.EncodeToString(key))

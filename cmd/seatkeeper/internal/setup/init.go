@@ -125,7 +125,8 @@ func (h *host) printInit(t *cli.Table, r result) {
 		t.Text("The leader writes backups to %s. Copy them to another machine regularly.", r.Backups)
 	}
 	t.Text("No backup contains the CA or the settings, so keep a copy of the directory %s in a safe place.\n", filepath.Dir(r.Config))
-	t.Text("To connect a workstation, print its string with:\n\n    seatkeeper connection-string --new-token --tenant default --config %s", shellWord(r.AdminConfig))
+	t.Text("To connect a workstation, join any other nodes first. Then print its string with:\n")
+	t.Text("    seatkeeper connection-string --new-token --tenant default --config %s", shellWord(r.AdminConfig))
 }
 
 // createCluster sets up the first node, and returns its config and a join token.

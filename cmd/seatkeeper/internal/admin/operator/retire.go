@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -15,21 +17,31 @@ import (
 // retirement is the output of retire-peer.
 type retirement struct {
 	ID string `json:"id"`
+	// FailureTolerance is nil if the cluster has not reported it.
+	FailureTolerance *uint32 `json:"failure_tolerance,omitempty"`
 	// Steps lists what remains to be done about an untrusted host, in order.
 	Steps []string `json:"steps,omitempty"`
 }
+
+// retireTimeout limits all waits of one retirement. It allows for the longest wait, and for changes of leader that restart it.
+const retireTimeout = 20 * time.Minute
 
 const clusterKeyWarning = `The cluster key cannot be revoked. Whoever has the host's disk can sign
 seats for the licenses that are bound to this cluster, so tell your vendors.`
 
 func retirePeerCommand(a *cli.App) *cobra.Command {
-	var untrusted, discardHistory bool
+	var untrusted, discardHistory, noWait bool
 	cmd := &cobra.Command{
 		Use:   "retire-peer NODE",
 		Short: "Remove a node, even if it is running, and keep it out of the cluster",
 		Long: `Removes a node from the cluster and closes the connections to it. Identify the
 node by its ID or name. It may be running, down, or the leader. No node with that
 name can join until you run admit-peer, not even with an empty data directory.
+
+If the node is a running voter, a healthy spare gets its vote first. A running
+node leaves only after another node has led for the longest heartbeat interval,
+so that running programs know a node that remains. That takes at most five
+minutes from the last change of leader, and does not count toward --timeout.
 
 The command refuses if the remaining voters would have no quorum, or if the node
 has the last copy of some usage history. It is safe to run it again.
@@ -42,11 +54,12 @@ The host still has the cluster's keys. If it was stolen or compromised, add
 		ValidArgsFunction: completePeers(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithConn(func(c *cli.Conn) error {
-				answer, err := c.Client.Membership().RetirePeer(cmd.Context(), &pb.RetirePeerRequest{Id: args[0], DiscardHistory: discardHistory})
+				request := &pb.RetirePeerRequest{Id: args[0], DiscardHistory: discardHistory, Wait: !untrusted && !noWait}
+				answer, err := retirePeer(cmd.Context(), a, c, request)
 				if err != nil {
-					return memberError(err)
+					return err
 				}
-				r := retirement{ID: answer.Id}
+				r := retirement{ID: answer.Id, FailureTolerance: answer.FailureTolerance}
 				if untrusted {
 					if r.Steps, err = stepsForUntrustedHost(cmd.Context(), c); err != nil {
 						return fmt.Errorf("%s is retired, but the remaining steps are unknown: %w; run the command again", r.ID, cli.APIError(err))
@@ -56,13 +69,44 @@ The host still has the cluster's keys. If it was stolen or compromised, add
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&untrusted, "untrusted", false, "also print the steps that replace the keys and access tokens that the host has")
+	cmd.Flags().BoolVar(&untrusted, "untrusted", false, "do not wait, and print the steps that replace the keys and access tokens that the host has")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "retire a running node at once; programs that know no other node lose their seats")
 	cmd.Flags().BoolVar(&discardHistory, "discard-history", false, "retire the node even if it has the last copy of some usage history")
 	return cmd
 }
 
+// retirePeer repeats the request for as long as the leader asks for a wait.
+func retirePeer(ctx context.Context, a *cli.App, c *cli.Conn, r *pb.RetirePeerRequest) (*pb.RetirePeerResponse, error) {
+	deadline := time.Now().Add(retireTimeout)
+	for lastLine := ""; ; {
+		answer, err := c.Client.Membership().RetirePeer(ctx, r)
+		if err != nil {
+			return nil, memberError(err)
+		}
+		if answer.WaitMs == 0 {
+			return answer, nil
+		}
+		if time.Now().After(deadline) {
+			return nil, cli.Exitf(cli.ExitError1, "%s is not retired after %v, because %s: run the command again to keep waiting", r.Id, retireTimeout, answer.WaitReason)
+		}
+
+		wait := time.Duration(answer.WaitMs) * time.Millisecond
+		line := fmt.Sprintf("waiting %v before retiring %s, because %s", max(wait.Round(time.Second), time.Second), r.Id, answer.WaitReason)
+		if line != lastLine {
+			fmt.Fprintln(a.Stderr, line)
+			lastLine = line
+		}
+		if sleep.For(ctx, wait) != nil {
+			return nil, cli.Exitf(cli.ExitError1, "%s is not retired yet: run the command again", r.Id)
+		}
+	}
+}
+
 func (r retirement) draw(t *cli.Table) {
 	t.Text("%s is retired. Remove its address from admin.yaml, and from SEATKEEPER_ADDR or the connection string on the clients.", r.ID)
+	if r.FailureTolerance != nil {
+		t.Text("The cluster's failure tolerance is now %d.", *r.FailureTolerance)
+	}
 	if len(r.Steps) == 0 {
 		t.Text("The host still has the cluster's keys. If you no longer trust it, run this command again with --untrusted.")
 		return
@@ -84,6 +128,8 @@ func stepsForUntrustedHost(ctx context.Context, c *cli.Conn) ([]string, error) {
 	}
 	return []string{
 		`Remove the host's address from admin.yaml and from SEATKEEPER_ADDR.
+Replace each connection string that has it. Wherever you keep a string, delete
+the remembered members, as docs/use/workstations.md#when-the-nodes-change says.
 Otherwise your commands send their access token to the host.`,
 		accessTokenStep(list.Tokens),
 		`Replace the gossip key, and set the new one as gossip.key on the remaining nodes:

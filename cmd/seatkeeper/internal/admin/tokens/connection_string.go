@@ -97,6 +97,10 @@ func printConnectionString(ctx context.Context, a *cli.App, o stringOptions) err
 			return err
 		}
 		warnOfDefaultPort(a, o.addresses, target.Addresses)
+		if target.MissingNodes > 0 && len(o.addresses) == 0 {
+			a.Warnf("fewer nodes are running than the setting voters asks for, and this string names only the current members: " +
+				"print it after all nodes have joined, or give one DNS name for all nodes with --address")
+		}
 		s.Tenant = a.TenantFlag()
 		a.WarnOfSimilarTenant(ctx, c, s.Tenant)
 		var tokenID string
