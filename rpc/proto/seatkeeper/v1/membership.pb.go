@@ -641,8 +641,11 @@ type RetirePeerRequest struct {
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// If true, the node is retired even if it has the last copy of a part of the usage history.
 	DiscardHistory bool `protobuf:"varint,2,opt,name=discard_history,json=discardHistory,proto3" json:"discard_history,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If true, a running node is not retired until the running programs know a node that remains, and the usage history has
+	// been copied. Until then, the response has `wait_ms`, and you must repeat the call.
+	Wait          bool `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetirePeerRequest) Reset() {
@@ -689,13 +692,26 @@ func (x *RetirePeerRequest) GetDiscardHistory() bool {
 	return false
 }
 
+func (x *RetirePeerRequest) GetWait() bool {
+	if x != nil {
+		return x.Wait
+	}
+	return false
+}
+
 // RetirePeerResponse is the response from `Membership.RetirePeer`.
 type RetirePeerResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The server ID of the retired node.
-	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The server ID of the retired node. Empty if the node is not retired yet.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// If not 0, the node is not retired yet. Repeat the call after this many milliseconds.
+	WaitMs uint32 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// A message that says why the node is not retired yet.
+	WaitReason string `protobuf:"bytes,3,opt,name=wait_reason,json=waitReason,proto3" json:"wait_reason,omitempty"`
+	// How many voters can fail without a loss of the quorum, now that the node is retired. Absent if it is unknown.
+	FailureTolerance *uint32 `protobuf:"varint,4,opt,name=failure_tolerance,json=failureTolerance,proto3,oneof" json:"failure_tolerance,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RetirePeerResponse) Reset() {
@@ -733,6 +749,27 @@ func (x *RetirePeerResponse) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *RetirePeerResponse) GetWaitMs() uint32 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+func (x *RetirePeerResponse) GetWaitReason() string {
+	if x != nil {
+		return x.WaitReason
+	}
+	return ""
+}
+
+func (x *RetirePeerResponse) GetFailureTolerance() uint32 {
+	if x != nil && x.FailureTolerance != nil {
+		return *x.FailureTolerance
+	}
+	return 0
 }
 
 // AdmitPeerRequest is the request for `Membership.AdmitPeer`.
@@ -867,13 +904,15 @@ func (*ConnectionTargetRequest) Descriptor() ([]byte, []int) {
 // ConnectionTargetResponse is the response from `Membership.ConnectionTarget`.
 type ConnectionTargetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// `access.public_addresses`, or else the API addresses of the members, as host:port. With `access.system_ca`, each
-	// begins with `https://`, and the other fields are empty.
+	// `access.public_addresses`, or else the API addresses of the members, including those that are down, as host:port. With
+	// `access.system_ca`, each begins with `https://`, and the other fields are empty.
 	Addresses []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// The SHA-256 hash of the public key of each CA in the leader's `tls.ca`. Empty without TLS.
 	CaSha256 [][]byte `protobuf:"bytes,2,rep,name=ca_sha256,json=caSha256,proto3" json:"ca_sha256,omitempty"`
 	// The name that is in the certificates of all nodes (`tls.peer_name`). Empty without TLS.
-	PeerName      string `protobuf:"bytes,3,opt,name=peer_name,json=peerName,proto3" json:"peer_name,omitempty"`
+	PeerName string `protobuf:"bytes,3,opt,name=peer_name,json=peerName,proto3" json:"peer_name,omitempty"`
+	// How many fewer nodes are running than the cluster is to have voters. 0 if `addresses` has `access.public_addresses`.
+	MissingNodes  uint32 `protobuf:"varint,4,opt,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -927,6 +966,13 @@ func (x *ConnectionTargetResponse) GetPeerName() string {
 		return x.PeerName
 	}
 	return ""
+}
+
+func (x *ConnectionTargetResponse) GetMissingNodes() uint32 {
+	if x != nil {
+		return x.MissingNodes
+	}
+	return 0
 }
 
 // GossipKeysRequest is the request for `Membership.GossipKeys`.
@@ -1328,21 +1374,28 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\x03old\x18\x01 \x01(\tR\x03old\x12\x10\n" +
 	"\x03new\x18\x02 \x01(\tR\x03new\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\bR\x04done\x12\x12\n" +
-	"\x04step\x18\x04 \x01(\tR\x04step\"L\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\"`\n" +
 	"\x11RetirePeerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12'\n" +
-	"\x0fdiscard_history\x18\x02 \x01(\bR\x0ediscardHistory\"$\n" +
+	"\x0fdiscard_history\x18\x02 \x01(\bR\x0ediscardHistory\x12\x12\n" +
+	"\x04wait\x18\x03 \x01(\bR\x04wait\"\xa6\x01\n" +
 	"\x12RetirePeerResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\"\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
+	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12\x1f\n" +
+	"\vwait_reason\x18\x03 \x01(\tR\n" +
+	"waitReason\x120\n" +
+	"\x11failure_tolerance\x18\x04 \x01(\rH\x00R\x10failureTolerance\x88\x01\x01B\x14\n" +
+	"\x12_failure_tolerance\"\"\n" +
 	"\x10AdmitPeerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"#\n" +
 	"\x11AdmitPeerResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x19\n" +
-	"\x17ConnectionTargetRequest\"r\n" +
+	"\x17ConnectionTargetRequest\"\x97\x01\n" +
 	"\x18ConnectionTargetResponse\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x1b\n" +
 	"\tca_sha256\x18\x02 \x03(\fR\bcaSha256\x12\x1b\n" +
-	"\tpeer_name\x18\x03 \x01(\tR\bpeerName\"E\n" +
+	"\tpeer_name\x18\x03 \x01(\tR\bpeerName\x12#\n" +
+	"\rmissing_nodes\x18\x04 \x01(\rR\fmissingNodes\"E\n" +
 	"\x11GossipKeysRequest\x12\x17\n" +
 	"\akey_ids\x18\x01 \x03(\tR\x06keyIds\x12\x17\n" +
 	"\anew_key\x18\x02 \x01(\fR\x06newKey\"=\n" +
@@ -1458,6 +1511,7 @@ func file_seatkeeper_v1_membership_proto_init() {
 	if File_seatkeeper_v1_membership_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_membership_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -45,7 +45,8 @@ type MembershipClient interface {
 	// true. The cluster keeps its quorum after every step.
 	ReplacePeer(ctx context.Context, in *ReplacePeerRequest, opts ...grpc.CallOption) (*ReplacePeerResponse, error)
 	// RetirePeer removes a member, even if it is running, and keeps it out of the cluster. No node with its name can join
-	// until `AdmitPeer` is called. A leader that is retired transfers leadership first. The call is recorded in the audit log.
+	// until `AdmitPeer` is called. A running voter first gives its vote to a healthy spare, and a leader transfers leadership.
+	// The call is recorded in the audit log.
 	RetirePeer(ctx context.Context, in *RetirePeerRequest, opts ...grpc.CallOption) (*RetirePeerResponse, error)
 	// AdmitPeer allows a retired node to join again. The call is recorded in the audit log.
 	AdmitPeer(ctx context.Context, in *AdmitPeerRequest, opts ...grpc.CallOption) (*AdmitPeerResponse, error)
@@ -163,7 +164,8 @@ type MembershipServer interface {
 	// true. The cluster keeps its quorum after every step.
 	ReplacePeer(context.Context, *ReplacePeerRequest) (*ReplacePeerResponse, error)
 	// RetirePeer removes a member, even if it is running, and keeps it out of the cluster. No node with its name can join
-	// until `AdmitPeer` is called. A leader that is retired transfers leadership first. The call is recorded in the audit log.
+	// until `AdmitPeer` is called. A running voter first gives its vote to a healthy spare, and a leader transfers leadership.
+	// The call is recorded in the audit log.
 	RetirePeer(context.Context, *RetirePeerRequest) (*RetirePeerResponse, error)
 	// AdmitPeer allows a retired node to join again. The call is recorded in the audit log.
 	AdmitPeer(context.Context, *AdmitPeerRequest) (*AdmitPeerResponse, error)
