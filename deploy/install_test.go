@@ -253,6 +253,13 @@ func TestRPMPackageLifecyclePreservesConfigAndData(t *testing.T) {
 	node.waitReady()
 	node.stop()
 
+	if out := m.rpm("--verify", "--nodeps", "seatkeeper"); out != "" {
+		t.Errorf("files are not what the package holds:\n%s", out)
+	}
+	m.rpm("--restore", "seatkeeper") // hardening tools run this command
+	m.checkConfigUnchanged(t, config)
+	m.startService().stop()
+
 	m.rpm("--erase", "seatkeeper")
 	m.checkConfigUnchanged(t, config)
 	// These paths do not count as leftovers of the package: rpm's own database, and directories that an RPM-based distribution

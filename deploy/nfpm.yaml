@@ -12,10 +12,11 @@ description: |
   twice and never leaked when a client, a node or the network fails. This package contains
   the server, the command line and FlexNet-compatible tools such as lmstat.
 homepage: https://github.com/seatkeeper/seatkeeper
-# On systems without systemd-sysusers, the install script creates the service accounts with useradd.
+# The preinstall script creates the service accounts with groupadd and useradd.
 overrides:
-  deb: {depends: [passwd]}
   rpm: {depends: [/usr/sbin/useradd]}
+deb:
+  predepends: [passwd]
 # File modes are explicit, because the modes in a Git checkout depend on the user's umask.
 contents:
   - src: bin/packages/${ARCH}/seatkeeper
@@ -51,7 +52,7 @@ contents:
     file_info: {mode: 0644}
   - dst: /etc/seatkeeper
     type: dir
-    file_info: {mode: 0750}
+    file_info: {mode: 0750, group: seatkeeper}
   - {dst: /usr/lib/seatkeeper, type: dir}
   - {dst: /usr/lib/seatkeeper/bin, type: dir}
   - {dst: /usr/share/doc/seatkeeper/examples, type: dir}
@@ -110,6 +111,7 @@ contents:
   - {dst: /usr/share/seatkeeper/ci, type: dir}
   - {src: deploy/examples/ci/*, dst: /usr/share/seatkeeper/ci/, file_info: {mode: 0644}}
 scripts:
+  preinstall: deploy/systemd/preinstall.sh
   postinstall: deploy/systemd/postinstall.sh
   preremove: deploy/systemd/preremove.sh
   postremove: deploy/systemd/postremove.sh

@@ -39,7 +39,7 @@ func TestDebianPackageContainsTheDocumentedFiles(t *testing.T) {
 		"usr/bin/seatkeeper", "usr/lib/systemd/system/seatkeeper.service", "usr/lib/sysusers.d/seatkeeper.conf", "etc/seatkeeper",
 		"usr/share/bash-completion/completions/seatkeeper", "usr/share/zsh/vendor-completions/_seatkeeper", "usr/share/fish/vendor_completions.d/seatkeeper.fish",
 		"usr/share/man/man1/seatkeeper.1.gz", "usr/share/man/man1/seatkeeper-server.1.gz", "usr/share/doc/seatkeeper/RUNBOOK.md",
-		"DEBIAN/postinst", "DEBIAN/prerm", "DEBIAN/postrm",
+		"DEBIAN/preinst", "DEBIAN/postinst", "DEBIAN/prerm", "DEBIAN/postrm",
 	} {
 		info, err := os.Lstat(filepath.Join(root, name))
 		if err != nil {
@@ -66,7 +66,7 @@ func TestDebianPackageContainsTheDocumentedFiles(t *testing.T) {
 	if err != nil || !strings.HasPrefix(string(out), "seatkeeper ") {
 		t.Errorf("the unit's program says %q (%v)", out, err)
 	}
-	for _, script := range []string{"postinst", "prerm", "postrm"} {
+	for _, script := range []string{"preinst", "postinst", "prerm", "postrm"} {
 		if out, err := exec.Command("sh", "-n", filepath.Join(root, "DEBIAN", script)).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v %s", script, err, out)
 		}
@@ -168,7 +168,7 @@ var inPackages = map[string]string{
 }
 
 // The packages for every architecture must contain exactly the expected files, including a man page for every command.
-// All files must have the expected modes, belong to root and share one timestamp.
+// All files must have the expected modes and owners, and share one timestamp.
 func TestPackagesHoldExactlyTheExpectedFiles(t *testing.T) {
 	list, err := filepath.Glob("../bin/packages/*.[dr][ep][bm]")
 	if err != nil || len(list) == 0 {
@@ -235,8 +235,12 @@ func checkPackageFiles(t *testing.T, files map[string]packagedFile, want map[str
 		} else if !ok && got.mode != "0755" {
 			t.Errorf("%s has mode %s, want 0755", name, got.mode)
 		}
-		if got.owner != "root:root" {
-			t.Errorf("%s belongs to %s", name, got.owner)
+		owner := "root:root"
+		if name == "etc/seatkeeper/" {
+			owner = "root:seatkeeper" // "rpm --restore" would otherwise lock the service out
+		}
+		if got.owner != owner {
+			t.Errorf("%s belongs to %s, want %s", name, got.owner, owner)
 		}
 		if got.date != date {
 			t.Errorf("%s has the timestamp %d, want %d: the build is not reproducible", name, got.date, date)
