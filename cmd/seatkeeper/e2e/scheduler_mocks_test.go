@@ -89,6 +89,7 @@ func TestSchedulerScriptsDelayAJobUntilSeatsAreSetAsideForIt(t *testing.T) {
 		})
 		if !f.mirrored {
 			t.Run("reserved seats", func(t *testing.T) { bookReservedSeats(t, f) })
+			t.Run("QOS of Slurm", func(t *testing.T) { bookForSlurmQOS(t, f) })
 			t.Run("editions", func(t *testing.T) { bookEditions(t, f) })
 			t.Run("job prefix", func(t *testing.T) { bookWithPrefix(t, f) })
 			t.Run("postponed PBS jobs", func(t *testing.T) { postponePBSJobs(t, f) })
@@ -156,6 +157,20 @@ func bookSlurmAlternatives(t *testing.T, f *farm) {
 			slurm/prolog && seatkeeper booking list | awk 'NR > 1 { print $2, $4 }' && slurm/epilog`)
 		if got != c.want {
 			t.Errorf("%s books %q, want %q", c.requested, got, c.want)
+		}
+	}
+}
+
+// bookForSlurmQOS checks that the QOS becomes the project, even with a Slurm that does not pass it to the prolog.
+func bookForSlurmQOS(t *testing.T, f *farm) {
+	f.writeSettings("PROJECT_FROM=qos")
+	defer f.writeSettings("")
+	f.mockProgram("squeue", `case "$*" in *--jobs=7*QOS*) echo high ;; esac`)
+	for variable, want := range map[string]string{"": "high", "SLURM_JOB_QOS=low": "low"} {
+		got := f.sh(t, 0, "export SLURM_CLUSTER_NAME=lab SLURM_JOB_ID=7 SLURM_JOB_USER=ann SLURM_JOB_LICENSES=solver "+variable+`
+			slurm/prolog && seatkeeper booking list && slurm/epilog`)
+		if !strings.Contains(got, " "+want+" ") {
+			t.Errorf("with %q, the booking lacks the project %s:\n%s", variable, want, got)
 		}
 	}
 }

@@ -75,6 +75,14 @@ func (s slurm) starting(ctx context.Context, _ []string) (*job, error) {
 	}
 	j := &job{request: r, label: "Slurm job " + id + " " + s.env("SLURM_JOB_NAME")}
 	j.owner = owner{s.env("SLURM_JOB_USER"), slurmProject(s.env(slurmProjects[s.projectFrom].variable))}
+	if s.projectFrom == "qos" && j.project == "" { // the prolog gets SLURM_JOB_QOS only since Slurm 25.11
+		out, err := s.run(ctx, "squeue", "--all", "--noheader", "--jobs="+id, "--Format=QOS:0")
+		if err != nil {
+			return nil, err
+		}
+		first, _, _ := strings.Cut(out, "\n") // the ID of an array's last task also selects the other tasks
+		j.project = slurmProject(strings.TrimSpace(first))
+	}
 	if node := firstNode(s.env("SLURM_JOB_NODELIST")); node != "" {
 		var hosts []host
 		hosts, j.hostErr = s.nodes(ctx, "--nodes="+node)
