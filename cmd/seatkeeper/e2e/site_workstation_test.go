@@ -31,7 +31,7 @@ func TestSiteConnectionStringConfiguresWorkstation(t *testing.T) {
 		s.sh(onMachines("seatkeeper init", 5))
 		foreign := strings.TrimSpace(s.sh(withoutSettings("connection-string --new-token --address 10.9.0.1 2>/dev/null", 5)))
 		s.fails(withoutSettings("connect "+foreign, 4), "nothing was saved", "not from the CA")
-		s.fails(withoutSettings("doctor --addr "+foreign, 4), "FAIL  tls/chain", "new connection string")
+		s.fails(withoutSettings("doctor --addr "+foreign, 4), "FAIL  tls/chain", "inspects TLS", "new connection string")
 		s.sh(onMachines(powerCut, 5))
 	})
 	s.step("a connection string replaces an address", func() {

@@ -120,7 +120,7 @@ func (d *Doctor) checkChain(v *Visit, host string) (good bool) {
 	if v.untrusted {
 		do := "set SEATKEEPER_CACERT (--cacert) to this cluster's CA file; if it already is, the node's certificate was issued by another CA"
 		if pinned {
-			do = "ask your administrator for a new connection string"
+			do = "if your network inspects TLS, have it exempt this address; otherwise ask your administrator for a new connection string"
 		}
 		d.Fail("tls/chain", v.name(), fmt.Sprintf("the certificate of %s is signed by %q, which this client does not trust", v.address, leaf.Issuer.CommonName), do)
 		good = false

@@ -347,5 +347,6 @@ func explainDialError(v *Visit, local bool) (what, do string) {
 		return fmt.Sprintf("no response from %s within %s", v.address, connectTimeout),
 			fmt.Sprintf("check that host %s is up and that no firewall drops TCP port %s", host, port)
 	}
-	return fmt.Sprintf("cannot connect to %s: %v", v.address, v.dialErr), "check the address and the route to it"
+	return fmt.Sprintf("cannot connect to %s: %v", v.address, v.dialErr),
+		fmt.Sprintf("check the address and the route to it, and that no firewall on %s rejects TCP port %s", host, port)
 }
