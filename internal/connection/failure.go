@@ -114,6 +114,9 @@ func (f Failure) Describe(addresses []string) string {
 		return "the license server at " + where + " does not respond" + checkNetwork
 	case f.NoServer && f.Refused:
 		return "cannot connect to the license server at " + where + " (" + f.NoServerCause() + ")"
+	case f.NoServerCause() == "no route to host": // firewalld rejects a connection with this error
+		return "cannot connect to the license server at " + where + " (no route to host): check that no firewall rejects the port, " +
+			"and your network or VPN connection, or ask your administrator for a new connection string"
 	case f.NoServer:
 		return "cannot connect to the license server at " + where + " (" + f.NoServerCause() + ")" + checkNetwork
 	case disconnectPattern.MatchString(f.text):
@@ -131,8 +134,8 @@ func (f Failure) Plain() string {
 	says := func(phrase string) bool { return strings.Contains(message, phrase) }
 	switch {
 	case says(ErrForeign.Error()):
-		return ErrForeign.Error() + ": ask your administrator for a new connection string; " +
-			"if a load balancer terminates TLS, see docs/deploy/load-balancers.md"
+		return ErrForeign.Error() + ": if your network inspects TLS, have it exempt the license server; " +
+			"otherwise ask your administrator for a new connection string; if a load balancer terminates TLS, see docs/deploy/load-balancers.md"
 	case f.ClosedAtOnce:
 		return "the server closed the connection: if it uses TLS, add https:// to its address"
 	case f.NotGRPC:

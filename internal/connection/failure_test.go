@@ -2,6 +2,7 @@ package connection
 
 import (
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -23,6 +24,17 @@ func TestIsRefusedKnowsTheNumbersOfUnixAndWindows(t *testing.T) {
 	for number, want := range map[syscall.Errno]bool{syscall.ECONNREFUSED: true, 10061: true, 10065: false} {
 		if IsRefused(os.NewSyscallError("connect", number)) != want {
 			t.Errorf("IsRefused of error %d is not %v", number, want)
+		}
+	}
+}
+
+func TestAdviceNamesFirewallsAndTLSInspection(t *testing.T) {
+	for text, want := range map[string]string{
+		"dial tcp 192.0.2.1:7800: connect: no route to host":     "no firewall rejects",
+		"authentication handshake failed: " + ErrForeign.Error(): "inspects TLS",
+	} {
+		if got := Classify(text).Describe([]string{"node-1:7800"}); !strings.Contains(got, want) {
+			t.Errorf("%q is described as %q, want %q", text, got, want)
 		}
 	}
 }

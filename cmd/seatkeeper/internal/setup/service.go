@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/localnode"
+	"github.com/seatkeeper/seatkeeper/internal/account"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
@@ -50,13 +50,19 @@ func (h *host) complete(c *config.Config) error {
 // giveToService does nothing unless the files are for the packaged service. The service may read its config and the CA's
 // key, but not change them.
 func (h *host) giveToService(c *config.Config) error {
-	account, _ := user.Lookup(serviceName) // nil if the package is not installed
-	if account == nil || h.configFile() != serviceConfig || os.Geteuid() != 0 {
+	if h.configFile() != serviceConfig || os.Geteuid() != 0 {
 		return nil
 	}
-	uid, _ := strconv.Atoi(account.Uid)
-	gid, _ := strconv.Atoi(account.Gid)
-	err := os.Chown(filepath.Dir(serviceConfig), -1, gid)
+	ctx, cancel := context.WithTimeout(context.Background(), account.Timeout)
+	defer cancel()
+	user, err := account.ByName(ctx, serviceName)
+	if err != nil {
+		return nil // the package is not installed
+	}
+
+	uid, _ := strconv.Atoi(user.UID)
+	gid, _ := strconv.Atoi(user.GID)
+	err = os.Chown(filepath.Dir(serviceConfig), -1, gid)
 	readable := []string{h.pendingFile(), h.caKeyFile()}
 	for _, path := range c.SharedFiles() {
 		if *path != "" {
