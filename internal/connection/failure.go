@@ -15,6 +15,7 @@ type Failure struct {
 	text string
 
 	TimedOut     bool // the call ended without a response
+	Accepted     bool // a server accepted a new connection meanwhile, which only the caller knows
 	NoServer     bool // nothing listens at the address, or the network is down
 	Refused      bool // the host refused the connection
 	ViaProxy     bool // an HTTP proxy did not provide the connection
@@ -110,6 +111,9 @@ func (f Failure) Describe(addresses []string) string {
 	where := strings.Join(addresses, ", ")
 	switch {
 	case where == "", f.TLS, f.ViaProxy:
+	case f.TimedOut && f.Accepted:
+		return "the license server at " + where + " accepts connections but does not respond: it may be busy, so try again later; " +
+			"if this lasts, check your network or VPN connection"
 	case f.TimedOut:
 		return "the license server at " + where + " does not respond" + checkNetwork
 	case f.NoServer && f.Refused:

@@ -33,7 +33,7 @@ func errOtherEpoch() *Error {
 func (c *Client) newAccess(cfg Config, useTLS bool) (a *access, secure *tlsCredentials, err error) {
 	a = &access{token: cfg.Token, trust: cfg.trust, transport: insecure.NewCredentials(), epoch: 1}
 	if useTLS {
-		secure, err = newTLSCredentials(cfg, c.established.Load)
+		secure, err = newTLSCredentials(cfg, c.priority)
 		a.transport = secure
 	}
 	return a, secure, err

@@ -57,8 +57,8 @@ type plan struct {
 	epoch uint64
 	// urgent marks a heartbeat or an operator's request, whose connection a busy node should accept first.
 	urgent bool
-	// patience, if not 0, marks a heartbeat that nobody is waiting for. It replaces the attempt timeout once
-	// the heartbeat needs a new connection. After a failover a whole fleet reconnects, and if every client
+	// patience, if not 0, marks a scheduled heartbeat or a waiter's request. It extends the attempt timeout once
+	// the request needs a new connection. After a failover a whole fleet reconnects, and if every client
 	// abandoned a slow handshake for another, none would finish.
 	patience time.Duration
 }
@@ -93,7 +93,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 		ctx, cancel = endingWith(ctx, c.ctx, c.cfg.CallTimeout)
 		defer cancel()
 	}
-	if p.starting && p.untimed && !c.patient && !c.links.accepted.Load() {
+	if p.starting && p.untimed && !c.patient && !c.HasConnected() {
 		var cancel context.CancelFunc
 		ctx, cancel = c.withSilenceTimeout(ctx)
 		defer cancel()
@@ -110,7 +110,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 	if err := c.tls.ready(); err != nil {
 		return answer{}, badConfig(err)
 	}
-	s := &search{c: c, plan: p, lap: route.Lap{Cluster: p.cluster, Passed: slices.Clip(p.passed)}}
+	s := &search{c: c, plan: p, accepted: c.links.accepted.Load(), lap: route.Lap{Cluster: p.cluster, Passed: slices.Clip(p.passed)}}
 	for {
 		addr, forward, ok := s.next(ctx)
 		if !ok {

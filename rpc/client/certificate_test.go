@@ -84,7 +84,7 @@ func TestCAFileIsReloadedForEachConnection(t *testing.T) {
 		}
 	}
 	write(oldText)
-	creds, err := newTLSCredentials(Config{CACert: file}, func() bool { return false })
+	creds, err := newTLSCredentials(Config{CACert: file}, func() string { return "" })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -79,6 +79,9 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 		if w.asked {
 			s.stopWaiting()
 		}
+		if w.waiter {
+			s.c.waiters.Add(-1)
+		}
 		if doubt || unanswered {
 			s.resolveDoubt()
 		}
@@ -90,6 +93,7 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 		leases, refused, err := s.checkoutOnce(ctx, left, w)
 		e, _ := err.(*Error)
 		s.noteQueued(w, e)
+		s.c.noteWaiter(w, e, left)
 		unanswered = e != nil && e.doubted
 		doubt = e != nil && !resolvesDoubt(e.Reason) && (doubt || e.doubted)
 		switch {
@@ -169,6 +173,7 @@ func (s *Session) waitInQueue(ctx context.Context, until Instant, w *pendingChec
 		n := s.identity(min(left, maxPoll))
 		s.mu.Unlock()
 		n.plan.laps = 1
+		n.plan.patience = w.patience(left)
 		n.plan.returnBusy = true
 		req := s.request(n, w, left)
 		req.WaitMs = uint32(min(left, maxPoll).Milliseconds())
@@ -261,6 +266,7 @@ type pendingCheckout struct {
 	partial bool
 	booking string
 	asked   bool
+	waiter  bool   // it counts in Client.waiters
 	untimed bool   // see plan.untimed
 	ticket  uint64 // identifies the checkout's queue entry
 	// onQueued is the callback of queueObserver, or nil.
@@ -307,6 +313,7 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendi
 	n.plan.returnBusy = true
 	n.plan.starting = n.plan.starting && left == 0
 	n.plan.untimed = w.untimed
+	n.plan.patience = w.patience(left)
 	n.plan.passed = w.passed
 	challenge := s.c.examiner.Challenge()
 	req.Nonce, req.KnownLicenses = challenge.Nonce, challenge.Known

@@ -42,6 +42,8 @@ type Client struct {
 	// established is true once the client has received a response or has made an urgent request. From then on, the
 	// client asks servers to handle its TLS handshakes before those of programs that are just starting.
 	established atomic.Bool
+	// waiters counts the checkouts that have been told to wait.
+	waiters atomic.Int32
 	// earlyCalls counts the first checkouts and check-ins. See forwardedCalls.
 	earlyCalls atomic.Int32
 	// patient is true if the program has set a timeout or a number of retries.
@@ -182,7 +184,7 @@ func (c *Client) Membership() pb.MembershipClient { return pb.NewMembershipClien
 func (c *Client) Tenants() pb.TenantsClient { return pb.NewTenantsClient(c) }
 
 // HasConnected reports whether any server has accepted a connection from the client so far.
-func (c *Client) HasConnected() bool { return c.links.accepted.Load() }
+func (c *Client) HasConnected() bool { return c.links.accepted.Load() > 0 }
 
 // Tenant returns the tenant that the client sends with its requests. An empty string means the cluster's
 // default tenant.

@@ -91,7 +91,7 @@ type links struct {
 	options  []grpc.DialOption
 	dial     func(context.Context, string) (net.Conn, error)
 	access   atomic.Pointer[access] // for new connections
-	accepted atomic.Bool            // true once any node has accepted a connection
+	accepted atomic.Int64           // the connections that any node has accepted
 	mu       sync.Mutex
 	byAddr   map[string]*link
 	silences map[string]int // by address: the connections that were retired for silence since the last response
@@ -131,7 +131,7 @@ func (l *links) open(endpoint string, a *access) (*grpc.ClientConn, error) {
 	dialer := grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 		conn, err := l.dial(context.WithValue(ctx, chosenIP{}, endpoint), addr)
 		if err == nil {
-			l.accepted.Store(true)
+			l.accepted.Add(1)
 		}
 		return conn, err
 	})

@@ -29,7 +29,7 @@ func (s *search) next(ctx context.Context) (addr string, forward, ok bool) {
 	addr, ok = c.reach(ctx, &s.lap, stagger, timeout, s.plan.laps == 0)
 	if ok && s.plan.patience > 0 && !c.links.inUse(addr) {
 		s.reconnected = true
-		s.plan.attempt = s.plan.patience
+		s.plan.attempt = max(s.plan.attempt, s.plan.patience)
 	}
 	return addr, c.cfg.Forward || c.routes.Forwards(addr, c.now()), ok
 }

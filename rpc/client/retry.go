@@ -45,6 +45,8 @@ type search struct {
 	// network. firstLap is when the last reported attempt of the first round failed.
 	mayRecover bool
 	firstLap   time.Time
+	// accepted is links.accepted when the call began.
+	accepted int64
 	// refusal is the most informative denial from the clusters that were skipped.
 	refusal *Error
 }
@@ -155,6 +157,7 @@ func (s *search) noteTrouble() {
 }
 
 func (s *search) describeFailure() string {
+	s.failure.Accepted = s.c.links.accepted.Load() > s.accepted
 	message := cmp.Or(s.failure.Describe(s.tried), "no node of the cluster responded")
 	if s.last.err != nil && s.last.err.Reason == Unreachable {
 		message = s.c.cfg.adviseUnreachable(message, s.failure)

@@ -30,11 +30,11 @@ const silenceTimeout = 10 * time.Second
 func (c *Client) withSilenceTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(connectStagger, func() {
-		if c.links.accepted.Load() {
+		if c.HasConnected() {
 			return
 		}
 		c.awaitLookups(ctx)
-		if sleep.For(ctx, silenceTimeout-connectStagger) == nil && !c.links.accepted.Load() {
+		if sleep.For(ctx, silenceTimeout-connectStagger) == nil && !c.HasConnected() {
 			cancel(context.DeadlineExceeded)
 		}
 	})

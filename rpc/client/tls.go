@@ -16,7 +16,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/pemfile"
-	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // cachedSessions is how many TLS sessions the client keeps for resumption, one for each server name.
@@ -28,8 +27,8 @@ type tlsCredentials struct {
 	credentials.TransportCredentials
 	caFile, certFile, keyFile string
 	trust                     connection.Trust
-	priority                  func() bool // reports whether to ask the node for priority
-	needsCert                 atomic.Bool // a node has rejected the client for having no certificate
+	priority                  func() string // see Client.priority
+	needsCert                 atomic.Bool   // a node has rejected the client for having no certificate
 
 	mu       sync.Mutex
 	settings *tls.Config
@@ -40,7 +39,7 @@ type tlsCredentials struct {
 
 // newTLSCredentials uses Config.TLS or the certificate files. Without a CA file it uses the system's roots. A file
 // that cannot be read is reported only by ready, because a borrowed seat needs no connection.
-func newTLSCredentials(cfg Config, priority func() bool) (*tlsCredentials, error) {
+func newTLSCredentials(cfg Config, priority func() string) (*tlsCredentials, error) {
 	t := &tlsCredentials{caFile: cfg.CACert, certFile: cfg.ClientCert, keyFile: cfg.ClientKey, priority: priority, trust: cfg.trust,
 		settings: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if cfg.TLS != nil {
@@ -122,8 +121,8 @@ func (t *tlsCredentials) ClientHandshake(ctx context.Context, authority string, 
 		// curve is enough. That halves the cost of a reconnect on both sides.
 		settings.CurvePreferences = []tls.CurveID{tls.CurveP256}
 	}
-	if t.priority() {
-		settings.NextProtos = append(slices.Clip(settings.NextProtos), "h2", wire.PriorityALPN)
+	if name := t.priority(); name != "" {
+		settings.NextProtos = append(slices.Clip(settings.NextProtos), "h2", name)
 	}
 	var askedForCert bool
 	if settings.GetClientCertificate == nil && len(settings.Certificates) == 0 {

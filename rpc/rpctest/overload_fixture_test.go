@@ -41,6 +41,7 @@ type slowNode struct {
 	*node
 	cpu          chan struct{}
 	proposalTime atomic.Int64
+	peers        []cluster.Peer
 
 	// node.mu guards these fields.
 	dequeued []lease.Event
@@ -53,6 +54,8 @@ func (n *slowNode) Propose(ctx context.Context, cmd lease.Command) (cluster.Appl
 	<-n.cpu
 	return n.node.Propose(ctx, cmd)
 }
+
+func (n *slowNode) Peers() []cluster.Peer { return n.peers }
 
 func (n *slowNode) observe(events []lease.Event) {
 	for _, e := range events {
@@ -92,7 +95,6 @@ type program struct {
 	began, ended time.Time // of the checkout
 	err          error
 	lost         bool
-	dials        int
 	exit         func()
 }
 
@@ -110,8 +112,11 @@ func onFarm(t *testing.T, nodes int, test func(t *testing.T, f *farm)) {
 		f.node.observe = f.slow.observe
 		f.sell("default", "default", 100_000)
 		f.sell("ci", "ci", 100_000)
-		for range nodes {
-			f.addNode()
+		for i := range nodes {
+			f.slow.peers = append(f.slow.peers, cluster.Peer{ID: fmt.Sprint("n", i+1), APIAddress: fmt.Sprintf("10.0.0.%d:7800", i+1), Voter: true, Leader: i == 0})
+		}
+		for _, p := range f.slow.peers {
+			f.addNode(p.APIAddress)
 		}
 		t.Cleanup(func() {
 			f.running.Wait()
@@ -132,7 +137,7 @@ func (f *farm) sell(feature, profile string, seats int) {
 	}
 }
 
-func (f *farm) addNode() {
+func (f *farm) addNode(address string) {
 	const name = "node.seatkeeper"
 	public, private, _ := ed25519.GenerateKey(nil)
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{name}}
@@ -153,7 +158,6 @@ func (f *farm) addNode() {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	address := fmt.Sprintf("10.0.0.%d:7800", len(f.servers)+1)
 	socket := bufconn.Listen(8 << 10)
 	f.ports[address] = socket
 	f.addresses = append(f.addresses, "https://"+address)
@@ -174,12 +178,11 @@ func (f *farm) locked(do func()) {
 }
 
 // newClient returns the client of a program, which the caller must close.
-func (f *farm) newClient(p *program) *client.Client {
+func (f *farm) newClient() *client.Client {
 	c, err := client.New(client.Config{Addresses: f.addresses,
 		Clock: func() client.Instant { return client.Instant(time.Now().UnixNano()) },
 		TLS:   &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.CurveP256}},
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
-			f.locked(func() { p.dials++ })
 			conn, err := f.ports[address].DialContext(ctx)
 			if err != nil && ctx.Err() == nil {
 				err = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
@@ -202,7 +205,7 @@ func (f *farm) run(hold time.Duration, checkout func(ctx context.Context, c *cli
 		f.programs = append(f.programs, p)
 	})
 	f.running.Go(func() {
-		c := f.newClient(p)
+		c := f.newClient()
 		err := checkout(ctx, c, client.SessionConfig{Principal: lease.Principal{User: user, Host: "farm"}, OnStateChange: func(change client.Change) {
 			f.locked(func() { p.lost = p.lost || change.To == client.Lost })
 		}})

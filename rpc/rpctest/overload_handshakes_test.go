@@ -1,9 +1,13 @@
 package rpctest
 
 import (
+	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 func skipIfShort(t *testing.T) {
@@ -65,5 +69,21 @@ func TestManyHoldersKeepTheirSeatsWhenTheyAllReconnect(t *testing.T) {
 		time.Sleep(45 * time.Second)
 		f.wantNone(holders, "got no seat", (*program).failed)
 		f.wantNone(holders, "lost their seats", (*program).hasLost)
+	})
+}
+
+func TestProgramThatGetsNoHandshakeLearnsThatTheServerMayBeBusy(t *testing.T) {
+	onFarm(t, 1, func(t *testing.T, f *farm) {
+		hurried := f.run(0, func(ctx context.Context, c *client.Client, cfg client.SessionConfig) error {
+			ctx, cancel := context.WithTimeout(ctx, handshakeTime/2)
+			defer cancel()
+			session, err := c.OpenSession(ctx, cfg)
+			if err == nil {
+				_, err = session.Checkout(ctx, client.Item{Feature: "default", Count: 1})
+			}
+			return err
+		})
+		time.Sleep(time.Second)
+		f.wantNone([]*program{hurried}, "were not told", func(p *program) bool { return !strings.Contains(fmt.Sprint(p.err), "may be busy") })
 	})
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // slowProposal lets a node handle 25 proposals a second. A waiter that polls causes two in five seconds.
@@ -111,4 +113,38 @@ func TestFreedSeatReachesItsWaiterAtOnceIfTheNodeIsNotBusy(t *testing.T) {
 			holder = next
 		}
 	})
+}
+
+func TestWaiterReconnectsToOneNodeWithoutPriorityUnlessItHoldsASeat(t *testing.T) {
+	for held, want := range map[string]string{"": wire.WaitingALPN, "default": wire.PriorityALPN} {
+		onFarm(t, 3, func(t *testing.T, f *farm) {
+			f.sell("rare", "default", 1)
+			f.Apply(lease.Checkout{Tenant: lease.DefaultTenant, Session: lease.SessionRef{ID: lease.SessionID{1}, Incarnation: 1, Seq: 1},
+				Principal: lease.Principal{User: "holder", Host: "desk"}, Items: []lease.Item{{Feature: "rare", Count: 1}}})
+			waiters := f.queueUp(10, func() *program {
+				return f.run(time.Hour, func(ctx context.Context, c *client.Client, cfg client.SessionConfig) error {
+					session, err := c.OpenSession(ctx, cfg)
+					if err == nil && held != "" {
+						_, err = session.Checkout(ctx, client.Item{Feature: held, Count: 1})
+					}
+					if err == nil {
+						_, err = session.CheckoutWait(ctx, time.Hour, client.Item{Feature: "rare", Count: 1})
+					}
+					return err
+				})
+			})
+			time.Sleep(10 * time.Second)
+			f.locked(func() { f.hellos = nil })
+
+			f.killFirstNode()
+			time.Sleep(20 * time.Second)
+			f.wantNone(waiters, "stopped waiting", (*program).failed)
+			f.locked(func() {
+				other := func(offered []string) bool { return offered[len(offered)-1] != want }
+				if len(f.hellos) != len(waiters) || slices.ContainsFunc(f.hellos, other) {
+					t.Errorf("%d waiters began these handshakes, want one each with %s: %q", len(waiters), want, f.hellos)
+				}
+			})
+		})
+	}
 }
