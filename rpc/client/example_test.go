@@ -14,7 +14,7 @@ import (
 func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	lic, err := client.Checkout(ctx, "cad", client.WithReacquire())
+	lic, err := client.Checkout(ctx, "cad", client.WithApplication("cad"), client.WithReacquire())
 	if err != nil {
 		log.Fatal("no license: ", err)
 	}

@@ -29,7 +29,7 @@ func programFollowsItsUser(m *machine) {
 	connect()
 
 	// The program acts for the user of its access token.
-	d := m.startWith(sessionOptions{key: acme.key}, "SEATKEEPER_ADDR=", folder)
+	d := m.startWith(sessionOptions{key: acme.key}, "SEATKEEPER_ADDR=", folder, "XDG_CACHE_HOME="+t.TempDir())
 	d.do("keep draw", "keep trip")
 	var listed apiResponse
 	must(t, json.Unmarshal([]byte(c.admin("leases", "--feature", "draw", "--json")), &listed))

@@ -141,7 +141,7 @@ func oneStringConnects(m *machine) {
 
 	var drivers []*driver
 	start := func(command string, settings ...string) {
-		d := m.startWith(sessionOptions{key: acme.key}, append([]string{"SEATKEEPER_ADDR="}, settings...)...)
+		d := m.startWith(sessionOptions{key: acme.key}, append([]string{"SEATKEEPER_ADDR=", "XDG_CACHE_HOME=" + t.TempDir()}, settings...)...)
 		d.do(command)
 		drivers = append(drivers, d)
 	}
