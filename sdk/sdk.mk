@@ -24,6 +24,8 @@ PYTHON_TOOLS := $(CURDIR)/$(TOOLS)/python/bin
 NODE_TOOLS := sdk/node/node_modules/.package-lock.json
 MAVEN := mvn --batch-mode --quiet
 DOTNET := $(or $(shell command -v dotnet),$(CURDIR)/$(TOOLS)/dotnet/lib/dotnet/dotnet)
+# The tests also use .NET 10, which handles SIGTERM differently.
+DOTNET_10 ?= $(CURDIR)/$(TOOLS)/dotnet10/lib/dotnet/dotnet
 DOTNET_ENV := DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 \
   DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=true DOTNET_GENERATE_ASPNET_CERTIFICATE=false
 
@@ -112,8 +114,9 @@ sdk-lint: sdk-c-lint $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/stat
 # Verbose output includes the measurements and the skipped platforms. Without it, a failure is easier to find.
 SDK_TEST_FLAGS ?= -v
 
-sdk-test: build sdk $(addprefix archive-,$(filter windows-%,$(CLIENT_PLATFORMS))) ## install each SDK package and run the conformance suite against a three-node cluster (Linux)
-	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -vet=off -count=1 -timeout 20m -parallel 4 . -platforms '$(CLIENT_PLATFORMS)' $(SDK_TEST_FLAGS)
+sdk-test: build sdk $(DOTNET_10) $(addprefix archive-,$(filter windows-%,$(CLIENT_PLATFORMS))) ## install each SDK package and run the conformance suite against a three-node cluster (Linux)
+	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -vet=off -count=1 -timeout 20m -parallel 4 . -platforms '$(CLIENT_PLATFORMS)' \
+	  -dotnet10 '$(dir $(DOTNET_10))' $(SDK_TEST_FLAGS)
 
 sdk-test-installs: build sdk-python ## install the Python and Node SDKs from the last git commit, and build a program with PyInstaller (Linux)
 	@cd sdk/conformance && go test -count=1 -timeout 30m -run 'TestSDKInstallsWithPipNpmAndPyInstaller|TestExampleProgramsOfTheVendorGuideBuildAndRun' -v . -repository 'file://$(CURDIR)'
@@ -128,3 +131,7 @@ $(NODE_TOOLS): sdk/node/package-lock.json
 $(CURDIR)/$(TOOLS)/dotnet/lib/dotnet/dotnet:
 	@command -v micromamba >/dev/null || { echo 'dotnet is missing: install the .NET 8 SDK, or install micromamba so that make can download the SDK' >&2; exit 1; }
 	@micromamba create --quiet --yes --prefix $(CURDIR)/$(TOOLS)/dotnet --channel conda-forge dotnet-sdk=8
+
+$(CURDIR)/$(TOOLS)/dotnet10/lib/dotnet/dotnet:
+	@command -v micromamba >/dev/null || { echo 'the .NET 10 runtime is missing: set DOTNET_10 to its dotnet command, or install micromamba so that make can download it' >&2; exit 1; }
+	@micromamba create --quiet --yes --prefix $(CURDIR)/$(TOOLS)/dotnet10 --channel conda-forge dotnet-runtime=10

@@ -170,6 +170,8 @@ var scenarios = []struct {
 			m.awaitLeases(0)
 		}
 	}},
+	{"SIGTERM releases the seats with every runtime, unless the program cancels it", dotnetHandlesSIGTERM},
+	{"a missing library is an ordinary error", dotnetReportsAMissingLibrary},
 	{"the language's own tests pass", func(m *machine) {
 		for _, name := range m.ownTests {
 			m.t.Log(name, "\n", m.run(name))

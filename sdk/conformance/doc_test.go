@@ -23,6 +23,8 @@
 //	interrupt          wait for the seat and then renew it, and interrupt each call as the language does;
 //	                   drivers that know this command give the second session a timeout of an hour
 //	lose               wait until the seat is lost
+//	runtime            the major version of .NET
+//	sigterm            in .NET, register a handler that does what follows: "observe" or "cancel" the signal
 //	strain             stress the parts of the language's runtime that the library could interfere with
 //
 // At the end of its input, a language's test program exits without closing its session or seats.

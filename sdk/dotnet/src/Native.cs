@@ -24,6 +24,21 @@ internal static partial class Native
         return new(Marshal.PtrToStringUTF8(error)!, Marshal.PtrToStringUTF8(error + MessageOffset)!);
     }
 
+    /// <summary>Loads the library and returns its version. Call this before any other function of the library.</summary>
+    internal static string Load()
+    {
+        try
+        {
+            return Marshal.PtrToStringUTF8(seatkeeper_version())!;
+        }
+        catch (Exception error) when (error is DllNotFoundException or BadImageFormatException)
+        {
+            var message = $"cannot load the native library {Library}: publish it with your program, for this platform. " +
+                "If a single-file program extracts it to a noexec directory, set DOTNET_BUNDLE_EXTRACT_BASE_DIR to another one";
+            throw new SeatkeeperException("system", message, error);
+        }
+    }
+
     internal static T Checked<T>(T result) where T : struct =>
         result.Equals(default(T)) ? throw LastError() : result;
 
@@ -36,7 +51,7 @@ internal static partial class Native
         time == Timeout.InfiniteTimeSpan ? long.MaxValue : (long)Math.Ceiling(time.TotalMilliseconds);
 
     [LibraryImport(Library)]
-    internal static partial nint seatkeeper_version();
+    private static partial nint seatkeeper_version();
 
     [LibraryImport(Library)]
     internal static partial nint seatkeeper_last_error();
@@ -49,6 +64,12 @@ internal static partial class Native
 
     [LibraryImport(Library)]
     internal static partial void seatkeeper_close_all();
+
+    [LibraryImport(Library)]
+    internal static partial void seatkeeper_close_on_signal(int number);
+
+    [LibraryImport("libc")]
+    internal static partial int sigaction(int number, nint action, [Out] nint[] previous);
 
     [LibraryImport(Library)]
     internal static partial void seatkeeper_report_activity(ulong session);

@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using System.Text;
 using static Seatkeeper.Native;
 
@@ -13,22 +12,25 @@ public sealed class Session : IDisposable, IAsyncDisposable
 
     /// <summary>Opens a session. It does not use the network until the first checkout.</summary>
     /// <param name="options">The options for the session, or null to use the environment and the defaults.</param>
-    /// <exception cref="SeatkeeperException">An option is invalid.</exception>
+    /// <exception cref="SeatkeeperException">An option is invalid, or the native library cannot be loaded.</exception>
     public Session(SessionOptions? options = null)
     {
         options ??= new();
+        Load();
         ExitHooks.Install(options.KeepSignals);
         _handle = Checked(seatkeeper_open([.. options.Spell().Select(CString), null]));
+        ExitHooks.InstallAfterOpen(options.KeepSignals);
     }
 
     /// <summary>Gets the library's version, which matches the server release that it was built with.</summary>
-    public static string LibraryVersion => Marshal.PtrToStringUTF8(seatkeeper_version())!;
+    public static string LibraryVersion => Load();
 
     /// <summary>Returns this machine's code, for which you sign a machine license.</summary>
     /// <param name="vendor">The vendor name in your public key. Each vendor gets a different code.</param>
     /// <exception cref="SeatkeeperException">The operating system has no machine ID, as in many containers.</exception>
     public static string GetMachineCode(string vendor)
     {
+        Load();
         var buffer = new byte[DetailSize];
         Checked(seatkeeper_machine_code(CString(vendor), buffer, DetailSize));
         return Encoding.UTF8.GetString(buffer, 0, Array.IndexOf(buffer, (byte)0));

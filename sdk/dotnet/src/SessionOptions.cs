@@ -104,8 +104,8 @@ public sealed class SessionOptions
     public string? BorrowFolder { get; init; }
 
     /// <summary>
-    /// Whether to leave signal handling unchanged. By default, Ctrl-C releases all seats, so enable this option if your
-    /// program cancels Ctrl-C and keeps running.
+    /// Whether to leave signal handling unchanged. By default, Ctrl-C and SIGTERM release all seats, so enable this option
+    /// if your program cancels Ctrl-C and keeps running, or handles SIGTERM in native code.
     /// </summary>
     public bool KeepSignals { get; init; }
 

@@ -1,7 +1,16 @@
 // Conformance test driver. ../../conformance/doc_test.go describes its commands.
+using System.Runtime.InteropServices;
 using Seatkeeper;
 
 Console.OutputEncoding = new System.Text.UTF8Encoding(false);
+if (args is ["load"])
+{
+    ReportLoadError(() => new Session());
+    ReportLoadError(() => Session.LibraryVersion);
+    ReportLoadError(() => Session.GetMachineCode("acme"));
+    return;
+}
+var sigterm = Environment.GetEnvironmentVariable("CANCEL_SIGTERM") is null ? null : HandleSigterm(cancel: true);
 var session = new Session(new()
 {
     Application = "sdktest",
@@ -27,6 +36,7 @@ while (Console.ReadLine()?.Split(' ') is [var command, var feature])
         Console.WriteLine($"{error.Reason}: {error.Message}");
     }
 }
+GC.KeepAlive(sigterm);
 
 async Task<string> Run(string command, string feature)
 {
@@ -70,6 +80,8 @@ async Task<string> Run(string command, string feature)
             var t = seats[feature].GetDetails();
             return $"{t.Vendor}/{t.Variant}/{t.Expires?.Year}/{seats[feature].GetAttribute("Cores") ?? "none"}";
         case "tuned": new Session(Tuned()).Checkout(feature); break;
+        case "runtime": return $"{Environment.Version.Major}";
+        case "sigterm": sigterm = HandleSigterm(cancel: feature == "cancel"); break;
         default: return "unknown command";
     }
     return "ok";
@@ -108,6 +120,24 @@ static async Task<bool> IsCanceled(Func<CancellationToken, Task> call)
 {
     using var source = new CancellationTokenSource(200);
     return (await Task.WhenAny(call(source.Token))).IsCanceled;
+}
+
+static PosixSignalRegistration HandleSigterm(bool cancel) => PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal =>
+{
+    signal.Cancel = cancel;
+    if (cancel) Console.WriteLine("canceled");
+});
+
+static void ReportLoadError(Func<object> call)
+{
+    try
+    {
+        call();
+    }
+    catch (SeatkeeperException error)
+    {
+        Console.WriteLine($"{error.Reason} {error.InnerException?.GetType().Name}: {error.Message}");
+    }
 }
 
 // The runtime uses signals to detect null references and to pause threads for garbage collection.
