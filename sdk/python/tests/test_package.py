@@ -6,9 +6,14 @@ import json
 import multiprocessing
 import os
 import pickle
+import shutil
+import subprocess
+import sys
+import tempfile
 import unittest
 import warnings
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from pathlib import Path
 from urllib.request import urlopen
 
 import seatkeeper
@@ -80,6 +85,24 @@ class Blocking(unittest.TestCase):
                 with self.assertRaises(SeatkeeperError) as caught:
                     seatkeeper.checkout("many", **arguments)  # type: ignore[arg-type]
                 self.assertEqual(caught.exception.reason, "invalid")
+
+
+class WithoutTheLibrary(unittest.TestCase):
+    def test_the_error_is_a_seatkeeper_error_and_an_os_error(self) -> None:
+        program = """if True:
+            import pickle, seatkeeper
+            try:
+                seatkeeper.checkout("many")
+            except seatkeeper.SeatkeeperError as caught:
+                error = pickle.loads(pickle.dumps(caught))
+                print(error.reason, isinstance(error, OSError), error.errno, error)
+        """
+        with tempfile.TemporaryDirectory() as bundle:
+            package = Path(seatkeeper.__file__).parent
+            without_library = shutil.ignore_patterns("libseatkeeper.*")
+            shutil.copytree(package, Path(bundle, "seatkeeper"), ignore=without_library)
+            output = subprocess.check_output([sys.executable, "-c", program], cwd=bundle, text=True)
+        self.assertRegex(output, r"^system True None cannot load .*libseatkeeper\.so.*bundle")
 
 
 class WithoutThePackage(unittest.TestCase):

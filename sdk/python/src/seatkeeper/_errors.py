@@ -31,6 +31,14 @@ class NotGenuineError(SeatkeeperError):
     """The license was not signed with any of the keys in `vendor_keys`."""
 
 
+class LibraryError(SeatkeeperError, OSError):
+    """The native library could not be loaded."""
+
+    def __init__(self, reason: str, message: str) -> None:
+        super().__init__(reason, message)
+        self.errno = None  # OSError takes its first argument for an error number
+
+
 BY_REASON: dict[str, type[SeatkeeperError]] = {
     "no_seats": NoSeatsError,
     "no_feature": NoFeatureError,

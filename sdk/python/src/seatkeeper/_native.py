@@ -9,12 +9,16 @@ from ctypes import POINTER, c_bool, c_char, c_char_p, c_int32, c_int64, c_size_t
 from datetime import timedelta
 from pathlib import Path
 
-from ._errors import BY_REASON, SeatkeeperError
+from ._errors import BY_REASON, LibraryError, SeatkeeperError
 
 PENDING = 3
 DETAIL_SIZE = 1024
 _AFTER_FORK_ADVICE = (
     '. To check out in workers, start them with multiprocessing.get_context("spawn")'
+)
+_LOAD_ADVICE = (
+    "if you bundle your program, include that file, "
+    "and keep it out of zip files and noexec directories"
 )
 
 
@@ -54,7 +58,11 @@ _SIGNATURES: dict[str, tuple[type | None, list[type]]] = {
 def library() -> ctypes.CDLL:
     """Load the library on first use, so that a program can import the package and then fork."""
     suffix = {"win32": "dll", "darwin": "dylib"}.get(sys.platform, "so")
-    loaded = ctypes.CDLL(str(Path(__file__).with_name(f"libseatkeeper.{suffix}")))
+    try:
+        loaded = ctypes.CDLL(str(Path(__file__).with_name(f"libseatkeeper.{suffix}")))
+    except OSError as error:
+        message = f"cannot load the native library ({error}): {_LOAD_ADVICE}"
+        raise LibraryError("system", message) from error
     for name, signature in _SIGNATURES.items():
         function = getattr(loaded, f"seatkeeper_{name}")
         function.restype, function.argtypes = signature
