@@ -29,18 +29,17 @@ type User struct {
 	Home     string
 }
 
-// Current returns the user who runs this process. If the name service does not provide that user, only the name is set. It then
-// comes from the environment, and can be empty.
+// Current returns the user who runs this process. Without cgo, a user who is not in /etc/passwd comes from USER and HOME if both
+// are set, so that most programs start without a lookup. If no source provides the user, only the name is set, and can be empty.
 var Current = sync.OnceValue(func() User {
+	if u, err := user.Current(); err == nil && u.Username != "" {
+		return userOf(u)
+	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
-
-	if getentPath != "" { // user.Current would prefer the environment to the directory
-		if u, err := ByID(ctx, os.Getuid()); err == nil {
-			return u
-		}
-	} else if u, err := user.Current(); err == nil && u.Username != "" {
-		return userOf(u)
+	if u, err := ByID(ctx, os.Getuid()); err == nil {
+		return u
 	}
 	return User{Name: withoutDomain(cmp.Or(os.Getenv("USER"), os.Getenv("LOGNAME"), os.Getenv("USERNAME")))}
 })

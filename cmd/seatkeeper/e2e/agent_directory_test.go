@@ -139,8 +139,12 @@ func TestUsersAndGroupsComeFromTheNameService(t *testing.T) {
 	})
 
 	t.Run("a job without an environment finds its name and its home", func(t *testing.T) {
-		h.write(t, "ann/.config/seatkeeper/connection.txt", s.mustSucceed(t, "connection-string", "--new-token", "--tenant", "default"))
-		p := h.start(t, nil, "setpriv --reuid 51234 --regid 51300 --clear-groups env -i ./seatkeeper run cad -- /bin/echo granted")
+		h.write(t, "ann/string", s.mustSucceed(t, "connection-string", "--new-token", "--tenant", "default"))
+		if err := os.Chown(h.path("ann"), directoryUID, directoryGID); err != nil {
+			t.Fatal(err)
+		}
+		p := h.start(t, nil, `setpriv --reuid 51234 --regid 51300 --clear-groups env -i /bin/sh -c '
+			./seatkeeper connect - <ann/string >&2 && [ -e ann/.config/seatkeeper/connection.txt ] && ./seatkeeper run cad -- /bin/echo granted'`)
 		if out, _ := io.ReadAll(p.stdout); string(out) != "granted\n" {
 			<-p.exited
 			t.Errorf("the job printed %q: %s", out, p.stderr.String())
