@@ -88,6 +88,16 @@ func TestNetworkPolicyAllowsEgressToTheSSOProviderAndNotificationWebhook(t *test
 	}
 }
 
+func TestNetworkPolicyAllowsDNSOnKubernetesAndOpenShift(t *testing.T) {
+	var ports []string
+	for _, p := range mustRender(t, "").policy.Spec.Egress[1].Ports {
+		ports = append(ports, fmt.Sprintf("%d/%s", p.Port.IntValue(), *p.Protocol))
+	}
+	if want := "[53/UDP 53/TCP 5353/UDP 5353/TCP]"; fmt.Sprint(ports) != want {
+		t.Errorf("ports %v, want %s", ports, want)
+	}
+}
+
 func TestHelmValuesCanSetEnvironmentVariablesAndSecurityContexts(t *testing.T) {
 	pod := mustRender(t, `
 extraEnv: [{name: HTTPS_PROXY, value: "http://proxy.example.com:3128"}]

@@ -45,6 +45,9 @@ spec:
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
+        # The DNS pods of OpenShift listen on this port, and a policy applies after address translation.
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
     {{- if .Values.networkPolicy.extraEgress }}
     {{- toYaml .Values.networkPolicy.extraEgress | nindent 4 }}
     {{- else if include "seatkeeper.outboundPorts" . }}
