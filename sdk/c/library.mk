@@ -97,6 +97,7 @@ library-%: core-% $(NOTICES)
 	@rm -rf $(CLIENTS)/$* && mkdir -p $(CLIENTS)/$*/{include,lib/pkgconfig,lib/cmake/Seatkeeper}
 	@cp sdk/{c,cpp}/include/* $(CLIENTS)/$*/include
 	@cp sdk/c/{README.md,example.c} sdk/cpp/example.cpp $(NOTICES) $(CLIENTS)/$*
+	@$(if $(filter linux-%,$*),cp sdk/c/seatkeeper.supp $(CLIENTS)/$*)
 	@for file in pkgconfig/seatkeeper.pc cmake/Seatkeeper/SeatkeeperConfig{,Version}.cmake; do \
 	  sed 's/@VERSION@/$(CLIENT_VERSION)/; s/@LIBS@/$(libs.$(call os,$*))/' sdk/c/$${file##*/}.in > $(CLIENTS)/$*/lib/$$file; done
 	@$(if $(filter linux-%,$*),,cp $(STAGE)/$*/core.a $(CLIENTS)/$*/lib/libseatkeeper.a)

@@ -46,6 +46,7 @@ var cHostScenarios = []struct {
 	{"SIGTERM ends a host whose wait it interrupts", false, terminates("interrupted")},
 	{"SIGTERM ends a host whose library is stuck", false, terminates("stuck")},
 	{"each session reads the environment", false, environmentIsReadAgain},
+	{"Valgrind reports only the host's own errors", false, valgrindFindsTheHostsError},
 	{"a resource limit gives a seat or an error", true, limitsNeverAbort},
 	{"a forked child follows the parent's seat", true, childFollowsParent},
 	{"a forked child notices sleep and pauses", false, childNoticesClockJumps},

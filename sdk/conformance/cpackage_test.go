@@ -2,6 +2,7 @@ package conformance_test
 
 import (
 	"debug/elf"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -104,4 +105,22 @@ func releasedProgramRuns(m *machine, release cRelease) {
 	d.expect("show many", "closed")
 	d.do("take many")
 	d.exit()
+}
+
+var valgrind = flag.Bool("valgrind", false, "run a host under Valgrind, which is slow")
+
+func valgrindFindsTheHostsError(m *machine) {
+	const file = cPrefix + "/seatkeeper.supp"
+	_, err := os.Stat(file)
+	must(m.t, err)
+	if !*valgrind {
+		m.t.Skip("run make sdk-test SDK_TEST_FLAGS=-valgrind")
+	}
+
+	cmd := exec.CommandContext(m.t.Context(), "valgrind", "--suppressions="+file, filepath.Join(m.folder, "overflow"))
+	cmd.Env = environment(m.addrEnv())
+	out, err := cmd.CombinedOutput()
+	if err != nil || !regexp.MustCompile(`(?s)Invalid write of size 1.*ERROR SUMMARY: 1 errors`).Match(out) {
+		m.t.Fatalf("Valgrind must report only the overflow: %v\n%s", err, out)
+	}
 }

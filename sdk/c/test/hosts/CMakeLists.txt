@@ -24,7 +24,7 @@ foreach(level O0 O2)
   target_link_libraries(cpp${level} Seatkeeper::static)
 endforeach()
 
-foreach(source limited.c forking.c handles.c realtime.c signals.c daemon.c ending.c options.cpp)
+foreach(source limited.c forking.c handles.c realtime.c signals.c daemon.c ending.c overflow.c options.cpp)
   get_filename_component(name ${source} NAME_WE)
   add_executable(${name} ${source})
   target_link_libraries(${name} Seatkeeper::seatkeeper pthread rt ${CMAKE_DL_LIBS})
