@@ -83,7 +83,7 @@ func (s *site) try(script string) (string, error) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "nsenter", fmt.Sprint("--target=", s.pid), "--net", "--mount", fmt.Sprintf("--pid=/proc/%d/ns/pid_for_children", s.pid),
 		"sh", "-ec", "cd /mnt/admin; . ./exported\n"+script+"\nexport -p >exported")
-	cmd.Env = []string{"PATH=/mnt/bin:/usr/sbin:/usr/bin:/sbin:/bin", "GORACE=" + os.Getenv("GORACE")}
+	cmd.Env = []string{"PATH=/mnt/bin:/usr/sbin:/usr/bin:/sbin:/bin", "XDG_CACHE_HOME=/mnt/admin/cache", "GORACE=" + os.Getenv("GORACE")}
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	if err != nil {

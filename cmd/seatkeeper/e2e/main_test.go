@@ -1,8 +1,11 @@
 package e2e
 
 import (
+	"cmp"
 	"errors"
+	"log"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -13,7 +16,25 @@ import (
 
 // TestMain lets the test binary also act as the program under test. Scripts and test clusters run it under the name seatkeeper.
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"seatkeeper": func() { os.Exit(root.Main("")) }})
+	testscript.Main(withOwnCache{m}, map[string]func(){"seatkeeper": func() { os.Exit(root.Main("")) }})
+}
+
+// withOwnCache keeps the member lists that clients save out of the real user's cache directory. Each test's cluster has its
+// own CA, and therefore its own lists.
+type withOwnCache struct{ *testing.M }
+
+func (m withOwnCache) Run() int {
+	dir, err := os.MkdirTemp("", "seatkeeper-cache-")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+
+	if real, err := os.UserCacheDir(); err == nil {
+		_ = os.Setenv("GOCACHE", cmp.Or(os.Getenv("GOCACHE"), filepath.Join(real, "go-build"))) // some tests build programs
+	}
+	_ = os.Setenv("XDG_CACHE_HOME", dir)
+	return m.M.Run()
 }
 
 // waitTimeout limits every wait in these tests.

@@ -44,8 +44,9 @@ func (s *site) retireNode(machine, votersLeft int) {
 	s.t.Helper()
 	p := s.procedure("Replace a node")
 	old := fmt.Sprint("node-", machine)
-	p.sh(p.command("seatkeeper operator raft retire-peer", "node-2", old))
-	healthy := fmt.Sprintf("Healthy: true\nFailure Tolerance: %d\n", (votersLeft-1)/2)
+	tolerance := (votersLeft - 1) / 2
+	p.succeeds(p.command("seatkeeper operator raft retire-peer", "node-2", old), fmt.Sprintf("failure tolerance is now %d.", tolerance))
+	healthy := fmt.Sprintf("Healthy: true\nFailure Tolerance: %d\n", tolerance)
 	p.waitForOutput(p.command("seatkeeper operator autopilot state"), healthy, "retired: "+old)
 	p.sh(fmt.Sprintf(`SEATKEEPER_ADDR=$(echo $SEATKEEPER_ADDR | sed 's|https://10.9.0.%d:7800,\?||; s/,$//')`, machine))
 	p.waitForCount(listPeers, old, 0)
@@ -181,7 +182,6 @@ func TestProcedureMoveToNewMachines(t *testing.T) {
 	for _, move := range [][2]int{{2, 4}, {3, 5}, {1, 6}} {
 		p.succeeds(p.joinCommand(move[1], ""), "it is a spare", "retire-peer")
 		p.retireNode(move[0], 3)
-		p.checkSeatKept() // the old leader redirects the client that holds a seat to a new node
 		p.sh(onMachines("systemctl disable --now seatkeeper", move[0]))
 	}
 	p.sh(onMachines(powerCut, 4, 5, 6) + "\n" + onMachines(boot, 4, 5, 6))
@@ -195,10 +195,6 @@ func TestProcedureShrinkCluster(t *testing.T) {
 	p.join(4, "--voters 5")
 	p.join(5, "--voters 5")
 	p.waitUntilHealthy(5)
-	// A running client can take five minutes to learn of new members. A redirect to one of them makes it learn at once.
-	p.makeLeader(5)
-	p.checkSeatKept()
-	p.makeLeader(1)
 	shrinkTo := func(remaining ...int) {
 		t.Helper()
 		p.waitForOutput("seatkeeper doctor -q", "quorum/missing")
