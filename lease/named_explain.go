@@ -11,11 +11,18 @@ const maxListedUsers = 50
 
 // namedFindings says who has the places of each named product, and which floating seats only they can reach. A later period
 // adds only the findings that differ from those of the period before it.
-func namedFindings(periods []namedPeriod) (list []Finding) {
+func namedFindings(periods []namedPeriod, holders floatingHolders) (list []Finding) {
 	var previous map[Finding]bool
 	for n, period := range periods {
 		var findings []Finding
+		var unnamed []string
 		for _, p := range period.places {
+			if p.Unnamed() {
+				unnamed = append(unnamed, p.Name())
+				if len(unnamed) > maxWarningsOfAKind {
+					continue
+				}
+			}
 			f := Finding{Rule: -1, Group: -1, Means: period.ld.productName(p) + " is licensed for " + countText(p.Count, "named user")}
 			f.Severity, f.Now = p.list.describe(p.Feature)
 			findings = append(findings, f)
@@ -24,7 +31,9 @@ func namedFindings(periods []namedPeriod) (list []Finding) {
 					Now: "these users have a place that they cannot use: " + nameList(names) + "; remove them from the include rules or groups instead"})
 			}
 		}
+		findings = append(findings, otherProducts(unnamed, "named seats without any names")...)
 		findings = append(findings, closedSeatFindings(periods[n:])...)
+		findings = append(findings, holders.findings(period)...)
 		current := map[Finding]bool{}
 		for _, f := range findings {
 			known := previous[f] || current[f]
@@ -37,6 +46,67 @@ func namedFindings(periods []namedPeriod) (list []Finding) {
 			}
 		}
 		previous = current
+	}
+	return list
+}
+
+// otherProducts returns one warning for the products after the first maxWarningsOfAKind of a list, if there are any.
+func otherProducts(names []string, fault string) []Finding {
+	if len(names) <= maxWarningsOfAKind {
+		return nil
+	}
+	rest := names[maxWarningsOfAKind:]
+	return []Finding{{Rule: -1, Group: -1, Severity: FindingWarning, Means: fault + " also affect " + countText(len(rest), "other product"),
+		Now: someOf(rest[:min(len(rest), maxListedUsers)], len(rest))}}
+}
+
+// floatingHolders has the users who hold floating seats of each vendor's feature.
+type floatingHolders map[vendorFeature][]string
+
+// floatingHolders leaves out the seats of third-party servers, which no installed license ends.
+func (ld *Ledger) floatingHolders(tenant string) floatingHolders {
+	holders := floatingHolders{}
+	add := func(pool poolSlot, slot leaseSlot) {
+		if p := ld.pools.At(pool); p.Tenant == tenant && !p.NamedUsers && !p.mirrored() {
+			key := vendorFeature{tenant, p.Vendor, p.Feature}
+			holders[key] = append(holders[key], ld.holderOf(slot).User)
+		}
+	}
+	ld.eachCharge(func(charge chargeSlot, ch *chargeRow) bool {
+		for _, slot := range ld.members(charge) {
+			add(ch.Pool, slot)
+		}
+		return true
+	})
+	ld.eachDraw(func(draw drawSlot, d *drawRow) bool {
+		for _, slot := range ld.leasesOn(draw) {
+			add(d.Pool, slot)
+		}
+		return true
+	})
+	return holders
+}
+
+// findings names the holders who can use no pool of their feature in a future period, because all of them have named seats.
+func (holders floatingHolders) findings(period namedPeriod) (list []Finding) {
+	ld := period.ld
+	for _, p := range period.places {
+		if period.from == "" || p.Unnamed() { // other findings cover these cases
+			continue
+		}
+		pools := ld.poolIndex.ofFeature(featureKey{p.Tenant, p.Feature})
+		served := func(user string) bool {
+			return slices.ContainsFunc(pools, func(i poolSlot) bool {
+				return ld.pools.At(i).Vendor == p.Vendor && ld.hasSeats(i) && !ld.lacksPlace(i, user)
+			})
+		}
+		names := slices.DeleteFunc(slices.Clone(holders[vendorFeature{p.Tenant, p.Vendor, p.Feature}]), served)
+		names = slices.Compact(slices.Sorted(slices.Values(names)))
+		if len(names) > 0 {
+			p.Variant = "" // the finding concerns all editions
+			list = append(list, Finding{Rule: -1, Group: -1, Severity: FindingWarning, Means: ld.productName(p) + " has no floating seats",
+				Now: "these current holders will have no place: " + someOf(names[:min(len(names), maxListedUsers)], len(names))})
+		}
 	}
 	return list
 }
@@ -72,18 +142,23 @@ func (ld *Ledger) excludedFrom(p Places) (names []string) {
 // later periods count too, because a list that is written in advance already applies to the seats that it will replace.
 func closedSeatFindings(periods []namedPeriod) (list []Finding) {
 	ld := periods[0].ld
+	var features []string
 	for _, period := range periods {
 		for _, p := range period.places {
 			closed := func(i poolSlot) bool {
 				return ld.hasSeats(i) && !ld.pools.At(i).NamedUsers && p.list.hasAllOf(ld.rulesOf(i))
 			}
-			if slices.ContainsFunc(ld.poolIndex.ofFeature(featureKey{p.Tenant, p.Feature}), closed) {
+			if slices.Contains(features, p.Feature) || !slices.ContainsFunc(ld.poolIndex.ofFeature(featureKey{p.Tenant, p.Feature}), closed) {
+				continue
+			}
+			features = append(features, p.Feature)
+			if len(features) <= maxWarningsOfAKind {
 				list = append(list, Finding{Rule: -1, Group: -1, Severity: FindingWarning, Means: p.Feature + " also has floating seats",
 					Now: fmt.Sprintf(`only users with a place can use them; to open them to everyone, add the include rule {feature: %q, user: "*"}`, p.Feature)})
 			}
 		}
 	}
-	return list
+	return append(list, otherProducts(features, "floating seats that need a place")...)
 }
 
 // hasAllOf reports whether a pool has INCLUDE rules, and all users whom they admit have a place.
@@ -132,8 +207,9 @@ func someOf(names []string, total int) string {
 	return text
 }
 
-// namedFindings returns the findings of today, and of each date on which the licenses change the places.
-func (side *previewSide) namedFindings(tenant string, policy *Policy) []Finding {
+// namedFindings returns the findings of today, and of each date on which the licenses change the places. Unless the ledger
+// is nil, they also name its holders who will have no place.
+func (side *previewSide) namedFindings(tenant string, policy *Policy, current *Ledger) []Finding {
 	named := func(x *License) bool {
 		return slices.ContainsFunc(x.Entitlements, func(e Entitlement) bool { return e.NamedUsers })
 	}
@@ -141,10 +217,14 @@ func (side *previewSide) namedFindings(tenant string, policy *Policy) []Finding 
 		return nil
 	}
 	periods := []namedPeriod{side.periodOn(tenant, policy, calendarDate{at: side.Calendar})}
-	for _, date := range side.namedDates() {
+	for _, date := range side.namedDates(current != nil) {
 		periods = append(periods, side.periodOn(tenant, policy, date))
 	}
-	return namedFindings(periods)
+	var holders floatingHolders
+	if current != nil && len(periods) > 1 {
+		holders = current.floatingHolders(tenant)
+	}
+	return namedFindings(periods, holders)
 }
 
 // NamedUserFindings says who has the places of the named products that a license changes, once it is installed. It also
@@ -154,7 +234,7 @@ func (v *View) NamedUserFindings(x *License) []Finding {
 	if whole == nil {
 		return nil
 	}
-	return whole.narrowedTo(names).after.namedFindings(x.Tenant, v.t.policyOf(x.Tenant))
+	return whole.narrowedTo(names).after.namedFindings(x.Tenant, v.t.policyOf(x.Tenant), nil)
 }
 
 // Mentions describes the groups and rules that name a user exactly.

@@ -82,8 +82,9 @@ func (side *previewSide) periodOn(tenant string, policy *Policy, date calendarDa
 	return period
 }
 
-// namedDates returns the first future dates on which a feature with named seats gets new seats, or loses renewed ones.
-func (side *previewSide) namedDates() (dates []calendarDate) {
+// namedDates returns the first future dates on which a feature with named seats gets new seats, or loses renewed ones. On
+// request, it adds the dates on which such a feature loses floating seats.
+func (side *previewSide) namedDates(floatingEnds bool) (dates []calendarDate) {
 	latest := map[string]licenseLine{} // the named entry that expires last
 	for _, x := range side.licenses {
 		for i := range x.Entitlements {
@@ -100,7 +101,10 @@ func (side *previewSide) namedDates() (dates []calendarDate) {
 			if named && e.Start > side.Calendar {
 				dates = append(dates, calendarDate{e.Start, e.Zone})
 			}
-			if named && e.NamedUsers && e.GraceEnd() > side.Calendar && renewal.follows(e) {
+			if !named || e.GraceEnd() <= side.Calendar {
+				continue
+			}
+			if e.NamedUsers && renewal.follows(e) || !e.NamedUsers && floatingEnds {
 				dates = append(dates, calendarDate{e.GraceEnd(), e.Zone})
 			}
 		}
@@ -127,7 +131,7 @@ func (ld *Ledger) PlacesUntil(tenant string, until Date) func() []Places {
 		side := ld.installed(name)
 		policy := ld.policyOf(name)
 		later = append(later, func() (list []Places) {
-			for _, date := range side.namedDates() {
+			for _, date := range side.namedDates(false) {
 				if date.at <= until {
 					list = append(list, side.periodOn(name, policy, date).places...)
 				}

@@ -121,6 +121,69 @@ func TestSmallerRenewalNamesTheUsersWhoLoseTheirPlaceWhenTheOldSeatsEnd(t *testi
 	}, "\n"))
 }
 
+func warningsIn(findings []lease.Finding) (list []string) {
+	for _, f := range findings {
+		if f.Severity == lease.FindingWarning {
+			list = append(list, f.Means+": "+f.Now)
+		}
+	}
+	return list
+}
+
+func TestPolicyCheckNamesTheHoldersWithoutAPlaceWhenTheFloatingSeatsEnd(t *testing.T) {
+	for name, overlap := range map[string]time.Duration{"the named seats follow": 0, "they start earlier": 2 * day, "they have started": 10 * day} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, feature("cam", 3))
+			floating := feature("cad", 3)
+			floating.Expiry = w.Calendar() + lease.Date(4*day/time.Millisecond)
+			w.must(lease.InstallLicense{Licence: license("old", floating)})
+			w.must(checkoutBy(1, "ann", "cad", 1))
+			w.must(checkoutBy(2, "bob", "cad", 1))
+			w.must(checkoutBy(3, "cy", "cad", 1))
+			w.must(checkoutBy(4, "dee", "cam", 1))
+			named := namedFeature("cad", 3)
+			named.Start = floating.Expiry - lease.Date(overlap/time.Millisecond)
+			w.must(lease.InstallLicense{Licence: license("new", named)})
+			check := func(users ...string) string {
+				return strings.Join(warningsIn(w.Freeze().ExplainPolicy(lease.Policy{Rules: naming("cad", users...)})), "\n")
+			}
+
+			want := "from " + floating.Expiry.Time().Format(time.DateOnly) + ", cad has no floating seats: these current holders will have no place: ann, bob"
+			w.equal("the warnings", check("ann@example.com", "bob@example.com", "cy", "*"), want)
+			w.equal("the warnings for a correct list", check("ann", "bob", "cy", "*"), "")
+
+			lasting := feature("cad", 1)
+			lasting.Serial = "lasting"
+			w.must(lease.InstallLicense{Licence: license("lasting", lasting)})
+			w.equal("the warnings if floating seats remain", check("cy", "*"), "")
+		})
+	}
+}
+
+func TestWarningsAboutManyNamedProductsAreShortened(t *testing.T) {
+	var floating, named []lease.Entitlement
+	var rules []lease.Rule
+	for i := range 40 {
+		name := fmt.Sprintf("f%02d", i)
+		floating = append(floating, feature(name, 2))
+		named = append(named, namedFeature(name, 1))
+		rules = append(rules, naming(name, "ann")...)
+	}
+	w := newWorld(t, floating...)
+	x := license("named", named...)
+	for repeated, policy := range map[string][]lease.Rule{"no users are named": naming("f39", "ann", "bob"), "only users with a place": rules} {
+		w.policy(policy...)
+		warnings := warningsIn(w.Freeze().NamedUserFindings(&x))
+		text := strings.Join(warnings, "\n")
+		if strings.Count(text, repeated) != 10 || len(warnings) > 12 || !strings.Contains(text, "f10, f11") {
+			t.Errorf("want ten warnings with %q, and one for the other products:\n%s", repeated, text)
+		}
+		if len(policy) == 2 && !strings.Contains(text, "no place is left for bob") {
+			t.Errorf("a warning of another kind is missing:\n%s", text)
+		}
+	}
+}
+
 // BenchmarkNamedLists applies a policy that gives each of 1,000 features a list of 20,000 users.
 func BenchmarkNamedLists(b *testing.B) {
 	p := lease.Policy{Groups: []lease.PolicyGroup{{Name: "all"}}}

@@ -117,7 +117,7 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 		trial := ld.withPolicy(e.t)
 		e.count(trial)
 		denied = trial.deniedClients(p.Tenant)
-		named = ld.installed(p.Tenant).namedFindings(p.Tenant, &p)
+		named = ld.installed(p.Tenant).namedFindings(p.Tenant, &p, ld)
 	}
 	if denied[nil] != nil {
 		f := Finding{Rule: -1, Group: -1, Means: "only users with a place can use named seats"}
