@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"google.golang.org/protobuf/proto"
@@ -248,6 +249,41 @@ func TestDashboardReportsPointOutMissingDataAndSampleData(t *testing.T) {
 	p.waitForCell("Pools", "hpc", "Hours at capacity", "unknown")
 	p.waitForCell("Cost by month and group", "design", "Total", "30.25")
 	p.waitForCell("Cost by month and group", "Total", "Jan 2020", "15.25")
+}
+
+func TestPrintedRenewalReportKeepsItsAmountsLegible(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	report := &pb.RenewalResponse{From: "2020-01-15T00:00:00Z", To: "2021-01-15T00:00:00Z",
+		Pools: []*pb.RenewalPool{{Tenant: "default", Vendor: "acme", Feature: "hpc", Seats: 90, Peak: 10, Price: new(11500.0)}}}
+	for month := range 13 {
+		name := time.Date(2020, time.Month(month+1), 1, 0, 0, 0, 0, time.UTC).Format("2006-01")
+		report.Costs = append(report.Costs, &pb.RenewalCost{Month: name, Key: "design", Cost: 80000.25}, &pb.RenewalCost{Month: name, Unused: true, Cost: 6250})
+	}
+	ui := serveDashboard(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/usage/renewal": report})
+	defer p.leave()
+	const a4WithoutMargins = 703
+	p.setDisplay(a4WithoutMargins, 1000, false)
+	p.do(chromedp.Navigate(ui + "#renewal"))
+	p.waitForText("#costs", "86,250.25")
+	p.print("renewal-amounts")
+
+	p.emulate(emulation.SetEmulatedMediaParams{Media: "print"})
+	p.waitForText(".price-cell", "11,500")
+	edges := eval[[][2]float64](p, `[...document.querySelectorAll('#costs tbody tr:last-child td.num')].map((cell) => {
+		const range = document.createRange();
+		range.selectNodeContents(cell);
+		return [range.getBoundingClientRect().left, range.getBoundingClientRect().right];
+	})`)
+	for i := 1; i < len(edges); i++ {
+		if gap := edges[i][0] - edges[i-1][1]; gap < 7 {
+			t.Errorf("total %d is only %.1f pixels from the one before it", i, gap)
+		}
+	}
+	if len(edges) != 14 {
+		t.Errorf("%d totals, want 14", len(edges))
+	}
 }
 
 // The mock API records the requests for charts and never responds to a request for the renewal report, so the dashboard

@@ -1,5 +1,5 @@
 // The cell of the renewal report in which a price is entered or removed.
-import { h, setAttr, button, report } from './dom.js';
+import { h, setAttr, setText, button, report } from './dom.js';
 import { joined, money } from './format.js';
 import { convert, get, pause, post, retried } from './api.js';
 import { grouped, multiTenant, productKey } from './pools.js';
@@ -49,6 +49,7 @@ async function setPrice(pool, pools, price) {
 /** @param {App} app @param {() => Pool[]} pools */
 export function priceField(app, pools) {
   const field = h('input', { class: 'price', type: 'text', inputmode: 'decimal', autocomplete: 'off', maxlength: 80 });
+  const printed = h('span', { class: 'printed' });
   const remover = button('×', askToRemove, 'quiet');
   /** @type {Pool} */
   let pool;
@@ -101,7 +102,8 @@ export function priceField(app, pools) {
     setAttr(field, 'aria-label', `Annual price per seat of ${name()}`);
     setAttr(remover, 'aria-label', `Remove the price of ${name()}`);
     remover.style.visibility = p.price === undefined ? 'hidden' : '';
+    setText(printed, p.price === undefined ? '' : money(p.price));
     if (!edited) field.value = String(p.price ?? '');
   }
-  return { el: h('span', { class: 'price-cell' }, field, remover), update };
+  return { el: h('span', { class: 'price-cell' }, field, printed, remover), update };
 }
