@@ -1,8 +1,6 @@
 package history
 
 import (
-	"cmp"
-	"errors"
 	"slices"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
@@ -74,13 +72,15 @@ type LoggedPeriods struct {
 	Unchanged Ranges
 	// Silent is the part in which the daemon may not have logged its checkouts.
 	Silent Ranges
+	// Stopped is all time after the day of the daemon's last logged checkout, if its log has been silent since.
+	Stopped Ranges
 }
 
 // Logged returns the periods of the debug logs that a callback selects by their server.
 func (r *Reader) Logged(feature string, selects func(*hv1.Pool) bool) (periods LoggedPeriods, err error) {
 	if r.winning == nil {
 		r.winning = map[int64]Ranges{}
-		r.silent = map[Source]Ranges{}
+		r.silent = map[Source]silence{}
 	}
 	selected := map[Source]bool{}
 	var lastList lease.Date
@@ -98,11 +98,12 @@ func (r *Reader) Logged(feature string, selects func(*hv1.Pool) bool) (periods L
 			own = r.logs[i+1:].overlapping(l.From, l.To).of(l.Source).periods().Lacking(l.period())
 			r.winning[l.ID] = own
 		}
-		silence, err := r.silence(l.Source)
+		silence, err := r.silenceOf(l.Source)
 		if err != nil {
 			return periods, err
 		}
-		periods.Silent = periods.Silent.Union(silence.Within(l.period()))
+		periods.Silent = periods.Silent.Union(silence.periods.Within(l.period()))
+		periods.Stopped = periods.Stopped.With(silence.stopped)
 		periods.All = periods.All.With(l.period())
 		if len(l.Features) == 0 {
 			periods.Unchanged = periods.Unchanged.Union(own)
@@ -114,50 +115,5 @@ func (r *Reader) Logged(feature string, selects func(*hv1.Pool) bool) (periods L
 		}
 	}
 	periods.Unchanged = periods.Unchanged.Within(Range{Before(lastList), everything.Through})
-	return LoggedPeriods{r.withLag(periods.All), r.withLag(periods.Listed), r.withLag(periods.Unchanged), r.withLag(periods.Silent)}, nil
-}
-
-// minSilence is how long a daemon's log must be without any checkout to suggest the options NOLOG IN and NOLOG OUT.
-const minSilence = 7 * Day
-
-// silence returns the time that a daemon's logs cover before the day of their first checkout, if that time is long and the
-// daemon was not idle.
-func (r *Reader) silence(source Source) (Ranges, error) {
-	if silent, known := r.silent[source]; known {
-		return silent, nil
-	}
-	list := r.logs.of(source)
-	end := lease.Date(latestDate)
-	for _, l := range list {
-		const query = "SELECT date FROM leases WHERE date >= ? AND date < ? AND +log_index = ? ORDER BY date LIMIT 1"
-		date, err := r.number(query, l.From, min(DayOf(l.To)+Day, end), -l.ID)
-		if err != nil {
-			return nil, err
-		}
-		end = cmp.Or(DayOf(lease.Date(date)), end)
-	}
-	silent := list.held(Usage).Within(Dates(0, end))
-	r.silent[source] = nil
-	if silent.Length() >= minSilence {
-		if busy, err := r.wasBusy(source, Range{silent[0].After, silent[len(silent)-1].Through}); err != nil {
-			return nil, err
-		} else if busy {
-			r.silent[source] = silent
-		}
-	}
-	return r.silent[source], nil
-}
-
-// wasBusy reports whether a daemon denied a request in a period, or a mirror saw one of its checkouts.
-func (r *Reader) wasBusy(source Source, period Range) (busy bool, err error) {
-	from, to := period.Span()
-	note := func(index int64, p *hv1.Pool) bool {
-		p = r.Locate(index, p)
-		busy = busy || (index < 0 || p.Mirror != "") && sourceOf(p).mayBe(source)
-		return !busy
-	}
-	noteLease := func(l *hv1.Lease) bool { return lease.Date(l.Start) >= to+logLag || note(l.Index, l.Pool) }
-	all := Listing{Filter: Filter{Tenant: source.Tenant, Vendor: source.Vendor}, From: from, To: to}
-	err = errors.Join(r.Denials(all, func(d *hv1.Denial) bool { return note(d.Index, d.Pool) }), r.Leases(all, noteLease), r.LiveLeases(all.Filter, noteLease))
-	return busy, err
+	return LoggedPeriods{r.withLag(periods.All), r.withLag(periods.Listed), r.withLag(periods.Unchanged), r.withLag(periods.Silent), periods.Stopped}, nil
 }

@@ -20,9 +20,13 @@ func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords boo
 	again := Query{Filter: q.Filter, Pools: true, Rules: q.Rules}
 	excluded := false
 	for _, u := range p.Pools {
-		if q.excludesUserOf(u) {
+		switch {
+		case q.excludesUserOf(u):
 			excluded = true
-		} else if !hasRecords || len(u.Needs) == 0 || q.Rules == nil || q.Rules(u.Pool) == nil {
+		case len(u.Needs) == 0 || q.Rules == nil || q.Rules(u.Pool) == nil:
+			continue
+		case !hasRecords:
+			p.WithoutRules = append(p.WithoutRules, u.Pool)
 			continue
 		}
 		again.features = append(again.features, u.Pool.Feature)

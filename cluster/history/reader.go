@@ -22,7 +22,7 @@ type Reader struct {
 	mirrored map[polled]bool          // the features that are or were mirrored; nil until needed
 	located  map[loggedPool]*hv1.Pool // see Locate
 	winning  map[int64]Ranges         // see Logged
-	silent   map[Source]Ranges        // see silence
+	silent   map[Source]silence       // see silenceOf
 	// handoverOf caches the handovers by the ID of their log.
 	handoverOf map[int64]*handover
 }

@@ -36,9 +36,11 @@ type Piece struct {
 	Pools  []*hv1.PoolUse
 	// Excepted lists the pools in which the query's ExceptUsers have records.
 	Excepted []*hv1.Pool
-	Gaps     []Gap
-	logged   Ranges
-	window   *window
+	// WithoutRules lists the pools whose need ignores the query's Rules, because the day's records are gone.
+	WithoutRules []*hv1.Pool
+	Gaps         []Gap
+	logged       Ranges
+	window       *window
 }
 
 // From returns the start of the piece.

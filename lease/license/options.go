@@ -151,7 +151,7 @@ var options = map[string]option{
 var notUsed = map[string]string{
 	"DEBUGLOG":                 "the debug log is set in the config file",
 	"REPORTLOG":                "replaced by usage records: see seatkeeper usage",
-	"NOLOG":                    "logging is configured in the config file",
+	"NOLOG":                    "logging is configured in the config file; a FlexNet log without its IN, OUT or DENIED lines lacks the checkouts or denials that reports need",
 	"MAX_CONNECTIONS":          "connections are limited in the config file",
 	"AUTOMATIC_REREAD":         "not needed: license apply and policy apply take effect immediately",
 	"DAEMON_SELECT_TIMEOUT":    "there is no vendor daemon",

@@ -92,7 +92,7 @@ func renewalNotes(s *survey, rows []*row) (notes []string) {
 		}
 	}
 	note(func(x *row) bool { return x.Recommended != nil },
-		fmt.Sprintf("The recommended seats assume that up to %g%% of the requests may be refused at their first attempt, so they can be fewer than the peak.", s.target))
+		fmt.Sprintf("The recommended seats assume floating seats, and that up to %g%% of the requests may be refused at their first attempt, so they can be fewer than the peak.", s.target))
 	notes = append(notes, s.exclusions.describe()...)
 	note(func(x *row) bool { return x.PaidBy == "" && x.observed < minObserved },
 		fmt.Sprintf("No seats are recommended for rows that have less than %d days of usage data in the period.", minObserved/history.Day))

@@ -3,6 +3,7 @@ package reports
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
@@ -27,9 +28,10 @@ type survey struct {
 	packages    []lease.PackageCapacity
 	products    []lease.Product
 	places      []lease.Places
-	rules       map[string]plan.Rules // by tenant
+	pools       map[string][]lease.PoolStatus // by tenant
 	pricedSince map[featureKey]lease.Date
 	reserved    []lease.ExternalPoolRecord
+	policies    lease.Policies
 
 	features map[tenantFeature][]*featureUse
 	users    map[string]int // numbers the users
@@ -50,7 +52,7 @@ type surveyRequest interface {
 
 func (s *Service) newSurvey(tenant string, req surveyRequest) (v *survey, err error) {
 	v = &survey{node: s.node, feature: req.GetFeature(), server: req.GetServer(), target: plan.DefaultTarget,
-		rules: map[string]plan.Rules{}, features: map[tenantFeature][]*featureUse{}, users: map[string]int{}}
+		pools: map[string][]lease.PoolStatus{}, features: map[tenantFeature][]*featureUse{}, users: map[string]int{}}
 	if v.query, err = historyQuery(&pb.UsageRequest{Tenant: tenant, Vendor: req.GetVendor(), From: req.GetFrom(), To: req.GetTo()}); err != nil {
 		return nil, err
 	}
@@ -65,10 +67,11 @@ func (s *Service) newSurvey(tenant string, req surveyRequest) (v *survey, err er
 		v.packages = ld.PackageCapacities(tenant)
 		v.products = ld.Products(tenant)
 		v.reserved = ld.ReservedExternalPools(tenant)
+		v.policies = ld.AllPolicies()
 		prices = ld.Prices(tenant)
 		for _, c := range licensed {
-			if _, known := v.rules[c.Tenant]; !known {
-				v.rules[c.Tenant] = plan.Rules{Pools: ld.Pools(c.Tenant), Policy: lease.SitePolicy(ld.Policy(c.Tenant))}
+			if _, known := v.pools[c.Tenant]; !known {
+				v.pools[c.Tenant] = ld.Pools(c.Tenant)
 				v.places = append(v.places, ld.PlacesOf(c.Tenant)...)
 			}
 		}
@@ -163,10 +166,8 @@ func (s *survey) logsOf(r reader, f *featureUse) (history.LoggedPeriods, error) 
 // only a debug log has, gets a pool without seats.
 func (s *survey) rulesOf(features ...*featureUse) plan.Rules {
 	first := features[0].source
-	rules := s.rules[first.Tenant]
-	rules.Trial = s.trial
 	var pools []lease.PoolStatus
-	for _, p := range rules.Pools {
+	for _, p := range s.pools[first.Tenant] {
 		if p.Draw.Of == first.Feature || p.Feature == first.Feature && slices.ContainsFunc(features, func(f *featureUse) bool { return f.has(&p) }) {
 			pools = append(pools, p)
 		}
@@ -174,8 +175,57 @@ func (s *survey) rulesOf(features ...*featureUse) plan.Rules {
 	if len(pools) == 0 {
 		pools = []lease.PoolStatus{{Vendor: first.Vendor, Feature: first.Feature, Version: "1", Share: lease.ShareRule{MaxSessions: 1}}}
 	}
-	rules.Pools = pools
+
+	rules := plan.Rules{Pools: pools, Policy: s.onServers(s.policyOf(first.Tenant), features)}
+	if s.trial != nil {
+		rules.Trial = new(s.onServers(*s.trial, features))
+	}
 	return rules
+}
+
+func (s *survey) policyOf(tenant string) lease.Policy {
+	return lease.SitePolicy(*cmp.Or(s.policies.Of(tenant), &lease.Policy{Tenant: tenant}))
+}
+
+// onServers returns a policy without the reservations that only other servers have than those of some features. A rule names
+// no server, so only the mirrors' reports can tell.
+func (s *survey) onServers(policy lease.Policy, features []*featureUse) lease.Policy {
+	elsewhere := func(rule lease.Rule) bool {
+		mayHave := func(f *featureUse) bool { return !s.reservedElsewhere(rule.Who, f) }
+		return rule.Kind == lease.RuleReserve && !slices.ContainsFunc(features, mayHave)
+	}
+	if slices.ContainsFunc(policy.Rules, elsewhere) {
+		policy.Rules = slices.DeleteFunc(slices.Clone(policy.Rules), elsewhere)
+	}
+	return policy
+}
+
+// reservedElsewhere reports whether the mirror of a feature's server shows no reservation for an owner, although that of another
+// server with the same daemon does.
+func (s *survey) reservedElsewhere(owner lease.Subject, f *featureUse) (elsewhere bool) {
+	if !f.mirrored() {
+		return false
+	}
+	ofOwner := func(r lease.ExternalReservation) bool {
+		return r.For.Type == owner.Type && strings.EqualFold(r.For.Name, owner.Name)
+	}
+	ofUnknownOwner := func(r lease.ExternalReservation) bool { return r.For == lease.Subject{} && r.Seats > 0 }
+	for _, p := range s.reserved {
+		if p.Feature != f.source.Feature || p.Tenant != f.source.Tenant || !mayBeSameVendor(p.Vendor, f.source.Vendor) {
+			continue
+		}
+		shown := slices.ContainsFunc(p.Reservations, ofOwner)
+		onServer := p.Mirror == f.source.Mirror && p.Server == f.source.Server
+		if onServer && (shown || slices.ContainsFunc(p.Reservations, ofUnknownOwner)) {
+			return false
+		}
+		elsewhere = elsewhere || shown
+	}
+	return elsewhere
+}
+
+func mayBeSameVendor(a, b string) bool {
+	return a == b || a == lease.UnknownVendor || b == lease.UnknownVendor
 }
 
 // changedRules implements history.Query.Rules.
@@ -208,6 +258,9 @@ func (s *survey) run(r reader, visit func(*history.Piece) error) ([]*row, histor
 		}
 		for _, u := range p.Pools {
 			s.find(u.Pool).add(p, u, s.number)
+		}
+		for _, pool := range p.WithoutRules {
+			s.find(pool).withoutRules = p.To()
 		}
 		return visit(p)
 	})

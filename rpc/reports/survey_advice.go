@@ -43,6 +43,11 @@ func (s *survey) evaluate(x *row, r reader, c history.Coverage, period history.R
 		x.withheld = namedSeats
 	}
 	for _, p := range x.ownPools() {
+		s.checkIncludeList(x, p)
+		if end := p.feature.withoutRules; end != 0 && s.reservedByPolicy(p) > 0 {
+			x.warn("The need for %s leaves out its reservations before %s, because the history no longer has those records. "+
+				"Choose a period that begins on that day or later.", p.Feature, dayText(end))
+		}
 		switch reserved := s.reservedOnServer(p); {
 		case reserved == 0:
 		case reserved > s.reservedByPolicy(p):
@@ -63,7 +68,7 @@ func (s *survey) evaluate(x *row, r reader, c history.Coverage, period history.R
 
 // hasNamedSeats reports whether the row of a pool has seats for named users. A row without a version has all versions.
 func (s *survey) hasNamedSeats(x *row) bool {
-	return slices.ContainsFunc(s.rules[x.Tenant].Pools, func(p lease.PoolStatus) bool {
+	return slices.ContainsFunc(s.pools[x.Tenant], func(p lease.PoolStatus) bool {
 		if !p.NamedUsers || p.Feature != x.Feature || !x.feature.has(&p) {
 			return false
 		}
@@ -115,6 +120,12 @@ func (s *survey) observe(x *row, r reader, c history.Coverage, period history.Ra
 		logged = logged.Union(logs.Unchanged).Union(logs.All.Without(earlier))
 	}
 	logged = logged.Without(logs.Silent)
+	stopped := len(logs.Stopped.Within(period)) > 0 && len(logs.Silent.Within(period)) > 0
+	if stopped {
+		from, _ := logs.Stopped[0].Span()
+		x.warn("The debug log of %s has no checkout after %s, although the daemon was still in use. Remove NOLOG IN and NOLOG OUT from its "+
+			"options file, or import the file to which it now writes (DEBUGLOG or lmswitch).", x.Vendor, dayText(from-1))
+	}
 	var served history.Ranges
 	existed := period
 	if history.External(f.source) {
@@ -148,7 +159,7 @@ func (s *survey) observe(x *row, r reader, c history.Coverage, period history.Ra
 		f.since = first
 	}
 	switch {
-	case x.observed >= minObserved || possible.Length() < minObserved:
+	case stopped || x.observed >= minObserved || possible.Length() < minObserved:
 	case len(logs.Silent.Within(period)) > 0:
 		x.remark("The debug log of %s has a long period without any checkout, which does not count. If its options file has NOLOG IN or NOLOG OUT, "+
 			"remove those lines. A mirror also collects the missing days.", x.Vendor)
@@ -195,7 +206,8 @@ func (s *survey) reservedOnServer(x *row) (seats int) {
 // reservedByPolicy returns how many seats of a pool the policy reserves. Only the policy names the members of a group, so only
 // its reservations are a part of the need.
 func (s *survey) reservedByPolicy(x *row) (seats int) {
-	for _, rule := range cmp.Or(s.trial, new(s.rules[x.Tenant].Policy)).Rules {
+	rules := s.rulesOf(x.feature)
+	for _, rule := range cmp.Or(rules.Trial, &rules.Policy).Rules {
 		feature, _, _ := strings.Cut(rule.Feature, ":")
 		if rule.Kind == lease.RuleReserve && feature == x.Feature && cmp.Or(rule.Vendor, x.Vendor) == x.Vendor {
 			seats += rule.Seats

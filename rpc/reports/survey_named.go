@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -64,7 +65,7 @@ func (s *survey) idleUsers(p lease.Places, f *featureUse) (idle []string) {
 
 func (s *survey) idleNote(p lease.Places, x *row, idle []string) string {
 	name := p.Name() + " from " + p.Vendor
-	if len(s.rules) > 1 {
+	if len(s.pools) > 1 {
 		name += " for tenant " + p.Tenant
 	}
 	names := strings.Join(idle[:min(len(idle), maxIdleInNote)], ", ")
@@ -76,4 +77,80 @@ func (s *survey) idleNote(p lease.Places, x *row, idle []string) string {
 		note += " Unless they were named recently, give their places to others in the policy, or renew fewer seats."
 	}
 	return note
+}
+
+// checkIncludeList withholds the advice for a purchase if one of its pools is on a third-party server, and may have seats for named
+// users. Neither a report nor a log shows that term (USER_BASED), but FlexNet requires an INCLUDE list with at most one name
+// for each seat. A feature without any use needs no seats of either kind.
+func (s *survey) checkIncludeList(x, p *row) {
+	if x.PaidBy != "" || p.Peak == 0 || !history.External(p.feature.source) && !p.SeatsUnknown {
+		return
+	}
+	listed := includedUsers(s.policyOf(p.Tenant), p.Vendor, p.Feature)
+	seats, servers := s.seatsOfDaemon(p)
+	if len(listed) < int(max(x.Peak, p.Peak)) || len(listed) > seats && !x.SeatsUnknown {
+		return
+	}
+
+	active := map[string]bool{}
+	for user, n := range s.users {
+		if key := strings.ToLower(user); listed[key] && p.use.users.Bit(n) == 1 {
+			active[key] = true
+		}
+	}
+	if servers > 1 && len(active) == 0 && p.Users > 0 { // the list is that of another server
+		return
+	}
+	x.warn("The seats of %s may be for named users, because the policy lists %d users, and %d of them used it.", p.Feature, len(listed), len(active))
+	x.withheld = fmt.Sprintf("Concurrent use does not show how many named users need a seat. If the seats are floating (no USER_BASED in the license), "+
+		"remove the include rules for %s from Seatkeeper's policy.", p.Feature)
+}
+
+// seatsOfDaemon returns the seats of a pool's feature on all servers that run its vendor daemon, which share one list in the policy.
+func (s *survey) seatsOfDaemon(x *row) (seats, servers int) {
+	for _, f := range s.features[tenantFeature{x.Tenant, x.Feature}] {
+		if !mayBeSameVendor(f.source.Vendor, x.Vendor) {
+			continue
+		}
+		servers++
+		for _, c := range f.licensed {
+			seats += max(c.Seats, 0)
+		}
+	}
+	entered := 0
+	for _, p := range s.products {
+		if p.Tenant == x.Tenant && mayBeSameVendor(p.Vendor, x.Vendor) && slices.Contains(p.Features, x.Feature) {
+			n, _ := p.SeatsBefore(s.today)
+			entered += n
+		}
+	}
+	return max(seats, entered), servers
+}
+
+// includedUsers returns the names in a feature's include rules, in lower case. It returns nil if the rules also admit others.
+func includedUsers(policy lease.Policy, vendor, feature string) map[string]bool {
+	users := map[string]bool{}
+	for _, rule := range policy.Rules {
+		name, _, _ := strings.Cut(rule.Feature, ":")
+		if rule.Kind != lease.RuleInclude || name != feature || rule.Vendor != "" && !mayBeSameVendor(rule.Vendor, vendor) {
+			continue
+		}
+		group := slices.IndexFunc(policy.Groups, func(g lease.PolicyGroup) bool {
+			sameName := g.Name == rule.Who.Name || policy.FoldCase && strings.EqualFold(g.Name, rule.Who.Name)
+			return sameName && !g.Hosts
+		})
+		members := []string{rule.Who.Name}
+		if rule.Who.Type == lease.SubjectGroup && group >= 0 {
+			members = policy.Groups[group].Members
+		} else if rule.Who.Type != lease.SubjectUser {
+			return nil
+		}
+		for _, member := range members {
+			if strings.ContainsAny(member, "*?") {
+				return nil
+			}
+			users[strings.ToLower(member)] = true
+		}
+	}
+	return users
 }

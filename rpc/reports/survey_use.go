@@ -30,6 +30,8 @@ type featureUse struct {
 	// rules is nil unless the current rules change the need.
 	rules      *plan.Rules
 	rulesKnown bool
+	// withoutRules is the end of the last piece whose need ignores those rules, or 0.
+	withoutRules lease.Date
 }
 
 // poolName tells apart the pools of a feature on one server. It is zero for the use in a debug log.

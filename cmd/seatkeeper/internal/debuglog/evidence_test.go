@@ -1,6 +1,7 @@
 package debuglog
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -27,6 +28,10 @@ var firstLoggedDay = utc("2025-01-01 00:00:00")
 type purchase struct {
 	name                      string
 	users, boughtOn, reserved int
+	// people is the size of a team whose members take turns, if it is larger than users.
+	people int
+	// unusedFrom is the day from which nobody uses the feature, or 0.
+	unusedFrom int
 }
 
 type flexServer struct {
@@ -34,11 +39,15 @@ type flexServer struct {
 	purchases []purchase
 	// The options file has NOLOG IN and NOLOG OUT before the day nologUntil.
 	nologUntil int
+	// The options file has them from the day nologFrom, unless that is 0.
+	nologFrom int
+	// vendor is the name of the daemon, if it is not derived from that of the server.
+	vendor string
 	// rotated is true if the log begins after the daemon's first start.
 	rotated bool
 }
 
-func (x *flexServer) daemon() string { return x.name + "d" }
+func (x *flexServer) daemon() string { return cmp.Or(x.vendor, x.name+"d") }
 
 // log returns the log of some days. The daemon restarts on each day on which something was bought.
 func (x *flexServer) log(from, to int) string {
@@ -57,14 +66,15 @@ func (x *flexServer) log(from, to int) string {
 			}
 			write(" 0:00:01", "EXTERNAL FILTERS are OFF")
 		}
+		silent := n < x.nologUntil || n >= cmp.Or(x.nologFrom, loggedDays)
 		for _, step := range [][2]string{{" 9:00:00", "OUT"}, {"17:00:00", "IN"}} {
 			for _, p := range owned {
-				for user := 0; user < p.users && n >= x.nologUntil; user++ {
-					write(step[0], "%s: %q user%d@desk", step[1], p.name, user)
+				for user := 0; user < p.users && !silent && n < cmp.Or(p.unusedFrom, loggedDays); user++ {
+					write(step[0], "%s: %q user%d@desk", step[1], p.name, (n*p.users+user)%max(p.people, p.users))
 				}
 			}
 		}
-		if n < x.nologUntil && n%3 == 0 {
+		if silent && n%3 == 0 {
 			write("18:00:00", "DENIED: %q late@desk  (Licensed number of users already reached. (-4,342))", owned[0].name)
 		}
 		write("23:59:59", "TIMESTAMP %s", date)
@@ -93,6 +103,9 @@ func (s *site) price(x *flexServer) {
 	for _, p := range x.purchases {
 		products.Changes = append(products.Changes, lease.ProductChange{Vendor: x.daemon(), Name: p.name, Features: []string{p.name},
 			Seats: new(int64(seatsBought)), Cents: new(int64(100 * seatPrice))})
+		if x.vendor != "" {
+			products.Changes[len(products.Changes)-1].Server = x.name
+		}
 	}
 	s.mustApply(products)
 }
@@ -179,6 +192,65 @@ func TestGeneratedSitesGetOnlyTheSavingsForWhichTheyHaveEvidence(t *testing.T) {
 					s.wantAdvice(rows[p.name], p.users+p.reserved, loggedDays)
 				}
 			}
+		})
+	}
+}
+
+// included returns a rule for each of the first users of the generated logs.
+func included(vendor, feature string, users int) (rules []lease.Rule) {
+	for i := range users {
+		who := lease.Subject{Type: lease.SubjectUser, Name: fmt.Sprint("user", i)}
+		rules = append(rules, lease.Rule{Kind: lease.RuleInclude, Vendor: vendor, Feature: feature, Who: who})
+	}
+	return rules
+}
+
+func TestGeneratedSitesWithNamedSeatsTwinServersAndStoppedLogs(t *testing.T) {
+	for seed := range uint64(3) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			if testing.Short() && seed != 1 {
+				t.Skip("one site is enough for a short run")
+			}
+			t.Parallel()
+			rnd := rand.New(rand.NewPCG(seed, 1))
+			users := func() int { return 3 + rnd.IntN(4) }
+			named := purchase{name: "named", users: users(), people: 8 + rnd.IntN(8)}
+			open := purchase{name: "open", users: users(), people: seatsBought + 1}
+			retired := purchase{name: "retired", users: users(), unusedFrom: 1 + rnd.IntN(20)}
+			reserving := purchase{name: "solver", users: users(), reserved: users()}
+			free := purchase{name: "solver", users: users()}
+			stopped := &flexServer{name: "stopped", nologFrom: 5 + rnd.IntN(19), purchases: []purchase{{name: "cad", users: users()}, {name: "cam"}}}
+			servers := []*flexServer{
+				stopped,
+				{name: "math", purchases: []purchase{named, open}},
+				{name: "idle", purchases: []purchase{retired}},
+				{name: "eu", vendor: "fead", purchases: []purchase{reserving}},
+				{name: "us", vendor: "fead", purchases: []purchase{free}},
+			}
+
+			s := newSiteAfterTheLogs(t)
+			for _, x := range servers {
+				s.mirrorAndPrice(x)
+				s.importLogs(Options{Server: "27000@" + x.name}, x.log(0, loggedDays))
+			}
+			boss := lease.Subject{Type: lease.SubjectUser, Name: "boss"}
+			rules := slices.Concat(included("mathd", "named", seatsBought), included("mathd", "open", open.people),
+				[]lease.Rule{{Kind: lease.RuleReserve, Vendor: "fead", Feature: "solver", Seats: reserving.reserved, Who: boss}})
+			s.mustApply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: rules}})
+			s.maintain()
+
+			rows := map[string]*pb.RenewalPool{}
+			for _, row := range must(s.reports.Renewal(t.Context(), &pb.RenewalRequest{})).Pools {
+				rows[row.Feature+strings.TrimPrefix(row.Server, "27000")] = row
+			}
+			lastCheckout := firstLoggedDay.AddDate(0, 0, stopped.nologFrom-1).Format(time.DateOnly)
+			s.wantNoSaving(rows["cad@stopped"], "no checkout after "+lastCheckout)
+			s.wantNoSaving(rows["cam@stopped"], "no checkout after "+lastCheckout)
+			s.wantNoSaving(rows["named@math"], fmt.Sprintf("lists 20 users, and %d of them used it", named.people))
+			s.wantAdvice(rows["open@math"], open.users, loggedDays)
+			s.wantAdvice(rows["retired@idle"], retired.users, loggedDays)
+			s.wantAdvice(rows["solver@eu"], reserving.users+reserving.reserved, loggedDays)
+			s.wantAdvice(rows["solver@us"], free.users, loggedDays)
 		})
 	}
 }
