@@ -270,7 +270,9 @@ func TestPrintedRenewalReportKeepsItsAmountsLegible(t *testing.T) {
 	p.print("renewal-amounts")
 
 	p.emulate(emulation.SetEmulatedMediaParams{Media: "print"})
-	p.waitForText(".price-cell", "11,500")
+	if text := eval[string](p, `document.querySelector(".price-cell").innerText`); text != "11,500" {
+		t.Errorf("the price is printed as %q", text)
+	}
 	edges := eval[[][2]float64](p, `[...document.querySelectorAll('#costs tbody tr:last-child td.num')].map((cell) => {
 		const range = document.createRange();
 		range.selectNodeContents(cell);
