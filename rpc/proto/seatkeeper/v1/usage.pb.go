@@ -37,7 +37,10 @@ type Coverage struct {
 	ExternalGaps []*ExternalGap `protobuf:"bytes,4,rep,name=external_gaps,json=externalGaps,proto3" json:"external_gaps,omitempty"`
 	// True if a day had more users, hosts or projects than the history tells apart, so that some of the report's usage has
 	// the key "(other)". The totals of each feature remain exact, and `truncated` is not set. Omitted if false.
-	NamesMerged   *bool `protobuf:"varint,5,opt,name=names_merged,json=namesMerged,proto3,oneof" json:"names_merged,omitempty"`
+	NamesMerged *bool `protobuf:"varint,5,opt,name=names_merged,json=namesMerged,proto3,oneof" json:"names_merged,omitempty"`
+	// Set if the report needs names of users or hosts that have expired, and then says from when it has them (RFC 3339).
+	// Earlier usage has the key "(expired)", and does not count toward any number of users.
+	NamesFrom     *string `protobuf:"bytes,6,opt,name=names_from,json=namesFrom,proto3,oneof" json:"names_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -105,6 +108,13 @@ func (x *Coverage) GetNamesMerged() bool {
 		return *x.NamesMerged
 	}
 	return false
+}
+
+func (x *Coverage) GetNamesFrom() string {
+	if x != nil && x.NamesFrom != nil {
+		return *x.NamesFrom
+	}
+	return ""
 }
 
 // ExternalGap is a period in which a mirror polled a third-party license server, and no debug log covers that server.
@@ -2724,7 +2734,8 @@ type RenewalPool struct {
 	// The further seats of this pool that packages provide, if the pool also has other seats or is in several packages.
 	// `seats` and the recommendation leave them out.
 	PackagedSeats int32 `protobuf:"varint,34,opt,name=packaged_seats,json=packagedSeats,proto3" json:"packaged_seats,omitempty"`
-	// The users who have a named place and no checkout in the time range, up to 1,000.
+	// The users who have a named place and no checkout in the time range, up to 1,000. If names have expired, only the
+	// time from `coverage.names_from` on is certain to have no checkout.
 	IdleUsers     []string `protobuf:"bytes,35,rep,name=idle_users,json=idleUsers,proto3" json:"idle_users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3193,14 +3204,17 @@ var File_seatkeeper_v1_usage_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"\xf0\x01\n" +
+	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"\xa3\x02\n" +
 	"\bCoverage\x12-\n" +
 	"\x04gaps\x18\x01 \x03(\v2\x19.seatkeeper.v1.HistoryGapR\x04gaps\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\bR\arounded\x12!\n" +
 	"\fsample_until\x18\x03 \x01(\tR\vsampleUntil\x12?\n" +
 	"\rexternal_gaps\x18\x04 \x03(\v2\x1a.seatkeeper.v1.ExternalGapR\fexternalGaps\x12&\n" +
-	"\fnames_merged\x18\x05 \x01(\bH\x00R\vnamesMerged\x88\x01\x01B\x0f\n" +
-	"\r_names_merged\"\xc1\x01\n" +
+	"\fnames_merged\x18\x05 \x01(\bH\x00R\vnamesMerged\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"names_from\x18\x06 \x01(\tH\x01R\tnamesFrom\x88\x01\x01B\x0f\n" +
+	"\r_names_mergedB\r\n" +
+	"\v_names_from\"\xc1\x01\n" +
 	"\vExternalGap\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
