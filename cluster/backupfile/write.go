@@ -110,6 +110,9 @@ func (s *Source) SplitDays() (files []DayFile) {
 		if n := s.inventory.Rewinds; n > 0 {                                                   // the calendar was set back, so this day can have come twice
 			contents = fmt.Append(contents, n)
 		}
+		if day < s.inventory.Nameless { // a file that has the day's names must not be used again
+			contents = append(contents, history.ExpiredName...)
+		}
 		sum := sha256.Sum256(contents)
 		f := DayFile{fmt.Sprintf("%s-%x%s", day.Time().Format(time.DateOnly), sum[:8], DayFileSuffix), &Source{store: s.store, parts: days[day], file: File{
 			Header:  fsm.BackupHeader{Format: historyFormat, LogVersion: HistoryVersion, ClusterID: h.ClusterID, MadeAt: h.MadeAt, MadeBy: h.MadeBy, Version: h.Version},

@@ -52,6 +52,8 @@ type state struct {
 	Covered byStream[Ranges]
 	// Deleted is the date before which retention has deleted records.
 	Deleted byStream[lease.Date]
+	// Nameless is the date before which the summaries have no names of users or hosts.
+	Nameless lease.Date `json:",omitempty"`
 	// Started is when the cluster started, and SampleUntil is when its sample data ends. Both are 0 if unknown.
 	Started, SampleUntil lease.Date
 	// Rewinds is the lease.Rewind.Count for which the records' dates have been corrected.
@@ -135,6 +137,9 @@ func openDatabase(cluster, path string) (_ *database, err error) {
 
 // prepare configures the writer's connection and creates the tables of a new database.
 func prepare(c *conn) (state, error) {
+	if err := c.run("PRAGMA secure_delete = ON"); err != nil { // deleted records have personal data
+		return state{}, err
+	}
 	// Commits are not synced, because Raft replays the entries since its last snapshot after a crash.
 	if err := c.run("PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = " + fmt.Sprint(walBytes)); err != nil {
 		return state{}, err

@@ -31,8 +31,26 @@ func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, rows int64,
 		return 0, err
 	}
 	return before, s.maintain(func(d *database) error {
-		return d.update(func(u *update) error { return u.deleteBefore(stream, before) })
+		err := d.update(func(u *update) error { return u.deleteBefore(stream, before) })
+		if err != nil || before != limit {
+			return err
+		}
+		return d.update((*update).rewriteHolders)
 	})
+}
+
+// maxRewritten limits the holders that rewriteHolders copies, because the records of new log entries wait for it.
+const maxRewritten = 200_000
+
+// rewriteHolders moves the holders to new pages. When SQLite rearranges rows it can leave copies in the unused part of a page,
+// which secure_delete overwrites only when the whole page is freed.
+func (u *update) rewriteHolders() error {
+	tooMany, err := u.number("SELECT 1 FROM holders LIMIT 1 OFFSET ?", int64(maxRewritten))
+	if err != nil || tooMany != 0 {
+		return err
+	}
+	return u.run(`CREATE TABLE kept_holders AS SELECT * FROM holders; DELETE FROM holders;
+		INSERT INTO holders SELECT * FROM kept_holders; DROP TABLE kept_holders`)
 }
 
 func (u *update) deleteBefore(stream hv1.Stream, date lease.Date) error {
@@ -42,6 +60,13 @@ func (u *update) deleteBefore(stream hv1.Stream, date lease.Date) error {
 		return err
 	}
 	clear(u.stored)
+	if date == DayOf(date) { // a holder is kept for up to maxAhead after its last record, but its names must go with that day
+		unused := "UPDATE holders SET used_until = ?2 WHERE stream = ?1 AND used_until > ?2 AND used_until <= ?3 " +
+			"AND id NOT IN (SELECT holder FROM " + recordTables[stream] + " WHERE date >= ?2 AND date < ?3)"
+		if err := u.run(unused, int64(stream), date, date+maxAhead); err != nil {
+			return err
+		}
+	}
 	labelsBefore := date
 	if stream == Denials {
 		freed, err := u.number(`SELECT (SELECT total(? + 2 * (octet_length(reason) + ifnull(octet_length(instance_id), 0))) FROM denials WHERE date < ?2)

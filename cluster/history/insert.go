@@ -116,6 +116,9 @@ func (u *update) addSummary(parts []*hv1.Summary) error {
 	if err := u.deleteSummaries(lease.Date(day), lease.Date(day)+Day); err != nil {
 		return err
 	}
+	if lease.Date(day) < u.Nameless {
+		removeNames(parts)
+	}
 	for _, s := range parts {
 		data, err := s.MarshalVTStrict()
 		if err != nil {

@@ -62,7 +62,7 @@ func (s *Store) Maintain(ctx context.Context) error {
 		return err
 	}
 	// A step runs even if an earlier one failed, because deleting records can cure a full disk.
-	return errors.Join(s.salvage(ctx), s.migrate(ctx), s.purgeRemoved(ctx), s.summarize(ctx, 0), s.enforceRetention(ctx), s.checkFile())
+	return errors.Join(s.salvage(ctx), s.migrate(ctx), s.purgeRemoved(ctx), s.summarize(ctx, 0), s.enforceRetention(ctx), s.expireNames(ctx), s.checkFile())
 }
 
 // maintain runs a function on the database that Maintain began with. It fails if that database has been replaced.

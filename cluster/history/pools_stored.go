@@ -54,7 +54,7 @@ func (f *Filter) excludesUserOf(u *hv1.PoolUse) bool {
 	if len(f.ExceptUsers) == 0 {
 		return false
 	}
-	return u.Waits > 0 || slices.ContainsFunc(u.Users, excluded) || slices.ContainsFunc(u.Shortages, func(t *hv1.Total) bool { return excluded(t.Key) })
+	return u.Waits > 0 || LacksNames(u) || slices.ContainsFunc(u.Users, excluded) || slices.ContainsFunc(u.Shortages, func(t *hv1.Total) bool { return excluded(t.Key) })
 }
 
 func (r *Reader) storedPools(head *hv1.Summary) ([]*hv1.PoolUse, error) {
@@ -104,7 +104,7 @@ func (r *Reader) poolsOfSeries(day lease.Date) (list []*hv1.PoolUse, err error) 
 			if t.Peak > 0 && u.Total.Peak > 0 {
 				u.Users = append(u.Users, t.Key)
 			}
-			if t.Shortages > 0 && u.OfServer {
+			if t.Shortages > 0 && u.OfServer && t.Key != ExpiredName {
 				u.Shortages = append(u.Shortages, t)
 			}
 		}

@@ -50,7 +50,7 @@ func (s *Store) read(ctx context.Context, fn func(*database, *Reader) error) err
 		return d.scan(ctx, func(sc *scanner) error {
 			at := view.Position()
 			return fn(d, &Reader{scanner: sc, view: view, at: at, wall: lease.DateOf(s.cfg.Wall()),
-				expired: s.ageFloor(&sc.state, s.cfg.RecordDays), handoverOf: map[int64]*handover{}})
+				expired: s.recordFloor(&sc.state), handoverOf: map[int64]*handover{}})
 		})
 	})
 	if isDamage(err) {
@@ -129,6 +129,8 @@ type Coverage struct {
 	Rounded bool
 	// NamesMerged is true if a day had more than MaxKeys names, and some of the report's names were counted as Other.
 	NamesMerged bool
+	// NamesFrom is the end of the last day on which the report's users or hosts were counted as ExpiredName, or 0.
+	NamesFrom lease.Date
 	// SampleUntil is when the sample data ends, if the period includes any.
 	SampleUntil lease.Date
 }
@@ -186,6 +188,7 @@ func (r *Reader) coverage(f *Filter, from, to lease.Date) (c Coverage, err error
 func (c *Coverage) Merge(other Coverage) {
 	c.Rounded = c.Rounded || other.Rounded
 	c.NamesMerged = c.NamesMerged || other.NamesMerged
+	c.NamesFrom = max(c.NamesFrom, other.NamesFrom)
 	c.Gaps = append(c.Gaps, other.Gaps...)
 	c.sortGaps()
 }

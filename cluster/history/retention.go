@@ -46,22 +46,32 @@ func (s *Store) limits(st *state) sizes {
 }
 
 // ageFloor returns the date before which records are older than the given number of days. Migrated records count as
-// written at the migration, so that an upgrade deletes nothing. A recent jump of the calendar makes no record older,
-// and the node's own clock must agree that a record is old.
+// written at the migration, so that an upgrade deletes nothing.
 func (s *Store) ageFloor(st *state, days int) lease.Date {
-	s.mu.Lock()
-	now := s.observer.settled
-	s.mu.Unlock()
-	floor := DayOf(min(now, lease.DateOf(s.cfg.Wall()))) - lease.Date(days)*Day
+	floor := s.daysAgo(days)
 	if floor <= st.Migrated {
 		return 0
 	}
 	return floor
 }
 
+// daysAgo returns the start of an earlier day. A recent jump of the calendar makes no record older, and the node's own clock
+// must agree that a record is old.
+func (s *Store) daysAgo(days int) lease.Date {
+	s.mu.Lock()
+	now := s.observer.settled
+	s.mu.Unlock()
+	return DayOf(min(now, lease.DateOf(s.cfg.Wall()))) - lease.Date(days)*Day
+}
+
+// recordFloor returns the date before which records are too old.
+func (s *Store) recordFloor(st *state) lease.Date {
+	return max(s.ageFloor(st, s.cfg.RecordDays), s.nameFloor(st))
+}
+
 // ageFloors returns the dates before which records and summaries are too old.
 func (s *Store) ageFloors(st *state) (records byStream[lease.Date], summaries lease.Date) {
-	floor := s.ageFloor(st, s.cfg.RecordDays)
+	floor := s.recordFloor(st)
 	return byStream[lease.Date]{Usage: floor, Denials: floor}, s.ageFloor(st, s.cfg.SummaryDays)
 }
 

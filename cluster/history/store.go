@@ -50,6 +50,8 @@ type Retention struct {
 	RecordDays, SummaryDays int
 	// UsageMiB limits the usage records and the summaries together.
 	UsageMiB, DenialsMiB int
+	// NameDays limits the age of the records, and of the names of users and hosts in the summaries. 0 sets no limit.
+	NameDays int
 }
 
 // Config configures a Store.

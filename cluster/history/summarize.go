@@ -116,6 +116,9 @@ func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) 
 				}
 			}
 			c.NamesMerged = c.NamesMerged || p.mergesNames()
+			if p.lacksNames() {
+				c.NamesFrom = p.To()
+			}
 			if err := visit(p); err != nil {
 				return c, err
 			}

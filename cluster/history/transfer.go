@@ -30,6 +30,8 @@ type Inventory struct {
 	Denials Ranges `json:"denials"`
 	// Summaries lists the days that have a summary, each with its measure of lacking records (lower is better).
 	Summaries map[lease.Date]int64 `json:"summaries"`
+	// Nameless is the date before which the summaries have no names of users or hosts.
+	Nameless lease.Date `json:"-"`
 	// Logs lists the imports of debug logs, and Removed lists their tombstones.
 	Logs    logs `json:"logs,omitempty"`
 	Removed logs `json:"removed,omitempty"`
@@ -121,7 +123,7 @@ func isOver(day lease.Date, at Position) bool { return day+Day <= at.edge() }
 func (s *scanner) inventory(cluster string) (Inventory, error) {
 	days, err := s.summarized(0)
 	return Inventory{Cluster: cluster, Started: s.Started, Rewinds: s.Rewinds, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days,
-		Logs: s.logs, Removed: s.removed}, err
+		Nameless: s.Nameless, Logs: s.logs, Removed: s.removed}, err
 }
 
 // scanNow runs a function in a read transaction that includes all observed entries.
@@ -309,6 +311,9 @@ func (in *Import) Add(ctx context.Context, c *Chunk) error {
 		}
 		return d.update(func(u *update) error {
 			u.noteSource(c)
+			if len(c.Summaries) > 0 && lease.Date(c.Summaries[0].Day) < s.nameFloor(&u.state) { // expireNames may not have run yet
+				removeNames(c.Summaries)
+			}
 			floors, summaryFloor := s.floors(&u.state)
 			return u.addChunk(c, floors[c.Stream], summaryFloor, s.applied())
 		})

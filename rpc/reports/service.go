@@ -115,6 +115,9 @@ func (r reader) coverage(c history.Coverage, to lease.Date) (out *pb.Coverage, t
 	if c.NamesMerged {
 		out.NamesMerged = new(true)
 	}
+	if c.NamesFrom != 0 {
+		out.NamesFrom = new(encode.Date(c.NamesFrom))
+	}
 	for _, g := range c.Gaps {
 		out.Gaps = append(out.Gaps, &pb.HistoryGap{
 			From:        encode.Date(g.From),

@@ -35,7 +35,7 @@ func (s *survey) evaluate(x *row, r reader, c history.Coverage, period history.R
 	} else {
 		s.measure(x)
 	}
-	x.ObservedDays = math.Floor(10*float64(x.observed)/float64(history.Day)) / 10
+	x.ObservedDays = inDays(x.observed)
 	if x.observed < minObserved {
 		x.withheld = fmt.Sprintf("A recommendation needs %d days of usage data, and the period has %g.", plan.MinObservedDays, x.ObservedDays)
 	}
@@ -150,6 +150,7 @@ func (s *survey) observe(x *row, r reader, c history.Coverage, period history.Ra
 	}
 	observed := served.Without(outages).Union(logged).Without(lacking).Within(existed)
 	x.observed = observed.Length()
+	x.observedWithNames = x.observed - observed.Within(history.Dates(0, f.namesFrom)).Length()
 	possible := served.Without(outages).Union(logs.All).Without(lacking).Within(period)
 	_, first := period.Span()
 	if len(observed) > 0 {
@@ -214,6 +215,11 @@ func (s *survey) reservedByPolicy(x *row) (seats int) {
 		}
 	}
 	return seats
+}
+
+// inDays rounds a length of time down to tenths of a day.
+func inDays(length lease.Date) float64 {
+	return math.Floor(10*float64(length)/float64(history.Day)) / 10
 }
 
 // dayText returns the day of a date in UTC.

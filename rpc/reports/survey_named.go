@@ -34,7 +34,7 @@ func (s *survey) noteIdleUsers(rows []*row) (notes []string) {
 		}
 		x := candidates[at]
 		idle := s.idleUsers(p, x.feature)
-		if len(idle) == 0 {
+		if len(idle) == 0 || x.feature.namesFrom != 0 && x.observedWithNames == 0 {
 			continue
 		}
 		x.IdleUsers = append(x.IdleUsers, idle[:min(len(idle), maxIdleUsers)]...)
@@ -72,11 +72,19 @@ func (s *survey) idleNote(p lease.Places, x *row, idle []string) string {
 	if more := len(idle) - maxIdleInNote; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	note := fmt.Sprintf("These users have a place for %s, but had no checkout in the %g observed days: %s.", name, x.ObservedDays, names)
-	if x.observed >= minObserved {
+	note := fmt.Sprintf("These users have a place for %s, but had no checkout in the %g observed days%s: %s.", name, inDays(x.observedWithNames), x.feature.sinceNames(), names)
+	if x.observedWithNames >= minObserved {
 		note += " Unless they were named recently, give their places to others in the policy, or renew fewer seats."
 	}
 	return note
+}
+
+// sinceNames completes a statement about users that holds only for the days whose names have not expired.
+func (f *featureUse) sinceNames() string {
+	if f.namesFrom == 0 {
+		return ""
+	}
+	return " since " + dayText(f.namesFrom) + " (earlier names have expired)"
 }
 
 // checkIncludeList withholds the advice for a purchase if one of its pools is on a third-party server, and may have seats for named
@@ -101,7 +109,8 @@ func (s *survey) checkIncludeList(x, p *row) {
 	if servers > 1 && len(active) == 0 && p.Users > 0 { // the list is that of another server
 		return
 	}
-	x.warn("The seats of %s may be for named users, because the policy lists %d users, and %d of them used it.", p.Feature, len(listed), len(active))
+	x.warn("The seats of %s may be for named users, because the policy lists %d users, and %d of them used it%s.",
+		p.Feature, len(listed), len(active), p.feature.sinceNames())
 	x.withheld = fmt.Sprintf("Concurrent use does not show how many named users need a seat. If the seats are floating (no USER_BASED in the license), "+
 		"remove the include rules for %s from Seatkeeper's policy.", p.Feature)
 }

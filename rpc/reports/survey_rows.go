@@ -33,6 +33,7 @@ type row struct {
 	// These fields are set by survey.evaluate, even if the row has too little evidence to show a recommendation.
 	need                             plan.Recommendation
 	observed                         lease.Date
+	observedWithNames                lease.Date // of a pool, from featureUse.namesFrom on
 	withheld                         string
 	assumedCapacity, unknownCapacity bool
 	// remarks are the warnings of a pool that do not withhold the saving.

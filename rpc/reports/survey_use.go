@@ -27,6 +27,8 @@ type featureUse struct {
 	firstUse lease.Date
 	// since is set if the data about a third-party server begins before any shows this feature. It is when the first does.
 	since lease.Date
+	// namesFrom is the end of the last piece whose users are unknown because their names have expired, or 0.
+	namesFrom lease.Date
 	// rules is nil unless the current rules change the need.
 	rules      *plan.Rules
 	rulesKnown bool
@@ -53,7 +55,11 @@ func entry[K comparable](m map[K]*poolUse, key K) *poolUse {
 func (f *featureUse) add(p *history.Piece, u *hv1.PoolUse, number func(user string) int) {
 	day := dayUse{PoolUse: u, from: p.From(), to: p.To(), need: history.NeedOf(u)}
 	for _, user := range u.Users {
-		day.users.SetBit(&day.users, number(user), 1)
+		if history.LacksNames(u) {
+			f.namesFrom = p.To()
+		} else {
+			day.users.SetBit(&day.users, number(user), 1)
+		}
 	}
 	if u.OfServer {
 		f.all.add(&day)

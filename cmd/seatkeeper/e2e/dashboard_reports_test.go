@@ -205,7 +205,8 @@ func TestDashboardReportsPointOutMissingDataAndSampleData(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	coverage := &pb.Coverage{SampleUntil: "2020-02-01T00:00:00Z", Gaps: []*pb.HistoryGap{{From: "2020-07-01T00:00:00Z", To: "2020-08-01T00:00:00Z", Reason: "missing"}}}
+	coverage := &pb.Coverage{SampleUntil: "2020-02-01T00:00:00Z", NamesFrom: new("2020-12-01T00:00:00Z"),
+		Gaps: []*pb.HistoryGap{{From: "2020-07-01T00:00:00Z", To: "2020-08-01T00:00:00Z", Reason: "missing"}}}
 	chart := &pb.ConcurrencyResponse{Coverage: coverage}
 	sums := &pb.UsageSumsResponse{Coverage: coverage}
 	status := &pb.StatusResponse{Leader: "n1"}
@@ -246,6 +247,7 @@ func TestDashboardReportsPointOutMissingDataAndSampleData(t *testing.T) {
 	p.open("renewal")
 	p.fill("show", "columns")
 	p.waitForText(".coverage", gap)
+	p.waitForText(".coverage", "users and hosts from 2020-12-01")
 	p.waitForCell("Pools", "hpc", "Hours at capacity", "unknown")
 	p.waitForCell("Cost by month and group", "design", "Total", "30.25")
 	p.waitForCell("Cost by month and group", "Total", "Jan 2020", "15.25")

@@ -87,7 +87,8 @@ export function coverageNotice() {
   const rounded = h('span', { text: 'Only daily totals remain of the oldest days, so the period is rounded to whole days in UTC.' });
   const unlogged = h('span', { class: 'incomplete' });
   const mirrored = h('span');
-  const el = h('p', { class: 'coverage', hidden: true }, sampled, gaps, unlogged, mirrored, rounded);
+  const names = h('span');
+  const el = h('p', { class: 'coverage', hidden: true }, sampled, gaps, unlogged, mirrored, rounded, names);
   /** @param {Api.Coverage | null} [coverage] */
   function set(coverage) {
     setText(sample, coverage?.sample_until && ` Usage before ${stamp(coverage.sample_until)} is generated.`);
@@ -96,10 +97,13 @@ export function coverageNotice() {
     unlogged.hidden = !unlogged.textContent;
     setText(mirrored, external(coverage));
     mirrored.hidden = !mirrored.textContent;
+    setText(names, coverage?.names_from
+      && `The report has users and hosts from ${stamp(coverage.names_from)} on. Earlier usage appears as (expired), and is not in any number of users.`);
+    names.hidden = !coverage?.names_from;
     sampled.hidden = !coverage?.sample_until;
     gaps.hidden = !gaps.textContent;
     rounded.hidden = !coverage?.rounded;
-    el.hidden = sampled.hidden && gaps.hidden && unlogged.hidden && mirrored.hidden && rounded.hidden;
+    el.hidden = sampled.hidden && gaps.hidden && unlogged.hidden && mirrored.hidden && rounded.hidden && names.hidden;
     hideRepeated();
   }
   return { el, set };

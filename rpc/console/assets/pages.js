@@ -40,7 +40,8 @@ export const featurePage = (status, item, period) => item.feature
   && urlOf('feature', { name: item.feature, vendor: rivalVendor(status, item), tenant: unlessDefault(item.tenant), ...period });
 
 /** @param {{tenant: string, user: string}} item @param {Record<string, string>} [period] */
-export const userPage = ({ tenant, user }, period) => (user && mayOpenUser(user) ? urlOf('user', { name: user, tenant: unlessDefault(tenant), ...period }) : '');
+export const userPage = ({ tenant, user }, period) => (user && user !== '(expired)' && mayOpenUser(user)
+  ? urlOf('user', { name: user, tenant: unlessDefault(tenant), ...period }) : '');
 
 /**
  * qualifiers returns what follows the feature's name in the label of a pool, license entry, lease or denial.

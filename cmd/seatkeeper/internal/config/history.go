@@ -10,10 +10,12 @@ type History struct {
 	SummaryDays int `yaml:"summary_days"`
 	UsageMiB    int `yaml:"usage_mib"`
 	DenialsMiB  int `yaml:"denials_mib"`
+	NameDays    int `yaml:"name_days"`
 }
 
 func defaultHistory() History {
-	return History{history.DefaultRecordDays, history.DefaultSummaryDays, history.DefaultUsageMiB, history.DefaultDenialsMiB}
+	return History{RecordDays: history.DefaultRecordDays, SummaryDays: history.DefaultSummaryDays,
+		UsageMiB: history.DefaultUsageMiB, DenialsMiB: history.DefaultDenialsMiB}
 }
 
 func (h History) validate(bad func(key, format string, args ...any)) {
@@ -26,6 +28,9 @@ func (h History) validate(bad func(key, format string, args ...any)) {
 	check("history.summary_days", h.SummaryDays, history.MaxDays)
 	check("history.usage_mib", h.UsageMiB, history.MaxMiB)
 	check("history.denials_mib", h.DenialsMiB, history.MaxMiB)
+	if h.NameDays < 0 || h.NameDays > history.MaxDays {
+		bad("history.name_days", "%d is out of range: use 1 to %d, or 0 to keep names as long as the summaries", h.NameDays, history.MaxDays)
+	}
 	if h.SummaryDays > 0 && h.RecordDays > h.SummaryDays && h.RecordDays <= history.MaxDays {
 		bad("history.record_days", "%d is more than history.summary_days (%d): keep the summaries at least as long as the records", h.RecordDays, h.SummaryDays)
 	}

@@ -325,15 +325,17 @@ func (f *follower) logEnd() {
 	to := max(f.r.first, f.r.last)
 	checkouts := 0
 	denials := 0
+	tooOld := 0
 	for _, d := range f.r.daemons {
 		to = max(to, d.upload.reached())
 		checkouts += d.Checkouts
 		denials += d.Denials
+		tooOld += d.TooOld
 	}
 	format := func(at millis) string { return time.UnixMilli(at).In(f.r.Zone).Format(time.DateTime) }
 	f.importing = false
 	f.Logger.Info("imported the debug log; following new lines", "file", f.Path, "from", format(f.r.first), "to", format(to),
-		"new_checkouts", checkouts, "new_denials", denials, "skipped_files", f.skipped)
+		"new_checkouts", checkouts, "new_denials", denials, "skipped_files", f.skipped, "too_old_lines", tooOld)
 	if unused := f.r.unusedRules(); len(unused) > 0 {
 		f.Logger.Info("no checkout in the debug log has matched these sharing rules yet", "file", f.Path, "rules", strings.Join(unused, " "))
 	}

@@ -178,7 +178,7 @@ func TestLogTailingReportsTheStartAndEndOfTheInitialImport(t *testing.T) {
 		s.wantLogged(0, "imported the debug log")
 		s.pending.Store(0)
 		s.pass(time.Minute)
-		s.wantLogged(1, `msg="imported the debug log; following new lines" file=lmgrd.log from="2000-01-01 18:00:00" to="2000-01-02 15:00:30" new_checkouts=1 new_denials=1 skipped_files=1`)
+		s.wantLogged(1, `msg="imported the debug log; following new lines" file=lmgrd.log from="2000-01-01 18:00:00" to="2000-01-02 15:00:30" new_checkouts=1 new_denials=1 skipped_files=1 too_old_lines=0`)
 		s.want("<nil>", s.problem.Load())
 	})
 }

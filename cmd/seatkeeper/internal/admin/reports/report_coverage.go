@@ -61,6 +61,10 @@ func (r *report) describeCoverage(response covered) (notes coverageNotes) {
 	if coverage.GetNamesMerged() {
 		notes.addGap("a day had too many names on this cluster, so some are counted as (other). The totals of each feature are exact.")
 	}
+	if from := coverage.GetNamesFrom(); from != "" {
+		notes.warnings = append(notes.warnings, "Expired names: the report has users and hosts from "+r.gapTime(from)+
+			" on. Earlier usage appears as (expired), and is not in any number of users.")
+	}
 	notes.warnings = append(notes.warnings, r.externalTexts(coverage.GetExternalGaps())...)
 	if len(outages) > 0 {
 		notes.remarks = append(notes.remarks, r.outageText(outages))

@@ -95,7 +95,7 @@ func importLogs(ctx context.Context, a *cli.App, o debuglog.Options, paths []str
 	case len(summary.Vendors) == 0:
 		return cli.Exitf(cli.ExitError1, "nothing was imported, because the files have no OUT, IN, DENIED or QUEUED line: if the options file has a DEBUGLOG line, import the file that it names")
 	case summary.AllTooOld:
-		return cli.Exitf(cli.ExitError1, "nothing was imported, because the whole log is older than the history keeps records: raise history.record_days on every node")
+		return cli.Exitf(cli.ExitError1, "nothing was imported, because the whole log is older than the history keeps records: raise history.record_days on every node, unless history.name_days limits it")
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func drawImport(t *cli.Table, s *debuglog.Summary, o *debuglog.Options) {
 		text string
 	}{
 		{all.Skipped, "Lines that were skipped because their period had been imported before"},
-		{all.TooOld, "Lines that were skipped because they are older than the history keeps records (history.record_days)"},
+		{all.TooOld, "Lines that were skipped because they are older than the history keeps records (history.record_days or history.name_days)"},
 		{all.Earlier, "Checkouts without an OUT line, which count from the start of the log"},
 		{all.Open, "Checkouts without an IN line, which count until the end of the log"},
 		{all.Interrupted, "Checkouts that ended because their vendor daemon stopped"},
