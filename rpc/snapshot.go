@@ -106,6 +106,8 @@ func (o *operatorService) save(ctx context.Context, r *pb.SnapshotSaveRequest, b
 	if err != nil {
 		return err
 	}
+	who := auth.CallerOf(ctx)
+	o.s.cfg.Logger.Info("sending a backup", "by", who.Name, "from", who.IP, "with_history", !r.GetWithoutHistory())
 	begin(strconv.FormatUint(b.Header.Index, 10))
 	var store *history.Store
 	if !r.GetWithoutHistory() {
@@ -196,6 +198,8 @@ func (o *operatorService) HistorySave(r *pb.HistorySaveRequest, stream grpc.Serv
 		if err != nil {
 			return err
 		}
+		who := auth.CallerOf(ctx)
+		o.s.cfg.Logger.Info("sending the usage history", "by", who.Name, "from", who.IP)
 		return source.Write(ctx, chunked{o.sender(func(data []byte) error { return stream.Send(&pb.HistorySaveResponse{Data: data}) })})
 	}, nil)
 }
