@@ -98,7 +98,7 @@ func (d *Doctor) checkHandshake(v *Visit) {
 	do := "run seatkeeper doctor --config FILE on that host to check its certificate and key"
 	switch {
 	case errors.Is(v.tlsErr, context.DeadlineExceeded):
-		do = "if seatkeeper doctor --config FILE can connect on that host, the network is dropping large packets (MTU); test with ping -M do -s 1472 HOST"
+		do = "check whether the server is paused or overloaded; if seatkeeper doctor --config FILE can connect on that host, the network is dropping large packets (MTU); test with ping -M do -s 1472 HOST"
 	case failure.NotGRPC:
 		do = passGRPC
 	case errors.Is(v.tlsErr, io.EOF):
