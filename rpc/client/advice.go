@@ -35,6 +35,9 @@ func (c Config) adviseUnreachable(message string, failure connection.Failure) st
 		return advice
 	}
 	message = c.settingNames().Replace(message)
+	if c.trust.Pinned() && failure.CannotConnect() && failure.Refused && !failure.ViaProxy {
+		message += ": if the server has moved, ask your administrator for a new connection string"
+	}
 	if c.found.addresses != "" {
 		return message + "; the address is from " + c.found.addresses
 	}

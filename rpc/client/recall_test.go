@@ -144,7 +144,7 @@ func TestRememberedAddressOfAnotherClusterGetsNoSecretAndIsNotReported(t *testin
 		other := newSecuredFake(t, "b:1", "token")
 		f.set(func() { f.nodes["b:1"] = other.nodes["b:1"] })
 		_, err := f.runProgram(t, f.withString())
-		if err == nil || !strings.Contains(err.Error(), "license server at a:1 (connection refused)") {
+		if err == nil || !strings.Contains(err.Error(), "license server at a:1 (connection refused): if the server has moved") {
 			t.Errorf("the program reports: %v", err)
 		}
 		if other.nodes["b:1"].dials == 0 || len(other.secrets) > 0 {

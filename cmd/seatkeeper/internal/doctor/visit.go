@@ -337,7 +337,7 @@ func explainDialError(v *Visit, local bool) (what, do string) {
 	case viaProxy(err):
 		return err.Error(), "check the proxy settings (see docs/use/proxies.md)"
 	case connection.Classify(err.Error()).Refused:
-		do = "on that host, run systemctl status seatkeeper and then seatkeeper doctor --config FILE"
+		do = "if the node has moved, get a new connection string; otherwise, on that host, run systemctl status seatkeeper and then seatkeeper doctor --config FILE"
 		if local {
 			do = "run systemctl status seatkeeper, and read the node's log with journalctl -u seatkeeper"
 		}
