@@ -41,6 +41,9 @@ func (s *Store) expireNames(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := s.maintain((*database).checkpoint); err != nil { // until then, only the write-ahead log has the changes
+		return err
+	}
 	s.cfg.Logger.Info("removed the expired names from the usage history", "before", floor.Time().Format(time.DateOnly))
 	return nil
 }

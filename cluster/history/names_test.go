@@ -1,6 +1,7 @@
 package history_test
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"os"
@@ -94,6 +95,11 @@ func TestExpiredNamesKeepTheirTotalsAndDoNotComeBack(t *testing.T) {
 	joined := open(t, site, history.Config{Retention: setting})
 	site.Pass(0)
 	upgraded.maintain()
+	for _, path := range must(filepath.Glob(filepath.Join(upgraded.dir, "*.db"))) {
+		if bytes.Contains(must(os.ReadFile(path)), []byte("gone-")) {
+			t.Error("the database file of the running node has expired names")
+		}
+	}
 	upgraded.close()
 	switchedOff := open(t, site, history.Config{Dir: upgraded.dir})
 	site.Pass(0)
