@@ -119,8 +119,8 @@ func (f Failure) Describe(addresses []string) string {
 	case f.NoServer && f.Refused:
 		return "cannot connect to the license server at " + where + " (" + f.NoServerCause() + ")"
 	case f.NoServerCause() == "no route to host": // firewalld rejects a connection with this error
-		return "cannot connect to the license server at " + where + " (no route to host): check that no firewall rejects the port, " +
-			"and your network or VPN connection, or ask your administrator for a new connection string"
+		return "cannot connect to the license server at " + where + " (no route to host): check your network or VPN connection, " +
+			"and that no firewall rejects the port, or ask your administrator for a new connection string"
 	case f.NoServer:
 		return "cannot connect to the license server at " + where + " (" + f.NoServerCause() + ")" + checkNetwork
 	case disconnectPattern.MatchString(f.text):

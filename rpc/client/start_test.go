@@ -120,7 +120,11 @@ func TestFirstCheckoutGivesUpEarlyOnlyIfNoNodeAcceptsAndTheProgramSetNoLimit(t *
 				if took := time.Since(start); (took-test.want).Abs() > time.Second || !errors.Is(err, context.DeadlineExceeded) || !reasonIs(err, Unreachable) {
 					t.Fatalf("after %v: %v", took, err)
 				}
-				for _, word := range []string{"a:1", "does not respond", "VPN", "new connection string"} {
+				advice := "new connection string"
+				if name == "a node accepts" {
+					advice = "may be busy"
+				}
+				for _, word := range []string{"a:1", "does not respond", "VPN", advice} {
 					if !strings.Contains(err.Error(), word) {
 						t.Errorf("%q does not say %q", err, word)
 					}
