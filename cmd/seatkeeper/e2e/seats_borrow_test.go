@@ -194,9 +194,10 @@ func TestBorrowedSeatWorksOfflineUntilItExpires(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Poll the wall clock instead of using a timer, because the borrow token expires by the wall clock.
+	// Poll the wall clock instead of using a timer, because the borrow token expires by the wall clock. The printed time is
+	// rounded down to a whole second.
 	eventually(t, "the end of the borrow period", func() error {
-		if time.Now().Before(until) {
+		if time.Now().Before(until.Add(time.Second)) {
 			return errNotYet
 		}
 		return nil
