@@ -16,6 +16,8 @@ import (
 const (
 	// maxElectionTimeout is long enough for the twelve syncs of an election on the slowest disks that can keep a leader.
 	maxElectionTimeout = 8 * time.Second
+	// syncsPerVote covers the six syncs in which a node stores a new term and its vote, and a write that was under way.
+	syncsPerVote = 8
 	// orphanPoll is how often a follower asks whether the others have lost the leader too.
 	orphanPoll = 50 * time.Millisecond
 )
@@ -24,6 +26,9 @@ const (
 type elections struct {
 	node   *Node
 	orphan atomic.Pointer[transport.Orphan] // nil while this node has a leader
+
+	// timeout is the election timeout without any transfers. Both fields need node.reloading.
+	timeout, forTransfers time.Duration
 }
 
 // lengthen doubles the election timeout with each term in which nothing is committed, until ctx is done. An election needs
@@ -41,8 +46,46 @@ func (el *elections) lengthen(ctx context.Context) {
 			timeout = max(timeout, min(2*timeout, maxElectionTimeout))
 		}
 		lastTerm, lastCommit = term, commit
-		n.reloadRaft(func(rc *raft.ReloadableConfig) { rc.ElectionTimeout = timeout })
+		el.change(func() { el.timeout = timeout })
 	}
+}
+
+// extendForTransfer lengthens the election timeout until end is called, and returns by how much. Raft accepts entries again
+// one timeout after it has told the successor to campaign. If that node is still storing its vote, its log is then too short to win.
+func (el *elections) extendForTransfer(to raft.ServerID) (extra time.Duration, end func()) {
+	n := el.node
+	extra = syncsPerVote * min(writeTime(n.faults.condition(string(to))), n.cfg.HeartbeatTimeout)
+	el.change(func() { el.forTransfers += extra })
+	return extra, func() { el.change(func() { el.forTransfers -= extra }) }
+}
+
+func (el *elections) change(fields func()) {
+	el.node.reloadRaft(func(rc *raft.ReloadableConfig) {
+		fields()
+		rc.ElectionTimeout = el.timeout + el.forTransfers
+	})
+}
+
+// patience returns how long a candidate may still need after its request for this node's vote. A node that has voted would
+// otherwise campaign after one heartbeat timeout, and so end every election that needs a slow disk.
+func (el *elections) patience(vote *raft.RequestVoteRequest) time.Duration {
+	n := el.node
+	var writes []time.Duration
+	voters := n.voters()
+	for _, r := range n.divergence.reports() {
+		if r.err == nil && slices.ContainsFunc(voters, func(s raft.Server) bool { return string(s.ID) == r.ID }) {
+			writes = append(writes, writeTime(r.Condition))
+		}
+	}
+	if len(writes) < majority(len(voters)) {
+		return 0
+	}
+
+	write := slowestOfFastest(majority(len(voters)), writes)
+	if vote.LeadershipTransfer { // any other slow candidate should lose to a faster one
+		write = max(write, writeTime(n.faults.condition(string(vote.ID))))
+	}
+	return min(syncsPerVote*write, maxElectionTimeout)
 }
 
 // replaceLostLeader starts an election as soon as a quorum has lost the leader, until ctx is done. Raft's own randomized
@@ -88,7 +131,7 @@ func (el *elections) isBestOrphan(ctx context.Context, leader raft.ServerID, ter
 	n := el.node
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	voters := slices.DeleteFunc(slices.Clone(n.configuration().Servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+	voters := n.voters()
 	quorum := majority(len(voters))
 	reports := n.askServers(ctx, slices.DeleteFunc(voters, func(s raft.Server) bool { return s.ID == leader }), 0)
 	orphans := slices.DeleteFunc(reports, func(r report) bool { return r.err != nil || r.Orphan == nil || r.Orphan.Term != term })
@@ -99,4 +142,8 @@ func (el *elections) isBestOrphan(ctx context.Context, leader raft.ServerID, ter
 		return cmp.Or(cmp.Compare(b.Orphan.Index, a.Orphan.Index), trueFirst(!a.Orphan.Reluctant, !b.Orphan.Reluctant))
 	})
 	return best.ID == n.id
+}
+
+func (n *Node) voters() []raft.Server {
+	return slices.DeleteFunc(slices.Clone(n.configuration().Servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }

@@ -234,14 +234,18 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	}
 	n.transferring.Add(1)
 	defer n.transferring.Add(-1)
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
+	timeout := transferTimeout
 	var future raft.Future
 	if target == nil { // no voter has responded recently
 		future = n.raft.LeadershipTransfer()
 	} else {
+		extra, end := n.elections.extendForTransfer(target.ID)
+		defer end()
+		timeout += 2 * extra
 		future = n.raft.LeadershipTransferToServer(target.ID, target.Address)
 	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	if err := n.awaitChange(ctx, future); err != nil {
 		return fmt.Errorf("transferring leadership: %w", err)
 	}

@@ -215,7 +215,7 @@ func (n *Node) initComponents(parts Parts) {
 	n.tokens = savedTokens{node: n}
 	n.keyring = keyring{node: n, configured: n.cfg.GossipKeys}
 	n.succession = succession{node: n}
-	n.elections = elections{node: n}
+	n.elections = elections{node: n, timeout: n.cfg.ElectionTimeout}
 	n.degradation = degradation{node: n}
 	n.discovery = discovery{node: n}
 	n.membership = membership{node: n, changed: make(chan struct{}, 1)}
@@ -249,7 +249,7 @@ func (n *Node) startRaft(parts Parts) (_ *transport.Gate, err error) {
 	if err := n.reverts.heedPeers(parts.StableStore, parts.Peers); err != nil {
 		return nil, err
 	}
-	gate, trans := transport.NewGate(trans, n.reverts.electable)
+	gate, trans := transport.NewGate(trans, n.reverts.electable, n.elections.patience)
 	if n.raft, err = raft.NewRaft(rc, durableFSM{n.fsm, n}, n.raftLog, parts.StableStore, parts.Snapshots, trans); err != nil {
 		return nil, fmt.Errorf("raft: %w", err)
 	}

@@ -290,7 +290,11 @@ func (sm *spaceMonitor) voterWithSpace(disks map[string]fullness) string {
 	if !n.Leading() || disks[n.id] == hasSpace || n.restoring.Load() {
 		return ""
 	}
-	for _, s := range n.succession.successors() {
+	others := n.succession.others()
+	if disks[n.id] == nearlyFull && others.writeWith(n.raftLog.WriteTime()) > slowAfter {
+		return "" // a slow election could cost running programs their seats
+	}
+	for _, s := range others.voters {
 		if disk, lives := disks[string(s.ID)]; lives && disk == hasSpace && !wouldHandBack(s.condition, n.degradation.condition()) {
 			return string(s.ID)
 		}

@@ -258,6 +258,25 @@ func TestLeadershipMovesOnlyOnceWhenTheLeaderRunsOutOfDiskSpace(t *testing.T) {
 	})
 }
 
+func TestLeaderWithLittleSpaceStaysWhileAnElectionWouldNeedASlowDisk(t *testing.T) {
+	var disks map[string]*fakeDisk
+	onSlowableDisks(t, 3, fakeDisks(&disks), func(t *testing.T, b *testCluster, _ []*fakePort) {
+		first := leaderOf(t, b.nodes...)
+		b.slowDown(700*time.Millisecond, first, others(b.nodes, first)[0])
+		time.Sleep(10 * time.Second)
+		wantNoElection(t, first, func() {
+			disks[first.Name()].freePercent.Store(9)
+			time.Sleep(2 * time.Minute)
+		})
+
+		b.slowDown(0, b.nodes...)
+		time.Sleep(2 * time.Minute)
+		if first.Leading() {
+			t.Error("the node with little space still leads")
+		}
+	})
+}
+
 // If all disks fill up together, each node briefly believes that the others still have space. The resulting leadership
 // transfers must be rate limited.
 func TestLeadershipTransfersAreRateLimitedIfAllDisksFill(t *testing.T) {

@@ -63,6 +63,11 @@ func (sc *succession) successors() (list []successor) {
 	return list
 }
 
+func (sc *succession) others() otherVoters {
+	n := sc.node
+	return otherVoters{voters: sc.successors(), quorum: majority(len(n.voters())), timeout: n.cfg.HeartbeatTimeout}
+}
+
 func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
@@ -119,8 +124,7 @@ func (sc *succession) betterLeader(ctx context.Context) (to successor, degraded,
 		return to, false, false
 	}
 
-	voters := slices.DeleteFunc(n.Peers(), func(p Peer) bool { return !p.Voter })
-	others := otherVoters{voters: sc.successors(), quorum: majority(len(voters)), timeout: n.cfg.HeartbeatTimeout}
+	others := sc.others()
 	if _, found = chooseSuccessor(own, others); found {
 		sc.refreshConditions(ctx, others.voters)
 		to, found = chooseSuccessor(own, others)

@@ -34,17 +34,21 @@ type otherVoters struct {
 	timeout time.Duration // Raft's. A quorum whose writes take longer keeps no leader.
 }
 
+// writeWith returns how long a write takes on the fastest quorum of these voters and of nodes with the given write times.
+func (others otherVoters) writeWith(writes ...time.Duration) time.Duration {
+	for _, s := range others.voters {
+		writes = append(writes, writeTime(s.condition))
+	}
+	return slowestOfFastest(others.quorum, writes)
+}
+
 // chooseSuccessor returns the voter under which the cluster would serve better than under the leader, if there is one.
 //
 // An election needs about twelve writes in a row on a quorum, and each commit needs one. One fast successor therefore
 // proves nothing: if it needs a slow node's vote, the cluster loses its leader for many seconds and gains nothing.
 func chooseSuccessor(own standing, others otherVoters) (successor, bool) {
-	var writes []time.Duration
-	for _, s := range others.voters {
-		writes = append(writes, writeTime(s.condition))
-	}
-	withoutLeader := slowestOfFastest(others.quorum, writes)
-	withLeader := slowestOfFastest(others.quorum, append(writes, own.write))
+	withoutLeader := others.writeWith()
+	withLeader := others.writeWith(own.write)
 
 	// A leader that serves nobody has nothing to lose, even by a slow election.
 	useless := own.closed || own.slowDisk && own.write > uselessAfter

@@ -7,10 +7,13 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -112,19 +115,39 @@ func (c troubledCluster) quorumSync(counts func(i int) bool) time.Duration {
 type service struct {
 	leader     int           // the last one, or -1
 	elected    bool          // the term has changed
+	unprompted bool          // the first leader lost its office before it began a handover
 	settled    bool          // in the end, one leader stayed
 	serves     bool          // that leader committed most requests before a client would have repeated them
 	leaderless time.Duration // the longest time without a leader
+}
+
+// handoverLogger notices when a node begins a handover.
+type handoverLogger struct {
+	hclog.Logger
+	began *atomic.Bool
+}
+
+func (l handoverLogger) Named(name string) hclog.Logger {
+	return handoverLogger{l.Logger.Named(name), l.began}
+}
+
+func (l handoverLogger) Info(message string, args ...any) {
+	if strings.HasPrefix(message, "transferring leadership") {
+		l.began.Store(true)
+	}
+	l.Logger.Info(message, args...)
 }
 
 // run applies the conditions to a new cluster, and watches it until one leader has stayed for a while.
 func (c troubledCluster) run(t *testing.T, handovers bool) (got service) {
 	synctest.Test(t, func(t *testing.T) {
 		started := 0
+		var handedOver atomic.Bool
 		b := &testCluster{fatal: make(chan string, 10), noHistory: true}
 		ports := b.startOnFakeNetwork(t, len(c.nodes), func(cfg *Config) {
 			started++
 			cfg.TieBreaker = handovers && c.tieBreaker && started == len(c.nodes)
+			cfg.Logger = handoverLogger{cfg.Logger, &handedOver}
 		})
 		eventually(t, "the first node leads", func() bool {
 			if leader := leaderOf(t, b.nodes...); leader != b.nodes[0] {
@@ -132,6 +155,7 @@ func (c troubledCluster) run(t *testing.T, handovers bool) (got service) {
 			}
 			return b.nodes[0].Leading()
 		})
+		handedOver.Store(false)
 		var apis map[*Node]*fakeAPI
 		if handovers {
 			apis = watchDegradation(t, b.nodes...)
@@ -150,7 +174,7 @@ func (c troubledCluster) run(t *testing.T, handovers bool) (got service) {
 				crash(t, b.nodes[i])
 			}
 		}
-		got = c.watch(t, b)
+		got = c.watch(t, b, &handedOver)
 
 		b.slowDown(0, b.nodes...)
 		for _, port := range ports {
@@ -165,7 +189,7 @@ func (c troubledCluster) run(t *testing.T, handovers bool) (got service) {
 	return got
 }
 
-func (c troubledCluster) watch(t *testing.T, b *testCluster) (got service) {
+func (c troubledCluster) watch(t *testing.T, b *testCluster, handedOver *atomic.Bool) (got service) {
 	const (
 		step          = 250 * time.Millisecond
 		clientTimeout = 2 * time.Second
@@ -179,6 +203,9 @@ func (c troubledCluster) watch(t *testing.T, b *testCluster) (got service) {
 	balance := &atomic.Int64{} // the requests that succeeded in time, less those that did not
 	for ; time.Since(changed) < quiet && time.Since(began) < giveUp; time.Sleep(step) {
 		got.leader = slices.IndexFunc(b.nodes, (*Node).Leading)
+		if got.leader != 0 && !handedOver.Load() {
+			got.unprompted = true
+		}
 		if got.leader < 0 {
 			got.leaderless = max(got.leaderless, time.Since(led))
 			changed = time.Now()
@@ -227,6 +254,9 @@ func (c troubledCluster) compare(t *testing.T) {
 		t.Skip("unjudged: Raft's own timers replace the leader")
 	}
 	with := c.run(t, true)
+	if with.unprompted {
+		t.Skip("unjudged: Raft's own timers replace the leader")
+	}
 	defer func() {
 		if t.Failed() {
 			t.Logf("%v\nwithout handovers: %+v\nwith handovers: %+v", c, without, with)
@@ -289,8 +319,24 @@ func TestHandoversNeverMakeAClusterWithTwoFaultsWorse(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if got := c.run(t, true); !got.serves || got.elected == c.stays {
+			if got := c.run(t, true); !got.serves || got.elected == c.stays || got.unprompted {
 				t.Errorf("got %+v, want a cluster that serves, and whose leader stays: %t", got, c.stays)
+			}
+		})
+	}
+}
+
+func TestNodeWithAFastDiskDoesNotInterruptAnElectionThatNeedsASlowOne(t *testing.T) {
+	closed := func(from ...int) trouble { return trouble{hiddenFrom: from} }
+	down := trouble{down: true}
+	for name, c := range map[string]troubledCluster{
+		"the successor is slow": {nodes: []trouble{closed(1, 2), {sync: 700 * time.Millisecond}, closed(0, 1)}},
+		"a voter is slow":       {nodes: []trouble{closed(1, 2, 3, 4), {}, down, down, {sync: 400 * time.Millisecond}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if got := c.run(t, true); !got.settled || got.leader != 1 || got.leaderless > 15*time.Second {
+				t.Errorf("got %+v, want the second node to lead within 15 s, and to stay", got)
 			}
 		})
 	}

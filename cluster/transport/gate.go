@@ -3,6 +3,8 @@ package transport
 import (
 	"context"
 	"io"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -40,11 +42,23 @@ type Guard interface {
 type Gate struct {
 	raft.Transport
 	electable func(last EntryID) bool
+	patience  func(*raft.RequestVoteRequest) time.Duration
+	awaited   atomic.Pointer[election]
 	guard     Guard // set when running is closed
 	out       chan raft.RPC
 	running   chan struct{}
 	open      context.Context // done when the gate is closed
 	close     context.CancelFunc
+}
+
+// election is another node's campaign. Until it should be over, this node gives no pre-vote to a rival, or to itself.
+type election struct {
+	candidate string
+	over      time.Time
+}
+
+func (e *election) excludes(candidate []byte) bool {
+	return string(candidate) != e.candidate && time.Now().Before(e.over)
 }
 
 // preVoteGate is a Gate around a transport that supports pre-vote. See preVoteTransport.
@@ -54,9 +68,11 @@ type preVoteGate struct {
 }
 
 // NewGate returns a gate and the transport to pass to Raft. The electable function decides whether a candidate whose
-// log ends with the given entry may receive votes and pre-votes. It applies to this node's own campaigns too.
-func NewGate(inner raft.Transport, electable func(last EntryID) bool) (*Gate, raft.Transport) {
-	g := &Gate{Transport: inner, electable: electable, out: make(chan raft.RPC), running: make(chan struct{})}
+// log ends with the given entry may receive votes and pre-votes. It applies to this node's own campaigns too. The patience
+// function returns how long a candidate may need to win, after its request for this node's vote.
+func NewGate(inner raft.Transport, electable func(last EntryID) bool, patience func(*raft.RequestVoteRequest) time.Duration) (*Gate, raft.Transport) {
+	g := &Gate{Transport: inner, electable: electable, patience: patience, out: make(chan raft.RPC), running: make(chan struct{})}
+	g.awaited.Store(&election{})
 	g.open, g.close = context.WithCancel(context.Background())
 	if pv, ok := inner.(raft.WithPreVote); ok {
 		return g, preVoteGate{g, pv}
@@ -87,9 +103,10 @@ func (g *Gate) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raf
 	return g.send(id, target, func() error { return g.Transport.RequestVote(id, target, req, resp) })
 }
 
-// RequestPreVote sends the request only if this node is electable. Otherwise the pre-vote counts as refused.
+// RequestPreVote sends the request only if this node is electable, and no other node's election may still succeed. Otherwise
+// the pre-vote counts as refused.
 func (g preVoteGate) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if !g.electable(EntryID{req.LastLogIndex, req.LastLogTerm}) {
+	if !g.electable(EntryID{req.LastLogIndex, req.LastLogTerm}) || g.awaited.Load().excludes(req.ID) {
 		return nil
 	}
 	return g.send(id, target, func() error { return g.inner.RequestPreVote(id, target, req, resp) })
@@ -139,7 +156,7 @@ func (g *Gate) refusal(command any) (response any, err error) {
 		electable = g.electable(EntryID{req.LastLogIndex, req.LastLogTerm})
 	case *raft.RequestPreVoteRequest:
 		from, response = req.ID, &raft.RequestPreVoteResponse{}
-		electable = g.electable(EntryID{req.LastLogIndex, req.LastLogTerm})
+		electable = g.electable(EntryID{req.LastLogIndex, req.LastLogTerm}) && !g.awaited.Load().excludes(req.ID)
 	case *raft.AppendEntriesRequest:
 		from, response = req.ID, &raft.AppendEntriesResponse{}
 	case *raft.InstallSnapshotRequest:
@@ -155,6 +172,9 @@ func (g *Gate) refusal(command any) (response any, err error) {
 }
 
 func (g *Gate) pass(rpc raft.RPC) bool {
+	if vote, ok := rpc.Command.(*raft.RequestVoteRequest); ok && !g.awaited.Load().excludes(vote.ID) {
+		g.awaited.Store(&election{string(vote.ID), time.Now().Add(g.patience(vote))})
+	}
 	select {
 	case g.out <- rpc:
 		return true
