@@ -82,21 +82,21 @@ func TestWaitersWithAShortTTLKeepTheirPlacesAndCollectTheirSeatsDuringAnOverload
 	onFarm(t, 1, func(t *testing.T, f *farm) {
 		const each = 40
 		f.sellOut("ci")
-		scripts := f.queueUp(each, f.startScript)
-		waiters := f.queueUp(each, f.startWaiter)
+		const served = 6
+		first := slices.Concat(f.queueUp(served/2, f.startScript), f.queueUp(served/2, f.startWaiter))
+		rest := slices.Concat(f.queueUp(each, f.startScript), f.queueUp(each, f.startWaiter))
 		before := f.tickets()
 		f.slow.proposalTime.Store(int64(slowProposal))
 		time.Sleep(2 * time.Minute)
-		if after := f.tickets(); len(before) != 2*each || len(after) != len(before) || after[len(after)-1] != before[len(before)-1] {
+		if after := f.tickets(); len(before) != served+2*each || len(after) != len(before) || after[len(after)-1] != before[len(before)-1] {
 			t.Errorf("the tickets were %v, and are %v", before, after)
 		}
 
 		// Seats for the first in line arrive while the others keep the node busy.
-		const served = 5
 		f.sell("rare", "ci", 1+served)
 		time.Sleep(lease.Profiles["ci"].Lifespan)
-		f.wantNone(scripts[:served], "have not collected their seats", func(p *program) bool { return !p.gotSeat() })
-		f.wantNone(append(waiters, scripts[served:]...), "stopped waiting", func(p *program) bool { return !p.ended.IsZero() })
+		f.wantNone(first, "have not collected their seats", func(p *program) bool { return !p.gotSeat() })
+		f.wantNone(rest, "stopped waiting", func(p *program) bool { return !p.ended.IsZero() })
 	})
 }
 
