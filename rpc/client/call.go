@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -29,6 +30,8 @@ type plan struct {
 	retryUntil time.Time
 	// attempt is the timeout of one attempt on one node. If it is 0, Config.AttemptTimeout is used.
 	attempt time.Duration
+	// lengthens doubles that timeout after each attempt without a response, because a slow link may be the cause.
+	lengthens bool
 	// pauseLimit caps the delay between two rounds over the nodes. If it is 0, Config.RetryInterval is used.
 	pauseLimit time.Duration
 	// returnBusy returns an "overloaded" response to the caller instead of retrying it. The cluster may have
@@ -151,6 +154,9 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 			return s.answer, v.err
 		}
 		s.note(ctx, addr, v)
+		if v.silent && p.lengthens {
+			s.plan.attempt *= 2
+		}
 		if ctx.Err() != nil || v.kind == doubtful && p.once {
 			return s.giveUp(ctx, ctx.Err())
 		}
@@ -313,6 +319,10 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		laps:             c.cfg.RetryCount,
 		tryOtherClusters: row.AnyCluster,
 		urgent:           !row.RequestsSeats,
+		lengthens:        !row.RequestsSeats && !row.AnyCluster,
+	}
+	if m, ok := args.(proto.Message); ok && p.lengthens {
+		p.attempt += time.Duration(wire.Size(m)) * time.Second / slowestUpload
 	}
 	if row.Report {
 		// A report may take minutes, and sending it to another node would only double the work. Keepalive pings detect a
@@ -333,6 +343,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		p.attempt += time.Duration(r.GetWaitMs()) * time.Millisecond
 	case *pb.StatusRequest: // status is cheap and urgent, so do not wait long for an unresponsive node
 		p.attempt = c.cfg.AttemptTimeout
+		p.lengthens = false
 	}
 	got, err := c.do(ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, more ...grpc.CallOption) error {
 		return cc.Invoke(ctx, method, args, reply, append(opts[:len(opts):len(opts)], more...)...)

@@ -612,3 +612,46 @@ func (c *slowToStart) Read(p []byte) (int, error) {
 	time.Sleep(time.Until(c.ready))
 	return c.Conn.Read(p)
 }
+
+// slowLink is a connection that sends 32 KiB per second.
+type slowLink struct{ net.Conn }
+
+func (c slowLink) Write(p []byte) (int, error) {
+	time.Sleep(time.Duration(len(p)) * time.Second / (32 << 10))
+	return c.Conn.Write(p)
+}
+
+func TestLongAdministrativeRequestSucceedsWithinTheCallTimeout(t *testing.T) {
+	for name, c := range map[string]struct {
+		bytes    int
+		response time.Duration
+	}{
+		"a long upload that must not be repeated": {bytes: 256 << 10},
+		"a long download":                         {response: 8 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				f := newFake(t, "a:1")
+				cfg := f.config("a:1")
+				cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+					conn, err := f.dial(ctx, address)
+					return slowLink{conn}, err
+				}
+				client, _ := f.open(t, cfg, SessionConfig{})
+				f.after = func(string, any) error {
+					time.Sleep(c.response)
+					return nil
+				}
+				var err error
+				if c.bytes > 0 {
+					_, err = client.Cluster().RemovePeer(t.Context(), &pb.RemovePeerRequest{Id: strings.Repeat("n", c.bytes)})
+				} else {
+					_, err = client.Cluster().Leases(t.Context(), &pb.LeasesRequest{})
+				}
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}

@@ -55,6 +55,8 @@ const (
 	// operatorAttempt is the timeout for one attempt of an administrative request. The timeout is longer than usual,
 	// because listings and license uploads take longer than a heartbeat.
 	operatorAttempt = 5 * time.Second
+	// slowestUpload is the speed, in bytes per second, at which such a request is sent within the time that it gets in addition.
+	slowestUpload = 32 << 10
 	// DefaultRetryInterval is the default for the longest delay between two rounds of retries.
 	DefaultRetryInterval = 5 * time.Second
 	// MinRetryInterval, MinCheckInterval and MinRetryCount are lower bounds for the corresponding Config fields. The

@@ -394,6 +394,10 @@ func (n *fakeNode) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusR
 	return serve(n, ctx, "status", r, func() (*pb.StatusResponse, error) { return &pb.StatusResponse{Leader: n.addr}, nil })
 }
 
+func (n *fakeNode) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.LeasesResponse, error) {
+	return serve(n, ctx, "leases", r, func() (*pb.LeasesResponse, error) { return &pb.LeasesResponse{}, nil })
+}
+
 func (n *fakeNode) TransferLeadership(ctx context.Context, r *pb.TransferLeadershipRequest) (*pb.TransferLeadershipResponse, error) {
 	return serve(n, ctx, "transfer", r, func() (*pb.TransferLeadershipResponse, error) { return &pb.TransferLeadershipResponse{}, nil })
 }
