@@ -6,6 +6,9 @@ RELEASE_STAGE := bin/release-build
 # The platforms of the SDKs in a release. The library for macOS can be built only on a Mac.
 RELEASE_CLIENT_PLATFORMS ?= linux-amd64 linux-arm64 windows-amd64
 
+SYFT_VERSION := 1.44.0
+SYFT := $(TOOLS)/syft-$(SYFT_VERSION)/bin/syft
+
 archive_suffix = $(if $(filter windows-%,$1),zip,tar.gz)
 # $(call restage,NAME) empties a staging directory, and sets $stage to its path.
 restage = stage=$(RELEASE_STAGE)/$1 && rm -rf $$stage && mkdir -p $$stage
@@ -21,7 +24,7 @@ archive-%: always
 
 # The umask is fixed, because npm and Maven store the modes of the files that they pack.
 .PHONY: release release-requirements release-check
-release: pinned-go release-requirements ## build everything that a vendor hands out into bin/release; VERSION=v1.2.3 sets its version (Linux; needs the tools of "make sdk" and its cross compilers)
+release: pinned-go release-requirements $(SYFT) ## build everything that a vendor hands out into bin/release; VERSION=v1.2.3 sets its version (Linux; needs the tools of "make sdk" and its cross compilers)
 	@rm -rf $(RELEASE) $(ARCHIVES)
 	@umask 022 && $(MAKE) --no-print-directory CLIENT_PLATFORMS='$(RELEASE_CLIENT_PLATFORMS)' packages image sdk $(subst /,-,$(PLATFORMS:%=archive-%))
 	@$(call restage,release) && cp $(ARCHIVES)/* bin/packages/*.{deb,rpm} $(CLIENTS)/*.{whl,tgz,jar,zip,nupkg} $$stage
@@ -36,6 +39,8 @@ release: pinned-go release-requirements ## build everything that a vendor hands 
 	  deploy/pack.sh $$stage $(RELEASE_STAGE)/release/seatkeeper-compose-$(VERSION).tar.gz
 	@CGO_ENABLED=0 SYSTEMS='$(sort $(foreach p,$(subst /,-,$(PLATFORMS)),$(call os,$p)))' NOTICE_FILES='$(MINGW_NOTICE)' \
 	  deploy/third-party.sh ./cmd/seatkeeper ./rpc/client > $(RELEASE_STAGE)/release/THIRD-PARTY.txt
+	@deploy/sbom.sh $(SYFT) $(VERSION) $(foreach p,$(subst /,-,$(PLATFORMS)),$(RELEASE_STAGE)/cli-$p/*/seatkeeper*) \
+	  $(foreach p,$(RELEASE_CLIENT_PLATFORMS),$(call library,$p)) $(CLIENTS)/*.jar > $(RELEASE_STAGE)/release/seatkeeper-$(VERSION).cdx.json
 	@cp docs/deploy/release-files.md $(RELEASE_STAGE)/release/README.md
 	@cd $(RELEASE_STAGE)/release && export LC_ALL=C && sha256sum -- * > ../SHA256SUMS && mv ../SHA256SUMS . && chmod 0755 . && chmod 0644 ./*
 	@mv $(RELEASE_STAGE)/release $(RELEASE) && ls $(RELEASE)/*
@@ -44,7 +49,7 @@ release: pinned-go release-requirements ## build everything that a vendor hands 
 release-requirements:
 	@[[ '$(VERSION)' =~ ^(v[0-9]+\.[0-9]+\.[0-9]+|[0-9a-f]{7,})(-[0-9A-Za-z]+([.-][0-9A-Za-z]+)*)?$$ ]] || \
 	  { echo 'VERSION is "$(VERSION)", which cannot be the version of a package: set VERSION to one like v1.2.3' >&2; exit 1; }
-	@for program in $(foreach p,$(RELEASE_CLIENT_PLATFORMS),$(cross.$p)gcc) python3 npm mvn; do command -v $$program >/dev/null || \
+	@for program in $(foreach p,$(RELEASE_CLIENT_PLATFORMS),$(cross.$p)gcc) python3 npm mvn micromamba; do command -v $$program >/dev/null || \
 	  { echo "$$program is missing: install the packages that contributing/development.md lists for a release" >&2; exit 1; }; done
 	@$(if $(filter windows-%,$(RELEASE_CLIENT_PLATFORMS)),$(if $(MINGW_NOTICE),, \
 	  echo 'the license of the MinGW-w64 runtime is missing: set MINGW_NOTICE to its file' >&2; exit 1))
@@ -59,3 +64,6 @@ release-check: release $(ROOT:0=bin/pythonroot.tar) ## check that the release is
 
 bin/pythonroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@ python3,python3-venv
+
+$(SYFT):
+	@micromamba create --quiet --yes --prefix $(CURDIR)/$(TOOLS)/syft-$(SYFT_VERSION) --channel conda-forge syft=$(SYFT_VERSION)

@@ -4,6 +4,9 @@ package deploy_test
 
 import (
 	"archive/zip"
+	"bytes"
+	"debug/buildinfo"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -110,7 +113,7 @@ func TestReleaseHasExactlyTheDocumentedFilesWithOneVersion(t *testing.T) {
 			t.Errorf("the name or the contents of %s lack the version %s", file, *releaseVersion)
 		}
 	}
-	for _, pattern := range []string{"seatkeeper-compose-" + *releaseVersion + ".tar.gz", "jna-*.jar", "README.md", "THIRD-PARTY.txt"} {
+	for _, pattern := range []string{"seatkeeper-compose-" + *releaseVersion + ".tar.gz", "seatkeeper-" + *releaseVersion + ".cdx.json", "jna-*.jar", "README.md", "THIRD-PARTY.txt"} {
 		want = append(want, filepath.Base(releaseFile(t, pattern)))
 	}
 	slices.Sort(want)
@@ -131,6 +134,49 @@ func TestReleaseHasTheNoticesOfLibrariesThatOnlyWindowsNeeds(t *testing.T) {
 		if !strings.Contains(string(own), library) || !strings.Contains(string(all), library) {
 			t.Errorf("the notices in %s or those of the release lack %s", archive, library)
 		}
+	}
+}
+
+func TestReleaseHasABillOfMaterialsForTheCommandAndTheSDKs(t *testing.T) {
+	requireRelease(t)
+	var bill struct {
+		BOMFormat  string
+		Components []struct{ Name, Version string }
+	}
+	if err := json.Unmarshal(output(t, "", "cat", releaseFile(t, "*.cdx.json")), &bill); err != nil || bill.BOMFormat != "CycloneDX" {
+		t.Fatalf("the format is %q (%v)", bill.BOMFormat, err)
+	}
+	versions := map[string][]string{}
+	for _, c := range bill.Components {
+		versions[c.Name] = append(versions[c.Name], c.Version)
+	}
+	want := func(name, version string) {
+		t.Helper()
+		if !slices.Contains(versions[name], version) {
+			t.Errorf("the bill of materials lacks %s %s", name, version)
+		}
+	}
+
+	for archive, program := range map[string]string{
+		"seatkeeper-*-linux-amd64.tar.gz":        "*/seatkeeper",
+		"seatkeeper-*-windows-amd64.zip":         "*/seatkeeper.exe",
+		"seatkeeper-*-manylinux_2_28_x86_64.whl": "seatkeeper/libseatkeeper.so",
+		"seatkeeper-[0-9]*.tgz":                  "package/native/win32-x64/seatkeeper.node",
+	} {
+		build, err := buildinfo.Read(bytes.NewReader(member(t, releaseFile(t, archive), program)))
+		if err != nil {
+			t.Fatalf("%s: %v", archive, err)
+		}
+		want("stdlib", build.GoVersion)
+		for _, module := range build.Deps {
+			if module.Replace == nil {
+				want(module.Path, module.Version)
+			}
+		}
+	}
+	want("jna", strings.TrimSuffix(strings.TrimPrefix(filepath.Base(releaseFile(t, "jna-*.jar")), "jna-"), ".jar"))
+	if v := versions["mingw-w64"]; len(v) != 1 || !regexp.MustCompile(`^\d+\.\d+\.\d+$`).MatchString(v[0]) {
+		t.Errorf("the versions of the C runtime for Windows are %q", v)
 	}
 }
 
