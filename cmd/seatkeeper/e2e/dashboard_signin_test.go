@@ -117,6 +117,23 @@ func TestDashboardTellsAnEngineerWithoutATokenWhenASeatIsFree(t *testing.T) {
 		p.waitFor("the news on another page", `document.title.startsWith('cad was free at')`)
 		p.waitForText("#said", "cad was free at")
 	})
+
+	p.run("My page shows the wait, and cancels it", func(t *testing.T) {
+		s.expect(t, 0, "checkout cad --user zoltan")
+		p.press("My page")
+		p.press("Check now")
+		p.press("Tell me when a seat is free")
+		p.open("leases")
+		p.press("My page")
+		p.waitForText("main", "This tab is waiting for cad")
+		p.press("Cancel the wait")
+		p.waitFor("the end of the wait", `!document.title.includes('Waiting') && !document.querySelector('main').innerText.includes('is waiting for')`)
+		p.do(chromedp.Reload())
+		p.waitForText("tbody tr", "no seats available")
+		if title := eval[string](p, `document.title`); strings.Contains(title, "Waiting") {
+			t.Errorf("after a reload, the title is %q", title)
+		}
+	})
 }
 
 func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {

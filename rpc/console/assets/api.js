@@ -72,7 +72,8 @@ const waiting = [];
 
 /** @param {string} method @param {string} path @param {object | null} [params] @param {object} [body] @param {AbortSignal} [signal] */
 export async function call(method, path, params, body, signal = new AbortController().signal) {
-  const send = (/** @type {number} */ timeout) => request(method, path, params, body, AbortSignal.any([signal, AbortSignal.timeout(timeout)]));
+  const once = (/** @type {number} */ timeout) => request(method, path, params, body, AbortSignal.any([signal, AbortSignal.timeout(timeout)]));
+  const send = (/** @type {number} */ timeout) => (method === 'GET' ? retried(() => once(timeout), ['overloaded'], 1000) : once(timeout));
   if (!REPORT.test(path)) return send(TIMEOUT);
   if (--freeSlots < 0) await new Promise((resolve) => { waiting.push(resolve); });
   return send(REPORT_TIMEOUT).finally(() => { freeSlots++; waiting.shift()?.(); });
@@ -103,14 +104,17 @@ const RETRIES = 10;
 /** @param {number} ms */
 export const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
 
-/** retried repeats an idempotent request while the cluster elects a leader. @template T @param {() => Promise<T>} send */
-export async function retried(send) {
+/**
+ * retried repeats an idempotent request while it fails for one of the reasons. By default, it outlasts an election.
+ * @template T @param {() => Promise<T>} send
+ */
+export async function retried(send, reasons = ['not_leader', 'unknown_outcome'], delay = 500) {
   for (let i = 0; ; i++) {
     try {
       return await send();
     } catch (err) {
-      if (i === RETRIES || !(err instanceof Problem) || !['not_leader', 'unknown_outcome'].includes(err.reason)) throw err;
-      await pause(500);
+      if (i === RETRIES || !(err instanceof Problem) || !reasons.includes(err.reason)) throw err;
+      await pause(delay);
     }
   }
 }

@@ -28,6 +28,7 @@ import { cluster } from './cluster.js';
 import { tokens } from './tokens.js';
 import { signIn, signOut } from './signin.js';
 import { endWatch, resumeWatch } from './watch.js';
+import { keepScrollPositions, restoreScroll, savedScroll } from './scroll.js';
 /** @import { Frame, State } from './stream.js' */
 
 /**
@@ -117,6 +118,7 @@ export class App {
     limitUserPages((name) => this.offers('user') && (!this.isClient || name === this.frame.who.user));
     byId('main').append(h('p', { class: 'empty', text: LOADING }));
     document.body.append(this.#signInDialog.el);
+    keepScrollPositions();
     window.addEventListener('hashchange', () => this.#route());
     document.addEventListener('keydown', (e) => this.#key(e));
     document.addEventListener('copy', copyRows);
@@ -225,7 +227,7 @@ export class App {
   address(params, step) {
     if (location.hash !== this.#hash) return;
     const to = urlOf(this.#section, params);
-    history[step ? 'pushState' : 'replaceState'](null, '', to);
+    history[step ? 'pushState' : 'replaceState'](history.state, '', to);
     this.#hash = location.hash;
     if (!SECTIONS[this.#section].named) this.#links[this.#section].href = to;
   }
@@ -274,6 +276,7 @@ export class App {
   // route shows the section named in the URL. The previous section keeps its state.
   #route() {
     if (!this.#frame || this.#stream.ended) return;
+    const position = savedScroll();
     const [asked, query] = location.hash.slice(1).split('?');
     const name = Object.hasOwn(ALIASES, asked) ? ALIASES[asked] : asked;
     if (name !== asked) history.replaceState(null, '', location.hash.replace(asked, name));
@@ -312,6 +315,7 @@ export class App {
     this.redraw();
     byId('nav').scrollLeft += current.getBoundingClientRect().left - byId('nav').clientWidth / 2; // on a phone, the menu is wider than the screen
     this.refresh();
+    if (position !== undefined) restoreScroll(position, this.leaving);
     clearInterval(this.#timer);
     if (view.every) this.#timer = setInterval(() => { if (this.link.state === 'live') (view.poll ?? view.load)?.(); }, view.every);
   }

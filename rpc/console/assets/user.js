@@ -15,6 +15,7 @@ import { waiters } from './queue.js';
 import { recentDenials } from './denials.js';
 import { preview } from './preview.js';
 import { users } from './users.js';
+import { currentWait } from './watch.js';
 /** @import { App, View } from './app.js' */
 /** @import { Filter } from './filters.js' */
 
@@ -86,6 +87,7 @@ export function user(app, params) {
   const held = holders(app, subject, () => true);
   const waiting = waiters(app, tenant, (place) => app.onlyOwn || place.user === name);
   const used = sums(app, { filter, grouping: () => 'feature', period: days.params, most: 100, brief: true });
+  const wait = currentWait(app);
   const toDenials = h('a', { text: 'All denials' });
 
   function poll() { held.load(); waiting.load(); }
@@ -100,6 +102,7 @@ export function user(app, params) {
     title: name,
     parts: [
       heading(name, joined('User', multiTenant(app.status, [subject]) && `tenant ${tenant}`), filters.el),
+      wait.el,
       card('Why was I denied?', [denied.count, toDenials], denied.el),
       check.el,
       card('Why did I lose my seat?', app.may('GET /v1/usage') && ended.csv, ended.el),
@@ -110,7 +113,7 @@ export function user(app, params) {
     every: 5000,
     poll,
     load,
-    update: check.update,
+    update() { check.update(); wait.update(); },
     show: (query) => filters.restore(query),
   };
 }

@@ -52,6 +52,22 @@ export function resumeWatch(app) {
   if (saved) watch(app, JSON.parse(saved));
 }
 
+/** currentWait shows this tab's wait, if there is one, with a button that cancels it. @param {App} app */
+export function currentWait(app) {
+  const state = h('span');
+  const cancel = button('Cancel the wait', () => {
+    endWatch();
+    app.announce('');
+    report('This tab no longer waits for a seat.');
+  });
+  const el = h('p', { class: 'empty', hidden: true }, state, ' ', cancel);
+  function update() {
+    el.hidden = !current;
+    setText(state, current ? `This tab is waiting for ${current.label}.` : '');
+  }
+  return { el, update };
+}
+
 /** watcher offers to repeat a check. @param {App} app @param {Watched['asked']} asked @param {string} label @param {() => unknown} granted */
 export function watcher(app, asked, label, granted) {
   const state = h('span');
@@ -60,6 +76,8 @@ export function watcher(app, asked, label, granted) {
     setText(state, 'Keep this tab open. Its title tells you when a seat is free, and so does a notification if you allow it.');
     globalThis.Notification?.requestPermission();
     if (await watch(app, { asked, label })) granted();
+    start.hidden = false;
+    setText(state, '');
   });
   return h('p', { class: 'empty', role: 'status' }, start, state);
 }
