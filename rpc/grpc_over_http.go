@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
@@ -23,8 +24,8 @@ func (s *Server) routeByContentType(next http.Handler) http.Handler {
 			body := newPacedBody(r.Body)
 			r = r.WithContext(context.WithValue(r.Context(), pacedBodyKey{}, body))
 			r.Body = body
-			responses := claim{s: s, ctx: r.Context(), request: r, writer: w, grpcResponse: true}
-			s.grpcOverHTTP.ServeHTTP(&timedWriter{w, http.NewResponseController(w), responses}, r)
+			responses := claim{s: s, ctx: r.Context(), request: r, writer: w}
+			s.grpcOverHTTP.ServeHTTP(&timedWriter{w, http.NewResponseController(w), responses, body}, r)
 			return
 		}
 		if r.ProtoMajor == 1 && conn.Leaving() {
@@ -40,10 +41,11 @@ type timedWriter struct {
 	http.ResponseWriter
 	conn  *http.ResponseController
 	claim claim
+	body  *pacedBody
 }
 
 func (w *timedWriter) Write(p []byte) (int, error) {
-	w.claim.Wait(streamWindow + len(p)) // the client can send further messages meanwhile
+	w.claim.Wait(w.body.window() + len(p))
 	defer w.claim.Resume()
 	defer w.conn.SetWriteDeadline(time.Time{})
 	return chunked{writerFunc(func(p []byte) (int, error) {
@@ -53,7 +55,7 @@ func (w *timedWriter) Write(p []byte) (int, error) {
 }
 
 func (w *timedWriter) Flush() {
-	w.claim.Wait(streamWindow)
+	w.claim.Wait(w.body.window())
 	defer w.claim.Resume()
 	defer w.conn.SetWriteDeadline(time.Time{})
 	_ = w.conn.SetWriteDeadline(time.Now().Add(gateway.WriteTimeout))
@@ -68,7 +70,9 @@ type pacedBody struct {
 	credit chan struct{} // holds a value for each message that may be read
 	closed chan struct{}
 	once   sync.Once
-	left   int // bytes of the current message that have not been read
+	// bounded is true if nothing more can arrive, or if a limit on streams covers it.
+	bounded atomic.Bool
+	left    int // bytes of the current message that have not been read
 }
 
 type pacedBodyKey struct{}
@@ -79,6 +83,14 @@ func newPacedBody(body io.ReadCloser) *pacedBody {
 	b.grant()
 	b.grant()
 	return b
+}
+
+// window returns the memory for the messages that the client can send while a response waits.
+func (b *pacedBody) window() int {
+	if b.bounded.Load() {
+		return 0
+	}
+	return streamWindow
 }
 
 func (b *pacedBody) grant() {
@@ -105,6 +117,7 @@ func (b *pacedBody) Read(p []byte) (int, error) {
 	}
 	n, err := io.ReadFull(b.body, p[:messagePrefix])
 	if err != nil {
+		b.bounded.Store(true)
 		return n, err
 	}
 	size := binary.BigEndian.Uint32(p[1:])

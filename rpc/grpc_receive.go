@@ -18,6 +18,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
@@ -182,7 +183,10 @@ func (g claimingServer) RegisterService(desc *grpc.ServiceDesc, service any) {
 			if err != nil {
 				return nil, err
 			}
-			return g.s.watchResponse(ctx, response, 0), nil
+			if chooseCompression(ctx, name, response) {
+				return response, nil // an exception that docs/reference/security.md states
+			}
+			return g.s.watchResponse(ctx, response, 0, 0), nil
 		}
 	}
 	g.Server.RegisterService(&claiming, service)
@@ -223,6 +227,7 @@ type claimingStream struct {
 	grpc.ServerStream
 	oneMessage bool
 	anonymous  bool // the method needs no access token, and has no timeouts of its own
+	pipeline   bool
 
 	mu     sync.Mutex // a handler may leave a goroutine in RecvMsg when it returns
 	reader messageReader
@@ -232,13 +237,21 @@ type claimingStream struct {
 // newClaimingStream wraps a stream. The caller must call end when the handler has returned.
 func (s *Server) newClaimingStream(stream grpc.ServerStream, info *grpc.StreamServerInfo) *claimingStream {
 	c := &claimingStream{ServerStream: stream, oneMessage: !info.IsClientStream, anonymous: !strings.HasPrefix(info.FullMethod, ownServices)}
+	c.pipeline = info.FullMethod == pb.Seats_Pipeline_FullMethodName
 	c.reader.claim = claim{s: s, ctx: stream.Context()}
+	chooseCompression(stream.Context(), info.FullMethod, nil)
+	if body := pacedBodyOf(stream.Context()); body != nil && !c.anonymous {
+		body.bounded.Store(true)
+	}
 	return c
 }
 
 func (c *claimingStream) SendMsg(m any) error {
+	// The client can send further messages meanwhile. limits.pipelines covers those until the handler returns.
 	if c.anonymous {
-		m = c.reader.s.watchResponse(c.Context(), m, streamWindow) // the client can send further messages meanwhile
+		m = c.reader.s.watchResponse(c.Context(), m, streamWindow, 0)
+	} else if c.pipeline {
+		m = c.reader.s.watchResponse(c.Context(), m, 0, streamWindow)
 	}
 	return c.ServerStream.SendMsg(m)
 }
@@ -263,6 +276,9 @@ func (c *claimingStream) RecvMsg(m any) error {
 // end releases the claim. It does not wait for RecvMsg, which returns only after the handler has.
 func (c *claimingStream) end() {
 	go func() {
+		if body := pacedBodyOf(c.Context()); body != nil {
+			_ = body.Close() // discards what has arrived
+		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.ended = true

@@ -10,10 +10,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/encoding/gzip"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
@@ -66,7 +64,6 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	resp, err = serve(ctx, req, info.FullMethod, next)
 	if err == nil {
 		conn.Served()
-		compress(ctx, info.FullMethod, resp)
 		s.metrics.Answered(info.FullMethod, nil, time.Since(start))
 		return resp, nil
 	}
@@ -76,21 +73,6 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	st := forRequest(info.FullMethod, req, s.errorStatus(err))
 	s.metrics.Answered(info.FullMethod, st, time.Since(start))
 	return nil, st.Err()
-}
-
-// compressFrom is the smallest response that is compressed. It takes about 0.1 s to send over a slow link.
-const compressFrom = 256 << 10
-
-// compress enables gzip for a large response, if the client supports it. That shrinks a listing by about 90%. It
-// matters because clients wait only a few seconds for a node, and a forwarded response crosses a slow link twice.
-func compress(ctx context.Context, method string, answer any) {
-	isListing := wire.Methods[method].Class == wire.Reading || method == pb.Cluster_Status_FullMethodName
-	if !isListing || grpc.ServerTransportStreamFromContext(ctx) == nil {
-		return
-	}
-	if m, ok := answer.(proto.Message); ok && wire.Size(m) >= compressFrom {
-		_ = grpc.SetSendCompressor(ctx, gzip.Name)
-	}
 }
 
 // reportPanic logs and counts a panic, and returns the error for the request that caused it.

@@ -20,6 +20,8 @@ const (
 	unverifiedMemory = 8 << 20
 	// responseMemory limits the large JSON responses that have not been written yet.
 	responseMemory = 48 << 20
+	// smallResponse is the largest response that is never refused. It counts only as a waiting call.
+	smallResponse = 256 << 10
 )
 
 var errTooManyItems = apierror.Invalid("the lists in this request have more items than any valid request; check the limits in docs/reference/limits.md")
@@ -39,8 +41,6 @@ type claim struct {
 	// request and writer are set for HTTP, where the context does not have the access token yet.
 	request *http.Request
 	writer  http.ResponseWriter
-	// grpcResponse is true if the claim is only for the responses of a gRPC call.
-	grpcResponse bool
 
 	bytes    int
 	limit    *tenantLimit // nil until the request has become large
@@ -73,15 +73,13 @@ func (c *claim) Add(bytes int) error {
 	return nil
 }
 
-// AddResponse reserves the memory of a response until Release, or returns the status with which to refuse the request. A
-// tenant's only large response is always admitted, because it could otherwise never be read.
+// AddResponse reserves the memory of a response until Release, or returns the status with which to refuse the request.
 func (c *claim) AddResponse(bytes int) error {
-	if bytes <= smallRequest {
+	if bytes <= smallResponse {
 		return nil
 	}
 	who, _, _ := c.screen() // the call has been authenticated
-	bytes = min(bytes, c.s.responseMemory.share())
-	if !c.s.responseMemory.addAtLeastOne(who.Tenant(), bytes) {
+	if !c.s.responseMemory.addUnlessFull(who.Tenant(), bytes) {
 		return c.refuse(apierror.Overloaded("this node is sending too many large responses; try again"))
 	}
 	c.responseOwner = who.Tenant()

@@ -48,6 +48,9 @@ type Server struct {
 	waitMemory       *tenantLimit
 	waits            atomic.Int64 // calls that wait for their callers
 	stalls           stalls
+	stallLogged      atomic.Pointer[time.Time]
+	unwatched        atomic.Int64 // see spareResponse
+	spareResponses   sync.Pool
 	unaryCalls       sync.Pool
 	queueWatch       *queueWatch
 	pipelines        atomic.Int64
@@ -272,7 +275,8 @@ func (s *Server) readBuffer() int {
 // may be called only once.
 func (s *Server) Serve(l net.Listener) error {
 	capped := listener.New(l, listener.Config{Connections: s.cfg.Connections, TLS: s.cfg.TLS, PeerName: s.cfg.PeerName,
-		TrustedProxies: func() listener.Proxies { return s.auth.ClientSettings().Proxies }, Metrics: s.metrics})
+		TrustedProxies: func() listener.Proxies { return s.auth.ClientSettings().Proxies }, Metrics: s.metrics,
+		Overstayed: func(p *listener.Peer) { s.reportStalled(p.IP, p.Token.Load(), "it kept one of the last connections") }})
 	s.mu.Lock()
 	if s.listener != nil {
 		s.mu.Unlock()

@@ -1,18 +1,20 @@
 package rpc
 
 import (
+	"cmp"
 	"net/http"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 )
 
 // Limits on the calls that wait for their callers to send a request or to read a response.
 const (
-	// uncheckedWaits is how many calls may wait without a check of their callers. An ordinary wait takes microseconds, so
+	// uncheckedWaits is how many small calls may wait without a check of their callers. An ordinary wait takes microseconds, so
 	// ordinary calls do not pay for that check.
 	uncheckedWaits = 128
 	// waitMemory limits the waiting calls that have an access token. It is separate from requestMemory, so that they
@@ -41,24 +43,26 @@ type wait struct {
 func (c *claim) Wait(bytes int) {
 	c.Resume()
 	c.wait.active = true
-	if c.s.waits.Add(1) <= uncheckedWaits {
+	waits := c.s.waits.Add(1)
+	if c.response > 0 { // responseMemory covers it
+		if bytes > 0 {
+			c.s.responseMemory.correct(c.responseOwner, bytes-c.response)
+			c.response = bytes
+		}
+		return
+	}
+	if waits <= uncheckedWaits && bytes <= smallRequest {
 		return
 	}
 	if c.request != nil && c.request.ProtoMajor == 1 && bytes <= tinyMessage {
 		return // it is the only call on its connection, and needs little more than the connection does
-	}
-	if c.response > 0 {
-		return // responseMemory covers it
 	}
 	conn := listener.PeerOf(c.ctx)
 	if conn == nil || conn.Cert != nil && c.s.auth.IsMember(conn) {
 		return
 	}
 	who, verified, _ := c.screen() // the call checks its access token itself
-	if verified && c.grpcResponse {
-		return // an exception that docs/reference/security.md states
-	}
-	conn.PauseReading() // calls that queue for the locks below count toward no limit yet
+	conn.PauseReading()            // calls that queue for the locks below count toward no limit yet
 	defer conn.ResumeReading()
 	bytes += c.overhead()
 	if verified && c.s.waitMemory.add(who.Tenant(), bytes) {
@@ -66,13 +70,15 @@ func (c *claim) Wait(bytes int) {
 		c.wait.reserved = bytes
 		return
 	}
-	c.wait.stall = &stall{caller: caller{conn: conn}, bytes: bytes, since: time.Now(), end: conn.Abort}
+	c.wait.stall = &stall{caller: caller{conn: conn}, bytes: bytes, since: time.Now(), end: func() { conn.Abort() }, ip: who.IP, token: who.Token}
 	// Other clients share a proxy's connection. Anyone else could block a reset, by not reading from the socket.
 	if reset := c.streamReset(); reset != nil && c.s.auth.ClientSettings().Proxies.Trusts(conn.IP) {
 		c.wait.stall.caller.ip = who.IP
 		c.wait.stall.end = reset
 	}
-	c.s.stalls.add(c.wait.stall)
+	for _, ended := range c.s.stalls.add(c.wait.stall) {
+		c.s.reportStalled(cmp.Or(ended.ip, ended.caller.conn.IP), ended.token, "its calls had waited longest when the memory for stalled calls was full")
+	}
 }
 
 // Resume ends a wait, if there is one.
@@ -131,6 +137,8 @@ type caller struct {
 // stall is a waiting call that may be ended to make room for others.
 type stall struct {
 	caller caller
+	ip     string
+	token  *access.Token // nil if the call has none
 	bytes  int
 	since  time.Time
 	end    func()
@@ -144,8 +152,8 @@ type stalls struct {
 	bytes int
 }
 
-// add admits a call, and ends as many as are necessary.
-func (l *stalls) add(call *stall) {
+// add admits a call, and ends as many as are necessary. It returns one ended call of each caller.
+func (l *stalls) add(call *stall) (callers []*stall) {
 	var ended []*stall
 	l.mu.Lock()
 	l.calls[call] = struct{}{}
@@ -158,11 +166,13 @@ func (l *stalls) add(call *stall) {
 				ended = append(ended, other)
 			}
 		}
+		callers = append(callers, ended[len(ended)-1])
 	}
 	l.mu.Unlock()
 	for _, other := range ended {
 		other.once.Do(other.end)
 	}
+	return callers
 }
 
 // slowestCaller returns the caller whose calls have waited longest in total. If each has one call, that is the caller of
@@ -194,4 +204,15 @@ func (l *stalls) forget(call *stall) {
 		delete(l.calls, call)
 		l.bytes -= call.bytes
 	}
+}
+
+// reportStalled counts a caller whose calls the node has ended, and logs one such caller per minute. The token may be nil.
+func (s *Server) reportStalled(ip string, token *access.Token, why string) {
+	s.metrics.StalledCallers.Inc()
+	last := s.stallLogged.Load()
+	if last != nil && time.Since(*last) < time.Minute || !s.stallLogged.CompareAndSwap(last, new(time.Now())) {
+		return
+	}
+	token = cmp.Or(token, &access.Token{})
+	s.cfg.Logger.Warn("ended a stalled caller because "+why, "address", ip, "tenant", token.Tenant, "token", token.ID)
 }

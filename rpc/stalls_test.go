@@ -380,7 +380,7 @@ func TestLargeResponsesCountTowardTheirTenantsShareUntilTheyAreWritten(t *testin
 	c := newH2Client(t, a)
 	// leaveUnread requests policies until one is refused.
 	leaveUnread := func(tenant string) (unread []*http.Response) {
-		for range 20 {
+		for range 200 {
 			got := c.get("/v1/policy", "Authorization", tokens[tenant])
 			if got.StatusCode != http.StatusOK {
 				text, _ := io.ReadAll(got.Body)
@@ -399,6 +399,9 @@ func TestLargeResponsesCountTowardTheirTenantsShareUntilTheyAreWritten(t *testin
 	if n := len(leaveUnread("other")); n != 1 {
 		t.Errorf("while two tenants fill the limit, a third gets %d large responses, want 1", n)
 	}
+	if held := int(unread[0].ContentLength) * len(unread); held < a.responseMemory.share() || held > responseMemory {
+		t.Errorf("a tenant was refused while its responses held %d bytes", held)
+	}
 	if got := c.get("/v1/whoami", "Authorization", tokens["greedy"]); got.StatusCode != http.StatusOK {
 		t.Errorf("a small response: %s", got.Status)
 	}
@@ -416,8 +419,11 @@ func TestOnlyLargeResponseOfATenantIsAdmittedWhateverItsSize(t *testing.T) {
 	if err := first.AddResponse(10 * responseMemory); err != nil {
 		t.Fatal(err)
 	}
-	if second.AddResponse(smallRequest+1) == nil {
+	if second.AddResponse(smallResponse+1) == nil {
 		t.Error("a second large response was admitted")
+	}
+	if err := second.AddResponse(smallResponse); err != nil {
+		t.Errorf("a small response: %v", err)
 	}
 	first.Release()
 	if err := second.AddResponse(10 * responseMemory); err != nil {

@@ -27,28 +27,40 @@ func (w *tenantLimit) used() int {
 func (w *tenantLimit) enter(tenant string) bool { return w.add(tenant, 1) }
 func (w *tenantLimit) leave(tenant string)      { w.remove(tenant, 1) }
 
-func (w *tenantLimit) add(tenant string, n int) bool { return w.take(tenant, n, false) }
-
-// addAtLeastOne is like add, but exceeds the limit for a tenant that uses nothing yet.
-func (w *tenantLimit) addAtLeastOne(tenant string, n int) bool { return w.take(tenant, n, true) }
-
-func (w *tenantLimit) take(tenant string, n int, atLeastOne bool) bool {
+func (w *tenantLimit) add(tenant string, n int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	fits := w.all+n <= w.most && w.of[tenant]+n <= w.share()
-	if !fits && (!atLeastOne || w.of[tenant] > 0) {
-		return false
+	if fits {
+		w.change(tenant, n)
 	}
-	w.all += n
-	w.of[tenant] += n
-	return true
+	return fits
 }
 
-func (w *tenantLimit) remove(tenant string, n int) {
+// addUnlessFull is like add, but exceeds a limit that has not been reached yet. It never refuses a tenant that uses nothing.
+func (w *tenantLimit) addUnlessFull(tenant string, n int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.all -= n
-	w.of[tenant] -= n
+	fits := w.of[tenant] == 0 || w.all < w.most && w.of[tenant] < w.share()
+	if fits {
+		w.change(tenant, n)
+	}
+	return fits
+}
+
+func (w *tenantLimit) remove(tenant string, n int) { w.correct(tenant, -n) }
+
+// correct changes what a tenant uses, whatever the limits.
+func (w *tenantLimit) correct(tenant string, by int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.change(tenant, by)
+}
+
+// change needs mu to be held.
+func (w *tenantLimit) change(tenant string, n int) {
+	w.all += n
+	w.of[tenant] += n
 	if w.of[tenant] == 0 {
 		delete(w.of, tenant)
 	}

@@ -135,5 +135,7 @@ func Parse(text string) (id string, digest Digest, ok bool) {
 	if text[len(prefix)+2*IDBytes] != '_' {
 		return "", Digest{}, false
 	}
-	return id, sha256.Sum256([]byte(text)), true
+	var bytes [textLen]byte // a conversion would allocate
+	copy(bytes[:], text)
+	return id, sha256.Sum256(bytes[:]), true
 }

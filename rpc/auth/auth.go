@@ -153,6 +153,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		return who, err
 	}
 	if conn := listener.PeerOf(ctx); conn != nil && !conn.Accepted.Load() {
+		conn.Token.Store(who.Token)
 		conn.Accepted.Store(true)
 	}
 	if err := who.Bind(r, req); err != nil {

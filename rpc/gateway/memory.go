@@ -16,15 +16,15 @@ const (
 	BodyCopies = 3
 	// objectBytes covers a message that a JSON object decodes to, and its copy for the handler.
 	objectBytes = 512
-	// responseFactor converts the size of a response in protobuf to the memory of its messages and its JSON text.
-	responseFactor = 16
+	// responseFactor estimates the size of a response's JSON text from its size in protobuf.
+	responseFactor = 6
 )
 
 // Claim reserves the memory of one request.
 type Claim interface {
 	// Add reserves more memory, or returns the gRPC status with which to refuse the request.
 	Add(bytes int) error
-	// AddResponse is like Add, for the response.
+	// AddResponse is like Add, for an estimate of the response. The Wait for that response corrects it.
 	AddResponse(bytes int) error
 	// Wait begins a wait, during which the given bytes are in memory. The wait lasts until the next Wait, Resume or Release.
 	Wait(bytes int)

@@ -28,6 +28,8 @@ const (
 	firstCallGrace = time.Second
 	// openCallGrace is added to that time while a call that needs no access token, such as a sign-in, is in progress.
 	openCallGrace = 2 * time.Second
+	// maxStay is how long an authenticated connection beyond the resident ones may keep another client waiting.
+	maxStay = 10 * time.Second
 	// maxNodeConnections limits the connections from other nodes that are exempt from the limit. Each node opens two.
 	maxNodeConnections = 32
 	// evictionSearch limits the connections that one search for an eviction examines.
@@ -44,6 +46,8 @@ type Config struct {
 	// TrustedProxies returns the proxies that may currently announce a client's address with the PROXY protocol. It may be nil.
 	TrustedProxies func() Proxies
 	Metrics        *metrics.API
+	// Overstayed is told of each authenticated connection that is closed to make room. It may be nil.
+	Overstayed func(*Peer)
 }
 
 // Listener keeps the number of open connections within a limit, but does not turn clients away when it reaches that
@@ -137,7 +141,13 @@ func (l *Listener) makeRoom() {
 	l.mu.Lock()
 	l.crowded = time.Now()
 	c := l.evictable(firstCallGrace, true)
+	if c == nil {
+		c = l.overstaying()
+	}
 	l.mu.Unlock()
+	if c != nil && c.addr.Accepted.Load() && l.cfg.Overstayed != nil {
+		l.cfg.Overstayed(&c.addr)
+	}
 	if c != nil && !l.handshakes.refuse(&c.turn) { // a refused handshake sends a TLS alert and then closes itself
 		c.abort()
 	}
@@ -147,6 +157,26 @@ func (l *Listener) makeRoom() {
 	case <-l.freed:
 	case <-timer.C:
 	}
+}
+
+// overstaying returns one of the newest connections, which should have been transient but has stayed, or nil. Long calls have
+// their own limit (see Peer.Hold). The caller must hold mu.
+func (l *Listener) overstaying() *trackedConn {
+	excess := l.open.Len() - l.resident
+	for e := l.open.Back(); e != nil && excess > 0; e = e.Prev() {
+		c := e.Value.(*trackedConn)
+		if c.holds > 0 {
+			continue
+		}
+		excess--
+		if !c.addr.Accepted.Load() || time.Since(c.opened) < maxStay {
+			continue
+		}
+		if _, _, since := l.handshakes.state(&c.turn); time.Since(since) >= maxStay { // the wait for its handshake does not count
+			return c
+		}
+	}
+	return nil
 }
 
 // LastCrowded returns when a new connection last had to wait because the limit was reached, or the zero time.

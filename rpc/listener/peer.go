@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/peer"
+
+	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // Peer describes the remote end of a connection and counts its requests in flight. Its methods do nothing if it is nil,
@@ -17,7 +19,8 @@ type Peer struct {
 	net.Addr
 	InFlight  atomic.Int64 // calls that are subject to admission control
 	Pipelines atomic.Int64
-	Accepted  atomic.Bool // true once a call on the connection has been authenticated
+	Accepted  atomic.Bool                  // true once a call on the connection has been authenticated
+	Token     atomic.Pointer[access.Token] // the access token of that call, or nil
 
 	// These fields are set before the first request.
 	IP      string            // from the socket or from a trusted proxy's PROXY header; empty if it is not an IP address
@@ -48,8 +51,8 @@ func (p *Peer) End() {
 	}
 }
 
-// Abort closes the connection at once, and so ends all its calls.
-func (p *Peer) Abort() { p.conn.abort() }
+// Abort closes the connection at once, and so ends all its calls. It reports whether the connection was still open.
+func (p *Peer) Abort() bool { return p.conn.abort() }
 
 // PauseReading keeps the connection from starting further calls, until each caller has called ResumeReading.
 // A read that has already begun still completes.

@@ -31,6 +31,7 @@ type API struct {
 	Renewed            prometheus.Counter
 	Streams            prometheus.Gauge
 	SlowStreams        prometheus.Counter
+	StalledCallers     prometheus.Counter
 	Overloaded         *prometheus.CounterVec
 	Queued             *prometheus.GaugeVec
 	Held               prometheus.Gauge
@@ -85,6 +86,8 @@ func NewAPI(r prometheus.Registerer) (*API, error) {
 			Name: "pipelines", Help: "Open pipelines."}),
 		SlowStreams: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
 			Name: "pipelines_slow_total", Help: "Pipelines that were closed because the client stopped reading responses."}),
+		StalledCallers: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "stalled_callers_total", Help: "Callers that the node has cut off because they left requests unfinished or responses unread, or kept one of its last connections. The log names one such caller per minute."}),
 		Overloaded: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: ns,
 			Subsystem: sub,
@@ -105,7 +108,7 @@ func NewAPI(r prometheus.Registerer) (*API, error) {
 		Name: "queued", Help: "API calls that are waiting for a concurrency slot, by class, as in `seatkeeper_rpc_overloaded_total`."}, []string{"class"})
 	for _, c := range []prometheus.Collector{m.requests, m.refused, m.seconds, m.InFlight, m.Waiting,
 		m.Connections, m.ConnectionsRefused, m.ConnectionsDrained, m.Handshakes, m.HandshakesQueued, m.HandshakesRefused, m.HandshakesFailed,
-		m.Bugs, m.Renewed, m.Streams, m.SlowStreams, m.Overloaded, m.Queued, m.Held, m.Rests, m.Tenants, m.Strangers} {
+		m.Bugs, m.Renewed, m.Streams, m.SlowStreams, m.StalledCallers, m.Overloaded, m.Queued, m.Held, m.Rests, m.Tenants, m.Strangers} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}

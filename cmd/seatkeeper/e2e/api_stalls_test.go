@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -44,8 +45,8 @@ type floodedNode struct {
 	before, connections int
 }
 
-func startFloodedNode(t *testing.T) *floodedNode {
-	s := startCluster(t, withNodes(1), withFeatures(sampleFeature("cad", 100, longTTLProfile)))
+func startFloodedNode(t *testing.T, options ...clusterOption) *floodedNode {
+	s := startCluster(t, append(options, withNodes(1), withFeatures(sampleFeature("cad", 100, longTTLProfile)))...)
 	n := &floodedNode{testCluster: s, node: s.leader(t)}
 	n.before = s.memoryMiB(t, n.node)
 	return n
@@ -97,7 +98,7 @@ func (n *floodedNode) flood(t *testing.T, f stallFlood, open int) (stop func()) 
 	eventually(t, "the node has processed the calls", func() error {
 		calls := n.gauge(t, n.node, "seatkeeper_rpc_in_flight")
 		grown = n.memoryMiB(t, n.node) - n.before
-		if calls > 1 && grown < bound { // a dashboard's stream may be polling
+		if calls > 1 && grown < bound && !f.routes[0].staysOpen { // a dashboard's stream may be polling
 			return fmt.Errorf("%v are in flight", calls)
 		}
 		return nil
@@ -185,6 +186,35 @@ func TestFloodOfOneKindOfStalledCallUsesBoundedMemory(t *testing.T) {
 	}
 }
 
+// A hosting vendor gives a trial's activation key to anybody. The node has the limit on pipelines from the hosting page.
+func TestFloodWithAClientTokenUsesBoundedMemory(t *testing.T) {
+	skipIfShort(t)
+	note := strings.Repeat("n", 14_000)
+	status := []floodRoute{{method: http.MethodPost, path: pb.Cluster_Status_FullMethodName, body: grpcPrefix(0)}}
+	// The first call authenticates the connection, and the errors of the others fill its socket.
+	refused := slices.Repeat(status, 3000)
+	refused[0].uncompressed = true
+	emptyCalls := append(grpcPrefix(512), bytes.Repeat([]byte{0x0a, 0}, 256)...)
+	pipeline := func(messages int, staysOpen bool) []floodRoute {
+		return []floodRoute{{method: http.MethodPost, path: pb.Seats_Pipeline_FullMethodName, body: bytes.Repeat(emptyCalls, messages), staysOpen: staysOpen}}
+	}
+	for name, f := range map[string]stallFlood{
+		"responses":                  {protocol: overGRPC, manner: unread, routes: status, note: note, connections: 10, calls: 2000},
+		"compressed responses":       {protocol: overGRPC, manner: unread, routes: status, note: note, encoding: "gzip", connections: 10, calls: 2000},
+		"responses through net/http": {protocol: overSharedGRPC, manner: unread, routes: status, note: note, connections: 4, calls: 2000},
+		"errors":                     {protocol: overGRPC, manner: unreadSocket, routes: refused, encoding: strings.Repeat("~", 12_000), connections: 12, calls: len(refused)},
+		"pipelines":                  {protocol: overGRPC, manner: unread, routes: pipeline(400, true), connections: 17, calls: 64},
+		"pipelines through net/http": {protocol: overSharedGRPC, manner: unread, routes: pipeline(400, true), connections: 200, calls: 4},
+		"pipelines that have ended":  {protocol: overGRPC, manner: unread, routes: pipeline(3, false), note: note, connections: 150, calls: 30},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startFloodedNode(t, withConfig(func(c *config.Config) { c.Limits.Pipelines = 64 }))
+			f.token = n.newToken(t, "--role", "client", "--tenant", "trial")
+			n.withstand(t, f)
+		})
+	}
+}
+
 // net/http keeps a map of the names that a Trailer header announces. Go 1.26.8 does not count it toward the limit on
 // headers, so this test needs the Go that builds a release.
 func TestFloodOfUploadsThatAnnounceTrailersUsesBoundedMemory(t *testing.T) {
@@ -263,14 +293,11 @@ func TestFloodOfStalledCallsOnEveryRouteUsesBoundedMemoryAndSparesOthers(t *test
 				token = n.newToken(t, "--role", "manager", "--tenant", "loud")
 			}
 			for _, f := range n.floodsOf(t, n.node, token) {
-				// The manual states no bound for these responses, so they get only the short flood.
-				exception := withToken && f.protocol.isGRPC() && f.manner != unfinished
-				long := *longFloods && !exception
-				if long {
+				if *longFloods {
 					f.connections *= 5
 				}
 				n.withstand(t, f)
-				if !long || f.manner != unread || f.protocol == overHTTP1 {
+				if !*longFloods || f.manner != unread || f.protocol == overHTTP1 {
 					continue
 				}
 				for _, route := range f.routes {

@@ -243,18 +243,24 @@ var realisticDenials = []realisticDenial{
 // startRealisticSite starts a cluster with TLS and access tokens, and gives it the licenses, users and usage of the office.
 func startRealisticSite(t *testing.T, options ...clusterOption) *realisticSite {
 	t.Helper()
-	s := &realisticSite{testCluster: startCluster(t, options...), zone: afternoonZone(time.Now()), historyDays: 365}
-	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		s.historyDays = 28 // a year takes many minutes under the race detector, and a recommendation needs 21 days
-	}
-	licenses := s.installLicenses(t)
+	s := startEmptySite(t, options...)
+	licenses := s.installLicenses(t, realisticLicenses)
 	s.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", realisticPolicy))
 	s.setPrices(t)
 	s.createTokens(t)
 	s.startMirror(t)
-	s.loadHistory(t, licenses)
+	s.loadHistory(t, licenses, realisticPolicy, s.workloads)
 	s.requestSeats(t)
 	s.waitForReports(t)
+	return s
+}
+
+func startEmptySite(t *testing.T, options ...clusterOption) *realisticSite {
+	t.Helper()
+	s := &realisticSite{testCluster: startCluster(t, options...), zone: afternoonZone(time.Now()), historyDays: 365}
+	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		s.historyDays = 28 // a year takes many minutes under the race detector, and a recommendation needs 21 days
+	}
 	return s
 }
 
@@ -286,11 +292,11 @@ func (l realisticLicense) document(today time.Time) []byte {
 }
 
 // installLicenses signs and installs the licenses, and returns them.
-func (s *realisticSite) installLicenses(t *testing.T) (licenses []lease.License) {
+func (s *realisticSite) installLicenses(t *testing.T, list []realisticLicense) (licenses []lease.License) {
 	t.Helper()
 	s.signerKeys = map[string]string{}
 	today := time.Now()
-	for _, l := range realisticLicenses {
+	for _, l := range list {
 		var flags []string
 		if s.signerKeys[l.vendor] == "" {
 			keys := newKeyPair(t, l.vendor)
@@ -385,7 +391,7 @@ func (s *realisticSite) workloads(until time.Time) (workloads []simulated.Worklo
 }
 
 // loadHistory simulates the office's usage until the start of the cluster, and adds it to the cluster's history.
-func (s *realisticSite) loadHistory(t *testing.T, licenses []lease.License) {
+func (s *realisticSite) loadHistory(t *testing.T, licenses []lease.License, rules string, workloads func(until time.Time) []simulated.Workload) {
 	t.Helper()
 	ctx := t.Context()
 	must := func(err error) {
@@ -409,12 +415,12 @@ func (s *realisticSite) loadHistory(t *testing.T, licenses []lease.License) {
 			t.Fatal(refusal)
 		}
 	}
-	policy, err := policyfile.Read("policy.yaml", []byte("tenant: default\n"+realisticPolicy))
+	policy, err := policyfile.Read("policy.yaml", []byte("tenant: default\n"+rules))
 	must(err)
 	if refusal := office.Apply(lease.ApplyPolicy{Policy: policy.Policy, Expected: lease.AnyVersion}).Refusal; refusal != nil {
 		t.Fatal(refusal)
 	}
-	must(office.Run(ctx, until, 1, s.workloads(until)))
+	must(office.Run(ctx, until, 1, workloads(until)))
 	must(store.Maintain(ctx))
 	must(store.NewImport().Add(ctx, &history.Chunk{ClusterId: clusterID, SampleUntil: until.UnixMilli()}))
 	source, err := backupfile.OfHistory(ctx, store, 0)

@@ -37,6 +37,8 @@ import (
 type floodRoute struct {
 	method, path string
 	body         []byte
+	uncompressed bool // the call lacks the flood's encoding
+	staysOpen    bool // the caller does not end its side of the stream
 }
 
 // dashboardFiles returns the paths of the files that the server embeds for the dashboard.
@@ -97,7 +99,7 @@ func grpcRoutes(t *testing.T) (routes []floodRoute) {
 				service := f.Services().Get(i)
 				for k := range service.Methods().Len() {
 					path := fmt.Sprintf("/%s/%s", service.FullName(), service.Methods().Get(k).Name())
-					routes = append(routes, floodRoute{http.MethodPost, path, append(grpcPrefix(len(message)), message...)})
+					routes = append(routes, floodRoute{method: http.MethodPost, path: path, body: append(grpcPrefix(len(message)), message...)})
 				}
 			}
 			return true
@@ -144,6 +146,7 @@ type stallFlood struct {
 	token              string
 	encoding           string       // the header grpc-encoding, which a node quotes if it does not know it
 	trailer            string       // the header Trailer
+	note               string       // a header that only takes memory
 	extraBytes         int          // enlarges an unfinished request over HTTP/1.1
 	routes             []floodRoute // used in turn
 	connections, calls int          // calls is per connection
@@ -235,8 +238,10 @@ func (f stallFlood) sendHTTP2(conn net.Conn, first int) {
 		}
 		id := uint32(2*i + 1)
 		err := frames.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: f.headers(r), EndHeaders: true, EndStream: body == nil})
-		if err == nil && body != nil {
-			err = frames.WriteData(id, f.manner != unfinished, body)
+		for err == nil && len(body) > 0 {
+			frame := body[:min(len(body), 16<<10)]
+			body = body[len(frame):]
+			err = frames.WriteData(id, len(body) == 0 && f.manner != unfinished && !r.staysOpen, frame)
 		}
 		if err != nil {
 			break
@@ -283,7 +288,10 @@ func (f stallFlood) headers(r floodRoute) []byte {
 	if f.trailer != "" {
 		fields = append(fields, [2]string{"trailer", f.trailer})
 	}
-	if f.encoding != "" {
+	if f.note != "" {
+		fields = append(fields, [2]string{"x-note", f.note})
+	}
+	if f.encoding != "" && !r.uncompressed {
 		fields = append(fields, [2]string{"grpc-encoding", f.encoding})
 	}
 	var block bytes.Buffer
