@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
@@ -103,22 +102,6 @@ In the middle of the run, a follower is frozen with SIGSTOP for %s. Heartbeat la
 		result{"Second tenant: p99 heartbeat latency (ms)", "%.0f", row(rowSecondBeats, p99, 1e3)},
 		result{"Second tenant: median latency of a checkout and check-in (ms)", "%.0f", row(rowSecondCycles, p50, 1e3)},
 		result{fmt.Sprintf("One tenant with %g heartbeats per second (5,000 programs): log entries per second", smallSiteRate), "%.1f", value(entriesOfRow + small)})
-	m.electionLines(r.Single[runSite])
-}
-
-// electionLines quotes what the nodes have logged about elections.
-func (m *markdown) electionLines(reports []*load.Report) {
-	var lines []string
-	for _, report := range reports {
-		for _, note := range report.Notes {
-			if line, quoted := strings.CutPrefix(note, load.NoteElection); quoted {
-				lines = append(lines, "    "+line)
-			}
-		}
-	}
-	if len(lines) > 0 {
-		m.line("\nThe nodes logged these lines about elections:\n\n%s", strings.Join(lines, "\n"))
-	}
 }
 
 func (m *markdown) largeFleet(r *results) {
@@ -130,8 +113,7 @@ the nodes use default settings. The leader is then killed. A program reconnects 
 one heartbeat interval after the kill. The delay of a heartbeat is the time from when it was due until the program saw it succeed.
 
 Real programs have their own machines. The simulated ones therefore run at idle CPU priority, and take turns to connect while the CPUs are busy.
-The delay of a heartbeat includes that wait. Without these measures, the programs time out on a slow two-core machine while they wait for a CPU,
-their retries starve the nodes, and most seats expire.`,
+The delay of a heartbeat includes that wait.`,
 		r.setting(runLargeFleet, "programs"), r.setting(runLargeFleet, "rate"))
 	value := func(name string) spread { return r.single(runLargeFleet, name, 1) }
 	m.results(
@@ -158,12 +140,12 @@ func (m *markdown) sizing(r *results) {
 	m.line(`
 ### Sizing
 
-Any node can become the leader, so size every node for that role. Each connected program adds %s KB to the memory of
+Any node can become the leader, so size every node for that role. Each connected program adds [its own memory](#separate-programs) to that of
 an [idle node](#idle-cluster), and %s KB of kernel memory for its socket. The heartbeat rate depends on the lease profile. Leave spare memory and CPU for
 program starts and failovers, and check that seven eighths of the [connection limit](limits.md#connections) is at least the number of programs.
 
 | Profile | Programs | Heartbeats per second | Leader CPU (cores) | CPU per heartbeat (µs) | Source of the CPU figures | Leader memory (MB) | Source of the memory figure |
-|---|---|---|---|---|---|---|---|`, short(process/1e3), short(kernel/1e3))
+|---|---|---|---|---|---|---|---|`, short(kernel/1e3))
 	line := func(profile string, programs, rate float64, cores spread, cpuSource, memorySource string) {
 		cpu := "unknown | unknown"
 		if len(cores) > 0 {
