@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
-	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
@@ -28,12 +27,12 @@ const (
 	compressFrom = 256 << 10
 )
 
-// chooseCompression enables gzip for a large listing if the client supports it, and reports whether it has. That shrinks
-// a listing by about 90%, and a forwarded response crosses a slow link twice. Nothing else is compressed, not even after
-// a compressed request, because compression replaces the buffer of a watchedResponse.
+// chooseCompression enables gzip for a large response if the client supports it, and reports whether it has. That shrinks
+// a listing by about 90%. Nothing else is compressed, neither the response to a call on seats nor one to a compressed
+// request, because compression replaces the buffer of a watchedResponse.
 func chooseCompression(ctx context.Context, method string, response any) bool {
-	isListing := wire.Methods[method].Class == wire.Reading || method == pb.Cluster_Status_FullMethodName
-	if m, ok := response.(proto.Message); ok && isListing && wire.Size(m) >= compressFrom && grpc.SetSendCompressor(ctx, gzip.Name) == nil {
+	m, ok := response.(proto.Message)
+	if ok && !wire.Methods[method].AnyCluster && wire.Size(m) >= compressFrom && grpc.SetSendCompressor(ctx, gzip.Name) == nil {
 		return true
 	}
 	_ = grpc.SetSendCompressor(ctx, encoding.Identity) // fails only if the headers have been sent

@@ -182,6 +182,37 @@ func TestLargeResponseArrivesCompressedWithAndWithoutForwarding(t *testing.T) {
 	}
 }
 
+func TestLargeResponseToAnImportArrivesCompressed(t *testing.T) {
+	node := newFakeNode(t)
+	node.ledger.LogVersion = lease.LatestLogVersion
+	a := startAPI(t, node, nil)
+	var tap *recordingConn
+	c, err := sdk.New(sdk.Config{Addresses: []string{a.addr}, AttemptTimeout: time.Minute, Dial: func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+		tap = &recordingConn{Conn: conn}
+		return tap, err
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close(t.Context())
+	request := &pb.ProductSetRequest{DryRun: true}
+	for i := range 2000 {
+		name := fmt.Sprintf("%060d", i)
+		request.Products = append(request.Products, &pb.Product{Vendor: "acme", Name: name, Features: []string{name}})
+	}
+
+	response, err := pb.NewPricesClient(c).ProductSet(t.Context(), request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tap.mu.Lock()
+	defer tap.mu.Unlock()
+	if size := proto.Size(response); tap.in.Len() > size/4 {
+		t.Errorf("%d bytes came over the wire for a response of %d", tap.in.Len(), size)
+	}
+}
+
 // Policy rules on IP addresses and the audit log must see the original caller instead of the forwarding node. Only another node
 // may state who the original caller is.
 func TestForwardedCallIsAttributedToTheOriginalCaller(t *testing.T) {

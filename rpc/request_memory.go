@@ -26,11 +26,12 @@ const (
 
 var errTooManyItems = apierror.Invalid("the lists in this request have more items than any valid request; check the limits in docs/reference/limits.md")
 
-// ReservedMemory returns the bytes that large requests, large responses and stalled calls have reserved.
+// ReservedMemory returns the bytes that large requests, large responses and stalled calls have reserved. A large response
+// counts three times, because its messages and a first copy of its text become garbage.
 func (s *Server) ReservedMemory() int {
 	s.stalls.mu.Lock()
 	defer s.stalls.mu.Unlock()
-	return s.stalls.bytes + s.waitMemory.used() + s.requestMemory.used() + s.unverifiedMemory.used() + s.responseMemory.used()
+	return s.stalls.bytes + s.waitMemory.used() + s.requestMemory.used() + s.unverifiedMemory.used() + 3*s.responseMemory.used()
 }
 
 // claim is the memory that one request has reserved. A request that does not fit is refused, because a request that

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/url"
 	"strings"
+	"sync"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"github.com/grpc-ecosystem/grpc-gateway/v2/utilities"
@@ -29,6 +30,12 @@ var (
 	jsonIn  = protojson.UnmarshalOptions{}
 )
 
+// convertedAlone is the size in protobuf above which responses are converted one at a time. A conversion briefly needs several
+// times the memory that its response has claimed.
+const convertedAlone = 1 << 20
+
+var converting sync.Mutex
+
 // ContentType implements runtime.Marshaler.
 func (JsonCodec) ContentType(any) string { return "application/json" }
 
@@ -40,8 +47,13 @@ func (JsonCodec) Marshal(v any) ([]byte, error) {
 		text, err := json.Marshal(v)
 		return append(text, '\n'), err
 	}
-	// A buffer that grows to the size of a large report leaves five times as much garbage.
 	size := wire.Size(m)
+	if size > convertedAlone {
+		converting.Lock()
+		defer converting.Unlock()
+	}
+
+	// A buffer that grows to the size of a large report leaves five times as much garbage.
 	text, err := jsonOut.MarshalAppend(make([]byte, 0, size+min(7*size, 16<<20)), m)
 	if err != nil {
 		return nil, err
