@@ -66,8 +66,8 @@ func (el *elections) change(fields func()) {
 	})
 }
 
-// patience returns how long a candidate may still need after its request for this node's vote. A node that has voted would
-// otherwise campaign after one heartbeat timeout, and so end every election that needs a slow disk.
+// patience returns how much longer than this node the others may need for an election. A node with a fast disk would otherwise
+// campaign one heartbeat timeout after its vote, and so end every election that needs a slow disk.
 func (el *elections) patience(vote *raft.RequestVoteRequest) time.Duration {
 	n := el.node
 	var writes []time.Duration
@@ -85,7 +85,7 @@ func (el *elections) patience(vote *raft.RequestVoteRequest) time.Duration {
 	if vote.LeadershipTransfer { // any other slow candidate should lose to a faster one
 		write = max(write, writeTime(n.faults.condition(string(vote.ID))))
 	}
-	return min(syncsPerVote*write, maxElectionTimeout)
+	return min(syncsPerVote*(write-n.raftLog.WriteTime()), maxElectionTimeout)
 }
 
 // replaceLostLeader starts an election as soon as a quorum has lost the leader, until ctx is done. Raft's own randomized
