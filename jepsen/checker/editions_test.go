@@ -45,3 +45,15 @@ func TestSeatsOfEachEditionAreCountedAcrossLicenseRenewals(t *testing.T) {
 		})
 	}
 }
+
+func TestGrantOfAHeldSeatNumberIsAViolationUnlessARenewalHasMovedItsLease(t *testing.T) {
+	for between, violates := range map[string]bool{"1": true, "2": false} {
+		second := checkoutVersionCmd(2, "bob", "1.2")
+		second.Result.Leases[0].Seats = []int{1}
+		r := rulesRun(t, nil, installEditionsCmd("1", 1, 2), checkoutVersionCmd(1, "ann", "1.2"), installEditionsCmd(between, 1, 2), installEditionsCmd("1", 1, 2), second)
+		r.Editions = "cad"
+		if got := CheckBorrowed(r); (got.Result == Invalid) != violates {
+			t.Errorf("with version %s in between: got %+v", between, got)
+		}
+	}
+}

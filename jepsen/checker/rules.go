@@ -88,7 +88,8 @@ func CheckBorrowed(r *Run) Verdict {
 	acc = r.newAccount(model.Hooks{
 		Granted: func(p *model.Lease, _ *history.Command, _ int) {
 			for _, o := range acc.Leases {
-				if o != p && o.Feature == p.Feature && o.Version == p.Version && slices.ContainsFunc(o.Seats, func(n int) bool { return slices.Contains(p.Seats, n) }) {
+				sameSeat := o != p && o.Feature == p.Feature && o.Version == p.Version && slices.ContainsFunc(o.Seats, func(n int) bool { return slices.Contains(p.Seats, n) })
+				if sameSeat && !r.mayHaveMoved(&history.Lease{ID: o.ID, Feature: o.Feature, Version: o.Version}, &history.Lease{ID: p.ID}) {
 					vb.violation("entry %d: lease %d is granted seats %v of %s, but lease %d of %s holds seats %v", acc.At.Index, p.ID, p.Seats, p.Feature, o.ID, o.User, o.Seats)
 				}
 			}
