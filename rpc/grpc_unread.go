@@ -122,6 +122,9 @@ func (s *Server) watchResponse(ctx context.Context, response any, extra, extraAt
 // closeUnlessAuthenticated closes the connection of an old response if it never had an access token, or if the call's token
 // is no longer valid. Age alone proves nothing, because gRPC does not report every response whose stream was reset.
 func (s *Server) closeUnlessAuthenticated(ctx context.Context, conn *listener.Peer) {
+	if conn.Cert != nil && s.auth.IsMember(conn) {
+		return // the token is that of a forwarded call
+	}
 	revoked := len(metadata.ValueFromIncomingContext(ctx, "authorization")) > 0 && s.auth.Recheck(ctx) != nil
 	if (revoked || !conn.Accepted.Load()) && conn.Abort() {
 		s.reportStalled(conn.IP, conn.Token.Load(), "it left a response unread, and has no valid access token")
