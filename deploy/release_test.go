@@ -169,7 +169,7 @@ func TestReleaseHasABillOfMaterialsForTheCommandAndTheSDKs(t *testing.T) {
 		}
 		want("stdlib", build.GoVersion)
 		for _, module := range build.Deps {
-			if module.Replace == nil {
+			if module.Version != "(devel)" { // Seatkeeper itself
 				want(module.Path, module.Version)
 			}
 		}
