@@ -63,7 +63,7 @@ export function currentWait(app) {
   const el = h('p', { class: 'empty', hidden: true }, state, ' ', cancel);
   function update() {
     el.hidden = !current;
-    setText(state, current ? `This tab is waiting for ${current.label}.` : '');
+    setText(state, current ? `This tab is waiting for ${current.label}, without a place in the queue.` : '');
   }
   return { el, update };
 }

@@ -94,7 +94,7 @@ func (h *heldSeats) checkOut(ctx context.Context) (err error) {
 		leases, err = h.waitInsideBooking(ctx, err)
 	}
 	if err != nil {
-		return cli.APIError(err)
+		return startError(err)
 	}
 	for _, l := range h.session.Leases() {
 		if !slices.ContainsFunc(leases, func(asked *client.Lease) bool { return asked.ID() == l.ID() }) {
@@ -107,6 +107,18 @@ func (h *heldSeats) checkOut(ctx context.Context) (err error) {
 		h.env = append(h.env, "SEATKEEPER_BORROWED_UNTIL="+until.UTC().Format(time.RFC3339))
 	}
 	return nil
+}
+
+// startError explains a failed checkout. If its outcome is unknown, the user has nothing to check, because a seat that was
+// granted is released or expires.
+func startError(err error) error {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok || e.Reason != client.UnknownOutcome {
+		return cli.APIError(err)
+	}
+	explained := *e
+	explained.Message += "; the command did not start, so you can try again"
+	return cli.RefusalWithoutAdvice(&explained)
 }
 
 func (h *heldSeats) openSession(ctx context.Context) (*client.Session, error) {
