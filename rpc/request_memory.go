@@ -19,7 +19,7 @@ const (
 	// unverifiedMemory is a separate limit for callers whose right to call depends on the request or on the leader.
 	unverifiedMemory = 8 << 20
 	// responseMemory limits the large JSON responses that have not been written yet.
-	responseMemory = 48 << 20
+	responseMemory = 32 << 20
 	// smallResponse is the largest response that is never refused. It counts only as a waiting call.
 	smallResponse = 256 << 10
 )

@@ -258,9 +258,10 @@ func TestFloodOfAllKindsAtOnceUsesBoundedMemory(t *testing.T) {
 			stallFlood{protocol: overHTTP2, manner: unfinished, token: token, routes: upload, connections: 20, calls: 32})
 	}
 	viewer := n.newToken(t, "--role", "viewer", "--tenant", "default")
-	n.withstand(t, append(floods,
-		stallFlood{protocol: overHTTP2, manner: unfinished, routes: upload, connections: 30, calls: 32},
-		stallFlood{protocol: overHTTP2, manner: unread, token: viewer, routes: largestReport(), connections: 1, calls: 20})...)
+	anonymous := stallFlood{protocol: overHTTP2, manner: unfinished, routes: upload, connections: 30, calls: 32}
+	reports := stallFlood{protocol: overHTTP2, manner: unread, token: viewer, routes: largestReport(), connections: 1, calls: 20}
+	// The later requests arrive when the first responses count with their real size, which is below the estimate.
+	n.withstand(t, append(floods, anonymous, reports, reports, reports)...)
 }
 
 // floodsOf returns a flood over all routes for each protocol and manner.
