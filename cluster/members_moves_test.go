@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
@@ -9,7 +10,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// skipWithRaceDetector skips a test that changes a follower's address, which causes a harmless data race inside the Raft
+// library (see contributing/dependencies.md). The end-to-end tests can ignore that report, but a test in the same process cannot.
+func skipWithRaceDetector(t *testing.T) {
+	t.Helper()
+	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		t.Skip("the race detector reports a known data race in the Raft library")
+	}
+}
+
 func TestClusterRecoversAfterAllNodesChangeAddresses(t *testing.T) {
+	skipWithRaceDetector(t)
 	for name, address := range map[string]func(old []*Node, i int) string{
 		"new":     func(_ []*Node, i int) string { return fmt.Sprintf("127.0.1.%d:7801", i+1) },
 		"swapped": func(old []*Node, i int) string { return old[(i+1)%3].raftAddress },

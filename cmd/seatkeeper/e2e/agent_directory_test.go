@@ -1,4 +1,6 @@
-//go:build linux
+//go:build linux && (!cgo || osusergo)
+
+// A build with cgo, such as one with the race detector, queries the name service without the getent that these tests replace.
 
 package e2e
 
