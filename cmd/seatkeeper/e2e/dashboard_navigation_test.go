@@ -68,8 +68,18 @@ func TestDashboardRestoresTheScrollPositionOnBackAndForward(t *testing.T) {
 
 	const onLeases = `document.title.includes('Leases')`
 	const scrollTo = `scrollTo(0, %d)`
+	// arriveLate adds content above the visible part of the page, as a slow response does.
+	const arriveLate = `void (async () => {
+		const drawn = () => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)));
+		await drawn();
+		const late = document.createElement('div');
+		late.style.height = '50px';
+		document.querySelector('main').prepend(late);
+		await drawn();
+		window.arrived = true;
+	})()`
 	for _, section := range []string{"overview", "denials", "usage", "licenses", "feature?name=cad"} {
-		p.run(section, func(*testing.T) {
+		p.run(section, func(t *testing.T) {
 			p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui+"#"+section))
 			p.waitFor("a long page", `document.documentElement.scrollHeight > innerHeight + 150 && !document.querySelector('main').innerText.includes('Loading')`)
 			p.script(scrollTo, 120)
@@ -82,6 +92,12 @@ func TestDashboardRestoresTheScrollPositionOnBackAndForward(t *testing.T) {
 
 			p.script(`history.back()`)
 			p.waitFor("the position after Back", `!`+onLeases+` && scrollY === 120`)
+			p.waitFor("the complete page", `!document.querySelector('main [aria-busy=true]')`)
+			p.script(arriveLate)
+			p.waitFor("the late content", `window.arrived`)
+			if top := eval[float64](p, `scrollY`); top != 120 {
+				t.Errorf("content that arrived late moved the position from 120 to %v", top)
+			}
 			p.script(`history.forward()`)
 			p.waitFor("the position after Forward", onLeases+` && scrollY === 40`)
 		})

@@ -25,8 +25,14 @@ export const savedScroll = () => history.state?.top;
  * @param {number} top @param {AbortSignal} leaving
  */
 export function restoreScroll(top, leaving) {
+  const acted = new AbortController();
   const done = new AbortController();
-  const signal = AbortSignal.any([leaving, done.signal]);
+  const untouched = AbortSignal.any([leaving, acted.signal]);
+  const signal = AbortSignal.any([untouched, done.signal]);
+  // The position belongs to the complete page, so the browser must not adjust it for content that arrives late.
+  const { style } = document.documentElement;
+  style.overflowAnchor = 'none';
+  untouched.addEventListener('abort', () => style.removeProperty('overflow-anchor'));
   const growth = new ResizeObserver(() => {
     scrollTo(0, top);
     if (scrollY >= top - 1 && !document.querySelector('main [aria-busy=true]')) done.abort();
@@ -36,6 +42,6 @@ export function restoreScroll(top, leaving) {
     growth.disconnect();
     restoring = false;
   });
-  for (const type of ['wheel', 'pointerdown', 'keydown']) addEventListener(type, () => done.abort(), { signal, passive: true });
+  for (const type of ['wheel', 'pointerdown', 'keydown']) addEventListener(type, () => acted.abort(), { signal: untouched, passive: true });
   growth.observe(byId('main'));
 }
