@@ -134,6 +134,19 @@ func TestDashboardTellsAnEngineerWithoutATokenWhenASeatIsFree(t *testing.T) {
 			t.Errorf("after a reload, the title is %q", title)
 		}
 	})
+
+	p.run("the button that starts a wait also cancels it", func(t *testing.T) {
+		p.press("Check now")
+		p.press("Tell me when a seat is free")
+		p.waitForText("#next button", "Cancel the wait")
+		p.script(`document.querySelector('#next button').click()`)
+		if text := eval[string](p, `document.title + document.querySelector('main').innerText`); strings.Contains(text, "Waiting for") || strings.Contains(text, "Keep this tab open") {
+			t.Errorf("after the cancellation, the page shows:\n%s", text)
+		}
+		p.press("Tell me when a seat is free")
+		s.mustSucceed(t, "kill", "--user", "zoltan", "--yes")
+		p.waitForText(".verdict", "Yes")
+	})
 }
 
 func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {

@@ -79,7 +79,7 @@ export function waiters(app, tenant, wanted) {
     const places = wanted ? all.filter(wanted) : all;
     table.set(places, MAX_ROWS);
     if (answer.next_page_token || places.length > MAX_ROWS) return 'More requests are queued. To see all, run: seatkeeper queue';
-    if (app.onlyOwn) return places.length ? 'Only your own requests are shown.' : 'You have no waiting request.';
+    if (app.onlyOwn) return places.length ? 'Only your own requests are shown.' : 'You have no request in the queue.';
     if (places.length) return '';
     return wanted ? 'No requests are waiting.' : 'The queue is empty.';
   }
