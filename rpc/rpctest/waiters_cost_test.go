@@ -109,7 +109,8 @@ func TestRepeatedRequestShortensItsDeadlineOnlyOnPurpose(t *testing.T) {
 	})
 }
 
-func TestWaitersFarBackPollRarelyAndTheLimitAddsNoLoad(t *testing.T) {
+// A waiter in a longer poll would notice a frozen leader later, although it can reach the front at any time.
+func TestAllWaitersPollEveryFiveSecondsAndTheLimitAddsNoLoad(t *testing.T) {
 	const waiters, period = 60, 2 * time.Minute
 	var unlimited int
 	for _, limit := range []int{1000, 40} {
@@ -125,11 +126,11 @@ func TestWaitersFarBackPollRarelyAndTheLimitAddsNoLoad(t *testing.T) {
 			if limit > waiters {
 				unlimited = requests
 			}
-			if everyFiveSeconds := waiters * int(period/(5*time.Second)); requests > everyFiveSeconds*2/3 || requests > unlimited || commands > 0 {
+			if everyFiveSeconds := waiters * int(period/(5*time.Second)); requests > everyFiveSeconds || requests > unlimited || commands > 0 {
 				t.Errorf("limit %d: %d requests and %d commands; without a limit, %d requests", limit, requests, commands, unlimited)
 			}
 			f.locked(func() {
-				if oldest := slices.MinFunc(told[:], time.Time.Compare); time.Since(oldest) > 30*time.Second {
+				if oldest := slices.MinFunc(told[:], time.Time.Compare); time.Since(oldest) > 6*time.Second {
 					t.Errorf("limit %d: a waiter has not heard its position for %v", limit, time.Since(oldest))
 				}
 			})

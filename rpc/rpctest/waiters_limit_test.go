@@ -11,7 +11,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
-	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // atWaitingLimit runs a test on a node that has as many waiters for the feature "rare" as limits.waiting.
@@ -28,7 +27,7 @@ func TestLimitOfWaitersDoesNotStallAQueueThatMovesQuickly(t *testing.T) {
 		atWaitingLimit(t, func(t *testing.T, f *farm) {
 			f.sell("other", "default", 10)
 			holders := f.queueUp(10, func() *program { return f.start("other", 0, time.Hour) })
-			tasks := f.queueUp(wire.FrontOfQueue+10, func() *program { return f.start("other", time.Hour, time.Second) })
+			tasks := f.queueUp(30, func() *program { return f.start("other", time.Hour, time.Second) })
 			time.Sleep(waited)
 
 			for _, holder := range holders {
@@ -103,7 +102,7 @@ func TestLimitOfWaitersDoesNotDelayTheFirstWaiterThatNoCapBlocks(t *testing.T) {
 		rule := lease.Rule{Kind: lease.RuleMax, Feature: "other", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1}
 		f.Apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{rule}}})
 		holder := f.start("other", 0, time.Hour)
-		f.queueUp(wire.FrontOfQueue+5, func() *program {
+		f.queueUp(25, func() *program {
 			return f.run(time.Hour, func(ctx context.Context, c *client.Client, cfg client.SessionConfig) error {
 				cfg.Principal.User = "ann"
 				session, err := c.OpenSession(ctx, cfg)
