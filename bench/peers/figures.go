@@ -107,8 +107,8 @@ func (r *results) latencyFigures() []figure {
 		{"p99 cycle latency with 64 Go SDK clients, as a ratio to etcd", over(r.of(sdk, 64, p99), tail)},
 		{"p99 cycle latency with 64 unary clients, as a ratio to etcd", over(r.of(ours, 64, p99), tail)},
 		{"Median checkout latency with one client (µs)", alone},
-		{"That latency as a ratio to its basic steps run in sequence (gRPC echo, fsync, Raft round trip, fsync)", r.value(runCycle, valueAloneRatio)},
-		{"That latency as a ratio to the sum of those steps, each measured separately", over(alone, r.value(runCycle, valueAloneSum))},
+		{"Median checkout latency as a ratio to a checkout's basic steps run in sequence (gRPC echo, fsync, Raft round trip, fsync)", r.value(runCycle, valueAloneRatio)},
+		{"Median checkout latency as a ratio to the sum of the basic steps, each measured separately", over(alone, r.value(runCycle, valueAloneSum))},
 		r.electionsFigure(),
 	}
 }
@@ -135,7 +135,7 @@ func (r *results) fairnessFigures() (list []figure) {
 		refused = append(refused, r.single("surge", "refused or failed, "+quietRows[i], 1)...)
 	}
 	return append(list,
-		figure{"Quiet requests that were refused or failed, in the worst run", refused.only(slices.Max)},
+		figure{"Requests of the quiet tenant that were refused or failed, in the worst run", refused.only(slices.Max)},
 		figure{"SDK clients of the busy tenant that were served, in the worst run", r.single("surge", valuePoliteServed, 1).only(slices.Min)},
 		figure{"Mean checkout latency with 60 requests in flight (ms)", r.single("surge", valueSixtyMean, 1000)},
 		r.electionsFigure())
@@ -144,8 +144,8 @@ func (r *results) fairnessFigures() (list []figure) {
 func (r *results) growthFigures() []figure {
 	value := func(name string, unit float64) spread { return r.single("million", name, unit) }
 	return []figure{
-		{fmt.Sprintf("Median checkout latency, as a ratio to that with %.0f leases", r.setting("million", "few")), value(valueGrowth, 1)},
-		{fmt.Sprintf("p99 latency of other requests while %.0f leases expire at once, as a ratio to that before", r.setting("million", "expiring")), value(valueExpiry, 1)},
+		{fmt.Sprintf("Median checkout latency, as a ratio to the latency with %.0f leases", r.setting("million", "few")), value(valueGrowth, 1)},
+		{fmt.Sprintf("p99 latency of other requests while %.0f leases expire at once, as a ratio to the p99 latency before the expiry", r.setting("million", "expiring")), value(valueExpiry, 1)},
 		{"Time to the next checkout after all nodes are killed and restarted (s)", value(valueRestart, 1)},
 		{"Live heap per lease, including its session and indexes (bytes)", value(valueHeap, 1)},
 		{"Resident memory of the largest node (GB)", value(valueRSS, 1e9)},

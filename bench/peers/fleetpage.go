@@ -55,20 +55,19 @@ uses TLS and sends an access token. Each etcd program has its own client, one TL
 Both clusters have three nodes that use TLS between them, and both use a TTL of 120 s. Each node has its own loopback address and certificate.
 
 A *start* creates the client, connects and gets a seat. The maximum rate is measured with %s programs at a time, which also release their
-seats and disconnect. For the other rows, %s programs start at %s per second and hold their seats. The cost per program is the difference
-from the idle cluster. A higher ratio is better in the first row, and a lower ratio is better in all others.`, set["clients"], set["programs"], set["rate"])
+seats and disconnect. For the other rows, %s programs start at %s per second and hold their seats. The cost per program is the increase
+over an idle cluster, divided by the number of programs. A higher ratio is better in the first row, and a lower ratio is better in all others.`, set["clients"], set["programs"], set["rate"])
 	m.pairs(r.programRows()...)
 	m.line(`
 ![Separate programs](%s/programs.svg)
 
-The programs of both systems take turns in which node they contact first. A Seatkeeper program moves to the leader at its first heartbeat, while an etcd
+In both systems, the programs' first connections are spread evenly over the nodes. A Seatkeeper program moves to the leader at its first heartbeat, while an etcd
 program stays with its node. Compare the rows for all nodes, because etcd's leader holds only a third of the connections. etcd runs
 without authentication, which favors it.
 
-Moving to the leader costs a second full TLS handshake, as it does at a site whose nodes have different names. Seatkeeper's nodes share their
-TLS ticket keys, but that helps only when the nodes also share a name, because a client resumes a session only with the name that issued it.
-A program that exits before its first heartbeat never pays for that, so the start rate does not include it. It shows in the row for the period just after
-the starts. The other costs are measured in the following period, when every program has sent a heartbeat.`, plots)
+Moving to the leader costs a second full TLS handshake, as it does at any site whose nodes have different host names. The start rate does not include
+that handshake, because the programs in that measurement exit before their first heartbeat. Its cost appears in the row for the CPU time just after
+the starts. The other costs are measured later, when every program has sent a heartbeat.`, plots)
 	m.idle(r, plots)
 	m.storm(r)
 }
@@ -83,7 +82,7 @@ func (r *results) programRows() []paired {
 		r.pairedValue("Memory per program, all nodes (KB)", load.MemoryPerProgram(load.AllNodes), 1e-3),
 		r.pairedValue("CPU time per program, leader (µs per second)", load.CPUPerProgram(load.Leader), 1),
 		r.pairedValue("CPU time per program, all nodes (µs per second)", load.CPUPerProgram(load.AllNodes), 1),
-		r.pairedValue("The same, just after the starts (µs per second)", load.ValueFirstPeriodCPU, 1),
+		r.pairedValue("CPU time per program just after the starts, all nodes (µs per second)", load.ValueFirstPeriodCPU, 1),
 		r.pairedValue("Open connections per program, all nodes", load.ConnectionsPerProgram(load.AllNodes), 1),
 	}
 }

@@ -60,7 +60,7 @@ func (m *markdown) throughput(r *results, plots string) {
 ## Checkout and check-in
 
 This benchmark and the following ones run many sessions over a few connections without TLS, as an agent or a gateway might. For programs that
-each have their own connection, use the figures for separate programs.
+each have their own connection, see [Separate programs](#separate-programs).
 
 A *cycle* is one checkout followed by one check-in. Each client waits for the response, which the cluster sends after the write is on
 disk on two of its three nodes. Go SDK sessions share a gRPC stream, while *unary* clients make one gRPC call per request. The comparison
@@ -71,9 +71,9 @@ uses the faster of two etcd variants: one etcd lease per checkout, or one per se
 	m.line(`
 ## Heartbeats
 
-In this benchmark, each client sends its next heartbeat as soon as it gets a response (closed loop). No real program does that, and these rates
-are not a goal. A heartbeat waits up to 100 ms to share a log entry, unless several hundred are queued. A client with one message in flight
-therefore sends about ten per second, however little CPU the leader uses. For the capacity of a cluster, see [A large site](#a-large-site).
+In this benchmark, each client sends its next heartbeat as soon as it gets a response (closed loop). No real program does that, so a high rate in this
+benchmark is not a design goal. The leader holds a heartbeat for up to 100 ms to batch it with others in one log entry, unless several hundred heartbeats are queued. A client with one message in flight
+therefore sends about ten heartbeats per second, however little CPU the leader uses. For the capacity of a cluster, see [A large site](#a-large-site).
 
 The table is for 64 clients, and the ratios compare with etcd's unary KeepAlive call. Each stream has up to 64 messages in flight.`)
 	m.rates("Sessions renewed per second", r.heartbeatRows())
@@ -85,11 +85,11 @@ func (m *markdown) distance(r *results, _ string) {
 	m.line(`
 ## A distant program
 
-A program with the addresses of three nodes gets a seat and exits at once. All its traffic passes a link with a round-trip time of 160 ms.
-The figures are whole durations in round trips. TCP, TLS and the checkout take one each. The settings of HTTP/2 take a fourth
-with a client certificate, with a separate certificate for the API, or if a load balancer terminates TLS.
+A program with the addresses of three nodes gets a seat and exits at once. All its traffic crosses a network link with a round-trip time of 160 ms.
+The table shows how long the program takes to get its seat and to exit, as multiples of that round-trip time. The TCP handshake, the TLS handshake and the checkout take one round trip each.
+The exchange of HTTP/2 settings adds a fourth round trip if the client has a certificate, if the API has a separate certificate, or if a load balancer terminates TLS.
 
-| Program | First node | First seat | Exit |
+| Program | Node contacted first | Round trips to get the seat | Round trips to exit |
 |---|---|---|---|`)
 	for _, program := range []string{"SDK", "run"} {
 		for _, node := range []string{"the leader", "a follower"} {
@@ -108,7 +108,7 @@ func (m *markdown) fairness(r *results, plots string) {
 	m.line(`
 ## Fairness
 
-A quiet tenant runs 100 cycles per second in an open loop, while %.0f other clients send requests as fast as they get responses.
+A quiet tenant starts 100 cycles of checkout and check-in per second, without waiting for earlier responses (open loop). Meanwhile, %.0f other clients send requests as fast as they get responses.
 Each ratio is the quiet tenant's p99 latency under that load, divided by its p99 latency without the load. The servers share one CPU,
 and the clients share the other.`, r.setting("surge", "aggressive"))
 	m.figures(r.fairnessFigures())

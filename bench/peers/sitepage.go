@@ -81,8 +81,8 @@ One tenant holds %s sessions and sends %s heartbeats per second for %s. Each hea
 token. The calls arrive at random times, do not wait for each other (open loop) and are not retried. They share 400 connections.
 A second tenant sends the heartbeats of 1,000 programs, and checks a seat out and in twice a second.
 
-The three nodes use default settings. Relays delay their Raft messages to a round-trip time of %s, except while the sessions are opened.
-In the middle of the run, a follower is frozen with SIGSTOP for %s. Heartbeat latency includes up to 100 ms of waiting for a shared log entry.`,
+The three nodes use default settings. Relays between the nodes delay Raft messages to simulate a round-trip time of %s, except while the sessions are opened.
+In the middle of the run, a follower is frozen with SIGSTOP for %s. A heartbeat's latency includes a wait of up to 100 ms, during which the leader batches heartbeats into one log entry.`,
 		set["sessions"], set["rate"], set["duration"], set["round-trip"], set["freeze"])
 	value := func(name string) spread { return r.single(runSite, name, 1) }
 	row := func(name string, f field, unit float64) spread { return r.singleRow(runSite, name, f, unit) }
@@ -109,11 +109,11 @@ func (m *markdown) largeFleet(r *results) {
 ### A large fleet and a leader kill
 
 %.0f [separate programs](#separate-programs) start at %.0f per second and hold their seats. Each has its own Go SDK client and TLS connection, and
-the nodes use default settings. The leader is then killed. A program reconnects when its next heartbeat is due, so the last renewal comes at least
-one heartbeat interval after the kill. The delay of a heartbeat is the time from when it was due until the program saw it succeed.
+the nodes use default settings. The leader is then killed. A program reconnects when its next heartbeat is due, so it takes at least
+one heartbeat interval after the kill until every program has renewed its lease. The delay of a heartbeat is the time from when it was due until the program saw it succeed.
 
-Real programs have their own machines. The simulated ones therefore run at idle CPU priority, and take turns to connect while the CPUs are busy.
-The delay of a heartbeat includes that wait.`,
+Real programs run on their own machines, and take no CPU time from the nodes. To imitate that, the simulated programs run at idle CPU priority, and take turns to connect while the CPUs are busy.
+The delay of a heartbeat includes the program's wait for its turn.`,
 		r.setting(runLargeFleet, "programs"), r.setting(runLargeFleet, "rate"))
 	value := func(name string) spread { return r.single(runLargeFleet, name, 1) }
 	m.results(
@@ -140,9 +140,9 @@ func (m *markdown) sizing(r *results) {
 	m.line(`
 ### Sizing
 
-Any node can become the leader, so size every node for that role. Each connected program adds [its own memory](#separate-programs) to that of
-an [idle node](#idle-cluster), and %s KB of kernel memory for its socket. The heartbeat rate depends on the lease profile. Leave spare memory and CPU for
-program starts and failovers, and check that seven eighths of the [connection limit](limits.md#connections) is at least the number of programs.
+Any node can become the leader, so size every node for that role. Start with the memory of an [idle node](#idle-cluster). For each connected program, add
+the [memory per program](#separate-programs), and %s KB of kernel memory for its socket. The heartbeat rate depends on the lease profile. Leave spare memory and CPU for
+program starts and failovers. Also check that the number of programs is at most seven eighths of the [connection limit](limits.md#connections).
 
 | Profile | Programs | Heartbeats per second | Leader CPU (cores) | CPU per heartbeat (µs) | Source of the CPU figures | Leader memory (MB) | Source of the memory figure |
 |---|---|---|---|---|---|---|---|`, short(kernel/1e3))
@@ -167,7 +167,7 @@ program starts and failovers, and check that seven eighths of the [connection li
 	}
 	m.line(`
 The first row is the largest fleet of separate programs that was run. The other memory figures are extrapolated from it. *Measured at this rate*
-means that the open-loop benchmark sent that many heartbeats per second over 400 connections. Extrapolated CPU figures scale its run with %.0f
+means that the open-loop benchmark sent that many heartbeats per second over 400 connections. Extrapolated CPU figures are scaled from that benchmark's run at %.0f
 heartbeats per second. The CPU figures include the leader's idle load and its log entries, which is why a heartbeat costs more at a low rate.`, r.setting(runSite, "rate"))
 }
 
