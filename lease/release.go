@@ -292,6 +292,16 @@ func (ld *Ledger) LingerAfterKill(id ID) time.Duration {
 	return max(0, ld.pinAfter(slot, killed, matched{}).End.Sub(ld.Now()))
 }
 
+// LingerAfterCheckIn returns how long the license or the policy would keep the seats of a lease in use if its client
+// checked it in now.
+func (ld *Ledger) LingerAfterCheckIn(id ID) time.Duration {
+	slot := ld.findLease(id)
+	if slot == 0 || ld.pinAt(slot) != nil {
+		return 0
+	}
+	return ld.inUseUntil(slot, checkedIn, ld.matchHolder(slot)).Sub(ld.Now())
+}
+
 // release ends a lease and frees its seats, except for seats that another lease shares.
 func (ld *Ledger) release(slot leaseSlot, why Release) Released {
 	return ld.releaseMatched(slot, why, ld.matchHolder(slot))

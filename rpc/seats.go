@@ -229,7 +229,9 @@ func (h *seatsService) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.P
 	var items []lease.PreviewItem
 	var granted bool
 	var wait time.Duration
+	var lingers map[string]time.Duration
 	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		lingers = lingerByFeature(ld, cmd, auth.CallerOf(ctx))
 		if items, granted = ld.Preview(cmd); !granted {
 			wait = ld.BookingWait(cmd)
 		}
@@ -246,7 +248,28 @@ func (h *seatsService) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.P
 	if !granted && wait > 0 {
 		answer.BookingWaitMs = new(apierror.MillisUp(wait))
 	}
+	for _, it := range answer.Items {
+		if linger, held := lingers[it.Feature]; held {
+			it.LingerMs = new(encode.Millis(linger))
+		}
+	}
 	return answer, nil
+}
+
+// lingerByFeature returns how long the seats of a checkout's session would remain in use after a check-in.
+func lingerByFeature(ld *lease.Ledger, cmd lease.Checkout, caller auth.Caller) map[string]time.Duration {
+	if cmd.Session.ID.IsZero() {
+		return nil
+	}
+
+	lingers := map[string]time.Duration{}
+	held, _ := ld.Leases(lease.Filter{Tenant: cmd.Tenant, Session: cmd.Session.ID}, 0, lease.MaxItems)
+	for _, l := range held {
+		if caller.MaySee(l.Vendor) {
+			lingers[l.Feature] = max(lingers[l.Feature], ld.LingerAfterCheckIn(l.ID))
+		}
+	}
+	return lingers
 }
 
 func (h *seatsService) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResponse, error) {

@@ -312,3 +312,54 @@ func TestCrashedJobsSeatIsReleasedIfItLingersOnlyBriefly(t *testing.T) {
 		d.take(d.open(inProject("other")), 0, "cad")
 	})
 }
+
+func TestCrashedJobsSeatDoesNotLingerBecauseOfThePolicyOrOfLicenseTokens(t *testing.T) {
+	for name, sell := range map[string]func(*desk){
+		"the policy": func(d *desk) {
+			d.sell("cad", 2, lease.Terms{})
+			d.applyRules(lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: 24 * time.Hour})
+		},
+		"license tokens": func(d *desk) {
+			d.sell("units", 2, lease.Terms{LingerMin: 24 * time.Hour})
+			d.sell("cad", 10, lease.Terms{Draw: lease.Draw{Of: "units", Cost: 1, Per: 1}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atDesk(t, func(t *testing.T, d *desk) {
+				sell(d)
+				d.crash(inProject("aero"), "cad")
+				if got := d.take(d.start(inProject("fluid")), 0, "cad"); got.project != "fluid" {
+					t.Errorf("the seat is charged to %q", got.project)
+				}
+
+				time.Sleep(10 * time.Minute)
+				d.take(d.open(inProject("other")), 0, "cad")
+			})
+		})
+	}
+}
+
+func TestScarceSecondFeatureDoesNotMakeTheCrashedJobsOtherSeatLinger(t *testing.T) {
+	for _, terms := range []lease.Terms{{}, {LingerMin: 24 * time.Hour}} {
+		atDesk(t, func(t *testing.T, d *desk) {
+			d.sell("cad", 2, lease.Terms{LingerMin: 24 * time.Hour})
+			d.sell("cam", 1, terms)
+			d.crash(inProject("aero"), "cad", "cam")
+			d.take(d.start(inProject("fluid")), 0, "cad", "cam")
+
+			time.Sleep(10 * time.Minute)
+			d.take(d.open(inProject("other")), 0, "cad")
+		})
+	}
+}
+
+func TestCrashedJobsSeatIsReleasedAtOnceAlthoughItsOtherSeatIsLeftToExpire(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 2, lease.Terms{LingerMin: 24 * time.Hour})
+		d.sell("cam", 2, lease.Terms{})
+		d.crash(inProject("aero"), "cad", "cam")
+		d.take(d.start(inProject("fluid")), 0, "cad", "cam")
+
+		d.take(d.open(inProject("other")), 0, "cam")
+	})
+}

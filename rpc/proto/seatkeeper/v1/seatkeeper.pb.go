@@ -295,7 +295,10 @@ type PreviewItem struct {
 	// The cause, if `reason` has several unrelated causes, such as "stale_mirror". See docs/reference/errors.md for the list.
 	Detail *string `protobuf:"bytes,9,opt,name=detail,proto3,oneof" json:"detail,omitempty"`
 	// The policy rule that caused the refusal, in words. Omitted if no rule did.
-	Rule          *string `protobuf:"bytes,10,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
+	Rule *string `protobuf:"bytes,10,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
+	// How long the seats would remain in use if the request's session checked in its lease of this feature now, in
+	// milliseconds. Omitted if the session has no such lease.
+	LingerMs      *uint32 `protobuf:"varint,11,opt,name=linger_ms,json=lingerMs,proto3,oneof" json:"linger_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -405,6 +408,13 @@ func (x *PreviewItem) GetRule() string {
 		return *x.Rule
 	}
 	return ""
+}
+
+func (x *PreviewItem) GetLingerMs() uint32 {
+	if x != nil && x.LingerMs != nil {
+		return *x.LingerMs
+	}
+	return 0
 }
 
 // VerifyRequest is the request for `Seats.Verify`.
@@ -4550,7 +4560,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x12+\n" +
 	"\x0fbooking_wait_ms\x18\x05 \x01(\rH\x00R\rbookingWaitMs\x88\x01\x01B\x12\n" +
-	"\x10_booking_wait_ms\"\xb3\x02\n" +
+	"\x10_booking_wait_ms\"\xe3\x02\n" +
 	"\vPreviewItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -4563,9 +4573,12 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bposition\x18< \x01(\rR\bposition\x12\x1b\n" +
 	"\x06detail\x18\t \x01(\tH\x00R\x06detail\x88\x01\x01\x12\x17\n" +
 	"\x04rule\x18\n" +
-	" \x01(\tH\x01R\x04rule\x88\x01\x01B\t\n" +
+	" \x01(\tH\x01R\x04rule\x88\x01\x01\x12 \n" +
+	"\tlinger_ms\x18\v \x01(\rH\x02R\blingerMs\x88\x01\x01B\t\n" +
 	"\a_detailB\a\n" +
-	"\x05_rule\"g\n" +
+	"\x05_ruleB\f\n" +
+	"\n" +
+	"_linger_ms\"g\n" +
 	"\rVerifyRequest\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12#\n" +
 	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\x12\x16\n" +
