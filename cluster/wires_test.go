@@ -77,12 +77,17 @@ type pauses struct {
 }
 
 // awaitRunning waits while the endpoint's process is paused. The endpoint may be nil.
-func (p *fakePort) awaitRunning() {
+func (p *fakePort) awaitRunning() { p.awaitRunningUntil(nil) }
+
+func (p *fakePort) awaitRunningUntil(done <-chan struct{}) {
 	if p == nil {
 		return
 	}
 	if s := p.pauses.Load(); s != nil && s.length > 0 && time.Since(s.first) >= 0 {
-		time.Sleep(s.length - time.Since(s.first)%s.every)
+		select {
+		case <-time.After(s.length - time.Since(s.first)%s.every):
+		case <-done:
+		}
 	}
 }
 
@@ -127,7 +132,6 @@ func (p *fakePort) closeConns() {
 
 // transmit waits for as long as the link needs to carry the given number of bytes in one direction.
 func (p *fakePort) transmit(bytes, way int) {
-	p.awaitRunning()
 	p.mu.Lock()
 	if p.rate == 0 {
 		p.mu.Unlock()
@@ -169,7 +173,9 @@ func (c *fakeConn) Write(b []byte) (int, error) {
 	if c.broken.Load() {
 		c.Close()
 	}
+	c.from.awaitRunning()
 	c.from.transmit(len(b), 0)
+	c.to.awaitRunningUntil(c.from.closed) // closing a socket ends a write that waits for its peer
 	c.to.transmit(len(b), 1)
 	return c.Conn.Write(b)
 }
