@@ -289,6 +289,19 @@ func TestRepeatedTransferToANodeThatCannotLeadDoesNotStopTheCluster(t *testing.T
 	}
 }
 
+// The node's last write, before the fault, was fast.
+func TestTransferToANodeWhoseDiskHasJustSlowedDownIsRefused(t *testing.T) {
+	t.Parallel()
+	const slowFrom, length = 5 * time.Second, 25 * time.Second
+	for _, after := range []time.Duration{time.Millisecond, 200 * time.Millisecond, 500 * time.Millisecond} {
+		slow := fault{kind: slowSyncs, node: 1, from: slowFrom, to: length, delay: 1400 * time.Millisecond}
+		seen := timeline{size: 3, faults: []fault{slow}, transfers: []transfer{{slowFrom + after, 1}}, length: length}.check(t)
+		if from, pause := seen.longestPause(0, length); pause > DefaultRaftTimeout {
+			t.Errorf("%v: no write succeeded for %v", from, pause)
+		}
+	}
+}
+
 func TestOperatorCanReplaceAUselessLeaderWithASlowNode(t *testing.T) {
 	t.Parallel()
 	const transferAt, length = 10 * time.Second, 45 * time.Second
@@ -378,6 +391,19 @@ func TestSlowLeaderGivesWayToAFollowerThatHasJustRecovered(t *testing.T) {
 	seen := timeline{size: 3, faults: []fault{stall, slow}, length: length}.check(t)
 	if from, pause := seen.longestPause(slow.from, length); pause > 2*afterRecovery {
 		t.Errorf("%v: no write succeeded for %v", from, pause)
+	}
+}
+
+// A datastore's failover stalls a follower once, and leaves the leader slow.
+func TestStallThatHasEndedDoesNotDelayTheHandoverOfASlowLeader(t *testing.T) {
+	t.Parallel()
+	const recovered, length = 8 * time.Second, 25 * time.Second
+	slow := fault{kind: slowSyncs, from: recovered, to: length, delay: 1500 * time.Millisecond}
+	stall := fault{kind: stalledDisk, node: 1, from: recovered - 4*time.Second, to: recovered}
+	usual := timeline{size: 3, faults: []fault{slow}, length: length}.check(t).longestTenure(0, recovered, length)
+	afterStall := timeline{size: 3, faults: []fault{stall, slow}, length: length}.check(t).longestTenure(0, recovered, length)
+	if afterStall > usual+checkInterval {
+		t.Errorf("the slow node led for %v, but for only %v without the stall", afterStall, usual)
 	}
 }
 
