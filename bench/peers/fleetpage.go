@@ -62,11 +62,11 @@ over an idle cluster, divided by the number of programs. A higher ratio is bette
 ![Separate programs](%s/programs.svg)
 
 In both systems, the programs' first connections are spread evenly over the nodes. A Seatkeeper program moves to the leader at its first heartbeat, while an etcd
-program stays with its node. Compare the rows for all nodes, because etcd's leader holds only a third of the connections. etcd runs
+program stays with its node. The "all nodes" rows are the fair comparison, because etcd's leader holds only a third of the connections. etcd runs
 without authentication, which favors it.
 
-Moving to the leader costs a second full TLS handshake, as it does at any site whose nodes have different host names. The start rate does not include
-that handshake, because the programs in that measurement exit before their first heartbeat. Its cost appears in the row for the CPU time just after
+Moving to the leader costs a second full TLS handshake, both in this benchmark and at any site whose nodes have different host names. The start rate does not include
+that handshake, because the programs in that measurement exit before their first heartbeat. The handshake's cost appears in the row for the CPU time just after
 the starts. The other costs are measured later, when every program has sent a heartbeat.`, plots)
 	m.idle(r, plots)
 	m.storm(r)

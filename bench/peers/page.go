@@ -63,8 +63,8 @@ This benchmark and the following ones run many sessions over a few connections w
 each have their own connection, see [Separate programs](#separate-programs).
 
 A *cycle* is one checkout followed by one check-in. Each client waits for the response, which the cluster sends after the write is on
-disk on two of its three nodes. Go SDK sessions share a gRPC stream, while *unary* clients make one gRPC call per request. The comparison
-uses the faster of two etcd variants: one etcd lease per checkout, or one per session.`)
+disk on two of its three nodes. Go SDK sessions share a gRPC stream, while *unary* clients make one gRPC call per request. etcd is measured both with one lease per checkout and with one lease per session, and the comparison
+uses the faster result.`)
 	m.rates("Cycles per second", r.cycleRows())
 	m.figures(r.latencyFigures())
 	m.line("\n![Cycles per second](%[1]s/cycles.svg)\n\n![p99 cycle latency](%[1]s/latency.svg)", plots)
@@ -75,7 +75,7 @@ In this benchmark, each client sends its next heartbeat as soon as it gets a res
 benchmark is not a design goal. The leader holds a heartbeat for up to 100 ms to batch it with others in one log entry, unless several hundred heartbeats are queued. A client with one message in flight
 therefore sends about ten heartbeats per second, however little CPU the leader uses. For the capacity of a cluster, see [A large site](#a-large-site).
 
-The table is for 64 clients, and the ratios compare with etcd's unary KeepAlive call. Each stream has up to 64 messages in flight.`)
+The table is for 64 clients. Each ratio is Seatkeeper's rate divided by the rate of etcd's unary KeepAlive call. In the rows with streams, each gRPC stream has up to 64 messages in flight.`)
 	m.rates("Sessions renewed per second", r.heartbeatRows())
 	m.line("\n![Heartbeats per second](%s/heartbeats.svg)", plots)
 	m.slower(r)
@@ -85,7 +85,7 @@ func (m *markdown) distance(r *results, _ string) {
 	m.line(`
 ## A distant program
 
-A program with the addresses of three nodes gets a seat and exits at once. All its traffic crosses a network link with a round-trip time of 160 ms.
+A program knows the addresses of all three nodes. It gets a seat and then exits immediately. All its traffic crosses a network link with a round-trip time of 160 ms.
 The table shows how long the program takes to get its seat and to exit, as multiples of that round-trip time. The TCP handshake, the TLS handshake and the checkout take one round trip each.
 The exchange of HTTP/2 settings adds a fourth round trip if the client has a certificate, if the API has a separate certificate, or if a load balancer terminates TLS.
 

@@ -109,8 +109,8 @@ func (m *markdown) largeFleet(r *results) {
 ### A large fleet and a leader kill
 
 %.0f [separate programs](#separate-programs) start at %.0f per second and hold their seats. Each has its own Go SDK client and TLS connection, and
-the nodes use default settings. The leader is then killed. A program reconnects when its next heartbeat is due, so it takes at least
-one heartbeat interval after the kill until every program has renewed its lease. The delay of a heartbeat is the time from when it was due until the program saw it succeed.
+the nodes use default settings. The leader is then killed. A program reconnects only when its next heartbeat is due, so the last program
+renews its lease at least one heartbeat interval after the kill. The delay of a heartbeat is the time from when it was due until the program saw it succeed.
 
 Real programs run on their own machines, and take no CPU time from the nodes. To imitate that, the simulated programs run at idle CPU priority, and take turns to connect while the CPUs are busy.
 The delay of a heartbeat includes the program's wait for its turn.`,
