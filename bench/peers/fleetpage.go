@@ -51,12 +51,12 @@ func (m *markdown) fleet(r *results, plots string) {
 ## Separate programs
 
 At a real site, each seat belongs to a separate program with its own connection. In this benchmark, each program has its own Go SDK client,
-uses TLS and sends an access token. Each etcd program has its own client, one TLS connection, and a lease with a key that it keeps alive.
+uses TLS and sends an access token. For comparison, the same number of programs use etcd. Each has its own client and TLS connection, and keeps alive an etcd lease with one key.
 Both clusters have three nodes that use TLS between them, and both use a TTL of 120 s. Each node has its own loopback address and certificate.
 
-A *start* creates the client, connects and gets a seat. The maximum rate is measured with %s programs at a time, which also release their
-seats and disconnect. For the other rows, %s programs start at %s per second and hold their seats. The cost per program is the increase
-over an idle cluster, divided by the number of programs. A higher ratio is better in the first row, and a lower ratio is better in all others.`, set["clients"], set["programs"], set["rate"])
+A *start* creates the client, connects and gets a seat. The first row of the table shows the maximum start rate, with %s programs starting at a time. Each of them then releases its
+seat and disconnects. For the other rows, %s programs start at %s per second and hold their seats. The memory or CPU time per program is the increase
+over that of an idle cluster, divided by the number of programs. A higher ratio is better in the first row, and a lower ratio is better in all others.`, set["clients"], set["programs"], set["rate"])
 	m.pairs(r.programRows()...)
 	m.line(`
 ![Separate programs](%s/programs.svg)
@@ -106,7 +106,7 @@ Traffic is the total that the nodes send to each other, including packet headers
 	if !r.Isolated {
 		m.line("It also includes other loopback traffic of the machine, because the benchmark could not create a network namespace.")
 	}
-	m.line(`Both systems use their default election timeout of 1 s.
+	m.line(`Both Seatkeeper and etcd use their default election timeout of 1 s.
 
 | Measurement | Seatkeeper | etcd | Ratio |
 |---|---|---|---|`)
@@ -123,7 +123,7 @@ func (m *markdown) storm(r *results) {
 ### Connection storm
 
 %.0f programs hold seats while %.0f callers repeatedly open a new HTTPS connection and check out a seat, without resuming TLS
-sessions. The servers share one CPU, and the clients share the other.`, r.setting("storm", "storm-holders"), r.setting("storm", "storm-callers"))
+sessions. All servers run on one CPU, and all clients run on a second CPU.`, r.setting("storm", "storm-holders"), r.setting("storm", "storm-callers"))
 	value := func(name string) spread { return r.single("storm", name, 1) }
 	m.results(
 		result{"Elections", "%.0f", value(valueStormElections)},

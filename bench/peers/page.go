@@ -59,12 +59,12 @@ func (m *markdown) throughput(r *results, plots string) {
 	m.line(`
 ## Checkout and check-in
 
-This benchmark and the following ones run many sessions over a few connections without TLS, as an agent or a gateway might. For programs that
+The benchmarks from here through [Many leases](#many-leases) run many sessions over a few connections without TLS, as an agent or a gateway might. For programs that
 each have their own connection, see [Separate programs](#separate-programs).
 
 A *cycle* is one checkout followed by one check-in. Each client waits for the response, which the cluster sends after the write is on
-disk on two of its three nodes. Go SDK sessions share a gRPC stream, while *unary* clients make one gRPC call per request. etcd is measured both with one lease per checkout and with one lease per session, and the comparison
-uses the faster result.`)
+disk on two of its three nodes. Go SDK sessions share a gRPC stream, while *unary* clients make one gRPC call per request. The benchmark runs etcd in two ways, with one etcd lease per checkout and with one per session.
+The comparison uses the faster result.`)
 	m.rates("Cycles per second", r.cycleRows())
 	m.figures(r.latencyFigures())
 	m.line("\n![Cycles per second](%[1]s/cycles.svg)\n\n![p99 cycle latency](%[1]s/latency.svg)", plots)
@@ -85,9 +85,9 @@ func (m *markdown) distance(r *results, _ string) {
 	m.line(`
 ## A distant program
 
-A program knows the addresses of all three nodes. It gets a seat and then exits immediately. All its traffic crosses a network link with a round-trip time of 160 ms.
+In this benchmark, a program is given the addresses of all three nodes. It gets a seat and then exits immediately. All its traffic crosses a network link with a round-trip time of 160 ms.
 The table shows how long the program takes to get its seat and to exit, as multiples of that round-trip time. The TCP handshake, the TLS handshake and the checkout take one round trip each.
-The exchange of HTTP/2 settings adds a fourth round trip if the client has a certificate, if the API has a separate certificate, or if a load balancer terminates TLS.
+The exchange of HTTP/2 settings adds a fourth round trip if the client has a certificate, if the API does not use the node's own certificate, or if a load balancer terminates TLS.
 
 | Program | Node contacted first | Round trips to get the seat | Round trips to exit |
 |---|---|---|---|`)
@@ -109,23 +109,24 @@ func (m *markdown) fairness(r *results, plots string) {
 ## Fairness
 
 A quiet tenant starts 100 cycles of checkout and check-in per second, without waiting for earlier responses (open loop). Meanwhile, %.0f other clients send requests as fast as they get responses.
-Each ratio is the quiet tenant's p99 latency under that load, divided by its p99 latency without the load. The servers share one CPU,
-and the clients share the other.`, r.setting("surge", "aggressive"))
+Each ratio is the quiet tenant's p99 latency under that load, divided by its p99 latency without the load. All servers run on one CPU,
+and all clients run on a second CPU.`, r.setting("surge", "aggressive"))
 	m.figures(r.fairnessFigures())
 	m.line("\n![Latency of the quiet tenant](%s/surge.svg)", plots)
 }
 
 func (m *markdown) leases(r *results, _ string) {
-	m.line("\n## Many leases\n\n%.0f leases are active. Each has its own session, which is renewed every 40 s. The heartbeats are sent in batches of 100 sessions,\nas an agent sends them, and not by separate programs.", r.setting("million", "leases"))
+	m.line("\n## Many leases\n\n%.0f leases are active. Each has its own session, which is renewed every 40 s. The benchmark does not run separate programs.\nLike an agent, it sends the heartbeats in batches of 100 sessions.", r.setting("million", "leases"))
 	m.figures(r.growthFigures())
 }
 
 // slower lists every comparison in which Seatkeeper is slower.
 func (m *markdown) slower(r *results) {
 	m.line("\n## Where etcd or Redis is faster\n")
+	m.line("Items with a number of clients compare the rate of [checkout and check-in cycles](#checkout-and-check-in). The other items compare the rate of [heartbeats](#heartbeats).\n")
 	for _, row := range slices.Concat(r.cycleRows(), r.heartbeatRows()) {
 		if ratio := row.ratio(); len(ratio) > 0 && ratio.median() < 1 {
-			m.line("- %s: slower than %s (see the table above).", row.what, row.other)
+			m.line("- %s: slower than %s.", row.what, row.other)
 		}
 	}
 	for _, row := range r.otherRows() {

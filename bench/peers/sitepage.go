@@ -81,7 +81,7 @@ One tenant holds %s sessions and sends %s heartbeats per second for %s. Each hea
 token. The calls arrive at random times, do not wait for each other (open loop) and are not retried. They share 400 connections.
 A second tenant sends the heartbeats of 1,000 programs, and checks a seat out and in twice a second.
 
-The three nodes use default settings. Relays between the nodes delay Raft messages to simulate a round-trip time of %s, except while the sessions are opened.
+The three nodes use default settings. Relays between the nodes delay Raft messages to simulate a round-trip time of %s. The benchmark turns the delay off while it opens the sessions.
 In the middle of the run, a follower is frozen with SIGSTOP for %s. A heartbeat's latency includes a wait of up to 100 ms, during which the leader batches heartbeats into one log entry.`,
 		set["sessions"], set["rate"], set["duration"], set["round-trip"], set["freeze"])
 	value := func(name string) spread { return r.single(runSite, name, 1) }
@@ -109,8 +109,8 @@ func (m *markdown) largeFleet(r *results) {
 ### A large fleet and a leader kill
 
 %.0f [separate programs](#separate-programs) start at %.0f per second and hold their seats. Each has its own Go SDK client and TLS connection, and
-the nodes use default settings. The leader is then killed. A program reconnects only when its next heartbeat is due, so the last program
-renews its lease at least one heartbeat interval after the kill. The delay of a heartbeat is the time from when it was due until the program saw it succeed.
+the nodes use default settings. The leader is then killed. A program reconnects only when its next heartbeat is due, so it takes
+at least one heartbeat interval until all programs have renewed their leases. The *delay* of a heartbeat is the time between its due time and the successful response.
 
 Real programs run on their own machines, and take no CPU time from the nodes. To imitate that, the simulated programs run at idle CPU priority, and take turns to connect while the CPUs are busy.
 The delay of a heartbeat includes the program's wait for its turn.`,
@@ -141,7 +141,7 @@ func (m *markdown) sizing(r *results) {
 ### Sizing
 
 Any node can become the leader, so size every node for that role. Start with the memory of an [idle node](#idle-cluster). For each connected program, add
-the [memory per program](#separate-programs), and %s KB of kernel memory for its socket. The heartbeat rate depends on the lease profile. Leave spare memory and CPU for
+the [memory per program](#separate-programs), and %s KB of kernel memory for its socket. The CPU load depends on the heartbeat rate, which the [lease profile](../start/guarantees.md#lease-profiles) determines. Leave spare memory and CPU for
 program starts and failovers. Also check that the number of programs is at most seven eighths of the [connection limit](limits.md#connections).
 
 | Profile | Programs | Heartbeats per second | Leader CPU (cores) | CPU per heartbeat (µs) | Source of the CPU figures | Leader memory (MB) | Source of the memory figure |
@@ -166,9 +166,9 @@ program starts and failovers. Also check that the number of programs is at most 
 		}
 	}
 	m.line(`
-The first row is the largest fleet of separate programs that was run. The other memory figures are extrapolated from it. *Measured at this rate*
-means that the open-loop benchmark sent that many heartbeats per second over 400 connections. Extrapolated CPU figures are scaled from that benchmark's run at %.0f
-heartbeats per second. The CPU figures include the leader's idle load and its log entries, which is why a heartbeat costs more at a low rate.`, r.setting(runSite, "rate"))
+The first row comes from the largest run with separate programs. The other memory figures are extrapolated from that run. *Measured at this rate*
+means that the [heartbeat benchmark](#heartbeats-with-distant-nodes) sent that many heartbeats per second over 400 connections. Extrapolated CPU figures are scaled from that benchmark's run at %.0f
+heartbeats per second. The CPU figures include the leader's idle load and the cost of writing log entries. At a low rate, fewer heartbeats share those costs, so the CPU time per heartbeat is higher.`, r.setting(runSite, "rate"))
 }
 
 // coresAt returns the leader's CPU use at a heartbeat rate, and says whether that rate was measured.
