@@ -367,7 +367,7 @@ func (s *Session) Close(ctx context.Context) error {
 		err = s.closeAtCluster(ctx)
 	}
 	if err == nil {
-		err = s.state.Forget()
+		err = s.forgetState()
 		if s.cfg.FreshIfInUse {
 			err = nil // a leftover state file is harmless, because its session is closed
 		}

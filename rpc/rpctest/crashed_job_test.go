@@ -363,3 +363,56 @@ func TestCrashedJobsSeatIsReleasedAtOnceAlthoughItsOtherSeatIsLeftToExpire(t *te
 		d.take(d.open(inProject("other")), 0, "cam")
 	})
 }
+
+func TestStartThatFailsDuringAnOutageDoesNotLoseTheCrashedJobsSession(t *testing.T) {
+	for name, c := range map[string]struct {
+		terms   lease.Terms
+		next    string
+		charged string
+	}{
+		"the new job starts again":     {next: "fluid", charged: "fluid"},
+		"the crashed job starts again": {next: "aero", charged: "aero"},
+		"the seat would linger":        {terms: lease.Terms{LingerMin: time.Hour}, next: "fluid", charged: "aero"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atDesk(t, func(t *testing.T, d *desk) {
+				d.sell("cad", 1, c.terms)
+				d.crash(inProject("aero"), "cad")
+
+				d.offline.Store(true)
+				for range 2 {
+					failed := d.start(inProject("fluid"))
+					if _, err := failed.Checkout(t.Context(), client.Item{Feature: "cad"}); err == nil {
+						t.Fatal("a job got a seat during the outage")
+					}
+					if err := failed.Close(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				d.offline.Store(false)
+
+				if got := d.take(d.start(inProject(c.next)), 0, "cad"); got.project != c.charged {
+					t.Errorf("the seat is charged to %q, want %q", got.project, c.charged)
+				}
+			})
+		})
+	}
+}
+
+// Each start that finds the session renews it, so the file must not pass it on from job to job.
+func TestSeatThatIsLeftToExpireExpiresAlthoughShortJobsFollow(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 2, lease.Terms{LingerMin: time.Hour})
+		d.crash(inProject("aero"), "cad")
+		for range 10 {
+			next := d.start(inProject("fluid"))
+			d.take(next, 0, "cad")
+			if err := next.Close(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+		}
+
+		d.take(d.open(inProject("other")), 0, "cad")
+	})
+}
