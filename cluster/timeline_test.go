@@ -272,6 +272,31 @@ func TestClusterServesSoonAfterAStallOfItsStorage(t *testing.T) {
 	tl.check(t)
 }
 
+func TestRecoveredQuorumDoesNotWaitForDisksThatCouldKeepNoLeader(t *testing.T) {
+	const length, ms = 30 * time.Second, time.Millisecond
+	for name, c := range map[string]struct {
+		recovered time.Duration
+		faults    []fault
+	}{
+		"the new leader slows down": {11600 * ms, []fault{
+			{kind: slowSyncs, from: 1900 * ms, to: 7400 * ms, delay: 2100 * ms},
+			{kind: slowSyncs, node: 1, from: 6100 * ms, to: length, delay: 1800 * ms},
+			{kind: stalledDisk, node: 2, from: 6200 * ms, to: 11600 * ms}}},
+		"a follower recovers as the new leader slows down": {18500 * ms, []fault{
+			{kind: slowSyncs, node: 2, from: 5000 * ms, to: 11300 * ms, delay: 2400 * ms},
+			{kind: stuttering, from: 8700 * ms, to: 18500 * ms, delay: 1100 * ms},
+			{kind: slowSyncs, node: 1, from: 11300 * ms, to: length, delay: 2500 * ms}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			seen := timeline{size: 3, faults: c.faults, length: length}.check(t)
+			if from, pause := seen.longestPause(c.recovered, length); pause > afterRecovery {
+				t.Errorf("%v: no write succeeded for %v", from, pause)
+			}
+		})
+	}
+}
+
 func TestRepeatedTransferToANodeThatCannotLeadDoesNotStopTheCluster(t *testing.T) {
 	for _, f := range []fault{
 		{kind: killed},
@@ -523,6 +548,22 @@ func TestLeaderPrefersASteadySuccessorToOneThatHasStalledRecently(t *testing.T) 
 	seen := timeline{size: 3, faults: []fault{stall}, transfers: []transfer{{13 * time.Second, anyNode}}, length: length}.check(t)
 	if led := seen.longestTenure(1, 0, length); led > 0 || seen.longestTenure(2, 0, length) == 0 {
 		t.Errorf("the node that has stalled led for %v", led)
+	}
+}
+
+func TestStalledLeaderPrefersAFollowerThatHasRecoveredToOneThatIsSlow(t *testing.T) {
+	t.Parallel()
+	const length = 30 * time.Second
+	for _, from := range []time.Duration{10000 * time.Millisecond, 10300 * time.Millisecond, 10600 * time.Millisecond} {
+		recovered := from + 5*time.Second
+		seen := timeline{size: 3, length: length, faults: []fault{
+			{kind: slowSyncs, node: 1, to: length, delay: 850 * time.Millisecond},
+			{kind: stalledDisk, node: 2, from: from + 70*time.Millisecond, to: from + 2*time.Second},
+			{kind: stalledDisk, from: from, to: recovered},
+		}}.check(t)
+		if at, pause := seen.longestPause(recovered, length); pause > afterRecovery {
+			t.Errorf("%v: no write succeeded for %v", at, pause)
+		}
 	}
 }
 
