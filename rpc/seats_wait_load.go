@@ -8,6 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -43,6 +44,21 @@ func (h *seatsService) attempt(ctx context.Context, x *waitingCheckout) (cluster
 // differ by the delays of the requests, and because cluster time is slow and advances in steps.
 func isSameDeadline(remaining, asked time.Duration) bool {
 	return asked <= remaining && remaining <= asked+min(asked/2, 2*time.Second+asked/100)
+}
+
+// uncountedWaits is how many waiting requests of a connection do not count toward its limit on requests in flight. A follower's
+// connection therefore has room for starts even if it carries all the waiters that it may, and still has streams for heartbeats.
+const uncountedWaits = MaxStreams / 4
+
+// enterConnection adds a request to a connection's requests in flight, and returns how many of them count toward its limit.
+func enterConnection(conn *listener.Peer) int64 {
+	return conn.InFlight.Add(1) - min(conn.Waiting.Load(), uncountedWaits)
+}
+
+func countWaiting(conn *listener.Peer, by int64) {
+	if conn != nil {
+		conn.Waiting.Add(by)
+	}
 }
 
 // maxDeferral is the longest time for which a busy node sends a waiter away. A free seat can stay unused for that long.

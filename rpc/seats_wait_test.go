@@ -13,6 +13,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -130,7 +131,7 @@ func TestNumberOfWaitingRequestsIsLimited(t *testing.T) {
 
 // A connection must keep room for its other requests, and the node must keep connections for other tenants.
 func TestPollsOfQueueEntriesCountAsWaitingRequestsOnceTheirRoomIsUsedUp(t *testing.T) {
-	for connections, c := range map[int]struct{ polls, others int }{18: {6, 1}, 100_000: {DefaultWaiters * 3 / 4, 0}} {
+	for connections, c := range map[int]struct{ polls, others int }{18: {6, 1}, 100_000: {admission.DefaultConnInFlight * 3 / 4, 0}} {
 		a := startAPI(t, newFakeNode(t), func(c *Config) { c.Waiters, c.Connections = 1, connections })
 		a.checkout(t, "mesh", "ann")
 		client := pb.NewSeatsClient(a.dial(t))
@@ -154,6 +155,25 @@ func TestPollsOfQueueEntriesCountAsWaitingRequestsOnceTheirRoomIsUsedUp(t *testi
 		if err := poll(); err == nil || !strings.Contains(err.Error(), "limits.waiting") {
 			t.Errorf("%d connections: a further poll got %v", connections, err)
 		}
+	}
+}
+
+// A follower forwards the requests of all its clients over one connection.
+func TestWaitingRequestsLeaveTheirConnectionsLimitToOtherRequests(t *testing.T) {
+	const limit = 4
+	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Limits.ConnInFlight = limit })
+	a.checkout(t, "mesh", "ann")
+	client := pb.NewSeatsClient(a.dial(t))
+	for i := range limit {
+		id := lease.SessionID{1, byte(i)}.String()
+		go func() {
+			_, _ = client.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "mesh", WaitMs: 60_000, SessionId: id, SessionSecret: id})
+		}()
+		eventually(t, "the request waits", func() bool { return a.queuePolls.count()+a.waiters.count() == i+1 })
+	}
+
+	if _, err := client.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "bob"}); err != nil {
+		t.Errorf("a checkout of a free seat failed: %v", err)
 	}
 }
 

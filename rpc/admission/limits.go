@@ -28,8 +28,8 @@ const (
 	// DefaultClientInFlight is how many requests one client may have in flight while its tenant is at its limit. The
 	// value is half of DefaultInFlight, so that one client leaves half of the tenant's capacity to the other clients.
 	DefaultClientInFlight = 30
-	// DefaultConnInFlight is how many checkouts and reads may be in flight on one connection, including those that wait
-	// for seats. The connection's remaining streams stay free for renewals.
+	// DefaultConnInFlight is how many checkouts and reads may be in flight on one connection, including some of those that
+	// wait for seats. The connection's remaining streams stay free for renewals.
 	DefaultConnInFlight = 1024
 	// DefaultMaxInFlight limits the requests of all tenants together. A caller therefore cannot bypass the per-tenant
 	// limit by using many tenant names.

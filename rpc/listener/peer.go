@@ -18,6 +18,7 @@ import (
 type Peer struct {
 	net.Addr
 	InFlight  atomic.Int64 // calls that are subject to admission control
+	Waiting   atomic.Int64 // those of the calls in flight that wait for seats
 	Pipelines atomic.Int64
 	Accepted  atomic.Bool                  // true once a call on the connection has been authenticated
 	Token     atomic.Pointer[access.Token] // the access token of that call, or nil
