@@ -124,6 +124,8 @@ type Session struct {
 	started  bool
 	// abandoned is the session of another job that was in the state file, until it has been closed or taken over.
 	abandoned atomic.Pointer[abandonedSession]
+	// unreached is that session's saved state while no server has responded about it. The state file then keeps it.
+	unreached atomic.Pointer[statefile.State]
 
 	mu    sync.Mutex
 	state *statefile.File

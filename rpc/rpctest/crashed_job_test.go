@@ -416,3 +416,52 @@ func TestSeatThatIsLeftToExpireExpiresAlthoughShortJobsFollow(t *testing.T) {
 		d.take(d.open(inProject("other")), 0, "cad")
 	})
 }
+
+func TestJobThatIsKilledDuringAnOutageDoesNotLoseTheCrashedJobsSession(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{})
+		d.crash(inProject("aero"), "cad")
+
+		d.offline.Store(true)
+		killed := d.start(inProject("fluid"))
+		if _, err := killed.Checkout(t.Context(), client.Item{Feature: "cad"}); err == nil {
+			t.Fatal("a job got a seat during the outage")
+		}
+		killed.Suspend()
+		d.offline.Store(false)
+
+		d.take(d.start(inProject("other")), 0, "cad")
+	})
+}
+
+func TestJobThatGetsItsSeatAfterAnOutageSettlesTheCrashedJobsSessionAndSavesItsOwn(t *testing.T) {
+	for terms, freedAfter := range map[lease.Terms]time.Duration{{}: 0, {LingerMin: 24 * time.Hour}: 10 * time.Minute} {
+		atDesk(t, func(t *testing.T, d *desk) {
+			d.sell("cad", 2, terms)
+			d.crash(inProject("aero"), "cad")
+
+			d.offline.Store(true)
+			next := d.start(inProject("fluid"))
+			d.offline.Store(false)
+			d.take(next, 0, "cad")
+			time.Sleep(freedAfter)
+			d.take(d.open(inProject("other")), 0, "cad")
+
+			next.Suspend()
+			if d.crash(inProject("fluid"), "cad") != next.ID() {
+				t.Error("a restart did not resume the session")
+			}
+		})
+	}
+}
+
+// Another program of the crashed job's user could share the seat, although no seat is free.
+func TestLingeringSeatThatIsSharedDoesNotDenyAnotherUser(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		sold := lease.Entitlement{Feature: "cad", Version: "1.0", Count: 1, Serial: "cad", Profile: lease.DefaultProfile,
+			Share: lease.ShareRule{By: lease.MaskUser, MaxSessions: 4}, Terms: lease.Terms{LingerMin: time.Hour}}
+		d.administer(lease.InstallLicense{Licence: lease.License{ID: "cad", Vendor: "acme", Tenant: deskTenant, Entitlements: []lease.Entitlement{sold}}})
+		d.crash(inProject(""), "cad")
+		d.take(d.start(client.SessionConfig{Principal: lease.Principal{User: "bob"}}), 0, "cad")
+	})
+}
