@@ -124,7 +124,7 @@ type Session struct {
 	started  bool
 	// abandoned is the session of another job that was in the state file, until it has been closed or taken over.
 	abandoned atomic.Pointer[abandonedSession]
-	// unreached is that session's saved state while no server has responded about it. The state file then keeps it.
+	// unreached is that session's saved state while a request about it has had no response. The state file then keeps it.
 	unreached atomic.Pointer[statefile.State]
 
 	mu    sync.Mutex

@@ -160,10 +160,10 @@ func TestLingeringSeatOfASecondFeatureDoesNotDenyTheNextJob(t *testing.T) {
 		d.crash(inProject("aero"), "cad", "cam")
 		d.crash(inProject("fluid"), "cad", "cam")
 
-		// The file still names the session's real owner, so the job gets its own session as soon as that is possible.
+		// The next job gets its own session as soon as that is possible.
 		d.administer(lease.InstallLicense{Licence: lease.License{ID: "more", Vendor: "acme", Tenant: deskTenant,
 			Entitlements: []lease.Entitlement{{Feature: "cam", Version: "1.0", Count: 1, Serial: "more", Profile: lease.DefaultProfile}}}})
-		if got := d.take(d.start(inProject("fluid")), 0, "cad", "cam"); got.project != "fluid" {
+		if got := d.take(d.start(inProject("other")), 0, "cad", "cam"); got.project != "other" {
 			t.Errorf("the seat is charged to %q, although another one is free", got.project)
 		}
 	})
@@ -463,5 +463,19 @@ func TestLingeringSeatThatIsSharedDoesNotDenyAnotherUser(t *testing.T) {
 		d.administer(lease.InstallLicense{Licence: lease.License{ID: "cad", Vendor: "acme", Tenant: deskTenant, Entitlements: []lease.Entitlement{sold}}})
 		d.crash(inProject(""), "cad")
 		d.take(d.start(client.SessionConfig{Principal: lease.Principal{User: "bob"}}), 0, "cad")
+	})
+}
+
+// A released seat would go to the waiter.
+func TestJobThatHasTakenOverASessionKeepsItsSeatWhenItRestarts(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+		d.sell("cam", 1, lease.Terms{})
+		d.crash(inProject("aero"), "cad", "cam")
+		d.crash(inProject("fluid"), "cad", "cam")
+		d.Propose(t.Context(), lease.Checkout{Tenant: deskTenant, Session: lease.SessionRef{ID: lease.SessionID{1}, Incarnation: 1, Seq: 1},
+			Principal: lease.Principal{User: "eve"}, Items: []lease.Item{{Feature: "cam", Count: 1}}, Wait: time.Hour})
+
+		d.take(d.start(inProject("fluid")), 0, "cad", "cam")
 	})
 }
