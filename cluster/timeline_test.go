@@ -351,6 +351,34 @@ func TestStallOfTheLeaderAllowsNoTransferToASlowNode(t *testing.T) {
 	}
 }
 
+func TestShortStallOfTheLeaderAllowsNoTransferToASlowNode(t *testing.T) {
+	t.Parallel()
+	const stallFrom, recovered, length = 9 * time.Second, 12 * time.Second, 30 * time.Second
+	seen := timeline{size: 3, transfers: []transfer{{stallFrom + time.Second, 1}}, length: length, faults: []fault{
+		{kind: stalledDisk, from: stallFrom, to: recovered},
+		{kind: slowSyncs, node: 1, to: length, delay: 900 * time.Millisecond},
+	}}.check(t)
+	if from, pause := seen.longestPause(recovered, length); pause > afterTransfer {
+		t.Errorf("%v: no write succeeded for %v", from, pause)
+	}
+}
+
+// The first successor can still be a candidate of an earlier election, and then ignores the handover.
+func TestUselessLeaderSoonRepeatsAHandoverThatFailed(t *testing.T) {
+	t.Parallel()
+	const recovered, length, delay = 9 * time.Second, 25 * time.Second, 2500 * time.Millisecond
+	for _, shift := range []time.Duration{0, 100 * time.Millisecond, 200 * time.Millisecond, 300 * time.Millisecond} {
+		seen := timeline{size: 3, length: length, faults: []fault{
+			{kind: slowSyncs, node: 2, from: 1200*time.Millisecond + shift, to: 5 * time.Second, delay: delay},
+			{kind: slowSyncs, node: 1, from: 3400*time.Millisecond + shift, to: recovered, delay: delay},
+			{kind: slowSyncs, from: recovered, to: length, delay: delay},
+		}}.check(t)
+		if from, pause := seen.longestPause(recovered, length); pause > 2*afterRecovery {
+			t.Errorf("%v: no write succeeded for %v", from, pause)
+		}
+	}
+}
+
 func TestFailedTransferDuringAStallDoesNotStopTheLeader(t *testing.T) {
 	t.Parallel()
 	const length = 20 * time.Second
