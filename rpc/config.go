@@ -45,8 +45,8 @@ const (
 	MaxWait = 10 * time.Minute
 	// MaxHeader limits the size of a request's headers. The limit leaves plenty of room for an access token.
 	MaxHeader = 16 << 10
-	// MaxStreams limits the calls in flight on one gRPC connection. The limit is higher than DefaultWaiters, so that the
-	// waiting checkouts of a client or a follower cannot block its heartbeats.
+	// MaxStreams limits the calls in flight on one gRPC connection. The waiting checkouts of a client or a follower get
+	// only a part of them, so that they cannot block its heartbeats (see waitsPerConnection).
 	MaxStreams = 2048
 
 	// These timeouts limit how long a silent or slow client can occupy a connection and a goroutine.

@@ -50,6 +50,10 @@ func isSameDeadline(remaining, asked time.Duration) bool {
 // connection therefore has room for starts even if it carries all the waiters that it may, and still has streams for heartbeats.
 const uncountedWaits = MaxStreams / 4
 
+// waitsPerConnection returns how many requests may wait on a connection that has the given limit on requests in flight. One
+// tenant's share equals that limit, as long as a quarter of the streams remains for other requests.
+func waitsPerConnection(inFlight int) int { return min(inFlight*4/3, MaxStreams-uncountedWaits) }
+
 // enterConnection adds a request to a connection's requests in flight, and returns how many of them count toward its limit.
 func enterConnection(conn *listener.Peer) int64 {
 	return conn.InFlight.Add(1) - min(conn.Waiting.Load(), uncountedWaits)

@@ -131,7 +131,7 @@ func TestNumberOfWaitingRequestsIsLimited(t *testing.T) {
 
 // A connection must keep room for its other requests, and the node must keep connections for other tenants.
 func TestPollsOfQueueEntriesCountAsWaitingRequestsOnceTheirRoomIsUsedUp(t *testing.T) {
-	for connections, c := range map[int]struct{ polls, others int }{18: {6, 1}, 100_000: {admission.DefaultConnInFlight * 3 / 4, 0}} {
+	for connections, c := range map[int]struct{ polls, others int }{18: {6, 1}, 100_000: {admission.DefaultConnInFlight, 0}} {
 		a := startAPI(t, newFakeNode(t), func(c *Config) { c.Waiters, c.Connections = 1, connections })
 		a.checkout(t, "mesh", "ann")
 		client := pb.NewSeatsClient(a.dial(t))
@@ -152,7 +152,7 @@ func TestPollsOfQueueEntriesCountAsWaitingRequestsOnceTheirRoomIsUsedUp(t *testi
 		}
 		eventually(t, "both limits are reached", func() bool { return a.queuePolls.count() == c.polls && a.waiters.count() == c.others })
 		eventually(t, "no request is being served", func() bool { return a.admission.InFlight() == 0 })
-		if err := poll(); err == nil || !strings.Contains(err.Error(), "limits.waiting") {
+		if err := poll(); err == nil || !strings.Contains(err.Error(), "already waiting") {
 			t.Errorf("%d connections: a further poll got %v", connections, err)
 		}
 	}
@@ -428,5 +428,17 @@ func TestCheckoutOverAPerUserSeatLimitStillWaitsIfItCannotJoinTheQueue(t *testin
 	a.post(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret))
 	if err := <-done; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestWaitingRequestsOfAConnectionLeaveRoomForStartsAndHeartbeats(t *testing.T) {
+	for _, limit := range []int{1, 256, admission.DefaultConnInFlight, MaxStreams, 2 * MaxStreams} {
+		waits := waitsPerConnection(limit)
+		if counted := waits - uncountedWaits; counted > limit*7/8 || waits > MaxStreams*3/4 {
+			t.Errorf("with a limit of %d requests in flight, %d requests can wait", limit, waits)
+		}
+	}
+	if share := newTenantLimit(waitsPerConnection(admission.DefaultConnInFlight)).share(); share != admission.DefaultConnInFlight {
+		t.Errorf("one tenant can have %d waiting requests on a connection", share)
 	}
 }
