@@ -24,6 +24,18 @@ type desk struct {
 	records usage
 	file    string
 	offline atomic.Bool
+	delay   time.Duration // of each read of a new client
+}
+
+type slowConn struct {
+	net.Conn
+	delay time.Duration
+}
+
+func (c slowConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	time.Sleep(c.delay)
+	return n, err
 }
 
 const deskTenant = "desk"
@@ -62,6 +74,7 @@ func (d *desk) scopeToken(user string) {
 }
 
 func (d *desk) open(cfg client.SessionConfig) *client.Session {
+	delay := d.delay
 	_, ca := companyCA()
 	saved := connection.To(d.addresses(), [][]byte{ca[:]}, connection.DefaultNodeName)
 	c := must(client.New(client.Config{Addresses: []string{saved.Encode()}, Token: d.token, Tenant: deskTenant,
@@ -70,7 +83,11 @@ func (d *desk) open(cfg client.SessionConfig) *client.Session {
 			if d.offline.Load() {
 				return nil, errors.New("the network is down")
 			}
-			return d.socket.DialContext(ctx)
+			conn, err := d.socket.DialContext(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return slowConn{conn, delay}, nil
 		}}))
 	d.t.Cleanup(func() { _ = c.Close(noWait()) })
 	return must(c.OpenSession(d.t.Context(), cfg))
@@ -478,4 +495,23 @@ func TestJobThatHasTakenOverASessionKeepsItsSeatWhenItRestarts(t *testing.T) {
 
 		d.take(d.start(inProject("fluid")), 0, "cad", "cam")
 	})
+}
+
+// The time for settling the crashed job's session runs out at a different request with each delay.
+func TestSlowLinkNeitherFailsTheNextStartNorLeaksTheCrashedJobsSeat(t *testing.T) {
+	for delay := 100 * time.Millisecond; delay <= 500*time.Millisecond; delay += 50 * time.Millisecond {
+		atDesk(t, func(t *testing.T, d *desk) {
+			d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+			d.crash(inProject("aero"), "cad")
+			d.delay = delay
+			d.take(d.start(inProject("fluid")), 0, "cad")
+		})
+		atDesk(t, func(t *testing.T, d *desk) {
+			d.sell("cad", 2, lease.Terms{})
+			d.crash(inProject("aero"), "cad")
+			d.delay = delay
+			d.take(d.start(inProject("fluid")), 0, "cad")
+			d.take(d.open(inProject("other")), 0, "cad")
+		})
+	}
 }
