@@ -431,6 +431,28 @@ func TestCheckoutOverAPerUserSeatLimitStillWaitsIfItCannotJoinTheQueue(t *testin
 	}
 }
 
+func TestReloadChangesHowManyRequestsCanWaitOnAConnection(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), func(*Config) {})
+	a.checkout(t, "mesh", "ann")
+	client := pb.NewSeatsClient(a.dial(t))
+	poll := func(ctx context.Context) error {
+		id := lease.SessionID{1}.String()
+		_, err := client.Checkout(ctx, &pb.CheckoutRequest{Feature: "mesh", WaitMs: 60_000, SessionId: id, SessionSecret: id})
+		return err
+	}
+	go func() { _ = poll(t.Context()) }()
+	eventually(t, "the request waits", func() bool { return a.queuePolls.count()+a.waiters.count() == 1 })
+
+	if err := a.SetLimits(admission.Limits{ConnInFlight: 1}); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	if err := poll(ctx); err == nil || !strings.Contains(err.Error(), "in_flight_per_connection") {
+		t.Errorf("a second poll got %v", err)
+	}
+}
+
 func TestWaitingRequestsOfAConnectionLeaveRoomForStartsAndHeartbeats(t *testing.T) {
 	for _, limit := range []int{1, 256, admission.DefaultConnInFlight, MaxStreams, 2 * MaxStreams} {
 		waits := waitsPerConnection(limit)

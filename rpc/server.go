@@ -114,7 +114,7 @@ func New(cfg Config) (*Server, error) {
 		statusPeers:      newPeerConns(cfg.PeerTLS),
 		waiters:          newTenantLimit(cfg.Waiters),
 		queuePolls:       newTenantLimit(roomForQueuePolls(cfg)),
-		connectionWaits:  &connectionLimit{most: waitsPerConnection(cfg.Limits.ConnInFlight), of: map[*listener.Peer]*tenantLimit{}},
+		connectionWaits:  &connectionLimit{of: map[*listener.Peer]*tenantLimit{}},
 		openReports:      newTenantLimit(maxReports),
 		requestMemory:    newTenantLimit(requestMemory),
 		unverifiedMemory: newTenantLimit(unverifiedMemory),

@@ -72,18 +72,18 @@ func (w *tenantLimit) change(tenant string, n int) {
 
 // connectionLimit gives each connection a tenantLimit of its own.
 type connectionLimit struct {
-	most int
-
 	mu sync.Mutex
 	of map[*listener.Peer]*tenantLimit
 }
 
-func (c *connectionLimit) enter(conn *listener.Peer, tenant string) bool {
+// enter takes the limit as an argument, because a reload can change it.
+func (c *connectionLimit) enter(conn *listener.Peer, tenant string, most int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.of[conn] == nil {
-		c.of[conn] = newTenantLimit(c.most)
+		c.of[conn] = newTenantLimit(most)
 	}
+	c.of[conn].most = most
 	return c.of[conn].enter(tenant)
 }
 

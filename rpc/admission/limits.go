@@ -92,6 +92,9 @@ func FillDefault[T int | time.Duration](name string, limit *T, fallback T) error
 	return nil
 }
 
+// ConnInFlight returns the current value of Limits.ConnInFlight.
+func (a *Gate) ConnInFlight() int { return a.limits.Load().ConnInFlight }
+
 // LimitsOf returns the limits that apply to a tenant. If the tenant name is empty, LimitsOf returns the limits that
 // apply to tenants by default.
 func (a *Gate) LimitsOf(tenant string) *pb.TenantLimits {
