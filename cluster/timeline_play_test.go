@@ -237,7 +237,6 @@ func (s *stage) inflict(ctx context.Context, f fault) {
 		}
 		s.kill(f.node)
 	case stopped:
-		time.Sleep(time.Microsecond) // Raft can forget an entry that is proposed at the instant of the stop, which reap would wait for
 		if n := h.node.Load(); n != nil {
 			_ = n.Shutdown(ctx) // fails only if the disk hangs
 		}

@@ -327,6 +327,15 @@ func TestTransferToANodeWhoseDiskHasJustSlowedDownIsRefused(t *testing.T) {
 	}
 }
 
+// Raft never responds to a transfer that is requested after it has stopped.
+func TestLeaderThatStopsWhileItChecksANamedNodeStartsNoTransfer(t *testing.T) {
+	t.Parallel()
+	const at, length = 5 * time.Second, 15 * time.Second
+	for range 5 {
+		timeline{size: 3, faults: []fault{{kind: stopped, from: at + time.Millisecond, to: length}}, transfers: []transfer{{at, 1}}, length: length}.check(t)
+	}
+}
+
 func TestOperatorCanReplaceAUselessLeaderWithASlowNode(t *testing.T) {
 	t.Parallel()
 	const transferAt, length = 10 * time.Second, 45 * time.Second
