@@ -46,6 +46,19 @@ func isSameDeadline(remaining, asked time.Duration) bool {
 	return asked <= remaining && remaining <= asked+min(asked/2, 2*time.Second+asked/100)
 }
 
+// pollStep is the interval at which polls end. Waking up costs a node more than responding does, so it wakes up once for several.
+const pollStep = 100 * time.Millisecond
+
+// endOfWait returns when a waiting request gets its response at the latest. A long poll ends up to one pollStep early, if its
+// queue entry remains for the client's next request.
+func endOfWait(now time.Time, wait, keep time.Duration) time.Time {
+	end := now.Add(wait)
+	if keep <= wait || wait < 50*pollStep {
+		return end
+	}
+	return end.Add(-end.Sub(end.Truncate(pollStep))) // Truncate alone would drop the monotonic clock reading
+}
+
 // uncountedWaits is how many waiting requests of a connection do not count toward its limit on requests in flight. A follower's
 // connection therefore has room for starts even if it carries all the waiters that it may, and still has streams for heartbeats.
 const uncountedWaits = MaxStreams / 4

@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -34,9 +36,11 @@ func (f *farm) checkoutRequests() (n int) {
 // loadOf returns the checkout requests and commands of a period, after the waiters have settled.
 func (f *farm) loadOf(period time.Duration) (requests, commands int) {
 	time.Sleep(30 * time.Second)
+	synctest.Wait() // polls can end at this very instant
 	requests = f.checkoutRequests()
 	before := f.slow.checkouts.Load()
 	time.Sleep(period)
+	synctest.Wait()
 	requests = f.checkoutRequests() - requests
 	if requests == 0 {
 		f.t.Fatal("no request was counted")
@@ -107,6 +111,36 @@ func TestRepeatedRequestShortensItsDeadlineOnlyOnPurpose(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPollsEndTogetherButAWaitThatEndsItsQueueEntryLastsInFull(t *testing.T) {
+	const requests, wait = 20, 5 * time.Second
+	for _, queue := range []time.Duration{time.Hour, wait} {
+		onFarm(t, 1, func(t *testing.T, f *farm) {
+			f.sellOut("default")
+			c := f.newClient()
+			defer c.Close(t.Context())
+			ends := map[int64]bool{}
+			var polls sync.WaitGroup
+			for i := range byte(requests) {
+				time.Sleep(10 * time.Millisecond)
+				polls.Go(func() {
+					id := lease.SessionID{7, i}.String()
+					began := time.Now()
+					_, _ = c.Seats().Checkout(t.Context(), &pb.CheckoutRequest{Feature: "rare", User: id, Host: "farm", SessionId: id, SessionSecret: id,
+						WaitMs: uint32(wait.Milliseconds()), QueueMs: uint32(queue.Milliseconds())})
+					if early := wait - time.Since(began); early > 100*time.Millisecond || early > 0 && queue == wait {
+						t.Errorf("a request that stays in the queue for %v ended %v early", queue, early)
+					}
+					f.locked(func() { ends[time.Now().UnixMilli()] = true })
+				})
+			}
+			polls.Wait()
+			if queue > wait && len(ends) > 3 {
+				t.Errorf("polls that began within 200 ms ended at %d different times", len(ends))
+			}
+		})
+	}
 }
 
 // A waiter in a longer poll would notice a frozen leader later, although it can reach the front at any time.
