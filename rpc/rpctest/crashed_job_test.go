@@ -15,6 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // desk runs one program after another with the same state file. The features of its tenant have as many seats as a test sells.
@@ -73,7 +74,7 @@ func (d *desk) scopeToken(user string) {
 	d.tokens = must(access.Load([]access.Token{{ID: id, Digest: digest, Role: access.Client, User: user}, admin}))
 }
 
-func (d *desk) open(cfg client.SessionConfig) *client.Session {
+func (d *desk) client() *client.Client {
 	delay := d.delay
 	_, ca := companyCA()
 	saved := connection.To(d.addresses(), [][]byte{ca[:]}, connection.DefaultNodeName)
@@ -90,7 +91,11 @@ func (d *desk) open(cfg client.SessionConfig) *client.Session {
 			return slowConn{conn, delay}, nil
 		}}))
 	d.t.Cleanup(func() { _ = c.Close(noWait()) })
-	return must(c.OpenSession(d.t.Context(), cfg))
+	return c
+}
+
+func (d *desk) open(cfg client.SessionConfig) *client.Session {
+	return must(d.client().OpenSession(d.t.Context(), cfg))
 }
 
 func (d *desk) start(cfg client.SessionConfig) *client.Session {
@@ -117,6 +122,20 @@ func (d *desk) crash(cfg client.SessionConfig, features ...string) lease.Session
 	d.take(s, 0, features...)
 	s.Suspend()
 	return s.ID()
+}
+
+// killAtGrant ends a program whose link is slow, when the cluster has granted it a seat and the response is on its way.
+func (d *desk) killAtGrant(s *client.Session, feature string) {
+	leases := func() (n int) {
+		d.ReadStale(func(ld *lease.Ledger) { _, n = ld.Counts() })
+		return n
+	}
+	before := leases()
+	go s.Checkout(d.t.Context(), client.Item{Feature: feature})
+	for leases() == before {
+		time.Sleep(time.Millisecond)
+	}
+	s.Suspend()
 }
 
 func inProject(project string) client.SessionConfig {
@@ -495,6 +514,70 @@ func TestJobThatHasTakenOverASessionKeepsItsSeatWhenItRestarts(t *testing.T) {
 
 		d.take(d.start(inProject("fluid")), 0, "cad", "cam")
 	})
+}
+
+func TestPreviewForASessionSaysHowLongItsSeatsWouldLinger(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 2, lease.Terms{LingerMin: time.Minute})
+		d.sell("cam", 2, lease.Terms{})
+		d.applyRules(lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: time.Hour})
+		s := d.open(inProject("aero"))
+		d.take(s, 0, "cad", "cam")
+
+		preview := must(d.client().Seats().Preview(t.Context(), &pb.PreviewRequest{Tenant: deskTenant, User: "ann", Host: "desk", SessionId: s.ID().String(),
+			Items: []*pb.Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}}))
+		for i, want := range []time.Duration{time.Hour, 0} {
+			if it := preview.Items[i]; it.LingerMs == nil || int64(*it.LingerMs) != want.Milliseconds() {
+				t.Errorf("the preview is %v, want a linger time of %v", it, want)
+			}
+		}
+	})
+}
+
+func TestJobWhoseSessionWasTakenOverKeepsItsSeatWhenItReturns(t *testing.T) {
+	for name, obstacle := range map[string]func(*desk){
+		"a cap": func(d *desk) { d.applyRules(capOf(lease.SubjectProject, "aero")) },
+		"a waiter": func(d *desk) {
+			d.Propose(d.t.Context(), lease.Checkout{Tenant: deskTenant, Session: lease.SessionRef{ID: lease.SessionID{1}, Incarnation: 1, Seq: 1},
+				Principal: lease.Principal{User: "eve"}, Items: []lease.Item{{Feature: "cam", Count: 1}}, Wait: time.Hour})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atDesk(t, func(t *testing.T, d *desk) {
+				d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+				d.sell("cam", 1, lease.Terms{})
+				d.crash(inProject("aero"), "cad", "cam")
+				d.crash(inProject("fluid"), "cad", "cam")
+				obstacle(d)
+
+				d.take(d.start(inProject("aero")), 0, "cad", "cam")
+			})
+		})
+	}
+}
+
+// The cluster grants the seat, but the job is killed before the response arrives.
+func TestJobThatIsKilledJustAfterAnOutageKeepsItsSeatAndSettlesTheCrashedJobsSession(t *testing.T) {
+	for _, next := range []string{"fluid", "aero", "other"} {
+		t.Run(next, func(t *testing.T) {
+			atDesk(t, func(t *testing.T, d *desk) {
+				d.sell("cad", 1, lease.Terms{})
+				d.sell("cam", 1, lease.Terms{})
+				d.crash(inProject("aero"), "cad")
+
+				d.offline.Store(true)
+				d.delay = 100 * time.Millisecond
+				killed := d.start(inProject("fluid"))
+				d.offline.Store(false)
+				d.delay = 0
+				d.killAtGrant(killed, "cam")
+
+				if got := d.take(d.start(inProject(next)), 0, "cam", "cad"); got.project != next {
+					t.Errorf("the seat is charged to %q, want %q", got.project, next)
+				}
+			})
+		})
+	}
 }
 
 // The time for settling the crashed job's session runs out at a different request with each delay.
