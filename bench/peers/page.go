@@ -123,7 +123,7 @@ func (m *markdown) leases(r *results, _ string) {
 // slower lists every comparison in which Seatkeeper is slower.
 func (m *markdown) slower(r *results) {
 	m.line("\n## Where etcd or Redis is faster\n")
-	m.line("Items with a number of clients compare the rate of [checkout and check-in cycles](#checkout-and-check-in). The other items compare the rate of [heartbeats](#heartbeats).\n")
+	m.line("In this list, an item that names a number of clients compares the rate of [checkout and check-in cycles](#checkout-and-check-in). The other items compare the rate of [heartbeats](#heartbeats).\n")
 	for _, row := range slices.Concat(r.cycleRows(), r.heartbeatRows()) {
 		if ratio := row.ratio(); len(ratio) > 0 && ratio.median() < 1 {
 			m.line("- %s: slower than %s.", row.what, row.other)

@@ -266,6 +266,7 @@ type CheckoutRequest struct {
 	// A retry with the same number has no further effect and gets the same response. 0 disables this deduplication.
 	Seq uint64 `protobuf:"varint,14,opt,name=seq,proto3" json:"seq,omitempty"`
 	// How long to wait for seats, in milliseconds, up to 10 minutes. 0 means that the request does not wait.
+	// If the value is at least 5000 and below `queue_ms`, the node may respond up to 100 ms early.
 	WaitMs uint32 `protobuf:"varint,15,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant string `protobuf:"bytes,16,opt,name=tenant,proto3" json:"tenant,omitempty"`
