@@ -508,12 +508,73 @@ func TestJobThatHasTakenOverASessionKeepsItsSeatWhenItRestarts(t *testing.T) {
 		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
 		d.sell("cam", 1, lease.Terms{})
 		d.crash(inProject("aero"), "cad", "cam")
-		d.crash(inProject("fluid"), "cad", "cam")
+		successor := inProject("fluid")
+		successor.BookingOptional = true
+		successor.Booking = "missing-1"
+		d.crash(successor, "cad", "cam")
 		d.Propose(t.Context(), lease.Checkout{Tenant: deskTenant, Session: lease.SessionRef{ID: lease.SessionID{1}, Incarnation: 1, Seq: 1},
 			Principal: lease.Principal{User: "eve"}, Items: []lease.Item{{Feature: "cam", Count: 1}}, Wait: time.Hour})
 
-		d.take(d.start(inProject("fluid")), 0, "cad", "cam")
+		for _, successor.Booking = range []string{"missing-1", "missing-2", ""} {
+			d.crash(successor, "cad", "cam")
+		}
 	})
+}
+
+func TestSeatThatAlreadyLingersDoesNotDenyTheNextJob(t *testing.T) {
+	for _, kept := range [][]string{nil, {"cam"}} {
+		atDesk(t, func(t *testing.T, d *desk) {
+			d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+			d.sell("cam", 1, lease.Terms{})
+			crashed := d.start(inProject("aero"))
+			d.take(crashed, 0, kept...)
+			if err := must(crashed.Checkout(t.Context(), client.Item{Feature: "cad"}))[0].Close(); err != nil {
+				t.Fatal(err)
+			}
+			crashed.Suspend()
+
+			d.take(d.start(client.SessionConfig{Principal: lease.Principal{User: "bob"}}), 0, "cad", "cam")
+		})
+	}
+}
+
+func TestJobDoesNotTakeOverASessionToShareTheSeatOfItsUser(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		sold := lease.Entitlement{Feature: "cad", Version: "1.0", Count: 1, Serial: "cad", Profile: lease.DefaultProfile, Share: lease.ShareRule{By: lease.MaskUser, MaxSessions: 4}}
+		d.administer(lease.InstallLicense{Licence: lease.License{ID: "cad", Vendor: "acme", Tenant: deskTenant, Entitlements: []lease.Entitlement{sold}}})
+		d.sell("cam", 1, lease.Terms{})
+		d.take(d.open(inProject("")), 0, "cad")
+		d.crash(inProject(""), "cam")
+
+		if _, err := d.start(client.SessionConfig{Principal: lease.Principal{User: "bob"}}).Checkout(t.Context(), client.Item{Feature: "cad"}); err == nil {
+			t.Error("the job got another user's seat")
+		}
+	})
+}
+
+func TestCrashedJobLeavesTheQueueWhenTheNextJobStarts(t *testing.T) {
+	for _, terms := range []lease.Terms{{}, {LingerMin: time.Hour}} {
+		atDesk(t, func(t *testing.T, d *desk) {
+			d.sell("cad", 2, terms)
+			d.sell("cam", 1, lease.Terms{})
+			d.take(d.open(inProject("other")), 0, "cam")
+			crashed := d.start(inProject("aero"))
+			d.take(crashed, 0, "cad")
+			go crashed.CheckoutWait(t.Context(), time.Hour, client.Item{Feature: "cam"})
+			synctest.Wait()
+			crashed.Suspend()
+
+			queued := func() (n int) {
+				d.ReadStale(func(ld *lease.Ledger) { n = ld.QueueCounts() })
+				return n
+			}
+			before := queued()
+			d.start(inProject("fluid"))
+			if after := queued(); before != 1 || after != 0 {
+				t.Errorf("the queue had %d entries, and has %d", before, after)
+			}
+		})
+	}
 }
 
 func TestPreviewForASessionSaysHowLongItsSeatsWouldLinger(t *testing.T) {
