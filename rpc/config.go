@@ -46,7 +46,7 @@ const (
 	// MaxHeader limits the size of a request's headers. The limit leaves plenty of room for an access token.
 	MaxHeader = 16 << 10
 	// MaxStreams limits the calls in flight on one gRPC connection. The waiting checkouts of a client or a follower get
-	// only a part of them, so that they cannot block its heartbeats (see waitsPerConnection).
+	// only a part of them, so that they cannot block its heartbeats (see waitsPerConnection). A high Config.Waiters doubles it.
 	MaxStreams = 2048
 
 	// These timeouts limit how long a silent or slow client can occupy a connection and a goroutine.

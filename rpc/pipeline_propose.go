@@ -26,7 +26,7 @@ func (p *pipeline) beginAdmission(x *pipelineCall, b *callGroup) {
 	pass := &x.pass
 	if p.conn != nil {
 		x.counted = true
-		x.err = pass.CheckConnection(enterConnection(p.conn))
+		x.err = pass.CheckConnection(p.s.enterConnection(p.conn))
 		if x.err != nil {
 			b.finished = append(b.finished, x)
 			return

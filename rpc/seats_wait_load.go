@@ -59,17 +59,28 @@ func endOfWait(now time.Time, wait, keep time.Duration) time.Time {
 	return end.Add(-end.Sub(end.Truncate(pollStep))) // Truncate alone would drop the monotonic clock reading
 }
 
+// streamsPerConnection returns how many calls a connection can carry. A raised limits.waiting needs more of them, because all
+// waiters can arrive through one follower.
+func streamsPerConnection(waiters int) int {
+	if waiters > MaxStreams*3/4 {
+		return 2 * MaxStreams
+	}
+	return MaxStreams
+}
+
 // uncountedWaits is how many waiting requests of a connection do not count toward its limit on requests in flight. A follower's
 // connection therefore has room for starts even if it carries all the waiters that it may, and still has streams for heartbeats.
-const uncountedWaits = MaxStreams / 4
+func uncountedWaits(streams int) int { return streams / 4 }
 
 // waitsPerConnection returns how many requests may wait on a connection that has the given limit on requests in flight. One
 // tenant's share equals that limit, as long as a quarter of the streams remains for other requests.
-func waitsPerConnection(inFlight int) int { return min(inFlight*4/3, MaxStreams-uncountedWaits) }
+func waitsPerConnection(inFlight, streams int) int {
+	return min(inFlight*4/3, streams-uncountedWaits(streams))
+}
 
 // enterConnection adds a request to a connection's requests in flight, and returns how many of them count toward its limit.
-func enterConnection(conn *listener.Peer) int64 {
-	return conn.InFlight.Add(1) - min(conn.Waiting.Load(), uncountedWaits)
+func (s *Server) enterConnection(conn *listener.Peer) int64 {
+	return conn.InFlight.Add(1) - min(conn.Waiting.Load(), int64(uncountedWaits(s.streams)))
 }
 
 func countWaiting(conn *listener.Peer, by int64) {

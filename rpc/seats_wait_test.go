@@ -453,14 +453,37 @@ func TestReloadChangesHowManyRequestsCanWaitOnAConnection(t *testing.T) {
 	}
 }
 
-func TestWaitingRequestsOfAConnectionLeaveRoomForStartsAndHeartbeats(t *testing.T) {
-	for _, limit := range []int{1, 256, admission.DefaultConnInFlight, MaxStreams, 2 * MaxStreams} {
-		waits := waitsPerConnection(limit)
-		if counted := waits - uncountedWaits; counted > limit*7/8 || waits > MaxStreams*3/4 {
-			t.Errorf("with a limit of %d requests in flight, %d requests can wait", limit, waits)
+func TestRaisedLimitsLetOneConnectionCarryMoreWaitingRequests(t *testing.T) {
+	const polls = MaxStreams - 48
+	a := startAPI(t, newFakeNode(t), func(c *Config) {
+		c.Waiters = 2 * polls
+		c.Limits = admission.Limits{ConnInFlight: polls}
+	})
+	a.checkout(t, "mesh", "ann")
+	client := pb.NewSeatsClient(a.dial(t))
+	id := lease.SessionID{1}.String()
+	for i := range polls {
+		go client.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "mesh", WaitMs: 60_000, SessionId: id, SessionSecret: id})
+		if i%50 == 49 {
+			eventually(t, "all requests wait", func() bool { return a.queuePolls.count()+a.waiters.count() == i+1 })
 		}
 	}
-	if share := newTenantLimit(waitsPerConnection(admission.DefaultConnInFlight)).share(); share != admission.DefaultConnInFlight {
+
+	if _, err := client.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "solver", User: "bob"}); err != nil {
+		t.Errorf("a start on the same connection failed: %v", err)
+	}
+}
+
+func TestWaitingRequestsOfAConnectionLeaveRoomForStartsAndHeartbeats(t *testing.T) {
+	for _, streams := range []int{streamsPerConnection(1000), streamsPerConnection(4000)} {
+		for _, limit := range []int{1, 256, admission.DefaultConnInFlight, MaxStreams, 2 * MaxStreams} {
+			waits := waitsPerConnection(limit, streams)
+			if counted := waits - uncountedWaits(streams); counted > limit*7/8 || waits > streams*3/4 {
+				t.Errorf("with %d streams and a limit of %d requests in flight, %d requests can wait", streams, limit, waits)
+			}
+		}
+	}
+	if share := newTenantLimit(waitsPerConnection(admission.DefaultConnInFlight, MaxStreams)).share(); share != admission.DefaultConnInFlight {
 		t.Errorf("one tenant can have %d waiting requests on a connection", share)
 	}
 }

@@ -43,6 +43,7 @@ type Server struct {
 	waiters          *tenantLimit
 	queuePolls       *tenantLimit     // see beginWait
 	connectionWaits  *connectionLimit // keeps room for the other requests of a follower's connection
+	streams          int              // see streamsPerConnection
 	openReports      *tenantLimit
 	requestMemory    *tenantLimit
 	unverifiedMemory *tenantLimit
@@ -114,6 +115,7 @@ func New(cfg Config) (*Server, error) {
 		statusPeers:      newPeerConns(cfg.PeerTLS),
 		waiters:          newTenantLimit(cfg.Waiters),
 		queuePolls:       newTenantLimit(roomForQueuePolls(cfg)),
+		streams:          streamsPerConnection(cfg.Waiters),
 		connectionWaits:  &connectionLimit{of: map[*listener.Peer]*tenantLimit{}},
 		openReports:      newTenantLimit(maxReports),
 		requestMemory:    newTenantLimit(requestMemory),
@@ -172,7 +174,7 @@ func New(cfg Config) (*Server, error) {
 		MaxHeaderBytes:    MaxHeader,
 		ConnContext:       listener.WithPeer,
 		ErrorLog:          log.New(httpLog{cfg.Logger}, "", 0),
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: MaxStreams, WriteByteTimeout: gateway.WriteTimeout,
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: s.streams, WriteByteTimeout: gateway.WriteTimeout,
 			MaxReceiveBufferPerStream: streamWindow},
 		Protocols: new(http.Protocols),
 	}
@@ -249,7 +251,7 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 		grpc.StreamInterceptor(s.interceptStream),
 		grpc.UnknownServiceHandler(s.unknownMethod),
 		grpc.MaxHeaderListSize(MaxHeader),
-		grpc.MaxConcurrentStreams(MaxStreams),
+		grpc.MaxConcurrentStreams(uint32(s.streams)),
 		grpc.ConnectionTimeout(listener.HandshakeTimeout),
 		grpc.ReadBufferSize(s.readBuffer()),
 		// The flow-control windows are fixed. With dynamic windows, gRPC would send a ping for each request on a mostly
