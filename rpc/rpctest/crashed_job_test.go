@@ -577,6 +577,36 @@ func TestCrashedJobLeavesTheQueueWhenTheNextJobStarts(t *testing.T) {
 	}
 }
 
+func TestBookedSeatThatWouldLingerDeniesNeitherTheNextJobNorTheBookedOne(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+		d.book("1", lease.Principal{User: "ann"})
+		booked := client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "first"}, Booking: "1"}
+		d.crash(booked, "cad")
+		d.crash(client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "second"}}, "cad")
+
+		booked.Principal.Host = "third"
+		d.take(d.start(booked), 0, "cad")
+	})
+}
+
+func TestJobWithoutSeatsResumesItsSessionAlthoughItsMissingBookingHasChanged(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{})
+		job := client.SessionConfig{Principal: lease.Principal{User: "ann"}, Booking: "missing-1", BookingOptional: true}
+		crashed := d.start(job)
+		if err := must(crashed.Checkout(t.Context(), client.Item{Feature: "cad"}))[0].Close(); err != nil {
+			t.Fatal(err)
+		}
+		crashed.Suspend()
+
+		job.Booking = "missing-2"
+		if d.start(job).ID() != crashed.ID() {
+			t.Error("the job got a new session")
+		}
+	})
+}
+
 func TestPreviewForASessionSaysHowLongItsSeatsWouldLinger(t *testing.T) {
 	atDesk(t, func(t *testing.T, d *desk) {
 		d.sell("cad", 2, lease.Terms{LingerMin: time.Minute})
