@@ -578,16 +578,19 @@ func TestCrashedJobLeavesTheQueueWhenTheNextJobStarts(t *testing.T) {
 }
 
 func TestBookedSeatThatWouldLingerDeniesNeitherTheNextJobNorTheBookedOne(t *testing.T) {
-	atDesk(t, func(t *testing.T, d *desk) {
-		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
-		d.book("1", lease.Principal{User: "ann"})
-		booked := client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "first"}, Booking: "1"}
-		d.crash(booked, "cad")
-		d.crash(client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "second"}}, "cad")
+	for _, features := range [][]string{{"cad"}, {"cad", "cam"}} {
+		atDesk(t, func(t *testing.T, d *desk) {
+			d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+			d.sell("cam", 1, lease.Terms{})
+			d.administer(lease.MakeBooking{Tenant: deskTenant, ID: "1", Items: []lease.Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}, For: time.Hour})
+			booked := client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "first"}, Booking: "1"}
+			d.crash(booked, features...)
+			d.crash(client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "second"}}, "cad")
 
-		booked.Principal.Host = "third"
-		d.take(d.start(booked), 0, "cad")
-	})
+			booked.Principal.Host = "third"
+			d.take(d.start(booked), 0, features...)
+		})
+	}
 }
 
 func TestJobWithoutSeatsResumesItsSessionAlthoughItsMissingBookingHasChanged(t *testing.T) {
