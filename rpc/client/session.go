@@ -35,8 +35,8 @@ type SessionConfig struct {
 	// StateFile is the file in which the session's credentials are saved, so that the next run can take over the leases
 	// after a crash. The restarted program must check out each of those leases again within the lease's TTL and grace
 	// period, or the SDK releases the lease. A run with another tenant, user, project, booking or VendorDefined value is another
-	// job. It releases those leases, and gets a session of its own. If their seats linger and it cannot get others, it continues
-	// the old session instead.
+	// job. It releases those leases, and gets a session of its own. If it requests one of their features, and
+	// lingering seats would deny it any of them, it continues the old session instead.
 	//
 	// If StateFile is empty, the path is StatePath(Application). If both StateFile and Application are empty, the
 	// session is not saved. Hosts must not share a StateFile, because its lock may be local to each host.

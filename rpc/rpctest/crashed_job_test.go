@@ -610,6 +610,18 @@ func TestJobWithoutSeatsResumesItsSessionAlthoughItsMissingBookingHasChanged(t *
 	})
 }
 
+func TestJobThatNeedsOtherFeaturesGetsItsOwnSessionAlthoughTheCrashedJobsSeatWouldLinger(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+		d.sell("cam", 1, lease.Terms{})
+		d.crash(inProject("aero"), "cad")
+
+		if got := d.take(d.start(inProject("fluid")), 0, "cam"); got.project != "fluid" {
+			t.Errorf("the seat is charged to %q", got.project)
+		}
+	})
+}
+
 func TestPreviewForASessionSaysHowLongItsSeatsWouldLinger(t *testing.T) {
 	atDesk(t, func(t *testing.T, d *desk) {
 		d.sell("cad", 2, lease.Terms{LingerMin: time.Minute})
