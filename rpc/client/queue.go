@@ -36,6 +36,10 @@ func (s *Session) noteQueued(w *pendingCheckout, e *Error) {
 		return
 	}
 	w.ticket = e.ticket
+	if e.Position == 0 { // the request has failed, but its entry remains
+		return
+	}
+
 	if w.onQueued != nil {
 		w.onQueued(e.Position)
 	}

@@ -190,9 +190,10 @@ func TestAllWaitersPollEveryFiveSecondsAndTheLimitAddsNoLoad(t *testing.T) {
 func (f *farm) startObservedWaiter(told *time.Time) *program {
 	return f.run(time.Hour, func(ctx context.Context, c *client.Client, cfg client.SessionConfig) error {
 		cfg.OnQueued = func(position int) {
-			if position > 0 {
-				f.locked(func() { *told = time.Now() })
+			if position == 0 {
+				f.t.Error("a waiter was told that it has position 0")
 			}
+			f.locked(func() { *told = time.Now() })
 		}
 		session, err := c.OpenSession(ctx, cfg)
 		if err == nil {

@@ -84,7 +84,7 @@ func TestLimitOfWaitersAddsNoRequestAtTheStartOfAWait(t *testing.T) {
 func TestWaitersBeyondWhatTheConnectionsAllowKeepTheirPlacesWithoutCommands(t *testing.T) {
 	onFarm(t, 1, func(t *testing.T, f *farm) {
 		holder := f.sellOut("default")
-		waiters := f.queueUp(30, f.startWaiter)
+		waiters := f.queueUp(30, func() *program { return f.startObservedWaiter(new(time.Time)) })
 		before := f.tickets()
 		if _, commands := f.loadOf(time.Minute); commands > 0 || !slices.Equal(before, f.tickets()) {
 			t.Errorf("%d commands; the tickets were %v, and are %v", commands, before, f.tickets())
