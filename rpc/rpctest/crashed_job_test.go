@@ -6,6 +6,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -619,6 +620,27 @@ func TestJobThatNeedsOtherFeaturesGetsItsOwnSessionAlthoughTheCrashedJobsSeatWou
 		if got := d.take(d.start(inProject("fluid")), 0, "cam"); got.project != "fluid" {
 			t.Errorf("the seat is charged to %q", got.project)
 		}
+	})
+}
+
+func TestConcurrentFirstCheckoutsWaitForTheDecisionOnATakeover(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+		d.sell("cam", 1, lease.Terms{})
+		d.crash(inProject("aero"), "cad", "cam")
+
+		d.delay = 10 * time.Millisecond
+		next := d.start(inProject("fluid"))
+		var checkouts sync.WaitGroup
+		for _, feature := range []string{"cad", "cam"} {
+			checkouts.Go(func() {
+				if _, err := next.Checkout(t.Context(), client.Item{Feature: feature}); err != nil {
+					t.Errorf("no seat of %s: %v", feature, err)
+				}
+			})
+			synctest.Wait()
+		}
+		checkouts.Wait()
 	})
 }
 
