@@ -117,6 +117,20 @@ func (d *desk) take(s *client.Session, wait time.Duration, features ...string) (
 	return c
 }
 
+// takeAtOnce starts a checkout of each feature before the first one has finished.
+func (d *desk) takeAtOnce(s *client.Session, features ...string) {
+	var checkouts sync.WaitGroup
+	for _, feature := range features {
+		checkouts.Go(func() {
+			if _, err := s.Checkout(d.t.Context(), client.Item{Feature: feature}); err != nil {
+				d.t.Errorf("no seat of %s: %v", feature, err)
+			}
+		})
+		synctest.Wait()
+	}
+	checkouts.Wait()
+}
+
 func (d *desk) crash(cfg client.SessionConfig, features ...string) lease.SessionID {
 	d.t.Helper()
 	s := d.start(cfg)
@@ -630,17 +644,60 @@ func TestConcurrentFirstCheckoutsWaitForTheDecisionOnATakeover(t *testing.T) {
 		d.crash(inProject("aero"), "cad", "cam")
 
 		d.delay = 10 * time.Millisecond
+		d.takeAtOnce(d.start(inProject("fluid")), "cad", "cam")
+	})
+}
+
+func TestConcurrentCheckoutsAfterAnOutageGetTheCrashedJobsSeats(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 2, lease.Terms{LingerMin: time.Hour})
+		d.sell("cam", 1, lease.Terms{})
+		d.sell("mesh", 1, lease.Terms{})
+		d.crash(inProject("aero"), "cad", "cam", "mesh")
+
+		d.offline.Store(true)
+		d.delay = 10 * time.Millisecond
 		next := d.start(inProject("fluid"))
-		var checkouts sync.WaitGroup
-		for _, feature := range []string{"cad", "cam"} {
-			checkouts.Go(func() {
-				if _, err := next.Checkout(t.Context(), client.Item{Feature: feature}); err != nil {
-					t.Errorf("no seat of %s: %v", feature, err)
-				}
-			})
-			synctest.Wait()
+		d.offline.Store(false)
+		d.takeAtOnce(next, "cam", "mesh")
+	})
+}
+
+func TestCanceledFirstCheckoutDoesNotPreventATakeover(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+		d.sell("cam", 1, lease.Terms{})
+		d.crash(inProject("aero"), "cad", "cam")
+
+		d.delay = 10 * time.Millisecond
+		next := d.start(inProject("fluid"))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if _, err := next.Checkout(ctx, client.Item{Feature: "cam"}); err == nil {
+			t.Fatal("the checkout was not canceled")
 		}
-		checkouts.Wait()
+		d.take(next, 0, "cam", "cad")
+	})
+}
+
+func TestCloseInterruptsTheDecisionOnATakeover(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+		d.crash(inProject("aero"), "cad")
+
+		d.delay = 50 * time.Millisecond
+		next := d.start(inProject("fluid"))
+		var returned atomic.Bool
+		go func() {
+			_, _ = next.Checkout(t.Context(), client.Item{Feature: "cad"})
+			returned.Store(true)
+		}()
+		synctest.Wait()
+		_ = next.Close(t.Context())
+		synctest.Wait()
+		if !returned.Load() {
+			t.Error("the checkout is still running")
+		}
 	})
 }
 
