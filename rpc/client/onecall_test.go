@@ -162,6 +162,7 @@ func TestLeaseIsLostWhenItsBorrowedSeatExpiresOrIsRevoked(t *testing.T) {
 		lic := mustCheckoutCAD(t, c.Option())
 		c.Advance(time.Hour) // the session renews the borrowed seat during this time
 		c.Disconnect()
+		c.Advance(5 * time.Second) // Windows can make the last renewal wait for its file
 		began, left := time.Now(), lic.Remaining()
 		<-lic.Lost()
 		if left < 5*time.Minute || time.Since(began) != left {
