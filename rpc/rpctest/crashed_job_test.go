@@ -663,20 +663,25 @@ func TestConcurrentCheckoutsAfterAnOutageGetTheCrashedJobsSeats(t *testing.T) {
 	})
 }
 
-func TestCanceledFirstCheckoutDoesNotPreventATakeover(t *testing.T) {
+func TestDecisionOnATakeoverDoesNotUseUpEveryShortDeadline(t *testing.T) {
 	atDesk(t, func(t *testing.T, d *desk) {
 		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
 		d.sell("cam", 1, lease.Terms{})
 		d.crash(inProject("aero"), "cad", "cam")
 
-		d.delay = 10 * time.Millisecond
+		d.delay = 50 * time.Millisecond
 		next := d.start(inProject("fluid"))
-		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-		defer cancel()
-		if _, err := next.Checkout(ctx, client.Item{Feature: "cam"}); err == nil {
-			t.Fatal("the checkout was not canceled")
+		var err error
+		for range 20 {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*d.delay/2)
+			_, err = next.Checkout(ctx, client.Item{Feature: "cam"})
+			cancel()
+			if err == nil {
+				return
+			}
+			time.Sleep(time.Second)
 		}
-		d.take(next, 0, "cam", "cad")
+		t.Errorf("no attempt got a seat: %v", err)
 	})
 }
 
