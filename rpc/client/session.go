@@ -132,6 +132,9 @@ type Session struct {
 	// resumedOwner is the owner that the state file names for a resumed session. For bookingMissing, see statefile.State.
 	resumedOwner   *owner.Owner
 	bookingMissing bool
+	// unusedTakeover is true from a takeover of lingering seats until the cluster responds to a checkout. Closing the session
+	// meanwhile would reserve those seats for the crashed job.
+	unusedTakeover bool
 
 	id lease.SessionID
 	// gen is incremented with each new session ID, so that responses for an old ID can be ignored.
@@ -388,7 +391,7 @@ func (s *Session) closeAtCluster(ctx context.Context) error {
 	}
 	defer func() { <-s.calls }()
 	s.mu.Lock()
-	opened := s.opened
+	opened := s.opened && !s.unusedTakeover
 	req := &pb.CheckinRequest{SessionId: s.id.String(), SessionSecret: s.secret, Incarnation: s.incarnation,
 		Seq: s.seq + 1, Close: true, Tenant: s.c.cfg.Tenant}
 	p := s.plan(0)

@@ -788,3 +788,64 @@ func TestSlowLinkNeitherFailsTheNextStartNorLeaksTheCrashedJobsSeat(t *testing.T
 		})
 	}
 }
+
+func TestStartThatTimesOutDuringATakeoverDoesNotBlockTheNextStart(t *testing.T) {
+	const delay = 50 * time.Millisecond
+	for timeout := delay / 2; timeout < 12*delay; timeout += delay {
+		t.Run(timeout.String(), func(t *testing.T) {
+			atDesk(t, func(t *testing.T, d *desk) {
+				d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+				d.crash(inProject("aero"), "cad")
+
+				d.delay = delay
+				failing := d.start(inProject("fluid"))
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				if _, err := failing.Checkout(ctx, client.Item{Feature: "cad"}); err == nil {
+					return // a normal exit would make the seat linger
+				}
+				if err := failing.Close(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+
+				d.take(d.start(inProject("fluid")), 0, "cad")
+			})
+		})
+	}
+}
+
+func TestJobThatHasUsedACrashedSessionClosesIt(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{LingerMin: time.Hour})
+		d.sell("cam", 1, lease.Terms{})
+		d.crash(inProject("aero"), "cad")
+
+		next := d.start(inProject("fluid"))
+		d.take(next, 0, "cad", "cam")
+		if err := next.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		d.take(d.open(client.SessionConfig{Principal: lease.Principal{User: "bob"}}), 0, "cam")
+	})
+}
+
+func TestRetriesOnASlowLinkDoNotKeepACrashedJobsLeaseAlive(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		d.sell("cad", 1, lease.Terms{})
+		d.crash(inProject("aero"), "cad")
+
+		d.delay = 700 * time.Millisecond
+		next := d.start(inProject("fluid"))
+		var err error
+		for range 10 {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*d.delay/2)
+			_, err = next.Checkout(ctx, client.Item{Feature: "cad"})
+			cancel()
+			if err == nil {
+				return
+			}
+			time.Sleep(5 * time.Second)
+		}
+		t.Errorf("no attempt got a seat: %v", err)
+	})
+}
