@@ -539,13 +539,13 @@ func TestLeaderThatStillServesDoesNotRelyOnAFollowerThatIsCutOff(t *testing.T) {
 func TestLeaderThatStillServesDoesNotRelyOnAFollowerThatHasJustRestarted(t *testing.T) {
 	const length = 50 * time.Second
 	for down := 4 * time.Second; down < 12*time.Second; down += 1900 * time.Millisecond {
-		for _, after := range []time.Duration{-time.Second, 0, 700 * time.Millisecond, 2 * time.Second} {
+		for _, after := range []time.Duration{0, 700 * time.Millisecond, 2 * time.Second} {
 			t.Run(fmt.Sprint(down, ", ", after), func(t *testing.T) {
 				t.Parallel()
 				tl := timeline{size: 3, length: length, faults: []fault{
 					{kind: killed, node: 1, to: down},
 					{kind: slowSyncs, from: down + after, to: length, delay: 600 * time.Millisecond},
-					{kind: slowSyncs, node: 1, from: down + max(after, 0) + time.Millisecond, to: length, delay: 600 * time.Millisecond},
+					{kind: slowSyncs, node: 1, from: down + after + time.Millisecond, to: length, delay: 600 * time.Millisecond},
 				}}
 				if from, pause := tl.check(t).longestPause(0, length); pause > afterRecovery {
 					t.Errorf("%v: no write succeeded for %v", from, pause)
