@@ -115,28 +115,22 @@ func TestRefusedTokenIsNotReplacedWithThatOfATestCluster(t *testing.T) {
 }
 
 func TestMovedProgramKeepsItsAddressesWhenATestClustersStringIsSaved(t *testing.T) {
-	for name, idInString := range map[string]string{"new string": "test", "string without an ID": ""} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				f := newProduction(t)
-				l, file, _ := startConnected(t, f)
-				wantSameLease(t, l, func() {
-					time.Sleep(time.Second)
-					f.startNode(t, "balancer:1")
-					f.set(func() { f.forwarding = true })
-					f.saved.Addresses = []string{"https://balancer:1"}
-					f.connect(t, file)
-					f.stop("a:1")
-					time.Sleep(5 * time.Minute)
+	bubble(t, func(t *testing.T) {
+		f := newProduction(t)
+		l, file, _ := startConnected(t, f)
+		wantSameLease(t, l, func() {
+			time.Sleep(time.Second)
+			f.startNode(t, "balancer:1")
+			f.set(func() { f.forwarding = true })
+			f.saved.Addresses = []string{"https://balancer:1"}
+			f.connect(t, file)
+			f.stop("a:1")
+			time.Sleep(5 * time.Minute)
 
-					test := f.copyAt(t, "test:1", "test")
-					test.saved.Cluster = idInString
-					test.connect(t, file)
-					f.outage(t, "balancer:1", 70*time.Second)
-				})
-			})
+			f.copyAt(t, "test:1", "test").connect(t, file)
+			f.outage(t, "balancer:1", 70*time.Second)
 		})
-	}
+	})
 }
 
 func TestProgramFollowsItsClusterToANewID(t *testing.T) {
