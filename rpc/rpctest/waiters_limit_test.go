@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -72,6 +73,7 @@ func TestLimitOfWaitersAddsNoRequestAtTheStartOfAWait(t *testing.T) {
 			f.queueUp(30, f.startWaiter)
 			f.queueUp(5, f.startPoller)
 			time.Sleep(40 * time.Second)
+			synctest.Wait() // polls can end at this very instant
 			requests[limit] = f.checkoutRequests()
 		}, withWaitingLimit(limit))
 	}
