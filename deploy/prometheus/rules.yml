@@ -124,7 +124,7 @@ groups:
           summary: "A certificate ({{ $labels.use }}) expires within 30 days or has expired"
           action: "Run seatkeeper status to see which nodes use it. Install a new certificate and reload those nodes. Clients are not interrupted. See docs/deploy/tls.md#rotate-certificates"
       - alert: SeatkeeperUpgradeUnfinished
-        expr: max by (job, namespace, cluster) (seatkeeper_alarms_raised{kind="version"})
+        expr: max by (job, namespace, cluster) (seatkeeper_alarms_active{kind="version"})
         for: 1d
         labels: {severity: info}
         annotations:
@@ -145,7 +145,7 @@ groups:
           summary: "Clients are connecting to {{ $labels.instance }} faster than it can accept them"
           action: "Give the nodes more CPU, or start fewer programs at once. See docs/operate/troubleshooting.md#the-cluster-is-overloaded"
       - alert: SeatkeeperBackupFails
-        expr: max by (job, namespace, cluster) (seatkeeper_alarms_raised{kind="backup"})
+        expr: max by (job, namespace, cluster) (seatkeeper_alarms_active{kind="backup"})
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -163,9 +163,6 @@ groups:
           # The kinds that are left out have alerts of their own.
           max by (job, namespace, cluster, kind) (
             seatkeeper_alarms_active{kind!~"no_leader|node_lost|ledger|disk|version|backup(_overdue)?|(certificate|licence)_(ends|expired)|pool_full|over_use|overdraft"}
-            # Older releases have fewer metrics for alarms.
-            or seatkeeper_alarms_raised{kind!~"ledger|disk|version|backup"} unless on (job, namespace, cluster) seatkeeper_alarms_active
-            or seatkeeper_alarms > 0 unless on (job, namespace, cluster) seatkeeper_alarms_raised
           )
         for: 5m
         labels: {severity: warning}

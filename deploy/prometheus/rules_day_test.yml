@@ -8,8 +8,6 @@ tests:
     input_series:
       - {series: 'seatkeeper_alarms_active{instance="n1", kind="certificate_ends", subject="node/2027-01-31/30d"}', values: '1x400'}
       - {series: 'seatkeeper_alarms_active{instance="n1", kind="version"}', values: '1x400'}
-      - {series: 'seatkeeper_alarms_raised{instance="n1", kind="version"}', values: '1x400'}
-      - {series: 'seatkeeper_alarms{instance="n1"}', values: '1x400'}
       - {series: 'seatkeeper_alarms_active{instance="n1", kind="backup_overdue"}', values: '_x280 1x120'}
     alert_rule_test:
       - {eval_time: 23h, alertname: SeatkeeperUpgradeUnfinished}

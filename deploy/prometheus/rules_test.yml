@@ -143,9 +143,9 @@ tests:
       - {series: 'seatkeeper_applied_index{instance="n1"}', values: '50000x20'}
       - {series: 'seatkeeper_applied_index{instance="n3"}', values: '100x20'}
       - {series: 'seatkeeper_cluster_disk_alarm{instance="n2"}', values: '1x20'}
-      - {series: 'seatkeeper_alarms{instance="n1"}', values: '1x20'}
+      - {series: 'seatkeeper_alarms_active{instance="n1", kind="clock"}', values: '1x20'}
       - {series: 'seatkeeper_rpc_bugs_total{instance="n1"}', values: '0x5 1x15'}
-      - {series: 'seatkeeper_alarms_raised{cluster="b", kind="backup"}', values: '1x20'}
+      - {series: 'seatkeeper_alarms_active{cluster="b", kind="backup"}', values: '1x20'}
     alert_rule_test:
       - eval_time: 8m
         alertname: SeatkeeperNodeBehind
@@ -160,8 +160,8 @@ tests:
       - eval_time: 8m
         alertname: SeatkeeperAlarm
         exp_alerts:
-          - exp_labels: {severity: warning}
-            exp_annotations: {summary: "The cluster has an active alarm", action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/reference/alarms.md#alarms"}
+          - exp_labels: {severity: warning, kind: clock}
+            exp_annotations: {summary: "The cluster has an active alarm: clock", action: "Run seatkeeper doctor -q to see the alarm and its fix. See docs/reference/alarms.md#alarms"}
       - eval_time: 8m
         alertname: SeatkeeperBackupFails
         exp_alerts:
@@ -233,8 +233,7 @@ tests:
       - {series: 'seatkeeper_cluster_is_leader{job="seatkeeper", cluster="risky", instance="risky1"}', values: '1x20'}
       - {series: 'seatkeeper_cluster_voters{job="seatkeeper", cluster="risky", instance="risky1"}', values: '3x20'}
       - {series: 'seatkeeper_cluster_failure_tolerance{job="seatkeeper", cluster="risky", instance="risky1"}', values: '0x20'}
-      - {series: 'seatkeeper_alarms{job="seatkeeper", cluster="risky", instance="risky1"}', values: '1x20'}
-      - {series: 'seatkeeper_alarms_raised{job="seatkeeper", cluster="risky", instance="risky1", kind="certificate"}', values: '1x20'}
+      - {series: 'seatkeeper_alarms_active{job="seatkeeper", cluster="risky", instance="risky1", kind="certificate"}', values: '1x20'}
       - {series: 'up{job="seatkeeper", cluster="down", instance="down1"}', values: '0x20'}
       - {series: 'seatkeeper_cluster_info{job="seatkeeper", cluster="gone", instance="gone1", cluster_id="2"}', values: '1x3 stale'}
     promql_expr_test:
