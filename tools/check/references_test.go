@@ -70,9 +70,9 @@ func TestLinksBetweenDocumentsAreNotBroken(t *testing.T) {
 
 // Messages, help texts, alert rules, systemd units and scripts refer to pages of the manual, and those pages must exist. Test
 // data from released versions is exempt, because it keeps its old references. So are the tests that bring sample pages of their
-// own.
+// own, and pointers to a page of another commit, as in "git show COMMIT:PATH".
 func TestEveryReferenceToTheManualPointsToAnExistingPageAndHeading(t *testing.T) {
-	found, err := exec.Command("git", "grep", "--untracked", "-I", "-o", "-E", `(docs|/usr/share/doc/seatkeeper)/[A-Za-z/-]+\.md(#[a-z0-9_-]+)?`,
+	found, err := exec.Command("git", "grep", "--untracked", "-I", "-o", "-E", `([0-9a-f]{8}:)?(docs|/usr/share/doc/seatkeeper)/[A-Za-z/-]+\.md(#[a-z0-9_-]+)?`,
 		"--", ":!*/testdata/released/*", ":!deploy/*_test.go", ":!rpc/console/manual/*_test.go").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -80,6 +80,9 @@ func TestEveryReferenceToTheManualPointsToAnExistingPageAndHeading(t *testing.T)
 	pages := documents(t)
 	for line := range strings.FieldsSeq(string(found)) {
 		file, pointer, _ := strings.Cut(line, ":")
+		if strings.Contains(pointer, ":") {
+			continue
+		}
 		page, fragment, _ := strings.Cut(strings.Replace(pointer, "/usr/share/doc/seatkeeper", "docs", 1), "#")
 		text, ok := pages[page]
 		if !ok || fragment != "" && !anchors(text)[fragment] {
