@@ -11,7 +11,7 @@ import (
 
 // patterns is a space-separated list of package paths. As in the go command, "a" matches only
 // package a, "a/..." matches a and all packages below it, and "..." matches every package.
-// Packages of this repository are written without the module path.
+// Packages of this repository are written without the module path, and its top directory is ".".
 type patterns string
 
 func (p patterns) match(pkg string) bool {
@@ -60,7 +60,7 @@ var importRules = []importRule{
 		why: "property-based tests need nothing but the state machine"},
 	{from: "cluster/...", only: "lease/... fsm/... cluster/... internal/...",
 		why: "a node replicates commands regardless of how they arrive"},
-	{from: "rpc/...", only: "lease/... fsm/... cluster/... rpc/... internal/... docs",
+	{from: "rpc/...", only: "lease/... fsm/... cluster/... rpc/... internal/... docs .",
 		why: "the API does not depend on the programs that use it"},
 
 	// These rules restrict imports between the packages of the server.

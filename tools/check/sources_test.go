@@ -87,7 +87,11 @@ func skipDir(dir string) bool {
 func (s source) imports() []string {
 	var list []string
 	for _, i := range s.file.Imports {
-		list = append(list, strings.TrimPrefix(strings.Trim(i.Path.Value, `"`), module+"/"))
+		name := strings.Trim(i.Path.Value, `"`)
+		if name == module {
+			name = "."
+		}
+		list = append(list, strings.TrimPrefix(name, module+"/"))
 	}
 	return list
 }

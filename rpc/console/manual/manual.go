@@ -1,7 +1,8 @@
 // Package manual renders the Markdown pages of the manual as HTML, with navigation and search.
 //
-// A page has the same path as its file, so relative links work both here and in the repository. The pages need no
-// script, and all their links are relative, so that a reverse proxy may serve them under any path.
+// A page has the same path as its file, so relative links work both here and in the repository. Only the changelog is
+// moved, from the top of the repository into the manual. The pages need no script, and all their links are relative, so
+// that a reverse proxy may serve them under any path.
 package manual
 
 import (
@@ -20,8 +21,9 @@ import (
 )
 
 const (
-	indexPage  = "README.md"
-	searchPage = "search"
+	indexPage     = "README.md"
+	changelogPage = "CHANGELOG.md"
+	searchPage    = "search"
 	// maxRendering limits the searches and error pages that are rendered at once, because each needs much more memory than its result.
 	maxRendering = 32
 )
@@ -31,7 +33,8 @@ var layoutText string
 
 // Handler serves the manual. The path of a request must be relative to the manual's root.
 type Handler struct {
-	files fs.FS
+	files     fs.FS
+	changelog string
 
 	load   sync.Once
 	loaded chan struct{} // closed when site and err have been set
@@ -41,9 +44,9 @@ type Handler struct {
 	rendering atomic.Int64
 }
 
-// New returns a Handler for the given files. It reads them when the first page is requested.
-func New(files fs.FS) *Handler {
-	return &Handler{files: files, loaded: make(chan struct{})}
+// New returns a Handler for the given files and the text of the changelog. It reads them when the first page is requested.
+func New(files fs.FS, changelog string) *Handler {
+	return &Handler{files: files, changelog: changelog, loaded: make(chan struct{})}
 }
 
 // awaitSite returns the rendered manual. A canceled request stops waiting, so that such requests cannot pile up.
@@ -51,7 +54,7 @@ func (h *Handler) awaitSite(ctx context.Context) (*site, error) {
 	h.load.Do(func() {
 		go func() {
 			defer close(h.loaded)
-			h.site, h.err = loadSite(h.files)
+			h.site, h.err = loadSite(h.files, h.changelog)
 		}()
 	})
 	select {
@@ -77,7 +80,7 @@ type menuGroup struct {
 	Pages []*page
 }
 
-func loadSite(files fs.FS) (*site, error) {
+func loadSite(files fs.FS, changelog string) (*site, error) {
 	layout, err := template.New("page").Parse(layoutText)
 	if err != nil {
 		return nil, err
@@ -95,6 +98,9 @@ func loadSite(files fs.FS) (*site, error) {
 		return err
 	})
 	if err != nil {
+		return nil, err
+	}
+	if s.pages[changelogPage], err = renderPage(changelogPage, []byte(changelog)); err != nil {
 		return nil, err
 	}
 	index, ok := s.pages[indexPage]

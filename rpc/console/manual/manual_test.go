@@ -15,6 +15,7 @@ import (
 	"testing/fstest"
 	"testing/synctest"
 
+	"github.com/seatkeeper/seatkeeper"
 	"github.com/seatkeeper/seatkeeper/docs"
 	"github.com/seatkeeper/seatkeeper/rpc/console/manual"
 )
@@ -50,7 +51,7 @@ func (f heldFiles) Open(name string) (fs.File, error) {
 func TestCanceledRequestDoesNotWaitForTheManualToLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		files := heldFiles{filesOf(map[string]string{"README.md": "# Manual"}), make(chan struct{})}
-		h := manual.New(files)
+		h := manual.New(files, "")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		// If the request waits, synctest reports a deadlock.
@@ -63,7 +64,7 @@ func TestCanceledRequestDoesNotWaitForTheManualToLoad(t *testing.T) {
 }
 
 func TestEveryManualPageIsInTheMenuAndNoLinkIsBroken(t *testing.T) {
-	h := manual.New(docs.Files)
+	h := manual.New(docs.Files, seatkeeper.Changelog)
 	bodies := map[string]string{}
 	fetch := func(target string) string {
 		if _, ok := bodies[target]; !ok {
@@ -80,6 +81,7 @@ func TestEveryManualPageIsInTheMenuAndNoLinkIsBroken(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("found %d pages: %v", len(pages), err)
 	}
+	pages = append(pages, "CHANGELOG.md")
 	for _, name := range pages {
 		if n := strings.Count(menu, `href="./`+name+`"`); n != 1 {
 			t.Errorf("the menu lists %s %d times; give it one line in docs/README.md", name, n)
@@ -108,7 +110,7 @@ func TestManualPagesRenderWithoutScriptsOrLinksToTheSourceTree(t *testing.T) {
 		"README.md": "# Manual\n\n## Guides\n\n- [Page](a/page.md): an example.\n",
 		"a/page.md": "# Page\n\n## The `run` command\n\n## The `run` command\n\n<script>alert(1)</script>\n\n" +
 			"See [the *notes*](../../lease/DESIGN.md#x) and [`sdk/c`](../../sdk/c).\n\n| a |\n|--:|\n| 1 |\n",
-	}))
+	}), "")
 	_, body := get(h, root+"a/page.md")
 	for _, want := range []string{
 		`id="the-run-command"`, `id="the-run-command-1"`, `<td align="right">1</td>`, `href="./../a/page.md" aria-current="page"`,
@@ -128,6 +130,29 @@ func TestManualPagesRenderWithoutScriptsOrLinksToTheSourceTree(t *testing.T) {
 	}
 }
 
+func TestChangelogIsServedAsAPageOfTheManual(t *testing.T) {
+	h := manual.New(filesOf(map[string]string{
+		"README.md": "# Manual\n\n## Guides\n\n- [Changelog](../CHANGELOG.md): the steps.\n",
+		"a/page.md": "# Page\n\n[Steps](../../CHANGELOG.md#steps)\n",
+	}), "# Changelog\n\n## Steps\n\nRemove `old_key`. [Page](docs/a/page.md#page), [up](#changelog), [site](https://example.com/), [rules](deploy/rules.yml).\n")
+	for name, links := range map[string][]string{
+		"README.md": {`<a href="CHANGELOG.md">Changelog</a>: the steps`, `<li><a href="./CHANGELOG.md">`},
+		"a/page.md": {`<a href="../CHANGELOG.md#steps">Steps</a>`},
+		"CHANGELOG.md": {`<a href="a/page.md#page">Page</a>, <a href="#changelog">up</a>, <a href="https://example.com/">site</a>`,
+			"rules (deploy/rules.yml in the source tree)"},
+	} {
+		_, body := get(h, root+name)
+		for _, want := range links {
+			if !strings.Contains(body, want) {
+				t.Errorf("%s lacks %s:\n%s", name, want, body)
+			}
+		}
+	}
+	if _, _, links := search(h, "old_key"); !slices.Equal(links, []string{"CHANGELOG.md#steps"}) {
+		t.Errorf("the search found %q, want the changelog", links)
+	}
+}
+
 func search(h http.Handler, query string) (status int, body string, links []string) {
 	status, body = get(h, root+"search?q="+url.QueryEscape(query))
 	for _, m := range regexp.MustCompile(`<h2><a href="([^"]+)"`).FindAllStringSubmatch(body, -1) {
@@ -141,7 +166,7 @@ func TestManualSearchFindsTheSectionsThatMatchBest(t *testing.T) {
 		"README.md": "# Manual\n",
 		"a/one.md":  "# One\n\n## Backups\n\nRestore a backup on a *new* host.\n\n## Hosts\n\n| Key |\n|---|\n| `limits.connections` |\n",
 		"a/two.md":  "# Two\n\n## Restore a backup\n\n" + strings.Repeat("é ", 200) + "Restore <b> from `<file>`. " + strings.Repeat("é ", 200),
-	}))
+	}), "")
 	for query, want := range map[string]string{
 		"How do I RESTORE a backup?": "a/two.md#restore-a-backup a/one.md#backups",
 		"restore new host":           "a/one.md#backups a/two.md#restore-a-backup a/one.md#hosts",
@@ -174,7 +199,7 @@ func TestManualSearchFindsTheSectionsThatMatchBest(t *testing.T) {
 
 func TestManualSearchAnswersCommonQuestionsNearTheTop(t *testing.T) {
 	const top = 3
-	h := manual.New(docs.Files)
+	h := manual.New(docs.Files, seatkeeper.Changelog)
 	for query, want := range map[string]string{
 		"Why was I denied?":                "use/denied.md#why-was-i-denied",
 		"how many licenses should I renew": "reports/renewal.md#how-many-seats-should-i-renew",
@@ -192,7 +217,7 @@ func TestManualSearchAnswersCommonQuestionsNearTheTop(t *testing.T) {
 }
 
 func TestManualSearchFindsTheWeeklyTasksFirst(t *testing.T) {
-	h := manual.New(docs.Files)
+	h := manual.New(docs.Files, seatkeeper.Changelog)
 	for query, want := range map[string]string{
 		"free a seat":              "administer/dashboard.md#free-a-seat",
 		"who is using a license":   "administer/dashboard.md#who-is-using-a-license",

@@ -34,6 +34,7 @@ type section struct {
 
 func renderPage(name string, source []byte) (*page, error) {
 	doc := parser.New(parser.WithExtensions(extension.NewTableParser())).Parse(source)
+	relinkChangelog(doc, name, source)
 	p := &page{Path: name, Title: name, Sections: splitSections(doc, source)}
 	if len(p.Sections) > 0 {
 		p.Title = p.Sections[0].Title
@@ -138,6 +139,27 @@ func listedLinks(block ast.Node, source []byte) (targets []string) {
 		}
 	}
 	return targets
+}
+
+// relinkChangelog corrects the links to and from the changelog, which the repository has one directory above the manual.
+func relinkChangelog(doc ast.Node, name string, source []byte) {
+	for _, n := range descendants(doc) {
+		link, ok := n.(*ast.Link)
+		if !ok {
+			continue
+		}
+		target := link.Destination.Value(source)
+		file, _, _ := strings.Cut(target, "#")
+		switch {
+		case file == "" || strings.Contains(file, ":"):
+			continue // a heading of the same page, or another website
+		case name == changelogPage:
+			target = strings.TrimPrefix("../"+target, "../docs/")
+		case path.Join(path.Dir(name), file) == "../"+changelogPage:
+			target = strings.TrimPrefix(target, "../")
+		}
+		link.Destination = text.NewSingleLineValueFromString(target, text.IdentityDecoder)
+	}
 }
 
 // unlinkSourceTree turns the links that leave the manual into text that names their file, because a node cannot serve it.
