@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper"
 	"github.com/seatkeeper/seatkeeper/docs"
 	"github.com/seatkeeper/seatkeeper/rpc/console/manual"
 )
@@ -48,7 +49,7 @@ type file struct {
 // New returns a Console that gets its data from the given handler of the node's public API. When the stopping channel
 // is closed, the Console closes all event streams.
 func New(api http.Handler, stopping <-chan struct{}) *Console {
-	c := &Console{files: map[string]file{}, hub: newHub(api, stopping), manual: http.StripPrefix(manualPath, manual.New(docs.Files))}
+	c := &Console{files: map[string]file{}, hub: newHub(api, stopping), manual: http.StripPrefix(manualPath, manual.New(docs.Files, seatkeeper.Changelog))}
 	err := fs.WalkDir(embedded, "assets", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err

@@ -69,6 +69,13 @@ func TestManualHasTheSameContentSecurityPolicyAsTheDashboard(t *testing.T) {
 	}
 }
 
+func TestManualIncludesTheChangelog(t *testing.T) {
+	w := get(t, New(http.NotFoundHandler(), nil), manualPath+"CHANGELOG.md")
+	if !strings.Contains(w.Body.String(), `<h1 id="changelog">`) {
+		t.Errorf("status %d, and the page lacks the changelog's heading:\n%s", w.Code, w.Body)
+	}
+}
+
 // forEachAsset calls the callback "each" with the name and text of every embedded file.
 func forEachAsset(t *testing.T, each func(name, text string)) {
 	t.Helper()
