@@ -44,8 +44,8 @@ func stageManual(t *testing.T, source string) string {
 	return dir
 }
 
-// checkLinks verifies that every relative link and image in the pages in dir points to a file in dir. It ignores anchors, because
-// the tests in tools/check verify those and packaging the manual does not change them.
+// checkLinks verifies that dir has the changelog, and that every relative link and image in its pages points to a file in dir. It
+// ignores anchors, because the tests in tools/check verify those and packaging the manual does not change them.
 func checkLinks(t *testing.T, dir string) {
 	t.Helper()
 	code := regexp.MustCompile("(?ms)^ *```.*?^ *```$|`[^`]+`")
@@ -70,6 +70,9 @@ func checkLinks(t *testing.T, dir string) {
 			}
 		}
 	}
+	if !slices.Contains(files, "CHANGELOG.md") {
+		t.Errorf("%s lacks the changelog", dir)
+	}
 	if checked < 100 {
 		t.Errorf("found only %d links in %s: pages are missing, or the pattern misses links", checked, dir)
 	}
@@ -91,15 +94,37 @@ func TestPackagingTheManualReplacesSourceCodeLinksWithPlainText(t *testing.T) {
 	} {
 		source := t.TempDir()
 		nested := strings.ReplaceAll(page, "(../", "(../../")
-		files := fstest.MapFS{"index.md": {Data: []byte(page)}, "guides/page.md": {Data: []byte(nested)}}
+		files := fstest.MapFS{"docs/index.md": {Data: []byte(page)}, "docs/guides/page.md": {Data: []byte(nested)}, "CHANGELOG.md": {}}
 		if err := os.CopyFS(source, files); err != nil {
 			t.Fatal(err)
 		}
-		staged := stageManual(t, source)
-		for name := range files {
+		staged := stageManual(t, filepath.Join(source, "docs"))
+		for _, name := range []string{"index.md", "guides/page.md"} {
 			if got, err := os.ReadFile(filepath.Join(staged, name)); err != nil || string(got) != want {
 				t.Errorf("%q was staged in %s as %q (%v), want %q", page, name, got, err, want)
 			}
+		}
+	}
+}
+
+func TestPackagingTheManualKeepsTheLinksToAndFromTheChangelog(t *testing.T) {
+	source := t.TempDir()
+	err := os.CopyFS(source, fstest.MapFS{
+		"CHANGELOG.md":        {Data: []byte("[a](docs/guides/page.md#x), [b](#y)\n")},
+		"docs/index.md":       {Data: []byte("[c](../CHANGELOG.md)\n")},
+		"docs/guides/page.md": {Data: []byte("[d](../../CHANGELOG.md#y)\n")},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	staged := stageManual(t, filepath.Join(source, "docs"))
+	for name, want := range map[string]string{
+		"CHANGELOG.md":   "[a](guides/page.md#x), [b](#y)\n",
+		"index.md":       "[c](CHANGELOG.md)\n",
+		"guides/page.md": "[d](../CHANGELOG.md#y)\n",
+	} {
+		if got, err := os.ReadFile(filepath.Join(staged, name)); err != nil || string(got) != want {
+			t.Errorf("%s was staged as %q (%v), want %q", name, got, err, want)
 		}
 	}
 }

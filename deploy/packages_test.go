@@ -38,7 +38,7 @@ func TestDebianPackageContainsTheDocumentedFiles(t *testing.T) {
 	for _, name := range []string{
 		"usr/bin/seatkeeper", "usr/lib/systemd/system/seatkeeper.service", "usr/lib/sysusers.d/seatkeeper.conf", "etc/seatkeeper",
 		"usr/share/bash-completion/completions/seatkeeper", "usr/share/zsh/vendor-completions/_seatkeeper", "usr/share/fish/vendor_completions.d/seatkeeper.fish",
-		"usr/share/man/man1/seatkeeper.1.gz", "usr/share/man/man1/seatkeeper-server.1.gz", "usr/share/doc/seatkeeper/RUNBOOK.md",
+		"usr/share/man/man1/seatkeeper.1.gz", "usr/share/man/man1/seatkeeper-server.1.gz", "usr/share/doc/seatkeeper/CHANGELOG.md",
 		"DEBIAN/preinst", "DEBIAN/postinst", "DEBIAN/prerm", "DEBIAN/postrm",
 	} {
 		info, err := os.Lstat(filepath.Join(root, name))

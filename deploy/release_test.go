@@ -137,6 +137,16 @@ func TestReleaseHasTheNoticesOfLibrariesThatOnlyWindowsNeeds(t *testing.T) {
 	}
 }
 
+func TestReleaseArchivesOfTheCommandHaveTheChangelog(t *testing.T) {
+	requireRelease(t)
+	for _, archive := range []string{"-linux-amd64.tar.gz", "-windows-amd64.zip"} {
+		text := member(t, releaseFile(t, "seatkeeper-"+*releaseVersion+archive), "*/manual/CHANGELOG.md")
+		if !strings.HasPrefix(string(text), "# Changelog") {
+			t.Errorf("the changelog in the archive *%s begins with %.40q", archive, text)
+		}
+	}
+}
+
 func TestReleaseHasABillOfMaterialsForTheCommandAndTheSDKs(t *testing.T) {
 	requireRelease(t)
 	var bill struct {
