@@ -1,6 +1,7 @@
 package history
 
 import (
+	"maps"
 	"strings"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
@@ -11,6 +12,7 @@ import (
 // modified. The zero value is ready to use.
 type converter struct {
 	groupings map[string]compiledPolicy // by tenant; "" for the tenants without a policy
+	sweepAt   int                       // the number of groupings at which those of former tenants are removed
 	pools     map[poolKey]*hv1.Pool
 	holders   map[holderKey]*hv1.Holder
 }
@@ -32,9 +34,6 @@ type holderKey struct {
 	who        lease.Principal
 }
 
-// maxGroupings limits how many compiled policies a converter keeps.
-const maxGroupings = 256
-
 func (c *converter) pool(k poolKey) *hv1.Pool {
 	if c.pools[k] == nil {
 		if c.pools == nil || len(c.pools) >= maxCached {
@@ -51,8 +50,10 @@ func (c *converter) poolOf(e *lease.Event) *hv1.Pool {
 	return c.pool(poolKey{e.Tenant, e.Vendor, e.Feature, e.Version, e.Variant, e.Licence, e.Payment.Feature, e.Payment.Version, e.External, polled})
 }
 
-// groupingOf compiles a tenant's policy, which may be nil, and forgets the policy that it replaces.
-func (c *converter) groupingOf(tenant string, policy *lease.Policy) *lease.Grouping {
+// groupingOf compiles a tenant's policy, and forgets the policy that it replaces. It keeps the policies of all other
+// tenants, because the leases of any number of tenants can alternate.
+func (c *converter) groupingOf(tenant string, policies lease.Policies) *lease.Grouping {
+	policy := policies.Of(tenant)
 	if policy == nil {
 		tenant = ""
 	}
@@ -61,18 +62,23 @@ func (c *converter) groupingOf(tenant string, policy *lease.Policy) *lease.Group
 		return old.grouping
 	}
 
-	if c.groupings == nil || len(c.groupings) >= maxGroupings {
+	switch {
+	case c.groupings == nil:
 		c.groupings = map[string]compiledPolicy{}
 		c.holders = map[holderKey]*hv1.Holder{}
-	} else if found {
+	case found:
 		clear(c.holders) // their keys refer to the old grouping
+	case len(c.groupings) >= c.sweepAt:
+		maps.DeleteFunc(c.groupings, func(tenant string, x compiledPolicy) bool { return x.policy != policies.Of(tenant) })
+		clear(c.holders)
+		c.sweepAt = 2 * len(c.groupings)
 	}
 	c.groupings[tenant] = compiledPolicy{policy, lease.NewGrouping(policy)}
 	return c.groupings[tenant].grouping
 }
 
 func (c *converter) holderOf(e *lease.Event, policies lease.Policies) *hv1.Holder {
-	g := c.groupingOf(e.Tenant, policies.Of(e.Tenant))
+	g := c.groupingOf(e.Tenant, policies)
 	k := holderKey{g, g.IgnoresCase(e.Vendor), e.Principal}
 	h := c.holders[k]
 	if h == nil {

@@ -257,9 +257,16 @@ func (u *update) addUsageOf(e *entry, convert *converter) error {
 	if err != nil || e.live == nil {
 		return err
 	}
+
+	var after converter // a converter keeps only one compiled policy of each tenant
+	regrouped := func(x *lease.Event) bool {
+		if e.regrouped == nil || x.StartDate >= x.Date || e.regrouped.Of(x.Tenant) == e.policies.Of(x.Tenant) {
+			return false
+		}
+		return !proto.Equal(convert.holderOf(x, e.policies), after.holderOf(x, *e.regrouped))
+	}
 	for x := range e.live.LiveLeases {
-		regrouped := e.regrouped != nil && x.StartDate < x.Date && !proto.Equal(convert.holderOf(x, e.policies), convert.holderOf(x, *e.regrouped))
-		if err := add(x, cut, regrouped); err != nil {
+		if err := add(x, cut, regrouped(x)); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,63 @@
+package history_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// policyOfStaff returns a policy whose group has the users u0, u1 and so on.
+func policyOfStaff(tenant string, members int) lease.Policy {
+	staff := lease.PolicyGroup{Name: "staff"}
+	for i := range members {
+		staff.Members = append(staff.Members, fmt.Sprint("u", i))
+	}
+	return lease.Policy{Tenant: tenant, Groups: []lease.PolicyGroup{staff}}
+}
+
+// The test counts work in allocations, of which compiling a policy needs far more than anything else.
+func TestChangeOfAGroupCompilesOnlyTheChangedPolicyAndNotForEachLease(t *testing.T) {
+	const members, otherTenants, leasesEach = 2000, 20, 10
+	site := simulated.NewSite("c", monday)
+	n := open(t, site, history.Config{})
+	apply := func(cmd lease.Command) {
+		t.Helper()
+		if refusal := site.Apply(cmd).Refusal; refusal != nil {
+			t.Fatal(refusal)
+		}
+	}
+	for i := range 1 + otherTenants {
+		tenant := fmt.Sprint("t", i)
+		if refusal := site.Install(lease.License{ID: tenant, Vendor: "acme", Tenant: tenant,
+			Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Serial: tenant, Count: leasesEach}}}); refusal != nil {
+			t.Fatal(refusal)
+		}
+		apply(lease.ApplyPolicy{Policy: policyOfStaff(tenant, members), Expected: lease.AnyVersion})
+		for user := range leasesEach {
+			c := site.Checkout("cad", 1, lease.Principal{User: fmt.Sprint("u", members+user)})
+			c.Tenant = tenant
+			apply(c)
+		}
+	}
+	site.Pass(day / 24)
+	n.Persist()
+
+	var changes []lease.Policy // each adds one of the users who hold a seat
+	for i := range 4 {
+		changes = append(changes, policyOfStaff("t0", members+i+1))
+	}
+	compilation := testing.AllocsPerRun(1, func() { lease.NewGrouping(&changes[0]) })
+	next := 0
+	change := testing.AllocsPerRun(len(changes)-1, func() {
+		apply(lease.ApplyPolicy{Policy: changes[next], Expected: lease.AnyVersion})
+		next++
+		n.Persist()
+	})
+	// The ledger also validates and compiles the policy.
+	if got := change / compilation; got > 8 {
+		t.Errorf("a change costs as much as %.1f compilations, want at most 8", got)
+	}
+}
