@@ -196,10 +196,11 @@ func (x *planning) recommend(rows []*row) error {
 	var each []string
 	a.ObservedDays = pools[0].ObservedDays
 	for _, p := range pools {
-		sum.Seats += p.need.Seats
-		sum.Low += p.need.Low
-		sum.High += p.need.High
-		each = append(each, fmt.Sprintf("%d for %s", p.need.Seats, p.label()))
+		need := p.named.addTo(p.need)
+		sum.Seats += need.Seats
+		sum.Low += need.Low
+		sum.High += need.High
+		each = append(each, fmt.Sprintf("%d for %s", need.Seats, p.label()))
 		if !slices.Contains(x.replayed, p.feature) {
 			x.replayed = append(x.replayed, p.feature)
 		}

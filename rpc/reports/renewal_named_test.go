@@ -2,6 +2,7 @@ package reports
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -142,32 +143,113 @@ func TestIncludeListMayHaveTheNamedUsersOfSeveralServers(t *testing.T) {
 	}
 }
 
+func includeRules(feature string, users ...string) (rules []lease.Rule) {
+	for _, user := range users {
+		rules = append(rules, lease.Rule{Kind: lease.RuleInclude, Feature: feature, Who: lease.Subject{Type: lease.SubjectUser, Name: user}})
+	}
+	return rules
+}
+
 // The feature has 20 named and 30 floating seats. Six of the named users and 18 others work at once.
 func TestRuleForOneLicenseIsNoProofOfFloatingSeats(t *testing.T) {
 	s := newEmptySite(t)
 	l := s.mirror("acme", "27000@lic", map[string]int{"calc": 50})
 	l.everyDay("calc", 24, 9*hour)
 	s.importFebruary(l)
-	include := func(feature string, users []string) (rules []lease.Rule) {
-		for _, user := range users {
-			rules = append(rules, lease.Rule{Kind: lease.RuleInclude, Feature: feature, Who: lease.Subject{Type: lease.SubjectUser, Name: user}})
-		}
-		return rules
-	}
-	named := include("calc:asset_info=123", append(teamOf("user", 6), teamOf("absent", 14)...))
+	named := includeRules("calc:asset_info=123", append(teamOf("user", 6), teamOf("absent", 14)...)...)
 	for name, others := range map[string][]lease.Rule{
 		"alone":                                 nil,
-		"beside a long list for other seats":    include("calc:asset_info=456", teamOf("user", 60)),
-		"beside a wildcard for the other seats": include("calc:asset_info=456", []string{"user*"}),
+		"beside a long list for other seats":    includeRules("calc:asset_info=456", teamOf("user", 60)...),
+		"beside a wildcard for the other seats": includeRules("calc:asset_info=456", "user*"),
 	} {
 		s.applyRules(append(others, named...)...)
 		row := s.row(&pb.RenewalRequest{})
-		s.want(name+" true", name, row.Recommended == nil)
-		wantWarning(t, row.Warnings, "lists 20 users, and 6 of them used it")
+		s.want(name+" 44", name, row.GetRecommended()) // 20 named and 18 floating seats are needed
+		wantWarning(t, row.Warnings, "up to 20 seats for named users")
 	}
 
 	for _, users := range [][]string{teamOf("user", 60), {"absent"}} {
-		s.applyRules(include("calc:asset_info=456", users)...)
+		s.applyRules(includeRules("calc:asset_info=456", users...)...)
 		s.want("24", s.row(&pb.RenewalRequest{}).GetRecommended())
 	}
+}
+
+func TestRuleForOneLicenseAddsASeatForEachListedUser(t *testing.T) {
+	testers := includeRules("beam:VERSION=9.0", "user1", "user2")
+	for name, c := range map[string]struct {
+		seats  int
+		denied bool
+		rules  []lease.Rule
+		want   int
+	}{
+		"one list":                          {seats: 30, rules: testers, want: 8},
+		"lists that together pass the peak": {seats: 30, rules: slices.Concat(testers, includeRules("beam:VERSION=8.0", teamOf("other", 5)...)), want: 13},
+		"a user on two lists":               {seats: 30, rules: slices.Concat(testers, includeRules("beam:VERSION=8.0", "user2", "user3")), want: 10},
+		"a user twice on one list":          {seats: 30, rules: slices.Concat(testers, includeRules("beam:VERSION=9.0", "USER2")), want: 8},
+		"licensed seats that were enough":   {seats: 7, rules: testers, want: 7},
+		"licensed seats that were too few":  {seats: 7, denied: true, rules: testers, want: 9},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newEmptySite(t)
+			l := s.mirror("acme", "27000@lic", map[string]int{"beam": c.seats})
+			s.price("beam", 1000_00)
+			l.everyDay("beam", 6, 9*hour)
+			floating := 6
+			if c.denied {
+				floating++
+				for day := february; day < march; day += history.Day {
+					l.deny("beam", "late", day+10*hour)
+				}
+			}
+			s.importFebruary(l)
+			s.applyRules(c.rules...)
+
+			want := fmt.Sprint(floating, c.want, c.want)
+			row := s.row(inFebruary(&pb.RenewalRequest{}))
+			s.want(want, row.GetRecommendedLow(), row.GetRecommended(), row.GetRecommendedHigh())
+			s.want(fmt.Sprint(true, 1000*(c.seats-c.want)), row.AnnualSaving != nil, row.GetAnnualSaving())
+			wantWarning(t, row.Warnings, "seats for named users")
+
+			p := s.plan(&pb.PlanRequest{Feature: "beam"})
+			s.want(want+" true", p.RecommendedLow, p.Recommended, p.RecommendedHigh, p.NoRecommendation == "")
+			wantWarning(t, p.Warnings, "seats for named users")
+		})
+	}
+}
+
+func TestListsThatTogetherFillAllSeatsGetNoAdvice(t *testing.T) {
+	s := newEmptySite(t)
+	l := s.mirror("acme", "27000@lic", map[string]int{"beam": 10})
+	l.everyDay("beam", 6, 9*hour)
+	s.importFebruary(l)
+	users := teamOf("user", 10)
+	s.applyRules(slices.Concat(includeRules("beam:asset_info=1", users[:5]...), includeRules("beam:asset_info=2", users[5:]...))...)
+	wantWarning(t, []string{s.row(&pb.RenewalRequest{}).NoRecommendation}, "If the seats are floating")
+}
+
+func TestProductGetsASeatForEachUserWhoIsListedForOneOfItsLicenses(t *testing.T) {
+	s := newEmptySite(t)
+	l := s.unmirrored("acme", "27000@lic")
+	l.everyDay("cad", 12, 9*hour)
+	l.everyDay("mesh", 2, 9*hour)
+	l.everyDay("cadpro", 4, 9*hour)
+	s.importFebruary(l)
+	planned := func(feature string) int32 { return s.plan(&pb.PlanRequest{Feature: feature}).Recommended }
+	onMesh := includeRules("mesh:asset_info=1", teamOf("user", 3)...)
+	onCad := includeRules("cad:asset_info=1", teamOf("user", 3)...)
+
+	s.applyRules(onMesh...)
+	row := s.buyAll(purchase("Standard", 30, 100, "cad", "mesh"))["Standard"]
+	s.want("15 1500 12 5", row.GetRecommended(), row.GetAnnualSaving(), planned("cad"), planned("mesh"))
+	wantWarning(t, row.Warnings, "up to 3 seats for named users")
+
+	// One license has both features, so its users count once.
+	s.applyRules(slices.Concat(onMesh, onCad)...)
+	s.want("15 15", s.buyAll(purchase("Standard", 30, 100, "cad", "mesh"))["Standard"].GetRecommended(), planned("cad"))
+	s.want("13 13", s.buyAll(purchase("Standard", 13, 100, "cad", "mesh"))["Standard"].GetRecommended(), planned("cad"))
+
+	// The named seats of a higher tier do not serve the users of a lower one.
+	s.applyRules(includeRules("cadpro:asset_info=2", "user0", "absent")...)
+	rows := s.buyAll(purchase("Professional", 10, 200, "cad", "mesh", "cadpro"))
+	s.want("6 8", rows["Professional"].GetRecommended(), rows["Standard"].GetRecommended())
 }

@@ -29,7 +29,7 @@ func (s *survey) combine(x *row) {
 	x.HoursWaited = busiest.HoursWaited
 	x.HoursAtCapacity = busiest.HoursAtCapacity
 	x.observed = busiest.observed
-	x.remarks = busiest.remarks
+	x.remarks = slices.Clone(busiest.remarks)
 	decider := slices.MaxFunc(decisive, func(a, b part) int { return a.bundled(x.needOf(a).Seats) - b.bundled(x.needOf(b).Seats) })
 	for _, p := range decisive {
 		seats := func(n int) int {

@@ -34,6 +34,7 @@ type row struct {
 	need                             plan.Recommendation
 	observed                         lease.Date
 	observedWithNames                lease.Date // of a pool, from featureUse.namesFrom on
+	named                            namedUsers
 	withheld                         string
 	assumedCapacity, unknownCapacity bool
 	// remarks are the warnings of a pool that do not withhold the saving.
