@@ -16,6 +16,12 @@ func skipIfShort(t *testing.T) {
 	}
 }
 
+// handshakes returns how many handshakes the nodes have served.
+func (f *farm) handshakes() (n int) {
+	f.locked(func() { n = len(f.hellos) })
+	return n
+}
+
 func TestGoodputStaysNearTheCapacityUnderAnyLoad(t *testing.T) {
 	skipIfShort(t)
 	for _, load := range []float64{0.5, 1, 2, 4} {
@@ -23,13 +29,24 @@ func TestGoodputStaysNearTheCapacityUnderAnyLoad(t *testing.T) {
 			onFarm(t, 1, func(t *testing.T, f *farm) {
 				const warmUp, measured = 30 * time.Second, 30 * time.Second
 				programs := f.flow("default", load, warmUp, time.Hour)
-				from := time.Now()
+				from, handshakesBefore := time.Now(), f.handshakes()
 				offered := f.flow("default", load, measured, time.Hour)
+				handshakes := f.handshakes() - handshakesBefore
 				served := f.count(append(programs, offered...), func(p *program) bool { return p.gotSeat() && p.ended.After(from) })
 
 				possible := min(float64(len(offered)), capacity*measured.Seconds())
-				t.Logf("the goodput is %.2f of what is possible", float64(served)/possible)
-				if float64(served) < 0.9*possible {
+				t.Logf("of what is possible, the handshakes are %.2f and the goodput is %.2f", float64(handshakes)/possible, float64(served)/possible)
+				if float64(handshakes) <= 0.9*possible {
+					t.Errorf("the node served %d handshakes, but could have served %.0f", handshakes, possible)
+				}
+
+				// The listener prefers handshakes that have waited long, so that fewer clients time out in a burst. The price is
+				// that about a tenth of the handshakes lead to no seat under a lasting fourfold load.
+				least := 0.9
+				if load == 4 {
+					least = 0.8
+				}
+				if float64(served) < least*possible {
 					t.Errorf("%d programs got a seat, but %.0f could have", served, possible)
 				}
 			})
