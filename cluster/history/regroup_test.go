@@ -3,9 +3,11 @@ package history_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cluster/history/simulated"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -42,7 +44,7 @@ func TestChangeOfAGroupCompilesOnlyTheChangedPolicyAndNotForEachLease(t *testing
 			apply(c)
 		}
 	}
-	site.Pass(day / 24)
+	site.Pass(time.Hour)
 	n.Persist()
 
 	var changes []lease.Policy // each adds one of the users who hold a seat
@@ -59,5 +61,12 @@ func TestChangeOfAGroupCompilesOnlyTheChangedPolicyAndNotForEachLease(t *testing
 	// The ledger also validates and compiles the policy.
 	if got := change / compilation; got > 8 {
 		t.Errorf("a change costs as much as %.1f compilations, want at most 8", got)
+	}
+
+	// The four new members are in the group from the change on, and not for the hour before it.
+	site.Pass(2 * time.Hour)
+	totals := must(n.read(hv1.Part_PART_GROUP)).totals
+	if got := time.Duration(totals["cad staff"].GetCharged()) * time.Millisecond; got.Round(time.Second) != 4*2*time.Hour {
+		t.Errorf("the group is charged for %v, want 8h", got)
 	}
 }
