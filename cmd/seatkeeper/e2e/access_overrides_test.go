@@ -49,7 +49,7 @@ func TestOperatorCanCancelAQueuedCheckoutAndAdminCanUnblockCheckouts(t *testing.
 		says(user, cli.ExitNotAllowed, "queue cancel "+handle)
 		says(labAdmin, cli.ExitNotAllowed, "queue cancel --tenant default "+handle)
 		says(labAdmin, cli.ExitUsage, "queue cancel --tenant lab "+handle, "no waiting request")
-		says(operator, 0, "queue cancel", "queue cancel HANDLE") // lists the feature "cancel", as earlier releases did
+		says(operator, 0, "queue cancel", "queue cancel HANDLE") // lists the feature "cancel"
 		says(operator, 0, "queue cancel "+handle, "cad")
 	}
 	ended := make(chan string, 1)

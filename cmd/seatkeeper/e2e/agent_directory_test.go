@@ -117,7 +117,6 @@ func TestUsersAndGroupsComeFromTheNameService(t *testing.T) {
 			body, user, reason string
 		}{
 			{ann, `{"feature":"cad"}`, "ann", ""},
-			{ann, `{"feature":"cad","user":"uid-51234"}`, "ann", ""},
 			{ann, `{"feature":"solver"}`, "", "excluded"},
 			{ann, `{"feature":"solver","user":"bob"}`, "bob", ""},
 			{stranger, `{"feature":"solver"}`, "uid-51235", ""},

@@ -219,19 +219,16 @@ func TestDashboardExplainsWhyAClusterHasNoLicensePools(t *testing.T) {
 	}
 }
 
-func TestDashboardOpensPagesByTheirCurrentAndFormerURLs(t *testing.T) {
+func TestDashboardOpensPagesByTheirURLs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
 	ui := serveDashboard(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1"}, "/v1/leases": &pb.LeasesResponse{}, "/v1/licenses": &pb.LicenseListResponse{}})
 	defer p.leave()
-	for _, c := range []struct{ fragment, title, becomes string }{
-		{"#leases", "Leases", "#leases"}, {"#queue", "Queue", "#queue"}, {"#licenses", "Licenses", "#licenses"},
-		{"#allocations?search=ann", "Leases", "#leases?search=ann"}, {"#waiting", "Queue", "#queue"}, {"#licences", "Licenses", "#licenses"},
-	} {
-		p.do(chromedp.Navigate(ui + c.fragment))
-		p.waitForText("nav a[aria-current]", c.title)
-		p.waitFor(c.becomes, fmt.Sprintf("location.hash === %q", c.becomes))
+	for fragment, title := range map[string]string{"#leases?search=ann": "Leases", "#queue": "Queue", "#licenses": "Licenses"} {
+		p.do(chromedp.Navigate(ui + fragment))
+		p.waitForText("nav a[aria-current]", title)
+		p.waitFor(fragment, fmt.Sprintf("location.hash === %q", fragment))
 	}
 	p.do(chromedp.Navigate(ui + "#seats"))
 	p.waitForText("#said", "no section “seats”")

@@ -18,9 +18,11 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 	"github.com/seatkeeper/seatkeeper/rpc/console"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -43,6 +45,9 @@ func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 	maps.Copy(all, answers)
 	api := http.NewServeMux()
 	for path, answer := range all {
+		if status, ok := answer.(*pb.StatusResponse); ok && !status.ListsAlarms {
+			answer = completeStatus(t, status)
+		}
 		data, err := cli.APIJSON.Marshal(answer)
 		if err != nil {
 			t.Fatal(err)
@@ -51,6 +56,38 @@ func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 	}
 	api.Handle(console.Path, console.New(api, t.Context().Done()))
 	return api
+}
+
+// completeStatus adds what a server derives from the other fields of a status: the free seats and the list of alarms. The field
+// Raised stands for the alarms that the ledger and the nodes have raised.
+func completeStatus(t *testing.T, partial *pb.StatusResponse) *pb.StatusResponse {
+	st := proto.CloneOf(partial)
+	facts := alarms.Facts{Today: time.Now(), Pools: st.Pools, Leaderless: st.Leader == ""}
+	if st.Calendar != "" {
+		var err error
+		if facts.Today, err = time.Parse(time.RFC3339, st.Calendar); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, a := range st.Raised {
+		facts.Raised = append(facts.Raised, lease.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text, Tenant: a.Tenant, Feature: a.Feature})
+	}
+
+	for _, n := range st.Nodes {
+		peer := cluster.Peer{ID: n.Id, Voter: true}
+		facts.Peers = append(facts.Peers, peer)
+		if n.Role == "unreachable" {
+			facts.Health.Servers = append(facts.Health.Servers, cluster.ServerHealth{Peer: peer})
+		}
+	}
+	for _, p := range st.Pools {
+		if p.Free == nil {
+			p.Free = new(max(0, p.Total-p.InUse-p.Reserved-p.HeldBack))
+		}
+	}
+
+	st.ListsAlarms, st.ActiveAlarms = true, alarms.Messages(facts.List())
+	return st
 }
 
 // The revoke dialog explains the effect before the user confirms. A borrowed seat stays in use, and a shared seat is
@@ -138,18 +175,6 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 			look()
 		})
 	}
-	with("an older leader", map[string]proto.Message{
-		"/v1/status": &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-20T12:00:00Z", Alarms: []string{"an alarm without a kind"}, Pools: []*pb.PoolStatus{
-			{Feature: "cad", Version: "1.0", Total: 1, Expiry: "2027-01-01T00:00:00Z"},
-			{Feature: "renewed", Version: "1.0", Total: 1, Expiry: "2027-01-01T00:00:00Z", Free: proto.Int32(1)}}},
-		"/v1/policy": &pb.PolicyGetResponse{Policy: &pb.Policy{}},
-	}, func() {
-		p.waitForText(".findings", "expires within 12 days")
-		p.waitForCount(".findings li:not([hidden])", "", 2)
-		p.open("policy")
-		p.press("Edit…")
-		p.waitForText("#said", "older release")
-	})
 	with("the server decides how severe an unreachable node is", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
 			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}},
@@ -167,9 +192,11 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 
 	const over = "feature cad/pro: 1 seat in use beyond what is licensed now"
 	with("alarms are not hidden by another tenant or a shorter feature name", map[string]proto.Message{
-		"/v1/status": &pb.StatusResponse{Leader: "n1", Alarms: []string{over, over},
-			Raised: []*pb.Alarm{{Kind: "over_use", Subject: "a/cad/pro", Text: over}, {Kind: "over_use", Subject: "b/cad/pro", Text: over}},
-			Pools:  []*pb.PoolStatus{{Tenant: "a", Feature: "cad", Total: 1, InUse: 1}, {Tenant: "b", Feature: "cad", Total: 1}}},
+		"/v1/status": &pb.StatusResponse{Leader: "n1",
+			Raised: []*pb.Alarm{
+				{Kind: "over_use", Subject: "a/cad/pro", Text: over, Tenant: "a", Feature: "cad"},
+				{Kind: "over_use", Subject: "b/cad/pro", Text: over, Tenant: "b", Feature: "cad"}},
+			Pools: []*pb.PoolStatus{{Tenant: "a", Feature: "cad", Total: 1, InUse: 1}, {Tenant: "b", Feature: "cad", Total: 1}}},
 	}, func() {
 		p.waitForCount(".findings p", "1 seat in use beyond", 2)
 		p.waitForText(".findings a", "of tenant a")
@@ -204,10 +231,10 @@ func officeResponses() map[string]proto.Message {
 		return []*pb.PoolEnd{{Seats: seats, At: day + "T00:00:00Z"}}
 	}
 	raised := []*pb.Alarm{
-		{Kind: lease.AlarmGrace, Subject: "default/mesh", Text: "feature mesh is in grace"}}
+		{Kind: lease.AlarmGrace, Subject: "default/mesh", Text: "feature mesh is in grace", Tenant: "default", Feature: "mesh"}}
 	status := &pb.StatusResponse{ClusterId: "office", Leader: "node-1", Calendar: "2026-12-21T19:09:00Z", ClusterTimeMs: 1e10, Leases: 50,
-		Raised: raised, Alarms: []string{raised[0].Text},
-		Nodes: []*pb.NodeStatus{{Id: "node-1", Role: "leader"}, {Id: "node-2", Role: "follower", Address: "127.0.0.1:1"}, {Id: "node-3", Role: "unreachable"}},
+		Raised: raised,
+		Nodes:  []*pb.NodeStatus{{Id: "node-1", Role: "leader"}, {Id: "node-2", Role: "follower", Address: "127.0.0.1:1"}, {Id: "node-3", Role: "unreachable"}},
 		Pools: []*pb.PoolStatus{
 			{Feature: "Schematic_Editor_for_Mixed_Signal_XL", Version: "6.1", Total: 4, InUse: 1, Ends: ends(4, "2026-12-22")},
 			{Feature: "cad", Version: "1.0", Total: 1, InUse: 1},

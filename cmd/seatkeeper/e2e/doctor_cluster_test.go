@@ -140,7 +140,7 @@ func TestDiagnosticCommandsRequireAuthorizationAndLeakNoSecrets(t *testing.T) {
 	// The debug bundle must be complete and contain no secrets.
 	t.Setenv("SOMEBODYS_NOTE", "of-who-makes-the-bundle")
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
-	runExpecting(t, 0, operator, "debug", "bundle", "--output", file, "--duration", "1s")
+	runExpecting(t, 0, operator, "debug", "bundle", file, "--duration", "1s")
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v: want mode 0600", info, err)
 	}
@@ -170,11 +170,11 @@ func TestDiagnosticCommandsRequireAuthorizationAndLeakNoSecrets(t *testing.T) {
 	assertNoSecrets(t, files, secrets)
 	assertNoSecrets(t, s.exposedData(tokens), secrets)
 	// A second bundle must not overwrite the first.
-	if _, stderr := runExpecting(t, 1, operator, "debug", "bundle", "--output", file); !strings.Contains(stderr, "choose another file name") {
+	if _, stderr := runExpecting(t, 1, operator, "debug", "bundle", file); !strings.Contains(stderr, "choose another file name") {
 		t.Errorf("debug bundle printed %q", stderr)
 	}
 	other := filepath.Join(t.TempDir(), "c.tar.gz")
-	if _, stderr := runExpecting(t, cli.ExitUnreachable, operator, "debug", "bundle", "--output", other, "--duration", "1s", "--node", "node-1,node-9"); !strings.Contains(stderr, "--node node-9: the node is unreachable or does not exist") {
+	if _, stderr := runExpecting(t, cli.ExitUnreachable, operator, "debug", "bundle", other, "--duration", "1s", "--node", "node-1,node-9"); !strings.Contains(stderr, "--node node-9: the node is unreachable or does not exist") {
 		t.Errorf("an unknown node: %q", stderr)
 	}
 }

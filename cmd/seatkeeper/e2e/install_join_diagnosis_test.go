@@ -43,7 +43,7 @@ func TestDoctorFindsWrongRaftPortInClusterCreatedByInit(t *testing.T) {
 	if line, _, _ := strings.Cut(finding, "\n"); !strings.Contains(line, wrong) || strings.Contains(report, "operator upgrade") {
 		t.Errorf("doctor does not blame the Raft port %s:\n%s", wrong, report)
 	}
-	if code, out := onNode("debug", "bundle", "--duration", "1s", "-o", first.file("bundle.tar.gz")); code != 0 || !strings.Contains(out, "from 1 node") {
+	if code, out := onNode("debug", "bundle", "--duration", "1s", first.file("bundle.tar.gz")); code != 0 || !strings.Contains(out, "from 1 node") {
 		t.Errorf("debug bundle: exit code %d: %s", code, out)
 	}
 

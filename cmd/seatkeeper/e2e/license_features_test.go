@@ -130,7 +130,7 @@ func signerFile(t *testing.T) string {
 }
 
 // The feature "cam" consumes license tokens from the pool "units". On request, the lease list of "units" includes the leases of
-// "cam", and the same goes for a suite and its components. By default the API omits those leases, because older clients revoke
+// "cam", and the same goes for a suite and its components. By default the API omits those leases, because a client may revoke
 // every lease in the list. "kill --feature units" must not revoke them either.
 func TestLeasesThatConsumeLicenseTokensCanBeListedByTokenPool(t *testing.T) {
 	skipIfShort(t)

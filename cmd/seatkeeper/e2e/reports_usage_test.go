@@ -114,7 +114,7 @@ func TestReportsOfUsageDenialsAndCostsAreAccurate(t *testing.T) {
 		// use.
 		held := columnSum(t, s.reportRows(t, "usage --feature cad --project p1"), "SECONDS")
 		for _, by := range []string{"feature", "project"} {
-			if got := columnSum(t, s.reportRows(t, "usage --feature cad --by "+by), "SEAT_SECONDS"); math.Abs(got-held) > 0.1*held {
+			if got := columnSum(t, s.reportRows(t, "usage --feature cad --by "+by), "CHARGED_SECONDS"); math.Abs(got-held) > 0.1*held {
 				t.Errorf("by %s, %.3f s are charged for one seat that was held for %.3f s", by, got, held)
 			}
 		}

@@ -64,7 +64,7 @@ func startFarm(t *testing.T, mirrored bool, options ...clusterOption) *farm {
 		f.mockProgram("solve", thirdPartySolve)
 		f.writeScript("seats/total", fmt.Sprintln("total solver", farmSeats))
 		f.mockProgram("report", `cat "$FARM"/seats/* 2>/dev/null; exit 0`)
-		f.writeScript("mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [%s/bin/report], format: list, key: %s, every: 1s}\n", f.dir, f.Vendor.SignerFile))
+		f.writeScript("mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [%s/bin/report], format: list, every: 1s}\n", f.dir))
 		start(t, environment(s.envWithRole(t, "mirror")), "mirror", "--config", f.dir+"/mirror.yaml")
 	}
 	f.waitFree(t, farmSeats)

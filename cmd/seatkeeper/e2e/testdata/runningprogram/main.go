@@ -23,7 +23,7 @@ func main() {
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		_ = lic.Session().Renew(ctx) // Valid reports the result
 		if lic.Valid() {
-			fmt.Println(lic.ID(), lic.Token(), lic.Licence().Expires.Year())
+			fmt.Println(lic.ID(), lic.Token(), lic.License().Expires.Year())
 		} else {
 			fmt.Println(lic.Reason())
 		}

@@ -17,5 +17,5 @@ func main() {
 		return
 	}
 	defer lic.Close()
-	fmt.Print(lic.Licence().ID)
+	fmt.Print(lic.License().ID)
 }
