@@ -56,7 +56,7 @@ var cHostScenarios = []struct {
 	{"a stale handle is never valid", false, func(m *machine) { m.run("handles") }},
 	{"a validity check neither locks nor waits", false, func(m *machine) { m.run("realtime") }},
 	{"options select and share seats", false, optionsReachTheCluster},
-	{"programs from earlier releases run unchanged", false, releasedProgramsRun},
+	{"a program from the last release runs unchanged", false, releasedProgramRuns},
 }
 
 func TestCLibraryCopesWithForksSignalsPluginsAndResourceLimits(t *testing.T) {

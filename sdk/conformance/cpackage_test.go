@@ -49,22 +49,15 @@ func TestSharedLibraryHasAVersionedName(t *testing.T) {
 	}
 }
 
-// cRelease describes the C library of a release.
-type cRelease struct{ commit, directory, soname string }
-
-var cReleases = []cRelease{
-	{"0cf3ca9d417dd584b947f5d3483467eed705d94d", "rpc/client/c", "libseatkeeper.so"}, // the release with Raft log version 4
-	{"1526bf820668ca23c4b666708eb107a81da94235", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 5
-	{"e89d3bf1c88bd546c8eae0d0c24c2e36dc4593ac", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 6
-	{"dc7398cebdf2bbbaf6ed18a4a59e159df0cec397", "sdk/c", "libseatkeeper.so.1"},      // the release with Raft log version 7
-	{"8597441cdc415e85b331924850ea7b82d8913911", "sdk/c", "libseatkeeper.so.1"},      // the first release with Raft log version 8
-	{"e9d99f7138062081d8d260f4c250569e51f95862", "sdk/c", "libseatkeeper.so.1"},      // the second release with Raft log version 8
-	{"c98b8da444f08b1b3148df902a5e82d2f371536e", "sdk/c", "libseatkeeper.so.1"},      // the latest release
-}
-
-// file returns a source file of the released library.
-func (r cRelease) file(t *testing.T, path string) []byte {
-	content, err := exec.Command("git", "show", r.commit+":"+r.directory+"/"+path).Output()
+// releasedFile returns a source file of the last release's C library. The end-to-end tests name the release.
+func releasedFile(t *testing.T, path string) []byte {
+	fixture, err := os.ReadFile("../../cmd/seatkeeper/e2e/fixture_releases_test.go")
+	must(t, err)
+	commit := regexp.MustCompile(`\b[0-9a-f]{40}\b`).Find(fixture)
+	if commit == nil {
+		t.Fatal("the end-to-end tests name no release")
+	}
+	content, err := exec.Command("git", "show", string(commit)+":sdk/c/"+path).Output()
 	if err != nil && os.Getenv("REQUIRE_RELEASED_COMMITS") == "" {
 		t.Skipf("cannot read the released commit; fetch the full history (git fetch --unshallow): %v", err)
 	}
@@ -72,27 +65,19 @@ func (r cRelease) file(t *testing.T, path string) []byte {
 	return content
 }
 
-func releasedProgramsRun(m *machine) {
-	for _, release := range cReleases {
-		m.t.Logf("release %.7s", release.commit)
-		releasedProgramRuns(m, release)
-		m.awaitLeases(0)
-	}
-}
-
-// The test program of an earlier release is linked against a stub library that has that release's library name and functions
+// The test program of the last release is linked against a stub library that has that release's library name and functions
 // but no code. The result is the same program as with the real library of that release, which would take minutes to build.
-func releasedProgramRuns(m *machine, release cRelease) {
+func releasedProgramRuns(m *machine) {
 	t, dir := m.t, m.t.TempDir()
-	header := release.file(t, "include/seatkeeper.h")
+	header := releasedFile(t, "include/seatkeeper.h")
 	var functions string
 	for _, match := range regexp.MustCompile(`(?m)^SEATKEEPER_API .*?(seatkeeper_\w+)\(`).FindAllSubmatch(header, -1) {
 		functions += "void " + string(match[1]) + "(void) {}\n"
 	}
 	must(t, os.WriteFile(dir+"/seatkeeper.h", header, 0o600))
-	must(t, os.WriteFile(dir+"/driver.c", release.file(t, "test/driver.c"), 0o600))
+	must(t, os.WriteFile(dir+"/driver.c", releasedFile(t, "test/driver.c"), 0o600))
 	must(t, os.WriteFile(dir+"/imports.c", []byte(functions), 0o600))
-	tool(t, "cc", "-shared", "-fPIC", "-Wl,-soname,"+release.soname, "-o", dir+"/libseatkeeper.so", dir+"/imports.c")
+	tool(t, "cc", "-shared", "-fPIC", "-Wl,-soname,libseatkeeper.so.1", "-o", dir+"/libseatkeeper.so", dir+"/imports.c")
 	tool(t, "cc", "-I"+dir, "-o", filepath.Join(m.folder, "driver"), dir+"/driver.c", "-L"+dir, "-lseatkeeper", "-Wl,-z,now")
 
 	libraries, err := filepath.Abs(cPrefix + "/lib")

@@ -261,11 +261,11 @@ func TestSweepStatusShowsTheLeaderRightAfterAFollowerFreezes(t *testing.T) {
 	}
 }
 
-// The first release with log version 8 wrote a Raft timeout of 200 ms into every config.
+// A site may still have a Raft timeout of 200 ms, which "seatkeeper init" once wrote into every config.
 func TestSweepUpgradeAndRemovalOfAShortRaftTimeoutLoseNoSeat(t *testing.T) {
 	beginSweep(t)
-	s := startRelease(t, version8Release, withConfig(func(c *config.Config) { c.Raft.Timeout = "200ms" }))
-	s.rollingUpgradeFrom(t, 8)
+	s := startRelease(t, withConfig(func(c *config.Config) { c.Raft.Timeout = "200ms" }))
+	s.upgradeUnderLoad(t)
 	s.mustSucceed(t, "kill", "--feature", "crowd") // the next workload does not know the leases of the first
 	s.waitInUse(t, "crowd", 0)
 	s.applyLicense(t, "held", unsharedEntry("cad", 1000))

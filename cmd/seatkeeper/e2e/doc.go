@@ -25,5 +25,5 @@
 //	seats_       leases, fencing tokens, the wait queue, bookings, policies and borrowing
 //	server_      the start of a server, and reloads of its config
 //	site_        installations on machines in network namespaces
-//	upgrade_     rolling upgrades, and compatibility with earlier releases
+//	upgrade_     rolling upgrades, compatibility with the last release, and the data of all releases
 package e2e

@@ -88,20 +88,6 @@ func plainIn(dir string) clusterOption {
 	return func(o *clusterOptions) { o.kind, o.dir = kindPlain, dir }
 }
 
-// withRelease runs the binary of an earlier release, without TLS and access tokens. The config files have only keys that all
-// releases know.
-func withRelease(binary string) clusterOption {
-	return func(o *clusterOptions) {
-		o.kind, o.binary = kindPlain, binary
-		o.changes = append(o.changes, func(c *config.Config) {
-			c.Client = config.Default().Client
-			// Earlier releases have a shorter default, which causes elections on a busy machine. Only a value that is not
-			// spelled like today's default is written to the file.
-			c.Raft.Timeout = "1000ms"
-		})
-	}
-}
-
 // withManualTLS writes the config files without "seatkeeper init" and "seatkeeper join", and gives each node certificate files
 // from "seatkeeper tls". Clients need an access token and a client certificate. The helpers use the certificate of the user ann.
 func withManualTLS() clusterOption {
@@ -370,8 +356,8 @@ func loadConfig(t testing.TB, file string) *config.Config {
 	return &l.Config
 }
 
-// editNodeConfig changes the config file of a node. It writes only the settings that differ from the defaults, so that earlier
-// releases can read the file.
+// editNodeConfig changes the config file of a node. It writes only the settings that differ from the defaults, so that the last
+// release can read the file.
 func editNodeConfig(t testing.TB, n *dev.Node, change func(*config.Config)) {
 	t.Helper()
 	c := loadConfig(t, n.Config)

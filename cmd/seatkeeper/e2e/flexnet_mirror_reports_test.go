@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,8 +16,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
-
-var sitesBinary = flag.String("sites-binary", "", "the seatkeeper binary for the tests of mirrored sites, such as that of a release")
 
 // As the expected exit code of a mirrorStep, anyFailure matches every failure, and anyExitCode matches every exit code.
 const anyFailure, anyExitCode = -1, -2
@@ -38,14 +35,6 @@ func lmstatUsersLine(feature string, total, inUse int) string {
 	return fmt.Sprintf("Users of %s:  (Total of %d licenses issued;  Total of %d licenses in use)", feature, total, inUse)
 }
 
-// withSitesBinary makes a cluster run the binary that the test flag -sites-binary names, if that flag is set.
-func withSitesBinary() clusterOption {
-	if *sitesBinary == "" {
-		return func(*clusterOptions) {}
-	}
-	return withRelease(*sitesBinary)
-}
-
 // replaceReport replaces a license server's report file atomically, so that "seatkeeper mirror" never reads a partial report.
 func replaceReport(t *testing.T, name, text string) {
 	t.Helper()
@@ -55,12 +44,11 @@ func replaceReport(t *testing.T, name, text string) {
 }
 
 // In each case, "seatkeeper mirror" copies seats from the lmstat report of a third-party license server, and the test checks how
-// other commands treat those seats. The cases use only commands and config keys that also exist in the earlier release with Raft
-// log format version 4.
+// other commands treat those seats.
 func TestCommandsWorkOnSeatsMirroredFromAFlexNetServer(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startCluster(t, withSitesBinary(), withFeatures(sampleFeature("cad", 10, lease.DefaultProfile)))
+	s := startCluster(t, withFeatures(sampleFeature("cad", 10, lease.DefaultProfile)))
 	binary, env, mirrorEnv := s.Nodes[0].Binary, environment(s.adminEnv()), environment(s.envWithRole(t, "mirror"))
 	const holder = "    u1 ws1 ws1 (v8.0) (lic1/27000 101), start Mon 2/16/2026 8:00"
 	busy := func(feature string) string {
@@ -120,7 +108,7 @@ func TestCommandsWorkOnSeatsMirroredFromAFlexNetServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			report := writeTempFile(t, "report.txt", c.report)
-			config := writeTempFile(t, "mirror.yaml", fmt.Sprintf("mirror: {name: %s, command: [cat, %q], key: %q%s}", name, report, s.Vendor.SignerFile, c.config))
+			config := writeTempFile(t, "mirror.yaml", fmt.Sprintf("mirror: {name: %s, command: [cat, %q]%s}", name, report, c.config))
 			startProcess(t, mirrorEnv, exec.Command(binary, "mirror", "--config", config))
 			await := func(steps []mirrorStep) {
 				for _, step := range steps {
@@ -140,7 +128,7 @@ func TestSyncFromAThirdPartyServerWritesOnlyChangedFeaturesToAuditLog(t *testing
 	skipIfShort(t)
 	t.Parallel()
 	audit := writeTempFile(t, "audit.log", "")
-	s := startCluster(t, withSitesBinary(), withNodes(1), withConfig(func(c *config.Config) { c.Audit.File = audit }))
+	s := startCluster(t, withNodes(1), withConfig(func(c *config.Config) { c.Audit.File = audit }))
 	binary := s.Nodes[0].Binary
 	var steady strings.Builder
 	for i := range 100 {
@@ -148,7 +136,7 @@ func TestSyncFromAThirdPartyServerWritesOnlyChangedFeaturesToAuditLog(t *testing
 	}
 	report := writeTempFile(t, "report.txt", steady.String())
 	startProcess(t, environment(s.envWithRole(t, "mirror")), exec.Command(binary, "mirror", "--config", writeTempFile(t, "mirror.yaml",
-		fmt.Sprintf("mirror: {name: old, format: list, command: [cat, %q], key: %q, every: 1s, headroom_percent: 4}", report, s.Vendor.SignerFile))))
+		fmt.Sprintf("mirror: {name: old, format: list, command: [cat, %q], every: 1s, headroom_percent: 4}", report))))
 	// This function adds a user to the third-party license server's report, waits until the audit log names that user, and
 	// returns the audit log.
 	change := func(user string, seats int) (log string) {

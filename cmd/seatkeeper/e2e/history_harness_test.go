@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -181,25 +180,6 @@ func (h *historyTest) nextSecond(t *testing.T) time.Time {
 // writeEntry adds a Raft log entry that leaves no record in the usage history.
 func (h *historyTest) writeEntry(t *testing.T) {
 	_, _ = h.conn.Seats.Renew(t.Context(), &pb.RenewRequest{SessionId: strings.Repeat("0", 31) + "1", SessionSecret: "none"})
-}
-
-// awaitSnapshots repeats a write until each of the nodes has a snapshot that includes a log index. After a restart, such
-// a node cannot rebuild its earlier history from the log.
-func awaitSnapshots(t *testing.T, index uint64, nodes []*dev.Node, write func()) {
-	t.Helper()
-	for _, n := range nodes {
-		eventually(t, "a snapshot on "+n.Name, func() error {
-			write()
-			list, err := os.ReadDir(filepath.Join(n.Dir, "snapshots"))
-			for _, e := range list {
-				var term, last uint64
-				if _, err := fmt.Sscanf(e.Name(), "%d-%d-", &term, &last); err == nil && last >= index && !strings.HasSuffix(e.Name(), ".tmp") {
-					return nil
-				}
-			}
-			return errors.Join(err, fmt.Errorf("none of %v includes entry %d", list, index))
-		})
-	}
 }
 
 // useAllSeats checks out all four seats of the feature "cad", causes denials for two more users, and checks the seats in again.

@@ -44,10 +44,10 @@ func TestLimitOfNamesIsSharedByAllNodes(t *testing.T) {
 	}
 }
 
-func TestReleasedNodeJoinsAndRaisesNoAlarmAboutTheLimitOfNames(t *testing.T) {
+func TestNodeOfTheLastReleaseJoinsAndAgreesOnTheSharedSettings(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	released := releasedBuild(t, latestRelease)
+	released := releasedBuild(t)
 	hosts := newHosts(t, 3)
 	first, old := hosts[0], hosts[2]
 	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
@@ -60,14 +60,14 @@ func TestReleasedNodeJoinsAndRaisesNoAlarmAboutTheLimitOfNames(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	// The alarm about this difference shows when a leader has compared the nodes.
-	old.replaceInConfig("acl:", "notify: {command: cat}\n"+nameLimit)
+	old.replaceInConfig("acl:", "notify: {command: cat}\nacl:")
 	old.server = startProcess(t, nil, exec.Command(released, "server", "--config", old.file("seatkeeper.yaml")))
 	first.waitForTolerance(1)
 
 	for _, leader := range []string{"node-1", "node-3"} {
 		first.makeLeader(leader)
 		first.waitForStdout("notify is not set on node-1", "status", "--config", first.file("admin.yaml"))
-		if status := first.runAsAdmin("status"); strings.Contains(status, "history") {
+		if status := first.runAsAdmin("status"); strings.Contains(status, "history") || strings.Contains(status, "differs") {
 			t.Errorf("with the leader %s:\n%s", leader, status)
 		}
 	}

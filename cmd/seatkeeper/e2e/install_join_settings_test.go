@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -164,43 +163,6 @@ func TestTrustedProxiesAreReloadedCopiedAndCompared(t *testing.T) {
 	third.replaceInConfig(`trusted_proxies: ["127.0.0.0/8"]`, "")
 	third.server.signal(syscall.SIGHUP)
 	first.waitForStdout("(trusted_proxies differs on node-3", "status", "--config", first.file("admin.yaml"))
-}
-
-func TestNodesOfLogVersion6RaiseNoAlarmAboutTrustedProxies(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	released := releasedBuild(t, version6Release)
-	setUp := func(h *nodeHost, args ...string) string {
-		out, err := exec.Command(released, h.setupArgs(args...)...).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-		return string(out)
-	}
-	startReleased := func(h *nodeHost) {
-		h.server = startProcess(t, nil, exec.Command(released, "server", "--config", h.file("seatkeeper.yaml")))
-	}
-	hosts := newHosts(t, 3)
-	first, upgraded := hosts[0], hosts[2]
-	token := joinTokenText.FindString(setUp(first, "init"))
-	first.replaceInConfig("acl:", "trusted_proxies: [192.0.2.1]\naccess: {networks: [10.20.0.0/16=default]}\nacl:")
-	startReleased(first)
-	first.waitForTolerance(0)
-	setUp(hosts[1], "join", token)
-	startReleased(hosts[1])
-	setUp(upgraded, "join", token)
-	// The alarm about this difference shows when a leader has compared the nodes.
-	upgraded.replaceInConfig("acl:", "notify: {command: cat}\nacl:")
-	upgraded.start()
-	first.waitForTolerance(1)
-
-	for _, leader := range []string{"node-1", "node-3"} {
-		first.makeLeader(leader)
-		first.waitForStdout("notify is not set on node-1", "status", "--config", first.file("admin.yaml"))
-		if status := first.runAsAdmin("status"); strings.Contains(status, "trusted_proxies") || strings.Contains(status, "access ") {
-			t.Errorf("with the leader %s:\n%s", leader, status)
-		}
-	}
 }
 
 func TestRestoreWarnsIfBackupHasDifferentCA(t *testing.T) {

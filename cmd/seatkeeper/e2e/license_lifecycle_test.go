@@ -27,12 +27,12 @@ type licensee struct {
 	reachable          *dev.Node
 	programEnv         map[string]string
 	licenseRequestFile string
-	releasedPrograms   map[string]string // maps the commit of a released SDK to the path of a program built with it
+	releasedProgram    string // the path of a program that was built with the SDK of the last release
 }
 
 func newLicensee(t *testing.T, trustedKeys ...string) *licensee {
 	s := startCluster(t, withConfig(func(c *config.Config) { c.TrustedKeys = trustedKeys }))
-	c := &licensee{testCluster: s, t: t, reachable: s.follower(t), releasedPrograms: map[string]string{}}
+	c := &licensee{testCluster: s, t: t, reachable: s.follower(t)}
 	c.programEnv = s.clientEnv(c.reachable)
 	c.programEnv["SEATKEEPER_FORWARD"], c.programEnv["XDG_CONFIG_HOME"] = "true", t.TempDir()
 	eventually(t, "the cluster's key", func() error {
@@ -94,15 +94,13 @@ func (c *licensee) wantCheckout(want string, key keyPair, more ...client.Option)
 	return l
 }
 
-// wantReleasedCheckouts is like wantCheckout, for programs that were built with the released SDKs and exit immediately.
-func (c *licensee) wantReleasedCheckouts(want string, key keyPair) {
+// wantReleasedCheckout is like wantCheckout, for a program that was built with the released SDK and exits immediately.
+func (c *licensee) wantReleasedCheckout(want string, key keyPair) {
 	c.t.Helper()
-	for commit, program := range c.releasedPrograms {
-		cmd := exec.CommandContext(c.t.Context(), program, "draw", key.public)
-		cmd.Env = append(dev.WithoutSettings(os.Environ()), environment(c.programEnv)...)
-		if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
-			c.t.Fatalf("a program of release %.7s got %s, want %s (%v)", commit, out, want, err)
-		}
+	cmd := exec.CommandContext(c.t.Context(), c.releasedProgram, "draw", key.public)
+	cmd.Env = append(dev.WithoutSettings(os.Environ()), environment(c.programEnv)...)
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
+		c.t.Fatalf("the released program got %s, want %s (%v)", out, want, err)
 	}
 }
 
@@ -111,9 +109,7 @@ func TestProgramsObeyEachLicenseChangeFromTrialToRevocation(t *testing.T) {
 	t.Parallel()
 	acme, rotated, zeta := newKeyPair(t, "acme"), newKeyPair(t, "acme"), newKeyPair(t, "zeta")
 	c := newLicensee(t, acme.public, zeta.public)
-	for _, commit := range sdkReleases() {
-		c.releasedPrograms[commit] = buildAgainstRelease(t, commit, "shippedprogram")
-	}
+	c.releasedProgram = buildAgainstRelease(t, "shippedprogram")
 	entry := func(serial, variant string, count int, expiry, more string) string {
 		if variant != "trial" {
 			more += "\nborrow: 168h" // this setting only serves to sort the paid seats after the trial seats
@@ -130,7 +126,7 @@ func TestProgramsObeyEachLicenseChangeFromTrialToRevocation(t *testing.T) {
 	}
 	c.apply(0, c.sign("trial", 1, entry("t", "trial", 5, "2099-01-31", ""), acme))
 	trial := c.wantCheckout("trial", acme)
-	c.wantReleasedCheckouts("trial", acme)
+	c.wantReleasedCheckout("trial", acme)
 	c.wantCheckout("not_genuine", acme, bound)
 	c.wantCheckout("no_feature", acme, pro)
 	other := c.wantCheckout("zeta-1", zeta)
@@ -139,7 +135,7 @@ func TestProgramsObeyEachLicenseChangeFromTrialToRevocation(t *testing.T) {
 	// The customer buys two seats, and leaves the trial installed.
 	purchase := c.sign("order", 2, entry("o", "pro", 2, "2099-06-30", "#@attribute: CORES=8"), acme)
 	c.apply(0, purchase)
-	c.wantReleasedCheckouts("order", acme)
+	c.wantReleasedCheckout("order", acme)
 	running := c.wantCheckout("order", acme)
 	if cores := running.License().Attributes.Get("cores"); cores != "8" {
 		t.Errorf("the signed limit on cores is %q", cores)
@@ -175,7 +171,7 @@ func TestProgramsObeyEachLicenseChangeFromTrialToRevocation(t *testing.T) {
 	if err := cmp.Or(second.Close(), running.Session().Renew(t.Context())); err != nil || !running.Valid() {
 		t.Fatalf("a licensed program lost its seat: %v", err)
 	}
-	c.wantReleasedCheckouts("order", acme)
+	c.wantReleasedCheckout("order", acme)
 	c.apply(cli.ExitNotAllowed, renewal, "final")
 	c.apply(cli.ExitNotAllowed, addition, "final")
 
@@ -183,8 +179,8 @@ func TestProgramsObeyEachLicenseChangeFromTrialToRevocation(t *testing.T) {
 	// seats are not doubled.
 	c.wantCheckout("not_genuine", rotated)
 	runExpecting(t, 0, c.adminEnv(), "license", "apply", c.sign("order", 5, downgrade, acme, rotated))
-	c.wantReleasedCheckouts("order", acme)
-	c.wantReleasedCheckouts("order", rotated)
+	c.wantReleasedCheckout("order", acme)
+	c.wantReleasedCheckout("order", rotated)
 	c.wantCheckout("order", rotated)
 	c.wantCheckout("no_seats", acme)
 

@@ -24,17 +24,9 @@ func TestServerRefusesAMachineLicense(t *testing.T) {
 			t.Errorf("%v: exit code %d: %s%s", args, code, stdout, stderr)
 		}
 	}
-	s.apiMustRefuseLicense(t, file, machineAdvice)
+	s.apiMustRefuseLicense(t, file)
 	s.mustSucceed(t, "license", "trust", s.Vendor.VerifierKey)
-	s.apiMustRefuseLicense(t, file, machineAdvice)
-}
-
-func TestReleasedServerRefusesAMachineLicense(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	s := startRelease(t, version6Release, withNodes(1))
-	s.mustSucceed(t, "license", "trust", s.Vendor.VerifierKey)
-	s.apiMustRefuseLicense(t, s.signMachineLicense(t), `unknown key "machine"`)
+	s.apiMustRefuseLicense(t, file)
 }
 
 func (s *testCluster) signMachineLicense(t *testing.T) string {
@@ -43,18 +35,14 @@ func (s *testCluster) signMachineLicense(t *testing.T) string {
 	return s.signForCluster(t, code, s.Vendor.SignerFile, "trial", "feature: draw\nversion: 1\ncount: uncounted\nexpiry: never\nserial: 1\n")
 }
 
-// apiMustRefuseLicense sends a file to the two routes that the dashboard uses to install a license.
-func (s *testCluster) apiMustRefuseLicense(t *testing.T, file, message string) {
+// apiMustRefuseLicense sends a machine license to the two routes that the dashboard uses to install a license.
+func (s *testCluster) apiMustRefuseLicense(t *testing.T, file string) {
 	t.Helper()
-	scheme := "https://"
-	if s.options.kind == kindPlain {
-		scheme = "http://"
-	}
 	body := `{"file": "` + base64.StdEncoding.EncodeToString(readAll(t, file)) + `"}`
 	for _, path := range []string{"/v1/licenses/check", "/v1/licenses"} {
-		refusal, err := post(t.Context(), s.httpClient(s.adminToken, nil), scheme+s.Nodes[0].API, path, body, &pb.LicenseApplyResponse{})
-		if err != nil || refusal == nil || !strings.Contains(refusal.Message, message) {
-			t.Errorf("%s: got %+v, %v; want a refusal with %q", path, refusal, err, message)
+		refusal, err := post(t.Context(), s.httpClient(s.adminToken, nil), s.url(s.Nodes[0]), path, body, &pb.LicenseApplyResponse{})
+		if err != nil || refusal == nil || !strings.Contains(refusal.Message, machineAdvice) {
+			t.Errorf("%s: got %+v, %v; want a refusal with %q", path, refusal, err, machineAdvice)
 		}
 	}
 }

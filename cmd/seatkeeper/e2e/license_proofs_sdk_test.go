@@ -250,30 +250,3 @@ func TestClientOfTwoClustersUsesTheOneThatHasTheFeature(t *testing.T) {
 	}
 	turns(client.Active)
 }
-
-// The program in testdata/released/sdk uses every name that the first release's SDK exported.
-func TestProgramWrittenForTheFirstSDKReleaseWorksUnchanged(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	// TLS and authentication are off, because the program is configured with only an address.
-	s := startProvingNode(t, plain(), withFeatures(borrowableFeature("cad")))
-	const source = "./testdata/released/sdk"
-	works := func(t *testing.T, dir string) {
-		binary := filepath.Join(t.TempDir(), "program")
-		goBuild(t, dir, "-o", binary, source)
-		cmd := exec.Command(binary)
-		cmd.Env = []string{"SEATKEEPER_ADDR=" + s.Address(), "HOME=" + t.TempDir()}
-		if out, err := cmd.CombinedOutput(); err != nil || string(out) != "cad true\nno_feature\ntrue\n" {
-			t.Errorf("%v: %s", err, out)
-		}
-		s.waitInUse(t, "cad", 0)
-	}
-	t.Run("built with the current SDK", func(t *testing.T) { works(t, ".") })
-	t.Run("built with the first SDK", func(t *testing.T) {
-		dir := releasedSource(t, firstRelease)
-		if err := os.CopyFS(filepath.Join(dir, source), os.DirFS(source)); err != nil {
-			t.Fatal(err)
-		}
-		works(t, dir)
-	})
-}

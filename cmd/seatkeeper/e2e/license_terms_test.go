@@ -14,25 +14,17 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off\nend-at-expiry: yes"
+const vendorTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off\nend-at-expiry: yes"
 
-func TestOldSDKsAcceptLicensesThatHaveNewerFields(t *testing.T) {
+func TestReleasedSDKAcceptsTheVendorTerms(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	for _, commit := range sdkReleases() {
-		t.Run(commit[:7], func(t *testing.T) {
-			acceptsTheNewVendorTerms(t, buildAgainstRelease(t, commit, "vendorprogram"))
-		})
-	}
-}
-
-func acceptsTheNewVendorTerms(t *testing.T, program string) {
+	program := buildAgainstRelease(t, "vendorprogram")
 	s := startProvingNode(t, plain()) // the program under test is given only an address, so TLS and access tokens are off
-	s.applyLicense(t, "terms", unsharedEntry("cad", 1, newTerms))
+	s.applyLicense(t, "terms", unsharedEntry("cad", 1, vendorTerms))
 	s.expect(t, 0, "license list", "maximum lease time 10m", "no reclaim of borrowed seats")
 	s.expect(t, 0, "policy apply "+writeTempFile(t, "policy.yaml", "profile: [{feature: cad, lifespan: 24h, grace: 24h}]\n"))
 
@@ -42,37 +34,6 @@ func acceptsTheNewVendorTerms(t *testing.T, program string) {
 		t.Fatalf("the released program: %v\n%s", err, out)
 	}
 	s.expect(t, cli.ExitNotAllowed, fmt.Sprint("borrow revoke --now ", s.leases(t, "cad")[0].Handle), "forbids")
-}
-
-// The leader runs the current build, while the followers keep the cluster at log version 4. Requests and license terms that need
-// a newer log version must be rejected, and all others must work.
-func TestUpgradedLeaderRejectsRequestsThatOldFollowersDoNotSupport(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	s := startRelease(t, version4Release)
-	s.applyLicense(t, "plain", unsharedEntry("cad", 10, "borrow: 96h"))
-	_, version, _ := run(t, nil, "version")
-	upgraded := s.nodesLeaderLast(t)[0]
-	s.upgradeNode(t, upgraded, programUnderTest(t), strings.Fields(version)[1], currentLogVersion)
-	s.transferLeadership(t, upgraded)
-	s.expect(t, cli.ExitError1, "run cad --variant pro -- true", string(client.NotUpgraded))
-	// A checkout that names a vendor must work, because every program that has vendor keys sends such checkouts.
-	s.expect(t, 0, "run cad --vendor "+s.Vendor.VerifierKey+" -- true")
-	s.checkInKeepsABorrowedSeat(t)
-
-	document := "seatkeeper-license/1\nlicense: terms\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n" + unsharedEntry("mesh", 1, newTerms)
-	s.expect(t, cli.ExitError1, "license apply "+s.signDocument(t, writeTempFile(t, "terms.txt", document)), string(client.NotUpgraded))
-}
-
-func (s *testCluster) transferLeadership(t *testing.T, to *dev.Node) {
-	t.Helper()
-	eventually(t, to.Name+" leads", func() error {
-		if s.leader(t) == to {
-			return nil
-		}
-		_, _, stderr := s.cli(t, "operator", "raft", "transfer-leader", to.Name)
-		return fmt.Errorf("not yet: %s", stderr)
-	})
 }
 
 // checkInKeepsABorrowedSeat checks that a check-in does not release borrowed seats. It needs 10 free seats of cad.
@@ -128,8 +89,8 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 		if r := w.do(t, "/v1/checkout", req, &pb.CheckoutResponse{}); r == nil || r.Reason != "fenced" || r.Status != 409 {
 			t.Errorf("over HTTP: %+v, want fenced", r)
 		}
-		// Over gRPC, repeating the checkout of a revoked lease returns no leases and no error. An error would make the Go SDKs of
-		// earlier releases abandon their whole session.
+		// Over gRPC, repeating the checkout of a revoked lease returns no leases and no error. An error would make the Go SDK
+		// abandon its whole session.
 		if answer, err := s.conn.Seats.Checkout(t.Context(), req); err != nil || len(answer.Leases) > 0 {
 			t.Errorf("over gRPC: %v, %v, want no leases", answer, err)
 		}

@@ -89,7 +89,7 @@ func buildWithCLibrary(t *testing.T) string {
 
 func TestProcedureQuickMoveCostsNoProgramItsSeat(t *testing.T) {
 	s := newMovingSite(t)
-	released := releasedBuild(t, latestRelease)
+	released := releasedBuild(t)
 	cProgram := buildWithCLibrary(t)
 	goProgram := buildOnce(t, "runningprogram", func(path string) { goBuild(t, ".", "-o", path, "./testdata/runningprogram") })
 	s.sh(fmt.Sprintf("cp %s /mnt/bin/released; cp %s %s /mnt/bin", released, cProgram, goProgram))

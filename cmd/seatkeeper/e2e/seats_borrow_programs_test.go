@@ -89,14 +89,13 @@ func TestProgramWithoutAUserActsForTheUserOfItsAccessToken(t *testing.T) {
 	checkProgramsActForTheUserOfTheToken(t, newBorrower(t, "van", 1))
 }
 
-func TestBorrowingWorksWithTheServerAndAProgramOfTheLatestRelease(t *testing.T) {
+func TestBorrowingWorksWithTheServerAndAProgramOfTheLastRelease(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	released := releasedBuild(t, latestRelease)
+	released := releasedBuild(t)
 	van := unsharedFeature("van", 1, longGraceProfile)
 	van.Borrow = "24h"
-	withTokens := func(o *clusterOptions) { o.kind = kindInit }
-	v := &borrower{startCluster(t, withRelease(released), withTokens, withFeatures(van)), t.TempDir()}
+	v := &borrower{startRelease(t, withFeatures(van)), t.TempDir()}
 	checkProgramsActForTheUserOfTheToken(t, v)
 
 	v.mustRun(t, nil, "borrow", "van", "--for", "1h")

@@ -12,8 +12,6 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 // wantHolders checks the user and project of each lease of a feature.
@@ -62,29 +60,6 @@ func TestStateFileOfCheckoutServesOneJobAtATime(t *testing.T) {
 	checkout(cli.ExitOK, "", "cad --user bob --project fluid")
 	s.wantHolders(t, "cad", "bob/fluid")
 	s.expect(t, cli.ExitOK, "renew"+state, "cad")
-}
-
-func TestCrashedJobsSeatIsLeftToExpireIfItWouldLingerOnAReleasedServer(t *testing.T) {
-	t.Parallel()
-	s := startRelease(t, latestRelease)
-	s.applyLicense(t, "terms", unsharedEntry("lingers", 2, "linger: 24h"))
-	state := filepath.Join(t.TempDir(), "job.json")
-	for _, project := range []string{"aero", "fluid"} {
-		cfg := client.SessionConfig{Principal: lease.Principal{User: "ann", Project: project}, StateFile: state}
-		session, err := newSDKClient(t, s.sdkConfig()).OpenSession(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		mustCheckout(t, session, "lingers", 1)
-		session.Suspend()
-	}
-
-	s.wantHolders(t, "lingers", "ann/aero", "ann/fluid")
-	for _, l := range s.leases(t, "lingers") {
-		if l.State == "lingering" {
-			t.Errorf("the seat of the project %s lingers", l.GetProject())
-		}
-	}
 }
 
 func TestCheckoutMayNameTheUserOfItsAccessTokenLater(t *testing.T) {

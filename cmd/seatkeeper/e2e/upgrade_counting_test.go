@@ -4,8 +4,7 @@ package e2e
 
 import (
 	"fmt"
-	"io"
-	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,34 +16,43 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Log version 7 counts seats by other rules, and moves running leases to the licenses that renew them. A cluster is upgraded under
-// load while it has seats that those rules move or put in excess. All licenses have end-at-expiry, so that both the cluster and
-// the SDK would end a lease that they consider unlicensed.
-func TestRollingUpgradeFromLogVersion6MovesRenewedSeatsAndDrainsOverbookedOnes(t *testing.T) {
+// Log version 7 counts seats by other rules, and moves running leases to the licenses that renew them. The recorded node of log
+// version 6 has such leases. All of its licenses have end-at-expiry, so that both the cluster and the SDK would end a lease that
+// they consider unlicensed. Each license was renewed with version 2 while version 1 was in use:
+//
+//	paint  ann, bob, cy and dan fill two separate seats and two seats of the suite studio; only the separate ones were renewed
+//	cam    ann and bob spend all 10 license tokens of units
+//	cad    four seats: ann has two windows, bob has one, cy's seat lingers and a laptop has borrowed the last one
+func TestDataOfLogVersion6MovesRenewedSeatsWhenItIsOpened(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	s := startRelease(t, version6Release)
+	dir := t.TempDir()
+	unpack(t, filepath.Join(releasedDir, "v6", "renewals.tgz"), dir)
+	s := startCluster(t, withReleasedFiles(dir)...)
 	o := s.newOffice(t)
-	o.overbookGraceDays("mesh", "1")
-	o.overbookGraceDays("solver", "2")
-	o.renewBesideSuite()
-	o.renewLicenseTokens()
-	o.renewVersion()
-	before := o.leaseList()
 
-	s.rollingUpgradeFrom(t, 6)
-
-	if after := o.leaseList(); after != before {
+	var after []string
+	for _, feature := range officeFeatures {
+		for _, l := range s.leases(t, feature) {
+			after = append(after, fmt.Sprintln(feature, l.User, l.Id, l.FencingToken))
+		}
+	}
+	slices.Sort(after)
+	if before, after := string(readAll(t, filepath.Join(dir, "leases.txt"))), strings.Join(after, ""); after != before {
 		t.Fatalf("before the upgrade:\n%safter it:\n%s", before, after)
 	}
-	o.checkProgramsKeepTheirSeats()
+
+	o.resumePrograms(filepath.Join(dir, "programs"))
+	if len(o.programs) != 9 {
+		t.Fatalf("%d programs have resumed, want 9", len(o.programs))
+	}
 	o.checkRenewedSeatsAreShared()
 	o.checkSuiteAndTokensAreFull()
-	o.checkOverbookedSeatsDrain("mesh")
-	o.checkOverbookedSeatsDrain("solver")
 	o.checkProgramsKeepTheirSeats()
-	s.waitForSameState(t)
+	s.mustSucceed(t, "return", "--all", "--folder", filepath.Join(dir, "borrowed"))
 }
+
+var officeFeatures = []string{"paint", "cam", "cad"}
 
 // endingEntry returns a license entry that has end-at-expiry. The heading is its first line, such as "feature: cad".
 func endingEntry(heading, version, count, expiry string, lines ...string) string {
@@ -59,8 +67,6 @@ type office struct {
 	s        *testCluster
 	verifier *proof.Verifier
 	programs []*officeProgram
-	laptop   *client.Client
-	borrowed *client.BorrowedSeat
 }
 
 type officeProgram struct {
@@ -83,14 +89,20 @@ func (o *office) install(id string, entries ...string) {
 	o.s.applyLicenseFile(o.t, "--replace", o.s.signFeatures(o.t, id, strings.Join(entries, "")))
 }
 
-func (o *office) checkout(user, feature, version string) (*client.Lease, error) {
+// openSession resumes the session in a state file. If stateFile is empty, it opens a new session.
+func (o *office) openSession(user, stateFile string) *client.Session {
 	o.t.Helper()
 	c := newSDKClient(o.t, o.s.vendorClientConfig(o.t))
-	session, err := c.OpenSession(o.t.Context(), client.SessionConfig{Principal: lease.Principal{User: user, Host: user + "-ws"}})
+	session, err := c.OpenSession(o.t.Context(), client.SessionConfig{Principal: lease.Principal{User: user, Host: user + "-ws"}, StateFile: stateFile})
 	if err != nil {
 		o.t.Fatal(err)
 	}
-	leases, err := session.Checkout(o.t.Context(), client.Item{Feature: feature, Version: version, Count: 1})
+	return session
+}
+
+func (o *office) checkout(user, feature, version string) (*client.Lease, error) {
+	o.t.Helper()
+	leases, err := o.openSession(user, "").Checkout(o.t.Context(), client.Item{Feature: feature, Version: version, Count: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -105,12 +117,32 @@ func (o *office) start(feature, version string, users ...string) {
 		if err != nil {
 			o.t.Fatalf("%s gets no seat of %s %s: %v", user, feature, version, err)
 		}
-		seat, err := o.verifier.Check(o.statement(l), proof.Want{Ref: l.Ref(), Item: lease.Item{Feature: feature}}, time.Now())
-		if err != nil {
-			o.t.Fatal(err)
-		}
-		o.programs = append(o.programs, &officeProgram{Lease: l, user: user, seat: seat, lost: l.Lost()})
+		o.addProgram(user, l)
 	}
+}
+
+// resumePrograms resumes the programs whose state files are in a directory. A file's name begins with the user's.
+func (o *office) resumePrograms(dir string) {
+	o.t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	for _, file := range files {
+		user, _, _ := strings.Cut(filepath.Base(file), "-")
+		for _, l := range o.openSession(user, file).Leases() {
+			o.addProgram(user, l)
+		}
+	}
+}
+
+func (o *office) addProgram(user string, l *client.Lease) {
+	o.t.Helper()
+	seat, err := o.verifier.Check(o.statement(l), proof.Want{Ref: l.Ref(), Item: lease.Item{Feature: l.Feature()}}, time.Now())
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	o.programs = append(o.programs, &officeProgram{Lease: l, user: user, seat: seat, lost: l.Lost()})
 }
 
 func (o *office) exit(feature, user string) {
@@ -144,54 +176,10 @@ func (o *office) statement(l *client.Lease) *proof.Statement {
 	return st
 }
 
-// overbookGraceDays runs four programs on two seats. Log version 6 adds the seats in their grace days to those of the renewal.
-func (o *office) overbookGraceDays(feature, renewedVersion string) {
-	day := func(offset int) string { return time.Now().UTC().AddDate(0, 0, offset).Format(time.DateOnly) }
-	o.install(feature+"-old", endingEntry("feature: "+feature, "1", "2", day(-3), "grace: 14 days"))
-	o.install(feature+"-new", endingEntry("feature: "+feature, renewedVersion, "2", day(363), "grace: 14 days", "start: "+day(-2)))
-	o.start(feature, "1", "ann", "bob", "cy", "dan")
-}
-
-// renewBesideSuite fills two separate seats of paint and two seats of a suite, and upgrades the separate ones.
-func (o *office) renewBesideSuite() {
-	o.install("paint", endingEntry("feature: paint", "1", "2", "2098-06-30"))
-	o.install("studio", endingEntry("suite: studio", "1", "2", "2098-06-30", "component: paint", "component: sculpt"))
-	o.start("paint", "1", "ann", "bob", "cy", "dan")
-	o.install("paint", endingEntry("feature: paint", "2", "2", "2099-06-30"))
-}
-
-// renewLicenseTokens spends all license tokens on two seats of cam, and renews both entries with the next version.
-func (o *office) renewLicenseTokens() {
-	install := func(version, expiry string) {
-		o.install("tokens", endingEntry("feature: units", version, "10", expiry), endingEntry("feature: cam", version, "uncounted", expiry, "tokens: 5 of units"))
-	}
-	install("1", "2098-06-30")
-	o.start("cam", "1", "ann", "bob")
-	install("2", "2099-06-30")
-}
-
-// renewVersion renews cad while all four seats are in use: ann has two windows, bob has one, cy's seat lingers and dan's is
-// borrowed.
-func (o *office) renewVersion() {
-	install := func(version, expiry string) {
-		o.install("cad", endingEntry("feature: cad", version, "4", expiry, "linger: 1h", "borrow: 96h"))
-	}
-	install("1", "2098-06-30")
-	o.start("cad", "1", "ann", "ann", "bob", "cy")
-	o.exit("cad", "cy")
-	o.laptop = newSDKClient(o.t, o.s.vendorClientConfig(o.t))
-	var err error
-	o.borrowed, err = o.laptop.Borrow(o.t.Context(), client.BorrowConfig{Item: client.Item{Feature: "cad"}, For: time.Hour, Folder: o.t.TempDir()})
-	if err != nil {
-		o.t.Fatal(err)
-	}
-	install("2", "2099-06-30")
-}
-
-// leaseList describes the office's leases by what the upgrade must not change.
+// leaseList describes the office's leases by what a move must not change.
 func (o *office) leaseList() string {
 	var lines []string
-	for _, feature := range []string{"mesh", "solver", "paint", "cam", "cad"} {
+	for _, feature := range officeFeatures {
 		for _, l := range o.s.leases(o.t, feature) {
 			lines = append(lines, fmt.Sprintln(feature, l.User, l.Id, l.FencingToken, l.Since, l.GetUntil()))
 		}
@@ -227,24 +215,13 @@ func (o *office) checkRenewedSeatsAreShared() {
 	o.start("cad", "1", "ann")
 	o.start("cad", "2", "bob", "cy")
 	o.wantNoSeat("cad")
-	o.wantSeats("cad", 4, 4, 0)
-
-	ref := o.borrowed.Claims.Ref()
-	if err := o.laptop.RenewBorrowed(o.t.Context(), o.borrowed, 48*time.Hour); err != nil {
-		o.t.Fatalf("renewal of the borrowed seat: %v", err)
-	}
-	if claims := o.borrowed.Claims; !o.borrowed.Valid() || claims.Ref() != ref || claims.Version != "2" {
-		o.t.Errorf("the renewed borrow token is for %+v, want lease %v with version 2", claims, ref)
-	}
-	if err := o.laptop.ReturnBorrowed(o.t.Context(), o.borrowed); err != nil {
-		o.t.Errorf("return of the borrowed seat: %v", err)
-	}
+	o.wantSeats("cad", 4, 4)
 }
 
 // checkSuiteAndTokensAreFull checks that each of these products grants only what its holders release.
 func (o *office) checkSuiteAndTokensAreFull() {
-	o.wantSeats("studio", 2, 2, 0)
-	o.wantSeats("units", 10, 10, 0)
+	o.wantSeats("studio", 2, 2)
+	o.wantSeats("units", 10, 10)
 	o.start("paint", "1", "ann", "bob", "cy", "dan") // second windows
 	o.wantNoSeat("paint")
 	o.wantNoSeat("sculpt")
@@ -256,19 +233,8 @@ func (o *office) checkSuiteAndTokensAreFull() {
 	o.wantNoSeat("cam")
 }
 
-func (o *office) checkOverbookedSeatsDrain(feature string) {
-	for exited, user := range []string{"ann", "cy", "dan"} {
-		o.wantSeats(feature, 2, int32(4-exited), int32(2-exited))
-		o.wantNoSeat(feature)
-		o.exit(feature, user)
-	}
-	o.start(feature, "1", "eve")
-	o.wantNoSeat(feature)
-	o.wantSeats(feature, 2, 2, 0)
-}
-
 // wantSeats checks the sums over the pools of a feature.
-func (o *office) wantSeats(feature string, total, inUse, over int32) {
+func (o *office) wantSeats(feature string, total, inUse int32) {
 	o.t.Helper()
 	var sum pb.PoolStatus
 	for _, p := range o.s.status(o.t).Pools {
@@ -278,79 +244,7 @@ func (o *office) wantSeats(feature string, total, inUse, over int32) {
 			sum.OverUse += p.OverUse
 		}
 	}
-	if sum.Total != total || sum.InUse != inUse || sum.OverUse != over {
-		o.t.Errorf("%s has %d seats, %d in use and %d over, want %d, %d and %d", feature, sum.Total, sum.InUse, sum.OverUse, total, inUse, over)
-	}
-}
-
-// The SDK of log version 6 does not know that a lease can move, and enforces end-at-expiry itself. Its programs must keep a seat
-// that has moved, and accept it for a second window.
-func TestReleasedSDKAcceptsASeatThatHasMoved(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	program := buildAgainstRelease(t, version6Release, "runningprogram")
-	separate := func(version, expiry string) string { return endingEntry("feature: cad", version, "1", expiry) }
-	suite := func(version, expiry string) string {
-		return endingEntry("suite: studio", version, "1", expiry, "component: cad")
-	}
-	tokens := func(version, expiry string) string {
-		return endingEntry("feature: units", version, "5", expiry) + endingEntry("feature: cad", version, "uncounted", expiry, "tokens: 5 of units")
-	}
-	for name, c := range map[string]struct {
-		before, after func(version, expiry string) string
-	}{
-		"renewed separate seats":      {separate, separate},
-		"a renewed suite":             {suite, suite},
-		"renewed license tokens":      {tokens, tokens},
-		"trade-in for a suite":        {separate, suite},
-		"trade-in for license tokens": {separate, tokens},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := startProvingNode(t, plain())
-			s.applyLicenseFile(t, s.signFeatures(t, "order", c.before("1", "2098-06-30")))
-			first := s.startRunningProgram(t, program)
-			held, granted := strings.CutSuffix(first(), " 2098")
-			if !granted {
-				t.Fatalf("the first window prints %q", held)
-			}
-
-			s.applyLicenseFile(t, "--replace", s.signFeatures(t, "order", c.after("2", "2099-06-30")))
-			if l := s.leases(t, "cad"); len(l) != 1 || l[0].Version != "2" {
-				t.Fatalf("the lease has not moved: %v", l)
-			}
-			eventually(t, "the first window to verify the new license", func() error {
-				switch got := first(); got {
-				case held + " 2098":
-					return errNotYet
-				case held + " 2099":
-				default:
-					t.Fatalf("the first window prints %q, want lease %s", got, held)
-				}
-				return nil
-			})
-			if got := s.startRunningProgram(t, program)(); !strings.HasSuffix(got, " 2099") {
-				t.Errorf("the second window prints %q", got)
-			}
-			if l := s.leases(t, "cad"); len(l) != 2 || l[0].Charge != l[1].Charge {
-				t.Errorf("the two windows do not share a seat: %v", l)
-			}
-		})
-	}
-}
-
-// startRunningProgram starts a build of testdata/runningprogram. The returned function makes it report on its seat of cad.
-func (s *testCluster) startRunningProgram(t *testing.T, program string) (report func() string) {
-	t.Helper()
-	cmd := exec.Command(program, "cad", s.Vendor.VerifierKey)
-	input, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	env := s.clientEnv()
-	env["XDG_CONFIG_HOME"] = t.TempDir()
-	p := startProcess(t, environment(env), cmd)
-	return func() string {
-		_, _ = io.WriteString(input, "\n") // a program that got no seat has printed the reason and exited
-		return p.line()
+	if sum.Total != total || sum.InUse != inUse || sum.OverUse != 0 {
+		o.t.Errorf("%s has %d seats, %d in use and %d over, want %d, %d and 0", feature, sum.Total, sum.InUse, sum.OverUse, total, inUse)
 	}
 }

@@ -62,9 +62,8 @@ max:
 
 // withReleasedFiles runs one node in a directory that may contain the data of an earlier release, which was written without TLS
 // and access tokens.
-func withReleasedFiles(dir, logStore string) []clusterOption {
+func withReleasedFiles(dir string) []clusterOption {
 	return []clusterOption{plainIn(dir), withNodes(1), withFrequentSnapshots(), withConfig(func(c *config.Config) {
-		c.LogStore = logStore
 		// The usage history stored in testdata/released must never expire.
 		c.History.RecordDays, c.History.SummaryDays = 36600, 36600
 	})}
@@ -100,7 +99,7 @@ func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 func checkReleasedDataDir(t *testing.T, set, store string) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(set, store+".tar.gz"), dir)
-	s := startCluster(t, withReleasedFiles(dir, store)...)
+	s := startCluster(t, withReleasedFiles(dir)...)
 	st := s.status(t)
 	if st.ClusterId == "" || st.Leases < 3 || st.Nodes[0].LogVersion < 1 {
 		t.Errorf("unexpected status after the start: %v", st)
@@ -150,6 +149,17 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 			t.Errorf("seatkeeper %v: %d, %s%s", x.args, code, out, stderr)
 		}
 	}
+
+	// The first sets have their usage history in files that the node migrates to its database.
+	eventually(t, "the deletion of the old history files", func() error {
+		usage, _ := filepath.Glob(filepath.Join(s.Nodes[0].Dir, "history", "*.rec"))
+		denials, _ := filepath.Glob(filepath.Join(s.Nodes[0].Dir, "history", "denials", "*.rec"))
+		if left := append(usage, denials...); len(left) > 0 {
+			return fmt.Errorf("%v", left)
+		}
+		return nil
+	})
+	s.checkJSONContains(t, map[string][]string{"usage --feature mesh": {`"bob"`, `"ws-2"`}, "denials --feature nothing": {`"bob"`, `"ws-2"`}})
 
 	// Clients must be able to resume their sessions from the state files that the earlier release wrote.
 	state := filepath.Join(dir, "sdk.json")
@@ -280,7 +290,7 @@ func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 	}
 	must(os.WriteFile(filepath.Join(set, "seatkeeper.yaml"), []byte(settings), 0o644))
 	dir := t.TempDir()
-	s := startCluster(t, withReleasedFiles(dir, "bolt")...)
+	s := startCluster(t, withReleasedFiles(dir)...)
 	s.installLicense(t, releasedFeatures...)
 	request, path := s.licenseRequest(t), filepath.Join(dir, "floating.lic")
 	must(os.WriteFile(filepath.Join(dir, "request.txt"), []byte(request), 0o600))

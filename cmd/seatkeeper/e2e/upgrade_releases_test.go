@@ -4,129 +4,142 @@ package e2e
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-// A cluster of the latest release is upgraded to this build while clients use it, wait for seats and have seats set aside for
-// jobs.
-func TestRollingUpgradeFromLatestReleaseKeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
+// A cluster of the last release is upgraded to this build while clients use it, wait for seats and have seats set aside for jobs.
+func TestRollingUpgradeFromTheLastReleaseLosesNoSeatsWaitersOrBookings(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	startRelease(t, latestRelease).rollingUpgradeWithWaitersFrom(t, latestReleaseLogVersion)
-}
-
-func TestRollingUpgradeFromLogVersion8KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	startRelease(t, version8Release).rollingUpgradeWithWaitersFrom(t, 8)
-}
-
-func TestRollingUpgradeFromTheSecondReleaseOfLogVersion8KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	startRelease(t, version8Second).rollingUpgradeWithWaitersFrom(t, 8)
-}
-
-func TestRollingUpgradeFromLogVersion7KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	startRelease(t, version7Release).rollingUpgradeWithWaitersFrom(t, 7)
-}
-
-func TestRollingUpgradeFromLogVersion6KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	startRelease(t, version6Release).rollingUpgradeWithWaitersFrom(t, 6)
-}
-
-func TestRollingUpgradeFromLogVersion5KeepsWaitersAndSeatsHeldForJobs(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	startRelease(t, version5Release).rollingUpgradeWithWaitersFrom(t, 5)
-}
-
-func (s *testCluster) rollingUpgradeWithWaitersFrom(t *testing.T, logVersion uint32) {
+	s := startRelease(t)
 	editions := s.occupyEditions(t)
-	s.rollingUpgradeFrom(t, logVersion)
+	s.upgradeUnderLoad(t)
 	editions.checkNothingWasLost(t)
 	editions.checkJobs(t)
 	editions.checkWaitersAreServed(t)
 	s.waitForSameState(t)
 }
 
-func TestRollingUpgradeFromLogVersion4LosesNoSeats(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	startRelease(t, version4Release).rollingUpgradeFrom(t, 4)
-}
-
-func (s *testCluster) rollingUpgradeFrom(t *testing.T, logVersion uint32) {
-	s.applyLicense(t, "crowd", fmt.Sprintf("feature: crowd\nversion: 1\ncount: %d\nserial: 1\nshare: none\nprofile: %s\nexpiry: never\n", workloadSeats, formatProfile(workloadProfile)))
+// upgradeUnderLoad upgrades the nodes one at a time from the last release to this build, while clients check seats out and in.
+// No seat may be lost or granted twice. At every stage, a program with the SDK of the last release starts and keeps its seat.
+func (s *testCluster) upgradeUnderLoad(t *testing.T) {
+	entry := func(feature string) string {
+		const text = "feature: %s\nversion: 1\ncount: %d\nserial: %[1]s\nshare: none\nprofile: %[3]s\nexpiry: 2099-06-30\n"
+		return fmt.Sprintf(text, feature, workloadSeats, formatProfile(workloadProfile))
+	}
+	s.applyLicense(t, "crowd", entry("crowd"))
+	s.applyLicense(t, "released", entry("released"))
 	s.applyLicense(t, "proved", provedFeature)
-	program := s.newVerifyingProgram(t, "prover", false)
-	program.checkout(t, "proved", 1)
-	s.upgradeUnderLoad(t, logVersion, program)
-}
-
-// The first release mishandled reservations if a suite and a standalone feature had the same name. The corrected rule denies some
-// checkouts that used to succeed, so a node that switched to it alone would diverge. All nodes must therefore switch at once,
-// when the last one is upgraded. No seat may be lost or granted twice.
-func TestUpgradeFromFirstReleaseChangesReservationLogicOnAllNodesAtOnce(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	s := startRelease(t, firstRelease)
-	profile := "profile: " + formatProfile(workloadProfile) + "\nexpiry: never\n"
-	s.applyLicense(t, "first", "feature: other\nversion: 1\ncount: 1\nserial: 1\n"+profile)
-	s.applyLicense(t, "suite", "suite: crowd\nversion: 1\ncount: 30\nserial: 2\ncomponent: paint\n"+profile)
-	if code, _, stderr := s.cli(t, "license", "remove", "first"); code != cli.ExitOK {
-		t.Fatal(stderr)
-	}
-	s.applyLicense(t, "alone", "feature: crowd\nversion: 1\ncount: 17\nserial: 3\nshare: none\n"+profile)
-	policy := filepath.Join(t.TempDir(), "policy.yaml")
-	if err := os.WriteFile(policy, []byte("reserve:\n  - {feature: crowd, user: somebody, seats: 5}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if code, _, stderr := s.cli(t, "policy", "apply", policy); code != cli.ExitOK {
-		t.Fatal(stderr)
+	s.awaitClusterKey(t)
+	verifying := s.newVerifyingProgram(t, "prover", false)
+	verifying.checkout(t, "proved", 1)
+	released := []func(){s.holdWithReleasedSDK(t)}
+	checkPrograms := func() {
+		verifying.mustRenewWithProof(t)
+		for _, checkSeat := range released {
+			checkSeat()
+		}
 	}
 
-	s.applyLicense(t, "proved", provedFeature)
-	program := s.newVerifyingProgram(t, "prover", false)
-	program.checkout(t, "proved", 1)
-
-	s.upgradeUnderLoad(t, 1, program)
-}
-
-// upgradeUnderLoad upgrades the nodes one at a time from the given log version to this build, while clients check seats out and
-// in. No seat may be lost or granted twice, and the given program must still be able to verify its seat afterwards.
-func (s *testCluster) upgradeUnderLoad(t *testing.T, from uint32, program *verifyingProgram) {
 	c, end := s.startWorkload(t, upgradeClients)
 	defer end()
 	c.waitForOperations(t, 100)
-	_, version, _ := run(t, nil, "version")
 	for _, n := range s.nodesLeaderLast(t) {
-		if st := s.status(t); st.LogVersion != from {
+		if st := s.status(t); st.LogVersion != lastReleaseLogVersion {
 			t.Errorf("log version %d before all are upgraded", st.LogVersion)
 		}
-		s.upgradeNode(t, n, programUnderTest(t), strings.Fields(version)[1], currentLogVersion)
+		s.upgradeToThisBuild(t, n)
 		c.waitForOperations(t, 50)
+		released = append(released, s.holdWithReleasedSDK(t))
+		checkPrograms()
 	}
-	eventually(t, "the log version to rise", func() error {
-		if st, err := s.StatusNow(t.Context(), s.conn); err != nil || st.LogVersion != currentLogVersion {
-			return fmt.Errorf("%d, %v", st.GetLogVersion(), err)
-		}
-		return nil
-	})
-	program.mustRenewWithProof(t)
-	s.mustSucceed(t, "license", "request")
-	program.mustRenewWithProof(t) // the server's proof that the seat is genuine is now signed with the cluster's key
+	s.waitReady(t)
+
 	c.waitForOperations(t, 100)
 	end()
+	checkPrograms()
 	s.waitForSameState(t)
 	c.checkSeatsInUse(t)
+	s.waitInUse(t, "released", int32(len(released)))
+}
+
+func (s *testCluster) upgradeToThisBuild(t *testing.T, n *dev.Node) {
+	t.Helper()
+	_, version, _ := run(t, nil, "version")
+	s.upgradeNode(t, n, programUnderTest(t), strings.Fields(version)[1], currentLogVersion)
+}
+
+// holdWithReleasedSDK starts a program with the SDK of the last release, which checks out and verifies a seat of "released". The
+// returned function checks that the program still holds the same lease.
+func (s *testCluster) holdWithReleasedSDK(t *testing.T) (checkSeat func()) {
+	t.Helper()
+	report := s.startRunningProgram(t, buildAgainstRelease(t, "runningprogram"), "released")
+	held := report()
+	if !strings.HasSuffix(held, " 2099") {
+		t.Fatalf("the released program got no seat: %s", held)
+	}
+	return func() {
+		t.Helper()
+		if got := report(); got != held {
+			t.Errorf("the released program prints %q, want %q", got, held)
+		}
+	}
+}
+
+// The SDK enforces end-at-expiry itself. Its programs must keep a seat that has moved to another license, and accept it for a
+// second window.
+func TestReleasedSDKAcceptsASeatThatHasMoved(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	program := buildAgainstRelease(t, "runningprogram")
+	separate := func(version, expiry string) string { return endingEntry("feature: cad", version, "1", expiry) }
+	suite := func(version, expiry string) string {
+		return endingEntry("suite: studio", version, "1", expiry, "component: cad")
+	}
+	tokens := func(version, expiry string) string {
+		return endingEntry("feature: units", version, "5", expiry) + endingEntry("feature: cad", version, "uncounted", expiry, "tokens: 5 of units")
+	}
+	for name, c := range map[string]struct {
+		before, after func(version, expiry string) string
+	}{
+		"renewed separate seats":      {separate, separate},
+		"a renewed suite":             {suite, suite},
+		"renewed license tokens":      {tokens, tokens},
+		"trade-in for a suite":        {separate, suite},
+		"trade-in for license tokens": {separate, tokens},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := startProvingNode(t, plain())
+			s.applyLicenseFile(t, s.signFeatures(t, "order", c.before("1", "2098-06-30")))
+			first := s.startRunningProgram(t, program, "cad")
+			held, granted := strings.CutSuffix(first(), " 2098")
+			if !granted {
+				t.Fatalf("the first window prints %q", held)
+			}
+
+			s.applyLicenseFile(t, "--replace", s.signFeatures(t, "order", c.after("2", "2099-06-30")))
+			if l := s.leases(t, "cad"); len(l) != 1 || l[0].Version != "2" {
+				t.Fatalf("the lease has not moved: %v", l)
+			}
+			eventually(t, "the first window to verify the new license", func() error {
+				switch got := first(); got {
+				case held + " 2098":
+					return errNotYet
+				case held + " 2099":
+				default:
+					t.Fatalf("the first window prints %q, want lease %s", got, held)
+				}
+				return nil
+			})
+			if got := s.startRunningProgram(t, program, "cad")(); !strings.HasSuffix(got, " 2099") {
+				t.Errorf("the second window prints %q", got)
+			}
+			if l := s.leases(t, "cad"); len(l) != 2 || l[0].Charge != l[1].Charge {
+				t.Errorf("the two windows do not share a seat: %v", l)
+			}
+		})
+	}
 }

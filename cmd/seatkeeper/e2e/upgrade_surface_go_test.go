@@ -17,13 +17,16 @@ import (
 var (
 	// publicPackages are the hand-written packages that docs/integrate/clients.md lists as public.
 	publicPackages = []string{"lease/proof", "rpc/agent/verify", "rpc/client", "rpc/client/clienttest", "rpc/client/oteltrace"}
-	// partlyPublicPackages declare the types that the public packages use. The releases up to v6 recorded all of their names.
+	// partlyPublicPackages declare the types that the public packages use.
 	partlyPublicPackages = []string{"lease", "lease/access", "lease/license", "lease/offline"}
 )
 
-func TestOnlyGoNamesForOtherProgramsAreRecorded(t *testing.T) {
+func TestOnlyGoNamesForOtherProgramsAreListed(t *testing.T) {
 	t.Parallel()
-	exported := exportedGoNames(t, "../../..")
+	var exported []string
+	for _, o := range (sourceImporter{t, "../../..", map[string]*types.Package{}}).exported(slices.Concat(publicPackages, partlyPublicPackages)) {
+		exported = append(exported, namesOf(o)...)
+	}
 	public := publicGoNames(t, "../../..")
 	for name, want := range map[string]bool{
 		"client.Session.Checkout": true,
@@ -41,26 +44,17 @@ func TestOnlyGoNamesForOtherProgramsAreRecorded(t *testing.T) {
 			t.Errorf("%s is not exported", name)
 		}
 		if got := slices.Contains(public, "go "+name); got != want {
-			t.Errorf("%s is recorded: %v, want %v", name, got, want)
+			t.Errorf("%s is listed: %v, want %v", name, got, want)
 		}
 	}
 	for _, name := range public {
 		if !slices.Contains(exported, name) {
-			t.Errorf("%s would be recorded but never found; add its package to partlyPublicPackages", name)
+			t.Errorf("%s is public, but its package is not; add it to the manual and to partlyPublicPackages", name)
 		}
 	}
 }
 
-// exportedGoNames returns every exported name of the packages in which a release has recorded names.
-func exportedGoNames(t *testing.T, root string) (list []string) {
-	packages := sourceImporter{t, root, map[string]*types.Package{}}
-	for _, o := range packages.exported(slices.Concat(publicPackages, partlyPublicPackages)) {
-		list = append(list, namesOf(o)...)
-	}
-	return list
-}
-
-// publicGoNames returns the names that a release promises to keep. They are the names of the public packages, the types
+// publicGoNames returns the names that the manual declares public. They are the names of the public packages, the types
 // that their signatures and fields reach, and the constants of those types.
 func publicGoNames(t *testing.T, root string) (list []string) {
 	packages := sourceImporter{t, root, map[string]*types.Package{}}
@@ -163,10 +157,7 @@ func (s sourceImporter) Import(path string) (*types.Package, error) {
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			// Earlier releases have files for mutation tests, which are skipped.
-			if !strings.HasPrefix(text, "//go:build mutants") {
-				files = append(files, file)
-			}
+			files = append(files, file)
 		}
 		check := types.Config{IgnoreFuncBodies: true, Importer: s, Error: func(error) {}}
 		s.known[path], _ = check.Check(path, set, files, nil)

@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,58 +13,136 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/rpc/alarms"
 )
 
-var surfaceOf = flag.String("surface-of", "", "record the surface of this commit in the current set in testdata/released")
+// surfaceList has one line for each item of the documented surface.
+const surfaceList = "testdata/surface.txt"
 
-// nonPublicReportNames matches Go identifiers that earlier releases exported for aggregating reports. They may be removed. The
-// manual never listed them as public, and no package for vendors exposes them.
-var nonPublicReportNames = regexp.MustCompile(`^go (usage\.|lease\.(SumUsage|Usage(Sum|By|Point|Groups)|By|Concurrency|Unserved|ServedWithin|Denial(Record|ID)|(Book|Frozen)\.UsageGroups))`)
+var writeSurface = flag.Bool("write-reference", false, "rewrite "+surfaceList)
 
-// neverServedPath is a route that the recorded public interface of the first release lists by mistake. The dashboard requested
-// the route, but no node ever served it.
-const neverServedPath = "path /v1/borrows"
-
-// A release's surface is its public interface: commands, flags, config keys, routes, metrics, and Go and C declarations. The
-// current build must keep every item that testdata/released lists for an earlier release.
-func TestCurrentBuildKeepsThePublicInterfaceOfEarlierReleases(t *testing.T) {
+// The documented surface is what programs and scripts may rely on: commands, flags, config keys, routes, fields, metrics,
+// notifications, pod annotations, and Go and C declarations. The list makes each change to it visible in a commit.
+func TestSurfaceReferenceIsCurrent(t *testing.T) {
 	t.Parallel()
-	if *surfaceOf != "" {
-		recordSurface(t, *surfaceOf)
+	built := documentedSurface(t, "../../..", programUnderTest(t))
+	if *writeSurface {
+		if err := os.WriteFile(surfaceList, []byte(strings.Join(built, "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
 	}
-	today := publicSurface(t, "../../..", programUnderTest(t), exportedGoNames)
-	for _, list := range readSourceFiles(t, "testdata/released/*/surface*.txt") {
-		for item := range strings.SplitSeq(strings.TrimSpace(list), "\n") {
-			if _, there := slices.BinarySearch(today, item); !there && item != neverServedPath && !nonPublicReportNames.MatchString(item) {
-				t.Errorf("%s was released and is gone: leave an alias", item)
-			}
+	listed := listedSurface(t)
+	for _, item := range missingFrom(built, listed) {
+		t.Errorf("the build lacks %q; if that is intended, add an upgrade step to CHANGELOG.md and run make gen", item)
+	}
+	for _, item := range missingFrom(listed, built) {
+		t.Errorf("%s lacks %q; run make gen", surfaceList, item)
+	}
+}
+
+func TestChangelogNamesWhatWasRemovedSinceTheLastRelease(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	listed := listedSurface(t)
+	removed := missingFrom(listed, documentedSurface(t, releasedSource(t), releasedBuild(t)))
+	for _, item := range removed {
+		if name := changelogName(item, listed); !namesInCode(string(readAll(t, "../../../CHANGELOG.md")), name) {
+			t.Errorf("the last release has %q, and this build does not; add an upgrade step that names `%s` to CHANGELOG.md", item, name)
 		}
 	}
 }
 
-// recordSurface writes the items of a commit's public interface that are not recorded for an earlier release.
-func recordSurface(t *testing.T, commit string) {
-	file := filepath.Join(releasedDir, releasedSet, fmt.Sprintf("surface-%.8s.txt", commit))
-	if _, err := os.Stat(file); err == nil {
-		t.Fatalf("%s already exists, and a released set is never changed", file)
-	}
-	recorded := map[string]bool{}
-	for _, list := range readSourceFiles(t, releasedDir+"/*/surface*.txt") {
-		for item := range strings.SplitSeq(list, "\n") {
-			recorded[item] = true
+func TestUpgradeStepMustNameTheRemovedItemAsCode(t *testing.T) {
+	t.Parallel()
+	const changelog = "Remove `log_store`, and replace `mirror.key` with `ignore: true`. `Policies.PolicyReserve` is gone.\n" +
+		"Run `seatkeeper debug bundle FILE` without `-o`. Rename `Licence()`. The `tenant` field and `seatkeeper_free` are gone.\n"
+	listed := []string{"field Lease string id = 1", "go client.Seat"}
+	for item, want := range map[string]bool{
+		"key log_store":               true,
+		"key mirror.key":              true,
+		"key gossip.key":              false,
+		"key log":                     false,
+		"key replace":                 false,
+		"call Policies.PolicyReserve": true,
+		"field PolicyReserveRequest uint32 seats = 1": true,
+		"field Lease string tenant = 2":               true,
+		"field Lease uint32 seats = 3":                false,
+		"command seatkeeper-debug-bundle":             true,
+		"command seatkeeper-debug-log":                false,
+		"flag seatkeeper-debug-bundle -o":             true,
+		"flag seatkeeper-debug-bundle --node":         false,
+		"go client.Seat.Licence":                      true,
+		"go client.Licence.ID":                        true,
+		"go client.Seat.Close":                        false,
+		"metric seatkeeper_free gauge":                true,
+		"metric seatkeeper_used gauge":                false,
+		"c int seatkeeper_free(void *)":               true,
+		"c int seatkeeper_close(seatkeeper_free *)":   false,
+		"c typedef struct { int n; } seatkeeper_free": true,
+	} {
+		if got := namesInCode(changelog, changelogName(item, listed)); got != want {
+			t.Errorf("%q is named: %v, want %v", item, got, want)
 		}
-	}
-	binary := releasedBuild(t, commit)
-	added := slices.DeleteFunc(publicSurface(t, releasedSource(t, commit), binary, publicGoNames), func(item string) bool { return recorded[item] })
-	if err := os.WriteFile(file, []byte(strings.Join(added, "\n")+"\n"), 0o644); err != nil {
-		t.Fatal(err)
 	}
 }
 
-// publicSurface returns the sorted public interface of a source tree and of the program that was built from it.
-// goNames selects its Go declarations.
-func publicSurface(t *testing.T, root, program string, goNames func(t *testing.T, root string) []string) (list []string) {
+func listedSurface(t *testing.T) []string {
+	return strings.Split(strings.TrimSpace(string(readAll(t, surfaceList))), "\n")
+}
+
+// missingFrom returns the items that a list lacks.
+func missingFrom(list, items []string) []string {
+	sorted := slices.Sorted(slices.Values(list))
+	return slices.DeleteFunc(slices.Clone(items), func(item string) bool {
+		_, found := slices.BinarySearch(sorted, item)
+		return found
+	})
+}
+
+// changelogName returns the name for which the user of a removed item would search the changelog. If a whole type or
+// message is gone, its name stands for its members.
+func changelogName(item string, listed []string) string {
+	words := strings.Fields(item)
+	last := words[len(words)-1]
+	switch words[0] {
+	case "command":
+		return strings.TrimPrefix(last, "seatkeeper-")
+	case "go":
+		names := strings.Split(last, ".") // the package, the declaration, and perhaps a member
+		if slices.Contains(listed, "go "+names[0]+"."+names[1]) {
+			return names[len(names)-1]
+		}
+		return names[1]
+	case "call":
+		return last[strings.LastIndex(last, ".")+1:]
+	case "metric":
+		return words[1]
+	case "c":
+		if name := cName.FindStringSubmatch(item); name != nil {
+			return name[1] + name[2]
+		}
+	case "field":
+		message := words[1]
+		if slices.ContainsFunc(listed, func(other string) bool { return strings.HasPrefix(other, "field "+message+" ") }) {
+			return words[len(words)-3]
+		}
+		return strings.TrimSuffix(strings.TrimSuffix(message, "Request"), "Response") // the messages of a call go with it
+	}
+	return strings.TrimSuffix(last, ";")
+}
+
+// cName matches the name of a function, a function type or a constant.
+var cName = regexp.MustCompile(`^[^{]*?(?:(\w+)\)?\(|(\w+) (?:= )?\d+$)`)
+
+// namesInCode reports whether a Markdown text has a name as a whole word between backticks. A hyphen inside the name also matches
+// a space, as between the words of a command.
+func namesInCode(text, name string) bool {
+	pattern := regexp.MustCompile(`\b-`).ReplaceAllString(regexp.QuoteMeta(name), "[- ]")
+	word := regexp.MustCompile(`[^\w-]` + pattern + `[^\w-]`)
+	return slices.ContainsFunc(regexp.MustCompile("`[^`]+`").FindAllString(text, -1), word.MatchString)
+}
+
+// documentedSurface returns the sorted surface of a source tree and of the program that was built from it.
+func documentedSurface(t *testing.T, root, program string) (list []string) {
 	collect := func(text, pattern, form string) {
 		re := regexp.MustCompile(pattern)
 		for _, at := range re.FindAllStringSubmatchIndex(text, -1) {
@@ -96,9 +173,11 @@ func publicSurface(t *testing.T, root, program string, goNames func(t *testing.T
 	}
 	for _, text := range readSourceFiles(t, root+"/rpc/proto/gateway.yaml") {
 		collect(text, `(get|put|post|patch|delete): "?(/[^"{,} ]+)`, "route $1 $2")
-		collect(text, `(?:get|post): "?(/[^"{,} ]+)`, "path $1")
 	}
 	for _, text := range readSourceFiles(t, root+"/rpc/*.go", root+"/rpc/agent/*.go", root+"/rpc/console/*.go", root+"/rpc/diagnosis/*.go") {
+		if strings.HasPrefix(text, "//go:build nextversion") {
+			continue
+		}
 		collect(text, `"(?:[A-Z]+ )?(/(?:v1/|\.well-known/|debug/|livez|readyz|metrics|ui/)[\w/.-]*)"`, "path $1")
 	}
 	for _, text := range readSourceFiles(t, root+"/rpc/proto/seatkeeper/v1/*.proto") {
@@ -112,14 +191,13 @@ func publicSurface(t *testing.T, root, program string, goNames func(t *testing.T
 		collect(text, `json:"(\w+)`, "notification field $1")
 		collect(text, `"(SEATKEEPER_NOTICE_\w+)=`, "notification variable $1")
 	}
-	for _, kind := range alarms.Kinds {
-		list = append(list, "notification kind "+kind.Name)
-	}
+	// Each kind of alarm is also a kind of notification. Another test compares alarms.md with the kinds in the code.
+	collect(string(readAll(t, root+"/docs/reference/alarms.md")), "(?m)^\\| `(\\w+)` \\|", "notification kind $1")
 	for _, text := range readSourceFiles(t, root+"/cmd/seatkeeper/internal/gate/*.go") {
 		collect(text, `"(seatkeeper\.dev/[\w-]+)"`, "annotation $1")
 	}
 	list = append(list, cDeclarations(t, root)...)
-	list = append(list, goNames(t, root)...)
+	list = append(list, publicGoNames(t, root)...)
 	slices.Sort(list)
 	return slices.Compact(list)
 }
@@ -128,9 +206,6 @@ func publicSurface(t *testing.T, root, program string, goNames func(t *testing.T
 // make up the ABI. Parameter names are left out.
 func cDeclarations(t *testing.T, root string) (list []string) {
 	header := root + "/sdk/c/include/seatkeeper.h"
-	if _, err := os.Stat(header); err != nil {
-		header = root + "/rpc/client/c/include/seatkeeper.h" // the path of the header in release v4
-	}
 	text := regexp.MustCompile(`(?s)/\*.*?\*/`).ReplaceAllString(string(readAll(t, header)), "")
 	declaration := regexp.MustCompile(`(?m)^(SEATKEEPER_API [^;]+|typedef struct[^}]+\} \w+|typedef [^;{]+;|#define \w+ \d+| +SEATKEEPER_\w+ = \d+)`)
 	parameterName := regexp.MustCompile(`(?: |( \*))\w+([,)])`)
