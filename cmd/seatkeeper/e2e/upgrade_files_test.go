@@ -21,6 +21,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
+
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
@@ -99,7 +101,13 @@ func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 func checkReleasedDataDir(t *testing.T, set, store string) {
 	dir := t.TempDir()
 	unpack(t, filepath.Join(set, store+".tar.gz"), dir)
-	s := startCluster(t, withReleasedFiles(dir)...)
+	s := startCluster(t, append(withReleasedFiles(dir), withoutWaiting())...)
+	s.connect(t)
+	if first := s.firstStatus(t); first.LogVersion < oldestServedLogVersion {
+		t.Errorf("the node serves at log version %d, want at least %d", first.LogVersion, oldestServedLogVersion)
+	}
+	s.waitReady(t)
+
 	st := s.status(t)
 	if st.ClusterId == "" || st.Leases < 3 || st.Nodes[0].LogVersion < 1 {
 		t.Errorf("unexpected status after the start: %v", st)
@@ -184,6 +192,31 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 	s.checkout(t, "mesh", "con-eve", "ws-9")
 	if code, _, stderr := s.cli(t, "snapshot", "restore", "--yes", filepath.Join(set, "backup.snap"), "--force-cluster-id"); code != cli.ExitOK {
 		t.Errorf("the backup cannot be restored: %s", stderr)
+	}
+}
+
+// oldestServedLogVersion is the oldest version whose rules may decide a request. Older rules are only for replaying the log.
+const oldestServedLogVersion = 8
+
+// firstStatus returns the first status that the only node serves. It polls without the SDK, whose pauses between attempts could
+// hide that response.
+func (s *testCluster) firstStatus(t *testing.T) *pb.StatusResponse {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	for {
+		body, err := s.tryGet(s.Nodes[0], "/v1/status")
+		if err == nil {
+			st := &pb.StatusResponse{}
+			if err := protojson.Unmarshal([]byte(body), st); err != nil {
+				t.Fatal(err)
+			}
+			return st
+		}
+		if ctx.Err() != nil {
+			t.Fatal("the node serves no status: ", err)
+		}
+		elapse(t, 5*time.Millisecond)
 	}
 }
 
