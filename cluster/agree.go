@@ -52,8 +52,7 @@ func (v verdict) undecided() bool {
 }
 
 // compareLedgers compares this node's state digest with the digests that the other members reported. The argument named
-// own returns this node's digest at a given log index. A member whose build is too old to send a digest counts as
-// agreeing, because rolling upgrades would otherwise be impossible.
+// own returns this node's digest at a given log index.
 func compareLedgers(servers []raft.Server, self string, own func(upTo uint64) fsm.Digest, reports []report) (v verdict) {
 	votes := map[string]int{}
 	for _, s := range servers {
@@ -65,12 +64,12 @@ func compareLedgers(servers []raft.Server, self string, own func(upTo uint64) fs
 	v.with = votes[self]
 	rivals := map[fsm.Digest]int{}
 	for _, r := range reports {
-		if r.ID == self || r.err != nil || r.apart {
+		theirs, known := r.Digest()
+		if r.ID == self || r.err != nil || r.apart || !known {
 			continue
 		}
-		theirs, known := r.Digest()
 		switch mine := own(theirs.Index); {
-		case !known, mine == theirs:
+		case mine == theirs:
 			v.with += votes[r.ID]
 		case mine.Index == theirs.Index:
 			v.differ = append(v.differ, r.ID)

@@ -98,7 +98,7 @@ func TestNodeComparesItsStateHashWithAQuorumOfVoters(t *testing.T) {
 		return report{Answer: transport.Answer{Index: index, Hash: slices.Concat([]byte{hash}, make([]byte, 31))}}
 	}
 	same, other, third := says(50, 1), says(50, 2), says(50, 3)
-	old, silent := report{}, report{err: raft.ErrTransportShutdown}
+	noDigest, silent := report{}, report{err: raft.ErrTransportShutdown}
 	for _, c := range []struct {
 		name string
 		// The state hashes that the other voters report. The node under test compares them with its own hash.
@@ -116,8 +116,7 @@ func TestNodeComparesItsStateHashWithAQuorumOfVoters(t *testing.T) {
 		{name: "two against two", reports: []report{same, other, other}, undecided: true},
 		{name: "two against two, and one is down", reports: []report{same, other, other, silent}, undecided: true},
 		{name: "three of five differ from this node", reports: []report{same, other, other, other}, quorumDisagrees: true},
-		{name: "older builds report no hash", reports: []report{old, old}, quorumAgrees: true},
-		{name: "an older build counts as agreeing", reports: []report{other, old}, quorumAgrees: true},
+		{name: "a member without a digest does not count", reports: []report{other, noDigest}, undecided: true},
 		{name: "too long ago to compare", reports: []report{says(5, 2), says(5, 2)}},
 		{name: "too far ahead to compare", reports: []report{says(95, 2), says(95, 2)}},
 	} {

@@ -32,7 +32,7 @@ func (f *faults) sharedSettings() (bySection map[string]string, proxies string) 
 	return f.settings, f.proxies
 }
 
-// settingsAlarms returns an alarm if the voters differ in their shared settings. Older builds are not compared.
+// settingsAlarms returns an alarm if the voters differ in their shared settings.
 func (f *faults) settingsAlarms() []lease.Alarm {
 	servers := f.node.configuration().Servers
 	byVoter := map[string]map[string]string{}

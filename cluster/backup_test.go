@@ -38,7 +38,7 @@ func newCADCluster(t *testing.T, size int) *cadCluster {
 }
 
 func (o *cadCluster) installLicense() {
-	o.must(lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
+	o.must(lease.InstallLicense{License: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: cadSeats, Serial: "1", Profile: lease.Profiles["ci"]}}}})
 }
 
@@ -354,7 +354,7 @@ func TestLargeBackupExtendsTheRestoreTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := newCADCluster(t, 1)
 		for i := range 3 * loadRate / largeLicense {
-			o.must(lease.InstallLicense{Licence: aLargeLicense(i)})
+			o.must(lease.InstallLicense{License: aLargeLicense(i)})
 		}
 		hold := func(entry []byte) {
 			// Of the log entries that a restore writes, only the last contains the requester's name, "ann".

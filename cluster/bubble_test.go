@@ -261,7 +261,7 @@ func TestUnrenewedLeasesExpireAfterTTLAndGracePeriod(t *testing.T) {
 		}
 		const sessions = 2*expireBatch + 1 // more than one batch of expirations
 		profile := lease.Profiles["ci"]
-		do(lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
+		do(lease.InstallLicense{License: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
 			Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: sessions, Serial: "1", Profile: profile}}}})
 		for i := range sessions {
 			do(lease.Checkout{Tenant: lease.DefaultTenant, Session: lease.SessionRef{ID: lease.SessionID{1, byte(i), byte(i >> 8)}, Incarnation: 1, Seq: 1},

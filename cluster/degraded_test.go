@@ -260,8 +260,7 @@ func TestDegradedLeaderChoosesATieBreakerLast(t *testing.T) {
 	})
 }
 
-// A node that does not check itself responds like one of an earlier release.
-func TestNodesOfAnEarlierReleaseNeitherRaiseNorCauseAnAlarm(t *testing.T) {
+func TestNodesThatHaveNotCheckedThemselvesNeitherRaiseNorCauseAnAlarm(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)

@@ -151,7 +151,7 @@ func (f *forks) AfterRequest(to raft.ServerID, err error) {
 }
 
 // Inspect refuses all requests from the other side of a fork. It also refuses entries that would overwrite committed
-// ones, because landmarks miss a fork if the sender is an older build, or was resumed from a memory snapshot.
+// ones, because landmarks miss a fork if the sender was resumed from a memory snapshot.
 func (f *forks) Inspect(from raft.ServerID, request any, drain func() bool) error {
 	if f.of(from).apart() {
 		return errForked

@@ -198,7 +198,7 @@ func TestSmallBatchWaitsWhileALargerBatchIsInFlight(t *testing.T) {
 
 func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		big := lease.InstallLicense{Licence: lease.License{ID: "x", Text: make([]byte, fsm.MaxEntryBytes/3)}}
+		big := lease.InstallLicense{License: lease.License{ID: "x", Text: make([]byte, fsm.MaxEntryBytes/3)}}
 		answers := make(chan error, 8)
 		for range 8 {
 			go func() { _, err := p.submit(t.Context(), big); answers <- err }()
@@ -235,7 +235,7 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 		}
 		synctest.Wait()
 		p.located = nil
-		big.Licence.Text = make([]byte, fsm.MaxEntryBytes)
+		big.License.Text = make([]byte, fsm.MaxEntryBytes)
 		if _, err := p.submit(t.Context(), big); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("a command larger than an entry: %v", err)
 		}

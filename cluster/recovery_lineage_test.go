@@ -120,10 +120,9 @@ func TestRestartedNodesCheckForAMissedRecoveryBeforeTheyVote(t *testing.T) {
 func TestMemberCatchesUpIfTheClusterIDChangedTwiceWhileItWasDown(t *testing.T) {
 	onFakeNetwork(t, func(t *testing.T) {
 		cfg := testConfig(t, "other", filepath.Join(t.TempDir(), "other"), 1)
-		cfg.Understands = 1 // use log version 1, whose backups can be restored even while a member is down
 		other := start(t, cfg)
 		leaderOf(t, other)
-		nodes := startThreeWith(t, func(c *Config) { c.Understands = 1 })
+		nodes := startThree(t)
 		leader := leaderOf(t, nodes...)
 		away := others(nodes, leader)[0]
 		crash(t, away)

@@ -24,7 +24,7 @@ type presence struct {
 }
 
 // isOf reports whether the responder is the server with the given ID, or another server of the same
-// cluster. Nodes of the first release report only their server ID.
+// cluster.
 func (p presence) isOf(id, clusterID string) bool {
 	return p.ID != "" && (p.ID == id || p.ClusterID == clusterID)
 }

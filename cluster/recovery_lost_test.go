@@ -1,13 +1,9 @@
 package cluster
 
 import (
-	"bufio"
 	"errors"
-	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
@@ -108,37 +104,4 @@ func TestWipedNodesDoNotBlockRecovery(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(nodes[0].cfg.DataDir, "lost-voters")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the serving node kept lost-voters, so it would yield to old nodes at its next start: %v", err)
 	}
-}
-
-// A recovery is refused if a quorum of the old voters still responds. Voters of the first release must count, although they
-// respond only to queries for their own server ID and do not report a cluster ID.
-func TestRecoveryIsRefusedIfAQuorumStillRunsOnTheOldestRelease(t *testing.T) {
-	t.Parallel()
-	nodes := crashedCluster(t)
-	recoverNode(t, recoverOptionsOf(nodes[0]))
-	for _, n := range nodes[1:] {
-		respondAsFirstRelease(t, n.raftAddress, n.ID())
-	}
-	wantInvalidatedAtStart(t, restartConfig(nodes[0]), "has a quorum again (2 of 3 voters are reachable)")
-}
-
-func respondAsFirstRelease(t *testing.T, address, id string) {
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	go func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			line, _ := bufio.NewReader(conn).ReadString('\n')
-			if strings.HasPrefix(line, "seatkeeper-version 1 "+id+" ") {
-				fmt.Fprintf(conn, `{"id":%q,"log_version":1,"build":"v1","wall":5}`+"\n", id)
-			}
-			conn.Close()
-		}
-	}()
 }

@@ -62,7 +62,7 @@ func TestRecoveredClusterRefusesCheckoutsForAWhileAndKeepsExistingLeases(t *test
 	t.Parallel()
 	n := start(t, testConfig(t, "solo", filepath.Join(t.TempDir(), "solo"), 1))
 	leaderOf(t, n)
-	install := lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
+	install := lease.InstallLicense{License: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: 3, Serial: "1", Profile: lease.Profiles["wan"]}}}}
 	if _, err := n.Propose(t.Context(), install); err != nil {
 		t.Fatal(err)

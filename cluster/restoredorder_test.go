@@ -28,7 +28,7 @@ func TestRestartedNodeKeepsPoolOrderAndGrantsNoSeatTwice(t *testing.T) {
 		}
 		license := func(id string, e lease.Entitlement) lease.Command {
 			e.Serial, e.Version, e.Profile = id, "1", lease.DefaultProfile
-			return lease.InstallLicense{Replace: true, Licence: lease.License{ID: id, Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{e}}}
+			return lease.InstallLicense{Replace: true, License: lease.License{ID: id, Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{e}}}
 		}
 		ask := func(n byte, who string) lease.Reply {
 			return do(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{n}}, Principal: lease.Principal{User: who, Host: "h"}, Items: []lease.Item{{Feature: "studio", Count: 2}}})

@@ -1,11 +1,8 @@
 package cluster
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
-	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -103,39 +100,5 @@ func TestConnectionIsNotReusedAfterItsCertificateExpires(t *testing.T) {
 		a.expect(t, "a valid certificate", true, 1)
 		time.Sleep(2 * time.Second)
 		a.expect(t, "an expired certificate", false, 2)
-	})
-}
-
-// Older builds do not negotiate an encoding for status queries, and open a new connection for each query.
-func TestStatusQueriesWorkWithOlderBuildsOverTLS(t *testing.T) {
-	onFakeNetwork(t, func(t *testing.T) {
-		roots, sign := raftCA(t)
-		settings := raftTLS(roots, sign("node.test"))
-		dial, accept := settings()
-		a := newQueryPeer(t, "a", settings)
-		w, _ := fakeNetworks.Load(t)
-		old := w.(*fakeNetwork).listen("b:1")
-		defer old.Close()
-		go func() {
-			for raw, err := old.Accept(); err == nil; raw, err = old.Accept() {
-				conn := tls.Server(raw, accept)
-				line, _ := bufio.NewReader(conn).ReadString('\n')
-				if fields := strings.Fields(line); len(fields) == 8 && fields[0] == "seatkeeper-version" {
-					fmt.Fprintf(conn, "{\"id\":\"b\",\"index\":%s}\n", fields[5])
-				}
-				raw.Close()
-			}
-		}()
-		for i := range int64(3) {
-			a.expect(t, "an older build", true, i+1)
-		}
-
-		raw, err := old.connect(t.Context(), "a:1")
-		must(t, err)
-		conn := tls.Client(raw, dial)
-		fmt.Fprint(conn, "seatkeeper-version 1 a - 1\n")
-		if line, err := bufio.NewReader(conn).ReadString('\n'); !strings.HasPrefix(line, `{"id":"a"`) {
-			t.Errorf("an older build got %q: %v", line, err)
-		}
 	})
 }

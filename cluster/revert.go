@@ -32,7 +32,7 @@ type PeerPosition struct {
 	Landmark fsm.Landmark `json:"-"`
 }
 
-// askPositions returns the positions of the members that respond in time. Released builds report no position.
+// askPositions returns the positions of the members that respond in time.
 //
 // The query goes to the wildcard ID, because a starting node does not respond to queries for its own ID. It names no
 // cluster, because the peer would otherwise conclude from the wildcard that it is no longer a member (see senderOf).

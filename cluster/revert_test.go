@@ -210,8 +210,8 @@ func TestDivergedNodeIsExcludedFromTheClusterButKeepsItsData(t *testing.T) {
 	}
 }
 
-// hideLandmarks makes nodes behave like an older build, whose status responses lack the field (the landmark) that lets peers
-// detect a forked Raft log.
+// hideLandmarks removes the landmarks from the nodes' responses, so that their peers miss a fork as they do after a leader has
+// resumed from a memory snapshot.
 func hideLandmarks(t *testing.T, nodes []*Node) {
 	t.Helper()
 	for _, n := range nodes {

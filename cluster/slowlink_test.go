@@ -30,7 +30,7 @@ func aLargeLicense(i int) lease.License {
 
 func install(t *testing.T, n *Node, l lease.License) {
 	t.Helper()
-	if a, err := n.Propose(t.Context(), lease.InstallLicense{Replace: true, Licence: l}); err != nil || a.Reply.Refusal != nil {
+	if a, err := n.Propose(t.Context(), lease.InstallLicense{Replace: true, License: l}); err != nil || a.Reply.Refusal != nil {
 		t.Fatalf("error %v, reply %+v", err, a.Reply)
 	}
 }

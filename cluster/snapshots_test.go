@@ -86,7 +86,7 @@ func proposeLargeEntry(t *testing.T, n *Node) {
 	for i := range features {
 		features[i] = lease.Entitlement{Feature: fmt.Sprint("feature-", i), Version: "1", Count: 1, Serial: fmt.Sprint(i), Profile: lease.Profiles["ci"]}
 	}
-	_, err := n.Propose(t.Context(), lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: features}})
+	_, err := n.Propose(t.Context(), lease.InstallLicense{License: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: features}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func fakeDisks(nodes *map[string]*fakeDisk) (set func(*Config)) {
 }
 
 func licenseOf(seats int) lease.Command {
-	return lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
+	return lease.InstallLicense{License: lease.License{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: seats, Serial: "1", Profile: lease.Profiles["ci"]}}}}
 }
 

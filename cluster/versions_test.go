@@ -51,26 +51,27 @@ func atVersion(v uint32, nodes ...*Node) func() bool {
 // During a rolling upgrade, the log version is raised only when every member supports it, including members that are down and
 // non-voters. After that, a build that does not support the version cannot start, keep running or join.
 func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
+	const served, next = 8, 9
 	onFakeNetwork(t, func(t *testing.T) {
 		dir, ended := t.TempDir(), &exitReasons{}
 		at := map[string][2]string{} // Raft and gossip addresses, kept across restarts
 		config := func(name string, understands uint32, join ...string) Config {
 			cfg := testConfig(t, name, filepath.Join(dir, name), 3, join...)
-			cfg.Understands, cfg.Version, cfg.Fatal = understands, map[uint32]string{1: "old", 2: "next"}[understands], ended.fatal
+			cfg.Understands, cfg.Version, cfg.Fatal = understands, map[uint32]string{served: "old", next: "next"}[understands], ended.fatal
 			if ports, ok := at[name]; ok {
 				cfg.RaftAddr, cfg.GossipAddr = ports[0], ports[1]
 			}
 			return cfg
 		}
-		a := start(t, config("a", 2))
-		b := start(t, config("b", 2, gossipAddr(a)))
-		c := start(t, config("c", 1, gossipAddr(a)))
+		a := start(t, config("a", next))
+		b := start(t, config("b", next, gossipAddr(a)))
+		c := start(t, config("c", served, gossipAddr(a)))
 		old := c.ID()
 		at["c"] = [2]string{c.raftAddress, gossipAddr(c)}
 		leaderOf(t, a, b, c)
 		for _, n := range []*Node{a, b} {
 			eventually(t, "an alarm names the member with the old build", func() bool {
-				return anyContains(n.Alarms(), old, "version old, supports log version 1", "stays at log version 1")
+				return anyContains(n.Alarms(), old, "version old, supports log version 8", "stays at log version 8")
 			})
 		}
 		crash(t, c)
@@ -83,34 +84,34 @@ func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
 				eventually(t, "another round of version queries", func() bool { return n.upgrades.buildReports.Load() != last })
 			}
 		}
-		if !atVersion(1, a, b)() {
+		if !atVersion(served, a, b)() {
 			t.Fatal("the version was raised although a member does not support it")
 		}
-		if _, err := os.Stat(filepath.Join(dir, "a", "log-version")); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("the log-version file must not exist at version 1: %v", err)
+		if v, err := os.ReadFile(filepath.Join(dir, "a", "log-version")); string(v) != "8\n" {
+			t.Errorf("the log-version file has %q (%v), want 8", v, err)
 		}
 
-		c = start(t, config("c", 2, gossipAddr(a)))
-		eventually(t, "the version to rise on all", atVersion(2, a, b, c))
+		c = start(t, config("c", next, gossipAddr(a)))
+		eventually(t, "the version to rise on all", atVersion(next, a, b, c))
 		eventually(t, "no alarm to be left", func() bool { return len(a.upgrades.alarms())+len(b.upgrades.alarms()) == 0 })
 		mark := filepath.Join(dir, "c", "log-version")
-		eventually(t, "the log-version file is written", func() bool { v, _ := os.ReadFile(mark); return string(v) == "2\n" })
+		eventually(t, "the log-version file is written", func() bool { v, _ := os.ReadFile(mark); return string(v) == "9\n" })
 		stop(t, c)
 
-		_, err := Start(config("c", 1, gossipAddr(a)))
-		if err == nil || !strings.Contains(err.Error(), "uses log version 2, but this build supports only up to 1") || strings.Contains(err.Error(), "\n") {
+		_, err := Start(config("c", served, gossipAddr(a)))
+		if err == nil || !strings.Contains(err.Error(), "uses log version 9, but this build supports only up to 8") || strings.Contains(err.Error(), "\n") {
 			t.Fatalf("an old build on an upgraded data directory: %v", err)
 		}
 		leader := leaderOf(t, a, b)
-		d := start(t, config("d", 1, gossipAddr(leader)))
+		d := start(t, config("d", served, gossipAddr(leader)))
 		eventually(t, "an alarm names the new node", func() bool {
-			return anyContains(leaderOf(t, a, b).Alarms(), d.ID(), "cannot join", "supports log version 1, but the cluster is at version 2")
+			return anyContains(leaderOf(t, a, b).Alarms(), d.ID(), "cannot join", "supports log version 8, but the cluster is at version 9")
 		})
 		if leader.isMember(d.ID()) {
 			t.Error("the node with the old build joined")
 		}
 		eventually(t, "the new node exits", func() bool {
-			return ended.anyMentions("the cluster needs log version 2, but this build supports only up to 1")
+			return ended.anyMentions("the cluster needs log version 9, but this build supports only up to 8")
 		})
 	})
 }

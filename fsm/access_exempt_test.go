@@ -23,7 +23,7 @@ func TestOnlySessionsThatPredateAuthenticationAreExemptFromIt(t *testing.T) {
 		l := newTokenLog(t, "c1")
 		cad := lease.Entitlement{Feature: "cad", Version: "1.0", Count: 2, Serial: "s1", Profile: lease.DefaultProfile}
 		license := lease.License{ID: "lic-1", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("signed"), Entitlements: []lease.Entitlement{cad}}
-		l.add(fsm.RaiseVersion{Version: version}, lease.InstallLicense{Licence: license}, checkout(early))
+		l.add(fsm.RaiseVersion{Version: version}, lease.InstallLicense{License: license}, checkout(early))
 		return l
 	}
 	expect := func(when string, l *tokenLog, want bool) {

@@ -149,62 +149,38 @@ func TestOnlyAnAccessTokenWithTheVendorRoleCanBeScopedToAVendor(t *testing.T) {
 }
 
 // An older Seatkeeper build ignores an access token's vendor field, so it must never accept a token that is scoped to a vendor.
-func TestEarlierBuildRejectsVendorScopedAccessToken(t *testing.T) {
-	const earlier = 4
+func TestAccessTokenStaysBoundToItsVendorInEveryStoredForm(t *testing.T) {
 	l := newTokenLog(t, "c1")
-	adminText, admin := newToken(1, access.Admin)
+	_, admin := newToken(1, access.Admin)
 	text, bound := newToken(2, access.Vendor)
-	for vendor, want := range map[string]uint32{"": fsm.FirstVersion, "acme": earlier + 1} {
-		bound.Vendor = vendor
-		if encoded, err := fsm.EncodeCommand(fsm.CreateToken{Token: bound}); err != nil || encoded.Needs() != want {
-			t.Errorf("a token with the vendor %q needs log version %d, want %d: %v", vendor, encoded.Needs(), want, err)
-		}
-	}
 	bound.Vendor = "acme"
-	l.add(fsm.RaiseVersion{Version: earlier + 1}, fsm.CreateToken{Token: admin, First: true}, fsm.CreateToken{Token: bound})
+	l.add(fsm.RaiseVersion{Version: fsm.ServedVersion}, fsm.CreateToken{Token: admin, First: true}, fsm.CreateToken{Token: bound})
 	wantBound := func(where string, table *access.Table) {
 		t.Helper()
 		if x, problem := table.Judge(text, 0); x == nil || x.Vendor != "acme" {
 			t.Errorf("the token from %s is %+v: %s", where, x, problem)
 		}
 	}
-	restore := func(understands uint32, data []byte) (*access.Table, error) {
-		f := fsm.New(fsm.Options{Understands: understands, Fatal: func(error) {}})
-		err := f.Restore(io.NopCloser(bytes.NewReader(data)))
-		table, _ := f.Access()
-		return table, err
-	}
 
 	var snapshot, saved bytes.Buffer
 	if _, err := l.WriteTo(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := restore(earlier, snapshot.Bytes()); err == nil {
-		t.Error("an earlier build reads the snapshot")
+	restored := fsm.New(fsm.Options{})
+	if err := restored.Restore(io.NopCloser(&snapshot)); err != nil {
+		t.Fatal(err)
 	}
-	table, _ := restore(fsm.LatestVersion, snapshot.Bytes())
+	table, _ := restored.Access()
 	wantBound("a snapshot", table)
 
 	file, backup := backupOf(t, l.FSM)
-	if backup.Header.LogVersion <= earlier {
-		t.Errorf("the backup has log version %d", backup.Header.LogVersion)
-	}
 	fresh := newTokenLog(t, "c2")
 	fresh.restoreBackup(file, backup)
 	table, _ = fresh.Access()
 	wantBound("a backup", table)
 
-	// An older Seatkeeper build must still be able to read the saved access tokens, because it would otherwise start without
-	// authentication.
 	if err := l.KnownTokens().Write(&saved); err != nil {
 		t.Fatal(err)
-	}
-	table, err := restore(earlier, saved.Bytes())
-	if x, _ := table.Judge(adminText, 0); x == nil {
-		t.Errorf("an earlier build does not accept the saved admin token: %v", err)
-	}
-	if x, _ := table.Judge(text, 0); x != nil {
-		t.Error("an earlier build accepts the saved bound token")
 	}
 	known, err := fsm.ReadKnownTokens(&saved)
 	if err != nil {

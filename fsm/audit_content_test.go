@@ -31,8 +31,8 @@ func TestAuditOmitsTheContentOfCommandsThatChangeNothing(t *testing.T) {
 		{lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion}, ""},
 		{lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion}, "unchanged"},
 		{lease.ApplyPolicy{Policy: lease.Policy{FoldCase: true, Groups: policy.Groups}, Expected: 99}, "refused"},
-		{lease.InstallLicense{Licence: l}, ""},
-		{lease.InstallLicense{Licence: l}, "refused"},
+		{lease.InstallLicense{License: l}, ""},
+		{lease.InstallLicense{License: l}, "refused"},
 		{lease.SetPrices{Changes: []lease.PriceChange{{PriceKey: lease.PriceKey{Feature: content}, Cents: -1}}}, "refused"},
 		{lease.UpdateMirror{Name: "unclaimed", Pools: []lease.ExternalChange{{ExternalKey: lease.ExternalKey{Feature: content}}}}, "refused"},
 	} {

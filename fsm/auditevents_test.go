@@ -23,7 +23,7 @@ func TestAuditRecordsPoliciesAndGrantsFromTheQueue(t *testing.T) {
 	n.log(data, err)
 	l := license()
 	l.Entitlements = []lease.Entitlement{{Feature: "cad", Count: 1, Serial: "s1", Profile: lease.Profile{Lifespan: time.Minute, Grace: time.Minute}}}
-	n.apply(lease.InstallLicense{Licence: l})
+	n.apply(lease.InstallLicense{License: l})
 	n.apply(lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{{Name: "g", Members: []string{"ann"}, Priority: 3}}, Rules: []lease.Rule{
 		{Kind: lease.RuleMax, Feature: "cad", Who: lease.Subject{Type: lease.SubjectGroup, Name: "g"}, Seats: 1}}}, Expected: lease.AnyVersion})
 	if p := told.Commands[0].Policy; told.Commands[0].Kind != "apply_policy" || p == nil || len(p.Rules) != 1 || p.Groups[0].Priority != 3 ||

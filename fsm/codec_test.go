@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,8 +18,15 @@ import (
 
 func TestEveryFieldOfEveryCommandSurvivesLogEncodingAndDecoding(t *testing.T) {
 	cmds := fsm.EveryCommand()
-	if kinds := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0).Fields().Len(); kinds != len(cmds) {
-		t.Fatalf("the log format has %d kinds of commands, but EveryCommand returns %d", kinds, len(cmds))
+	for kind, samples := range kindFixtures(t) {
+		stored := &logv1.Command{}
+		if !strings.HasPrefix(kind, "command ") || proto.Unmarshal(samples[0], stored) != nil {
+			continue
+		}
+		want := reflect.TypeOf(fsm.FromCommand(stored))
+		if !slices.ContainsFunc(cmds, func(c lease.Command) bool { return reflect.TypeOf(c) == want }) {
+			t.Errorf("EveryCommand lacks %v, the type of the %s", want, kind)
+		}
 	}
 	data, err := fsm.EncodeBatch(3, 4, 5, cmds)
 	if err != nil {
@@ -120,7 +128,7 @@ func TestEntriesAreLimitedInCommandCountAndSize(t *testing.T) {
 	l := license()
 	for size, ok := range map[int]bool{256 << 10: true, fsm.MaxEntryBytes: false} {
 		l.Text = []byte(strings.Repeat("x", size))
-		data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{Licence: l}})
+		data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{License: l}})
 		if (err == nil) != ok || len(data) > fsm.MaxEntryBytes {
 			t.Errorf("license of %d bytes: entry of %d bytes, %v", size, len(data), err)
 		}
@@ -133,7 +141,7 @@ func TestEntriesAreLimitedInCommandCountAndSize(t *testing.T) {
 		e.Feature = strings.Repeat("f", 64)
 		l.Entitlements = append(l.Entitlements, e)
 	}
-	if _, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{Licence: l}}); err != nil {
+	if _, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{License: l}}); err != nil {
 		t.Error(err)
 	}
 }

@@ -91,7 +91,7 @@ func TestAuditShowsSessionIDsEvenIfHeartbeatsAreEncodedWithoutThem(t *testing.T)
 	})}
 	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, startDate)
 	n.log(data, err)
-	n.apply(lease.InstallLicense{Licence: license()})
+	n.apply(lease.InstallLicense{License: license()})
 	n.apply(checkoutOf(1, "cad"))
 	mine := session(1, 0)
 	many := lease.RenewMany{Sessions: []lease.Heartbeat{{ID: mine.ID, Digest: mine.Digest, Incarnation: mine.Incarnation}}}
@@ -131,7 +131,7 @@ func TestJoinBatchRejectsTooManyCommandsOrBytes(t *testing.T) {
 	if _, err := fsm.JoinBatch(1, 1, 1, many); err == nil || !strings.Contains(err.Error(), "exceed the limit of 512") {
 		t.Errorf("too many commands: %v", err)
 	}
-	big, err := fsm.EncodeCommand(lease.InstallLicense{Licence: lease.License{Text: make([]byte, fsm.MaxEntryBytes)}})
+	big, err := fsm.EncodeCommand(lease.InstallLicense{License: lease.License{Text: make([]byte, fsm.MaxEntryBytes)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func TestJoinBatchRejectsTooManyCommandsOrBytes(t *testing.T) {
 // Strings that come from files have not been validated by the API, so the encoder must keep invalid UTF-8 out of the log.
 func TestEncodeCommandRejectsInvalidUTF8(t *testing.T) {
 	for name, cmd := range map[string]lease.Command{
-		"a license":         lease.InstallLicense{Licence: lease.License{ID: "a\xffb"}},
+		"a license":         lease.InstallLicense{License: lease.License{ID: "a\xffb"}},
 		"a license removal": lease.RemoveLicense{Tenant: "default", ID: "a\xffb"},
 		"a policy":          lease.ApplyPolicy{Policy: lease.Policy{Tenant: "a\xffb"}},
 		"a kill":            lease.Kill{By: "a\xffb"},

@@ -27,7 +27,7 @@ func newNode(t testing.TB, ents ...lease.Entitlement) *node {
 	if len(ents) > 0 {
 		l.Entitlements = ents
 	}
-	n.apply(lease.InstallLicense{Licence: l})
+	n.apply(lease.InstallLicense{License: l})
 	return n
 }
 

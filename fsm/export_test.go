@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"hash/crc32"
 	"reflect"
-	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // KeepEvents is how many recent Dequeued events (a request left the wait queue) a node keeps.
@@ -46,7 +44,7 @@ func Sealed(payload []byte) []byte {
 	return buf
 }
 
-// EveryCommand returns one command of each kind with all fields set, so that tests detect a field that is not encoded.
+// EveryCommand returns one command of each type with all fields set, so that tests detect a field that is not encoded.
 func EveryCommand() []lease.Command {
 	n := 0
 	var out []lease.Command
@@ -66,101 +64,8 @@ func EveryCommand() []lease.Command {
 			raise.Version = FirstVersion // a higher version could stop the node that applies it
 		}
 		out = append(out, v.Interface().(lease.Command))
-		if install, ok := c.(*lease.InstallLicense); ok { // also add the command without the field of log version 8
-			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
-			for i := range install.Licence.Entitlements {
-				install.Licence.Entitlements[i].NamedUsers = false
-			}
-			out = append(out, *install)
-		}
-		if install, ok := c.(*lease.InstallLicense); ok { // also add the command without the fields of log version 5
-			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
-			for i := range install.Licence.Entitlements {
-				e := &install.Licence.Entitlements[i]
-				e.MaxLeaseTime, e.NoBorrowReclaim, e.EndAtExpiry = 0, false, false
-			}
-			install.Licence.Final, install.Licence.Revoked, install.Licence.Partition = false, false, 0
-			out = append(out, *install)
-		}
-		if prices, ok := c.(*lease.SetPrices); ok { // also add the command without the fields of log version 6
-			prices.From = 0
-			prices.Changes = slices.Clone(prices.Changes)
-			for i := range prices.Changes {
-				prices.Changes[i].Variant = ""
-			}
-			out = append(out, *prices)
-		}
-		if apply, ok := c.(*lease.ApplyPolicy); ok { // also add the command without the field of log version 6
-			apply.Policy.Text = ""
-			out = append(out, *apply)
-		}
-		if checkout, ok := c.(*lease.Checkout); ok { // also add the command without the field of log version 6
-			checkout.UserVerified = false
-			out = append(out, *checkout)
-		}
-		switch c.(type) {
-		// Also add the command without the fields that need log version 5 (AcceptVersion) or later.
-		case *lease.Checkout, *lease.MakeBooking, *lease.HoldBooking:
-			items := slices.Clone(v.FieldByName("Items").Interface().([]lease.Item))
-			for i := range items {
-				items[i].Accept = lease.Accept{}
-			}
-			v.FieldByName("Items").Set(reflect.ValueOf(items))
-			if job := v.FieldByName("Job"); job.IsValid() {
-				job.SetZero()
-			}
-			if shrink := v.FieldByName("Shrink"); shrink.IsValid() {
-				shrink.SetZero()
-			}
-			out = append(out, v.Interface().(lease.Command))
-		case *lease.Borrow:
-			v.FieldByName("Item").FieldByName("Accept").SetZero()
-			out = append(out, v.Interface().(lease.Command))
-		}
-		if create, ok := c.(*CreateToken); ok { // add tokens with roles that need log versions 5 and 7, and one with an older role
-			create.Token.Role = access.Mirror
-			out[len(out)-1] = *create
-			create.Token.Role, create.Token.Vendor = access.Client, ""
-			out = append(out, *create)
-			create.Token.Role = access.Manager
-			out = append(out, *create)
-		}
-		switch c.(type) {
-		// Also add the command without the fields of log version 4 (AuthorsVersion), such as the author.
-		case *lease.InstallLicense, *lease.RemoveLicense, *lease.ApplyPolicy:
-			v.FieldByName("By").SetZero()
-			out = append(out, beforeVersion4(v.Interface().(lease.Command)))
-		}
-		// Also add InstallLicense commands without the fields Customer and Share.Total, which older builds cannot read.
-		if install, ok := out[len(out)-1].(lease.InstallLicense); ok {
-			install.Licence.Customer = ""
-			out = append(out, install)
-			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
-			for i := range install.Licence.Entitlements {
-				install.Licence.Entitlements[i].Share.Total = 0
-			}
-			out = append(out, install)
-		}
 	}
 	return out
-}
-
-// beforeVersion4 clears what log version 4 added to licenses and policies.
-func beforeVersion4(cmd lease.Command) lease.Command {
-	switch c := cmd.(type) {
-	case lease.InstallLicense:
-		c.Licence.Entitlements = slices.Clone(c.Licence.Entitlements)
-		for i := range c.Licence.Entitlements {
-			c.Licence.Entitlements[i].Attributes = nil
-		}
-		return c
-	case lease.ApplyPolicy:
-		p := &c.Policy
-		p.FoldCaseOf, p.Groups, p.Rules = nil, slices.Clone(p.Groups[:1]), slices.Clone(p.Rules[:1])
-		p.Groups[0].Vendor, p.Rules[0].Vendor, p.Rules[0].Per = "", "", lease.Everybody
-		return c
-	}
-	return cmd
 }
 
 // Fill sets every field to a distinct nonzero value.

@@ -65,7 +65,7 @@ func randomLog(t testing.TB, seed uint64, n int) []*raft.Log {
 	o := add(term, data, err)
 	epoch, now := o.Epoch.Index, o.Now
 	seqs := map[int]uint64{}
-	batch := []lease.Command{lease.InstallLicense{Licence: license()}, lease.InstallLicense{Licence: richLicense()}, lease.RotateBorrowKey{Kid: "k1", Public: [32]byte{1}, Seed: [32]byte{2}}}
+	batch := []lease.Command{lease.InstallLicense{License: license()}, lease.InstallLicense{License: richLicense()}, lease.RotateBorrowKey{Kid: "k1", Public: [32]byte{1}, Seed: [32]byte{2}}}
 	for len(logs) < n {
 		now = now.Add(time.Duration(rnd.IntN(3000)) * time.Millisecond)
 		stampEpoch, stampTerm := epoch, term
@@ -222,7 +222,7 @@ func TestLeaderChangeIsRecordedWithoutAdvancingTheClusterClock(t *testing.T) {
 
 // A flipped bit anywhere in an entry stops the node instead of being applied.
 func TestFlippedBitInAnEntryIsFatal(t *testing.T) {
-	data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{Licence: license()}})
+	data, err := fsm.EncodeBatch(1, 1, 1, []lease.Command{lease.InstallLicense{License: license()}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -64,7 +64,7 @@ func kindOf(what string, m proto.Message) string {
 }
 
 // Every kind of command and snapshot record must have a fixture. Each fixture must decode without unknown fields, and
-// encode to the same bytes again.
+// encode to the same bytes again, although a command may then have a newer kind.
 func TestEveryKindOfCommandAndSnapshotRecordHasAFixture(t *testing.T) {
 	found := kindFixtures(t)
 	for _, kind := range append(kindsOf("command", &logv1.Command{}), kindsOf("record", &logv1.SnapshotRecord{})...) {
@@ -94,7 +94,7 @@ func TestEveryKindOfCommandAndSnapshotRecordHasAFixture(t *testing.T) {
 				}
 				again, err = commandBytes(fsm.EncodeCommand(decoded))
 			}
-			if err != nil || !bytes.Equal(again, data) {
+			if err != nil || !bytes.Equal(withoutKind(again), withoutKind(data)) {
 				t.Errorf("%s: %v, read as %v", kind, err, m)
 			}
 			if unknown := m.ProtoReflect().GetUnknown(); len(unknown) > 0 {
@@ -102,6 +102,12 @@ func TestEveryKindOfCommandAndSnapshotRecordHasAFixture(t *testing.T) {
 			}
 		}
 	}
+}
+
+// withoutKind removes the protobuf tag that gives the kind of a command or record.
+func withoutKind(data []byte) []byte {
+	_, _, n := protowire.ConsumeTag(data)
+	return data[max(n, 0):]
 }
 
 // commandBytes removes the protobuf tag and length that precede a command in an entry.

@@ -54,7 +54,7 @@ func TestDelayedDuplicatesHaveNoEffectInAnyInterleaving(t *testing.T) {
 	}
 	oneSeat := license()
 	oneSeat.Entitlements[0].Count = 1
-	f, _ := applyAfterRestore(t, snapshotBytes(t, fsm.New(fsm.Options{})), fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: oneSeat})
+	f, _ := applyAfterRestore(t, snapshotBytes(t, fsm.New(fsm.Options{})), fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{License: oneSeat})
 	visit(snapshotBytes(t, f), nil, [2][]lease.Command{script(1), script(2)})
 	if grants == 0 {
 		t.Error("the seat was never granted")

@@ -45,7 +45,7 @@ func TestPolicyIsPartOfTheSnapshot(t *testing.T) {
 		return lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{n}}, Principal: lease.Principal{User: user}, Items: []lease.Item{{Feature: "cad", Count: 1}}}
 	}
 	for _, cmd := range []lease.Command{
-		lease.InstallLicense{Licence: lease.License{ID: "L", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{
+		lease.InstallLicense{License: lease.License{ID: "L", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{
 			{Feature: "cad", Version: "1.0", Count: 3, Serial: "s", Profile: lease.DefaultProfile},
 		}}},
 		lease.ApplyPolicy{Policy: p}, take(1, "bob"), take(2, "eve"), lease.CheckIn{Session: lease.SessionRef{ID: lease.SessionID{2}}},

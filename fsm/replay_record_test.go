@@ -56,7 +56,7 @@ func TestRecordLogs(t *testing.T) {
 		for seed := range logs {
 			file := filepath.Join(*recordings, fmt.Sprintf("v%d-%s%d.gz", lastRecordedVersion, name, seed))
 			if _, err := os.Stat(file); err != nil {
-				writeRecording(t, file, recordedInputs(t, lastRecordedVersion, scope, uint64(seed), steps))
+				writeRecording(t, file, recordedInputs(t, scope, uint64(seed), steps))
 			}
 		}
 	}
@@ -68,16 +68,14 @@ func TestRecordLogs(t *testing.T) {
 
 // The log of a new log version is recorded only once, so this test keeps the recording code working between releases.
 func TestNewlyRecordedLogsCanBeReplayed(t *testing.T) {
-	for _, version := range []uint32{fsm.FirstVersion + 1, lastRecordedVersion} {
-		file := filepath.Join(t.TempDir(), "new.gz")
-		writeRecording(t, file, recordedInputs(t, version, anySubject, 0, 50))
-		replay(t, readRecording(t, file))
-	}
+	file := filepath.Join(t.TempDir(), "new.gz")
+	writeRecording(t, file, recordedInputs(t, anySubject, 0, 50))
+	replay(t, readRecording(t, file))
 }
 
-// recordedInputs runs random commands at one log version, upgrades the cluster to the latest released version, and returns the
-// log.
-func recordedInputs(t *testing.T, version uint32, scope generator.Scope, seed uint64, steps int) []string {
+// recordedInputs runs random commands at the latest released log version, and returns the log.
+func recordedInputs(t *testing.T, scope generator.Scope, seed uint64, steps int) []string {
+	const version = lastRecordedVersion
 	c := &recorder{state: fsm.New(fsm.Options{})}
 	program := proptest.Property{Run: func(r *proptest.Run) {
 		c.Elect()
@@ -96,8 +94,6 @@ func recordedInputs(t *testing.T, version uint32, scope generator.Scope, seed ui
 			}
 		}
 		run(steps / 5)
-		c.Propose(fsm.RaiseVersion{Version: lastRecordedVersion})
-		run(steps / 10)
 	}}
 	if failure := program.Try(1000*uint64(version) + seed); failure != nil {
 		t.Fatal(failure)

@@ -125,11 +125,11 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 	}
 	switch c := command.(type) {
 	case lease.InstallLicense:
-		add("signed license", c.Licence.Provenance().Keys != "")
-		add("bound license", c.Licence.Provenance().Bound)
-		add("final file", c.Licence.Final)
-		add("revocation", c.Licence.Revoked)
-		for _, e := range c.Licence.Entitlements {
+		add("signed license", c.License.Provenance().Keys != "")
+		add("bound license", c.License.Provenance().Bound)
+		add("final file", c.License.Final)
+		add("revocation", c.License.Revoked)
+		for _, e := range c.License.Entitlements {
 			add("variant", e.Variant != "")
 			add("superseding entry", len(e.Supersedes) > 0)
 			add("end at expiry", e.EndAtExpiry)
@@ -345,7 +345,7 @@ func (r *transcriber) writeReply(reply lease.Reply) {
 		r.write("refused", x.Item.Feature, x.Refusal.Reason, x.Refusal.Final)
 	}
 	if x := reply.Lent; x != nil {
-		r.write("borrow token", x.Kid, x.Vendor, x.Licence, x.Issued)
+		r.write("borrow token", x.Kid, x.Vendor, x.License, x.Issued)
 	}
 	if x := reply.Place; x != nil {
 		r.write("queued", x.Ticket, x.Handle, x.Position, x.Priority, x.Remaining, x.Aside, x.Booking, x.Books)

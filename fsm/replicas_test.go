@@ -70,7 +70,7 @@ func entitlementOf(serial, name string, count int, parts ...lease.Component) lea
 }
 
 func installCommand(id string, list ...lease.Entitlement) lease.Command {
-	return lease.InstallLicense{Replace: true, Licence: lease.License{ID: id, Vendor: "v", Tenant: "default", Entitlements: list}}
+	return lease.InstallLicense{Replace: true, License: lease.License{ID: id, Vendor: "v", Tenant: "default", Entitlements: list}}
 }
 
 func policyCommand(list ...lease.Rule) lease.Command {
@@ -157,7 +157,7 @@ func TestOverdraftSeatsAboveMaxSeatsCanBeReloaded(t *testing.T) {
 		e.Overdraft = lease.MaxCount
 		l.Entitlements = append(l.Entitlements, e)
 	}
-	r.must(lease.InstallLicense{Licence: l}, policyCommand(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "a", Seats: lease.MaxCount}))
+	r.must(lease.InstallLicense{License: l}, policyCommand(lease.Rule{Kind: lease.RuleMaxOverdraft, Feature: "a", Seats: lease.MaxCount}))
 	for i := range lease.MaxSeats/lease.MaxCount + 1 {
 		r.must(lease.Checkout{Session: session(i+1, 0), Principal: lease.Principal{User: "u"}, Items: []lease.Item{{Feature: "a", Count: lease.MaxCount}}})
 	}

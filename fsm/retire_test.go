@@ -23,7 +23,7 @@ func TestRetiredNodesSurviveSnapshotsRestoresAndRecoveries(t *testing.T) {
 		}
 	}
 	l := newTokenLog(t, "c1")
-	l.add(fsm.RaiseVersion{Version: fsm.RetirementVersion}, fsm.RetireNode{ID: second})
+	l.add(fsm.RaiseVersion{Version: fsm.ServedVersion}, fsm.RetireNode{ID: second})
 	file, backup := backupOf(t, l.FSM)
 	l.add(fsm.RetireNode{ID: first}, fsm.RetireNode{ID: first})
 	expect("after a repeated retirement", l, first, second)
@@ -54,7 +54,7 @@ func TestRetiredNodesSurviveSnapshotsRestoresAndRecoveries(t *testing.T) {
 
 func TestRetiredNodesAreValidatedAndLimitedInNumber(t *testing.T) {
 	l := newTokenLog(t, "c1")
-	l.add(fsm.RaiseVersion{Version: fsm.RetirementVersion})
+	l.add(fsm.RaiseVersion{Version: fsm.ServedVersion})
 	refused := func(id, want string) {
 		t.Helper()
 		st := l.Status()

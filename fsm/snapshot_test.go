@@ -88,7 +88,7 @@ func exerciseState(t *testing.T, f *fsm.FSM) {
 		ld.Pools("")
 		ld.Alarms("")
 	})
-	cmds := []lease.Command{lease.RemoveLicense{Tenant: "default", ID: "L-1"}, lease.InstallLicense{Licence: license()}, lease.Fence{}}
+	cmds := []lease.Command{lease.RemoveLicense{Tenant: "default", ID: "L-1"}, lease.InstallLicense{License: license()}, lease.Fence{}}
 	for n := range 60 { // covers every session number in the snapshot that busySnapshot returns
 		cmds = append(cmds, lease.Renew{Session: session(n, 0)}, lease.Checkout{Session: session(n, 0), Items: []lease.Item{{Feature: "cad", Count: 1}}}, lease.CheckIn{Session: session(n, 0)})
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // Every kind of command needs a row in the table in version.go, which gives the first log version that may propose it.
@@ -35,64 +33,14 @@ func TestEveryKindOfCommandDeclaresItsMinimumLogVersion(t *testing.T) {
 			t.Errorf("the table of version.go has a row for %d, which is not a kind of command", n)
 		}
 	}
+}
+
+// During an upgrade, a cluster serves at the oldest served version. Only what a later version has added may need more.
+func TestCommandsNeedANewLogVersionOnlyForItsFeatures(t *testing.T) {
 	for _, cmd := range fsm.EveryCommand() {
 		e, err := fsm.EncodeCommand(cmd)
-		if err != nil {
-			t.Fatal(err)
-		}
-		want := uint32(fsm.FirstVersion)
-		switch c := cmd.(type) {
-		case lease.HoldBooking, lease.SetNote:
-			want = 4
-		case lease.SetClusterKey:
-			want = 3
-		case lease.InstallLicense: // the required log version depends on whether the license sets fields that older builds ignore
-			if c.Licence.Customer != "" {
-				want = 3
-			} else if c.Licence.Entitlements[0].Share.Total > 0 {
-				want = 2
-			}
-		}
-		switch cmd.(type) {
-		case lease.InstallLicense, lease.RemoveLicense, lease.ApplyPolicy:
-			if !reflect.ValueOf(cmd).FieldByName("By").IsZero() {
-				want = fsm.AuthorsVersion
-			}
-		}
-		switch c := cmd.(type) {
-		case fsm.JoinNode, lease.CancelWaiter, lease.LiftFence, lease.SetPrices, lease.TrustKey, lease.ClaimMirror, lease.UpdateMirror, lease.RemoveMirror, lease.ReserveForMirror:
-			want = 5
-		case lease.DisputeDate, lease.ConfirmDate, lease.FenceLostGrants, fsm.RetireNode, lease.RecordLogImports, lease.SetProducts:
-			want = 6
-		case fsm.CreateToken:
-			switch c.Token.Role {
-			case access.Mirror:
-				want = 5
-			case access.Manager:
-				want = 7
-			}
-		case lease.InstallLicense:
-			if c.Licence.Entitlements[0].MaxLeaseTime != 0 {
-				want = 5
-			}
-			if c.Licence.Entitlements[0].NamedUsers {
-				want = 8
-			}
-		}
-		if strings.Contains(fmt.Sprintf("%+v", cmd), "Bound:true") {
-			want = fsm.AcceptVersion
-		}
-		if c, ok := cmd.(lease.Checkout); ok && c.UserVerified {
-			want = 6
-		}
-		if c, ok := cmd.(lease.SetPrices); ok && c.From != 0 {
-			want = 6
-		}
-		if c, ok := cmd.(lease.ApplyPolicy); ok && c.Policy.Text != "" {
-			want = fsm.PolicyTextVersion
-		}
-		if got := e.Needs(); got != want {
-			t.Errorf("%T needs %d, want %d: %+v", cmd, got, want, cmd)
+		if err != nil || e.Needs() > fsm.ServedVersion {
+			t.Errorf("%T needs log version %d (%v)", cmd, e.Needs(), err)
 		}
 	}
 }
@@ -192,39 +140,6 @@ func TestRaisedLogVersionIsStoredInSnapshotsAndBackups(t *testing.T) {
 		_, err := read(bytes.NewReader(file.Bytes()))
 		if newer := (*fsm.NewerError)(nil); !errors.As(err, &newer) || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s of a backup of log version %d: %v", name, next, err)
-		}
-	}
-}
-
-// Older builds cannot parse a license file that has a plus sign in a feature name.
-func TestAPlusSignInAFeatureNameNeedsLogVersion5(t *testing.T) {
-	for _, e := range []lease.Entitlement{
-		{Feature: "c++"},
-		{Feature: "f", Supersedes: []string{"c++"}},
-		{Feature: "f", Terms: lease.Terms{Draw: lease.Draw{Of: "c++"}}},
-		{Feature: "f", Package: lease.Package{Components: []lease.Component{{Feature: "c++"}}}},
-	} {
-		encoded, err := fsm.EncodeCommand(lease.InstallLicense{Licence: lease.License{Entitlements: []lease.Entitlement{e}}})
-		if err != nil || encoded.Needs() != 5 {
-			t.Errorf("%+v needs version %d (%v)", e, encoded.Needs(), err)
-		}
-	}
-}
-
-// A checkout can require a license with a certain signing key or variant, which needs the log version AcceptVersion. A cluster at
-// an older log version may drop such a requirement only if the SDK checks that requirement on the client.
-func TestOldLogVersionDropsALicenseRequirementOnlyIfTheSDKChecksIt(t *testing.T) {
-	for accept, want := range map[lease.Accept]uint32{
-		{Keys: "acme+01020304", Bound: true}:    fsm.FirstVersion,
-		{Keys: "acme+01020304", Variant: "pro"}: fsm.AcceptVersion,
-		{Keys: "acme"}:                          fsm.AcceptVersion,
-		{Bound: true}:                           fsm.AcceptVersion,
-	} {
-		item := lease.Item{Feature: "cad", Count: 1, Accept: accept}
-		for _, cmd := range []lease.Command{lease.Checkout{Items: []lease.Item{item}}, lease.Borrow{Item: item}} {
-			if e, err := fsm.EncodeCommand(fsm.WithoutVerifiedAccept(cmd)); err != nil || e.Needs() != want {
-				t.Errorf("%+v needs %d, want %d (%v)", cmd, e.Needs(), want, err)
-			}
 		}
 	}
 }

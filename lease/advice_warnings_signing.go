@@ -17,7 +17,7 @@ func (x *License) SigningWarnings(earlier []*License, now Date) (list []string) 
 	ld.chooseMechanisms()
 	byDate := func(a, b *License) int { return cmp.Compare(a.Issued, b.Issued) }
 	for _, old := range slices.SortedStableFunc(slices.Values(earlier), byDate) {
-		if r := ld.installLicense(InstallLicense{Licence: *old, Replace: true}).Refusal; r != nil {
+		if r := ld.installLicense(InstallLicense{License: *old, Replace: true}).Refusal; r != nil {
 			list = append(list, fmt.Sprintf("the earlier license %s was not compared, because a cluster with the others refuses it: %s", old.ID, r.Message))
 		}
 	}

@@ -42,9 +42,9 @@ func ledgerWithLeases(t testing.TB, n int) *lease.Ledger {
 func ledgerWithLeasesOf(t testing.TB, n int, e lease.Entitlement, checkout func(n int) lease.Checkout) *lease.Ledger {
 	b := lease.NewLedger()
 	b.Advance(0, startDate)
-	apply(t, b, lease.InstallLicense{Licence: license("L-1", e)})
+	apply(t, b, lease.InstallLicense{License: license("L-1", e)})
 	e.Serial = "more"
-	apply(t, b, lease.InstallLicense{Licence: license("L-2", e)})
+	apply(t, b, lease.InstallLicense{License: license("L-2", e)})
 	for i := range n {
 		apply(t, b, checkout(i))
 		if i%4096 == 0 {
@@ -200,7 +200,7 @@ func BenchmarkDenialAmongDue(b *testing.B) {
 	cam := feature("cam", 1)
 	cam.Profile = lease.Profiles["wan"]
 	ledger := ledgerWithLeases(b, live)
-	apply(b, ledger, lease.InstallLicense{Licence: license("L-3", cam)})
+	apply(b, ledger, lease.InstallLicense{License: license("L-3", cam)})
 	want := nthCheckout(live)
 	want.Items = []lease.Item{{Feature: "cam", Count: 1}}
 	apply(b, ledger, want)
@@ -318,7 +318,7 @@ func manyFeatures(b *testing.B, n, count int) *lease.Ledger {
 	}
 	ledger := lease.NewLedger()
 	ledger.Advance(0, startDate)
-	apply(b, ledger, lease.InstallLicense{Licence: license("L-1", ents...)})
+	apply(b, ledger, lease.InstallLicense{License: license("L-1", ents...)})
 	return ledger
 }
 

@@ -246,8 +246,8 @@ func TestThirdPartyCheckoutCountsAgainstALicenseFromTheSameVendor(t *testing.T) 
 	s := newMirrorSite(t)
 	other := license("other", feature("cad", 1))
 	other.Vendor = "able"
-	s.must(lease.InstallLicense{Licence: other})
-	s.must(lease.InstallLicense{Licence: license("renewed", inVersion(feature("cad", 2), "2027.0"))})
+	s.must(lease.InstallLicense{License: other})
+	s.must(lease.InstallLicense{License: license("renewed", inVersion(feature("cad", 2), "2027.0"))})
 	s.report(s.listed(pool, "bob", "desk", ""))
 	s.equal("holders", s.leaseList(), "[cad:2027.0=1 bob@desk/mirror:old]")
 }

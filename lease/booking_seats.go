@@ -303,7 +303,7 @@ func (ld *Ledger) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
 // result assumes that none of the leases is renewed. BookingWait returns 0 if the booking could not serve the checkout
 // even after those leases expire.
 func (ld *Ledger) BookingWait(c Checkout) time.Duration {
-	if c.Booking == "" || !ld.applies(jobsWaitInsideBookings) {
+	if c.Booking == "" {
 		return 0
 	}
 	c.Session.ID = (SessionID{1})

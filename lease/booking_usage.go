@@ -81,7 +81,7 @@ func (ld *Ledger) recordEnd(r *BookingRecord, why Release) {
 	for k, line := range r.Lines {
 		e := ld.bookingEvent(BookingEnded, r, k)
 		e.Release = why
-		e.Licence = ld.poolIndex.licenseID(line.pool())
+		e.License = ld.poolIndex.licenseID(line.pool())
 		ld.events = append(ld.events, e)
 	}
 	for _, slot := range ld.booking.leasesOf(r.Number) {

@@ -11,9 +11,6 @@ import (
 
 // Limits of a borrowed lease.
 const (
-	// DefaultBorrow is the longest borrow period if a license allows borrowing without giving a number of
-	// hours. It matches the default of FlexNet's BORROW keyword.
-	DefaultBorrow = 168 * time.Hour
 	// MinBorrow is the shortest borrow period. Network latency would use up most of a shorter period.
 	MinBorrow = time.Second
 	// MaxOverdrawn limits how many borrowed leases of one tenant can be reclaimed before their borrow period ends. Each
@@ -64,7 +61,7 @@ func (RevokeBorrow) isCommand() {}
 type Lent struct {
 	// Kid is the ID of the key that must sign the borrow token.
 	Kid             string
-	Vendor, Licence string
+	Vendor, License string
 	Issued          Date
 }
 
@@ -123,7 +120,7 @@ func (ld *Ledger) pinBorrowed(slot leaseSlot, held bool, term time.Duration) {
 func (ld *Ledger) lent(slot leaseSlot) *Lent {
 	ch := ld.charges.At(ld.leases.At(slot).Charge)
 	key := ld.signingKeyUntil(ld.pinAt(slot).Until)
-	return &Lent{Kid: key.Kid, Vendor: ld.pools.At(ch.Pool).Vendor, Licence: ld.licenseOf(ch.Pool), Issued: ld.Calendar()}
+	return &Lent{Kid: key.Kid, Vendor: ld.pools.At(ch.Pool).Vendor, License: ld.licenseOf(ch.Pool), Issued: ld.Calendar()}
 }
 
 // milderBorrowRefusal returns the refusal that is easier for the caller to resolve. A refusal that the caller can wait

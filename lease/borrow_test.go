@@ -75,7 +75,7 @@ func TestBorrowIsGrantedOnlyIfValidAndWithinTheLicense(t *testing.T) {
 			if l.State != lease.Borrowed || l.Remaining != c.cmd.For || l.Until != startDate+lease.Date(c.cmd.For.Milliseconds()) {
 				t.Errorf("%+v", l)
 			}
-			if r.Lent == nil || r.Lent.Kid != "first" || r.Lent.Vendor != "acme" || r.Lent.Licence != "L-1" || r.Lent.Issued != startDate {
+			if r.Lent == nil || r.Lent.Kid != "first" || r.Lent.Vendor != "acme" || r.Lent.License != "L-1" || r.Lent.Issued != startDate {
 				t.Errorf("data for the borrow token: %+v", r.Lent)
 			}
 		})
@@ -184,7 +184,7 @@ func TestBorrowTokenNamesTheLicenseOfAPackageComponent(t *testing.T) {
 	studio := bundle("studio", 2, false, component("cad", 1))
 	studio.BorrowHours = 100
 	w := newBorrowWorld(t, studio)
-	w.equal("license", w.must(borrow(1, "cad", time.Hour)).Lent.Licence, "L-1")
+	w.equal("license", w.must(borrow(1, "cad", time.Hour)).Lent.License, "L-1")
 }
 
 // A client in the queue is granted a seat, and asks to borrow that seat before it has seen the grant. The policy's limit on

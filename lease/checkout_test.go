@@ -194,7 +194,7 @@ func TestASessionHoldsABoundedNumberOfLeases(t *testing.T) {
 func TestSeatSharingIsRefusedIfTheLicenseShrinksBelowTheSeatsInUse(t *testing.T) {
 	w := newWorld(t, shared("cad", 2, 4))
 	w.must(asUser(checkout(1, "cad", 2), "ann", "ws1"))
-	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4)), Replace: true})
+	w.must(lease.InstallLicense{License: license("L-1", shared("cad", 1, 4)), Replace: true})
 	// Ann's two seats exceed the new license's count of one.
 	w.mustRefuse(lease.NoSeats, asUser(checkout(2, "cad", 1), "ann", "ws1"))
 	w.mustRefuse(lease.NoSeats, asUser(checkout(3, "cad", 1), "bob", "ws1"))

@@ -176,14 +176,14 @@ func TestTokensOfAnotherVendorCannotPayForAFeature(t *testing.T) {
 	w := newWorld(t, tokens("cad", 5, "units"))
 	l := license("L-2", feature("units", 50))
 	l.Vendor = "other"
-	w.must(lease.InstallLicense{Licence: l})
+	w.must(lease.InstallLicense{License: l})
 	w.mustRefuse(lease.NoFeature, checkout(1, "cad", 1))
 }
 
 func TestSmallerLicenseDoesNotRevokeTokensInUse(t *testing.T) {
 	w := newWorld(t, feature("units", 20), tokens("cad", 5, "units"))
 	first := w.must(checkout(1, "cad", 3)).Leases[0]
-	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("units", 8), tokens("cad", 4, "units"))})
+	w.must(lease.InstallLicense{Replace: true, License: license("L-1", feature("units", 8), tokens("cad", 4, "units"))})
 	w.equal("renewed", len(w.must(lease.Renew{Session: session(1)}).Leases), 1)
 	w.equal("units, at the new price", w.pool("units").OverUse, 4)
 	w.mustRefuse(lease.NoSeats, checkout(2, "cad", 1))

@@ -94,9 +94,9 @@ type Event struct {
 	External ExternalSource
 	// The remaining fields are facts for the usage history. They are not set in Granted events.
 	//
-	// Licence is the ID of the license that provides the seats. Shareable is true if other leases can share the seats.
+	// License is the ID of the license that provides the seats. Shareable is true if other leases can share the seats.
 	// Overdraft is true if one of the seats was granted beyond the licensed number.
-	Licence              string
+	License              string
 	Shareable, Overdraft bool
 	// Payment is what the lease costs. For a request that was denied or had to wait, it is set only if the license tokens
 	// or suite seats were the limit.
@@ -228,7 +228,7 @@ func (ld *Ledger) recordUsage(kind EventKind, slot leaseSlot, why Release) Event
 	e := ld.usageEvent(slot, ld.drawOf(ld.leases.At(slot).Charge))
 	e.Kind = kind
 	e.Release = why
-	e.Licence = ld.poolIndex.licenseID(ld.poolAt(slot))
+	e.License = ld.poolIndex.licenseID(ld.poolAt(slot))
 	e.Overdraft = ld.isOverdraft(seatGroup(e.Charge), ld.seats(chargeSlot(e.Charge))[:e.Count])
 	ld.events = append(ld.events, e)
 	return e

@@ -11,7 +11,7 @@ import (
 // ledgerWithSessions returns a ledger with n sessions that hold one lease each.
 func ledgerWithSessions(t *testing.T, n int) *Ledger {
 	ld := NewLedger()
-	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	ld.Apply(1, InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: n, Serial: "1", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Count: 1, Serial: "2", Profile: Profiles["wan"]},
 	}}})
@@ -156,7 +156,7 @@ func TestOneCommandReclaimsABoundedNumberOfLeases(t *testing.T) {
 func TestSnapshotDoesNotChangeHowACheckoutReclaimsAnExpiredLease(t *testing.T) {
 	run := func(freeze bool) Reply {
 		ld := NewLedger()
-		ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+		ld.Apply(1, InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 			{Feature: "cad", Version: "1", Count: 1, Serial: "1", Profile: Profiles["lan"]},
 			{Feature: "cad", Version: "2", Count: 1, Serial: "2", Profile: Profiles["lan"]},
 			{Feature: "solver", Version: "1", Count: 5, Serial: "3", Profile: Profiles["wan"]},
@@ -199,7 +199,7 @@ func TestCheckoutIsNeverDeniedWhileReclaimingAnExpiredLeaseCouldHelp(t *testing.
 				Terms: Terms{Uncounted: true, Draw: Draw{Of: "units", Cost: cost, Per: 1}}}
 		}
 		for _, tenant := range []string{"default", "other"} {
-			ld.Apply(1, InstallLicense{Licence: License{ID: "L-" + tenant, Vendor: "v", Tenant: tenant, Entitlements: []Entitlement{
+			ld.Apply(1, InstallLicense{License: License{ID: "L-" + tenant, Vendor: "v", Tenant: tenant, Entitlements: []Entitlement{
 				{Feature: "cad", Version: "1", Count: 3, Serial: "1", Profile: Profiles["lan"]},
 				{Feature: "cad", Version: "2", Count: 2, Serial: "2", Profile: DefaultProfile},
 				{Feature: "cam", Version: "1", Count: 2, Serial: "3", Profile: Profiles["wan"], Share: DefaultShareRule},

@@ -75,7 +75,7 @@ func TestCheckoutReclaimsAnExpiredLeaseToJoinAFullySharedSeat(t *testing.T) {
 	if err := w.SetLogVersion(1); err != nil {
 		t.Fatal(err)
 	}
-	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 5, 2))})
+	w.must(lease.InstallLicense{License: license("L-1", shared("cad", 5, 2))})
 	for n := byte(1); n <= 2; n++ {
 		w.must(asUser(checkout(n, "cad", 1), "ann", "ws1"))
 	}

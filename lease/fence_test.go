@@ -69,7 +69,7 @@ func TestRestoreOfAForeignBackupAlsoBlocksCheckoutsOfNewlyInstalledLicenses(t *t
 	w.wait(time.Hour)
 	w.restore(w.backup(), false)
 	w.wait(time.Minute)
-	w.must(lease.InstallLicense{Licence: license("L-2", withLeaseTime(feature("quick", 1), 30*time.Second), withLeaseTime(feature("slow", 1), time.Hour))})
+	w.must(lease.InstallLicense{License: license("L-2", withLeaseTime(feature("quick", 1), 30*time.Second), withLeaseTime(feature("slow", 1), time.Hour))})
 	w.wantFence(3*time.Minute, "quick")
 	w.wantFence(59*time.Minute, "slow")
 	w.wait(3 * time.Minute)

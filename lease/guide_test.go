@@ -66,7 +66,7 @@ func (w *world) installFromGuide(id, issued, text string) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.must(lease.InstallLicense{Licence: l})
+	w.must(lease.InstallLicense{License: l})
 }
 
 // guideCells returns the seats, the running programs, the excess seats, and what one more program gets.

@@ -17,7 +17,7 @@ func newHandleLedger(t *testing.T, version uint32, seats int) *handleLedger {
 	if err := n.SetLogVersion(version); err != nil {
 		t.Fatal(err)
 	}
-	n.do(InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	n.do(InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: seats, Serial: "1", Profile: DefaultProfile},
 	}}})
 	return n

@@ -15,7 +15,7 @@ func inVersion(e lease.Entitlement, version string) lease.Entitlement {
 }
 
 func replace(ents ...lease.Entitlement) lease.InstallLicense {
-	return lease.InstallLicense{Licence: license("L-1", ents...), Replace: true}
+	return lease.InstallLicense{License: license("L-1", ents...), Replace: true}
 }
 
 // A replacement license may put its seats in other pools. Leases remain valid, and count against the new pools until they are
@@ -80,7 +80,7 @@ func TestLargerReplacementLicenseFreesOnlyTheAdditionalSeats(t *testing.T) {
 	w.must(checkout(2, "cad", 2))
 	w.mustRefuse(lease.NoSeats, checkout(3, "cad", 1))
 	// The customer buys one more seat under a separate license.
-	w.must(lease.InstallLicense{Licence: license("L-2", inVersion(feature("cad", 1), "2028.0"))})
+	w.must(lease.InstallLicense{License: license("L-2", inVersion(feature("cad", 1), "2028.0"))})
 	w.must(checkout(3, "cad", 1))
 	w.mustRefuse(lease.NoSeats, checkout(4, "cad", 1))
 	w.must(lease.CheckIn{Session: session(1)})
@@ -99,14 +99,14 @@ func TestLeasesOfAFormerLicenseCountAgainstItsSuccessor(t *testing.T) {
 		then  func(w *world)
 	}{
 		"expired, the next year's starts": {ending, func(w *world) {
-			w.must(lease.InstallLicense{Licence: license("L-2", next)})
+			w.must(lease.InstallLicense{License: license("L-2", next)})
 			w.wait(day)
 			w.must(lease.Renew{Session: session(1)})
 		}},
-		"superseded": {feature("cad", 2), func(w *world) { w.must(lease.InstallLicense{Licence: license("L-2", superseding)}) }},
+		"superseded": {feature("cad", 2), func(w *world) { w.must(lease.InstallLicense{License: license("L-2", superseding)}) }},
 		"removed, another installed": {feature("cad", 2), func(w *world) {
 			w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
-			w.must(lease.InstallLicense{Licence: license("L-2", inVersion(feature("cad", 2), "2027.0"))})
+			w.must(lease.InstallLicense{License: license("L-2", inVersion(feature("cad", 2), "2027.0"))})
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestOveruseOfOneVersionWithholdsFreeSeatsOfOtherVersions(t *testing.T) {
 	w.must(checkout(1, "cad", 6)) // no pool will have room for all of these seats, so they cannot move
 	other := license("L-9", inVersion(feature("cad", 4), "3.5"))
 	other.Vendor = "other"
-	w.must(lease.InstallLicense{Licence: other})
+	w.must(lease.InstallLicense{License: other})
 	variant := inVersion(feature("cad", 1), "3") // version "3" equals version "3.0"
 	variant.Profile = lease.Profiles["wan"]
 	w.must(replace(inVersion(feature("cad", 1), "1"), inVersion(feature("cad", 1), "2"), variant, inVersion(feature("cad", 2), "4"), inVersion(feature("cad", 3), "5")))

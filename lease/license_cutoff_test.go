@@ -24,7 +24,7 @@ func TestInstallReportsMistakesInFilesThatSupersedeOrRevokeLicenses(t *testing.T
 	revocation := issuedOn(2, license("Old"))
 	revocation.Revoked, revocation.Final = true, true
 	w.equal("warnings about an unknown ID", len(w.Freeze().InstallWarnings(&revocation)), 1)
-	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: issuedOn(500, revocation)})
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{License: issuedOn(500, revocation)})
 }
 
 func TestLicenseMarkedIrreversibleCannotBeReplacedByAnOlderIssue(t *testing.T) {
@@ -41,12 +41,12 @@ func TestLicenseMarkedIrreversibleCannotBeReplacedByAnOlderIssue(t *testing.T) {
 
 	w.replace(order(3, 3, true))
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "order"})
-	w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: order(1, 10, false)})
-	w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: order(3, 10, false)})
+	w.mustRefuse(lease.Forbidden, lease.InstallLicense{License: order(1, 10, false)})
+	w.mustRefuse(lease.Forbidden, lease.InstallLicense{License: order(3, 10, false)})
 	w.replace(ofZeta(issuedOn(1, license("order", feature("mesh", 1)))))
 	w.replace(order(3, 3, true))
 	w.replace(order(4, 20, false))
-	w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: order(2, 5, false), Replace: true})
+	w.mustRefuse(lease.Forbidden, lease.InstallLicense{License: order(2, 5, false), Replace: true})
 	w.equal("seats", w.pool("cad").Total, 20)
 }
 
@@ -66,7 +66,7 @@ func TestRemovingAnIrreversibleLicenseDoesNotReviveTheSeatsThatItSuperseded(t *t
 			w.wait(time.Minute)
 			w.mustRefuse(lease.NoFeature, checkout(1, "cad", 1))
 			w.must(checkout(1, "mesh", 1))
-			w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: issuedOn(1, license("older", feature("cad", 10)))})
+			w.mustRefuse(lease.Forbidden, lease.InstallLicense{License: issuedOn(1, license("older", feature("cad", 10)))})
 			continue
 		}
 		w.wait(time.Minute)
@@ -83,14 +83,14 @@ func TestInstallingARevocationFileRemovesTheRevokedLicense(t *testing.T) {
 		revocation.Revoked, revocation.Final = true, final
 		w.replace(order)
 		w.must(checkout(1, "cad", 1))
-		w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: signedBy(revocation, 1)})
+		w.mustRefuse(lease.Invalid, lease.InstallLicense{License: signedBy(revocation, 1)})
 		w.replace(signedBy(revocation, 1))
-		w.must(lease.InstallLicense{Licence: signedBy(revocation, 1)})
+		w.must(lease.InstallLicense{License: signedBy(revocation, 1)})
 		w.mustRefuse(lease.NoFeature, checkout(2, "cad", 1))
 		w.equal("running leases", len(w.must(lease.Renew{Session: session(1)}).Leases), 1)
 		w.equal("the revocation is final", w.Freeze().Revocations("")[0].Final, final)
 		if final {
-			w.mustRefuse(lease.Forbidden, lease.InstallLicense{Licence: order})
+			w.mustRefuse(lease.Forbidden, lease.InstallLicense{License: order})
 			order = signedBy(issuedOn(3, order), 1)
 		}
 		w.equal("warnings", len(w.Freeze().InstallWarnings(&order)) > 0, !final)

@@ -360,7 +360,7 @@ func BenchmarkPreview(b *testing.B) {
 				b.Fatal(err)
 			}
 			ld.Advance(0, startDate)
-			if r := ld.Apply(1, lease.InstallLicense{Licence: oldOrder("base", installed...)}).Refusal; r != nil {
+			if r := ld.Apply(1, lease.InstallLicense{License: oldOrder("base", installed...)}).Refusal; r != nil {
 				b.Fatal(r)
 			}
 			view := ld.Freeze()

@@ -8,7 +8,7 @@ import (
 // InstallLicense adds a verified license. With Replace, it atomically replaces the installed license that has
 // the same ID.
 type InstallLicense struct {
-	Licence License
+	License License
 	Replace bool
 	By      string // who asked, for the audit trail
 }
@@ -25,7 +25,7 @@ type RemoveLicense struct {
 func (RemoveLicense) isCommand() {}
 
 func (ld *Ledger) installLicense(c InstallLicense) Reply {
-	x := c.Licence
+	x := c.License
 	if r := ld.checkLicense(&x); r != nil {
 		return Reply{Refusal: r}
 	}
@@ -262,7 +262,7 @@ func (ld *Ledger) TryLicense(x License) ([]PoolStatus, []Standing, *Refusal) {
 	for _, l := range ld.licensesOf(x.Tenant) {
 		l.eachLine(func(e *Entitlement, _ string) { trial.ensurePool(l.poolKey(e)) })
 	}
-	if r := trial.installLicense(InstallLicense{Licence: x, Replace: true}).Refusal; r != nil {
+	if r := trial.installLicense(InstallLicense{License: x, Replace: true}).Refusal; r != nil {
 		return nil, nil, r
 	}
 	return trial.Pools(x.Tenant), trial.Standings(&x), nil

@@ -24,7 +24,7 @@ const oldKey, newKey, zetaKey = "acme+01010101", "acme+02020202", "zeta+03030303
 
 func (w *world) replace(x lease.License) {
 	w.t.Helper()
-	w.must(lease.InstallLicense{Licence: x, Replace: true})
+	w.must(lease.InstallLicense{License: x, Replace: true})
 }
 
 func ofZeta(x lease.License) lease.License {
@@ -146,14 +146,14 @@ func TestALicenseWithTwoSignaturesCountsOnce(t *testing.T) {
 	order := license("order", feature("cad", 2))
 	w.replace(signedBy(order, 1))
 	w.must(accepting(checkout(1, "cad", 1), lease.Accept{Keys: oldKey}))
-	w.must(lease.InstallLicense{Licence: signedBy(order, 2)})
-	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 1)})
+	w.must(lease.InstallLicense{License: signedBy(order, 2)})
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{License: signedBy(order, 1)})
 	w.replace(signedBy(order, 2))
 	w.equal("keys", w.Licenses("")[0].Provenance().Keys, oldKey+" "+newKey)
 	w.equal("pools", len(w.Pools("")), 1)
 	w.must(accepting(checkout(2, "cad", 1), lease.Accept{Keys: newKey}))
 	w.mustRefuse(lease.NoSeats, accepting(checkout(3, "cad", 1), lease.Accept{Keys: oldKey}))
-	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: signedBy(order, 4, 5, 6), Replace: true})
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{License: signedBy(order, 4, 5, 6), Replace: true})
 }
 
 func TestAddingASignatureToALicenseKeepsItsSeatsInUseInTheSamePool(t *testing.T) {

@@ -41,7 +41,7 @@ func (o *Origin) Include(x *License, line *Entitlement) {
 // Source is an entitlement that currently provides seats to a pool. Installed licenses are immutable, so
 // callers may keep a Source.
 type Source struct {
-	Licence *License
+	License *License
 	Serial  string
 }
 

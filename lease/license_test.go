@@ -51,7 +51,7 @@ func TestInstallRefusesInvalidLicenses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, feature("cad", 1))
-			w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: l})
+			w.mustRefuse(lease.Invalid, lease.InstallLicense{License: l})
 			if len(w.Pools("")) != 1 || len(w.Licenses("")) != 1 {
 				t.Fatalf("a refused license left pools %+v", w.Pools(""))
 			}
@@ -61,7 +61,7 @@ func TestInstallRefusesInvalidLicenses(t *testing.T) {
 
 func TestLeasesSurviveAReducedOrRemovedLicenseUntilCheckIn(t *testing.T) {
 	for name, shrink := range map[string]lease.Command{
-		"replaced": lease.InstallLicense{Licence: license("L-1", feature("cad", 1)), Replace: true},
+		"replaced": lease.InstallLicense{License: license("L-1", feature("cad", 1)), Replace: true},
 		"removed":  lease.RemoveLicense{Tenant: "default", ID: "L-1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -107,11 +107,11 @@ func TestTenantsHaveSeparateLicensesQueuesAndBookings(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	theirs := license("L-1", feature("cad", 2), feature("mesh", 1))
 	theirs.Tenant = "other"
-	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: theirs}) // a serial may be installed only once across all tenants
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{License: theirs}) // a serial may be installed only once across all tenants
 	for i := range theirs.Entitlements {
 		theirs.Entitlements[i].Serial += "-other"
 	}
-	w.must(lease.InstallLicense{Licence: theirs})
+	w.must(lease.InstallLicense{License: theirs})
 	in := func(c lease.Checkout, tenant string) lease.Checkout { c.Tenant = tenant; return c }
 	w.must(checkout(1, "cad", 1))
 	w.mustRefuse(lease.NoFeature, checkout(2, "mesh", 1))
@@ -133,7 +133,7 @@ func TestTenantsHaveSeparateLicensesQueuesAndBookings(t *testing.T) {
 
 func TestSeatsOfSeveralLicensesInOnePoolAddUp(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
-	w.must(lease.InstallLicense{Licence: license("L-2", feature("cad", 2))})
+	w.must(lease.InstallLicense{License: license("L-2", feature("cad", 2))})
 	w.equal("pools", len(w.Pools("")), 1)
 	w.must(checkout(1, "cad", 3))
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
@@ -198,10 +198,10 @@ func TestVendorsMayUseTheSameLicenseID(t *testing.T) {
 		w.equal("seats of cad after "+what, got["cad"], cad)
 		w.equal("seats of mesh after "+what, got["mesh"], mesh)
 	}
-	w.must(lease.InstallLicense{Licence: theirs(2)})
+	w.must(lease.InstallLicense{License: theirs(2)})
 	seats("both are installed", 1, 2)
-	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: theirs(3)})
-	w.must(lease.InstallLicense{Licence: theirs(3), Replace: true})
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{License: theirs(3)})
+	w.must(lease.InstallLicense{License: theirs(3), Replace: true})
 	seats("one is replaced", 1, 3)
 	w.mustRefuse(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1"})
 	w.mustRefuse(lease.Invalid, lease.RemoveLicense{Tenant: "default", ID: "L-1", Vendor: "initech"})
@@ -257,7 +257,7 @@ func TestSupersedingLicenseEntryReplacesOnlyEarlierEntriesOfTheSameVendor(t *tes
 	elsewhere.Vendor, elsewhere.Issued = "other", startDate-2*hour
 	w := newWorld(t)
 	for _, l := range []lease.License{older, newer, same, elsewhere} {
-		w.must(lease.InstallLicense{Licence: l})
+		w.must(lease.InstallLicense{License: l})
 	}
 	w.equal("another vendor's", w.Pools("")[1].Total, 7)
 	w.equal("before its start", w.pool("cad").Total, 11)
@@ -296,7 +296,7 @@ func TestLicenseEntriesWithDifferentTermsGetSeparatePools(t *testing.T) {
 		w := newWorld(t, feature("cad", 1))
 		l := license("L-2", feature("cad", 2))
 		c.change(&l, &l.Entitlements[0])
-		w.must(lease.InstallLicense{Licence: l})
+		w.must(lease.InstallLicense{License: l})
 		if got := len(w.Pools("")); got != c.pools {
 			t.Errorf("%s differs: %d pools, want %d", name, got, c.pools)
 		}
@@ -326,7 +326,7 @@ func TestInstallRefusesInvalidLicenseTerms(t *testing.T) {
 		"invalid UTC offset":                set(cad, func(e *lease.Entitlement) { e.Zone = 15 * 60 }),
 	} {
 		t.Run(name, func(t *testing.T) {
-			newWorld(t).mustRefuse(lease.Invalid, lease.InstallLicense{Licence: license("L-1", e)})
+			newWorld(t).mustRefuse(lease.Invalid, lease.InstallLicense{License: license("L-1", e)})
 		})
 	}
 }

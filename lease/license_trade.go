@@ -92,7 +92,7 @@ func (ld *Ledger) findTradeIn(pools []poolSlot, before map[familyKey]sold, repla
 		if after[k].supersededLines > before[k].supersededLines {
 			trade.lost[k] = true
 		}
-		if after[k].seats > before[k].seats && slices.ContainsFunc(ld.poolIndex.sources(i), func(s Source) bool { return takesOver[s.Licence] }) {
+		if after[k].seats > before[k].seats && slices.ContainsFunc(ld.poolIndex.sources(i), func(s Source) bool { return takesOver[s.License] }) {
 			trade.gained[k] = true
 		}
 	}

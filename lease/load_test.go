@@ -13,7 +13,7 @@ func TestSnapshotLoaderRejectsDuplicateSessionsAndDuplicateSharedSeats(t *testin
 	if err := ld.SetLogVersion(1); err != nil {
 		t.Fatal(err)
 	}
-	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	ld.Apply(1, InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule}}}})
 	for i, user := range []string{"ann", "bob"} {
 		if r := ld.Apply(uint64(i+2), Checkout{Session: testSession(i + 1), Principal: Principal{User: user, Host: "ws1"}, Items: []Item{{Feature: "cad", Count: 1}}}); r.Refusal != nil {

@@ -1,6 +1,8 @@
 package lease_test
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -87,7 +89,9 @@ func legacySite(t *testing.T, site lease.Policy) *world {
 	}
 	w.must(install("default", "mirror-old", line("cad", 10), line("fem", 2)))
 	hidden := rule(lease.RuleReserve, "cad", lease.Subject{Type: lease.SubjectProject, Name: "mirror:old"}, 3)
-	w.must(lease.ApplyPolicy{Policy: lease.JoinHiddenRules(site, []lease.Rule{hidden}), Expected: lease.AnyVersion})
+	site.Groups = append(slices.Clip(site.Groups), lease.PolicyGroup{Name: fmt.Sprint("mirror:site-version-", site.Version)})
+	site.Rules = append(slices.Clip(site.Rules), hidden)
+	w.must(lease.ApplyPolicy{Policy: site, Expected: lease.AnyVersion})
 	w.must(legacyStatus)
 	w.must(legacyCheckout(1, 2))
 	w.must(request("default", 2, "ann", seatOf("cad")))

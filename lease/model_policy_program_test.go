@@ -98,7 +98,7 @@ func (p *policyProgram) applyPolicy() {
 func (p *policyProgram) install() {
 	cad := feature("cad", p.Between(2, 7))
 	cad.Overdraft = p.IntN(3)
-	p.do(lease.InstallLicense{Licence: license("L-1", cad, shared("mesh", p.Between(2, 6), 3)), Replace: true})
+	p.do(lease.InstallLicense{License: license("L-1", cad, shared("mesh", p.Between(2, 6), 3)), Replace: true})
 }
 
 func (p *policyProgram) do(cmd lease.Command) lease.Reply {

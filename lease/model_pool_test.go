@@ -284,7 +284,7 @@ func (m *model) reclaim(c lease.Checkout) bool {
 }
 
 func (m *model) install(c lease.InstallLicense) *expected {
-	x := c.Licence
+	x := c.License
 	key := x.Tenant + "/" + x.ID
 	if _, there := m.licenses[key]; there && !c.Replace {
 		return expectRefusal(lease.Invalid)

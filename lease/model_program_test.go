@@ -286,7 +286,7 @@ func (p *sessionProgram) install(id string, replace bool) lease.InstallLicense {
 	if p.OneIn(8) {
 		l.Entitlements[0].Serial = "the-same-for-all"
 	}
-	return lease.InstallLicense{Licence: l, Replace: replace}
+	return lease.InstallLicense{License: l, Replace: replace}
 }
 
 // shortened usually converts a batch of heartbeats (RenewMany) to the compact form (RenewAt) that a leader would propose.

@@ -69,7 +69,7 @@ func (p *queueProgram) install() lease.Command {
 	draft.Profile = lease.Profiles["ci"]
 	draft.Uncounted = true
 	draft.Draw = lease.Draw{Of: "units", Cost: draftCost, Per: 1}
-	return lease.InstallLicense{Licence: license("L-1", append(lines, draft)...), Replace: true}
+	return lease.InstallLicense{License: license("L-1", append(lines, draft)...), Replace: true}
 }
 
 func (p *queueProgram) feature() string {

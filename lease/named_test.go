@@ -105,7 +105,7 @@ func TestSmallerRenewalNamesTheUsersWhoLoseTheirPlaceWhenTheOldSeatsEnd(t *testi
 	old := namedFeature("cad", 3)
 	w := newWorld(t)
 	old.Expiry = w.Calendar() + lease.Date(10*day/time.Millisecond)
-	w.must(lease.InstallLicense{Licence: license("old", old)})
+	w.must(lease.InstallLicense{License: license("old", old)})
 	w.policy(naming("cad", "ann", "bob", "cy")...)
 	renewal := namedFeature("cad", 2)
 	renewal.Serial = "renewal"
@@ -136,14 +136,14 @@ func TestPolicyCheckNamesTheHoldersWithoutAPlaceWhenTheFloatingSeatsEnd(t *testi
 			w := newWorld(t, feature("cam", 3))
 			floating := feature("cad", 3)
 			floating.Expiry = w.Calendar() + lease.Date(4*day/time.Millisecond)
-			w.must(lease.InstallLicense{Licence: license("old", floating)})
+			w.must(lease.InstallLicense{License: license("old", floating)})
 			w.must(checkoutBy(1, "ann", "cad", 1))
 			w.must(checkoutBy(2, "bob", "cad", 1))
 			w.must(checkoutBy(3, "cy", "cad", 1))
 			w.must(checkoutBy(4, "dee", "cam", 1))
 			named := namedFeature("cad", 3)
 			named.Start = floating.Expiry - lease.Date(overlap/time.Millisecond)
-			w.must(lease.InstallLicense{Licence: license("new", named)})
+			w.must(lease.InstallLicense{License: license("new", named)})
 			check := func(users ...string) string {
 				return strings.Join(warningsIn(w.Freeze().ExplainPolicy(lease.Policy{Rules: naming("cad", users...)})), "\n")
 			}
@@ -154,7 +154,7 @@ func TestPolicyCheckNamesTheHoldersWithoutAPlaceWhenTheFloatingSeatsEnd(t *testi
 
 			lasting := feature("cad", 1)
 			lasting.Serial = "lasting"
-			w.must(lease.InstallLicense{Licence: license("lasting", lasting)})
+			w.must(lease.InstallLicense{License: license("lasting", lasting)})
 			w.equal("the warnings if floating seats remain", check("cy", "*"), "")
 		})
 	}
@@ -197,7 +197,7 @@ func BenchmarkNamedLists(b *testing.B) {
 		p.Rules = append(p.Rules, lease.Rule{Kind: lease.RuleInclude, Feature: name, Who: lease.Subject{Type: lease.SubjectGroup, Name: "all"}})
 	}
 	ld := lease.NewLedger()
-	if r := ld.Apply(1, lease.InstallLicense{Licence: license("named", entries...)}).Refusal; r != nil {
+	if r := ld.Apply(1, lease.InstallLicense{License: license("named", entries...)}).Refusal; r != nil {
 		b.Fatal(r)
 	}
 	for b.Loop() {
@@ -257,8 +257,8 @@ func renewedAsNamed(t *testing.T) (*world, string) {
 	old.Expiry = w.Calendar() + lease.Date(10*day/time.Millisecond)
 	renewal := namedFeature("cad", 2)
 	renewal.Start = old.Expiry
-	w.must(lease.InstallLicense{Licence: license("old", old)})
-	w.must(lease.InstallLicense{Licence: license("renewal", renewal)})
+	w.must(lease.InstallLicense{License: license("old", old)})
+	w.must(lease.InstallLicense{License: license("renewal", renewal)})
 	return w, old.Expiry.Time().Format(time.DateOnly)
 }
 
@@ -292,8 +292,8 @@ func TestPolicyCheckNamesTheWaitingRequestsAndBookedJobsThatItWouldDeny(t *testi
 	w := newWorld(t)
 	other := license("other", feature("cad", 1), feature("mesh", 1))
 	other.Tenant = "lab" // its pools take the first slots
-	w.must(lease.InstallLicense{Licence: other})
-	w.must(lease.InstallLicense{Licence: license("own", feature("cad", 2), namedFeature("pcb", 1))})
+	w.must(lease.InstallLicense{License: other})
+	w.must(lease.InstallLicense{License: license("own", feature("cad", 2), namedFeature("pcb", 1))})
 	w.policy(naming("pcb", "dee")...)
 	w.must(checkoutBy(1, "ann", "cad", 1))
 	w.must(checkoutBy(2, "dee", "pcb", 1))
@@ -316,7 +316,7 @@ func TestPolicyCheckNamesTheWaitingRequestsAndBookedJobsThatItWouldDeny(t *testi
 
 func TestPreviewKeepsFloatingAndNamedSeatsApart(t *testing.T) {
 	w := newWorld(t)
-	w.must(lease.InstallLicense{Licence: license("order", feature("cad", 8), namedFeature("cad", 2))})
+	w.must(lease.InstallLicense{License: license("order", feature("cad", 8), namedFeature("cad", 2))})
 	renewal := license("order", feature("cad", 2), namedFeature("cad", 8))
 	view := w.Freeze()
 	w.equal("the warnings", strings.Join(view.InstallWarnings(&renewal), "\n"),

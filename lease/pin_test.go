@@ -10,7 +10,7 @@ import (
 func ledgerWithPin(t *testing.T, p Pin) *Ledger {
 	t.Helper()
 	ld := NewLedger()
-	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	ld.Apply(1, InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Count: 2, Serial: "2", Profile: DefaultProfile},
 	}}})

@@ -49,7 +49,7 @@ func TestRuleForAPackageAppliesToItsComponentsOnlyWhileThePackageIsLicensed(t *t
 	w.must(asUser(checkout(1, "hook", 1), "ann", "a"))
 	kit := bundle("kit", 5, false, component("hook", 1), component("rope", 1))
 	kit.Serial, kit.Expiry = "kit", w.Calendar()+1000
-	w.must(lease.InstallLicense{Licence: license("later", kit)})
+	w.must(lease.InstallLicense{License: license("later", kit)})
 	w.mustRefuse(lease.MaxReached, asUser(checkout(2, "hook", 1), "ann", "b"))
 	w.must(asUser(checkout(2, "rope", 1), "ann", "b"))
 	w.equal("severity, because the rule also affects the separate entry for hook", w.ExplainPolicy(w.Policy(""))[0].Severity, lease.FindingWarning)

@@ -68,7 +68,7 @@ func TestCheckDetectsCorruptPolicyCounters(t *testing.T) {
 			ld := NewLedger()
 			ann := Subject{Type: SubjectUser, Name: "ann"}
 			for i, cmd := range []Command{
-				InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: DefaultTenant, Entitlements: []Entitlement{
+				InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: DefaultTenant, Entitlements: []Entitlement{
 					{Feature: "cad", Version: "1", Count: 9, Serial: "1", Profile: DefaultProfile},
 				}}},
 				ApplyPolicy{Policy: Policy{Rules: []Rule{

@@ -73,7 +73,7 @@ func TestCheckoutNeverTakesASeatThatAnotherReservationNeeds(t *testing.T) {
 		for v := range 3 {
 			x.Entitlements = append(x.Entitlements, Entitlement{Feature: "cad", Version: fmt.Sprint(v + 1), Count: 1 + rnd.IntN(3), Serial: fmt.Sprint(v), Profile: DefaultProfile})
 		}
-		do(InstallLicense{Licence: x})
+		do(InstallLicense{License: x})
 		for range 150 {
 			n := 1 + rnd.IntN(12)
 			switch rnd.IntN(20) {

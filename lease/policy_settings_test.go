@@ -219,7 +219,7 @@ func TestLicenseLimitsTheTTLAndGracePeriodThatAPolicyCanSet(t *testing.T) {
 	cad := withLeaseTime(feature("cad", 1), 30*time.Second)
 	cad.MaxLeaseTime = 20 * time.Second
 	w := newWorld(t)
-	w.mustRefuse(lease.Invalid, lease.InstallLicense{Licence: license("L-1", cad)})
+	w.mustRefuse(lease.Invalid, lease.InstallLicense{License: license("L-1", cad)})
 	cad.MaxLeaseTime = time.Minute
 	w.replaceLicense(cad)
 	w.policy(lease.Rule{Kind: lease.RuleProfile, Time: 40 * time.Second, Grace: day})

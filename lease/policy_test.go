@@ -45,7 +45,7 @@ func TestAPolicyIsAppliedAsAWholeOrNotAtAll(t *testing.T) {
 	// Each tenant has its own policy.
 	elsewhere := license("L-9", feature("cad", 3))
 	elsewhere.Tenant = "other"
-	w.must(lease.InstallLicense{Licence: elsewhere})
+	w.must(lease.InstallLicense{License: elsewhere})
 	c := asUser(checkout(9, "cad", 3), "ann", "ws")
 	c.Tenant = "other"
 	w.must(c)
@@ -274,7 +274,7 @@ func TestCapsAndExclusionsHoldInEveryKindOfPool(t *testing.T) {
 			second := license("L-2", feature("cad", 5))
 			second.Entitlements[0].BorrowHours = 1
 			change(&second, &second.Entitlements[0])
-			w.must(lease.InstallLicense{Licence: second})
+			w.must(lease.InstallLicense{License: second})
 			w.must(asUser(checkout(2, "cad", 1), "Ann", "h2"))
 			for name, want := range map[string]lease.Reason{"ANN": lease.MaxReached, "Eve": lease.Excluded} {
 				c := asUser(checkout(3, "cad", 1), name, "h3")

@@ -65,7 +65,7 @@ func TestPoolListsUpcomingExpiriesExceptForRenewedSeats(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t)
 			for i, e := range c.lines {
-				w.must(lease.InstallLicense{Licence: license(fmt.Sprint("L-", i), e)})
+				w.must(lease.InstallLicense{License: license(fmt.Sprint("L-", i), e)})
 			}
 			var got []string
 			for _, p := range w.Pools("") {

@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -161,7 +160,6 @@ func (ld *Ledger) Preview(c Checkout) (items []PreviewItem, ok bool) {
 	if r := normalize(&c); r != nil {
 		return []PreviewItem{{Refusal: r}}, false
 	}
-	c.InstanceID = cmp.Or(c.InstanceID, c.Principal.Project) // a mirror of an earlier release previews without its instance ID
 	slot := ld.findSession(c.Session.ID)
 	if slot != 0 && (ld.sessions.At(slot).closed() || ld.owner(slot).tenant() != c.Tenant) {
 		slot = 0

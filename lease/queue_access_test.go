@@ -37,7 +37,7 @@ func TestWaiterDoesNotBlockSeatsOfAVendorThatThePolicyForbidsItToUse(t *testing.
 	w := newWorld(t, feature("cad", 1))
 	other := license("Z-1", feature("cad", 1))
 	other.Vendor = "zeta"
-	w.must(lease.InstallLicense{Licence: other})
+	w.must(lease.InstallLicense{License: other})
 	onlyBob := rule(lease.RuleInclude, "cad", user("bob"), 0)
 	onlyBob.Vendor = "zeta"
 	w.policy(onlyBob)

@@ -50,7 +50,7 @@ type Repetition struct {
 // Repetition reports whether a checkout would only keep its queue entry waiting. It changes nothing, so that a leader can respond
 // to such a request without a command.
 func (ld *Ledger) Repetition(c Checkout) (r Repetition, waits bool) {
-	if normalize(&c) != nil || !ld.applies(waitersCanBeOvertaken) {
+	if normalize(&c) != nil {
 		return r, false
 	}
 	slot := ld.findSession(c.Session.ID)

@@ -239,7 +239,7 @@ func TestLicenseChangeServesWaitersAndDropsUnlicensedOnes(t *testing.T) {
 	w.must(checkout(2, "mesh", 1))
 	w.wantQueuedAt(1, waiting(checkout(3, "cad", 1)))
 	w.wantQueuedAt(1, waiting(checkout(4, "mesh", 1)))
-	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", feature("cad", 2))})
+	w.must(lease.InstallLicense{Replace: true, License: license("L-1", feature("cad", 2))})
 	w.wantHolders("cad", 1, 3)
 	w.wantQueue() // the request for mesh was dropped, because mesh is no longer licensed
 	w.mustRefuse(lease.NoFeature, waiting(checkout(4, "mesh", 1)))
@@ -405,7 +405,7 @@ func TestOneCommandServesABoundedNumberOfWaiters(t *testing.T) {
 		w.Apply(1, c)
 	}
 	w.equal("waiting", w.QueueCounts(), places)
-	w.must(lease.InstallLicense{Replace: true, Licence: license("L-1", seats(places+1)...)})
+	w.must(lease.InstallLicense{Replace: true, License: license("L-1", seats(places+1)...)})
 	if n := w.QueueCounts(); n == 0 || n == places {
 		t.Fatalf("%d of %d are still waiting", n, places)
 	}

@@ -283,7 +283,7 @@ func (ld *Ledger) reclaim(slot leaseSlot, c cause, r *Reply) {
 // now. It returns 0 for a borrowed lease, which stays in use until its borrow period ends.
 func (ld *Ledger) LingerAfterKill(id ID) time.Duration {
 	slot := ld.findLease(id)
-	if slot == 0 || !ld.applies(licenseTermsBindEveryEnd) {
+	if slot == 0 {
 		return 0
 	}
 	if pin := ld.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {

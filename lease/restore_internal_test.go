@@ -35,7 +35,7 @@ func TestRestoreNeverShortensABorrowPeriod(t *testing.T) {
 func TestRestoreDoesNotRenumberBorrowedSeats(t *testing.T) {
 	ledger := func() *Ledger {
 		ld := NewLedger()
-		ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+		ld.Apply(1, InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 			{Feature: "cad", Version: "1", Count: 5, Serial: "1", Profile: DefaultProfile, Terms: Terms{BorrowHours: 100}},
 		}}})
 		ld.Apply(2, RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
@@ -56,7 +56,7 @@ func TestRestoreDoesNotRenumberBorrowedSeats(t *testing.T) {
 // seat or shows another holder.
 func TestRestoreKeepsBorrowedSeatsEvenIfTheBackupConflictsWithThem(t *testing.T) {
 	ann, bob := Principal{User: "ann", Host: "ws"}, Principal{User: "bob", Host: "ws"}
-	file := InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	file := InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: "1", Profile: DefaultProfile, Share: ShareRule{By: MaskUser, MaxSessions: 1}, Terms: Terms{BorrowHours: 5}},
 		{Feature: "units", Version: "1", Count: 3, Serial: "2", Profile: DefaultProfile},
 		{Feature: "cam", Version: "1", Serial: "3", Profile: DefaultProfile, Terms: Terms{Uncounted: true, BorrowHours: 5, Draw: Draw{Of: "units", Cost: 3, Per: 1}}},
@@ -132,7 +132,7 @@ func TestRestoreKeepsSeatsThatWereBorrowedAfterTheBackup(t *testing.T) {
 				if err := ld.SetLogVersion(version); err != nil {
 					t.Fatal(err)
 				}
-				ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+				ld.Apply(1, InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 					{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile, Share: share, Terms: terms},
 					{Feature: "units", Version: "1", Count: 9, Serial: "2", Profile: DefaultProfile},
 					{Feature: "cam", Version: "1", Serial: "3", Profile: DefaultProfile, Terms: Terms{Uncounted: true, BorrowHours: 5, Draw: Draw{Of: "units", Cost: 3, Per: 1}}},

@@ -31,7 +31,7 @@ func TestFencingTokensGrowPerSeat(t *testing.T) {
 		grant("again in one batch")
 	}
 	w.must(lease.RemoveLicense{Tenant: "default", ID: "L-1"})
-	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 1, 4))})
+	w.must(lease.InstallLicense{License: license("L-1", shared("cad", 1, 4))})
 	w.index = 1 // the log index starts over, as it does after a restore into a new Raft log
 	grant("pool dropped and made again")
 	for range 3 {

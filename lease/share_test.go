@@ -204,7 +204,7 @@ func TestSessionThatExceedsTheLimitPerSeatIsRefusedBeforeLogVersion2(t *testing.
 	}
 	studio := bundle("studio", 3, true, component("post", 1))
 	studio.Share = lease.ShareRule{By: lease.MaskUser, MaxSessions: 2}
-	w.must(lease.InstallLicense{Licence: license("L-1", shared("cad", 3, 2), studio)})
+	w.must(lease.InstallLicense{License: license("L-1", shared("cad", 3, 2), studio)})
 	for n := byte(1); n <= 2; n++ {
 		w.must(withItem(asUser(checkout(n, "cad", 1), "ann", "ws1"), "post", 1))
 	}

@@ -29,16 +29,9 @@ type TableUse struct {
 // SharedTables returns the use of every table that all tenants share. An expired note counts until any note is set or
 // removed.
 func (ld *Ledger) SharedTables() []TableUse {
-	licenses := TableUse{"licenses", ld.licenses.Len(), MaxLicenses}
-	policies := TableUse{"policies", ld.policyUse.places, MaxPolicies}
-	if !ld.applies(tablesFitManyTenants) {
-		licenses.Limit = maxLicensesV6
-		policies.Used = ld.policies.Len()
-		policies.Limit = maxPoliciesV6
-	}
 	return []TableUse{
-		licenses,
-		policies,
+		{"licenses", ld.licenses.Len(), MaxLicenses},
+		{"policies", ld.policyUse.places, MaxPolicies},
 		{"large policies", ld.policyUse.large, MaxLargePolicies},
 		{"final or revoked licenses", ld.cutoffs.Len(), ld.maxAllCutoffs()},
 		{"prices", len(ld.prices), MaxAllPrices},

@@ -73,7 +73,7 @@ func TestResultsDoNotDependOnTheIndexHashSeed(t *testing.T) {
 		now = now.Add(time.Duration(r.IntN(200)) * time.Millisecond)
 		n := r.IntN(sessions)
 		ref := SessionRef{ID: SessionID{byte(n), byte(n >> 8), 9}, Incarnation: 1}
-		var cmd Command = InstallLicense{Licence: license}
+		var cmd Command = InstallLicense{License: license}
 		switch k := r.IntN(10); {
 		case step == 0:
 		case k < 5:
@@ -132,7 +132,7 @@ func recordsOf(ld *Ledger) (out []any) {
 // seats, leases of several seats, unreported lost leases, and stored refusals and check-in results.
 func busyLedger(t *testing.T) *Ledger {
 	ld := NewLedger()
-	ld.Apply(1, InstallLicense{Licence: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
+	ld.Apply(1, InstallLicense{License: License{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 		{Feature: "cad", Version: "1", Count: 20, Serial: "1", Profile: DefaultProfile, Share: DefaultShareRule},
 		{Feature: "cam", Version: "1", Count: 20, Serial: "2", Profile: Profiles["wan"]},
 	}}})

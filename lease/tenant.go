@@ -51,8 +51,8 @@ func newTenantIndex() tenantIndex { return tenantIndex{use: map[string]*tenantUs
 // TenantStatus describes a tenant in responses and listings.
 type TenantStatus struct {
 	Name string
-	// Licences counts the installed licenses. Pools counts the pools that are licensed or still have seats in use.
-	Licences, Pools int
+	// Licenses counts the installed licenses. Pools counts the pools that are licensed or still have seats in use.
+	Licenses, Pools int
 	// The next four fields are totals over all of the tenant's pools. Seats counts the licensed seats, except in pools
 	// with unlimited seats. InUse counts the seats in use, Reserved counts the reserved or booked seats, and Queued
 	// counts the waiting requests.
@@ -115,7 +115,7 @@ func (ld *Ledger) LeasesOfVendor(tenant, vendor string) (leases int) {
 
 // TenantStatus returns the status of a tenant. The call costs about as much as listing the tenant's pools.
 func (ld *Ledger) TenantStatus(name string) TenantStatus {
-	t := TenantStatus{Name: name, Licences: len(ld.licensesOf(name))}
+	t := TenantStatus{Name: name, Licenses: len(ld.licensesOf(name))}
 	t.Policy = ld.policyOf(name) != nil
 	if u := ld.tenants.use[name]; u != nil {
 		t.Sessions = u.sessions

@@ -25,7 +25,7 @@ func install(tenant, id string, lines ...lease.Entitlement) lease.InstallLicense
 	}
 	x := license(id, lines...)
 	x.Tenant = tenant
-	return lease.InstallLicense{Licence: x, Replace: true}
+	return lease.InstallLicense{License: x, Replace: true}
 }
 
 func policyFor(tenant string, rules ...lease.Rule) lease.ApplyPolicy {
@@ -120,7 +120,7 @@ func TestCommandsOfOneTenantAllocateNoMoreMemoryWhenAnotherTenantIsLarge(t *test
 		{"replace a license", func(b *lease.Ledger) { apply(t, b, small) }},
 		{"apply a policy", func(b *lease.Ledger) { apply(t, b, policyFor("small", rulesPerUser(lease.RuleMax, "cad", 1)...)) }},
 		{"pass an expiry date", func(b *lease.Ledger) { b.Advance(lease.Time(2*time.Second), startDate+2000) }},
-		{"read standings", func(b *lease.Ledger) { b.Standings(&small.Licence) }},
+		{"read standings", func(b *lease.Ledger) { b.Standings(&small.License) }},
 		{"remove a license", func(b *lease.Ledger) { apply(t, b, lease.RemoveLicense{Tenant: "small", ID: "A"}) }},
 	}
 	alone, beside := ledgerAtStartDate(), ledgerAtStartDate()
@@ -233,7 +233,7 @@ func TestLimitsOnQueueEntriesAndJobBookingsApplyToEachTenantSeparately(t *testin
 	}
 	lab := license("L-2", ents...)
 	lab.Tenant = "lab"
-	w.must(lease.InstallLicense{Licence: lab})
+	w.must(lease.InstallLicense{License: lab})
 	ask := func(n, feature int) *lease.Refusal {
 		c := waiting(nthCheckout(1000 + n))
 		c.Tenant, c.Items = "lab", []lease.Item{{Feature: fmt.Sprint("f", feature), Count: 1}}

@@ -105,8 +105,9 @@ func TestUnlicensedTenantsShareOneSessionLimit(t *testing.T) {
 	w.mustRefuse(lease.Overloaded, firstRequest(1<<40, "new", "cad"))
 	w.mustRefuse(lease.NoFeature, firstRequest(1<<41, "default", "mesh"))
 
-	list, others := w.Tenants([]string{"t7"})
-	if len(list) != 2 || list[0].Name != "default" || list[0].Seats != 1 || list[0].Unleased != 1 || list[1].Name != "t7" || list[1].Sessions != 20 || list[1].Licences != 0 {
+	list := []lease.TenantStatus{w.TenantStatus("default"), w.TenantStatus("t7")}
+	others := w.UnknownTenants(func(name string) bool { return name == "t7" })
+	if len(w.TenantNames()) != 1 || list[0].Name != "default" || list[0].Seats != 1 || list[0].Unleased != 1 || list[1].Name != "t7" || list[1].Sessions != 20 || list[1].Licenses != 0 {
 		t.Errorf("tenants: %+v", list)
 	}
 	if others.Tenants != 4999 || others.Unleased != lease.MaxUnleased-20 {
@@ -114,7 +115,7 @@ func TestUnlicensedTenantsShareOneSessionLimit(t *testing.T) {
 	}
 	l := license("L-7", feature("cad", 3))
 	l.Tenant = "t7"
-	w.must(lease.InstallLicense{Licence: l})
+	w.must(lease.InstallLicense{License: l})
 	if !w.Licensed("t7") || w.Licensed("t8") {
 		t.Error("Licensed is not true for exactly the tenant with a license")
 	}

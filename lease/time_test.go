@@ -51,7 +51,7 @@ func TestDateThatAllClocksAgreeOnIsAcceptedImmediately(t *testing.T) {
 	w := newWorld(t)
 	begins := feature("cad", 1)
 	begins.Start = startDate + ms(day)
-	w.must(lease.InstallLicense{Licence: license("next", begins)})
+	w.must(lease.InstallLicense{License: license("next", begins)})
 	now := startDate + ms(4*day)
 	w.Advance(w.Now().Add(time.Second), now)
 	w.mustRefuse(lease.NotStarted, checkout(1, "cad", 1))
@@ -132,6 +132,6 @@ func TestExpiredPoolShowsItsExpiryDate(t *testing.T) {
 	later := feature("cad", 1)
 	later.Expiry = ends + lease.Date(9*day/time.Millisecond)
 	later.Serial = "later"
-	w.must(lease.InstallLicense{Licence: license("L-2", later)})
+	w.must(lease.InstallLicense{License: license("L-2", later)})
 	w.equal("expiry after a valid license was added", w.Pools("")[0].Expiry, later.Expiry)
 }

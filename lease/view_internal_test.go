@@ -17,7 +17,7 @@ func TestReadOnlyLedgerViewIsUnchangedWhenASessionLosesMoreLeases(t *testing.T) 
 		l.Entitlements = append(l.Entitlements, Entitlement{Feature: name, Version: "1", Count: 1, Serial: name, Profile: DefaultProfile})
 		items = append(items, Item{Feature: name, Count: 1})
 	}
-	ld.Apply(1, InstallLicense{Licence: l})
+	ld.Apply(1, InstallLicense{License: l})
 	r := ld.Apply(2, Checkout{Session: testSession(1), Items: items})
 	if r.Refusal != nil {
 		t.Fatal(r.Refusal)

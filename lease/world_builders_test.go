@@ -15,7 +15,7 @@ func (w *world) policy(rules ...lease.Rule) {
 
 func (w *world) replaceLicense(ents ...lease.Entitlement) {
 	w.t.Helper()
-	w.must(lease.InstallLicense{Licence: license("L-1", ents...), Replace: true})
+	w.must(lease.InstallLicense{License: license("L-1", ents...), Replace: true})
 }
 
 func (w *world) hasAlarm(kind string) bool {

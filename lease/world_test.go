@@ -37,7 +37,7 @@ func newWorldAt(t *testing.T, version uint32, ents ...lease.Entitlement) *world 
 	}
 	w.Advance(0, startDate)
 	if len(ents) > 0 {
-		w.must(lease.InstallLicense{Licence: license("L-1", ents...)})
+		w.must(lease.InstallLicense{License: license("L-1", ents...)})
 	}
 	return w
 }

@@ -96,7 +96,7 @@ func TestManagerCanCallWhatATenantsOperatorOrVendorCanExceptForReportingUsage(t 
 				return refusal.Code() != codes.PermissionDenied || !strings.Contains(refusal.Message(), "may not make")
 			}
 			service, method := string(m.Parent().Name()), string(m.Name())
-			reportsUsage := (service == "Mirrors" || service == "DebugLogs") && !strings.HasSuffix(method, "List") || method == "PolicyReserve"
+			reportsUsage := (service == "Mirrors" || service == "DebugLogs") && !strings.HasSuffix(method, "List")
 			want := (allowed(operator) || allowed(vendor)) && !reportsUsage || service == "Access"
 			for i, manager := range managers {
 				if got := allowed(manager); got != want {

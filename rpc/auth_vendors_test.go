@@ -19,7 +19,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/license"
-	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 )
 
@@ -276,22 +275,4 @@ func TestVendorScopedTokenCannotReadOrChangeDataOfAnotherVendor(t *testing.T) {
 			t.Errorf("an unbound token gets no warning about zeta's superseded license: %s", got)
 		}
 	})
-}
-
-// A leader that runs an earlier release would ignore the request's vendor field, and create an access token for all vendors.
-func TestVendorScopedTokenCannotBeCreatedWhileTheLeaderRunsAnOlderRelease(t *testing.T) {
-	leader, follower := startPair(t)
-	admin := leader.node.createToken(t, access.Token{Role: access.Admin})
-	before := leader.node.commands()
-	for _, knowsToken := range []bool{false, true} {
-		if knowsToken {
-			follower.node.set(func() { follower.node.tokens, _ = leader.node.Access() })
-		}
-		for _, forward := range []string{"0", "1"} {
-			got := follower.post(t, "/v1/tokens", `{"role":"vendor","vendor":"acme"}`, "Authorization", "Bearer "+admin, auth.ForwardKey, forward)
-			if !strings.Contains(got.text, string(apierror.NotUpgraded)) || leader.node.commands() != before {
-				t.Errorf("known token %v, forward %s: %d %s", knowsToken, forward, got.status, got.text)
-			}
-		}
-	}
 }

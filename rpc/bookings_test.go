@@ -43,15 +43,8 @@ func TestRequestToBookSeatsWaitsUntilAnotherJobFreesThem(t *testing.T) {
 }
 
 func TestCheckoutWithinAJobIsAttributedToTheUserAndProjectOfTheJob(t *testing.T) {
-	for _, version := range []uint32{lease.JobsVersion, lease.LatestLogVersion} {
-		t.Run(fmt.Sprint("log version ", version), func(t *testing.T) { testProgramsOfAJob(t, version) })
-	}
-}
-
-func testProgramsOfAJob(t *testing.T, version uint32) {
 	n := newFakeNode(t)
 	a := startAPI(t, n, nil)
-	n.ledger.LogVersion = version
 	n.createToken(t, access.Token{Role: access.Admin})
 	call := func(token access.Token, method, path, body string) httpResponse {
 		return a.call(t, method, path, body, "Authorization", "Bearer "+n.createToken(t, token))

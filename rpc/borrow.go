@@ -176,7 +176,7 @@ func (h *borrowingService) token(a cluster.Applied, prove bool) (issued, error) 
 		return issued{}, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the signing key was rotated during this request; retry with the same seq"}
 	}
 	c := offline.Claims{
-		Issuer: offline.Issuer, Cluster: st.ClusterID, Tenant: l.Tenant, Vendor: lent.Vendor, Licence: lent.Licence,
+		Issuer: offline.Issuer, Cluster: st.ClusterID, Tenant: l.Tenant, Vendor: lent.Vendor, Licence: lent.License,
 		Feature: l.Feature, Version: l.Version, Count: l.Count, InstanceID: l.InstanceID,
 		LeaseID: l.ID, FencingToken: l.Token,
 		IssuedAt: lent.Issued.Time().Unix(), NotBefore: lent.Issued.Time().Unix(), Expires: l.Until.Time().Unix(),

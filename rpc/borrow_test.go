@@ -25,7 +25,7 @@ func startBorrowAPI(t *testing.T) *api {
 	l.Entitlements = l.Entitlements[:1]
 	l.Entitlements[0].Feature, l.Entitlements[0].Serial, l.Entitlements[0].Count = "van", "v1", 2
 	l.Entitlements[0].BorrowHours = 24
-	if a, err := node.Propose(context.Background(), lease.InstallLicense{Licence: l}); err != nil || a.Reply.Refusal != nil {
+	if a, err := node.Propose(context.Background(), lease.InstallLicense{License: l}); err != nil || a.Reply.Refusal != nil {
 		t.Fatal(err, a.Reply.Refusal)
 	}
 	return startAPI(t, node, nil)

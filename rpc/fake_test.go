@@ -73,7 +73,7 @@ func newFakeNode(t testing.TB) *fakeNode {
 	n := &fakeNode{id: "n1-00000001", ledger: lease.NewLedger(), leading: true, known: true, more: make(chan struct{})}
 	n.epoch = fsm.Epoch{Index: 2, Term: 1, Node: n.id}
 	n.peers = []cluster.Peer{{ID: n.id, Name: "n1", Voter: true, Leader: true, Health: "alive"}}
-	_, err := n.Propose(context.Background(), lease.InstallLicense{Licence: testLicense()})
+	_, err := n.Propose(context.Background(), lease.InstallLicense{License: testLicense()})
 	if err != nil {
 		t.Fatal(err)
 	}

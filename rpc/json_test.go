@@ -337,7 +337,7 @@ func TestRevokingASharedSeatByItsHandleRevokesAllOfItsLeases(t *testing.T) {
 	n := newFakeNode(t)
 	shared := lease.License{ID: "lic-3", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("signed"), Entitlements: []lease.Entitlement{{
 		Feature: "gaea", Version: "1", Count: 10, Serial: "g1", Profile: lease.DefaultProfile, Share: lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 4}}}}
-	if r, err := n.Propose(t.Context(), lease.InstallLicense{Licence: shared}); err != nil || r.Reply.Refusal != nil {
+	if r, err := n.Propose(t.Context(), lease.InstallLicense{License: shared}); err != nil || r.Reply.Refusal != nil {
 		t.Fatal(err, r.Reply)
 	}
 	a := startAPI(t, n, nil)
@@ -464,7 +464,7 @@ func TestFollowerServesUsageFromItsLocalHistory(t *testing.T) {
 	site := simulated.NewSite("c1", fakeDay.Time())
 	node.history = site.Open(history.Config{Dir: t.TempDir()})
 	t.Cleanup(node.history.Close)
-	site.Apply(lease.InstallLicense{Licence: testLicense()})
+	site.Apply(lease.InstallLicense{License: testLicense()})
 	use := func(user string) {
 		c := site.Checkout("cad", 1, lease.Principal{User: user})
 		site.Apply(c)

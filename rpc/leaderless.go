@@ -7,8 +7,8 @@ import (
 )
 
 // watchLeader runs until the server stops. While the node has been without a leader for Config.LeaderlessAfter, it
-// drains client connections. Behind a load balancer, a client can reach another node only by reconnecting, and released
-// SDKs do not reconnect by themselves while a node keeps responding.
+// drains client connections. Behind a load balancer, a client can reach another node only by reconnecting, and clients
+// other than the SDKs do not reconnect by themselves while a node keeps responding.
 func (s *Server) watchLeader(l *listener.Listener) {
 	tick := time.NewTicker(listener.RebalanceInterval)
 	defer tick.Stop()

@@ -3,12 +3,10 @@ package rpc
 import (
 	"encoding/base64"
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
-	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
 // namedLicense returns a signed license for named users, and the body of a request that has its file.
@@ -25,22 +23,11 @@ func namedLicense(t *testing.T, signer, key string) (lease.License, string) {
 	return l, `{"file":"` + base64.StdEncoding.EncodeToString(file) + `"}`
 }
 
-func TestLicenseCheckRefusesATermThatNeedsAHigherLogVersion(t *testing.T) {
-	a, signer, key := startAPIWithVendorKey(t, 7, true)
-	_, request := namedLicense(t, signer, key)
-	if got := a.post(t, "/v1/licenses/check", request); !strings.Contains(got.text, string(apierror.NotUpgraded)) || !strings.Contains(got.text, "needs log version 8") {
-		t.Error(got.text)
-	}
-	if got := a.post(t, "/v1/licenses/check", fileRequest(t, signer, "")); got.status != http.StatusOK {
-		t.Errorf("a license without the term: %s", got.text)
-	}
-}
-
 func TestApplyingAFileAgainInstallsTheTermsThatAnOlderLeaderSkipped(t *testing.T) {
-	a, signer, key := startAPIWithVendorKey(t, 8, true)
+	a, signer, key := startAPIWithVendorKey(t, true)
 	l, request := namedLicense(t, signer, key)
 	l.Entitlements[0].NamedUsers = false
-	if refusal := a.node.ledger.Apply(1, lease.InstallLicense{Licence: l}).Refusal; refusal != nil {
+	if refusal := a.node.ledger.Apply(1, lease.InstallLicense{License: l}).Refusal; refusal != nil {
 		t.Fatal(refusal)
 	}
 	if got := a.post(t, "/v1/licenses", request); got.status != http.StatusOK {

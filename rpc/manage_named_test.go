@@ -11,7 +11,7 @@ import (
 )
 
 func TestLicenseCheckNamesUsersOnlyToCallersWhoMayReadThePolicy(t *testing.T) {
-	a, signer, _ := startAPIWithVendorKey(t, lease.LatestLogVersion, true)
+	a, signer, _ := startAPIWithVendorKey(t, true)
 	a.node.createToken(t, access.Token{Role: access.Admin})
 	manager := []string{"Authorization", "Bearer " + a.node.createToken(t, access.Token{Role: access.Manager, Tenant: "default"})}
 	vendor := []string{"Authorization", "Bearer " + a.node.createToken(t, access.Token{Role: access.Vendor})}

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
 func TestPricesAreSetListedAndRemoved(t *testing.T) {
@@ -78,16 +77,4 @@ func TestOrdersOfOneProductAreAddedUp(t *testing.T) {
 	if got := strings.ReplaceAll(a.get(t, "/v1/products").text, " ", ""); !strings.Contains(got, want) {
 		t.Errorf("want %s in %s", want, got)
 	}
-}
-
-func TestStoringPurchasedProductsRequiresRaftLogVersion6(t *testing.T) {
-	node := newFakeNode(t)
-	node.ReadStale(func(ledger *lease.Ledger) {
-		if err := ledger.SetLogVersion(5); err != nil {
-			t.Error(err)
-		}
-	})
-	a := startAPI(t, node, nil)
-	got := a.post(t, "/v1/products", `{"dry_run":true,"products":[{"vendor":"acme","name":"A","features":["cad"]}]}`)
-	wantRefusal(t, got, http.StatusConflict, apierror.NotUpgraded, "log version 6")
 }

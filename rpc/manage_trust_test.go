@@ -10,18 +10,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/license"
-	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// startAPIWithVendorKey starts an API whose node uses the given version of the Raft log format. It also returns a key pair of
-// the vendor acme. If inConfig is true, the node's configuration trusts the public key.
-func startAPIWithVendorKey(t *testing.T, version uint32, inConfig bool) (a *api, signer, key string) {
+// startAPIWithVendorKey starts an API, and also returns a key pair of the vendor acme.
+// If inConfig is true, the node's configuration trusts the public key.
+func startAPIWithVendorKey(t *testing.T, inConfig bool) (a *api, signer, key string) {
 	signer, key, err := license.GenerateKey("acme")
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := newFakeNode(t)
-	n.ledger.LogVersion = version
 	return startAPI(t, n, func(c *Config) {
 		if inConfig {
 			c.TrustedKeys = []string{key + "\n"}
@@ -35,7 +33,7 @@ func keyRequest(key string) string {
 }
 
 func TestTrustedKeyFromTheConfigCannotBeRemovedByTheAPI(t *testing.T) {
-	a, signer, key := startAPIWithVendorKey(t, lease.TrustVersion, true)
+	a, signer, key := startAPIWithVendorKey(t, true)
 	wantRefusal(t, a.post(t, "/v1/trusted-keys/remove", keyRequest(key)), http.StatusBadRequest, lease.Invalid, "remove it from trusted_keys")
 
 	wrapped := key[:30] + "\r\n" + key[30:] // the key has a line break in it, as an email program might insert
@@ -67,16 +65,8 @@ func fileRequest(t *testing.T, signer, more string) string {
 	return `{"file":"` + base64.StdEncoding.EncodeToString(file) + `"` + more + `}`
 }
 
-func TestAddingATrustedKeyIsRefusedIfTheRaftLogVersionIsTooOld(t *testing.T) {
-	a, signer, key := startAPIWithVendorKey(t, lease.TrustVersion-1, false)
-	if got := a.post(t, "/v1/trusted-keys", keyRequest(key)); !strings.Contains(got.text, string(apierror.NotUpgraded)) || !strings.Contains(got.text, "needs log version 5") {
-		t.Error(got.text)
-	}
-	wantRefusal(t, a.post(t, "/v1/licenses", fileRequest(t, signer, "")), http.StatusForbidden, lease.Forbidden, "trusted_keys on every node")
-}
-
 func TestValidatingALicenseAgainstAnUntrustedKeyRequiresAClusterAdmin(t *testing.T) {
-	a, signer, key := startAPIWithVendorKey(t, lease.TrustVersion, false)
+	a, signer, key := startAPIWithVendorKey(t, false)
 	request := fileRequest(t, signer, `,"trust_key":"`+key+`"`)
 	check := func(token access.Token) httpResponse {
 		return a.post(t, "/v1/licenses/check", request, "Authorization", "Bearer "+a.node.createToken(t, token))

@@ -63,8 +63,6 @@ type Node interface {
 	// returns the position after those events. The boolean result is false if some events were missed. The returned
 	// channel is closed when further events are available.
 	DequeuedSince(m fsm.Mark) (events []lease.Event, to fsm.Mark, whole bool, more <-chan struct{})
-	// CheckVersion returns a *cluster.VersionError if the cluster has not reached the log version that an operation needs.
-	CheckVersion(what string, needs uint32) error
 	// History returns this node's usage history, or nil if it keeps none.
 	History() *history.Store
 }

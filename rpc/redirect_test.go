@@ -151,7 +151,7 @@ func TestLargeResponseArrivesCompressedWithAndWithoutForwarding(t *testing.T) {
 			l.Entitlements[j] = lease.Entitlement{Feature: fmt.Sprintf("%0*d", lease.MaxNameLen, i*lines+j), Version: "2026.0", Count: 1,
 				Serial: fmt.Sprintf("%d-%d", i, j), Profile: lease.DefaultProfile}
 		}
-		if a, err := leader.node.Propose(t.Context(), lease.InstallLicense{Licence: l}); err != nil || a.Reply.Refusal != nil {
+		if a, err := leader.node.Propose(t.Context(), lease.InstallLicense{License: l}); err != nil || a.Reply.Refusal != nil {
 			t.Fatal(err, a.Reply.Refusal)
 		}
 	}

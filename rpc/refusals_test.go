@@ -3,7 +3,6 @@ package rpc
 import (
 	"crypto/tls"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -11,7 +10,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
-	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 func TestRefusalNamesThePolicyRuleThatCausedIt(t *testing.T) {
@@ -71,14 +69,9 @@ func TestRefusalsCausedByBorrowingOrByARestoreStateTheirCause(t *testing.T) {
 	want(a.post(t, "/v1/bookings", `{"id":"job","feature":"van","for_ms":"60000"}`), lease.Overloaded, "restore_fence")
 }
 
-// Released commands decide by these phrases, and so does this build if the server or the snapshot has no detail.
-func TestRefusalsKeepTheWordingThatReleasedCommandsSearchFor(t *testing.T) {
-	want := func(got httpResponse, detail, phrase string) {
+func TestRefusalsOfCredentialsStateTheirCause(t *testing.T) {
+	want := func(got httpResponse, detail string) {
 		t.Helper()
-		message := got.str(t, "message")
-		if !strings.Contains(message, phrase) || wire.DetailOf(got.str(t, "reason"), "", message) != detail {
-			t.Errorf("got %s, want the wording %q for the detail %q", got.text, phrase, detail)
-		}
 		if sent, _ := got.body["detail"].(string); sent != detail {
 			t.Errorf("got %s, want the detail %q", got.text, detail)
 		}
@@ -88,34 +81,24 @@ func TestRefusalsKeepTheWordingThatReleasedCommandsSearchFor(t *testing.T) {
 	checkout := func(body, token string) httpResponse {
 		return a.call(t, "POST", "/v1/checkout", body, "Authorization", "Bearer "+token)
 	}
-	want(a.get(t, "/v1/status"), "no_tokens_yet", "acl bootstrap")
+	want(a.get(t, "/v1/status"), "no_tokens_yet")
 	admin := node.createToken(t, access.Token{Role: access.Admin})
 	ann := node.createToken(t, access.Token{Role: access.Client, Tenant: lease.DefaultTenant, User: "ann", Expires: fakeDay + 1000})
-	want(a.get(t, "/v1/status"), "token_missing", "Authorization: Bearer")
-	want(checkout(`{"feature":"cad","user":"bob"}`, ann), "other_user", ", so you cannot act for ")
-	want(checkout(`{"feature":"cad","tenant":"other"}`, ann), "other_tenant", "scoped to tenant")
+	want(a.get(t, "/v1/status"), "token_missing")
+	want(checkout(`{"feature":"cad","user":"bob"}`, ann), "other_user")
+	want(checkout(`{"feature":"cad","tenant":"other"}`, ann), "other_tenant")
 
 	mirrorPool(t, node)
 	node.set(func() { node.ledger.Advance(lease.Time(2*time.Minute), fakeDay+2000) })
-	want(checkout(`{"feature":"fem","user":"bob"}`, admin), "stale_mirror", "has no current report")
-	want(checkout(`{"feature":"cad"}`, ann), "token_expired", "expired")
+	want(checkout(`{"feature":"fem","user":"bob"}`, admin), "stale_mirror")
+	want(checkout(`{"feature":"cad"}`, ann), "token_expired")
 
 	node.set(func() {
 		node.leading = false
 		node.known = false
 	})
-	want(checkout(`{"feature":"cad"}`, access.Text([8]byte{9}, [32]byte{9})), "", "no leader is known")
-	want(startAPI(t, newFakeNode(t), newPKI(t).serve(tls.NoClientCert)).get(t, "/v1/status"), "tls_required", "speaks TLS")
-
-	for _, released := range []struct{ reason, message, detail string }{
-		{"overloaded", "the cluster was restored from a backup; bookings resume in 5s", "restore_fence"},
-		{"no_seats", "feature cad: an operator removed this request from the queue", "wait_canceled"},
-		{"fenced", "nothing was checked in, because lease 7 is borrowed and may be in use offline", "borrowed"},
-	} {
-		if got := wire.DetailOf(released.reason, "", released.message); got != released.detail {
-			t.Errorf("%q has the detail %q, want %q", released.message, got, released.detail)
-		}
-	}
+	want(checkout(`{"feature":"cad"}`, access.Text([8]byte{9}, [32]byte{9})), "")
+	want(startAPI(t, newFakeNode(t), newPKI(t).serve(tls.NoClientCert)).get(t, "/v1/status"), "tls_required")
 }
 
 func TestRefusalBecauseOfFullDisksStatesItsCause(t *testing.T) {

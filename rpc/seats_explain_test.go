@@ -21,7 +21,7 @@ func TestADenialNamesTheRevokedLicense(t *testing.T) {
 	want(&pb.CheckoutRequest{Feature: "draw"}, "no license has the feature draw")
 
 	revocation := lease.License{ID: "lic-1", Vendor: "acme", Tenant: lease.DefaultTenant, Text: []byte("revocation"), Revoked: true, Issued: fakeDay}
-	applied, err := node.Propose(t.Context(), lease.InstallLicense{Licence: revocation, Replace: true})
+	applied, err := node.Propose(t.Context(), lease.InstallLicense{License: revocation, Replace: true})
 	if err != nil || applied.Reply.Refusal != nil {
 		t.Fatal(err, applied.Reply.Refusal)
 	}

@@ -16,7 +16,7 @@ func licenseWith(id, vendor, tenant string, features ...string) lease.InstallLic
 	for _, name := range features {
 		l.Entitlements = append(l.Entitlements, lease.Entitlement{Feature: name, Version: "1", Count: 1, Serial: id + name, Profile: lease.DefaultProfile})
 	}
-	return lease.InstallLicense{Licence: l}
+	return lease.InstallLicense{License: l}
 }
 
 func TestPreviewWithoutAFeatureListsTheFeaturesOfTheCaller(t *testing.T) {

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -382,7 +381,7 @@ func forwardSave(ctx context.Context, leader *grpc.ClientConn, r *pb.SnapshotSav
 		}
 		if first {
 			header, _ := from.Header()
-			begin(cmp.Or(strings.Join(header.Get(backupIndexKey), ""), "latest")) // older leaders do not send the index
+			begin(strings.Join(header.Get(backupIndexKey), ""))
 		}
 		if _, err := w.Write(chunk.GetData()); err != nil {
 			return err

@@ -26,7 +26,7 @@ func installTenantLicense(t *testing.T, n *fakeNode, tenant string) {
 	for i := range l.Entitlements {
 		l.Entitlements[i].Serial += tenant // serial numbers must be unique
 	}
-	if r, err := n.Propose(context.Background(), lease.InstallLicense{Licence: l}); err != nil || r.Reply.Refusal != nil {
+	if r, err := n.Propose(context.Background(), lease.InstallLicense{License: l}); err != nil || r.Reply.Refusal != nil {
 		t.Fatal(err, r.Reply.Refusal)
 	}
 }
@@ -105,7 +105,7 @@ func TestStatusIsFilteredByTenant(t *testing.T) {
 	l.ID, l.Tenant, l.Entitlements = "west", "acme", l.Entitlements[:1]
 	e := &l.Entitlements[0]
 	e.Serial, e.Zone, e.Expiry = "west", -480, lease.DateOf(time.Date(2100, 1, 1, 8, 0, 0, 0, time.UTC))
-	if r, err := n.Propose(t.Context(), lease.InstallLicense{Licence: l}); err != nil || r.Reply.Refusal != nil {
+	if r, err := n.Propose(t.Context(), lease.InstallLicense{License: l}); err != nil || r.Reply.Refusal != nil {
 		t.Fatal(err, r.Reply.Refusal)
 	}
 	a := startAPI(t, n, nil)

@@ -27,7 +27,7 @@ import (
 // keys exist only in memory. Whoever has one can impersonate a node, so they are not derived from any stored secret.
 const (
 	ticketKeysPath = "/v1/sys/ticket-keys"
-	// ticketSenderHeader has the server ID of the node that asks for the keys. Earlier releases do not send it.
+	// ticketSenderHeader has the server ID of the node that asks for the keys.
 	ticketSenderHeader = "Seatkeeper-Node"
 	// ticketKeyRotation is how long a node encrypts with one key, and ticketKeyLifetime is how long a key decrypts.
 	ticketKeyRotation = 12 * time.Hour

@@ -190,7 +190,7 @@ func TestUsageRecordEndsIfOneLogEntryShrinksAndCancelsABooking(t *testing.T) {
 	view := func() history.View { return history.View{Cluster: "c", Index: 3, Ledger: ledger.Freeze()} }
 	n := &node{Store: history.Open(history.Config{Dir: t.TempDir(), View: view, Wall: func() time.Time { return monday }}), t: t}
 	defer n.Close()
-	install := lease.InstallLicense{Licence: lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant,
+	install := lease.InstallLicense{License: lease.License{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Serial: "1", Count: 10, Profile: lease.DefaultProfile}}}}
 	for i, entry := range [][]lease.Command{
 		{install, booking("job", "cad", 4)},

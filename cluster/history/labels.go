@@ -47,7 +47,7 @@ func (c *converter) pool(k poolKey) *hv1.Pool {
 
 func (c *converter) poolOf(e *lease.Event) *hv1.Pool {
 	polled := e.External.Mirror != "" && e.InstanceID == lease.MirrorProjectPrefix+e.External.Mirror
-	return c.pool(poolKey{e.Tenant, e.Vendor, e.Feature, e.Version, e.Variant, e.Licence, e.Payment.Feature, e.Payment.Version, e.External, polled})
+	return c.pool(poolKey{e.Tenant, e.Vendor, e.Feature, e.Version, e.Variant, e.License, e.Payment.Feature, e.Payment.Version, e.External, polled})
 }
 
 // groupingOf compiles a tenant's policy, and forgets the policy that it replaces. It keeps the policies of all other

@@ -18,8 +18,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// oldHistory writes usage history files in the format of earlier releases. The end-to-end tests also migrate files that real
-// builds of those releases wrote.
+// oldHistory writes usage history files in the format of earlier releases. The end-to-end tests also migrate recorded
+// files of those releases.
 type oldHistory struct {
 	t     *testing.T
 	dir   string

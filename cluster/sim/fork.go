@@ -141,7 +141,7 @@ func (w *world) separate(one, other []*node, cut bool) {
 func (w *world) mustCheckOut(session byte) {
 	entitlement := lease.Entitlement{Feature: "long", Version: "1", Count: 2, Serial: "9", Profile: lease.Profile{Lifespan: time.Hour}}
 	license := lease.License{ID: "L-2", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{entitlement}}
-	w.eventually(lease.InstallLicense{Licence: license})
+	w.eventually(lease.InstallLicense{License: license})
 	a, err := w.leader().propose(context.Background(), lease.Checkout{
 		Session: lease.SessionRef{ID: lease.SessionID{session}, Digest: lease.SecretDigest{session}, Incarnation: 1, Seq: 1},
 		Tenant:  lease.DefaultTenant, Principal: lease.Principal{User: "ann", Host: "ws"}, Items: []lease.Item{{Feature: "long", Count: 1}},

@@ -44,7 +44,7 @@ func newMonitoredLog(t *testing.T) *monitoredLog {
 	})
 	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c"}, 1)
 	j.apply(data, err)
-	j.entry(fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: j.w.license(2)}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
+	j.entry(fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{License: j.w.license(2)}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
 	return j
 }
 
@@ -216,8 +216,8 @@ func (j *monitoredLog) hold(n byte) {
 
 func TestSameSeatNumberIsAViolationUnlessALicenseChangeHasMovedALease(t *testing.T) {
 	moveAndRestoreTheVersion := func(j *monitoredLog) {
-		j.entry(lease.InstallLicense{Licence: j.w.license(3), Replace: true})
-		j.entry(lease.InstallLicense{Licence: j.w.license(2), Replace: true})
+		j.entry(lease.InstallLicense{License: j.w.license(3), Replace: true})
+		j.entry(lease.InstallLicense{License: j.w.license(2), Replace: true})
 	}
 	for name, c := range map[string]struct {
 		between func(j *monitoredLog)

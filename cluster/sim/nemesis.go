@@ -258,7 +258,7 @@ func (w *world) operate(ctx context.Context) {
 			}
 			cmd = lease.Kill{Refs: []lease.Ref{l.Ref}, By: "operator"}
 		case p < 2:
-			cmd = lease.InstallLicense{Licence: w.license(1 + rnd.IntN(4)), Replace: true}
+			cmd = lease.InstallLicense{License: w.license(1 + rnd.IntN(4)), Replace: true}
 		case len(leases) > 0:
 			// Propose an invalid expiration, like one from a former or buggy leader.
 			l := leases[rnd.IntN(len(leases))]

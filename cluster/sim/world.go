@@ -255,7 +255,7 @@ func (w *world) boot() {
 		n.bootstrap()
 		n.start()
 	}
-	for _, first := range []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: w.license(2)}} {
+	for _, first := range []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{License: w.license(2)}} {
 		for !w.eventually(first) {
 			if w.real() > time.Minute {
 				w.mu.Lock()

@@ -467,7 +467,7 @@ func TestMissingOrIncompleteJournalIsRefused(t *testing.T) {
 	}
 }
 
-// Older builds without journal support read only raft.db, so a clean shutdown must move all entries to that file.
+// A clean shutdown moves all entries to raft.db, so that the log does not depend on the journal.
 func TestLogIsCompleteWithoutTheJournalAfterACleanShutdown(t *testing.T) {
 	dir, want := killedWithJournal(t)
 	looked, err := inspectLog(dir, "", 150)

@@ -170,8 +170,8 @@ func (c *Log) openJournal(dir string, st logState) (err error) {
 	return err
 }
 
-// endJournal moves all entries to bolt and records that the journal is no longer needed. Older builds without journal
-// support can then open the log.
+// endJournal moves all entries to bolt and records that the journal is no longer needed. The log of a node that stopped
+// cleanly therefore survives the loss of that file.
 func (c *Log) endJournal() error {
 	if err := c.journal.drain(); err != nil {
 		return err

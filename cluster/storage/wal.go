@@ -19,7 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// With log_store: wal, earlier releases kept entries in the segment files of hashicorp/raft-wal 0.4. The code in this
+// Earlier releases could keep entries in the segment files of hashicorp/raft-wal 0.4. The code in this
 // file reads those segment files, so that Open can import the entries into bolt.
 //
 // A segment is a header followed by frames, each padded to 8 bytes. A frame begins with its kind and its length, 4
@@ -168,7 +168,7 @@ func decodeFrame(frame []byte) *raft.Log {
 }
 
 // importSteps returns the transactions that copy entries into bolt. Until the last transaction commits, the segment
-// files remain the valid log, and an earlier release can still use them. After a crash, the next start simply repeats
+// files remain the valid log. After a crash, the next start simply repeats
 // the import.
 func (c *Log) importSteps(entries []*raft.Log) []func() error {
 	bolt := boltEntries{c.bolt, c}
@@ -184,7 +184,7 @@ func removeSegments(dataDir string, log hclog.Logger) {
 	dir := filepath.Join(dataDir, segmentsDir)
 	names, _ := fs.Glob(os.DirFS(dir), "*.wal")
 	if len(names) > 0 {
-		log.Info("imported the raft-wal log into raft.db; to downgrade to an earlier release, set log_store: bolt", "from", dir)
+		log.Info("imported the raft-wal log into raft.db", "from", dir)
 	}
 	for _, name := range names {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil {

@@ -11,8 +11,7 @@ import (
 )
 
 const (
-	// deflated is the prefix of metadata that was compressed because its JSON is too long. Older builds read only
-	// plain JSON, so metadata is compressed only when necessary.
+	// deflated is the prefix of metadata that was compressed because its JSON is too long.
 	deflated = "z"
 	// maxInflated limits the size of decompressed metadata. Even with two addresses of maximum length, the JSON is
 	// under 1 KiB.

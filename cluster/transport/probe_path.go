@@ -14,8 +14,7 @@ import (
 // A path probe is a short test message that is sent to a Raft port to detect MTU problems. The probe and its response
 // are plain text even on a TLS port, because a TLS handshake needs large packets, which may be getting lost. On a TLS
 // port, the probe causes a handshake error that contains the first five bytes received. The probe is exactly five bytes
-// long, so the server can recognize it in that error. An older build closes the connection instead of responding, which
-// also shows that the probe arrived.
+// long, so the server can recognize it in that error.
 const (
 	pathProbe         = "path\n"
 	pathProbeResponse = "seatkeeper raft\n"

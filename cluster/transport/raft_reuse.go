@@ -27,8 +27,8 @@ const (
 )
 
 // Ask sends a query to a server at its latest confirmed address, and waits for the response until ctx is done. An idle
-// connection is reused if there is one. If a reused connection fails, Ask repeats the query on a new connection. The
-// server may have restarted, or may be an older build that closes each connection after one response.
+// connection is reused if there is one. If a reused connection fails, Ask repeats the query on a new connection,
+// because the server may have restarted.
 func (r *Raft) Ask(ctx context.Context, to raft.Server, q Question) (Answer, error) {
 	to = r.Locate(to)
 	if c := r.reusable(to); c != nil {

@@ -81,7 +81,7 @@ func (h *namedHistory) sell() {
 	h.site.logf("install %s", d)
 	verified := d.signed()
 	announced := h.site.ledger.Freeze().NamedUserFindings(&verified)
-	h.site.mustApply(lease.InstallLicense{Licence: verified, Replace: slices.ContainsFunc(h.docs, d.sameLicense)})
+	h.site.mustApply(lease.InstallLicense{License: verified, Replace: slices.ContainsFunc(h.docs, d.sameLicense)})
 	h.update(append(without(h.docs, d.sameLicense), d), h.today)
 	for _, p := range h.namedProducts(d.tenant) {
 		if p.name == d.entries[0].name {

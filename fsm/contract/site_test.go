@@ -95,7 +95,7 @@ func (s *site) install(event string, d *document) {
 	s.logf("install %s: %s", event, d)
 	given := d.clone()
 	given.each(func(e *entry) { e.resize(s.extraSeats) })
-	s.mustApply(lease.InstallLicense{Licence: given.signed(), Replace: slices.ContainsFunc(s.docs, d.sameLicense)})
+	s.mustApply(lease.InstallLicense{License: given.signed(), Replace: slices.ContainsFunc(s.docs, d.sameLicense)})
 	s.change(append(without(s.docs, d.sameLicense), d), s.today)
 }
 

@@ -168,7 +168,7 @@ func (t *twins) install() {
 		must(err)
 		verified, err := license.Verify(file, []string{key.public})
 		must(err)
-		commands[i] = lease.InstallLicense{Licence: verified, Replace: t.renewals > 0}
+		commands[i] = lease.InstallLicense{License: verified, Replace: t.renewals > 0}
 	}
 	refusal := t.apply(commands)[0].Refusal
 	proptest.Require(refusal == nil, "the license was refused: %v", refusal)

@@ -36,7 +36,7 @@ func (c *change) installNamedSeats() {
 		c.site.docs[i] = d
 		c.site.logf("replaced by %s", d)
 		for _, l := range []*replay{c.with, c.without} {
-			l.mustApply(lease.InstallLicense{Licence: d.signed(), Replace: true})
+			l.mustApply(lease.InstallLicense{License: d.signed(), Replace: true})
 		}
 	}
 }

@@ -77,7 +77,7 @@ func playChange(r *proptest.Run) {
 	denials := c.denials(c.without)
 	s.logf("the last file is %s\nits warnings are %s", c.doc, strings.Join(c.warnings, "\n    "))
 	rows := view.Changes(&x)
-	c.with.mustApply(lease.InstallLicense{Licence: x, Replace: true})
+	c.with.mustApply(lease.InstallLicense{License: x, Replace: true})
 	for _, date := range c.dates() {
 		s.logf("compared on %s", date)
 		c.checkPrograms(c.with.passTo(date), c.without.passTo(date))
@@ -314,7 +314,7 @@ func (c *change) checkRenewal(h *history) {
 		return
 	}
 	x := old.signed()
-	c.with.mustApply(lease.InstallLicense{Licence: x})
+	c.with.mustApply(lease.InstallLicense{License: x})
 	if len(c.with.Freeze().InstallWarnings(&x)) > 0 {
 		return // the license has a mistake of its own, which its renewal would repeat
 	}

@@ -78,12 +78,12 @@ func install(tenant, vendor, id string, lines ...lease.Entitlement) lease.Instal
 	for i := range lines {
 		lines[i].Serial = fmt.Sprint(tenant, "-", id, "-", i)
 	}
-	return lease.InstallLicense{Replace: true, Licence: lease.License{Tenant: tenant, Vendor: vendor, ID: id, Entitlements: lines}}
+	return lease.InstallLicense{Replace: true, License: lease.License{Tenant: tenant, Vendor: vendor, ID: id, Entitlements: lines}}
 }
 
 // signed signs a license with the vendor's key of the given number. If bound is true, it also binds the license to the cluster.
 func signed(cmd lease.InstallLicense, key int, bound bool) lease.InstallLicense {
-	x := &cmd.Licence
+	x := &cmd.License
 	if bound {
 		x.Cluster = generator.ClusterKey
 	}

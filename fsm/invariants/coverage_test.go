@@ -20,8 +20,8 @@ var neverGenerated = map[string]string{
 	"message RaiseVersion": "each property decides which log versions its programs use",
 
 	"Policy.Version":    "the ledger numbers the policies",
-	"Licence.Machines":  "a server never installs a machine license",
-	"Licence.Partition": "the ledger assigns partitions",
+	"License.Machines":  "a server never installs a machine license",
+	"License.Partition": "the ledger assigns partitions",
 
 	"Terms.Suite":            "it is valid only in the lines that the ledger derives from a suite",
 	"Draw.Suite":             "it is valid only in the lines that the ledger derives from a suite",

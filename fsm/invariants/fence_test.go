@@ -34,7 +34,7 @@ func fences(r *run) {
 	saved, minimum := c.Backup(), time.Duration(0)
 	var lostFor time.Duration
 	kinds := []string{"same cluster", "other cluster", "recovery"}
-	if r.version >= lease.LostGrantsVersion {
+	if r.version >= 6 {
 		kinds = append(kinds, "lost grants")
 	}
 	switch kind := pick(r, kinds...); kind {

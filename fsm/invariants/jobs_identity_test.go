@@ -41,7 +41,7 @@ func jobRights(r *run) {
 			b := pick(r, bookings...)
 			request := program.checkout(lease.Item{Feature: pick(r, "cad", "cad", "solver"), Count: 1})
 			request.Booking = b.ID
-			request.UserVerified = r.version >= lease.JobIdentityVersion && r.OneIn(5)
+			request.UserVerified = r.version >= 6 && r.OneIn(5)
 			mayName := (b.Only.User == "" || b.Only.User == program.who.User) && (b.Only.Host == "" || b.Only.Host == program.who.Host)
 			booked := request.Items[0].Feature == "cad" && hasRoom(b)
 			holder := program.who.User

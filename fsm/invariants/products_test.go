@@ -117,7 +117,7 @@ func (k *productChecker) sold(p soldProduct) (seats int) {
 func (k *productChecker) recordConfiguration(cmd lease.Command) {
 	switch c := cmd.(type) {
 	case lease.InstallLicense:
-		k.install(c.Licence)
+		k.install(c.License)
 	case lease.RemoveLicense:
 		delete(k.licenses, [2]string{c.Tenant, c.ID})
 	case fsm.Restore:

@@ -111,7 +111,7 @@ func newDocument(l lease.License, lines []*flexFeature) (Document, bool) {
 	text := formatImported(l, lines)
 	const signatureBytes = lease.MaxNameLen + 128 // the signature line has the vendor's name and 68 bytes in base64
 	fits := len(text)+signatureBytes <= MaxFileBytes && l.ExpandedLines() <= lease.MaxLicenseLines
-	return Document{Vendor: l.Vendor, Licence: l, Text: text}, fits
+	return Document{Vendor: l.Vendor, License: l, Text: text}, fits
 }
 
 // withoutUnusedAttributes returns copies of the lines that have only the attributes that a known rule refers to.

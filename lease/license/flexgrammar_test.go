@@ -10,7 +10,7 @@ import (
 
 func (s *site) seats() (n int) {
 	for _, d := range s.imported.Documents {
-		for _, e := range d.Licence.Entitlements {
+		for _, e := range d.License.Entitlements {
 			n += e.Count
 		}
 	}
@@ -87,7 +87,7 @@ func TestALargeImportIsSplitIntoSeveralLicenses(t *testing.T) {
 		"expanded entries": {packages, 100},
 	} {
 		s := newSite(t, c.file, nil) // newSite imports the file and installs every resulting license
-		if docs := s.imported.Documents; s.seats() != c.seats || len(docs) < 2 || docs[0].Licence.ID != "L" || docs[1].Licence.ID != "L-part2" {
+		if docs := s.imported.Documents; s.seats() != c.seats || len(docs) < 2 || docs[0].License.ID != "L" || docs[1].License.ID != "L-part2" {
 			t.Errorf("%s: %d seats in %d documents", limit, s.seats(), len(docs))
 		}
 		for _, d := range s.imported.Documents {
@@ -102,7 +102,7 @@ func TestALargeImportIsSplitIntoSeveralLicenses(t *testing.T) {
 	s := newSite(t, lines(500, long), nil)
 	for _, file := range []string{lines(1500, long), lines(700, strings.Replace(long, " f", " e", 1)) + lines(1500, long)} {
 		for _, d := range newSite(t, file, nil).imported.Documents {
-			s.must(lease.InstallLicense{Licence: d.Licence, Replace: true})
+			s.must(lease.InstallLicense{License: d.License, Replace: true})
 		}
 	}
 	s.try("ann f0, bob f0 no_seats, ann f1499, ann e699")

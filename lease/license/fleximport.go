@@ -74,7 +74,7 @@ type LineAccount struct {
 // Document is an unsigned license of one vendor. To sign it, call Sign with that vendor's key.
 type Document struct {
 	Vendor  string
-	Licence lease.License
+	License lease.License
 	Text    []byte
 }
 

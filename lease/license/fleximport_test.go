@@ -64,7 +64,7 @@ func TestImportReportCoversEveryLineOfAFlexNetFile(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", d.Vendor, err)
 		}
-		sameLicense(t, l, d.Licence)
+		sameLicense(t, l, d.License)
 	}
 	if len(m.Documents) != 3 {
 		t.Errorf("%d documents, want one of each vendor", len(m.Documents))
@@ -103,7 +103,7 @@ func TestImportedLicensesGiveTheSeatTotalsOfTheFlexNetFile(t *testing.T) {
 	b := lease.NewLedger()
 	b.Advance(0, day(2026, 2, 20))
 	for i, d := range importSample(t).Documents {
-		if r := b.Apply(uint64(i+1), lease.InstallLicense{Licence: d.Licence}); r.Refusal != nil {
+		if r := b.Apply(uint64(i+1), lease.InstallLicense{License: d.License}); r.Refusal != nil {
 			t.Fatalf("%s: %v", d.Vendor, r.Refusal)
 		}
 	}
@@ -120,9 +120,9 @@ func TestImportedLicensesGiveTheSeatTotalsOfTheFlexNetFile(t *testing.T) {
 			t.Errorf("%s: %d seats, want %d", name, total[name], want)
 		}
 	}
-	again := importSample(t).Documents[0].Licence
+	again := importSample(t).Documents[0].License
 	again.ID = "another"
-	if r := b.Apply(9, lease.InstallLicense{Licence: again}); r.Refusal == nil || !strings.Contains(r.Refusal.Message, "already used") {
+	if r := b.Apply(9, lease.InstallLicense{License: again}); r.Refusal == nil || !strings.Contains(r.Refusal.Message, "already used") {
 		t.Errorf("the same lines count twice: %+v", r.Refusal)
 	}
 }
@@ -176,7 +176,7 @@ func FuzzImportFlexNet(f *testing.F) {
 				t.Fatalf("%v\n%s", err, d.Text)
 			}
 			checkLimits(t, l)
-			sameLicense(t, l, d.Licence)
+			sameLicense(t, l, d.License)
 		}
 	})
 }
@@ -223,7 +223,7 @@ func TestFlexNetImportDecidesWhichOfSeveralLinesForAFeatureApply(t *testing.T) {
 		}
 		b := lease.NewLedger()
 		b.Advance(0, today)
-		if r := b.Apply(1, lease.InstallLicense{Licence: m.Documents[0].Licence}); r.Refusal != nil {
+		if r := b.Apply(1, lease.InstallLicense{License: m.Documents[0].License}); r.Refusal != nil {
 			t.Fatalf("%s: %v", c.name, r.Refusal)
 		}
 		if got := poolsText(b); got != c.pools {
@@ -258,7 +258,7 @@ func TestFlexNetSuiteDupGroupDecidesWhoSharesASeatOfAnImportedSuite(t *testing.T
 	if err != nil {
 		t.Fatal(err)
 	}
-	if share := m.Documents[0].Licence.Entitlements[0].Share; share.By != lease.MaskUser|lease.MaskHost {
+	if share := m.Documents[0].License.Entitlements[0].Share; share.By != lease.MaskUser|lease.MaskHost {
 		t.Errorf("shared by %v\n%s", share, importReport(m))
 	}
 }

@@ -14,7 +14,7 @@ func importLines(t *testing.T, lines ...string) (entries, report string) {
 		t.Fatal(err)
 	}
 	var names []string
-	for _, e := range m.Documents[0].Licence.Entitlements {
+	for _, e := range m.Documents[0].License.Entitlements {
 		names = append(names, e.Feature+strings.TrimPrefix(e.Variant, "VENDOR_STRING="))
 	}
 	return strings.Join(names, " "), importReport(m)

@@ -29,7 +29,7 @@ func newSite(t *testing.T, license string, policy *lease.Policy) *site {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.must(lease.InstallLicense{Licence: l})
+		s.must(lease.InstallLicense{License: l})
 	}
 	return s
 }

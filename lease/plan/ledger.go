@@ -79,7 +79,7 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Ledger, error) {
 		p.Terms.Uncounted = false
 		p.NamedUsers = false // a replay measures concurrent use, and today's list says nothing about the past
 		p.Draw = lease.Draw{}
-		setup = append(setup, lease.InstallLicense{Licence: lease.License{ID: id, Vendor: p.Vendor, Tenant: lease.DefaultTenant,
+		setup = append(setup, lease.InstallLicense{License: lease.License{ID: id, Vendor: p.Vendor, Tenant: lease.DefaultTenant,
 			Entitlements: []lease.Entitlement{{
 				Feature: p.Feature, Version: p.Version, Count: count, Serial: id, Share: p.Share, Terms: p.Terms,
 				Overdraft: min(p.LicensedOverdraft, count), Profile: lease.Profile{Lifespan: lease.MaxTTL, Grace: lease.MaxGrace},

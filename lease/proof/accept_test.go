@@ -38,7 +38,7 @@ func TestProgramIsGrantedExactlyTheSeatsThatMeetItsLicenseRequirements(t *testin
 			}
 			l, err := license.Verify(file, []string{signers[len(signers)-1].public})
 			s.must(err)
-			s.apply(lease.InstallLicense{Licence: l, Replace: true})
+			s.apply(lease.InstallLicense{License: l, Replace: true})
 			if accepted[id] = 0; (signers[0] == own || signers[len(signers)-1] == own) && (!bound || cluster != "any") && (variant == "" || variant == edition) {
 				accepted[id] = count
 			}

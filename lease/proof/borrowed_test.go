@@ -115,7 +115,7 @@ func TestVerifierAddsUpLicenseEntriesThatOldServersPutIntoOnePool(t *testing.T) 
 	l := s.ledger.Licenses("")[0]
 	l.Entitlements = []lease.Entitlement{l.Entitlements[0], l.Entitlements[1]}
 	l.Entitlements[1].Terms = l.Entitlements[0].Terms
-	s.apply(lease.InstallLicense{Licence: l, Replace: true})
+	s.apply(lease.InstallLicense{License: l, Replace: true})
 	s.take("ann")
 	s.want("the second seat", s.take("bob"), genuine)
 }
@@ -128,7 +128,7 @@ func TestVerifierAddsUpNamedAndFloatingEntries(t *testing.T) {
 	l := s.ledger.Licenses("")[0]
 	l.Entitlements = []lease.Entitlement{l.Entitlements[0], l.Entitlements[1]}
 	l.Entitlements[1].NamedUsers = false
-	s.apply(lease.InstallLicense{Licence: l, Replace: true})
+	s.apply(lease.InstallLicense{License: l, Replace: true})
 	s.take("ann")
 	s.want("the second seat", s.take("bob"), genuine)
 }

@@ -144,7 +144,7 @@ func (n *namedLicenses) pool(b lease.Backing) Pool {
 		p.Borrowed = append(p.Borrowed, BorrowedSeats(x))
 	}
 	for _, source := range b.Sources {
-		for _, hash := range n.hashesOf(source.Licence) {
+		for _, hash := range n.hashesOf(source.License) {
 			p.Lines = append(p.Lines, Line{hash, source.Serial})
 		}
 	}

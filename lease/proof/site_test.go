@@ -91,7 +91,7 @@ func (s *site) install(key, id string, blocks ...string) string {
 	s.must(err)
 	l, _, err := license.Inspect(file)
 	s.must(err)
-	if r := s.apply(lease.InstallLicense{Licence: l, Replace: true}).Refusal; r != nil {
+	if r := s.apply(lease.InstallLicense{License: l, Replace: true}).Refusal; r != nil {
 		s.Fatal(r)
 	}
 	return string(file)

@@ -100,7 +100,7 @@ func ledgerWith(t *testing.T, licenses ...[]lease.Entitlement) *lease.Ledger {
 			lines[j].Count = 1
 		}
 		x := lease.License{ID: fmt.Sprint("L", i), Vendor: "acme", Tenant: "t", Entitlements: lines}
-		if r := ld.Apply(uint64(i+1), lease.InstallLicense{Licence: x}); r.Refusal != nil {
+		if r := ld.Apply(uint64(i+1), lease.InstallLicense{License: x}); r.Refusal != nil {
 			t.Fatal(r.Refusal)
 		}
 	}

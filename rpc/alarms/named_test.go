@@ -29,7 +29,7 @@ func TestNamedSeatsWithoutNamesRaiseAnAlarmFrom30DaysBeforeTheyStart(t *testing.
 			ld.Advance(0, in(0))
 			named := lease.Entitlement{Feature: "cad", Version: "1", Serial: "1", Count: 2, Start: in(c.start), Profile: lease.DefaultProfile,
 				Terms: lease.Terms{NamedUsers: true}, Share: lease.ShareRule{By: lease.MaskUser, MaxSessions: 2, Total: 2}}
-			commands := []lease.Command{lease.InstallLicense{Licence: lease.License{ID: "a", Vendor: "acme", Tenant: "t", Entitlements: []lease.Entitlement{named}}}}
+			commands := []lease.Command{lease.InstallLicense{License: lease.License{ID: "a", Vendor: "acme", Tenant: "t", Entitlements: []lease.Entitlement{named}}}}
 			policy := lease.Policy{Tenant: "t"}
 			for _, user := range c.users {
 				policy.Rules = append(policy.Rules, lease.Rule{Kind: lease.RuleInclude, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: user}})

@@ -104,8 +104,7 @@ type Reading struct {
 	removable map[string]string
 	places    func() []lease.Places // may be nil
 	// tables is nil if the reader may not know about other tenants.
-	tables     []lease.TableUse
-	logVersion uint32
+	tables []lease.TableUse
 }
 
 // Read copies the facts of a scope from the ledger. It is the only step that needs the state machine's lock.
@@ -134,7 +133,6 @@ func Read(ld *lease.Ledger, scope Scope) Reading {
 func (r *Reading) readTables(ld *lease.Ledger) {
 	if r.scope.wide() && r.scope.readsState() {
 		r.tables = ld.SharedTables()
-		r.logVersion = ld.LogVersion
 	}
 }
 
@@ -160,7 +158,7 @@ func (s Source) Facts(r Reading) *Facts {
 	f.Denied = func(tenant, feature string) bool { return n.DeniedRecently(tenant, feature, r.today) }
 	f.Tokens = r.scope.tokens(table, r.today)
 	if r.tables != nil {
-		tokens := lease.TableUse{Name: "access tokens", Used: table.Valid(r.today), Limit: access.CapacityAt(r.logVersion).Tokens}
+		tokens := lease.TableUse{Name: "access tokens", Used: table.Valid(r.today), Limit: access.MaxTokens}
 		f.Tables = append(slices.Clip(r.tables), tokens)
 	}
 	if r.scope.hidesNodes() {

@@ -95,8 +95,6 @@ var Rules = map[string]Rule{
 	pb.Policies_PolicyApply_FullMethodName: {Roles: seatAdministrators},
 	pb.Policies_PolicyCheck_FullMethodName: {Roles: stateReaders},
 
-	pb.Policies_PolicyReserve_FullMethodName: {Roles: operators}, // called by mirrors of earlier releases
-
 	pb.Mirrors_MirrorList_FullMethodName:   {Roles: mirrorReaders},
 	pb.Mirrors_MirrorClaim_FullMethodName:  {Roles: mirrors},
 	pb.Mirrors_MirrorPools_FullMethodName:  {Roles: mirrors},

@@ -30,14 +30,11 @@ func TestLostLeaseIsCheckedOutAgainWithTheRequestedLicenseVariant(t *testing.T) 
 	})
 }
 
-func TestCheckoutFailsIfTheServerIgnoresTheRequestedLicenseVariant(t *testing.T) {
+func TestProofRevealsThatAServerHasGrantedAnotherVariant(t *testing.T) {
 	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 		licenseEdition(c, "basic")
 		r, relayed := startRelay(t, c)
 		r.editRequest = func(req *pb.CheckoutRequest) { req.Items[0].Accept = nil }
-		if _, err := client.Checkout(t.Context(), "cad", withoutKeys(c), relayed, client.WithVariant("pro")); client.ReasonOf(err) != client.NotUpgraded {
-			t.Error(err)
-		}
 		r.setEditResponse(func(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
 			for _, l := range leases { // a heartbeat response may list no leases
 				l.Variant = "pro"

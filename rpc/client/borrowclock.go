@@ -12,7 +12,7 @@ import (
 
 // This file measures the borrow period on a clock that the user can set. A seat's file records the latest time (Seen)
 // and the deadline on the same clock (NotAfter). If the clock is set back, both move back with it, so the rest of the
-// period stays the same. Released SDKs keep and obey both fields.
+// period stays the same.
 
 // seenStep is how far the clock must move before the seat's file is updated.
 const seenStep = time.Second

@@ -59,8 +59,8 @@ type savedSeat struct {
 	DefaultUser bool `json:"default_user,omitempty"`
 	// Token is the borrow token. It is empty until the response arrives.
 	Token string `json:"token,omitempty"`
-	// Licence holds the license details as the cluster reported them.
-	Licence License `json:"license,omitzero"`
+	// License holds the license details as the cluster reported them.
+	License License `json:"license,omitzero"`
 	// NotAfter is the seat's deadline on this machine's clock. The deadline is the time when the request was sent, plus
 	// the remaining lease time that the response reported. It moves back if the clock is set back.
 	NotAfter time.Time `json:"not_after,omitzero"`

@@ -99,7 +99,7 @@ func compareWithLedger(t *testing.T, r *rand.Rand, signer, key string) (outcome 
 		floating, err := license.Verify(file, []string{key})
 		must(err)
 		floating.Machines = nil
-		if refusal := apply(lease.InstallLicense{Licence: floating}).Refusal; refusal != nil {
+		if refusal := apply(lease.InstallLicense{License: floating}).Refusal; refusal != nil {
 			t.Fatal(refusal)
 		}
 		lines = append(lines, floating.Lines()...)

@@ -23,9 +23,8 @@ type Seat interface {
 	Version() string
 	// Count returns the number of seats.
 	Count() int
-	// Licence returns the details of the license that the seat comes from. It is the same as the License method of a
-	// Lease or BorrowedSeat. Programs may implement Seat, so this method keeps the spelling with which it was released.
-	Licence() License
+	// License returns the details of the license that the seat comes from.
+	License() License
 	// Close ends this program's use of the seat.
 	Close() error
 }
@@ -75,7 +74,7 @@ func licenseOfSeat(s proof.Seat) License {
 func (s *BorrowedSeat) License() License {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.signed, s.saved.Licence, License{ID: s.Claims.Licence, Vendor: s.Claims.Vendor})
+	return cmp.Or(s.signed, s.saved.License, License{ID: s.Claims.Licence, Vendor: s.Claims.Vendor})
 }
 
 func (s *BorrowedSeat) claims() offline.Claims {

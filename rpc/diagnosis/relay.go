@@ -20,8 +20,7 @@ import (
 )
 
 // NodeKey is the metadata key that addresses a Diagnosis call to the member with the given server ID. A node that
-// receives a call for another member relays it, so a client behind a load balancer can examine every node. Nodes of
-// older releases ignore the key and respond with their local data.
+// receives a call for another member relays it, so a client behind a load balancer can examine every node.
 const NodeKey = "x-seatkeeper-node"
 
 // relay holds the connection and metadata for passing a diagnostic call on to another member.

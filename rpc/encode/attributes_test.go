@@ -139,7 +139,7 @@ func licenseWith(lines ...lease.Entitlement) lease.License {
 // ledgerWith returns a ledger in which a license was installed through an encoded Raft log entry.
 func ledgerWith(t *testing.T, lines ...lease.Entitlement) (ledger *lease.Ledger) {
 	t.Helper()
-	data, err := fsm.EncodeBatch(0, 0, someDay, []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{Licence: licenseWith(lines...)}})
+	data, err := fsm.EncodeBatch(0, 0, someDay, []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{License: licenseWith(lines...)}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 
 // seatsClient makes the JSON API refuse a retried checkout if its leases have been lost in the meantime. Status 200
 // therefore always means that the caller has its seats. The gRPC API succeeds instead and lists the lost leases. A
-// refusal would be harmful there, because released Go SDKs drop all seats of a session when a checkout fails with
+// refusal would be harmful there, because the Go SDK drops all seats of a session when a checkout fails with
 // "fenced".
 type seatsClient struct{ pb.SeatsClient }
 

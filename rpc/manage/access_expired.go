@@ -22,7 +22,7 @@ func (h *accessService) dropExpired(ctx context.Context, next *access.Token, ove
 		return nil
 	}
 	var settled lease.Date // a token that has expired only because of wrong clocks becomes valid again
-	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { settled = ld.SettledDate() })
+	_, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { settled = ld.SettledDate() })
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (h *accessService) dropExpired(ctx context.Context, next *access.Token, ove
 	switch {
 	case overQuota:
 		ids = expiredOfTenant(table.OfTenant(next.Tenant), settled)
-	case table.Len() >= access.CapacityAt(st.LogVersion).Tokens:
+	case table.Len() >= access.MaxTokens:
 		ids = firstExpired(table.Expiring(), settled)
 	default:
 		ids = firstExpired(table.Expiring(), settled-lease.Date(alarms.ExpiredTokenNotice/time.Millisecond))

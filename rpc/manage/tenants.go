@@ -99,7 +99,7 @@ func countTokens(table *access.Table, tenant string, today lease.Date) (n int) {
 func tenantPB(t *lease.TenantStatus, tokens int, traffic *pb.TenantTraffic) *pb.TenantUse {
 	return &pb.TenantUse{
 		Name: t.Name, Known: t.Pools > 0 || tokens > 0 || t.Name == lease.DefaultTenant,
-		Licenses: uint32(t.Licences), Pools: uint32(t.Pools), Uncounted: t.Uncounted,
+		Licenses: uint32(t.Licenses), Pools: uint32(t.Pools), Uncounted: t.Uncounted,
 		Seats: uint32(t.Seats), InUse: uint32(t.InUse), Reserved: uint32(t.Reserved), Queued: uint32(t.Queued),
 		Leases: uint32(t.Leases), Sessions: uint32(t.Sessions), SessionsUnleased: uint32(t.Unleased),
 		Tokens: uint32(tokens), Policy: t.Policy, Traffic: traffic,

@@ -18,7 +18,7 @@ func TestPoolExpiryMetricsDescribeTheSeatsThatExpireFirst(t *testing.T) {
 		return lease.Entitlement{Feature: "cad", Version: "1", Serial: serial, Count: count, Expiry: expiry, Profile: lease.DefaultProfile, Terms: lease.Terms{Variant: variant}}
 	}
 	b := lease.NewLedger()
-	b.Apply(1, lease.InstallLicense{Licence: lease.License{ID: "L", Vendor: "acme", Tenant: "t", Entitlements: []lease.Entitlement{
+	b.Apply(1, lease.InstallLicense{License: lease.License{ID: "L", Vendor: "acme", Tenant: "t", Entitlements: []lease.Entitlement{
 		line("1", "a", 1, late), line("2", "b", 2, soon), line("3", "b", 4, late), line("4", "c", 8, soon), line("5", "d", 16, 0)}}})
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(NewLedger(func(read func(*lease.Ledger)) fsm.Status { read(b); return fsm.Status{} }, alarms.Source{}))

@@ -125,7 +125,7 @@ func (s *site) submit(user, instance string) {
 
 func newSiteWithSim(t *testing.T) *site {
 	s := newSite(t, 1)
-	s.apply(lease.InstallLicense{Licence: lease.License{ID: "sim", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
+	s.apply(lease.InstallLicense{License: lease.License{ID: "sim", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "sim", Version: "1", Serial: "sim", Count: 2, Share: lease.ShareRule{MaxSessions: 1}, Profile: lease.Profile{Lifespan: lease.MaxTTL}}}}})
 	return s
 }

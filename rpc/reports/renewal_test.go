@@ -104,7 +104,7 @@ func TestReportsRecommendNoSeatsForNamedUsers(t *testing.T) {
 	suite := named
 	suite.Feature, suite.Serial = "studio", "studio"
 	suite.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}}}
-	s.apply(lease.InstallLicense{Licence: lease.License{ID: "floating", Vendor: "acme", Tenant: lease.DefaultTenant,
+	s.apply(lease.InstallLicense{License: lease.License{ID: "floating", Vendor: "acme", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "2.0", Serial: "floating", Count: 3, Profile: lease.DefaultProfile}}}})
 	if refusal := s.Install(lease.License{ID: "named", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{named, suite}}); refusal != nil {
 		t.Fatal(refusal)

@@ -38,7 +38,7 @@ func newSite(t *testing.T, seats ...int) *site {
 		l.Entitlements = append(l.Entitlements, lease.Entitlement{Feature: "cad", Version: fmt.Sprint(i + 1), Serial: fmt.Sprint(i), Count: n,
 			Share: lease.DefaultShareRule, Profile: lease.Profile{Lifespan: lease.MaxTTL}})
 	}
-	s.apply(lease.InstallLicense{Licence: l})
+	s.apply(lease.InstallLicense{License: l})
 	return s
 }
 

@@ -78,7 +78,7 @@ func (c *Cluster) LogBytes() int64 { return c.node.logged.Load() }
 
 // License installs a license for the given number of seats of a feature. The seats cannot be shared.
 func (c *Cluster) License(feature string, count int) {
-	if r := c.Apply(lease.InstallLicense{Licence: lease.License{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant,
+	if r := c.Apply(lease.InstallLicense{License: lease.License{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: feature, Version: "1.0", Count: count, Serial: feature, Profile: lease.DefaultProfile}}}}); r.Refusal != nil {
 		c.t.Fatal(r.Refusal)
 	}

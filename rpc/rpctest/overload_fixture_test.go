@@ -152,7 +152,7 @@ func TestFarmNodesDialNoOtherMachine(t *testing.T) {
 
 func (f *farm) sell(feature, profile string, seats int) {
 	sold := lease.Entitlement{Feature: feature, Version: "1.0", Count: seats, Serial: feature, Profile: lease.Profiles[profile]}
-	r := f.Apply(lease.InstallLicense{Licence: lease.License{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{sold}}, Replace: true})
+	r := f.Apply(lease.InstallLicense{License: lease.License{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{sold}}, Replace: true})
 	if r.Refusal != nil {
 		f.t.Fatal(r.Refusal)
 	}

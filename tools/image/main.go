@@ -34,18 +34,18 @@ var epoch = time.Unix(0, 0).UTC()
 
 func main() {
 	binary := flag.String("binary", "", "path of the statically linked seatkeeper binary")
-	licences := flag.String("licences", "", "file with the license texts of the linked libraries")
+	licenses := flag.String("licenses", "", "file with the license texts of the linked libraries")
 	arch := flag.String("arch", "", "target architecture: amd64 or arm64")
 	version := flag.String("version", "", "version to use as the image tag")
 	out := flag.String("out", "", "path of the tarball to write")
 	flag.Parse()
-	if err := write(*binary, *licences, *arch, *version, *out); err != nil {
+	if err := write(*binary, *licenses, *arch, *version, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-func write(binary, licences, arch, version, out string) error {
+func write(binary, licenses, arch, version, out string) error {
 	tag, err := name.NewTag("seatkeeper:"+version, name.WeakValidation)
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func write(binary, licences, arch, version, out string) error {
 	if err != nil {
 		return err
 	}
-	texts, err := os.ReadFile(licences)
+	texts, err := os.ReadFile(licenses)
 	if err != nil {
 		return err
 	}
@@ -101,8 +101,8 @@ func static(path, arch string) ([]byte, error) {
 }
 
 // The build function creates an image with one layer and a runtime configuration.
-func build(program, licences []byte, arch, version string) (v1.Image, error) {
-	files, err := layer(program, licences)
+func build(program, licenses []byte, arch, version string) (v1.Image, error) {
+	files, err := layer(program, licenses)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func caBundle() []byte {
 
 // The layer function returns the image's file system as a tar archive. The archive contains the binary, the server's
 // user account, the public CA certificates and the directories that the server may write to.
-func layer(program, licences []byte) ([]byte, error) {
+func layer(program, licenses []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	var errs []error
@@ -185,7 +185,7 @@ func layer(program, licences []byte) ([]byte, error) {
 	dir("usr/share", 0o755, 0)
 	dir("usr/share/doc", 0o755, 0)
 	dir("usr/share/doc/seatkeeper", 0o755, 0)
-	file("usr/share/doc/seatkeeper/copyright", 0o644, licences)
+	file("usr/share/doc/seatkeeper/copyright", 0o644, licenses)
 	dir("var", 0o755, 0)
 	dir("var/lib", 0o755, 0)
 	// A new volume inherits its owner and mode from this directory.

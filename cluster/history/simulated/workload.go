@@ -76,7 +76,7 @@ func (s *Site) Install(l lease.License) *lease.Refusal {
 	for i := range l.Entitlements {
 		l.Entitlements[i].Profile = lease.Profile{Lifespan: lease.MaxTTL}
 	}
-	return s.Apply(lease.InstallLicense{Licence: l, Replace: true}).Refusal
+	return s.Apply(lease.InstallLicense{License: l, Replace: true}).Refusal
 }
 
 // Run serves workloads until a time, at which all of their leases have ended. The same seed gives the same requests.

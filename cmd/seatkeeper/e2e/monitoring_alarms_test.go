@@ -119,7 +119,7 @@ func (n *troubledNode) createToken(token access.Token, first bool) (secret strin
 // install adds a license for one seat of a feature, and checks out the given number of seats.
 func (n *troubledNode) install(line lease.Entitlement, used int) {
 	line.Version, line.Count, line.Serial, line.Profile = "1", 1, line.Feature, lease.DefaultProfile
-	n.apply(lease.InstallLicense{Licence: lease.License{ID: line.Feature, Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{line}}})
+	n.apply(lease.InstallLicense{License: lease.License{ID: line.Feature, Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{line}}})
 	if line.Overdraft > 0 {
 		n.apply(lease.ApplyPolicy{Policy: lease.Policy{Tenant: "default", Rules: []lease.Rule{{Kind: lease.RuleMaxOverdraft, Feature: line.Feature, Seats: line.Overdraft}}}})
 	}
@@ -215,12 +215,11 @@ func startAlarmSurfaces(t *testing.T) *alarmSurfaces {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = node.Shutdown(context.Background()) })
-	// A new leader raises the log version before it accepts requests, so the version alone does not show that it is ready.
-	eventually(t, "the node to lead at the latest log version", func() error {
+	eventually(t, "the node to lead", func() error {
 		if !node.Leading() {
 			return errors.New("the node is not the leader")
 		}
-		return node.CheckVersion("the test", fsm.LatestVersion)
+		return nil
 	})
 	s := &alarmSurfaces{node: &troubledNode{Node: node, t: t}, metrics: prometheus.NewRegistry()}
 	api, err := rpc.New(rpc.Config{Node: s.node, Registerer: s.metrics, Gatherer: s.metrics, Diagnosis: diagnosis.Process{Backups: s.node.backupStatus}})

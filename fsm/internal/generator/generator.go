@@ -199,6 +199,7 @@ func (g *Generator) request() lease.Command {
 // propose applies commands in one entry. It leaves out those that are nil or that a leader could not propose, so
 // there may be fewer responses than commands.
 func (g *Generator) propose(cmds ...lease.Command) []lease.Reply {
+	version := max(g.cluster.State().LogVersion(), fsm.ServedVersion)
 	var entry []lease.Command
 	for _, cmd := range cmds {
 		if cmd == nil {
@@ -207,7 +208,7 @@ func (g *Generator) propose(cmds ...lease.Command) []lease.Reply {
 		if g.sometimes(Malformed, 25) {
 			cmd = g.corrupt(cmd)
 		}
-		if cmd, ok := forVersion(cmd, g.cluster.State().LogVersion()); ok {
+		if encoded, err := fsm.EncodeCommand(cmd); err == nil && encoded.Needs() <= version {
 			entry = append(entry, cmd)
 		}
 	}

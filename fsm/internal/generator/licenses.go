@@ -286,7 +286,7 @@ func (g *Generator) license(t *tenant, id string) lease.InstallLicense {
 	if g.has(Editions) {
 		g.sign(t, &l)
 	}
-	return lease.InstallLicense{Licence: l, Replace: true, By: "root"}
+	return lease.InstallLicense{License: l, Replace: true, By: "root"}
 }
 
 func (g *Generator) installLicense(t *tenant) lease.Command {

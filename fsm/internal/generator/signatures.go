@@ -56,7 +56,7 @@ func (g *Generator) signAgain(t *tenant) lease.Command {
 	}
 	file := proptest.Pick(g.r, t.files[max(0, len(t.files)-4):]...)
 	file.license.Text = Signed(file.document, file.license.Vendor, g.r.Between(1, 3))
-	return lease.InstallLicense{Licence: file.license, Replace: g.r.OneIn(2), By: "root"}
+	return lease.InstallLicense{License: file.license, Replace: g.r.OneIn(2), By: "root"}
 }
 
 // accept returns the licenses that a program accepts.

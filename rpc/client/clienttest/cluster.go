@@ -149,7 +149,7 @@ func (c *Cluster) install(signer, verifier, feature string, count int, lines []s
 	}
 	defer c.node.lock()()
 	there := slices.ContainsFunc(c.node.ledger.Licenses(l.Tenant), func(x lease.License) bool { return x.ID == l.ID })
-	_, err = c.node.apply(lease.InstallLicense{Licence: l, Replace: there})
+	_, err = c.node.apply(lease.InstallLicense{License: l, Replace: there})
 	return err
 }
 

@@ -180,7 +180,7 @@ func (n *node) lend(cmd lease.Command) (*pb.BorrowResponse, error) {
 	issued := reply.Lent.Issued.Time().Unix()
 	encode := base64.RawURLEncoding.EncodeToString
 	token := encode(jsonOf(map[string]string{"alg": offline.Algorithm, "typ": offline.Type, "kid": borrowKid})) + "." +
-		encode(jsonOf(offline.Claims{Issuer: offline.Issuer, Cluster: clusterID, Tenant: l.Tenant, Vendor: l.Vendor, Licence: reply.Lent.Licence,
+		encode(jsonOf(offline.Claims{Issuer: offline.Issuer, Cluster: clusterID, Tenant: l.Tenant, Vendor: l.Vendor, Licence: reply.Lent.License,
 			Feature: l.Feature, Version: l.Version, Count: l.Count, InstanceID: l.InstanceID, User: l.ReportedUser(), Host: l.Principal.Host,
 			LeaseID: l.ID, FencingToken: l.Token, IssuedAt: issued, NotBefore: issued, Expires: l.Until.Time().Unix()}))
 	token += "." + encode(ed25519.Sign(n.borrowKey, []byte(token)))

@@ -78,10 +78,9 @@ var Methods = map[string]Method{
 	pb.History_Renewal_FullMethodName:     {Class: Reading, safety: readOnly, Report: true, Dashboard: "GET /v1/usage/renewal"},
 	pb.History_Plan_FullMethodName:        {Class: Reading, safety: readOnly, Dashboard: "POST /v1/plan"}, // not a report, because the caller polls for the result
 
-	pb.Policies_PolicyGet_FullMethodName:     {Class: Keeping, safety: readOnly, Dashboard: "GET /v1/policy"},
-	pb.Policies_PolicyApply_FullMethodName:   {Class: Keeping, safety: policyApplySafety, Dashboard: "POST /v1/policy"},
-	pb.Policies_PolicyReserve_FullMethodName: {Class: Keeping, safety: idempotent},
-	pb.Policies_PolicyCheck_FullMethodName:   {Class: Keeping, safety: readOnly},
+	pb.Policies_PolicyGet_FullMethodName:   {Class: Keeping, safety: readOnly, Dashboard: "GET /v1/policy"},
+	pb.Policies_PolicyApply_FullMethodName: {Class: Keeping, safety: policyApplySafety, Dashboard: "POST /v1/policy"},
+	pb.Policies_PolicyCheck_FullMethodName: {Class: Keeping, safety: readOnly},
 
 	// Mirrors have the highest priority, because a mirror that cannot report closes its pools.
 	pb.Mirrors_MirrorList_FullMethodName:   {Class: Keeping, safety: readOnly, Dashboard: "GET /v1/mirrors"},

@@ -20,7 +20,7 @@ import (
 
 func TestAProxyWithoutGRPCIsNotMistakenForAnOldNode(t *testing.T) {
 	err := status.Error(codes.Unimplemented, "unexpected HTTP status code received from server: 404 (Not Found)")
-	if got := StatusOf(err); got.TooOld || !got.Failure.NotGRPC {
+	if got := StatusOf(err); got.Reason != "" || !got.Failure.NotGRPC {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -215,12 +215,12 @@ var plantedFaults = []plantedFault{
 		for port := range doctor.PortNames {
 			w.probe(1, 0, port).TookUs = 300_000
 		}
-		w.nodes[1].response.RaftState.TimeoutMs = 0 // an old node, which has that release's default
+		w.nodes[1].response.RaftState.TimeoutMs = 200
 	}, level: doctor.LevelFail, check: "reach/distance", what: "the round-trip time from node-2 to node-1 is 300ms", do: "less than raft.timeout (200ms); reduce the latency, or raise raft.timeout", code: 1},
 	{name: "node with a shorter Raft timeout", plant: func(w *doctorWorld) {
 		w.nodes[1].response.RaftState.TimeoutMs = 200
 	}, level: doctor.LevelWarn, check: "raft/timeout", what: "1s on node-1, node-3; 200ms on node-2", do: "same raft.timeout"},
-	{name: "the Raft timeout that earlier releases wrote", plant: func(w *doctorWorld) {
+	{name: "a short Raft timeout on all nodes", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.response.RaftState.TimeoutMs = 200
 		}
@@ -270,8 +270,6 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelFail, check: "quorum", what: "node-3 has not joined a cluster yet", do: "node-1 cannot reach this node's Raft address 127.", code: 1, mustNotFail: "cluster"},
 	{name: "wrong gossip key", plant: func(w *doctorWorld) { w.nodes[2].response.GossipKeyId = "ffff" },
 		level: doctor.LevelFail, check: "gossip/key", what: "aa11 on node-1, node-2; ffff on node-3", do: "same gossip.key", code: 1},
-	{name: "old version that cannot be examined", plant: func(w *doctorWorld) { w.nodes[2].old = true },
-		level: doctor.LevelWarn, check: "version", what: "too old to be examined", do: "upgrade"},
 	{name: "versions that differ", plant: func(w *doctorWorld) { w.nodes[2].response.Version = "v0" },
 		level: doctor.LevelWarn, check: "version", what: "v0 on node-3; v1 on node-1, node-2", do: "finish the upgrade"},
 	{name: "node of an older build", plant: func(w *doctorWorld) {
@@ -322,9 +320,12 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelWarn, check: "disk/sync", what: "node-1: fsync latency is 60ms", do: "SSD"},
 	{name: "disk too slow for a leader", plant: func(w *doctorWorld) { w.nodes[0].response.Disk.FsyncMedianUs = 600_000 },
 		level: doctor.LevelFail, check: "disk/sync", what: "lose its leadership", do: "SSD", code: 1},
-	{name: "full disk", plant: func(w *doctorWorld) { w.nodes[1].response.Disk.FreeBytes = 3 << 30 },
+	{name: "full disk", plant: func(w *doctorWorld) {
+		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.NearlyFull = 3<<30, proto.Bool(true)
+	},
 		level: doctor.LevelFail, check: "disk/space", what: "3.0 GiB free of 100.0 GiB (3 %)", do: "free space", code: 1},
 	{name: "disk full to the last byte", plant: func(w *doctorWorld) {
+		w.nodes[1].response.Disk.NearlyFull = proto.Bool(true)
 		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.Error = 0, "write /d/disk.probe: no space left on device"
 	}, level: doctor.LevelFail, check: "disk/space", what: "0 KiB free of 100.0 GiB (0 %)", do: "free space", code: 1, reportedFirst: true},
 	{name: "disk without inodes", plant: func(w *doctorWorld) { w.nodes[1].response.Disk.Error = "open /d/disk.probe: no space left on device" },
@@ -349,7 +350,9 @@ var plantedFaults = []plantedFault{
 			w.nodes[1].response.Limits = &pb.ProcessLimits{OpenFiles: 1024, Connections: 524}
 		},
 		level: doctor.LevelWarn, check: "limits", what: "limits it to 524 connections", do: "LimitNOFILE"},
-	{name: "alarm", plant: func(w *doctorWorld) { w.nodes[1].response.Alarms = []string{"the calendar jumped"} },
+	{name: "alarm", plant: func(w *doctorWorld) {
+		w.nodes[1].response.Raised = []*pb.Alarm{{Kind: "of_a_later_release", Text: "the calendar jumped"}}
+	},
 		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "docs/reference/alarms.md"},
 	{name: "history with a gap", plant: func(w *doctorWorld) { w.nodes[1].response.HistoryTrouble = "it has a gap" },
 		level: doctor.LevelWarn, check: "history", what: "on node-2 is incomplete", do: "another node"},
@@ -359,14 +362,16 @@ var plantedFaults = []plantedFault{
 	// License faults.
 	{name: "expired license", plant: func(w *doctorWorld) { w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z"}} },
 		level: doctor.LevelFail, check: "licence", what: "has expired (last valid day 2020-01-01): 5 of 5 seats of cad 1", do: "--replace", code: 1},
-	{name: "expired license with a time zone, reported by older nodes", plant: func(w *doctorWorld) { w.pools[0].Expiry, w.pools[0].Tz = "2020-01-02T08:00:00Z", "-08:00" },
+	{name: "expired license with a time zone", plant: func(w *doctorWorld) {
+		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T08:00:00Z", Tz: "-08:00"}}
+	},
 		level: doctor.LevelFail, check: "licence", what: "has expired (last valid day 2020-01-01): 5 of 5 seats of cad 1", do: "--replace", code: 1},
 	{name: "seats that expire soon", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 2, At: time.Now().Add(100 * time.Hour).Format(time.RFC3339)}}
 	}, level: doctor.LevelWarn, check: "licence", what: "expires within 5 days", do: "--replace"},
 	{name: "license in its grace period", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z", GraceEnd: "2090-01-02T00:00:00Z"}}
-		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "grace", Subject: "default/cad", Text: "its grace days last until 2090-01-02"}}
+		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "grace", Subject: "default/cad", Tenant: "default", Feature: "cad", Text: "its grace days last until 2090-01-02"}}
 	}, level: doctor.LevelWarn, check: "licence", what: "grace days last until 2090-01-02", do: "--replace"},
 	{name: "license that is not valid yet", plant: func(w *doctorWorld) {
 		w.licenses[0].Features[0].State, w.licenses[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
@@ -389,12 +394,9 @@ var plantedFaults = []plantedFault{
 	{name: "license file with a past expiry date", plant: func(w *doctorWorld) { w.args = []string{signedLicense(w, "expiry: never", "expiry: 2020-01-02")} },
 		level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "ask the vendor for a new license", code: 1},
 	{name: "license file from an untrusted vendor", plant: func(w *doctorWorld) {
-		_, verifier, err := license.GenerateKey("other")
-		if err != nil {
-			w.t.Fatal(err)
-		}
-		w.args = []string{"--config", w.config(func(c *config.Config) { c.TrustedKeys = []string{verifier} }), signedLicense(w, "", "")}
-	}, level: doctor.LevelFail, check: "licence/file", what: "signed by acme", do: "trusted_keys", code: 1},
+		w.args = []string{signedLicense(w, "", "")}
+		w.trusted = nil
+	}, level: doctor.LevelFail, check: "licence/file", what: "signed by acme", do: "license trust", code: 1},
 	{name: "licenses that cannot be listed without a leader", plant: func(w *doctorWorld) { w.leaderless = true },
 		level: doctor.LevelWarn, check: "licence", what: "cannot read the licenses", do: "a leader first"},
 	{name: "no license", plant: func(w *doctorWorld) { w.licenses = nil },
@@ -403,7 +405,7 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelWarn, check: "pool", what: "has no free seat: 5 of 5 in use, 0 reserved, 2 waiting", do: "seatkeeper leases --feature cad"},
 
 	{name: "more seats in use than licensed", plant: func(w *doctorWorld) {
-		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "over_use", Subject: "default/cad", Text: "2 seats in use beyond what is licensed"}}
+		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "over_use", Subject: "default/cad", Tenant: "default", Feature: "cad", Text: "2 seats in use beyond what is licensed"}}
 	}, level: doctor.LevelWarn, check: "pool", what: "2 seats in use beyond", do: "revoke their leases"},
 
 	// Faults in the config and files of the host on which doctor runs.
@@ -516,10 +518,11 @@ func (w *doctorWorld) useNodeTLSFiles(cert, key, ca string) {
 // signedLicense writes a signed license file and returns its path. It replaces from with to in the text before signing it.
 func signedLicense(w *doctorWorld, from, to string) string {
 	w.t.Helper()
-	signer, _, err := license.GenerateKey("acme")
+	signer, verifier, err := license.GenerateKey("acme")
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	w.trusted = append(w.trusted, &pb.TrustedKey{Key: verifier})
 	document := string(dev.SampleLicense("L-1", "acme", []dev.SampleFeature{{Name: "cad", Version: "1.0", Count: 3, Profile: "ci", Borrow: ""}}, time.Now().AddDate(0, 0, -1)))
 	document = strings.Replace(document, from, to, 1)
 	file, err := license.Sign([]byte(document), signer)

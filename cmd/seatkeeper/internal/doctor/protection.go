@@ -9,7 +9,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// checkBackups reports the age of the newest automatic backup on any node. Older releases do not describe their backups.
+// checkBackups reports the age of the newest automatic backup on any node.
 func (d *Doctor) checkBackups(nodes []*Visit) {
 	leader := d.leading()
 	if leader.GetBackups() == nil {

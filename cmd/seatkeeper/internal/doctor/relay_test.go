@@ -29,7 +29,6 @@ func TestDoctorExaminesUnreachableNodesThroughARelayNode(t *testing.T) {
 		{name: "healthy", plant: func(*doctorWorld) {}, level: doctor.LevelOK, check: "quorum", what: "all voters (3) are reachable"},
 		{name: "wrong clock", plant: func(w *doctorWorld) { w.nodes[2].clockOffset = time.Hour }, level: doctor.LevelFail, check: "clock", what: "node-3", code: 1},
 		{name: "only one address is blocked", plant: func(w *doctorWorld) { w.nodes[1].closed = false }, level: doctor.LevelWarn, check: "api", what: "the address of node-3"},
-		{name: "older release", plant: func(w *doctorWorld) { w.nodes[0].relays = false }, level: doctor.LevelWarn, check: "version", what: "cannot relay"},
 		{name: "listed address", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] += "," + w.nodes[2].address },
 			level: doctor.LevelFail, check: "api", what: "connection refused", code: 1},
 	} {

@@ -13,7 +13,8 @@ func TestDoctorListsOnlyTheFirstAlarmsOfOtherTenants(t *testing.T) {
 	_, r := newDoctorWorld(t).examine(func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			for i := range 50 {
-				n.response.Raised = append(n.response.Raised, &pb.Alarm{Kind: lease.AlarmGrace, Subject: fmt.Sprintf("t%d/cad", i), Text: fmt.Sprint("grace period ", i)})
+				n.response.Raised = append(n.response.Raised, &pb.Alarm{Kind: lease.AlarmGrace, Subject: fmt.Sprintf("t%d/cad", i), Tenant: fmt.Sprint("t", i), Feature: "cad",
+					Text: fmt.Sprint("grace period ", i)})
 			}
 		}
 	})

@@ -15,12 +15,12 @@ func (d *Doctor) checkLogVersion(nodes []*Visit) {
 	for _, v := range nodes {
 		at, highest = max(at, v.Who.LogVersion), max(highest, v.Who.LogVersionUnderstood)
 	}
-	if highest == 0 || len(d.leaders(nodes)) == 0 {
-		return // no node reports a log version, or the nodes may not have replayed their logs yet
+	if len(d.leaders(nodes)) == 0 {
+		return // the nodes may not have replayed their logs yet
 	}
 	held := false
 	for _, v := range nodes {
-		if u := v.Who.LogVersionUnderstood; u > 0 && u < highest {
+		if u := v.Who.LogVersionUnderstood; u < highest {
 			held = true
 			d.warn("version/log", v.Who.Name, fmt.Sprintf("%s supports log version %d, but other nodes support %d; the cluster stays at version %d and rejects operations that need a newer one", v.Who.Name, u, highest, at),
 				"upgrade the node; seatkeeper operator upgrade shows which node is next (see docs/operate/upgrades.md)")

@@ -21,7 +21,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
@@ -30,6 +29,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
 	"github.com/seatkeeper/seatkeeper/internal/porttest"
+	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -38,13 +38,13 @@ import (
 type doctorNode struct {
 	pb.UnimplementedDiagnosisServer
 	pb.UnimplementedClusterServer
+	pb.UnimplementedTrustServer
 
 	w            *doctorWorld
 	response     *pb.ExamineResponse
 	clockOffset  time.Duration // how far the wall clock is ahead
 	clockRate    float64       // the rate of the monotonic clock, which times leases; 1 is correct
 	examineErr   error         // the error that Examine returns, if any
-	old          bool          // runs an old version without the Diagnosis service
 	closed       bool          // the node's port is closed
 	relays       bool          // serves calls that are addressed to other nodes
 	silent       bool          // accepts connections but never responds
@@ -58,17 +58,15 @@ type doctorNode struct {
 
 func (n *doctorNode) Examine(ctx context.Context, _ *pb.ExamineRequest) (*pb.ExamineResponse, error) {
 	n = n.addressee(ctx)
-	if n.old {
-		return nil, status.Error(codes.Unimplemented, "unknown service seatkeeper.v1.Diagnosis")
-	}
+	who := proto.CloneOf(n.response)
+	who.ActiveAlarms = n.alarms(nil)
 	if n.stalled.Swap(false) {
-		who := proto.CloneOf(n.response)
 		for _, p := range who.Probes {
 			p.Error = "i/o timeout"
 		}
 		return who, nil
 	}
-	return n.response, n.examineErr
+	return who, n.examineErr
 }
 
 func (n *doctorNode) Clock(ctx context.Context, _ *pb.ClockRequest) (*pb.ClockResponse, error) {
@@ -85,7 +83,13 @@ func (n *doctorNode) LicenseList(context.Context, *pb.LicenseListRequest) (*pb.L
 }
 
 func (n *doctorNode) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
-	return &pb.StatusResponse{Leader: n.w.nodes[0].response.Id, Pools: n.w.pools}, nil
+	leader, pools := n.w.nodes[0], n.w.poolsWithFreeSeats()
+	own := slices.DeleteFunc(leader.alarms(pools), func(a *pb.Alarm) bool { return a.Tenant != "" && a.Tenant != lease.DefaultTenant })
+	return &pb.StatusResponse{Leader: leader.response.Id, Pools: pools, ActiveAlarms: own}, nil
+}
+
+func (n *doctorNode) TrustedKeyList(context.Context, *pb.TrustedKeyListRequest) (*pb.TrustedKeyListResponse, error) {
+	return &pb.TrustedKeyListResponse{Keys: n.w.trusted}, nil
 }
 
 func (n *doctorNode) Usage(context.Context, *pb.UsageRequest) (*pb.UsageResponse, error) {
@@ -99,6 +103,7 @@ type doctorWorld struct {
 	nodes      []*doctorNode
 	licenses   []*pb.License
 	pools      []*pb.PoolStatus
+	trusted    []*pb.TrustedKey
 	usage      []*pb.UsageRecord
 	usageError error
 	leaderless bool
@@ -240,6 +245,7 @@ func (w *doctorWorld) serve(l net.Listener, n *doctorNode) {
 	g := grpc.NewServer()
 	pb.RegisterDiagnosisServer(g, n)
 	pb.RegisterClusterServer(g, n)
+	pb.RegisterTrustServer(g, n)
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)

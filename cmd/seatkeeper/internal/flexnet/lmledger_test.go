@@ -47,7 +47,7 @@ func (l *randomLedger) entitlements() []lease.Entitlement {
 }
 
 func (l *randomLedger) license() lease.InstallLicense {
-	return lease.InstallLicense{Licence: lease.License{ID: "L", Vendor: "acme", Tenant: "default", Entitlements: l.entitlements()}, Replace: true}
+	return lease.InstallLicense{License: lease.License{ID: "L", Vendor: "acme", Tenant: "default", Entitlements: l.entitlements()}, Replace: true}
 }
 
 func (l *randomLedger) policy() lease.ApplyPolicy {

@@ -54,7 +54,7 @@ func TestKubernetesJobGetsAndReleasesSeatsOfTheRequestedLicenseVariants(t *testi
 			e.Variant = name
 			editions.Entitlements = append(editions.Entitlements, e)
 		}
-		w.Apply(lease.InstallLicense{Licence: editions})
+		w.Apply(lease.InstallLicense{License: editions})
 		wantBooked := func(want string) {
 			t.Helper()
 			var got []string

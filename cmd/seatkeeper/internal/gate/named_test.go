@@ -12,7 +12,7 @@ func (w *world) licenseOneSeat(feature string, named bool) {
 	e := lease.Entitlement{Feature: feature, Version: "1.0", Count: 1, Serial: feature, Profile: lease.DefaultProfile,
 		Terms: lease.Terms{NamedUsers: named}, Share: lease.ShareRule{By: lease.MaskUser, MaxSessions: 2, Total: 2}}
 	x := lease.License{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{e}}
-	if refusal := w.Apply(lease.InstallLicense{Licence: x, Replace: true}).Refusal; refusal != nil {
+	if refusal := w.Apply(lease.InstallLicense{License: x, Replace: true}).Refusal; refusal != nil {
 		w.t.Fatal(refusal)
 	}
 }

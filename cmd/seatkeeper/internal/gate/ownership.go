@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// The prefixes of booking IDs. Jobs have their own, because an earlier release of the gate cancels every booking that
-// has the prefix of pods but no pod.
+// The prefixes of booking IDs. They say whether the booking belongs to a pod or to a Job.
 const podPrefix, jobPrefix = "k8s:", "k8sjob:"
 
 // A bookingID holds the parts of the ID that a gate gives to a booking.

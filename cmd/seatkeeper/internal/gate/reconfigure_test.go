@@ -22,7 +22,7 @@ func (w *world) startWith(s settings) (stop func()) {
 }
 
 func (w *world) licenseTenant(tenant, feature string, count int) {
-	w.Apply(lease.InstallLicense{Licence: lease.License{ID: tenant + feature, Vendor: "acme", Tenant: tenant,
+	w.Apply(lease.InstallLicense{License: lease.License{ID: tenant + feature, Vendor: "acme", Tenant: tenant,
 		Entitlements: []lease.Entitlement{{Feature: feature, Version: "1.0", Count: count, Serial: tenant + feature, Profile: lease.DefaultProfile}}}})
 }
 

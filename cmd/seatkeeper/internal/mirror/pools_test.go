@@ -135,7 +135,7 @@ func TestCheckoutOnAThirdPartyServerIsCountedUnderTheCorrectVersion(t *testing.T
 		line := func(version string) lease.Entitlement {
 			return lease.Entitlement{Feature: "cad", Version: version, Count: 4, Serial: version, Profile: lease.DefaultProfile}
 		}
-		s.Apply(lease.InstallLicense{Licence: lease.License{ID: "cad", Vendor: "site", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{line("1.0"), line("2.0")}}})
+		s.Apply(lease.InstallLicense{License: lease.License{ID: "cad", Vendor: "site", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{line("1.0"), line("2.0")}}})
 		s.start(withReport(server("lic1", feature("cad", 8, 4, `"cad" v2.0, vendor: acme, expiry: permanent`, "eve ws9 ws9 (v1.0) (lic1/27000 101), start Fri 12/17 8:00, 4 licenses"))), describedByLicense("cad"))
 		s.expect(lease.NoSeats, "ann", "cad:2.0", 1)
 		s.expect("", "ann", "cad:1.0", 4)

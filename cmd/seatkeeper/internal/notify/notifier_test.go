@@ -152,7 +152,7 @@ func (w *world) install(lines ...lease.Entitlement) {
 	for i := range lines {
 		lines[i].Serial, lines[i].Profile = fmt.Sprint(w.index, "-", i), lease.DefaultProfile
 	}
-	w.apply(lease.InstallLicense{Licence: lease.License{ID: fmt.Sprint("L", w.index), Vendor: "acme", Tenant: "default", Entitlements: lines}})
+	w.apply(lease.InstallLicense{License: lease.License{ID: fmt.Sprint("L", w.index), Vendor: "acme", Tenant: "default", Entitlements: lines}})
 }
 
 func backupAlarm(text string) []lease.Alarm {

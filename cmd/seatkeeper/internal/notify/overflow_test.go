@@ -15,7 +15,7 @@ import (
 // installFor gives a tenant a license that expires at the given time.
 func (w *world) installFor(tenant string, end time.Time) {
 	id := fmt.Sprint("L", w.index)
-	w.apply(lease.InstallLicense{Licence: lease.License{ID: id, Vendor: "acme", Tenant: tenant, Entitlements: []lease.Entitlement{
+	w.apply(lease.InstallLicense{License: lease.License{ID: id, Vendor: "acme", Tenant: tenant, Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "1", Count: 1, Serial: id, Profile: lease.DefaultProfile, Expiry: lease.DateOf(end)}}}})
 }
 

@@ -144,7 +144,7 @@ func (s *site) sell(x *tenant, lines ...lease.Entitlement) {
 		lines[i].Serial = fmt.Sprint(s.index, "-", i)
 		lines[i].Profile = lease.DefaultProfile
 	}
-	s.apply(lease.InstallLicense{Licence: lease.License{ID: fmt.Sprint("L", s.index), Vendor: "acme", Tenant: x.name, Entitlements: lines}})
+	s.apply(lease.InstallLicense{License: lease.License{ID: fmt.Sprint("L", s.index), Vendor: "acme", Tenant: x.name, Entitlements: lines}})
 }
 
 func (s *site) addTenant(name string, people int) {
@@ -290,7 +290,7 @@ type shop struct {
 // issueOrder installs a customer's only license, or replaces it.
 func (s *site) issueOrder(customer string, end time.Time) {
 	line := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Serial: customer, Expiry: lease.DateOf(end), Profile: lease.DefaultProfile}
-	s.apply(lease.InstallLicense{Replace: true, Licence: lease.License{ID: customer, Vendor: "acme", Tenant: customer, Entitlements: []lease.Entitlement{line}}})
+	s.apply(lease.InstallLicense{Replace: true, License: lease.License{ID: customer, Vendor: "acme", Tenant: customer, Entitlements: []lease.Entitlement{line}}})
 }
 
 // trade starts a trial every two weeks, which nobody buys or revokes. Subscribers pay in the last hours of their month.

@@ -307,15 +307,3 @@ func FuzzConfigFileNeverPanics(f *testing.F) {
 		}
 	})
 }
-
-func TestDeprecatedKeySettingStillMakesAMirrorIgnoreLicenses(t *testing.T) {
-	for setting, want := range map[string]bool{"name: old": true, "ignore_licenses: true": false, "key: /etc/seatkeeper/mirror.key": false} {
-		l, err := config.Load(clitest.WriteFile(t, "mirror.yaml", "mirror: {"+setting+"}"), clitest.NoEnv, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := l.Mirror.UsesLicenses(); got != want {
-			t.Errorf("with %s, UsesLicenses is %t", setting, got)
-		}
-	}
-}

@@ -71,7 +71,6 @@ func TestAnIgnoredGlobalFlagGivesOneWarning(t *testing.T) {
 		"top --json":                      "prints only text",
 		"lmutil -o json":                  "--output has no effect",
 		"agent -o yaml":                   "--output has no effect",
-		"health -o xml":                   "--output has no effect",
 		"leases --tenant=":                "--tenant is empty",
 		"leases --tenant a --tenant b":    "--tenant was given twice",
 		"leases --tenant a --tenant a":    "",

@@ -30,11 +30,11 @@ func wantTable(t *testing.T, draw func(*cli.Table), want ...string) {
 
 func TestPoolTablePrintsUnknownForValuesMissingFromAThirdPartyServer(t *testing.T) {
 	pools := []*pb.PoolStatus{
-		{Feature: "cad", Vendor: "acme", Total: 9, Reserved: 6, Expiry: "2027-01-01T00:00:00Z", ReservedFor: []*pb.PoolReservation{{WhoType: "user", Who: "batch", Seats: 3, Of: 3}},
+		{Feature: "cad", Vendor: "acme", Total: 9, Reserved: 6, Free: new(int32(3)), Expiry: "2027-01-01T00:00:00Z", ReservedFor: []*pb.PoolReservation{{WhoType: "user", Who: "batch", Seats: 3, Of: 3}},
 			External: &pb.ExternalPool{Mirror: "old", Server: "27000@lic1", HighestVersion: "8.0", Headroom: 1,
 				Reservations: []*pb.ExternalReservation{{WhoType: "user", Who: "batch", Seats: 3}, {Seats: 2}}}},
 		{Feature: "cad", Vendor: "acme", Total: 2, Reserved: 2, External: &pb.ExternalPool{Mirror: "new", ExpiryUnknown: true, Stale: true, ReportAgeMs: 300_000}},
-		{Feature: "own", Version: "1.0", Vendor: "acme", Total: 1},
+		{Feature: "own", Version: "1.0", Vendor: "acme", Total: 1, Free: new(int32(1))},
 	}
 	wantTable(t, func(table *cli.Table) { DrawPools(table, pools); DrawReserved(table, pools) },
 		"FEATURE VERSION VENDOR TOTAL IN USE FREE EXPIRING EXPIRY NOTES SERVER",

@@ -15,7 +15,7 @@ import (
 func DrawBookings(t *cli.Table, list []*pb.Booking) {
 	labeled := slices.ContainsFunc(list, func(b *pb.Booking) bool { return b.Label != "" })
 	hasVariants := slices.ContainsFunc(list, func(b *pb.Booking) bool {
-		return slices.ContainsFunc(b.Items, func(it *pb.BookedItem) bool { return bookedVariant(it) != "" })
+		return slices.ContainsFunc(b.Items, func(it *pb.BookedItem) bool { return it.Variant != "" })
 	})
 	row := func(label, variant string, cells ...any) {
 		if labeled || hasVariants { // a script must not find a variant in the label's position
@@ -35,13 +35,10 @@ func DrawBookings(t *cli.Table, list []*pb.Booking) {
 		who := []string{cmp.Or(b.User, b.Job.GetUser()), cmp.Or(b.Host, b.Job.GetHost()), cmp.Or(b.Project, b.Job.GetProject())}
 		who = slices.DeleteFunc(who, func(s string) bool { return s == "" })
 		for _, it := range b.Items {
-			row(b.Label, bookedVariant(it), b.Id, it.Feature, it.Version, it.Count, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
+			row(b.Label, it.Variant, b.Id, it.Feature, it.Version, it.Count, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
 		}
 	}
 }
-
-// bookedVariant returns the variant of booked seats. A server of an earlier release reports only the requested one.
-func bookedVariant(it *pb.BookedItem) string { return cmp.Or(it.Variant, it.Accept.GetVariant()) }
 
 // VariantsText lists the variants that items request, with a dash for an item that accepts any. It returns "" if all do.
 func VariantsText(items []*pb.Item) string {

@@ -276,7 +276,6 @@ func (x *AclBootstrapResponse) GetSecret() string {
 type TokenCreateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The token's role: "client", "viewer", "operator", "manager", "vendor", "mirror", "scheduler", "join" or "admin". Required.
-	// The role "manager" is refused until the cluster is at log version 7.
 	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
 	// If set, the token may act only for this tenant.
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`

@@ -615,117 +615,6 @@ func (x *PolicyApplyResponse) GetCommentsLost() string {
 	return ""
 }
 
-// PolicyReserveRequest is the request for `Policies.PolicyReserve`.
-type PolicyReserveRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
-	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The name of the mirror.
-	Mirror string `protobuf:"bytes,2,opt,name=mirror,proto3" json:"mirror,omitempty"`
-	// The number of seats to reserve, keyed by feature. 0 removes a reservation. Features that are not listed keep
-	// theirs.
-	Seats         map[string]int32 `protobuf:"bytes,3,rep,name=seats,proto3" json:"seats,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PolicyReserveRequest) Reset() {
-	*x = PolicyReserveRequest{}
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PolicyReserveRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PolicyReserveRequest) ProtoMessage() {}
-
-func (x *PolicyReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PolicyReserveRequest.ProtoReflect.Descriptor instead.
-func (*PolicyReserveRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *PolicyReserveRequest) GetTenant() string {
-	if x != nil {
-		return x.Tenant
-	}
-	return ""
-}
-
-func (x *PolicyReserveRequest) GetMirror() string {
-	if x != nil {
-		return x.Mirror
-	}
-	return ""
-}
-
-func (x *PolicyReserveRequest) GetSeats() map[string]int32 {
-	if x != nil {
-		return x.Seats
-	}
-	return nil
-}
-
-// PolicyReserveResponse is the response from `Policies.PolicyReserve`.
-type PolicyReserveResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// All of the mirror's reservations, keyed by feature.
-	Seats         map[string]int32 `protobuf:"bytes,1,rep,name=seats,proto3" json:"seats,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PolicyReserveResponse) Reset() {
-	*x = PolicyReserveResponse{}
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PolicyReserveResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PolicyReserveResponse) ProtoMessage() {}
-
-func (x *PolicyReserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PolicyReserveResponse.ProtoReflect.Descriptor instead.
-func (*PolicyReserveResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *PolicyReserveResponse) GetSeats() map[string]int32 {
-	if x != nil {
-		return x.Seats
-	}
-	return nil
-}
-
 // PolicyCheckRequest is the request for `Policies.PolicyCheck`.
 type PolicyCheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -742,7 +631,7 @@ type PolicyCheckRequest struct {
 
 func (x *PolicyCheckRequest) Reset() {
 	*x = PolicyCheckRequest{}
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_policy_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -754,7 +643,7 @@ func (x *PolicyCheckRequest) String() string {
 func (*PolicyCheckRequest) ProtoMessage() {}
 
 func (x *PolicyCheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_policy_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -767,7 +656,7 @@ func (x *PolicyCheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyCheckRequest.ProtoReflect.Descriptor instead.
 func (*PolicyCheckRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PolicyCheckRequest) GetPolicy() *Policy {
@@ -811,7 +700,7 @@ type PolicyCheckResponse struct {
 
 func (x *PolicyCheckResponse) Reset() {
 	*x = PolicyCheckResponse{}
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_policy_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +712,7 @@ func (x *PolicyCheckResponse) String() string {
 func (*PolicyCheckResponse) ProtoMessage() {}
 
 func (x *PolicyCheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_policy_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +725,7 @@ func (x *PolicyCheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyCheckResponse.ProtoReflect.Descriptor instead.
 func (*PolicyCheckResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PolicyCheckResponse) GetFindings() []*PolicyFinding {
@@ -895,7 +784,7 @@ type PolicyFinding struct {
 
 func (x *PolicyFinding) Reset() {
 	*x = PolicyFinding{}
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_policy_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -907,7 +796,7 @@ func (x *PolicyFinding) String() string {
 func (*PolicyFinding) ProtoMessage() {}
 
 func (x *PolicyFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_policy_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -920,7 +809,7 @@ func (x *PolicyFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyFinding.ProtoReflect.Descriptor instead.
 func (*PolicyFinding) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PolicyFinding) GetGroup() int32 {
@@ -984,7 +873,7 @@ type PoolReservation struct {
 
 func (x *PoolReservation) Reset() {
 	*x = PoolReservation{}
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_policy_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +885,7 @@ func (x *PoolReservation) String() string {
 func (*PoolReservation) ProtoMessage() {}
 
 func (x *PoolReservation) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_policy_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_policy_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +898,7 @@ func (x *PoolReservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolReservation.ProtoReflect.Descriptor instead.
 func (*PoolReservation) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_policy_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PoolReservation) GetWhoType() string {
@@ -1101,21 +990,7 @@ const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x128\n" +
 	"\bwarnings\x18\x05 \x03(\v2\x1c.seatkeeper.v1.PolicyFindingR\bwarnings\x12#\n" +
-	"\rcomments_lost\x18\x06 \x01(\tR\fcommentsLost\"\xc6\x01\n" +
-	"\x14PolicyReserveRequest\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
-	"\x06mirror\x18\x02 \x01(\tR\x06mirror\x12D\n" +
-	"\x05seats\x18\x03 \x03(\v2..seatkeeper.v1.PolicyReserveRequest.SeatsEntryR\x05seats\x1a8\n" +
-	"\n" +
-	"SeatsEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\x98\x01\n" +
-	"\x15PolicyReserveResponse\x12E\n" +
-	"\x05seats\x18\x01 \x03(\v2/.seatkeeper.v1.PolicyReserveResponse.SeatsEntryR\x05seats\x1a8\n" +
-	"\n" +
-	"SeatsEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"}\n" +
+	"\rcomments_lost\x18\x06 \x01(\tR\fcommentsLost\"}\n" +
 	"\x12PolicyCheckRequest\x12-\n" +
 	"\x06policy\x18\x01 \x01(\v2\x15.seatkeeper.v1.PolicyR\x06policy\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x17\n" +
@@ -1142,11 +1017,10 @@ const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"\x03who\x18\x02 \x01(\tR\x03who\x12\x14\n" +
 	"\x05seats\x18\x03 \x01(\x05R\x05seats\x12\x0e\n" +
 	"\x02of\x18\x04 \x01(\x05R\x02of\x12 \n" +
-	"\vunprotected\x18\x05 \x01(\bR\vunprotected2\xe2\x02\n" +
+	"\vunprotected\x18\x05 \x01(\bR\vunprotected2\x86\x02\n" +
 	"\bPolicies\x12N\n" +
 	"\tPolicyGet\x12\x1f.seatkeeper.v1.PolicyGetRequest\x1a .seatkeeper.v1.PolicyGetResponse\x12T\n" +
-	"\vPolicyApply\x12!.seatkeeper.v1.PolicyApplyRequest\x1a\".seatkeeper.v1.PolicyApplyResponse\x12Z\n" +
-	"\rPolicyReserve\x12#.seatkeeper.v1.PolicyReserveRequest\x1a$.seatkeeper.v1.PolicyReserveResponse\x12T\n" +
+	"\vPolicyApply\x12!.seatkeeper.v1.PolicyApplyRequest\x1a\".seatkeeper.v1.PolicyApplyResponse\x12T\n" +
 	"\vPolicyCheck\x12!.seatkeeper.v1.PolicyCheckRequest\x1a\".seatkeeper.v1.PolicyCheckResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
@@ -1161,48 +1035,40 @@ func file_seatkeeper_v1_policy_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_policy_proto_rawDescData
 }
 
-var file_seatkeeper_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_seatkeeper_v1_policy_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_seatkeeper_v1_policy_proto_goTypes = []any{
-	(*Policy)(nil),                // 0: seatkeeper.v1.Policy
-	(*PolicyGroup)(nil),           // 1: seatkeeper.v1.PolicyGroup
-	(*PolicyRule)(nil),            // 2: seatkeeper.v1.PolicyRule
-	(*PolicyGetRequest)(nil),      // 3: seatkeeper.v1.PolicyGetRequest
-	(*PolicyGetResponse)(nil),     // 4: seatkeeper.v1.PolicyGetResponse
-	(*PolicyApplyRequest)(nil),    // 5: seatkeeper.v1.PolicyApplyRequest
-	(*PolicyApplyResponse)(nil),   // 6: seatkeeper.v1.PolicyApplyResponse
-	(*PolicyReserveRequest)(nil),  // 7: seatkeeper.v1.PolicyReserveRequest
-	(*PolicyReserveResponse)(nil), // 8: seatkeeper.v1.PolicyReserveResponse
-	(*PolicyCheckRequest)(nil),    // 9: seatkeeper.v1.PolicyCheckRequest
-	(*PolicyCheckResponse)(nil),   // 10: seatkeeper.v1.PolicyCheckResponse
-	(*PolicyFinding)(nil),         // 11: seatkeeper.v1.PolicyFinding
-	(*PoolReservation)(nil),       // 12: seatkeeper.v1.PoolReservation
-	nil,                           // 13: seatkeeper.v1.PolicyReserveRequest.SeatsEntry
-	nil,                           // 14: seatkeeper.v1.PolicyReserveResponse.SeatsEntry
+	(*Policy)(nil),              // 0: seatkeeper.v1.Policy
+	(*PolicyGroup)(nil),         // 1: seatkeeper.v1.PolicyGroup
+	(*PolicyRule)(nil),          // 2: seatkeeper.v1.PolicyRule
+	(*PolicyGetRequest)(nil),    // 3: seatkeeper.v1.PolicyGetRequest
+	(*PolicyGetResponse)(nil),   // 4: seatkeeper.v1.PolicyGetResponse
+	(*PolicyApplyRequest)(nil),  // 5: seatkeeper.v1.PolicyApplyRequest
+	(*PolicyApplyResponse)(nil), // 6: seatkeeper.v1.PolicyApplyResponse
+	(*PolicyCheckRequest)(nil),  // 7: seatkeeper.v1.PolicyCheckRequest
+	(*PolicyCheckResponse)(nil), // 8: seatkeeper.v1.PolicyCheckResponse
+	(*PolicyFinding)(nil),       // 9: seatkeeper.v1.PolicyFinding
+	(*PoolReservation)(nil),     // 10: seatkeeper.v1.PoolReservation
 }
 var file_seatkeeper_v1_policy_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.v1.Policy.groups:type_name -> seatkeeper.v1.PolicyGroup
 	2,  // 1: seatkeeper.v1.Policy.rules:type_name -> seatkeeper.v1.PolicyRule
 	0,  // 2: seatkeeper.v1.PolicyGetResponse.policy:type_name -> seatkeeper.v1.Policy
 	0,  // 3: seatkeeper.v1.PolicyApplyRequest.policy:type_name -> seatkeeper.v1.Policy
-	11, // 4: seatkeeper.v1.PolicyApplyResponse.warnings:type_name -> seatkeeper.v1.PolicyFinding
-	13, // 5: seatkeeper.v1.PolicyReserveRequest.seats:type_name -> seatkeeper.v1.PolicyReserveRequest.SeatsEntry
-	14, // 6: seatkeeper.v1.PolicyReserveResponse.seats:type_name -> seatkeeper.v1.PolicyReserveResponse.SeatsEntry
-	0,  // 7: seatkeeper.v1.PolicyCheckRequest.policy:type_name -> seatkeeper.v1.Policy
-	11, // 8: seatkeeper.v1.PolicyCheckResponse.findings:type_name -> seatkeeper.v1.PolicyFinding
-	0,  // 9: seatkeeper.v1.PolicyCheckResponse.policy:type_name -> seatkeeper.v1.Policy
-	3,  // 10: seatkeeper.v1.Policies.PolicyGet:input_type -> seatkeeper.v1.PolicyGetRequest
-	5,  // 11: seatkeeper.v1.Policies.PolicyApply:input_type -> seatkeeper.v1.PolicyApplyRequest
-	7,  // 12: seatkeeper.v1.Policies.PolicyReserve:input_type -> seatkeeper.v1.PolicyReserveRequest
-	9,  // 13: seatkeeper.v1.Policies.PolicyCheck:input_type -> seatkeeper.v1.PolicyCheckRequest
-	4,  // 14: seatkeeper.v1.Policies.PolicyGet:output_type -> seatkeeper.v1.PolicyGetResponse
-	6,  // 15: seatkeeper.v1.Policies.PolicyApply:output_type -> seatkeeper.v1.PolicyApplyResponse
-	8,  // 16: seatkeeper.v1.Policies.PolicyReserve:output_type -> seatkeeper.v1.PolicyReserveResponse
-	10, // 17: seatkeeper.v1.Policies.PolicyCheck:output_type -> seatkeeper.v1.PolicyCheckResponse
-	14, // [14:18] is the sub-list for method output_type
-	10, // [10:14] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	9,  // 4: seatkeeper.v1.PolicyApplyResponse.warnings:type_name -> seatkeeper.v1.PolicyFinding
+	0,  // 5: seatkeeper.v1.PolicyCheckRequest.policy:type_name -> seatkeeper.v1.Policy
+	9,  // 6: seatkeeper.v1.PolicyCheckResponse.findings:type_name -> seatkeeper.v1.PolicyFinding
+	0,  // 7: seatkeeper.v1.PolicyCheckResponse.policy:type_name -> seatkeeper.v1.Policy
+	3,  // 8: seatkeeper.v1.Policies.PolicyGet:input_type -> seatkeeper.v1.PolicyGetRequest
+	5,  // 9: seatkeeper.v1.Policies.PolicyApply:input_type -> seatkeeper.v1.PolicyApplyRequest
+	7,  // 10: seatkeeper.v1.Policies.PolicyCheck:input_type -> seatkeeper.v1.PolicyCheckRequest
+	4,  // 11: seatkeeper.v1.Policies.PolicyGet:output_type -> seatkeeper.v1.PolicyGetResponse
+	6,  // 12: seatkeeper.v1.Policies.PolicyApply:output_type -> seatkeeper.v1.PolicyApplyResponse
+	8,  // 13: seatkeeper.v1.Policies.PolicyCheck:output_type -> seatkeeper.v1.PolicyCheckResponse
+	11, // [11:14] is the sub-list for method output_type
+	8,  // [8:11] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_policy_proto_init() }
@@ -1212,16 +1078,16 @@ func file_seatkeeper_v1_policy_proto_init() {
 	}
 	file_seatkeeper_v1_policy_proto_msgTypes[4].OneofWrappers = []any{}
 	file_seatkeeper_v1_policy_proto_msgTypes[5].OneofWrappers = []any{}
+	file_seatkeeper_v1_policy_proto_msgTypes[7].OneofWrappers = []any{}
+	file_seatkeeper_v1_policy_proto_msgTypes[8].OneofWrappers = []any{}
 	file_seatkeeper_v1_policy_proto_msgTypes[9].OneofWrappers = []any{}
-	file_seatkeeper_v1_policy_proto_msgTypes[10].OneofWrappers = []any{}
-	file_seatkeeper_v1_policy_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_policy_proto_rawDesc), len(file_seatkeeper_v1_policy_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,10 +19,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Policies_PolicyGet_FullMethodName     = "/seatkeeper.v1.Policies/PolicyGet"
-	Policies_PolicyApply_FullMethodName   = "/seatkeeper.v1.Policies/PolicyApply"
-	Policies_PolicyReserve_FullMethodName = "/seatkeeper.v1.Policies/PolicyReserve"
-	Policies_PolicyCheck_FullMethodName   = "/seatkeeper.v1.Policies/PolicyCheck"
+	Policies_PolicyGet_FullMethodName   = "/seatkeeper.v1.Policies/PolicyGet"
+	Policies_PolicyApply_FullMethodName = "/seatkeeper.v1.Policies/PolicyApply"
+	Policies_PolicyCheck_FullMethodName = "/seatkeeper.v1.Policies/PolicyCheck"
 )
 
 // PoliciesClient is the client API for Policies service.
@@ -36,9 +35,6 @@ type PoliciesClient interface {
 	PolicyGet(ctx context.Context, in *PolicyGetRequest, opts ...grpc.CallOption) (*PolicyGetResponse, error)
 	// PolicyApply replaces the tenant's whole policy atomically.
 	PolicyApply(ctx context.Context, in *PolicyApplyRequest, opts ...grpc.CallOption) (*PolicyApplyResponse, error)
-	// PolicyReserve sets how many seats a mirror of an earlier release withholds for checkouts on a third-party license
-	// server. New clients use the `Mirrors` service. gRPC only.
-	PolicyReserve(ctx context.Context, in *PolicyReserveRequest, opts ...grpc.CallOption) (*PolicyReserveResponse, error)
 	// PolicyCheck validates a policy without applying it. It explains each rule and the effect that it would have now.
 	PolicyCheck(ctx context.Context, in *PolicyCheckRequest, opts ...grpc.CallOption) (*PolicyCheckResponse, error)
 }
@@ -71,16 +67,6 @@ func (c *policiesClient) PolicyApply(ctx context.Context, in *PolicyApplyRequest
 	return out, nil
 }
 
-func (c *policiesClient) PolicyReserve(ctx context.Context, in *PolicyReserveRequest, opts ...grpc.CallOption) (*PolicyReserveResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(PolicyReserveResponse)
-	err := c.cc.Invoke(ctx, Policies_PolicyReserve_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 func (c *policiesClient) PolicyCheck(ctx context.Context, in *PolicyCheckRequest, opts ...grpc.CallOption) (*PolicyCheckResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PolicyCheckResponse)
@@ -102,9 +88,6 @@ type PoliciesServer interface {
 	PolicyGet(context.Context, *PolicyGetRequest) (*PolicyGetResponse, error)
 	// PolicyApply replaces the tenant's whole policy atomically.
 	PolicyApply(context.Context, *PolicyApplyRequest) (*PolicyApplyResponse, error)
-	// PolicyReserve sets how many seats a mirror of an earlier release withholds for checkouts on a third-party license
-	// server. New clients use the `Mirrors` service. gRPC only.
-	PolicyReserve(context.Context, *PolicyReserveRequest) (*PolicyReserveResponse, error)
 	// PolicyCheck validates a policy without applying it. It explains each rule and the effect that it would have now.
 	PolicyCheck(context.Context, *PolicyCheckRequest) (*PolicyCheckResponse, error)
 	mustEmbedUnimplementedPoliciesServer()
@@ -122,9 +105,6 @@ func (UnimplementedPoliciesServer) PolicyGet(context.Context, *PolicyGetRequest)
 }
 func (UnimplementedPoliciesServer) PolicyApply(context.Context, *PolicyApplyRequest) (*PolicyApplyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PolicyApply not implemented")
-}
-func (UnimplementedPoliciesServer) PolicyReserve(context.Context, *PolicyReserveRequest) (*PolicyReserveResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method PolicyReserve not implemented")
 }
 func (UnimplementedPoliciesServer) PolicyCheck(context.Context, *PolicyCheckRequest) (*PolicyCheckResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PolicyCheck not implemented")
@@ -186,24 +166,6 @@ func _Policies_PolicyApply_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Policies_PolicyReserve_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(PolicyReserveRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(PoliciesServer).PolicyReserve(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Policies_PolicyReserve_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(PoliciesServer).PolicyReserve(ctx, req.(*PolicyReserveRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 func _Policies_PolicyCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PolicyCheckRequest)
 	if err := dec(in); err != nil {
@@ -236,10 +198,6 @@ var Policies_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PolicyApply",
 			Handler:    _Policies_PolicyApply_Handler,
-		},
-		{
-			MethodName: "PolicyReserve",
-			Handler:    _Policies_PolicyReserve_Handler,
 		},
 		{
 			MethodName: "PolicyCheck",

@@ -392,7 +392,7 @@ type Product struct {
 	Server string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
 	// The name of the product, which may contain spaces. Required.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// The features. From log version 7, products can share features, as tiers do. Required.
+	// The features. Products can share features, as tiers do. Required.
 	Features []string `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
 	// The renewal date, such as "2027-03-31". In a request, an empty date leaves the stored date unchanged.
 	Renewal string `protobuf:"bytes,6,opt,name=renewal,proto3" json:"renewal,omitempty"`

@@ -197,7 +197,7 @@ func writeToDirectory(a *cli.App, documents []license.Document, dir string) erro
 	}
 	names := map[string][]string{} // by vendor
 	for _, d := range documents {
-		name := d.Licence.ID + ".txt"
+		name := d.License.ID + ".txt"
 		if err := files.WriteNew(filepath.Join(dir, name), string(d.Text), 0o644); err != nil {
 			return err
 		}
@@ -229,7 +229,7 @@ type importDocument struct {
 func importAnswerOf(m *license.Import) importAnswer {
 	answer := importAnswer{Documents: []importDocument{}, Account: m.Account, Summary: m.Summary(), Comments: m.Comments}
 	for _, d := range m.Documents {
-		answer.Documents = append(answer.Documents, importDocument{d.Licence.ID, d.Vendor, len(d.Licence.Entitlements), string(d.Text)})
+		answer.Documents = append(answer.Documents, importDocument{d.License.ID, d.Vendor, len(d.License.Entitlements), string(d.Text)})
 	}
 	return answer
 }

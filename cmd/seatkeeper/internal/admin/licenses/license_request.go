@@ -5,20 +5,12 @@ import (
 	"encoding/json"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
-)
-
-// After an upgrade, the cluster generates its cluster key about a second after the last node restarts. A script may run
-// "license request" before the cluster key exists, so the command polls for the key.
-const (
-	keyTimeout = 10 * time.Second
-	keyPoll    = 100 * time.Millisecond
 )
 
 func licenseRequestCommand(a *cli.App) *cobra.Command {
@@ -79,13 +71,11 @@ func statusWithKey(ctx context.Context, a *cli.App) (*pb.StatusResponse, error) 
 		return nil, err
 	}
 	defer c.Close()
-	for end := time.Now().Add(keyTimeout); time.Now().Before(end); time.Sleep(keyPoll) {
-		st, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant})
-		if err != nil || st.ClusterKey != "" {
-			return st, cli.APIError(err)
-		}
+	st, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant})
+	if err == nil && st.ClusterKey == "" {
+		return nil, cli.Exitf(cli.ExitError1, "the cluster has not generated its key yet: try again shortly")
 	}
-	return nil, cli.Exitf(cli.ExitError1, "the cluster has no key yet: it generates one once all nodes are running and upgraded (see `seatkeeper status`)")
+	return st, cli.APIError(err)
 }
 
 // readRequests reads the values of --for. Each is the name of a file, or a machine's code.

@@ -52,10 +52,7 @@ func (r *report) describeCoverage(response covered) (notes coverageNotes) {
 			notes.addGap(lack + ", because this node does not have the records.")
 		}
 	}
-	switch unexplained := response.GetTruncated() && !explained; {
-	case unexplained && coverage == nil:
-		notes.addGap("this node lacks some records, and cannot say from which period.")
-	case unexplained:
+	if response.GetTruncated() && !explained {
 		notes.addGap("the period has too many records for this report, so the oldest were left out.")
 	}
 	if coverage.GetNamesMerged() {

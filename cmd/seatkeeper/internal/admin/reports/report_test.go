@@ -30,7 +30,7 @@ type historyServer struct {
 	pb.UnimplementedAccessServer
 	tokenTenant string
 	records     []*pb.UsageRecord
-	coverage    *pb.Coverage // nil simulates an older server, which does not report gaps in the history
+	coverage    *pb.Coverage
 	truncated   bool
 	failAt      string // the request with this page token fails
 	onPage      func(*pb.UsageRequest)
@@ -52,10 +52,7 @@ func (h *historyServer) Usage(_ context.Context, r *pb.UsageRequest) (*pb.UsageR
 	}
 	done, _ := strconv.Atoi(r.PageToken)
 	n := min(2, len(h.records)-done)
-	page := &pb.UsageResponse{Coverage: h.coverage, OldestFirst: h.coverage != nil, Records: h.records[done : done+n], Truncated: h.truncated}
-	if !page.OldestFirst {
-		page.Records = h.records[len(h.records)-done-n : len(h.records)-done]
-	}
+	page := &pb.UsageResponse{Coverage: h.coverage, OldestFirst: true, Records: h.records[done : done+n], Truncated: h.truncated}
 	if done+n < len(h.records) {
 		page.NextPageToken, page.Truncated = strconv.Itoa(done+n), true
 	}
@@ -107,18 +104,17 @@ func someRecords(n int) (records []*pb.UsageRecord) {
 }
 
 func TestUsageCommandMergesAllPagesIntoOneJSONOrYAMLDocument(t *testing.T) {
-	for _, coverage := range []*pb.Coverage{{}, nil} {
-		for _, n := range []int{0, 1, 5} {
-			h := &historyServer{records: someRecords(n), coverage: coverage}
-			for _, format := range []string{"json", "yaml"} {
-				var want strings.Builder
-				a := &cli.App{Stdout: &want, Flags: map[string]string{"client.format": format}}
-				if err := a.Print(&pb.UsageResponse{Records: h.records, Coverage: coverage, OldestFirst: true}, nil); err != nil {
-					t.Fatal(err)
-				}
-				if code, got, stderr := h.run(t, "usage -o "+format); code != 0 || got != want.String() {
-					t.Errorf("%d records, coverage %v: exit code %d, %s\n%s\nwant\n%s", n, coverage, code, stderr, got, &want)
-				}
+	coverage := &pb.Coverage{}
+	for _, n := range []int{0, 1, 5} {
+		h := &historyServer{records: someRecords(n), coverage: coverage}
+		for _, format := range []string{"json", "yaml"} {
+			var want strings.Builder
+			a := &cli.App{Stdout: &want, Flags: map[string]string{"client.format": format}}
+			if err := a.Print(&pb.UsageResponse{Records: h.records, Coverage: coverage, OldestFirst: true}, nil); err != nil {
+				t.Fatal(err)
+			}
+			if code, got, stderr := h.run(t, "usage -o "+format); code != 0 || got != want.String() {
+				t.Errorf("%d records: exit code %d, %s\n%s\nwant\n%s", n, code, stderr, got, &want)
 			}
 		}
 	}
@@ -190,7 +186,6 @@ func TestUsageReportsWarnAboutGapsInTheHistory(t *testing.T) {
 		{&pb.Coverage{Rounded: true}, false, "-o csv", 0, "Rounded"},
 		{&pb.Coverage{SampleUntil: "2026-11-02T00:00:00Z"}, false, "", 0, "Sample data"},
 		{&pb.Coverage{}, true, "-o csv", 1, "Incomplete: the period has too many records"},
-		{nil, true, "-o csv", 1, "Incomplete: this node lacks some records"},
 	} {
 		for _, command := range []string{"usage ", "usage --concurrency 1h "} {
 			h := &historyServer{records: someRecords(3), coverage: c.coverage, truncated: c.truncated}
@@ -205,14 +200,6 @@ func TestUsageReportsWarnAboutGapsInTheHistory(t *testing.T) {
 		h := &historyServer{records: someRecords(3), coverage: gap("expired"), truncated: true}
 		if code, _, stderr := h.run(t, command+" -o csv"); code != want || !strings.Contains(stderr, "no data "+span) {
 			t.Errorf("%s: exit code %d, want %d\n%s", command, code, want, stderr)
-		}
-	}
-}
-
-func TestUsageFailsIfTheServerIsTooOldForAFlag(t *testing.T) {
-	for _, line := range []string{"usage --vendor acme", "usage --concurrency month"} {
-		if code, out, stderr := (&historyServer{}).run(t, line); code != 1 || out != "" || !strings.Contains(stderr, "too old") {
-			t.Errorf("%s: exit code %d\n%s%s", line, code, out, stderr)
 		}
 	}
 }
@@ -246,20 +233,20 @@ func TestConcurrentUsageReportGroupsByCalendarPeriodAndMarksMissingData(t *testi
 
 func TestLicenseRenewalReportSumsCostsAndMarksMissingValuesAsUnknown(t *testing.T) {
 	cad := &pb.RenewalPool{Tenant: "default", Vendor: "acme", Feature: "cad", Version: "1", Seats: 400, Expiry: "2027-03-31T11:00:00Z", Peak: 310, P95: 280,
-		HoursAtCapacity: new(1234.5), Users: 1200, LastUse: "2026-12-24T23:30:00Z", Recommended: new(int32(300)),
+		HoursAtCapacity: new(1234.5), Users: 1200, ObservedDays: 359, LastUse: "2026-12-24T23:30:00Z", Recommended: new(int32(300)),
 		Price: new(40000.1), AnnualCost: new(16000040.0), AnnualSaving: new(4000010.0)}
 	short := proto.CloneOf(cad)
-	short.Feature, short.Recommended, short.AnnualCost, short.AnnualSaving = "solver_hpc_pack", new(int32(410)), new(0.1), new(-10.2)
+	short.Feature, short.Recommended, short.AnnualCost, short.AnnualSaving = "solver_hpc", new(int32(410)), new(0.1), new(-10.2)
 	h := &historyServer{renewal: &pb.RenewalResponse{From: "2026-01-01T00:00:00Z", To: "2026-12-26T00:00:00Z", Coverage: &pb.Coverage{},
 		Notes: []string{strings.Repeat("A long note. ", 20)},
 		Pools: []*pb.RenewalPool{cad, short,
 			{Tenant: "default", Vendor: "other", Feature: "cfd", Uncounted: true, PaidBy: "units", Peak: 4},
-			{Tenant: "default", Vendor: "other", Feature: "idle", Seats: 50, Recommended: new(int32(0))}}}}
+			{Tenant: "default", Vendor: "other", Feature: "idle", Seats: 50, ObservedDays: 359, Recommended: new(int32(0))}}}}
 	code, out, stderr := h.run(t, "usage renewal")
 	for _, want := range []string{
-		`\ncad +400 +2027-03-31 +310 +280 +1234.5 +1200 +0 +2026-12-25 +300 +16000040.00 +4000010.00\n`,
-		`\nTotal +16000040.10 +3999999.80\n`,
-		`\nidle +50 +never +0 +0 +unknown +0 +0 +unused +0 +unknown +unknown\n`,
+		`\ncad +400 +2027-03-31 +310 +280 +1234.5 +1200 +0 +2026-12-25 +300 +16000040.00 +4000010.00 +359\n`,
+		`\nTotal +16000040.10 +3999999.80 *\n`,
+		`\nidle +50 +never +0 +0 +unknown +0 +0 +unused +0 +unknown +unknown +359\n`,
 		`\ncfd +uncounted +never +4 `, `leave out 1 pool whose`, `cfd by units`,
 	} {
 		if code != 0 || !regexp.MustCompile(want).MatchString(out) {
@@ -272,9 +259,9 @@ func TestLicenseRenewalReportSumsCostsAndMarksMissingValuesAsUnknown(t *testing.
 	if _, out, _ := h.run(t, "usage renewal -o csv"); !strings.Contains(out, ",410,40000.10,0.10,-10.20,") || !strings.Contains(out, "idle,,50,never,0,0,,0,0,,0,,,,") {
 		t.Errorf("CSV:\n%s", out)
 	}
-	h.renewal.Pools[3].Recommended = nil
+	h.renewal.Pools[3].Recommended, h.renewal.Pools[3].ObservedDays = nil, 0
 	h.renewal.Coverage.Gaps = []*pb.HistoryGap{{To: "2026-06-01T00:00:00Z", Reason: "expired"}, {From: "2026-06-01T00:00:00Z", Reason: "missing"}}
-	if _, out, _ := h.run(t, "usage renewal"); !regexp.MustCompile(`\nidle +50 +never( +unknown){9}\n(?s:.*)Incomplete`).MatchString(out) {
+	if _, out, _ := h.run(t, "usage renewal"); !regexp.MustCompile(`\nidle +50 +never( +unknown){9} +0\n(?s:.*)Incomplete`).MatchString(out) {
 		t.Errorf("a period without data:\n%s", out)
 	}
 }
@@ -354,8 +341,8 @@ func (h *historyServer) UsageSums(_ context.Context, r *pb.UsageSumsRequest) (*p
 func TestUsageReportUsesTheSameColumnNameInTableCSVAndJSON(t *testing.T) {
 	h := &historyServer{coverage: &pb.Coverage{}}
 	for format, want := range map[string]string{
-		"table": `^FEATURE +KEY +CHECKOUTS +SEAT_SECONDS +PEAK +DENIALS +CHARGED_SECONDS\ncad +ann +2 +2.000 +1 +0 +2.000\n`,
-		"csv":   `,DENIED_ATTEMPTS,CHARGED_SECONDS\ncad,ann,2,2.000,.*,2.000\n`,
+		"table": `^FEATURE +KEY +CHECKOUTS +CHARGED_SECONDS +PEAK +DENIALS\ncad +ann +2 +2.000 +1 +0\n`,
+		"csv":   `^FEATURE,KEY,CHECKOUTS,CHARGED_SECONDS,.*\ncad,ann,2,2.000,`,
 		"json":  `"charged_seconds": 2,`,
 	} {
 		if _, stdout, stderr := h.run(t, "usage --by user -o "+format); !regexp.MustCompile(want).MatchString(stdout) {

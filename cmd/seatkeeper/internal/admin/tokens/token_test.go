@@ -13,10 +13,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// tokenServer stores access tokens. If old is true, it ignores their vendor, as earlier releases do.
+// tokenServer stores access tokens.
 type tokenServer struct {
 	pb.UnimplementedAccessServer
-	old bool
 
 	mu     sync.Mutex
 	tokens map[string]*pb.AccessToken
@@ -25,19 +24,9 @@ type tokenServer struct {
 func (s *tokenServer) TokenCreate(_ context.Context, r *pb.TokenCreateRequest) (*pb.TokenCreateResponse, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := &pb.AccessToken{Id: r.TokenId, Role: r.Role}
-	if !s.old {
-		x.Vendor = r.Vendor
-	}
+	x := &pb.AccessToken{Id: r.TokenId, Role: r.Role, Vendor: r.Vendor}
 	s.tokens[x.Id] = x
 	return &pb.TokenCreateResponse{Token: x}, nil
-}
-
-func (s *tokenServer) TokenRevoke(_ context.Context, r *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.tokens, r.Id)
-	return &pb.TokenRevokeResponse{}, nil
 }
 
 func (s *tokenServer) TokenList(context.Context, *pb.TokenListRequest) (*pb.TokenListResponse, error) {
@@ -53,22 +42,20 @@ func (s *tokenServer) TokenList(context.Context, *pb.TokenListRequest) (*pb.Toke
 func TestTokenCreateScopesTheTokenToAVendorOrReportsWhyNot(t *testing.T) {
 	for _, c := range []struct {
 		flags  string
-		old    bool
 		stderr string
 		listed string // the last column that "token list" prints; empty if no token may exist afterward
 	}{
-		{"--role vendor --vendor acme", false, "all tenants and vendor acme", "acme"},
-		{"--role vendor", false, "all vendors", "-"},
-		{"--role viewer --vendor acme", false, "--role vendor", ""},
-		{"--role vendor --vendor=", false, "is empty", ""},
-		{"--role vendor --vendor acme", true, "too old", ""},
+		{"--role vendor --vendor acme", "all tenants and vendor acme", "acme"},
+		{"--role vendor", "all vendors", "-"},
+		{"--role viewer --vendor acme", "--role vendor", ""},
+		{"--role vendor --vendor=", "is empty", ""},
 	} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		s := grpc.NewServer()
-		pb.RegisterAccessServer(s, &tokenServer{old: c.old, tokens: map[string]*pb.AccessToken{}})
+		pb.RegisterAccessServer(s, &tokenServer{tokens: map[string]*pb.AccessToken{}})
 		go func() { _ = s.Serve(l) }()
 		t.Cleanup(s.Stop)
 		env := map[string]string{"SEATKEEPER_ADDR": l.Addr().String()}
