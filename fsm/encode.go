@@ -37,7 +37,7 @@ func appendMessage(buf []byte, m message, size int) ([]byte, error) {
 // encoded by the protobuf library, which rejects invalid UTF-8.
 func frequent(pb *logv1.Command) bool {
 	switch pb.Kind.(type) {
-	case *logv1.Command_CheckoutV6, *logv1.Command_Renew, *logv1.Command_RenewMany,
+	case *logv1.Command_CheckoutV6, *logv1.Command_CheckoutV9, *logv1.Command_Renew, *logv1.Command_RenewMany,
 		*logv1.Command_RenewAt, *logv1.Command_CheckIn, *logv1.Command_Expire, *logv1.Command_ExpireSession:
 		return true
 	}

@@ -35,13 +35,20 @@ func TestEveryKindOfCommandDeclaresItsMinimumLogVersion(t *testing.T) {
 	}
 }
 
-// During an upgrade, a cluster serves at the oldest served version. Only what a later version has added may need more.
-func TestCommandsNeedANewLogVersionOnlyForItsFeatures(t *testing.T) {
+// During an upgrade, a cluster serves at the oldest served version. Every command must have a form that works there.
+func TestEveryCommandCanBeProposedDuringAnUpgrade(t *testing.T) {
 	for _, cmd := range fsm.EveryCommand() {
-		e, err := fsm.EncodeCommand(cmd)
+		e, err := fsm.EncodeCommand(fsm.AdaptToVersion(cmd, fsm.ServedVersion))
 		if err != nil || e.Needs() > fsm.ServedVersion {
 			t.Errorf("%T needs log version %d (%v)", cmd, e.Needs(), err)
 		}
+	}
+}
+
+func TestCheckoutThatReplacesASessionNeedsLogVersion9(t *testing.T) {
+	cmd := lease.Checkout{Replaces: []lease.SessionRef{{ID: lease.SessionID{1}}}}
+	if e, err := fsm.EncodeCommand(fsm.AdaptToVersion(cmd, 9)); err != nil || e.Needs() != 9 {
+		t.Errorf("it needs log version %d (%v)", e.Needs(), err)
 	}
 }
 

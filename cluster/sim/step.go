@@ -36,6 +36,8 @@ func useBaseKind(pb *logv1.Command) {
 	switch k := pb.Kind.(type) {
 	case *logv1.Command_CheckoutV6:
 		pb.Kind = &logv1.Command_Checkout{Checkout: k.CheckoutV6}
+	case *logv1.Command_CheckoutV9:
+		pb.Kind = &logv1.Command_Checkout{Checkout: k.CheckoutV9}
 	case *logv1.Command_BorrowV5:
 		pb.Kind = &logv1.Command_Borrow{Borrow: k.BorrowV5}
 	case *logv1.Command_ApplyPolicyWithText:

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -94,5 +95,36 @@ func TestDamagedSessionFilesAreRenamedAndSkipped(t *testing.T) {
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, "*.tmp")); !slices.Equal(left, []string{current}) {
 		t.Errorf("%v are left, want only the file that another host may be writing", left)
+	}
+}
+
+func TestCopyOfAStateDirectoryKeepsOnlyTheSessionsOfTheLastRelease(t *testing.T) {
+	dir, copied := filepath.Join(t.TempDir(), "state"), filepath.Join(t.TempDir(), "copy")
+	original, err := openStore(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer original.close()
+	old := sampleRecord()
+	old.ID, old.Version = strings.Repeat("c", 32), recordVersion
+	data, _ := json.Marshal(old)
+	for _, err := range []error{original.save(sampleRecord()), os.WriteFile(original.path(old.ID), data, 0o600), os.Mkdir(copied, 0o700),
+		os.CopyFS(copied, os.DirFS(dir))} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	other, err := openStore(copied)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.close()
+
+	for st, want := range map[*store]int{original: 2, other: 1} {
+		records, _, _ := st.load()
+		kept := st.dropCopies(records)
+		if left, _, _ := st.load(); len(kept) != want || len(left) != want || kept[want-1].ID != old.ID {
+			t.Errorf("%s keeps %+v, and has %d files", st.dir, kept, len(left))
+		}
 	}
 }

@@ -160,6 +160,21 @@ func SessionID(id string) (lease.SessionID, error) {
 	return sid, nil
 }
 
+// CrashedSessions returns the sessions that a checkout replaces.
+func CrashedSessions(list []*pb.CrashedSession) (refs []lease.SessionRef, err error) {
+	if len(list) > lease.MaxReplaced {
+		return nil, apierror.Invalid(fmt.Sprintf("replaces lists %d sessions, but the limit is %d", len(list), lease.MaxReplaced))
+	}
+	for _, crashed := range list {
+		ref, err := SessionRef(crashed.GetSessionId(), crashed.GetSessionSecret(), crashed.GetIncarnation(), 0)
+		if err != nil {
+			return nil, apierror.Invalid("every session in replaces needs a valid session_id and session_secret")
+		}
+		refs = append(refs, ref)
+	}
+	return refs, nil
+}
+
 // SessionRef decodes a request's session ID and session secret. The secret proves that the caller owns the session.
 func SessionRef(id, secret string, incarnation, seq uint64) (lease.SessionRef, error) {
 	if id == "" {

@@ -103,11 +103,14 @@ func (n *node) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb.CheckoutR
 	for _, it := range r.Items {
 		cmd.Items = append(cmd.Items, itemOf(it))
 	}
+	for _, crashed := range r.Replaces {
+		cmd.Replaces = append(cmd.Replaces, sessionOf(crashed, 0))
+	}
 	reply, err := n.apply(cmd)
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.CheckoutResponse{Session: sessionPB(reply.Session), Leases: leasesPB(reply.Leases),
+	answer := &pb.CheckoutResponse{Session: sessionPB(reply.Session), Leases: leasesPB(reply.Leases), Replaced: &reply.Replaced,
 		Proof: n.prove(proof.Request{Nonce: r.Nonce, Known: r.KnownLicenses}, reply.Leases)}
 	for _, x := range reply.Refused {
 		answer.Refused = append(answer.Refused, &pb.RefusedItem{Feature: x.Item.Feature, Version: x.Item.Version, Count: int32(x.Item.Count),

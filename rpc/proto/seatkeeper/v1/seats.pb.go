@@ -288,6 +288,9 @@ type CheckoutRequest struct {
 	// If true, `user` is only a default, such as a login name. If the caller's credentials are scoped to a user, the
 	// server uses that user instead of refusing the request.
 	UserIsDefault bool `protobuf:"varint,20,opt,name=user_is_default,json=userIsDefault,proto3" json:"user_is_default,omitempty"`
+	// Up to 4 sessions of crashed programs that this one follows. Their leases end before the seats are chosen, and do
+	// not linger. A request that more free seats would not help leaves them alone.
+	Replaces      []*CrashedSession `protobuf:"bytes,21,rep,name=replaces,proto3" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -483,6 +486,77 @@ func (x *CheckoutRequest) GetUserIsDefault() bool {
 	return false
 }
 
+func (x *CheckoutRequest) GetReplaces() []*CrashedSession {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
+}
+
+// CrashedSession has the credentials that a program had saved before it crashed.
+type CrashedSession struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The session's ID. Required.
+	SessionId string `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The session's secret. Required.
+	SessionSecret string `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
+	// The last incarnation that was saved. The session is left alone if a later run has resumed it.
+	Incarnation   uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CrashedSession) Reset() {
+	*x = CrashedSession{}
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CrashedSession) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CrashedSession) ProtoMessage() {}
+
+func (x *CrashedSession) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CrashedSession.ProtoReflect.Descriptor instead.
+func (*CrashedSession) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CrashedSession) GetSessionId() string {
+	if x != nil {
+		return x.SessionId
+	}
+	return ""
+}
+
+func (x *CrashedSession) GetSessionSecret() string {
+	if x != nil {
+		return x.SessionSecret
+	}
+	return ""
+}
+
+func (x *CrashedSession) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
 // Session groups the leases of one client process. One heartbeat renews all of them.
 type Session struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -501,7 +575,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -513,7 +587,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -526,7 +600,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Session) GetId() string {
@@ -606,7 +680,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -618,7 +692,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -631,7 +705,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Lease) GetId() uint64 {
@@ -774,7 +848,7 @@ type Proof struct {
 
 func (x *Proof) Reset() {
 	*x = Proof{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -786,7 +860,7 @@ func (x *Proof) String() string {
 func (*Proof) ProtoMessage() {}
 
 func (x *Proof) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -799,7 +873,7 @@ func (x *Proof) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proof.ProtoReflect.Descriptor instead.
 func (*Proof) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Proof) GetStatement() string {
@@ -834,7 +908,7 @@ type LostLease struct {
 
 func (x *LostLease) Reset() {
 	*x = LostLease{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +920,7 @@ func (x *LostLease) String() string {
 func (*LostLease) ProtoMessage() {}
 
 func (x *LostLease) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -859,7 +933,7 @@ func (x *LostLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostLease.ProtoReflect.Descriptor instead.
 func (*LostLease) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LostLease) GetId() uint64 {
@@ -909,14 +983,16 @@ type CheckoutResponse struct {
 	Proof *Proof `protobuf:"bytes,6,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
 	// For a retry over gRPC, the leases that the first attempt was granted but that have been lost since. Over HTTP, such
 	// a retry is refused with "fenced" instead.
-	Lost          []*LostLease `protobuf:"bytes,7,rep,name=lost,proto3" json:"lost,omitempty"`
+	Lost []*LostLease `protobuf:"bytes,7,rep,name=lost,proto3" json:"lost,omitempty"`
+	// True if all sessions in `replaces` have ended. It is omitted before log version 9, or if one belongs to another tenant.
+	Replaced      *bool `protobuf:"varint,8,opt,name=replaced,proto3,oneof" json:"replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckoutResponse) Reset() {
 	*x = CheckoutResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -928,7 +1004,7 @@ func (x *CheckoutResponse) String() string {
 func (*CheckoutResponse) ProtoMessage() {}
 
 func (x *CheckoutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -941,7 +1017,7 @@ func (x *CheckoutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutResponse.ProtoReflect.Descriptor instead.
 func (*CheckoutResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CheckoutResponse) GetSession() *Session {
@@ -1000,6 +1076,13 @@ func (x *CheckoutResponse) GetLost() []*LostLease {
 	return nil
 }
 
+func (x *CheckoutResponse) GetReplaced() bool {
+	if x != nil && x.Replaced != nil {
+		return *x.Replaced
+	}
+	return false
+}
+
 // RefusedItem is an item that a partial checkout did not get, with the reason.
 type RefusedItem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1025,7 +1108,7 @@ type RefusedItem struct {
 
 func (x *RefusedItem) Reset() {
 	*x = RefusedItem{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1037,7 +1120,7 @@ func (x *RefusedItem) String() string {
 func (*RefusedItem) ProtoMessage() {}
 
 func (x *RefusedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1050,7 +1133,7 @@ func (x *RefusedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedItem.ProtoReflect.Descriptor instead.
 func (*RefusedItem) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RefusedItem) GetFeature() string {
@@ -1122,7 +1205,7 @@ type LeaseRef struct {
 
 func (x *LeaseRef) Reset() {
 	*x = LeaseRef{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1217,7 @@ func (x *LeaseRef) String() string {
 func (*LeaseRef) ProtoMessage() {}
 
 func (x *LeaseRef) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1230,7 @@ func (x *LeaseRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRef.ProtoReflect.Descriptor instead.
 func (*LeaseRef) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LeaseRef) GetId() uint64 {
@@ -1191,7 +1274,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1203,7 +1286,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1216,7 +1299,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RenewRequest) GetSessionId() string {
@@ -1296,7 +1379,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1391,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1404,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RenewResponse) GetSession() *Session {
@@ -1385,7 +1468,7 @@ type RenewBatchRequest struct {
 
 func (x *RenewBatchRequest) Reset() {
 	*x = RenewBatchRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1480,7 @@ func (x *RenewBatchRequest) String() string {
 func (*RenewBatchRequest) ProtoMessage() {}
 
 func (x *RenewBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1493,7 @@ func (x *RenewBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewBatchRequest.ProtoReflect.Descriptor instead.
 func (*RenewBatchRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RenewBatchRequest) GetSessionIds() []byte {
@@ -1464,7 +1547,7 @@ type RenewBatchResponse struct {
 
 func (x *RenewBatchResponse) Reset() {
 	*x = RenewBatchResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1559,7 @@ func (x *RenewBatchResponse) String() string {
 func (*RenewBatchResponse) ProtoMessage() {}
 
 func (x *RenewBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1572,7 @@ func (x *RenewBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewBatchResponse.ProtoReflect.Descriptor instead.
 func (*RenewBatchResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RenewBatchResponse) GetResults() []RenewResult {
@@ -1545,7 +1628,7 @@ type PipelineRequest struct {
 
 func (x *PipelineRequest) Reset() {
 	*x = PipelineRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1640,7 @@ func (x *PipelineRequest) String() string {
 func (*PipelineRequest) ProtoMessage() {}
 
 func (x *PipelineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1653,7 @@ func (x *PipelineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineRequest.ProtoReflect.Descriptor instead.
 func (*PipelineRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PipelineRequest) GetCalls() []*PipelineCall {
@@ -1598,7 +1681,7 @@ type PipelineCall struct {
 
 func (x *PipelineCall) Reset() {
 	*x = PipelineCall{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1693,7 @@ func (x *PipelineCall) String() string {
 func (*PipelineCall) ProtoMessage() {}
 
 func (x *PipelineCall) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1706,7 @@ func (x *PipelineCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineCall.ProtoReflect.Descriptor instead.
 func (*PipelineCall) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PipelineCall) GetNumber() uint64 {
@@ -1719,7 +1802,7 @@ type PipelineResponse struct {
 
 func (x *PipelineResponse) Reset() {
 	*x = PipelineResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1731,7 +1814,7 @@ func (x *PipelineResponse) String() string {
 func (*PipelineResponse) ProtoMessage() {}
 
 func (x *PipelineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1744,7 +1827,7 @@ func (x *PipelineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineResponse.ProtoReflect.Descriptor instead.
 func (*PipelineResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PipelineResponse) GetAnswers() []*PipelineAnswer {
@@ -1775,7 +1858,7 @@ type PipelineAnswer struct {
 
 func (x *PipelineAnswer) Reset() {
 	*x = PipelineAnswer{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1870,7 @@ func (x *PipelineAnswer) String() string {
 func (*PipelineAnswer) ProtoMessage() {}
 
 func (x *PipelineAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1883,7 @@ func (x *PipelineAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineAnswer.ProtoReflect.Descriptor instead.
 func (*PipelineAnswer) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PipelineAnswer) GetNumber() uint64 {
@@ -1935,7 +2018,7 @@ type CheckinRequest struct {
 
 func (x *CheckinRequest) Reset() {
 	*x = CheckinRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2030,7 @@ func (x *CheckinRequest) String() string {
 func (*CheckinRequest) ProtoMessage() {}
 
 func (x *CheckinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2043,7 @@ func (x *CheckinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckinRequest.ProtoReflect.Descriptor instead.
 func (*CheckinRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CheckinRequest) GetSessionId() string {
@@ -2036,7 +2119,7 @@ type CheckinResponse struct {
 
 func (x *CheckinResponse) Reset() {
 	*x = CheckinResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2131,7 @@ func (x *CheckinResponse) String() string {
 func (*CheckinResponse) ProtoMessage() {}
 
 func (x *CheckinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2144,7 @@ func (x *CheckinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckinResponse.ProtoReflect.Descriptor instead.
 func (*CheckinResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CheckinResponse) GetReleased() []*ReleasedLease {
@@ -2111,7 +2194,7 @@ type ReleasedLease struct {
 
 func (x *ReleasedLease) Reset() {
 	*x = ReleasedLease{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2123,7 +2206,7 @@ func (x *ReleasedLease) String() string {
 func (*ReleasedLease) ProtoMessage() {}
 
 func (x *ReleasedLease) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2136,7 +2219,7 @@ func (x *ReleasedLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedLease.ProtoReflect.Descriptor instead.
 func (*ReleasedLease) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReleasedLease) GetId() uint64 {
@@ -2189,7 +2272,7 @@ type NotLeader struct {
 
 func (x *NotLeader) Reset() {
 	*x = NotLeader{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2284,7 @@ func (x *NotLeader) String() string {
 func (*NotLeader) ProtoMessage() {}
 
 func (x *NotLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2297,7 @@ func (x *NotLeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotLeader.ProtoReflect.Descriptor instead.
 func (*NotLeader) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NotLeader) GetLeaderAddress() string {
@@ -2265,7 +2348,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2277,7 +2360,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2290,7 +2373,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Problem) GetReason() string {
@@ -2370,7 +2453,7 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x06Accept\x12\x18\n" +
 	"\avendors\x18\x01 \x03(\tR\avendors\x12\x14\n" +
 	"\x05bound\x18\x02 \x01(\bR\x05bound\x12\x18\n" +
-	"\avariant\x18\x03 \x01(\tR\avariant\"\xd7\x05\n" +
+	"\avariant\x18\x03 \x01(\tR\avariant\"\x92\x06\n" +
 	"\x0fCheckoutRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -2397,9 +2480,15 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x05nonce\x18\x11 \x01(\tR\x05nonce\x12%\n" +
 	"\x0eknown_licenses\x18\x12 \x03(\tR\rknownLicenses\x122\n" +
 	"\x06accept\x18\x13 \x01(\v2\x15.seatkeeper.v1.AcceptH\x01R\x06accept\x88\x01\x01\x12&\n" +
-	"\x0fuser_is_default\x18\x14 \x01(\bR\ruserIsDefaultB\b\n" +
+	"\x0fuser_is_default\x18\x14 \x01(\bR\ruserIsDefault\x129\n" +
+	"\breplaces\x18\x15 \x03(\v2\x1d.seatkeeper.v1.CrashedSessionR\breplacesB\b\n" +
 	"\x06_countB\t\n" +
-	"\a_accept\"v\n" +
+	"\a_accept\"x\n" +
+	"\x0eCrashedSession\x12\x1d\n" +
+	"\n" +
+	"session_id\x18\x01 \x01(\tR\tsessionId\x12%\n" +
+	"\x0esession_secret\x18\x02 \x01(\tR\rsessionSecret\x12 \n" +
+	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\"v\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12 \n" +
@@ -2439,7 +2528,7 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\x12\x18\n" +
 	"\afeature\x18\x03 \x01(\tR\afeature\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xe0\x02\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\x8e\x03\n" +
 	"\x10CheckoutResponse\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.seatkeeper.v1.SessionR\asession\x12,\n" +
 	"\x06leases\x18\x02 \x03(\v2\x14.seatkeeper.v1.LeaseR\x06leases\x12\x1d\n" +
@@ -2449,8 +2538,10 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\breplayed\x18\x05 \x01(\bR\breplayed\x124\n" +
 	"\arefused\x18< \x03(\v2\x1a.seatkeeper.v1.RefusedItemR\arefused\x12/\n" +
 	"\x05proof\x18\x06 \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01\x12,\n" +
-	"\x04lost\x18\a \x03(\v2\x18.seatkeeper.v1.LostLeaseR\x04lostB\b\n" +
-	"\x06_proof\"\xe9\x01\n" +
+	"\x04lost\x18\a \x03(\v2\x18.seatkeeper.v1.LostLeaseR\x04lost\x12\x1f\n" +
+	"\breplaced\x18\b \x01(\bH\x01R\breplaced\x88\x01\x01B\b\n" +
+	"\x06_proofB\v\n" +
+	"\t_replaced\"\xe9\x01\n" +
 	"\vRefusedItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -2580,68 +2671,70 @@ func file_seatkeeper_v1_seats_proto_rawDescGZIP() []byte {
 }
 
 var file_seatkeeper_v1_seats_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_seatkeeper_v1_seats_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_seatkeeper_v1_seats_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_seatkeeper_v1_seats_proto_goTypes = []any{
 	(RenewResult)(0),           // 0: seatkeeper.v1.RenewResult
 	(*Item)(nil),               // 1: seatkeeper.v1.Item
 	(*Accept)(nil),             // 2: seatkeeper.v1.Accept
 	(*CheckoutRequest)(nil),    // 3: seatkeeper.v1.CheckoutRequest
-	(*Session)(nil),            // 4: seatkeeper.v1.Session
-	(*Lease)(nil),              // 5: seatkeeper.v1.Lease
-	(*Proof)(nil),              // 6: seatkeeper.v1.Proof
-	(*LostLease)(nil),          // 7: seatkeeper.v1.LostLease
-	(*CheckoutResponse)(nil),   // 8: seatkeeper.v1.CheckoutResponse
-	(*RefusedItem)(nil),        // 9: seatkeeper.v1.RefusedItem
-	(*LeaseRef)(nil),           // 10: seatkeeper.v1.LeaseRef
-	(*RenewRequest)(nil),       // 11: seatkeeper.v1.RenewRequest
-	(*RenewResponse)(nil),      // 12: seatkeeper.v1.RenewResponse
-	(*RenewBatchRequest)(nil),  // 13: seatkeeper.v1.RenewBatchRequest
-	(*RenewBatchResponse)(nil), // 14: seatkeeper.v1.RenewBatchResponse
-	(*PipelineRequest)(nil),    // 15: seatkeeper.v1.PipelineRequest
-	(*PipelineCall)(nil),       // 16: seatkeeper.v1.PipelineCall
-	(*PipelineResponse)(nil),   // 17: seatkeeper.v1.PipelineResponse
-	(*PipelineAnswer)(nil),     // 18: seatkeeper.v1.PipelineAnswer
-	(*CheckinRequest)(nil),     // 19: seatkeeper.v1.CheckinRequest
-	(*CheckinResponse)(nil),    // 20: seatkeeper.v1.CheckinResponse
-	(*ReleasedLease)(nil),      // 21: seatkeeper.v1.ReleasedLease
-	(*NotLeader)(nil),          // 22: seatkeeper.v1.NotLeader
-	(*Problem)(nil),            // 23: seatkeeper.v1.Problem
+	(*CrashedSession)(nil),     // 4: seatkeeper.v1.CrashedSession
+	(*Session)(nil),            // 5: seatkeeper.v1.Session
+	(*Lease)(nil),              // 6: seatkeeper.v1.Lease
+	(*Proof)(nil),              // 7: seatkeeper.v1.Proof
+	(*LostLease)(nil),          // 8: seatkeeper.v1.LostLease
+	(*CheckoutResponse)(nil),   // 9: seatkeeper.v1.CheckoutResponse
+	(*RefusedItem)(nil),        // 10: seatkeeper.v1.RefusedItem
+	(*LeaseRef)(nil),           // 11: seatkeeper.v1.LeaseRef
+	(*RenewRequest)(nil),       // 12: seatkeeper.v1.RenewRequest
+	(*RenewResponse)(nil),      // 13: seatkeeper.v1.RenewResponse
+	(*RenewBatchRequest)(nil),  // 14: seatkeeper.v1.RenewBatchRequest
+	(*RenewBatchResponse)(nil), // 15: seatkeeper.v1.RenewBatchResponse
+	(*PipelineRequest)(nil),    // 16: seatkeeper.v1.PipelineRequest
+	(*PipelineCall)(nil),       // 17: seatkeeper.v1.PipelineCall
+	(*PipelineResponse)(nil),   // 18: seatkeeper.v1.PipelineResponse
+	(*PipelineAnswer)(nil),     // 19: seatkeeper.v1.PipelineAnswer
+	(*CheckinRequest)(nil),     // 20: seatkeeper.v1.CheckinRequest
+	(*CheckinResponse)(nil),    // 21: seatkeeper.v1.CheckinResponse
+	(*ReleasedLease)(nil),      // 22: seatkeeper.v1.ReleasedLease
+	(*NotLeader)(nil),          // 23: seatkeeper.v1.NotLeader
+	(*Problem)(nil),            // 24: seatkeeper.v1.Problem
 }
 var file_seatkeeper_v1_seats_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.Item.accept:type_name -> seatkeeper.v1.Accept
 	1,  // 1: seatkeeper.v1.CheckoutRequest.items:type_name -> seatkeeper.v1.Item
 	2,  // 2: seatkeeper.v1.CheckoutRequest.accept:type_name -> seatkeeper.v1.Accept
-	4,  // 3: seatkeeper.v1.CheckoutResponse.session:type_name -> seatkeeper.v1.Session
-	5,  // 4: seatkeeper.v1.CheckoutResponse.leases:type_name -> seatkeeper.v1.Lease
-	9,  // 5: seatkeeper.v1.CheckoutResponse.refused:type_name -> seatkeeper.v1.RefusedItem
-	6,  // 6: seatkeeper.v1.CheckoutResponse.proof:type_name -> seatkeeper.v1.Proof
-	7,  // 7: seatkeeper.v1.CheckoutResponse.lost:type_name -> seatkeeper.v1.LostLease
-	10, // 8: seatkeeper.v1.RenewRequest.held:type_name -> seatkeeper.v1.LeaseRef
-	4,  // 9: seatkeeper.v1.RenewResponse.session:type_name -> seatkeeper.v1.Session
-	5,  // 10: seatkeeper.v1.RenewResponse.leases:type_name -> seatkeeper.v1.Lease
-	7,  // 11: seatkeeper.v1.RenewResponse.lost:type_name -> seatkeeper.v1.LostLease
-	6,  // 12: seatkeeper.v1.RenewResponse.proof:type_name -> seatkeeper.v1.Proof
-	0,  // 13: seatkeeper.v1.RenewBatchResponse.results:type_name -> seatkeeper.v1.RenewResult
-	16, // 14: seatkeeper.v1.PipelineRequest.calls:type_name -> seatkeeper.v1.PipelineCall
-	11, // 15: seatkeeper.v1.PipelineCall.renew:type_name -> seatkeeper.v1.RenewRequest
-	13, // 16: seatkeeper.v1.PipelineCall.batch:type_name -> seatkeeper.v1.RenewBatchRequest
-	3,  // 17: seatkeeper.v1.PipelineCall.checkout:type_name -> seatkeeper.v1.CheckoutRequest
-	19, // 18: seatkeeper.v1.PipelineCall.checkin:type_name -> seatkeeper.v1.CheckinRequest
-	18, // 19: seatkeeper.v1.PipelineResponse.answers:type_name -> seatkeeper.v1.PipelineAnswer
-	12, // 20: seatkeeper.v1.PipelineAnswer.renewed:type_name -> seatkeeper.v1.RenewResponse
-	14, // 21: seatkeeper.v1.PipelineAnswer.batch:type_name -> seatkeeper.v1.RenewBatchResponse
-	8,  // 22: seatkeeper.v1.PipelineAnswer.checkout:type_name -> seatkeeper.v1.CheckoutResponse
-	20, // 23: seatkeeper.v1.PipelineAnswer.checkin:type_name -> seatkeeper.v1.CheckinResponse
-	23, // 24: seatkeeper.v1.PipelineAnswer.problem:type_name -> seatkeeper.v1.Problem
-	22, // 25: seatkeeper.v1.PipelineAnswer.not_leader:type_name -> seatkeeper.v1.NotLeader
-	10, // 26: seatkeeper.v1.CheckinRequest.refs:type_name -> seatkeeper.v1.LeaseRef
-	21, // 27: seatkeeper.v1.CheckinResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	4,  // 28: seatkeeper.v1.Problem.session:type_name -> seatkeeper.v1.Session
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	4,  // 3: seatkeeper.v1.CheckoutRequest.replaces:type_name -> seatkeeper.v1.CrashedSession
+	5,  // 4: seatkeeper.v1.CheckoutResponse.session:type_name -> seatkeeper.v1.Session
+	6,  // 5: seatkeeper.v1.CheckoutResponse.leases:type_name -> seatkeeper.v1.Lease
+	10, // 6: seatkeeper.v1.CheckoutResponse.refused:type_name -> seatkeeper.v1.RefusedItem
+	7,  // 7: seatkeeper.v1.CheckoutResponse.proof:type_name -> seatkeeper.v1.Proof
+	8,  // 8: seatkeeper.v1.CheckoutResponse.lost:type_name -> seatkeeper.v1.LostLease
+	11, // 9: seatkeeper.v1.RenewRequest.held:type_name -> seatkeeper.v1.LeaseRef
+	5,  // 10: seatkeeper.v1.RenewResponse.session:type_name -> seatkeeper.v1.Session
+	6,  // 11: seatkeeper.v1.RenewResponse.leases:type_name -> seatkeeper.v1.Lease
+	8,  // 12: seatkeeper.v1.RenewResponse.lost:type_name -> seatkeeper.v1.LostLease
+	7,  // 13: seatkeeper.v1.RenewResponse.proof:type_name -> seatkeeper.v1.Proof
+	0,  // 14: seatkeeper.v1.RenewBatchResponse.results:type_name -> seatkeeper.v1.RenewResult
+	17, // 15: seatkeeper.v1.PipelineRequest.calls:type_name -> seatkeeper.v1.PipelineCall
+	12, // 16: seatkeeper.v1.PipelineCall.renew:type_name -> seatkeeper.v1.RenewRequest
+	14, // 17: seatkeeper.v1.PipelineCall.batch:type_name -> seatkeeper.v1.RenewBatchRequest
+	3,  // 18: seatkeeper.v1.PipelineCall.checkout:type_name -> seatkeeper.v1.CheckoutRequest
+	20, // 19: seatkeeper.v1.PipelineCall.checkin:type_name -> seatkeeper.v1.CheckinRequest
+	19, // 20: seatkeeper.v1.PipelineResponse.answers:type_name -> seatkeeper.v1.PipelineAnswer
+	13, // 21: seatkeeper.v1.PipelineAnswer.renewed:type_name -> seatkeeper.v1.RenewResponse
+	15, // 22: seatkeeper.v1.PipelineAnswer.batch:type_name -> seatkeeper.v1.RenewBatchResponse
+	9,  // 23: seatkeeper.v1.PipelineAnswer.checkout:type_name -> seatkeeper.v1.CheckoutResponse
+	21, // 24: seatkeeper.v1.PipelineAnswer.checkin:type_name -> seatkeeper.v1.CheckinResponse
+	24, // 25: seatkeeper.v1.PipelineAnswer.problem:type_name -> seatkeeper.v1.Problem
+	23, // 26: seatkeeper.v1.PipelineAnswer.not_leader:type_name -> seatkeeper.v1.NotLeader
+	11, // 27: seatkeeper.v1.CheckinRequest.refs:type_name -> seatkeeper.v1.LeaseRef
+	22, // 28: seatkeeper.v1.CheckinResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	5,  // 29: seatkeeper.v1.Problem.session:type_name -> seatkeeper.v1.Session
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seats_proto_init() }
@@ -2651,32 +2744,32 @@ func file_seatkeeper_v1_seats_proto_init() {
 	}
 	file_seatkeeper_v1_seats_proto_msgTypes[0].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[2].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[4].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[7].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[5].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[8].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[10].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[9].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[11].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[15].OneofWrappers = []any{
+	file_seatkeeper_v1_seats_proto_msgTypes[12].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[16].OneofWrappers = []any{
 		(*PipelineCall_Renew)(nil),
 		(*PipelineCall_Batch)(nil),
 		(*PipelineCall_Checkout)(nil),
 		(*PipelineCall_Checkin)(nil),
 	}
-	file_seatkeeper_v1_seats_proto_msgTypes[17].OneofWrappers = []any{
+	file_seatkeeper_v1_seats_proto_msgTypes[18].OneofWrappers = []any{
 		(*PipelineAnswer_Renewed)(nil),
 		(*PipelineAnswer_Batch)(nil),
 		(*PipelineAnswer_Checkout)(nil),
 		(*PipelineAnswer_Checkin)(nil),
 		(*PipelineAnswer_Problem)(nil),
 	}
-	file_seatkeeper_v1_seats_proto_msgTypes[22].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_seats_proto_rawDesc), len(file_seatkeeper_v1_seats_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

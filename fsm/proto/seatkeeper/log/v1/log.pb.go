@@ -233,6 +233,7 @@ type Command struct {
 	//	*Command_TrustKey
 	//	*Command_JoinNode
 	//	*Command_CheckoutV6
+	//	*Command_CheckoutV9
 	//	*Command_DisputeDate
 	//	*Command_ConfirmDate
 	//	*Command_FenceLostGrants
@@ -769,6 +770,15 @@ func (x *Command) GetCheckoutV6() *Checkout {
 	return nil
 }
 
+func (x *Command) GetCheckoutV9() *Checkout {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CheckoutV9); ok {
+			return x.CheckoutV9
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetDisputeDate() *DisputeDate {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_DisputeDate); ok {
@@ -1071,6 +1081,11 @@ type Command_CheckoutV6 struct {
 	CheckoutV6 *Checkout `protobuf:"bytes,190,opt,name=checkout_v6,json=checkoutV6,proto3,oneof"`
 }
 
+type Command_CheckoutV9 struct {
+	// A checkout that replaces the sessions of crashed programs.
+	CheckoutV9 *Checkout `protobuf:"bytes,250,opt,name=checkout_v9,json=checkoutV9,proto3,oneof"`
+}
+
 type Command_DisputeDate struct {
 	DisputeDate *DisputeDate `protobuf:"bytes,191,opt,name=dispute_date,json=disputeDate,proto3,oneof"`
 }
@@ -1211,6 +1226,8 @@ func (*Command_TrustKey) isCommand_Kind() {}
 func (*Command_JoinNode) isCommand_Kind() {}
 
 func (*Command_CheckoutV6) isCommand_Kind() {}
+
+func (*Command_CheckoutV9) isCommand_Kind() {}
 
 func (*Command_DisputeDate) isCommand_Kind() {}
 
@@ -1530,7 +1547,9 @@ type Checkout struct {
 	Booking    string                 `protobuf:"bytes,61,opt,name=booking,proto3" json:"booking,omitempty"`
 	Partial    bool                   `protobuf:"varint,62,opt,name=partial,proto3" json:"partial,omitempty"`
 	// Added in log version 6. Only checkout_v6 carries it.
-	UserVerified  bool `protobuf:"varint,63,opt,name=user_verified,json=userVerified,proto3" json:"user_verified,omitempty"`
+	UserVerified bool `protobuf:"varint,63,opt,name=user_verified,json=userVerified,proto3" json:"user_verified,omitempty"`
+	// Added in log version 9. Only checkout_v9 carries it.
+	Replaces      []*SessionRef `protobuf:"bytes,64,rep,name=replaces,proto3" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1640,6 +1659,13 @@ func (x *Checkout) GetUserVerified() bool {
 		return x.UserVerified
 	}
 	return false
+}
+
+func (x *Checkout) GetReplaces() []*SessionRef {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
 }
 
 type Renew struct {
@@ -5500,7 +5526,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xc8!\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\x89\"\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5561,7 +5587,9 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\ttrust_key\x18\xaa\x01 \x01(\v2\x1b.seatkeeper.log.v1.TrustKeyH\x00R\btrustKey\x12;\n" +
 	"\tjoin_node\x18\xaf\x01 \x01(\v2\x1b.seatkeeper.log.v1.JoinNodeH\x00R\bjoinNode\x12?\n" +
 	"\vcheckout_v6\x18\xbe\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
-	"checkoutV6\x12D\n" +
+	"checkoutV6\x12?\n" +
+	"\vcheckout_v9\x18\xfa\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
+	"checkoutV9\x12D\n" +
 	"\fdispute_date\x18\xbf\x01 \x01(\v2\x1e.seatkeeper.log.v1.DisputeDateH\x00R\vdisputeDate\x12D\n" +
 	"\fconfirm_date\x18\xc0\x01 \x01(\v2\x1e.seatkeeper.log.v1.ConfirmDateH\x00R\vconfirmDate\x12Q\n" +
 	"\x11fence_lost_grants\x18\xc1\x01 \x01(\v2\".seatkeeper.log.v1.FenceLostGrantsH\x00R\x0ffenceLostGrants\x12A\n" +
@@ -5594,7 +5622,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\avariant\x18\x06 \x01(\tR\avariant\"+\n" +
 	"\x03Ref\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\x04R\x05token\"\x90\x03\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\"\xcb\x03\n" +
 	"\bCheckout\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x127\n" +
 	"\asession\x18\x02 \x01(\v2\x1d.seatkeeper.log.v1.SessionRefR\asession\x12:\n" +
@@ -5607,7 +5635,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x04wait\x18< \x01(\x03R\x04wait\x12\x18\n" +
 	"\abooking\x18= \x01(\tR\abooking\x12\x18\n" +
 	"\apartial\x18> \x01(\bR\apartial\x12#\n" +
-	"\ruser_verified\x18? \x01(\bR\fuserVerified\"\x80\x01\n" +
+	"\ruser_verified\x18? \x01(\bR\fuserVerified\x129\n" +
+	"\breplaces\x18@ \x03(\v2\x1d.seatkeeper.log.v1.SessionRefR\breplaces\"\x80\x01\n" +
 	"\x05Renew\x127\n" +
 	"\asession\x18\x01 \x01(\v2\x1d.seatkeeper.log.v1.SessionRefR\asession\x12*\n" +
 	"\x04held\x18\x02 \x03(\v2\x16.seatkeeper.log.v1.RefR\x04held\x12\x12\n" +
@@ -6053,52 +6082,54 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	56, // 53: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
 	50, // 54: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
 	7,  // 55: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
-	26, // 56: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
-	28, // 57: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
-	27, // 58: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
-	49, // 59: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
-	57, // 60: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
-	59, // 61: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
-	61, // 62: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
-	36, // 63: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
-	3,  // 64: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 65: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 66: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 67: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 68: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 69: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 70: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 71: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 72: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31, // 73: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 74: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 75: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 76: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 77: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 78: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32, // 79: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33, // 80: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35, // 81: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34, // 82: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37, // 83: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38, // 84: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39, // 85: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 86: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 87: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 88: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43, // 89: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 90: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42, // 91: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	51, // 92: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	53, // 93: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58, // 94: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
-	60, // 95: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	62, // 96: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
-	97, // [97:97] is the sub-list for method output_type
-	97, // [97:97] is the sub-list for method input_type
-	97, // [97:97] is the sub-list for extension type_name
-	97, // [97:97] is the sub-list for extension extendee
-	0,  // [0:97] is the sub-list for field type_name
+	7,  // 56: seatkeeper.log.v1.Command.checkout_v9:type_name -> seatkeeper.log.v1.Checkout
+	26, // 57: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
+	28, // 58: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
+	27, // 59: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
+	49, // 60: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
+	57, // 61: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
+	59, // 62: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
+	61, // 63: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
+	36, // 64: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
+	3,  // 65: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 66: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 67: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 68: seatkeeper.log.v1.Checkout.replaces:type_name -> seatkeeper.log.v1.SessionRef
+	3,  // 69: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 70: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 71: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 72: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 73: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 74: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	31, // 75: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 76: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 77: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 78: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 79: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 80: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	32, // 81: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	33, // 82: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	35, // 83: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	34, // 84: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	37, // 85: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	38, // 86: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	39, // 87: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 88: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 89: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 90: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43, // 91: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,  // 92: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	42, // 93: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	51, // 94: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	53, // 95: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	58, // 96: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
+	60, // 97: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	62, // 98: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	99, // [99:99] is the sub-list for method output_type
+	99, // [99:99] is the sub-list for method input_type
+	99, // [99:99] is the sub-list for extension type_name
+	99, // [99:99] is the sub-list for extension extendee
+	0,  // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -6162,6 +6193,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_TrustKey)(nil),
 		(*Command_JoinNode)(nil),
 		(*Command_CheckoutV6)(nil),
+		(*Command_CheckoutV9)(nil),
 		(*Command_DisputeDate)(nil),
 		(*Command_ConfirmDate)(nil),
 		(*Command_FenceLostGrants)(nil),
