@@ -92,7 +92,7 @@ func TestReplacementLeavesBorrowedSeatsBorrowed(t *testing.T) {
 func TestCheckoutLeavesASessionAloneThatItMayNotReplace(t *testing.T) {
 	wrongSecret, outdated, resumed := session(1), session(1), session(1)
 	wrongSecret.Digest[0]++
-	outdated.Incarnation, resumed.Incarnation = 4, 5
+	wrongSecret.Incarnation, outdated.Incarnation, resumed.Incarnation = 5, 4, 5
 	foreign := checkoutBy(2, "bob", "cad", 1)
 	foreign.Tenant = "other"
 

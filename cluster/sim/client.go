@@ -18,7 +18,7 @@ import (
 // client simulates one workstation that runs one session after another. The client's messages are delayed, lost and
 // duplicated. Its clock drifts, and its machine sometimes sleeps. Like the SDK, the client measures deadlines from when
 // a request was sent, sends one heartbeat for all leases, and retries with the same sequence number. After a crash, it
-// resumes its session with a higher incarnation number.
+// either resumes its session with a higher incarnation number, or another job replaces that session.
 type client struct {
 	w          *world
 	n          int
@@ -34,6 +34,7 @@ type client struct {
 	slept       time.Duration
 	leader      string
 	session     *session
+	crashed     []lease.SessionRef // the sessions that the next checkout replaces
 }
 
 // session is the state of one client session, which survives restarts of the client's process.
@@ -172,6 +173,9 @@ func (c *client) incarnation(ctx context.Context, s *session) (again bool) {
 			c.w.mu.Lock()
 			c.w.note("%s crashes permanently", c.name)
 			clear(s.held)
+			if p < 90 && len(c.crashed) < lease.MaxReplaced { // the next job finds the state file
+				c.crashed = append(slices.Clip(c.crashed), s.ref(0))
+			}
 			c.w.mu.Unlock()
 			return false
 		case p < 95:
@@ -315,6 +319,7 @@ func (c *client) checkout(ctx context.Context, s *session) {
 	c.w.mu.Lock()
 	s.seq++
 	cmd.Session = s.ref(s.seq)
+	cmd.Replaces = c.crashed
 	c.w.mu.Unlock()
 	var sent lease.Instant
 	a, err := c.call(ctx, func() lease.Command {
@@ -332,6 +337,8 @@ func (c *client) checkout(ctx context.Context, s *session) {
 	case a.Reply.Refusal != nil:
 		c.refused(s, a.Reply.Refusal)
 		return
+	case a.Reply.Replaced:
+		c.crashed = nil
 	}
 	for _, l := range a.Reply.Leases {
 		c.confirm(s, l, sent)

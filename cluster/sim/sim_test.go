@@ -92,7 +92,7 @@ func (s *reportTotals) add(r *Report) {
 	for to, n := range map[*int]int{
 		&s.Entries: r.Entries, &s.Stale: r.Stale, &s.Epochs: r.Epochs, &s.Grants: r.Grants, &s.Replays: r.Replays,
 		&s.Renewals: r.Renewals, &s.Expirations: r.Expirations, &s.Denials: r.Denials, &s.Restores: r.Restores,
-		&s.Queued: r.Queued, &s.Offered: r.Offered, &s.Booked: r.Booked, &s.BookedAfterWait: r.BookedAfterWait, &s.Borrowed: r.Borrowed, &s.Policies: r.Policies, &s.Restored: r.Restored, &s.Replaced: r.Replaced, &s.Downgrades: r.Downgrades,
+		&s.Succeeded: r.Succeeded, &s.Queued: r.Queued, &s.Offered: r.Offered, &s.Booked: r.Booked, &s.BookedAfterWait: r.BookedAfterWait, &s.Borrowed: r.Borrowed, &s.Policies: r.Policies, &s.Restored: r.Restored, &s.Replaced: r.Replaced, &s.Downgrades: r.Downgrades,
 		&s.Acknowledged: r.Acknowledged, &s.PowerFailures: r.PowerFailures, &s.Waited: r.Waited,
 	} {
 		*to += n
@@ -158,7 +158,7 @@ func TestInvariantsHoldUnderFaults(t *testing.T) {
 		return bad < maxFailedRuns
 	})
 	t.Logf("%v\nin %v of real time", &total, time.Since(start).Round(time.Second))
-	if total.runs >= 10 && (total.Grants == 0 || total.runs >= 50 && total.Replaced == 0 || total.Expirations == 0 || total.Epochs < 2*total.runs || total.Waited == 0 || total.PowerFailures == 0) {
+	if total.runs >= 10 && (total.Grants == 0 || total.Succeeded == 0 || total.runs >= 50 && total.Replaced == 0 || total.Expirations == 0 || total.Epochs < 2*total.runs || total.Waited == 0 || total.PowerFailures == 0) {
 		t.Error("the runs are inconclusive: too little happened in them")
 	}
 	if total.runs >= 10 && (total.Queued == 0 || total.Offered == 0 || total.Booked == 0 || total.BookedAfterWait == 0 || total.Borrowed == 0 || total.Policies == 0 || *ruled && (total.Restored == 0 || total.Downgrades == 0)) {

@@ -99,6 +99,9 @@ func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 			m.heard(k.Checkout.Session)
 		}
 		m.collected(r.Leases)
+		for _, crashed := range k.Checkout.Replaces {
+			m.succeeded(crashed, done && !r.Replayed)
+		}
 	case *logv1.Command_Borrow:
 		m.borrowed(l, k.Borrow, r)
 	case *logv1.Command_RenewBorrow:
@@ -277,6 +280,22 @@ func (m *monitor) checkedIn(c *logv1.CheckIn) {
 			}
 		}
 		m.promised.terms[id] = t
+	}
+}
+
+// succeeded records that a checkout names a session as crashed. The leases that the session would have to renew may end at once,
+// without lingering. They must end if the checkout was granted, unless a restore has made the cluster forget the session's last run.
+func (m *monitor) succeeded(crashed *logv1.SessionRef, granted bool) {
+	s := sessionID(crashed)
+	for id, x := range m.live {
+		if kind := m.promised.terms[id].kind; x.Session != s || kind != ordinary && kind != offered {
+			continue
+		}
+		m.promised.now.may[id] = true
+		if granted && (m.w.report.Restored == 0 || crashed.Incarnation == m.session(s).incarnation) {
+			m.w.report.Succeeded++
+			m.returned = append(m.returned, id)
+		}
 	}
 }
 

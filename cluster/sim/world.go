@@ -82,6 +82,8 @@ type Report struct {
 	BookedAfterWait int
 	// Replaced counts the leases that missed their heartbeats and were replaced on a shared seat by another session.
 	Replaced int
+	// Succeeded counts the leases of crashed jobs that the next job's checkout has ended.
+	Succeeded int
 	// Downgrades counts the renewals that left an edition with more seats in use than licensed.
 	Downgrades int
 
