@@ -26,7 +26,7 @@ func (s *search) next(ctx context.Context) (addr string, forward, ok bool) {
 	if s.plan.patience > 0 {
 		stagger, timeout = s.plan.patience, s.plan.patience // connect to one node at a time
 	}
-	addr, ok = c.reach(ctx, &s.lap, stagger, timeout, s.plan.laps == 0)
+	addr, ok = c.reach(ctx, &s.lap, stagger, timeout, c.maxLaps(s.plan.policy) == 0)
 	if ok && s.plan.patience > 0 && !c.links.inUse(addr) {
 		s.reconnected = true
 		s.plan.attempt = max(s.plan.attempt, s.plan.patience)

@@ -202,17 +202,8 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	req.KnownLicenses = challenge.Known
 	adopting := s.resuming
 	overtakes := s.mayOvertakeOpening()
-	p := s.plan(0)
-	p.retryTLS = true
-	p.urgent = true
+	p := s.heartbeatPlan(ctx.Value(scheduled{}) != nil)
 	s.idleReported = time.Duration(req.GetIdleMs()) * time.Millisecond
-	if adopting {
-		p.forward = s.c.mayForward()
-	}
-	if !adopting && ctx.Value(scheduled{}) != nil {
-		p.patience = max(p.attempt, s.heartbeat/3)
-	}
-	p.starting = adopting && s.cfg.Remember == nil // an agent (which sets Remember) keeps trying for running programs
 	s.mu.Unlock()
 	var resp *pb.RenewResponse
 	a, err := s.c.do(ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
@@ -273,7 +264,7 @@ func (s *Session) beatFailed(gen uint64, overtakes bool, err error) error {
 	case lease.Fenced:
 		return s.fence(e)
 	default:
-		limit := s.plan(0).pauseLimit
+		limit := s.plan(heartbeatPolicy).pauseLimit
 		s.nextBeat = s.c.now().Add(max(fullJitter(s.failures, limit, s.c.jitter()), minSleep))
 		s.failures++
 		if e.Final {

@@ -70,7 +70,7 @@ func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err err
 		return false, nil
 	}
 	s.mu.Lock()
-	p := s.plan(0)
+	p := s.plan(batchPolicy)
 	s.mu.Unlock()
 	members, req := s.c.collectBatch(s, p)
 	if len(members) < 2 || members[0].s != s {

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -16,13 +15,8 @@ type numbering struct {
 	overtakes             bool // see mayOvertakeOpening
 }
 
-// identity returns the session's current credentials and the retry settings for a request. The timeout includes the
-// time that the request may wait for seats. The caller must hold mu.
-func (s *Session) identity(wait time.Duration) numbering {
-	p := s.plan(wait)
-	p.laps = s.c.cfg.RetryCount
-	p.bounded = true
-	p.starting = !s.answered
+// identity returns the session's current credentials, for a request with the given plan. The caller must hold mu.
+func (s *Session) identity(p plan) numbering {
 	return numbering{gen: s.gen, incarnation: s.incarnation, id: s.id.String(), secret: s.secret, plan: p, overtakes: s.mayOvertakeOpening()}
 }
 
@@ -33,8 +27,8 @@ func (s *Session) mayOvertakeOpening() bool { return s.c.now() < s.doubtUntil }
 
 // enter waits until the session has no other checkout or check-in in flight, and assigns the next sequence number to a
 // request. The context must come from Session.within. Each successful call to enter must be followed by one call to
-// exit.
-func (s *Session) enter(ctx context.Context) (numbering, error) {
+// exit. It calls makePlan while it holds mu.
+func (s *Session) enter(ctx context.Context, makePlan func() plan) (numbering, error) {
 	select {
 	case s.calls <- struct{}{}:
 	case <-ctx.Done():
@@ -56,9 +50,8 @@ func (s *Session) enter(ctx context.Context) (numbering, error) {
 		return numbering{}, err
 	}
 	s.numbered++
-	n := s.identity(0)
+	n := s.identity(makePlan())
 	n.seq = s.seq + 1
-	n.plan.forward = s.c.mayForward()
 	return n, nil
 }
 

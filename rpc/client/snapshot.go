@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
-	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 const (
@@ -141,9 +140,7 @@ func (c *Client) transfer(ctx context.Context, method string, send try) error {
 	ctx, cancel := context.WithTimeout(ctx, transferLimit)
 	defer cancel()
 	var local *localError
-	read := wire.Methods[method].Safety(nil) == wire.ReadOnly
-	// Even a download is not repeated, because an error on the leader would be retried until transferLimit.
-	_, err := c.do(ctx, plan{once: true, read: read, attempt: transferLimit, laps: c.cfg.RetryCount, returnBusy: true},
+	_, err := c.do(ctx, transferPlan(method),
 		func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 			err := send(ctx, cc, opts...)
 			if errors.As(err, &local) {
