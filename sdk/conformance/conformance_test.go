@@ -72,6 +72,7 @@ var scenarios = []struct {
 		d.expect("show draw", before)
 		d.exit()
 	}},
+	{"a job that follows a crashed one is charged for its own time", nextJobIsChargedAsItself},
 	{"a seat becomes invalid before the cluster frees it, and is recovered", seatsOutlastOutages},
 	{"the proxy option reaches a server that has no direct route", func(m *machine) {
 		away := unreachableServerEnv(m.t)
