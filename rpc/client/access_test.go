@@ -46,6 +46,7 @@ func newSecuredFake(t *testing.T, addr, token string) *securedFake {
 	f := &securedFake{fakeCluster: newFake(t, addr), saved: connection.To([]string{addr}, [][]byte{fingerprint[:]}, "node")}
 	f.cert = tls.Certificate{Certificate: [][]byte{der, der}, PrivateKey: private}
 	f.useToken(token)
+	f.setID("cluster at " + addr)
 	f.startNode(t, addr)
 	return f
 }
@@ -164,6 +165,49 @@ func TestRunningProgramIgnoresTheStringOfAnotherCluster(t *testing.T) {
 		if err := l.Err(); err == nil || !strings.Contains(err.Error(), "refused to renew") {
 			t.Errorf("the program has used the other cluster's string: %v", err)
 		}
+	})
+}
+
+func TestRefusedTokenIsReplacedOnlyWithOneForTheSameClusterAndTenant(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*connection.String)
+		want   bool
+	}{
+		"the same":       {func(*connection.String) {}, true},
+		"no cluster ID":  {func(s *connection.String) { s.Cluster = "" }, false},
+		"another tenant": {func(s *connection.String) { s.Tenant = "lab" }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				f := newProduction(t)
+				file := filepath.Join(t.TempDir(), "connection")
+				f.connect(t, file)
+				cfg, _ := Config{ConnectionFile: file, Tenant: "default", Dial: f.dial, Clock: f.config().Clock}.WithEnv()
+				_, s := f.open(t, cfg, SessionConfig{})
+
+				f.useToken("new")
+				c.change(&f.saved)
+				f.connect(t, file)
+				if _, err := s.Checkout(t.Context(), Item{Feature: "cad"}); (err == nil) != c.want {
+					t.Errorf("the checkout returned %v", err)
+				}
+			})
+		})
+	}
+}
+
+func TestRunningProgramReadsItsTokenFileAgain(t *testing.T) {
+	file := saveFile(t, filepath.Join(t.TempDir(), "token"), "leaked")
+	t.Setenv(EnvTokenFile, file)
+	bubble(t, func(t *testing.T) {
+		f := newSecuredFake(t, "a:1", "leaked")
+		f.saved.Token, f.saved.Cluster = "", ""
+		cfg, _ := f.withString().WithEnv()
+		_, s := f.open(t, cfg, SessionConfig{})
+		wantSameLease(t, mustCheckout(t, s, "cad"), func() {
+			saveFile(t, file, "new")
+			f.useToken("new")
+		})
 	})
 }
 

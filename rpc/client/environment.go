@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,7 +23,9 @@ type found struct {
 	// addresses and token name the variable or file that each setting came from. They are empty for an option.
 	addresses, token string
 	tokenInString    bool
-	reading          *reading
+	// saved and fileToken are the values that came from the saved connection and the token file. The client reads these
+	// files again only if the program has kept the values.
+	saved, fileToken string
 	// wait is the value of waitVariable, which is EnvWait or the vendor's form of it.
 	wait, waitVariable string
 	// failure is the error that WithEnv has left to New because of LicensePath.
@@ -48,7 +49,6 @@ func FromEnv() (*Client, error) {
 // return that error instead, so that machine licenses remain usable.
 func (c Config) WithEnv() (Config, error) {
 	read, err := c.withEnv(os.LookupEnv)
-	read.found.reading = &reading{given: c, addresses: slices.Clone(read.Addresses), token: read.Token}
 	if c.LicensePath != "" {
 		read.found.failure = err
 		return read, nil
@@ -129,6 +129,7 @@ func (c *Config) readToken(env environment) error {
 	data, err := connection.ReadSmall(path)
 	c.Token = plaintext.Value(data)
 	c.found.token = path
+	c.found.fileToken = c.Token
 	if err == nil && c.Token == "" {
 		err = errors.New("the file is empty")
 	}
@@ -142,8 +143,8 @@ func (c *Config) readToken(env environment) error {
 func (c *Config) readAddresses(env environment) (err error) {
 	list, origin := env.get(EnvAddr)
 	if list == "" {
-		saved := connection.Files(env.lookup, c.vendors())
-		list, origin, err = connection.Find(append([]string{c.ConnectionFile}, saved...)...)
+		list, origin, err = connection.Find(c.savedFiles(env.lookup)...)
+		c.found.saved = list
 	}
 	c.found.addresses = origin
 	for address := range strings.SplitSeq(list, ",") {
@@ -152,6 +153,16 @@ func (c *Config) readAddresses(env environment) (err error) {
 		}
 	}
 	return err
+}
+
+// usesSaved reports whether c has the addresses of the saved connection, or would have them if one were saved.
+func (c Config) usesSaved() bool {
+	return c.found.read && strings.Join(c.Addresses, ",") == c.found.saved
+}
+
+// savedFiles returns the files that may hold the saved connection, in the order of their precedence.
+func (c Config) savedFiles(lookup connection.Lookup) []string {
+	return append([]string{c.ConnectionFile}, connection.Files(lookup, c.vendors())...)
 }
 
 // vendors returns the vendors of the valid keys in VendorKeys.

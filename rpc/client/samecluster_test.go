@@ -70,7 +70,7 @@ func TestSeatSurvivesAnOutageAfterATestClustersStringIsSaved(t *testing.T) {
 				test.connect(t, file)
 
 				wantSameLease(t, l, func() { f.outage(t, "a:1", 70*time.Second) })
-				if c.idInString != "" && test.nodes["test:1"].dials > 0 {
+				if test.nodes["test:1"].dials > 0 {
 					t.Error("the program has connected to the test cluster")
 				}
 			})
@@ -79,22 +79,28 @@ func TestSeatSurvivesAnOutageAfterATestClustersStringIsSaved(t *testing.T) {
 }
 
 func TestClientThatHasReachedNoServerComparesTheIDOfItsOwnString(t *testing.T) {
-	for id, want := range map[string]bool{"production": true, "test": false} {
-		bubble(t, func(t *testing.T) {
-			f := newProduction(t)
-			file := t.TempDir() + "/connection"
-			f.connect(t, file)
-			cfg, err := Config{ConnectionFile: file, Dial: f.dial, Clock: f.config().Clock}.WithEnv()
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, s := f.open(t, cfg, SessionConfig{})
-			f.copyAt(t, "b:1", id).connect(t, file)
-			f.stop("a:1")
+	for _, c := range []struct {
+		own, saved string
+		want       bool
+	}{{"production", "production", true}, {"production", "test", false}, {"production", "", false}, {"", "test", false}, {"", "", false}} {
+		t.Run(c.own+","+c.saved, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				f := newProduction(t)
+				f.saved.Cluster = c.own
+				file := t.TempDir() + "/connection"
+				f.connect(t, file)
+				cfg, err := Config{ConnectionFile: file, Dial: f.dial, Clock: f.config().Clock}.WithEnv()
+				if err != nil {
+					t.Fatal(err)
+				}
+				_, s := f.open(t, cfg, SessionConfig{})
+				f.copyAt(t, "b:1", c.saved).connect(t, file)
+				f.stop("a:1")
 
-			if _, err := s.Checkout(t.Context(), Item{Feature: "cad"}); (err == nil) != want {
-				t.Errorf("with a string of %s: %v", id, err)
-			}
+				if _, err := s.Checkout(t.Context(), Item{Feature: "cad"}); (err == nil) != c.want {
+					t.Errorf("the checkout returned %v", err)
+				}
+			})
 		})
 	}
 }
@@ -115,22 +121,30 @@ func TestRefusedTokenIsNotReplacedWithThatOfATestCluster(t *testing.T) {
 }
 
 func TestMovedProgramKeepsItsAddressesWhenATestClustersStringIsSaved(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		f := newProduction(t)
-		l, file, _ := startConnected(t, f)
-		wantSameLease(t, l, func() {
-			time.Sleep(time.Second)
-			f.startNode(t, "balancer:1")
-			f.set(func() { f.forwarding = true })
-			f.saved.Addresses = []string{"https://balancer:1"}
-			f.connect(t, file)
-			f.stop("a:1")
-			time.Sleep(5 * time.Minute)
+	for name, save := range map[string]func(t *testing.T, test *securedFake, file string){
+		"with an ID":      func(t *testing.T, test *securedFake, file string) { test.connect(t, file) },
+		"without an ID":   func(t *testing.T, test *securedFake, file string) { test.saved.Cluster = ""; test.connect(t, file) },
+		"with another CA": func(t *testing.T, _ *securedFake, file string) { newSecuredFake(t, "test:1", "token").connect(t, file) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				f := newProduction(t)
+				l, file, _ := startConnected(t, f)
+				wantSameLease(t, l, func() {
+					time.Sleep(time.Second)
+					f.startNode(t, "balancer:1")
+					f.set(func() { f.forwarding = true })
+					f.saved.Addresses = []string{"https://balancer:1"}
+					f.connect(t, file)
+					f.stop("a:1")
+					time.Sleep(5 * time.Minute)
 
-			f.copyAt(t, "test:1", "test").connect(t, file)
-			f.outage(t, "balancer:1", 70*time.Second)
+					save(t, f.copyAt(t, "test:1", "test"), file)
+					f.outage(t, "balancer:1", 70*time.Second)
+				})
+			})
 		})
-	})
+	}
 }
 
 func TestProgramFollowsItsClusterToANewID(t *testing.T) {

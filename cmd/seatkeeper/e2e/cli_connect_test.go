@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/proxytest"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // A connectingUser runs commands with no other settings than its own directories.
@@ -35,6 +36,48 @@ func (w connectingUser) expect(code int, command string, wants ...string) string
 		}
 	}
 	return stdout + stderr
+}
+
+// connectTo saves a string with a new access token, and returns that token's ID.
+func (w connectingUser) connectTo(s *testCluster) (tokenID string) {
+	w.t.Helper()
+	text := strings.TrimSpace(s.mustSucceed(w.t, "connection-string", "--new-token"))
+	w.expect(0, "connect "+text)
+	saved, _ := connection.Parse(text)
+	tokenID, _, _ = access.Parse(saved.Token)
+	return tokenID
+}
+
+func TestRunningAgentAdoptsANewStringOfItsCluster(t *testing.T) {
+	t.Parallel()
+	const checkout = `{"feature": "cad"}`
+	startConnected := func(t *testing.T) (s *testCluster, w connectingUser, agent *agentProcess, tokenID string) {
+		s = startCluster(t, withNodes(1), withFeatures(unsharedFeature("cad", 9, longGraceProfile)))
+		w = newConnectingUser(t)
+		tokenID = w.connectTo(s)
+		agent = s.startAgentWith(t, w.env)
+		agent.mustRequest(t, "/v1/checkout", checkout)
+		return s, w, agent, tokenID
+	}
+
+	t.Run("a new access token", func(t *testing.T) {
+		s, w, agent, leaked := startConnected(t)
+		w.connectTo(s)
+		s.mustSucceed(t, "token", "revoke", leaked)
+		agent.mustRequest(t, "/v1/checkout", checkout).onlySeat(t)
+	})
+
+	t.Run("a reinstalled cluster", func(t *testing.T) {
+		s, w, agent, _ := startConnected(t)
+		s.killAll()
+		if err := os.RemoveAll(s.pki); err != nil {
+			t.Fatal(err)
+		}
+		s.create(t)
+		s.installLicense(t, s.options.features...)
+		w.connectTo(s)
+		agent.mustRequest(t, "/v1/checkout", checkout).onlySeat(t)
+	})
 }
 
 func TestWorkstationKeepsAConnectionForEachVendor(t *testing.T) {

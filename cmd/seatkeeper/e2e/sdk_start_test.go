@@ -6,13 +6,10 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"strings"
 	"sync"
 	"testing"
 
-	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -69,20 +66,13 @@ func TestRunGetsItsSeatBackWithAReplacedConnectionString(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, withNodes(1), withFeatures(briefSeat))
 	w := newConnectingUser(t)
-	connect := func() string {
-		text := strings.TrimSpace(s.mustSucceed(t, "connection-string", "--new-token"))
-		w.expect(0, "connect "+text)
-		saved, _ := connection.Parse(text)
-		id, _, _ := access.Parse(saved.Token)
-		return id
-	}
-	leaked := connect()
+	leaked := w.connectTo(s)
 	run := start(t, environment(w.env), "run", "cad", "--", "sh", "-c", "echo up; sleep 600")
 	run.line()
 	s.mustSucceed(t, "token", "revoke", leaked)
 	run.waitForStderr("lost the seat of cad")
 	s.waitInUse(t, "cad", 0)
-	connect()
+	w.connectTo(s)
 	run.waitForStderr("checked out a seat of cad again")
 }
 
@@ -92,7 +82,7 @@ func TestRunDoesNotTerminateItsCommandIfASeatWasBorrowedMeanwhile(t *testing.T) 
 	draw.Profile = briefSeat.Profile
 	s := startCluster(t, withNodes(1), withFeatures(draw))
 	w := newConnectingUser(t)
-	w.expect(0, "connect "+strings.TrimSpace(s.mustSucceed(t, "connection-string", "--new-token")))
+	w.connectTo(s)
 	run := start(t, environment(w.env), "run", "draw", "--on-lost", "term", "--", "sh", "-c", "echo up; sleep 600")
 	run.line()
 	w.expect(0, "borrow draw --for 1h")

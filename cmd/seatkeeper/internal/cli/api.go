@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"strings"
 	"time"
 
@@ -88,7 +89,26 @@ func SDKConfig(c config.Client) (client.Config, error) {
 	if err != nil {
 		return cfg, BadSettings(err)
 	}
-	return cfg, nil
+	if c.SavedIn == "" {
+		return cfg, nil
+	}
+
+	// The SDK adopts a new string only if it has read the saved connection itself.
+	saved := cfg
+	saved.Addresses, saved.Token = nil, ""
+	if c.SavedIn != connection.MachineFile(os.LookupEnv) { // a file that the user saves later takes precedence over that one
+		saved.ConnectionFile = c.SavedIn
+	}
+	saved, err = saved.WithEnv()
+	s, _ := connection.Parse(saved.Addresses...)
+	if err != nil || !c.Uses(s) {
+		return cfg, nil // the command has chosen other settings, or the file has changed
+	}
+	saved.Token = ""
+	if c.Token != s.Token {
+		saved.Token = c.Token
+	}
+	return saved, nil
 }
 
 // NewClientOf returns the client of a command or of the agent, which ignores SEATKEEPER_WAIT.

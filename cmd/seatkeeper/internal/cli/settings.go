@@ -91,20 +91,20 @@ func (a *App) nameSettings(err error) {
 	if !ok || a.Cfg == nil {
 		return
 	}
-	namedBySDK := a.Cfg.SavedConnection != "" && strings.Contains(refused.Message, a.Cfg.SavedConnection)
+	namedBySDK := a.Cfg.Client.SavedIn != "" && strings.Contains(refused.Message, a.Cfg.Client.SavedIn)
 	name := func(what, key string) {
 		origin := a.Cfg.Origin[key]
 		if namedBySDK && key == "client.addr" {
 			return
 		}
-		if variable, found := strings.CutPrefix(origin, "env "); found || origin != "" && origin == a.Cfg.SavedConnection {
+		if variable, found := strings.CutPrefix(origin, "env "); found || origin != "" && origin == a.Cfg.Client.SavedIn {
 			refused.Message += "; the " + what + " is from " + variable
 		}
 	}
 	switch reason := lease.Reason(refused.Reason); {
 	case refused.Detail == client.DetailCannotConnect && a.Cfg.Origin["client.addr"] == "" && a.Cfg.File == "":
 		refused.Message += "; no cluster is configured, so run `seatkeeper connect STRING` with the connection string from your administrator"
-	case reason == client.Unreachable && readable(cmp.Or(a.Cfg.SavedConnection, connection.UserFile(a.LookupEnv))):
+	case reason == client.Unreachable && readable(cmp.Or(a.Cfg.Client.SavedIn, connection.UserFile(a.LookupEnv))):
 		name("address", "client.addr")
 	case reason == lease.NoFeature:
 		if cluster := strings.Join(config.SplitList(a.Cfg.Client.Addr), ", "); !strings.Contains(refused.Message, cluster) {

@@ -47,14 +47,14 @@ func (a *App) warnOfUnusedVendor() {
 	if a.onlyConnectionOf == "" {
 		return
 	}
-	if saved := a.Cfg.SavedConnection; saved == "" || saved != connection.VendorFile(saved, a.vendors[0]) {
+	if saved := a.Cfg.Client.SavedIn; saved == "" || saved != connection.VendorFile(saved, a.vendors[0]) {
 		a.Warnf("--vendor has no effect, because no connection is saved for %s, or another setting gives the address", Printable(a.onlyConnectionOf))
 	}
 }
 
 // howToSaveString returns a clause that names the command that replaces the saved connection, or "" if none is in use.
 func (a *App) howToSaveString() string {
-	saved := a.Cfg.SavedConnection
+	saved := a.Cfg.Client.SavedIn
 	if saved == "" {
 		return ""
 	}
@@ -67,7 +67,7 @@ func (a *App) howToSaveString() string {
 }
 
 // hasOtherAddress reports whether a setting has given the address, so that no saved connection applies.
-func (a *App) hasOtherAddress() bool { return a.Cfg.Origin["client.addr"] != a.Cfg.SavedConnection }
+func (a *App) hasOtherAddress() bool { return a.Cfg.Origin["client.addr"] != a.Cfg.Client.SavedIn }
 
 // FollowVendor moves c to the saved connection that the vendor's programs use, unless another setting gives the address.
 func (a *App) FollowVendor(c *Conn, vendor string) error {
@@ -76,7 +76,7 @@ func (a *App) FollowVendor(c *Conn, vendor string) error {
 	}
 	a.vendors = []string{vendor}
 	cfg, err := a.LoadClientSettings(a.ConfigFile)
-	if err != nil || cfg.SavedConnection == a.Cfg.SavedConnection {
+	if err != nil || cfg.Client.SavedIn == a.Cfg.Client.SavedIn {
 		return err
 	}
 	c.Close() // its check of the addresses reads a.Cfg
@@ -97,7 +97,7 @@ func (a *App) offerVendors(cmd *cobra.Command, err error) {
 	if !ok || f == nil || !SelectsConnection.of(f) || a.Cfg == nil || a.hasOtherAddress() {
 		return
 	}
-	unconfigured := r.Reason == string(client.Unreachable) && a.Cfg.SavedConnection == ""
+	unconfigured := r.Reason == string(client.Unreachable) && a.Cfg.Client.SavedIn == ""
 	if r.Reason != string(lease.NoFeature) && !unconfigured {
 		return
 	}

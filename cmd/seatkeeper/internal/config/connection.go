@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"reflect"
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/internal/connection"
@@ -43,6 +44,12 @@ func (c Client) With(s connection.String) Client {
 		c.CACert = ""
 	}
 	return c
+}
+
+// Uses reports whether the settings have the addresses and the CAs of a connection string, and lack nothing that it supplies.
+func (c Client) Uses(s connection.String) bool {
+	lacks := c.Token == "" && s.Token != "" || c.Tenant == "" && s.Tenant != "" || c.Proxy == "" && s.Proxy != ""
+	return !lacks && c.Addr == strings.Join(s.Addresses, ",") && reflect.DeepEqual(c.Trust(), s.Trust)
 }
 
 // At returns the settings for other addresses, or for a connection string. The token and the proxy of the current connection
@@ -117,7 +124,7 @@ func (l *Loaded) UseSavedConnection(paths ...string) error {
 	}
 	l.Client.Addr = text
 	l.Origin["client.addr"] = path
-	l.SavedConnection = path
+	l.Client.SavedIn = path
 	return l.expandString()
 }
 

@@ -28,8 +28,6 @@ type Loaded struct {
 	File string
 	// Origin maps each key that was set explicitly to the source of its value.
 	Origin map[string]string
-	// SavedConnection is the file that the address came from, if "seatkeeper connect" has saved it.
-	SavedConnection string
 	// Node is the node on this host, if UseLocalNode has found that the settings lead to it.
 	Node *LocalNode
 	// defaultAddress is true if the config file has the default address or none, and nothing overrides it.

@@ -32,7 +32,7 @@ type pathEntry struct {
 // searchPath returns the license server systems to query. The -c option takes precedence, followed by Seatkeeper's
 // address setting, FlexNet's environment variables and a saved connection.
 func (u *lmutil) searchPath(list string) []pathEntry {
-	if list == "" && u.Cfg.Origin["client.addr"] == u.Cfg.SavedConnection {
+	if list == "" && u.Cfg.Origin["client.addr"] == u.Cfg.Client.SavedIn {
 		list = u.pathVariables()
 	}
 	if list == "" {

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 )
 
 func TestKubernetesJobThatIsResumedWithoutSeatsGetsAWarningEvent(t *testing.T) {
@@ -72,4 +74,20 @@ func TestControllerReconnectsOnlyIfItsAccessTokenFileHasANewToken(t *testing.T) 
 		}
 	}
 	c.conn.Close()
+}
+
+func TestControllerDoesNotReconnectToTheSavedConnectionOfAnotherCluster(t *testing.T) {
+	home := t.TempDir()
+	vars := map[string]string{"HOME": home, "APPDATA": home}
+	env := func(name string) (string, bool) { return vars[name], vars[name] != "" }
+	other := connection.String{Addresses: []string{"other.invalid"}, Token: "other", Trust: connection.Trust{Cluster: "other"}}
+	file := connection.UserFile(env)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(other.Encode()), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+
+	c := &clusterConn{app: &cli.App{LookupEnv: env}, token: "refused"}
+	if c.reloadToken(); c.conn != nil {
+		t.Error("the gate has moved to the other cluster")
+	}
 }

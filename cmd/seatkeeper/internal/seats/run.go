@@ -37,7 +37,6 @@ type runOptions struct {
 // and settings. Only exported fields reach the supervisor, also within Client.
 type runSpec struct {
 	Client      config.Client
-	SavedIn     string // the file of the saved connection, if Client comes from one
 	CallTimeout time.Duration
 
 	Items           []client.Item
@@ -195,7 +194,7 @@ func (o runOptions) spec(a *cli.App, features, command []string) (*runSpec, erro
 	folder, _ := cli.BorrowFolder(a, o.folder) // if there is no borrow directory, there are no borrowed seats
 	f := o.seats
 	return &runSpec{
-		Client: a.Cfg.Client, SavedIn: a.Cfg.SavedConnection, CallTimeout: a.RequestTimeout(),
+		Client: a.Cfg.Client, CallTimeout: a.RequestTimeout(),
 		Items:      items,
 		Principal:  lease.Principal{User: f.user, Host: f.host, Display: f.display, VendorDefined: f.vendorDefined, Project: f.project},
 		InstanceID: f.instanceID, Booking: f.booking, BookingOptional: f.bookingOptional,
