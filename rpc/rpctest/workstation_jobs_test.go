@@ -3,8 +3,9 @@ package rpctest
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
+	"sync"
+	"testing/synctest"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -19,7 +20,7 @@ const (
 	secondFeature = "cam" // for a process's second checkout
 )
 
-// via is how a job gets its seat.
+// via is how a job gets its seat. Any other value than these constants names a further state file.
 type via string
 
 const (
@@ -41,6 +42,7 @@ const (
 type request struct {
 	user, project, vendorDefined string
 	booking                      bookingKind
+	waits                        bool // ignored by jobs that use the agent
 }
 
 // identity is what a program sends. An empty value is omitted.
@@ -52,6 +54,9 @@ type identity struct {
 
 const missingBookingID = "missing"
 
+// waitTime is how long a job waits in the queue.
+const waitTime = time.Minute
+
 type job struct {
 	number, pid int
 	host        *host
@@ -60,16 +65,37 @@ type job struct {
 	sends       identity
 	wants       charge
 
+	file    *stateFile // nil if the job uses the agent, or if another job had locked the file
+	session string
+	wait    *wait // nil if the job has never been queued
+
 	first    seat // from the job's first checkout
 	borrowed bool
 	// believes returns the seats that the program considers valid.
 	believes func() []seat
 	end      func(crash bool)
-	// mayLose is true if the user has moved the job's agent to another cluster or tenant.
+	// mayLose is true if the user has moved the job's agent to another cluster or tenant, or has overwritten its record.
 	mayLose bool
 	// keptUntil is set by a crash. The program believed that its seat was valid until then.
 	keptUntil time.Time
 }
+
+// wait is a job's time in the queue.
+type wait struct {
+	since entry
+	until time.Time
+	done  <-chan checkedOut
+}
+
+// checkedOut is the result of a checkout.
+type checkedOut struct {
+	session *client.Session
+	leases  []*client.Lease
+	err     error
+}
+
+// alive returns the jobs that run or wait.
+func (o *office) alive() []*job { return slices.Concat(o.running, o.waiting) }
 
 // agentJobs returns the running jobs that must have a seat from an agent.
 func (o *office) agentJobs() []*job {
@@ -100,10 +126,10 @@ func submit(r request, h *host, p *process) (identity, charge) {
 	return sends, wants
 }
 
-func (o *office) start(h *host, how via, r request) {
+func (o *office) start(h *host, how via, r request) *job {
 	o.moveTo(h)
 	if how == viaAgent && h.agent == nil && !o.startAgent(h) {
-		return
+		return nil
 	}
 
 	h.lastPID++
@@ -114,6 +140,7 @@ func (o *office) start(h *host, how via, r request) {
 	} else {
 		o.startWithSDK(j)
 	}
+	return j
 }
 
 func (o *office) newJob(h *host, pid int, how via, r request) *job {
@@ -123,14 +150,20 @@ func (o *office) newJob(h *host, pid int, how via, r request) *job {
 
 func (o *office) stop(j *job, crash bool) {
 	o.say("job %d ends; crash: %v", j.number, crash)
-	o.running = slices.DeleteFunc(o.running, func(other *job) bool { return other == j })
+	o.running = slices.DeleteFunc(o.running, j.is)
+	o.waiting = slices.DeleteFunc(o.waiting, j.is)
 	j.end(crash)
+	if crash && j.file != nil && !j.borrowed {
+		j.file.crashed = append(j.file.crashed, j)
+	}
 }
+
+func (j *job) is(other *job) bool { return j == other }
 
 func (o *office) startWithSDK(j *job) {
 	p := o.net.newProcess(o.saved, false)
 	j.sends, j.wants = submit(j.request, j.host, p)
-	o.say("job %d starts on %s with %s as %+v", j.number, j.host.id, j.via, j.sends)
+	o.say("job %d starts on %s with %s as %+v; waits: %v", j.number, j.host.id, j.via, j.sends, j.request.waits)
 
 	cfg := client.SessionConfig{
 		Principal:       lease.Principal{User: j.sends.user, Host: j.host.name, Project: j.sends.project, VendorDefined: j.sends.vendorDefined},
@@ -141,47 +174,94 @@ func (o *office) startWithSDK(j *job) {
 		BorrowFolder:    must(client.BorrowFolder()),
 	}
 	path := must(client.StatePath(cfg.Application))
-	if j.via == viaNamedFile {
-		path = filepath.Join(o.home, j.host.id+".json")
+	if j.via != viaApplication {
+		path = o.pathOf(j.host, j.via)
 		cfg.StateFile = path
 	}
-
-	previous := o.stateFiles[path]
-	locked := slices.Contains(o.running, previous) // this job's session is then not saved
-	if !locked {
-		o.stateFiles[path] = j
-	}
+	j.file = o.lockFile(path, j)
 
 	wasDown := p.site.isDown()
-	if err := o.checkOut(j, p, cfg); err != nil {
+	began := o.usage.now()
+	result := o.checkOut(j, p, cfg)
+	switch {
+	case j.wait != nil:
+		o.say("job %d waits", j.number)
+		o.waiting = append(o.waiting, j)
+		o.judgeDenial(j, began)
+	case result.err == nil:
+		o.run(j, result)
+		o.note(caseOldString, !j.borrowed && p.given.Cluster != "" && p.given.Cluster != p.site.id)
+	case isDenial(result.err):
+		o.say("job %d is denied: %v", j.number, client.ReasonOf(result.err))
+		o.judgeDenial(j, began)
+		j.end(false)
+	default:
 		o.say("job %d fails to start", j.number)
-		o.require(wasDown, "job %d gets no seat: %v", j.number, err)
+		o.require(wasDown, "job %d gets no seat: %v", j.number, result.err)
 		_ = p.Close(noWait())
-		return
-	}
-	o.running = append(o.running, j)
-	o.note(caseOldString, !j.borrowed && p.given.Cluster != "" && p.given.Cluster != p.site.id)
-
-	if previous != nil && !locked {
-		o.judgeSuccession(previous, j, wasDown)
+		j.file.forget() // its checkout may or may not have arrived
 	}
 }
 
-// checkOut gets a job's seat as a vendor's program does.
-func (o *office) checkOut(j *job, p *process, cfg client.SessionConfig) error {
-	ctx, cancel := context.WithTimeout(context.Background(), client.DefaultCallTimeout)
-	defer cancel()
+func isDenial(err error) bool {
+	return slices.Contains([]lease.Reason{lease.NoSeats, lease.MaxReached, lease.BorrowNoneLeft}, client.ReasonOf(err))
+}
+
+// checkOut asks for a job's seat as a vendor's program does. If the job is queued, it sets j.wait and returns no result.
+func (o *office) checkOut(j *job, p *process, cfg client.SessionConfig) checkedOut {
+	var patience time.Duration
+	if j.request.waits {
+		patience = waitTime
+	}
+	queued := make(chan struct{})
+	noteQueued := sync.OnceFunc(func() { close(queued) })
+	cfg.OnQueued = func(int) { noteQueued() }
+
+	ctx, cancel := context.WithTimeout(context.Background(), patience+client.DefaultCallTimeout)
 	session, err := p.OpenSession(ctx, cfg)
 	if err != nil {
-		return err
+		cancel()
+		return checkedOut{err: err}
 	}
-	leases, err := session.Checkout(ctx, client.Item{Feature: firstFeature, Count: 1})
-	if err != nil {
-		return err
+	j.end = func(crash bool) {
+		if crash {
+			o.net.kill(p)
+			session.Suspend()
+		}
+		_ = p.Close(context.Background())
 	}
 
-	held := leases[0]
-	j.first = seat{session.ID().String(), held.ID()}
+	until := time.Now().Add(patience)
+	done := make(chan checkedOut, 1)
+	go func() {
+		defer cancel()
+		leases, err := session.CheckoutWait(ctx, patience, client.Item{Feature: firstFeature, Count: 1})
+		done <- checkedOut{session, leases, err}
+	}()
+
+	var result checkedOut
+	select {
+	case result = <-done:
+	case <-queued:
+		j.wait = &wait{since: o.usage.now(), until: until, done: done}
+		synctest.Wait() // the SDK may still be releasing another tenant's session
+	}
+	o.setSession(j, session.ID().String())
+	return result
+}
+
+func (o *office) setSession(j *job, id string) {
+	j.session = id
+	if o.places[id] == 0 {
+		o.places[id] = j.number
+	}
+}
+
+// run starts the work of a job that has received its seat from the SDK.
+func (o *office) run(j *job, result checkedOut) {
+	held := result.leases[0]
+	o.setSession(j, result.session.ID().String())
+	j.first = seat{j.session, held.ID()}
 	if borrowed := held.Borrowed(); borrowed != nil {
 		o.say("job %d uses a borrowed seat", j.number)
 		o.note(caseBorrowedSeat, true)
@@ -195,15 +275,39 @@ func (o *office) checkOut(j *job, p *process, cfg client.SessionConfig) error {
 		}
 		return []seat{j.first}
 	}
+	end := j.end
 	j.end = func(crash bool) {
 		if crash {
 			j.keptUntil = time.Now().Add(held.Remaining())
-			o.net.kill(p)
-			session.Suspend()
 		}
-		_ = p.Close(context.Background())
+		end(crash)
 	}
-	return nil
+	o.running = append(o.running, j)
+
+	if !j.borrowed {
+		o.judgeGrant(j)
+	}
+	j.file.forget()
+}
+
+// collectWaiters handles the jobs whose wait has ended.
+func (o *office) collectWaiters() {
+	for _, j := range slices.Clone(o.waiting) {
+		select {
+		case result := <-j.wait.done:
+			o.waiting = slices.DeleteFunc(o.waiting, j.is)
+			if result.err == nil {
+				o.say("job %d gets its seat", j.number)
+				o.note(caseServedWaiter, true)
+				o.run(j, result)
+			} else {
+				o.say("job %d gives up", j.number)
+				o.require(!time.Now().Before(j.wait.until), "job %d stops waiting too early: %v", j.number, result.err)
+				j.end(false)
+			}
+		default:
+		}
+	}
 }
 
 func (o *office) startWithAgent(j *job) {
@@ -214,22 +318,19 @@ func (o *office) startWithAgent(j *job) {
 	j.end = func(bool) { h.processes.Delete(j.pid) }
 	o.say("job %d starts on %s with %s as %+v", j.number, h.id, j.via, j.sends)
 
-	mayFail := a.site.isDown() || a.mayStray // the other cluster can lack the token or the booking
+	wasDown := a.site.isDown()
+	began := o.usage.now()
 	seats, err := a.checkOut(j.pid, firstFeature, j.sends)
 	if len(seats) == 0 {
 		o.say("job %d fails to start", j.number)
-		o.require(mayFail, "job %d gets no seat: %v", j.number, err)
+		o.require(wasDown || o.mayDeny(j.wants, began), "job %d gets no seat: %v", j.number, err)
 		j.end(false)
 		return
 	}
 	j.first = seats[0]
-	a.served = true
+	o.setSession(j, j.first.scope)
 	o.running = append(o.running, j)
-
-	if got, _ := o.usage.find(j.first); a.mayStray && got.cluster != j.wants.cluster {
-		o.say("job %d has strayed to %s", j.number, got.cluster)
-		o.stop(j, false)
-	}
+	o.judgeGrant(j)
 }
 
 func (a *hostAgent) checkOut(pid int, feature string, sends identity) ([]seat, error) {
@@ -280,8 +381,8 @@ func (o *office) reuseProcess(j *job, r request) {
 func (o *office) revokeSeats(j *job, r request) {
 	j.end = func(bool) {
 		for _, s := range j.believes() {
-			ref, _ := o.usage.refs.Load(s)
-			j.host.agent.site.administer(lease.Kill{Refs: []lease.Ref{ref.(lease.Ref)}})
+			r, _ := o.usage.recordOf(s)
+			j.host.agent.site.administer(lease.Kill{Refs: []lease.Ref{r.ref}})
 		}
 	}
 	o.stop(j, false)
@@ -301,16 +402,17 @@ func (o *office) borrow(h *host, r request) {
 	o.say("%s borrows a seat on %s", r.user, h.id)
 
 	wasDown := p.site.isDown()
+	began := o.usage.now()
+	wants := charge{cluster: p.site.id, tenant: p.given.Tenant, host: h.id, user: r.user, project: r.project}
 	borrowed, err := p.Borrow(context.Background(), client.BorrowConfig{Item: client.Item{Feature: firstFeature}, For: 24 * time.Hour,
 		Principal: lease.Principal{User: r.user, Host: h.name, Project: r.project}})
 	if err != nil {
-		o.require(wasDown, "%s cannot borrow a seat: %v", r.user, err)
+		o.require(wasDown || isDenial(err) && o.mayDeny(wants, began), "%s cannot borrow a seat: %v", r.user, err)
 		return
 	}
 	borrowed.Release()
 
 	got, _ := o.usage.find(borrowedSeat(borrowed))
-	wants := charge{cluster: p.site.id, tenant: p.given.Tenant, host: h.id, user: r.user, project: r.project}
 	o.require(got == wants, "a borrowed seat is charged to %v, not to %v", got, wants)
 }
 
@@ -331,6 +433,7 @@ func (o *office) returnBorrowed(h *host, user string) {
 	o.say("%s returns a seat of %s on %s: %v", user, lent.cluster, h.id, err)
 
 	_, open := o.usage.find(borrowedSeat(borrowed))
-	o.require(open == (err != nil), "after a return with the error %v, the seat is in use: %v", err, open)
+	lingers := o.terms.lingers(lent.tenant) && o.terms.linger == lingerByLicense // the policy's time applies only to a check-in
+	o.require(open == (err != nil || lingers), "after a return with the error %v, the seat is in use: %v", err, open)
 	o.note(caseReturnedSeat, err == nil)
 }

@@ -33,6 +33,7 @@ type office struct {
 	localLocks bool
 	// sharedTokens is true if cluster B was restored from a backup of cluster A.
 	sharedTokens bool
+	terms        terms // of both clusters
 
 	net   network
 	usage usage
@@ -42,7 +43,13 @@ type office struct {
 
 	jobs       int // the number of jobs so far
 	running    []*job
-	stateFiles map[string]*job // the last job that locked each file
+	waiting    []*job
+	stateFiles map[string]*stateFile // by path
+	newFiles   int
+	// places has the number of each session's first job. A job that resumes a session keeps its position in the queue.
+	places map[string]int
+	// expiring has the time by which each seat that was left to expire must be free.
+	expiring map[seat]time.Time
 
 	log       []string
 	violation *violation
@@ -50,9 +57,9 @@ type office struct {
 }
 
 func (o *office) open() {
-	near := &site{id: "A", subnet: "192.0.2"}
+	near := &site{id: "A", subnet: "192.0.2", terms: o.terms, dequeued: make(chan struct{}, 1)}
 	// A client looks for other addresses after 250 ms, so it does that while it connects to this site.
-	far := &site{id: "B", subnet: "198.51.100", dialTime: 300 * time.Millisecond}
+	far := &site{id: "B", subnet: "198.51.100", dialTime: 300 * time.Millisecond, terms: o.terms, dequeued: make(chan struct{}, 1)}
 	near.serve(1, &o.usage)
 	if o.sharedTokens {
 		far.serve(1, &o.usage)
@@ -64,8 +71,11 @@ func (o *office) open() {
 
 	o.hosts = []*host{{id: "node-a", name: "node-a"}, {id: "node-b", name: "node-b"}}
 	o.here = o.hosts[0]
-	o.stateFiles = map[string]*job{}
+	o.stateFiles = map[string]*stateFile{}
+	o.places = map[string]int{}
+	o.expiring = map[seat]time.Time{}
 	o.say("locks are local: %v; B accepts the token of A: %v", o.localLocks, o.sharedTokens)
+	o.say("%v", o.terms)
 }
 
 func (o *office) close() {
@@ -121,12 +131,6 @@ func (o *office) connect(to *site, choice stringChoice) {
 	check(os.MkdirAll(filepath.Dir(path), 0o700))
 	check(os.WriteFile(path, []byte(o.saved.Encode()), 0o600))
 	check(os.Chtimes(path, time.Now(), time.Now())) // clients compare the file's time with their virtual clock
-
-	for _, h := range o.hosts {
-		if a := h.agent; a != nil && a.site != to && !a.tellsApart(o.saved) {
-			a.mayStray = true
-		}
-	}
 }
 
 // isCalm reports whether all clients have recovered from the last outage. Two outages in a row could outlast a lease.
@@ -154,7 +158,7 @@ func (o *office) replaceNodes(s *site, choice stringChoice) {
 
 	// An agent reads the string only when it needs the cluster. By then, the user may have saved another one.
 	for _, h := range o.hosts {
-		if h.agent != nil && (h.agent.mayStray || !slices.ContainsFunc(o.agentJobs(), h.runs)) {
+		if h.agent != nil && !slices.ContainsFunc(o.agentJobs(), h.runs) {
 			o.retireAgent(h)
 		}
 	}
@@ -162,9 +166,7 @@ func (o *office) replaceNodes(s *site, choice stringChoice) {
 	o.say("the nodes of %s are replaced", s.id)
 	s.firstNode.Add(2)
 	o.net.disconnect(s, 0)
-	if choice.kind == oldString {
-		choice.kind = currentString
-	}
+	choice.kind = currentString
 	o.connect(s, choice)
 
 	o.pass(leaseTime)
