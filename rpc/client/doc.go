@@ -82,3 +82,25 @@
 // A client with a connection string also saves the member list in the user's cache directory. If no other address
 // responds, it tries the members that earlier programs have saved, and the addresses of a newly saved string.
 package client
+
+// A file's name begins with its subject, and a test file is named after the file or subject that it tests.
+//
+//	client*      the Client, and the function Checkout for programs that need one seat
+//	config*      the settings, and how they are read from the environment
+//	errors*      the Error type, its reasons, and the advice in its messages
+//	clock        the clock on which leases are timed
+//	call*        one request: its retry policy, its attempts, redirects, and the choice among several clusters
+//	address*     which node to try: the configured names, the member list and what earlier programs remember
+//	connection*  the connections to the nodes, their TLS and proxies, and the saved connection string
+//	pipeline*    many requests on one stream
+//	session*     a session's credentials and sequence numbers, its state file, and the sessions of crashed jobs
+//	checkout*    getting seats: from the cluster, from its wait queue or from a local file
+//	heartbeat*   renewing the leases of one session, or of several in a batch
+//	lease*       what a program holds, why it can lose it, and getting it back
+//	seat         what leases and borrowed seats have in common
+//	proof        verifying that the vendor has licensed a seat
+//	borrow*      seats for offline use, and their files
+//	machine*     licenses for one machine, which need no server
+//	backup       saving and restoring backups
+//
+// The subjects from call to pipeline are the transport. What can stand alone is in the packages below internal.

@@ -78,12 +78,12 @@ var contractChecks = []mutant{
 	// Machine licenses.
 	{
 		name: "machine-foreign", what: "a program accepts the license of another machine",
-		edits: []edit{{"rpc/client/machinefile.go", "!slices.Contains(file.Machines, code)", `code == ""`}},
+		edits: []edit{{"rpc/client/machine_file.go", "!slices.Contains(file.Machines, code)", `code == ""`}},
 		tests: []test{{pkg: "rpc/client", run: "^TestUnusableFilesHideNeitherAMachineLicenseNorTheCluster$"}},
 	},
 	{
 		name: "machine-renewal", what: "the renewal of a machine license adds a second set of seats",
-		edits: []edit{{"rpc/client/machineseat.go", `code+"\n"+l.Feature`, `code+l.name+"\n"+l.Feature`}},
+		edits: []edit{{"rpc/client/machine.go", `code+"\n"+l.Feature`, `code+l.name+"\n"+l.Feature`}},
 		tests: []test{{pkg: "rpc/client", run: "^TestCountOfAMachineLicenseLimitsProgramsAndARenewalAddsNoSeats$"}},
 	},
 	{
