@@ -98,13 +98,6 @@ func (a *Ancestry) extend(l *raft.Log, e *logv1.Entry, now lease.Time, grants ui
 	a.current = Span{ID: binary.BigEndian.Uint64(sum[:]) ^ l.Term, Term: l.Term, First: l.Index, Last: l.Index, Began: now, Grants: grants}
 }
 
-// Ancestry returns the ancestry of the entries that have been applied.
-func (f *FSM) Ancestry() Ancestry {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.ancestry
-}
-
 // ReadAncestry reads the ancestry from a snapshot's header.
 func ReadAncestry(snapshot io.Reader) (Ancestry, error) {
 	header, err := readHeader(snapshot)

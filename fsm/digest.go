@@ -37,21 +37,17 @@ func (d *digests) add(x Digest) {
 	d.next = (d.next + 1) % maxDigests
 }
 
+// startingAt returns an update that replaces all digests with one.
+func startingAt(x Digest) func(*digests) {
+	return func(d *digests) { *d = digests{kept: []Digest{x}} }
+}
+
 // upTo returns the newest state hash at or before a log index. If all hashes are newer, it returns
 // the oldest.
 func (d *digests) upTo(index uint64) Digest {
 	at := func(i int) Digest { return d.kept[(d.next+i)%len(d.kept)] }
 	after := sort.Search(len(d.kept), func(i int) bool { return at(i).Index > index })
 	return at(max(0, after-1))
-}
-
-// Digest returns the state hash at a log index. If that entry has not been applied yet, Digest returns the newest
-// hash. If the entry's hash is no longer kept, Digest returns the oldest hash that it has. If two nodes have different
-// hashes for the same index, their states have diverged.
-func (f *FSM) Digest(upTo uint64) Digest {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.digests.upTo(upTo)
 }
 
 // maxHashBuffer is the size of the largest hash buffer that is kept for reuse. The limit is more than

@@ -98,7 +98,6 @@ type FSM struct {
 	ledger   *lease.Ledger
 	version  atomic.Uint32 // copy of the ledger's log version, for reading without the lock
 	events   ring
-	digests  digests
 	ancestry Ancestry
 	stage    stage // chunks of a backup that is being restored
 	tokens   atomic.Pointer[access.Table]
@@ -106,6 +105,8 @@ type FSM struct {
 	replaced []lease.Event // events collected so far for the current entry, including those from before a restore
 	reported int           // how many of the collected events have been passed to Step
 	unsaved  LogSize
+
+	published published
 
 	// These buffers are reused for each entry.
 	many       renewBuffers // holds at most lease.MaxRenewMany sessions
@@ -121,8 +122,8 @@ func New(opts Options) *FSM {
 		opts.Understands = LatestVersion
 	}
 	f := &FSM{opts: opts, ledger: lease.NewLedger(), events: newRing()}
-	f.digests.add(Digest{}) // the hash of the empty log
 	f.setVersion(FirstVersion)
+	f.publish(startingAt(Digest{})) // the hash of the empty log
 	return f
 }
 
@@ -141,7 +142,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 	named := f.named(e)
 	f.ancestry.extend(l, e, f.ledger.Now(), f.ledger.Grants)
 	o := f.applyEntry(l, e, named)
-	f.digests.add(Digest{l.Index, o.StateHash})
+	f.publish(func(d *digests) { d.add(Digest{l.Index, o.StateHash}) })
 	if f.opts.Observe != nil {
 		e.Commands = named
 		f.opts.Observe(l, e, o, f.ledger, f.events.last)
@@ -301,13 +302,6 @@ func Freeze(ld *lease.Ledger) *lease.View {
 	return ld.Freeze()
 }
 
-// Status returns the current status of the FSM.
-func (f *FSM) Status() Status {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.statusLocked()
-}
-
 func (f *FSM) statusLocked() Status {
 	s := f.status
 	s.Now = f.ledger.Now()
@@ -375,8 +369,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	f.tokens.Store(s.tokens)
 	f.today.Store(int64(s.ledger.Calendar()))
 	f.events.gap()
-	f.digests = digests{}
-	f.digests.add(Digest{s.status.AppliedIndex, s.status.StateHash})
+	f.publish(startingAt(Digest{s.status.AppliedIndex, s.status.StateHash}))
 	if f.opts.Restored != nil {
 		f.opts.Restored(f.statusLocked(), s.ledger)
 	}

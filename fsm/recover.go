@@ -49,6 +49,7 @@ func (f *FSM) Recover(r Recovery) {
 	h.Write(binary.BigEndian.AppendUint64(nil, r.Index))
 	h.Sum(f.status.StateHash[:0])
 	f.events.gap()
+	f.publish(startingAt(Digest{r.Index, f.status.StateHash}))
 }
 
 // ReadStatus reads the status from a snapshot's header.
