@@ -326,7 +326,11 @@ func (ld *Ledger) endEntry(slot entrySlot, reason Reason) {
 	}
 	ld.queue.ofTenant.remove(ld.owner(p.session()).tenant(), slot)
 	ld.queue.bookingsOfTenant.remove(ld.owner(p.session()).tenant(), slot)
-	ld.waitlists.leave(ld, slot, true)
+	if reason == "" {
+		ld.waitlists.leave(ld, slot, true)
+	} else {
+		ld.depart(slot)
+	}
 	ld.queue.due.Remove(slot)
 	of := slices.DeleteFunc(ld.queue.ofSession[p.session()], func(x entrySlot) bool { return x == slot })
 	ld.queue.ofSession[p.session()] = of
@@ -536,7 +540,7 @@ func (ld *Ledger) cancelWaiter(c CancelWaiter) Reply {
 		return Reply{Place: &shown}
 	}
 	ld.events = append(ld.events, ld.entryEvent(Dequeued, slot, NoSeats), ld.entryEvent(Denied, slot, NoSeats))
-	ld.waitlists.leave(ld, slot, true)
+	ld.depart(slot)
 	p.Cancelled = true
 	p.Aside = true
 	p.Cap = 0

@@ -75,11 +75,9 @@ func (ld *Ledger) unblocksWaiter(req *request, pools []poolSlot) bool {
 	if !ld.applies(reclaimsServeWaitersFirst) || ld.queue.empty() {
 		return false
 	}
-	limit := serveWork
-	if ld.queue.backlog[req.Tenant] != nil {
-		limit = backlogWork
-	}
+	limit := ld.queueWorkLimit(ld.queue.tenants[req.Tenant])
 	work := 0
+	defer func() { ld.queue.entryWork += work }()
 	seen := map[*waitlist]bool{}
 	for _, pool := range pools {
 		l := ld.queue.waitlistOf(ld.pools.At(pool).feature())
