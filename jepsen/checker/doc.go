@@ -22,7 +22,7 @@
 //	C13  a healthy holder never loses its seat (only in a run with Test.Steady)
 //	C14  every node comes back after a fault (listed only if it fails)
 //
-// A run of the "rules" workload (Test.Ruled) has six more checkers:
+// A run of the "rules" workload (Test.Ruled) has seven more checkers:
 //
 //	R1   the seats in use, booked and reserved never exceed the licensed count
 //	R2   no request overtakes a waiter, and no waiter waits while seats are available to it
@@ -30,6 +30,7 @@
 //	R4   a job gets its booked seats
 //	R5   every grant complies with the current policy
 //	R6   each edition of a feature is counted by itself, also after a renewal with fewer seats
+//	R7   a checkout ends exactly the crashed sessions that it replaces, and their seats do not linger
 //
 // The verdicts rely on three assumptions. All clients share the harness's monotonic clock. An invocation is timestamped
 // before the request is sent, and a completion after the response arrives. The audit logs show what the nodes really

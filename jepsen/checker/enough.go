@@ -18,6 +18,7 @@ func CheckEnough(r *Run) Verdict {
 		}
 	}
 	r.enoughAnswers(need)
+	r.enoughReplacements(need)
 	r.enoughFaults(need, vb)
 	answered := 0
 	for _, p := range r.Pairs {
@@ -53,6 +54,10 @@ func (r *Run) enoughAnswers(need func(where, what string, have, want int)) {
 			need("pool "+p.Feature+": ", key, count[p.Feature+" "+key], r.Require.PerPool[key])
 		}
 	}
+}
+
+func (r *Run) enoughReplacements(need func(where, what string, have, want int)) {
+	need("", "checkouts that replaced a crashed session", r.replacements(), r.Require.Replacements)
 }
 
 // enoughFaults checks that each kind of fault took effect and that clients were active during each fault. The cluster

@@ -110,20 +110,22 @@ func (l Limits) TimeToReclaim(term time.Duration) time.Duration {
 // Require is the minimum activity that a run needs for a conclusive verdict. The keys of PerPool and Overall have the
 // form "operation/result", as in "checkout/no_seats".
 type Require struct {
-	PerPool  map[string]int `json:"per_pool,omitempty"`  // in each pool of Test.Pools
-	Overall  map[string]int `json:"overall,omitempty"`   // in the whole run
-	Faults   map[string]int `json:"faults,omitempty"`    // faults that took effect, by kind; every injected kind must take effect at least once
-	PerFault int            `json:"per_fault,omitempty"` // operations invoked during each fault
-	Healthy  int            `json:"healthy,omitempty"`   // operations completed before the first fault, and again after the last
+	PerPool      map[string]int `json:"per_pool,omitempty"`     // in each pool of Test.Pools
+	Overall      map[string]int `json:"overall,omitempty"`      // in the whole run
+	Faults       map[string]int `json:"faults,omitempty"`       // faults that took effect, by kind; every injected kind must take effect at least once
+	PerFault     int            `json:"per_fault,omitempty"`    // operations invoked during each fault
+	Healthy      int            `json:"healthy,omitempty"`      // operations completed before the first fault, and again after the last
+	Replacements int            `json:"replacements,omitempty"` // checkouts that ended a lease of a crashed session
 }
 
 // DefaultRequire returns minimums that a short run can reach.
 func DefaultRequire() Require {
 	return Require{
-		PerPool:  map[string]int{"checkout/granted": 20, "checkout/no_seats": 3, "renew/done": 20, "checkin/done": 10},
-		Overall:  map[string]int{"kill/done": 1, "status/done": 20, "verify/done": 5},
-		PerFault: 5,
-		Healthy:  20,
+		PerPool:      map[string]int{"checkout/granted": 20, "checkout/no_seats": 3, "renew/done": 20, "checkin/done": 10},
+		Overall:      map[string]int{"kill/done": 1, "status/done": 20, "verify/done": 5},
+		PerFault:     5,
+		Healthy:      20,
+		Replacements: 3,
 	}
 }
 

@@ -79,6 +79,9 @@ func Judge(r *Run, o Options) Report {
 	if r.Editions != "" && asked("R6") {
 		rep.Verdicts = append(rep.Verdicts, CheckEditions(r))
 	}
+	if r.Ruled && asked("R7") {
+		rep.Verdicts = append(rep.Verdicts, CheckReplaced(r))
+	}
 	if asked("C0") {
 		rep.enough(r)
 	}

@@ -39,8 +39,9 @@ func (r *Run) LacksInLog() []string {
 	if !r.log.Whole {
 		return nil
 	}
-	var list []string
-	for _, v := range Judge(r, Options{Only: []string{"C10", "R2", "R3", "R4", "R5", "R6"}}).Verdicts {
+	var list lackList
+	r.enoughReplacements(list.need)
+	for _, v := range Judge(r, Options{Only: []string{"C10", "R2", "R3", "R4", "R5", "R6", "R7"}}).Verdicts {
 		if v.Result == Unknown {
 			list = append(list, v.Name+": "+v.Evidence[0])
 		}

@@ -268,8 +268,17 @@ func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history
 		out[feature] = append(out[feature], t)
 	}
 	session := "session " + c.Session
+	release := func(ended []history.AuditEnded) {
+		byFeature(ended, func(x history.AuditEnded) (string, uint64) { return where[x.ID], x.ID }, func(feature string, ids []uint64) {
+			add(feature, step{kind: stepRelease, session: session, leases: ids})
+			for _, id := range ids {
+				delete(where, id)
+			}
+		})
+	}
 	switch c.Kind {
 	case history.KindCheckout:
+		release(replacedBy(c))
 		if reason := c.Result.Reason; reason != "" {
 			if p := r.deniedPool(c.Items, reason); p != nil && !c.Result.Replayed {
 				add(p.Feature, step{kind: stepDeny, session: session, group: p.group(c.User, c.Host, c.Session), count: c.Items[0].Count, reason: reason})
@@ -287,15 +296,9 @@ func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history
 			add(feature, step{kind: stepHold, session: session, leases: ids})
 		})
 	case history.KindCheckin, history.KindKill, history.KindExpire:
-		if c.Result.Replayed {
-			return
+		if !c.Result.Replayed {
+			release(c.Result.Released)
 		}
-		byFeature(c.Result.Released, func(x history.AuditEnded) (string, uint64) { return where[x.ID], x.ID }, func(feature string, ids []uint64) {
-			add(feature, step{kind: stepRelease, session: session, leases: ids})
-			for _, id := range ids {
-				delete(where, id)
-			}
-		})
 	}
 }
 

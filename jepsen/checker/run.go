@@ -212,11 +212,7 @@ func (l *Log) told() {
 			if len(c.Events) == 0 {
 				l.ended[e.Index] = append(l.ended[e.Index], c.Result.Released...)
 			}
-			for _, x := range c.Events {
-				if x.Kind == history.EventEnded {
-					l.ended[e.Index] = append(l.ended[e.Index], history.AuditEnded{ID: x.ID, Token: x.Token, Feature: x.Feature, Reason: x.Reason})
-				}
-			}
+			l.ended[e.Index] = append(l.ended[e.Index], c.Ended()...)
 		}
 	}
 }

@@ -25,6 +25,8 @@ type view struct {
 	known map[uint64]bool
 	// owners holds the session of each lease that an operator listed or killed.
 	owners map[uint64]string
+	// reported holds the leases in this pool that responses reported to each session.
+	reported map[string][]uint64
 	// first holds the first response that reported each lease. The first response is normally the checkout response,
 	// but a heartbeat response can arrive earlier.
 	first map[uint64]*history.Op
@@ -110,7 +112,7 @@ func (v *view) processes(at, size int) int {
 
 // view collects the operations on a pool.
 func (r *Run) view(p *Pool, until int64) *view {
-	v := &view{pool: p, known: map[uint64]bool{}, owners: map[uint64]string{}, first: map[uint64]*history.Op{}, earliestExpiry: map[uint64]int64{}, broken: r.clockBroken, ended: map[uint64]bool{}, unanswered: map[numbered]bool{}}
+	v := &view{pool: p, known: map[uint64]bool{}, owners: map[uint64]string{}, reported: map[string][]uint64{}, first: map[uint64]*history.Op{}, earliestExpiry: map[uint64]int64{}, broken: r.clockBroken, ended: map[uint64]bool{}, unanswered: map[numbered]bool{}}
 	of := map[string][2]string{} // user and host by session
 	for _, pair := range r.Pairs {
 		if c, ok := pair.Invoke.Value.(*history.Checkout); ok {
@@ -124,6 +126,9 @@ func (r *Run) view(p *Pool, until int64) *view {
 				v.owners[x.ID] = "session " + x.Session
 			}
 			for _, x := range leasesIn(pair.Done) {
+				if x.Feature == p.Feature && !v.known[x.ID] {
+					v.reported[sessionOf(pair)] = append(v.reported[sessionOf(pair)], x.ID)
+				}
 				v.known[x.ID] = true
 				if f := v.first[x.ID]; f == nil || pair.Done.Time < f.Time {
 					v.first[x.ID] = pair.Done
@@ -148,15 +153,16 @@ func (r *Run) view(p *Pool, until int64) *view {
 		if pair.OK() {
 			t.ret = pair.Done.Time
 		}
-		for _, s := range r.stepsOf(v, pair, op, "session "+session, of[session]) {
+		for _, s := range append(v.replacing(op), r.stepsOf(v, pair, op, "session "+session, of[session])...) {
 			s.known = v.known
 			s.owners = v.owners
 			s.optional = s.optional || !pair.OK()
-			t.step, t.maybeReplayed = s, v.unanswered[numberOf(pair)]
-			if s.optional && s.reason == anyLease {
-				t.ret = forever // it is unknown which leases, if any, the kill revoked
+			o := t
+			o.step, o.maybeReplayed = s, v.unanswered[numberOf(pair)]
+			if s.optional && (s.reason == anyLease || s.reason == ownLease) {
+				o.ret = forever // it is unknown which leases, if any, the request ended
 			}
-			v.ops = append(v.ops, t)
+			v.ops = append(v.ops, o)
 		}
 	}
 	v.settle()
@@ -281,6 +287,23 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 		}
 	}
 	return nil
+}
+
+// replacing returns the releases of the crashed sessions that a checkout names. The response lists no leases, so each
+// release is like a replayed check-in of that session. It is certain only if the response confirms the replacement.
+func (v *view) replacing(op *history.Op) (steps []step) {
+	x, ok := op.Value.(*history.Checkout)
+	if !ok {
+		return nil
+	}
+	for _, crashed := range x.Replaces {
+		s := step{kind: stepRelease, session: "session " + crashed.Session, reason: ownLease, optional: !x.Replaced}
+		if x.Replaced {
+			s.gone = v.reported[crashed.Session]
+		}
+		steps = append(steps, s)
+	}
+	return steps
 }
 
 // earlierTry returns the lease releases that an earlier, unanswered attempt of a kill request may have caused. The

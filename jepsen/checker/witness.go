@@ -35,7 +35,7 @@ func CheckWitness(r *Run) Verdict {
 		vb.inconclusive("the log cannot be replayed: %s", r.log.Why)
 		return vb.done("%d responses compared with the log", matched)
 	}
-	if r.Ruled { // the checks R1 to R6 replay this kind of log with model.Account
+	if r.Ruled { // the checks R1 to R7 replay this kind of log with model.Account
 		return vb.done("%d responses compared with the log", matched)
 	}
 	entries, reads := r.replay(vb)
@@ -124,6 +124,9 @@ func differs(op *history.Op, c *history.Command) string {
 	case *history.Checkout:
 		if !result.Refused() && v.Replayed != c.Result.Replayed {
 			return fmt.Sprintf("the response has replayed=%t, but the log has replayed=%t", v.Replayed, c.Result.Replayed)
+		}
+		if !result.Refused() && v.Replaced != c.Result.Replaced {
+			return fmt.Sprintf("the response has replaced=%t, but the log has replaced=%t", v.Replaced, c.Result.Replaced)
 		}
 		return sameLeases(v.Leases, c.Result.Leases)
 	case *history.Renew:

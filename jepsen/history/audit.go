@@ -99,14 +99,15 @@ type Command struct {
 	Seq         uint64 `json:"seq,omitempty,string"`
 
 	// checkout
-	User          string `json:"user,omitempty"`
-	Host          string `json:"host,omitempty"`
-	Display       string `json:"display,omitempty"`
-	VendorDefined string `json:"vendor_defined,omitempty"`
-	InstanceID    string `json:"instance_id,omitempty"`
-	Items         []Item `json:"items,omitempty"`
-	Ephemeral     bool   `json:"ephemeral,omitempty"`
-	Tentative     bool   `json:"tentative,omitempty"`
+	User          string    `json:"user,omitempty"`
+	Host          string    `json:"host,omitempty"`
+	Display       string    `json:"display,omitempty"`
+	VendorDefined string    `json:"vendor_defined,omitempty"`
+	InstanceID    string    `json:"instance_id,omitempty"`
+	Items         []Item    `json:"items,omitempty"`
+	Ephemeral     bool      `json:"ephemeral,omitempty"`
+	Tentative     bool      `json:"tentative,omitempty"`
+	Replaces      []Crashed `json:"replaces,omitempty"`
 
 	// Refs are the leases that the command applies to. A renew command lists the leases that the client holds, and a
 	// kill command lists the leases to revoke. A checkin command lists the leases to release, where an empty list means
@@ -149,6 +150,16 @@ type Command struct {
 	Result CommandResult `json:"result"`
 }
 
+// Ended returns the leases that the command's events report as ended.
+func (c *Command) Ended() (list []AuditEnded) {
+	for _, x := range c.Events {
+		if x.Kind == EventEnded {
+			list = append(list, AuditEnded{ID: x.ID, Token: x.Token, Feature: x.Feature, Reason: x.Reason})
+		}
+	}
+	return list
+}
+
 // Renewal is one session in a renew_many command, with its result.
 type Renewal struct {
 	Session     string `json:"session"`
@@ -177,6 +188,7 @@ type CommandResult struct {
 	Reason   string       `json:"reason,omitempty"`
 	Final    bool         `json:"final,omitempty"`
 	Replayed bool         `json:"replayed,omitempty"`
+	Replaced bool         `json:"replaced,omitempty"` // all sessions in Command.Replaces have ended
 	Leases   []AuditLease `json:"leases,omitempty"`
 	Lost     []AuditEnded `json:"lost,omitempty"`
 	Released []AuditEnded `json:"released,omitempty"`

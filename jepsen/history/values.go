@@ -69,6 +69,13 @@ type Ended struct {
 	Reason  string `json:"reason,omitempty"`
 }
 
+// Crashed names a session that a checkout replaces. The incarnation is encoded as a string, because a Crashed also
+// appears in audits.
+type Crashed struct {
+	Session     string `json:"session"`
+	Incarnation uint64 `json:"incarnation,omitempty,string"`
+}
+
 // Checkout requests seats. Result and the fields after it come from the response.
 type Checkout struct {
 	Tenant string `json:"tenant,omitempty"`
@@ -77,13 +84,16 @@ type Checkout struct {
 	Host   string `json:"host,omitempty"`
 	WaitMS int64  `json:"wait_ms,omitempty"`
 	// QueueMS is how long the request may wait in the queue. Booking names the booking whose seats it uses.
-	QueueMS int64  `json:"queue_ms,omitempty"`
-	Booking string `json:"booking,omitempty"`
+	QueueMS  int64     `json:"queue_ms,omitempty"`
+	Booking  string    `json:"booking,omitempty"`
+	Replaces []Crashed `json:"replaces,omitempty"`
 
 	Result   Result  `json:"result,omitempty"`
 	Final    bool    `json:"final,omitempty"`
 	Replayed bool    `json:"replayed,omitempty"`
 	Leases   []Lease `json:"leases,omitempty"`
+	// Replaced is true if all sessions in Replaces have ended. A refusal does not report it.
+	Replaced bool `json:"replaced,omitempty"`
 	// Position is the request's position in the queue, if Result is Queued.
 	Position int `json:"position,omitempty"`
 }

@@ -11,7 +11,7 @@ import (
 
 // Account replays the log of the "rules" workload. An Account tracks the held, borrowed and booked seats of each user,
 // the wait queue, and the current policy. An Account trusts the results in the log and predicts nothing. The checkers
-// R1 to R6 validate each step of the replay through Hooks. Account supports only the default tenant, and no seat
+// R1 to R7 validate each step of the replay through Hooks. Account supports only the default tenant, and no seat
 // sharing. Its counts of seats add up all pools of a feature.
 type Account struct {
 	on  Hooks
@@ -25,6 +25,7 @@ type Account struct {
 	places   map[uint64]*Place
 	User     map[string]string // user by session ID
 	lastSeen map[string]int64  // cluster time of each session's last request
+	runs     map[string]uint64 // highest incarnation number of each session
 	Policy   *history.PolicyText
 	policies []*history.PolicyText // all policies applied during the run
 	made     uint64                // number of bookings so far
@@ -61,7 +62,7 @@ type Lease struct {
 	Version       string
 	Count         int
 	Seats         []int
-	session, User string
+	Session, User string
 	Kind          int
 	End           int64 // expiry in cluster time, unless Kind is Ordinary
 	job           *Booking
@@ -82,7 +83,7 @@ type Booking struct {
 // Place is an entry in the wait queue.
 type Place struct {
 	Ticket        uint64
-	session, User string
+	Session, User string
 	Items         []history.Item
 	Booking       string
 	Books         string // ID of the booking, if this queue entry is for a booking
@@ -99,7 +100,7 @@ type Licensed struct {
 // NewAccount returns an Account positioned before the first entry of the log.
 func NewAccount(log []*history.Entry, pools map[string]*Licensed, h Hooks) *Account {
 	acc := &Account{on: h, log: log, Pools: pools, Leases: map[uint64]*Lease{}, Bookings: map[string]*Booking{}, places: map[uint64]*Place{},
-		User: map[string]string{}, lastSeen: map[string]int64{}}
+		User: map[string]string{}, lastSeen: map[string]int64{}, runs: map[string]uint64{}}
 	for _, e := range log {
 		for i := range e.Commands {
 			if c := &e.Commands[i]; c.Kind == history.KindPolicy && c.Policy != nil {
@@ -135,6 +136,7 @@ func (acc *Account) applyCommand(c *history.Command) {
 	if c.Session != "" && c.User != "" && acc.User[c.Session] == "" {
 		acc.User[c.Session] = c.User
 	}
+	acc.runs[c.Session] = max(acc.runs[c.Session], c.Incarnation)
 	if acc.on.Ask != nil {
 		acc.on.Ask(c)
 	}
@@ -240,7 +242,7 @@ func (acc *Account) event(c *history.Command, x *history.AuditEvent) {
 			p.job.Used[p.Feature] -= p.Booked
 		}
 	case history.EventQueued:
-		p := &Place{Ticket: x.Ticket, session: x.Session, User: x.User, Items: c.Items, Booking: c.Booking, Until: acc.Now + c.WaitNS}
+		p := &Place{Ticket: x.Ticket, Session: x.Session, User: x.User, Items: c.Items, Booking: c.Booking, Until: acc.Now + c.WaitNS}
 		if c.Kind == history.KindHold {
 			p.Booking, p.Books = "", c.Booking
 		}
@@ -261,7 +263,7 @@ func (acc *Account) event(c *history.Command, x *history.AuditEvent) {
 }
 
 func (acc *Account) grant(c *history.Command, x *history.AuditEvent) {
-	p := &Lease{ID: x.ID, token: x.Token, Feature: x.Feature, Version: x.Version, Count: x.Count, Seats: x.Seats, session: x.Session, User: x.User}
+	p := &Lease{ID: x.ID, token: x.Token, Feature: x.Feature, Version: x.Version, Count: x.Count, Seats: x.Seats, Session: x.Session, User: x.User}
 	before := acc.Promised(p.Feature)
 	direct := false
 	for _, l := range c.Result.Leases {
@@ -293,7 +295,7 @@ func (acc *Account) grant(c *history.Command, x *history.AuditEvent) {
 // placeOf returns the queue entry that was waiting for a new lease, or nil.
 func (acc *Account) placeOf(p *Lease) *Place {
 	for _, x := range acc.Queue() {
-		if x.session == p.session && slices.ContainsFunc(x.Items, func(it history.Item) bool { return it.Feature == p.Feature && it.Count == p.Count }) {
+		if x.Session == p.Session && slices.ContainsFunc(x.Items, func(it history.Item) bool { return it.Feature == p.Feature && it.Count == p.Count }) {
 			return x
 		}
 	}
@@ -320,7 +322,7 @@ func (acc *Account) shown(c *history.Command) {
 			p.Kind, p.End = Borrowed, x.DeadlineNS
 		case x.State == "quarantined":
 			p.Kind = Quarantined
-		case p.Kind == Offered && c.Session == p.session:
+		case p.Kind == Offered && c.Session == p.Session:
 			p.Kind = Ordinary
 		}
 	}
@@ -388,7 +390,7 @@ func (acc *Account) Queue() []*Place {
 // Wants returns how many seats of a feature a waiter still needs.
 func (acc *Account) Wants(x *Place, feature string) (n int) {
 	for _, it := range x.Items {
-		if it.Feature == feature && !acc.Holds(x.session, feature) {
+		if it.Feature == feature && !acc.Holds(x.Session, feature) {
 			n += it.Count
 		}
 	}
@@ -397,7 +399,7 @@ func (acc *Account) Wants(x *Place, feature string) (n int) {
 
 func (acc *Account) Holds(session, feature string) bool {
 	for _, p := range acc.Leases {
-		if p.session == session && p.Feature == feature && p.Kind != Quarantined {
+		if p.Session == session && p.Feature == feature && p.Kind != Quarantined {
 			return true
 		}
 	}
@@ -416,5 +418,5 @@ func (acc *Account) Over(x *Place) bool {
 			term = max(term, p.LifespanNS+p.GraceNS)
 		}
 	}
-	return acc.Now >= min(x.Until, acc.lastSeen[x.session]+term)
+	return acc.Now >= min(x.Until, acc.lastSeen[x.Session]+term)
 }

@@ -56,7 +56,11 @@ func (h *House) checkout(c *history.Command) {
 		who = &session{user: c.User, host: c.Host, display: c.Display, vendorDefined: c.VendorDefined}
 	}
 	placements, reason := h.placements(c, tenant, who)
-	for reason == "no_seats" || reason == "sessions_exceeded" {
+	if reason == "" || lacksSeats(reason) {
+		h.endCrashed(c, tenant)
+		placements, reason = h.placements(c, tenant, who)
+	}
+	for lacksSeats(reason) {
 		t := h.longestDue(tenant, c)
 		if t == nil {
 			break
@@ -71,6 +75,9 @@ func (h *House) checkout(c *history.Command) {
 	}
 	h.granted(c, s, tenant, placements, reason != "")
 }
+
+// lacksSeats reports whether more free seats could prevent a refusal.
+func lacksSeats(reason string) bool { return reason == "no_seats" || reason == "sessions_exceeded" }
 
 func malformed(c *history.Command) string {
 	if c.Session == "" || len(c.Items) == 0 || len(c.Items) > maxItems {

@@ -11,7 +11,7 @@
 // time. When the server's result is wrong, the model continues from that result, so that one bug does not cause a
 // cascade of reports.
 //
-// The type House implements the model for sessions, seats, sharing, expiry and restores. The type Account covers the
-// wait queue, bookings, borrowing and policies. Account takes the grants from the log and computes how many seats each
-// user holds, has booked or has reserved. House and Account have no logic in common.
+// The type House implements the model for sessions, seats, sharing, expiry, crashed sessions and restores. The type
+// Account covers the wait queue, bookings, borrowing and policies. Account takes the grants from the log and computes
+// how many seats each user holds, has booked or has reserved. House and Account have no logic in common.
 package model

@@ -194,7 +194,11 @@ func (h *House) checkEnded(told []history.AuditEnded) {
 func (h *House) applyCommand(c *history.Command) {
 	switch c.Kind {
 	case history.KindCheckout:
-		h.checkout(c)
+		if len(c.Replaces) > 0 {
+			h.checkoutAfterCrash(c)
+		} else {
+			h.checkout(c)
+		}
 	case history.KindRenew:
 		h.renew(c)
 	case history.KindRenewMany:

@@ -85,17 +85,27 @@ func (h *House) enter(c *history.Command) (*session, string) {
 		return nil, "session_unknown"
 	case s.digest != c.Digest, c.Digest == "" && c.Result.Reason == "forbidden":
 		return nil, "forbidden"
-	case s.closed:
-		return nil, "session_unknown"
-	case c.Incarnation != 0 && c.Incarnation < s.run:
-		return nil, "fenced"
-	case c.Incarnation > s.run && h.mayHaveReleased(s):
-		return nil, "session_unknown"
+	}
+	if reason := h.barred(s, c.Incarnation); reason != "" {
+		return nil, reason
 	}
 	if c.Incarnation > s.run {
 		s.run, s.seq, s.last = c.Incarnation, 0, answer{}
 	}
 	return s, ""
+}
+
+// barred returns why a client with this incarnation number may not act for the session, or "" if it may.
+func (h *House) barred(s *session, incarnation uint64) string {
+	switch {
+	case s.closed:
+		return "session_unknown"
+	case incarnation != 0 && incarnation < s.run:
+		return "fenced"
+	case incarnation > s.run && h.mayHaveReleased(s):
+		return "session_unknown"
+	}
+	return ""
 }
 
 // order classifies a request by its sequence number as new, repeated or refused.

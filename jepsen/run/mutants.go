@@ -118,6 +118,7 @@ func Mutants() []Mutant {
 		{Name: "booked-given-away", Server: "booked", Checker: "R4", Scene: rules, What: "booked seats are granted to other users"},
 		{Name: "cap-not-kept", Server: "max", Checker: "R5", Scene: rules, What: "the policy's caps are not enforced"},
 		{Name: "excluded-served", Server: "exclude", Checker: "R5", Scene: rules, What: "a user whom the policy excludes is granted seats"},
+		{Name: "replaced-lingers", Server: "replace-linger", Checker: "R7", Scene: rules, What: "the seats of a replaced session linger"},
 		{Name: "empty-disk-votes", Server: "identity", Checker: "C8", Scene: newDisk, What: "a node with a wiped disk votes under its old identity"},
 		{Name: "degraded-stays", Server: "hand-over", Checker: "C9", Scene: closedAPI, What: "a leader whose API is unreachable keeps its leadership"},
 		{Name: "short-elections", Server: "longer-elections", Checker: "C9", Scene: slowElection, What: "elections that fail do not get longer"},

@@ -102,6 +102,8 @@ type Crew struct {
 	// These workers make up the rules workload: waiters in the queue (using gRPC, HTTP or SDK sessions), jobs
 	// with bookings, borrowers, and operators who change the policy and revoke borrowed seats.
 	Waiters, HTTPWaiters, SDKWaiters, Jobs, Borrowers, Operators int
+	// Crashers are waiters whose jobs crash, and are replaced by the next job.
+	Crashers int
 	// EditionUsers hold seats of Config.Editions, and Renewers renew its license.
 	EditionUsers, Renewers int
 }
@@ -109,7 +111,7 @@ type Crew struct {
 // Workers returns the total number of workers.
 func (c Crew) Workers() int {
 	return c.SDK + c.GRPC + c.HTTP + c.Reconnect + c.Crash + c.Fenced + c.Readers + c.Surge + c.Late + c.Newcomers + c.Agents + c.Steady +
-		c.Waiters + c.HTTPWaiters + c.SDKWaiters + c.Jobs + c.Borrowers + c.Operators + c.EditionUsers + c.Renewers
+		c.Waiters + c.HTTPWaiters + c.SDKWaiters + c.Crashers + c.Jobs + c.Borrowers + c.Operators + c.EditionUsers + c.Renewers
 }
 
 // Deliberate client bugs, for Config.Bug.
@@ -189,6 +191,7 @@ func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 		{"waiter", "grpc", cfg.Waiters, runWaiter},
 		{"webwaiter", "http", cfg.HTTPWaiters, runWaiter},
 		{"sdkwaiter", "sdk", cfg.SDKWaiters, runSDKWaiter},
+		{"crasher", "grpc", cfg.Crashers, runCrasher},
 		{"job", "grpc", cfg.Jobs, runJob},
 		{"borrower", "grpc", cfg.Borrowers, runBorrower},
 		{"operator", "grpc", cfg.Operators, runOperator},

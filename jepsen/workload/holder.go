@@ -35,6 +35,8 @@ type holder struct {
 	booking     string
 	// again is a request with an unknown outcome, which must be retried.
 	again *asked
+	// crashed lists the earlier sessions that every checkout replaces, until a response confirms that they have ended.
+	crashed []*pb.CrashedSession
 }
 
 type hold struct {
@@ -69,6 +71,18 @@ func (h *holder) newSession() {
 	h.incarnation, h.seq, h.again = 1, 0, nil
 	h.held = map[uint64]*hold{}
 	h.nextHeartbeat = 0
+}
+
+// maxReplaced is the documented limit on the sessions that one checkout replaces.
+const maxReplaced = 4
+
+// crash simulates a crash, after which another job starts with the crashed job's credentials. The new job has its own
+// session, and its checkouts replace the old one.
+func (h *holder) crash() {
+	h.loseAll(history.CauseCrashed)
+	h.crashed = append(h.crashed, &pb.CrashedSession{SessionId: h.id, SessionSecret: h.secret, Incarnation: h.incarnation})
+	h.crashed = h.crashed[max(0, len(h.crashed)-maxReplaced):]
+	h.newSession()
 }
 
 // loseAll records that the client no longer believes that it holds any lease. Call loseAll before sending a request
@@ -170,7 +184,7 @@ func (h *holder) checkout(ctx context.Context, request string, items ...history.
 	h.seq++
 	r := &pb.CheckoutRequest{User: h.user, Host: h.host, InstanceId: h.recording.client, SessionId: h.id, SessionSecret: h.secret,
 		Incarnation: h.incarnation, Seq: h.seq, Tenant: h.tenant,
-		WaitMs: uint32(h.wait.Milliseconds()), QueueMs: uint32(h.queue.Milliseconds()), Booking: h.booking}
+		WaitMs: uint32(h.wait.Milliseconds()), QueueMs: uint32(h.queue.Milliseconds()), Booking: h.booking, Replaces: h.crashed}
 	for _, it := range items {
 		r.Items = append(r.Items, itemOf(it))
 	}
@@ -191,6 +205,9 @@ func (h *holder) sendCheckout(ctx context.Context, a *asked) ([]history.Lease, e
 	for _, it := range r.Items {
 		ask.Items = append(ask.Items, history.Item{Feature: it.Feature, Version: it.Version, Variant: it.Accept.GetVariant(), Count: int(it.Count)})
 	}
+	for _, x := range r.Replaces {
+		ask.Replaces = append(ask.Replaces, history.Crashed{Session: x.SessionId, Incarnation: x.Incarnation})
+	}
 	var answer *pb.CheckoutResponse
 	var sent client.Instant
 	o := h.recording.do(h.op(history.FCheckout, a.request, r.Seq, &ask), func() outcome {
@@ -201,10 +218,14 @@ func (h *holder) sendCheckout(ctx context.Context, a *asked) ([]history.Lease, e
 		}
 		got := ask
 		got.Result, got.Replayed, got.Leases = history.Granted, answer.Replayed, leasesOf(answer.Leases)
+		got.Replaced = answer.GetReplaced()
 		return outcome{value: &got, index: answer.RaftIndex, term: answer.Term}
 	})
 	if h.after(a, o.err); o.err != nil {
 		return nil, o.err
+	}
+	if answer.GetReplaced() {
+		h.crashed = nil
 	}
 	for _, l := range answer.Leases {
 		h.confirm(sent, l)

@@ -95,3 +95,47 @@ func TestRetriedCheckoutReusesItsSequenceNumber(t *testing.T) {
 		t.Errorf("sequence numbers %v, want %v", service.asked, want)
 	}
 }
+
+// lostCheckout is a mock service that grants every checkout, but loses the response to the second one.
+type lostCheckout struct {
+	api
+	calls int
+}
+
+func (s *lostCheckout) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
+	if s.calls++; s.calls == 2 {
+		return nil, context.DeadlineExceeded
+	}
+	lease := &pb.Lease{Id: uint64(s.calls), Feature: "cad", RemainingMs: 60_000}
+	return &pb.CheckoutResponse{Leases: []*pb.Lease{lease}, Replaced: new(len(r.Replaces) > 0)}, nil
+}
+
+func TestCrashedSessionIsGivenUpAndThenNamedUntilItsReplacementIsConfirmed(t *testing.T) {
+	ops := recorded(t, 5, func(r *Recorder) {
+		w := &worker{cfg: &Config{}, recording: r.recording("a", "grpc"), rng: rand.New(rand.NewPCG(1, 1))}
+		h := newHolder(&lostCheckout{}, w, "")
+		cad := history.Item{Feature: "cad", Count: 1}
+		_, _ = h.checkout(t.Context(), "a/1", cad)
+		h.crash()
+		_, _ = h.checkout(t.Context(), "a/2", cad)
+		_, _ = h.retryPending(t.Context())
+		_, _ = h.checkout(t.Context(), "a/3", cad)
+	})
+
+	old := []history.Crashed{{Session: ops[0].Session, Incarnation: 1}}
+	var got []string
+	for _, op := range ops {
+		switch {
+		case op.F == history.FLost:
+			got = append(got, "lost")
+		case op.Type != history.Invoke:
+		case slices.Equal(op.Value.(*history.Checkout).Replaces, old):
+			got = append(got, "replaces")
+		default:
+			got = append(got, "checkout")
+		}
+	}
+	if want := []string{"checkout", "lost", "replaces", "replaces", "checkout"}; !slices.Equal(got, want) {
+		t.Errorf("the history is %v, want %v", got, want)
+	}
+}

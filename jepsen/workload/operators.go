@@ -61,18 +61,21 @@ func (w *worker) policy(ctx context.Context, c *client.Client, n int) {
 const (
 	capped      = "capped"
 	fast        = "fast"
+	crashers    = "crashers"
 	reservedFor = "waiter-3" // has a reservation in some policies
 	excluded    = "shunned"  // excluded by some policies
 )
 
-// draw returns the n-th policy. Every policy sets priorities, and successive policies cycle through
-// combinations of a cap, a reservation and an exclusion.
+// draw returns the n-th policy. Every policy sets priorities and a linger time, and successive policies cycle
+// through combinations of a cap, a reservation and an exclusion.
 func (w *worker) draw(n int) (name string, p *pb.Policy) {
 	p = &pb.Policy{Groups: []*pb.PolicyGroup{
 		{Name: fast, Members: []string{"waiter-1", "webwaiter-1"}, Priority: 10},
-		{Name: capped, Members: []string{"waiter-2", "webwaiter-2", "sdkwaiter-2"}},
-		{Name: excluded, Members: []string{"waiter-4", "webwaiter-4"}},
+		{Name: capped, Members: []string{"waiter-2", "webwaiter-2", "sdkwaiter-2", "crasher-2"}},
+		{Name: excluded, Members: []string{"waiter-4", "webwaiter-4", "crasher-3"}},
+		{Name: crashers, Members: []string{"crasher-1", "crasher-2", "crasher-3"}},
 	}}
+	p.Rules = []*pb.PolicyRule{{Kind: "linger", Feature: w.cfg.Queued, WhoType: "group", Who: crashers, TimeMs: 60_000}}
 	seats := 1 + w.rng.IntN(2)
 	capRule := &pb.PolicyRule{Kind: "max", Feature: w.cfg.Queued, WhoType: "group", Who: capped, Seats: int32(seats)}
 	keep := &pb.PolicyRule{Kind: "reserve", Feature: w.cfg.Queued, WhoType: "user", Who: reservedFor, Seats: int32(seats)}

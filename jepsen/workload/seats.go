@@ -50,8 +50,7 @@ func (w *worker) seatsStep(ctx context.Context, h *holder) {
 	ids := h.ids()
 	switch k := w.rng.IntN(100); {
 	case k < 45 && len(ids) < maxHeld:
-		f := w.feature()
-		_, _ = h.checkout(ctx, h.recording.newRequest(), history.Item{Feature: f, Count: w.count(f)})
+		w.checkoutAny(ctx, h)
 	case k < 68 && len(ids) > 0:
 		_ = h.checkin(ctx, false, ids[w.rng.IntN(len(ids))])
 	case k < 71 && len(ids) > 0:
@@ -66,7 +65,16 @@ func (w *worker) seatsStep(ctx context.Context, h *holder) {
 		h.kill(ctx, w.feature())
 	case k < 98 && len(ids) > 0:
 		_ = h.renew(ctx) // renew early, so that a short run has enough renewals for the activity check
+	case len(ids) > 0:
+		h.crash()
+		w.checkoutAny(ctx, h)
 	}
+}
+
+// checkoutAny requests seats of a random feature.
+func (w *worker) checkoutAny(ctx context.Context, h *holder) {
+	f := w.feature()
+	_, _ = h.checkout(ctx, h.recording.newRequest(), history.Item{Feature: f, Count: w.count(f)})
 }
 
 func (h *holder) verify(ctx context.Context, id uint64) {

@@ -29,12 +29,20 @@ type waiter struct {
 	until   time.Time // when to check in the current lease
 	// edition, if set, is the only item that the worker requests. The worker then does not join the queue.
 	edition history.Item
+	// crashes is true if every job of the worker crashes instead of checking in.
+	crashes bool
 }
 
 // runWaiter waits for seats, holds them briefly and checks them in. Occasionally the worker stops waiting, either by
 // leaving the queue or by abandoning its session.
 func runWaiter(ctx context.Context, w *worker) error {
 	return (&waiter{worker: w}).run(ctx)
+}
+
+// runCrasher is a waiter whose jobs all crash, with a lease or in the queue. Each job replaces the one before it. The
+// policies give these workers a linger time. They never check in, so their seats must never linger.
+func runCrasher(ctx context.Context, w *worker) error {
+	return (&waiter{worker: w, crashes: true}).run(ctx)
 }
 
 func (x *waiter) run(ctx context.Context) error {
@@ -45,6 +53,10 @@ func (x *waiter) run(ctx context.Context) error {
 	x.h = newHolder(a, x.worker, "")
 	for ctx.Err() == nil {
 		if x.control.Mode() == Closing {
+			if x.crashes {
+				x.h.crash()
+				return nil
+			}
 			return x.h.closeSession(ctx)
 		}
 		if x.newStorm() {
@@ -73,7 +85,11 @@ func (x *waiter) step(ctx context.Context) {
 	case len(x.h.held) > 0 && x.h.heartbeatDue():
 		_ = x.h.renew(call)
 	case len(x.h.held) > 0 && load && time.Now().After(x.until):
-		_ = x.h.checkin(call, false)
+		if x.crashes {
+			x.h.crash()
+		} else {
+			_ = x.h.checkin(call, false)
+		}
 	case len(x.h.held) > 0:
 		x.waitBriefly(ctx, 100*time.Millisecond)
 	case x.request != "" && !load:
@@ -139,6 +155,10 @@ func (x *waiter) settle(session string) {
 // pause waits until the next attempt, or occasionally gives up.
 func (x *waiter) pause(ctx, call context.Context) {
 	switch k := x.rng.IntN(100); {
+	case x.crashes && k < 10: // even if the outcome of the last attempt is unknown
+		x.h.crash()
+		x.request = ""
+		return
 	case x.h.again != nil: // first resolve the outcome of the last attempt
 	case k < 2:
 		x.leave(call)

@@ -142,7 +142,7 @@ const (
 const rulesShare = 4
 
 // ruledFaults are the default faults for the "rules" workload. The list covers every category of fault except restores
-// and recoveries, which the checks R1 to R6 do not support.
+// and recoveries, which the checks R1 to R7 do not support.
 const ruledFaults = "kill,pause,partition-leader,partition-ring,power-all,power-one-torn,hung-disk,full-disk,clock-jump,transfer,membership,delay,loss,client-cut,half-open,retry-storm"
 
 // runs performs one run for each selected workload.
