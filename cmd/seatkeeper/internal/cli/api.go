@@ -105,7 +105,7 @@ func SDKConfig(c config.Client) (client.Config, error) {
 		return cfg, nil // the command has chosen other settings, or the file has changed
 	}
 	saved.Token = ""
-	if c.Token != s.Token {
+	if c.OverridesSavedToken || c.Token != s.Token {
 		saved.Token = c.Token
 	}
 	return saved, nil

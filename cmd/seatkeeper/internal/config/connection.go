@@ -125,6 +125,7 @@ func (l *Loaded) UseSavedConnection(paths ...string) error {
 	l.Client.Addr = text
 	l.Origin["client.addr"] = path
 	l.Client.SavedIn = path
+	l.Client.OverridesSavedToken = l.Client.Token != ""
 	return l.expandString()
 }
 

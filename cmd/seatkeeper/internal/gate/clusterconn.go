@@ -57,12 +57,12 @@ func (*clusterConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc
 }
 
 // reloadToken connects again if the access token has changed. After an error, it keeps the old connection, whose
-// failures the gate already reports. A saved connection is left to the SDK, which ignores that of another cluster.
+// failures the gate already reports. A saved connection's token is left to the SDK, which ignores another cluster's.
 func (c *clusterConn) reloadToken() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	cfg, err := c.app.LoadClientSettings(c.app.ConfigFile)
-	if err != nil || cfg.Client.Token == c.token || cfg.Client.SavedIn != "" {
+	if err != nil || cfg.Client.Token == c.token || cfg.Client.SavedIn != "" && !cfg.Client.OverridesSavedToken {
 		return
 	}
 	conn, err := cli.DialCluster(cfg.Client, c.app.RequestTimeout())

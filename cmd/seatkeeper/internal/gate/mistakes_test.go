@@ -57,35 +57,45 @@ func TestIdleKubernetesControllerKeepsSendingRequestsToDetectOutages(t *testing.
 	})
 }
 
-func TestControllerReconnectsOnlyIfItsAccessTokenFileHasANewToken(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "token")
-	env := map[string]string{"SEATKEEPER_TOKEN_FILE": file}
-	c := &clusterConn{app: &cli.App{LookupEnv: func(name string) (string, bool) { return env[name], env[name] != "" }}}
-	for _, step := range []struct {
-		token    string
-		replaced bool
-	}{{"old", true}, {"old", false}, {"", false}, {"new", true}} {
-		if err := os.WriteFile(file, []byte(step.token), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		before := c.conn
-		if c.reloadToken(); (c.conn != before) != step.replaced {
-			t.Errorf("with the token %q, the connection was replaced: %v", step.token, c.conn != before)
-		}
+// saveConnection saves a connection string with the given access token for a new user, and returns that user's variables.
+func saveConnection(t *testing.T, token string) map[string]string {
+	home := t.TempDir()
+	vars := map[string]string{"HOME": home, "APPDATA": home}
+	saved := connection.String{Addresses: []string{"other.invalid"}, Token: token, Trust: connection.Trust{Cluster: "other"}}
+	file := connection.UserFile(lookupIn(vars))
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(saved.Encode()), 0o600)); err != nil {
+		t.Fatal(err)
 	}
-	c.conn.Close()
+	return vars
+}
+
+func lookupIn(vars map[string]string) func(string) (string, bool) {
+	return func(name string) (string, bool) { return vars[name], vars[name] != "" }
+}
+
+func TestControllerReconnectsOnlyIfItsAccessTokenFileHasANewToken(t *testing.T) {
+	for name, vars := range map[string]map[string]string{"alone": {}, "beside a saved connection": saveConnection(t, "old")} {
+		file := filepath.Join(t.TempDir(), "token")
+		vars["SEATKEEPER_TOKEN_FILE"] = file
+		c := &clusterConn{app: &cli.App{LookupEnv: lookupIn(vars)}}
+		for _, step := range []struct {
+			token    string
+			replaced bool
+		}{{"old", true}, {"old", false}, {"", false}, {"new", true}} {
+			if err := os.WriteFile(file, []byte(step.token), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			before := c.conn
+			if c.reloadToken(); (c.conn != before) != step.replaced {
+				t.Fatalf("%s: with the token %q, the connection was replaced: %v", name, step.token, c.conn != before)
+			}
+		}
+		c.conn.Close()
+	}
 }
 
 func TestControllerDoesNotReconnectToTheSavedConnectionOfAnotherCluster(t *testing.T) {
-	home := t.TempDir()
-	vars := map[string]string{"HOME": home, "APPDATA": home}
-	env := func(name string) (string, bool) { return vars[name], vars[name] != "" }
-	other := connection.String{Addresses: []string{"other.invalid"}, Token: "other", Trust: connection.Trust{Cluster: "other"}}
-	file := connection.UserFile(env)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(other.Encode()), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-
+	env := lookupIn(saveConnection(t, "other"))
 	c := &clusterConn{app: &cli.App{LookupEnv: env}, token: "refused"}
 	if c.reloadToken(); c.conn != nil {
 		t.Error("the gate has moved to the other cluster")
