@@ -33,6 +33,8 @@ const (
 	// PinKilled marks a lease that an operator killed, but whose seats stay in use for a while because the
 	// license requires it. The seats cannot be reused, because the old holder may still be running.
 	PinKilled
+	// PinIdle marks a lease that the idle timeout has reclaimed, and whose program has not confirmed the loss.
+	PinIdle
 )
 
 // Pin records that a lease ends at a fixed time, and why.
@@ -49,7 +51,7 @@ type Pin struct {
 
 // possible reports whether the ledger could have created this pin.
 func (p *Pin) possible() bool {
-	knownKind := between(p.Kind, PinBorrowed, PinKilled) || p.Kind == PinOffered || p.external()
+	knownKind := between(p.Kind, PinBorrowed, PinIdle) || p.Kind == PinOffered || p.external()
 	validRevocation := !p.Revoked || p.Kind == PinBorrowed
 	return knownKind && validRevocation && p.End >= 0
 }
@@ -224,7 +226,7 @@ func borrowedEnd(p *Pin) (int64, bool) {
 }
 
 func fixedEnd(p *Pin) (int64, bool) {
-	return int64(p.End), p.Kind != PinOffered && p.Kind != PinExternalJob
+	return int64(p.End), p.Kind != PinOffered && p.Kind != PinExternalJob && p.Kind != PinIdle
 }
 
 // pinnedStep is a number of seats that stay in use until a fixed time.

@@ -50,33 +50,6 @@ func (ld *Ledger) dropProfile(slot leaseSlot) {
 	}
 }
 
-// reclaimIdle ends those leases of a session whose idle timeout has passed. The timeout comes from the policy,
-// but is never shorter than the vendor's minimum.
-func (ld *Ledger) reclaimIdle(session sessionSlot, idle time.Duration) {
-	if idle <= 0 || len(ld.compiled.tenants) == 0 {
-		return
-	}
-	who := ld.matchSession(session)
-	var gone []leaseSlot
-	ld.eachLeaseOf(ld.sessions.At(session), func(slot leaseSlot, l *leaseRow) {
-		pool := ld.charges.At(l.Charge).Pool
-		if r := ld.rulesOf(pool).setting(RuleIdleTimeout, ld.matchLease(slot, who).is); r != nil && ld.pinAt(slot) == nil && idle >= max(r.Time, idleFloor(ld.pools.At(pool))) {
-			gone = append(gone, slot)
-		}
-	})
-	for _, slot := range gone {
-		ld.end(slot, idled, ReleasedTimeout, who)
-	}
-}
-
-// idleFloor returns the minimum idle time after which a seat of the pool may be reclaimed.
-func idleFloor(p *PoolRecord) time.Duration {
-	if p.IdleFloor > 0 {
-		return p.IdleFloor
-	}
-	return MinIdleTimeout
-}
-
 // killRefused returns a refusal if the policy does not yet allow an operator to kill a lease. Otherwise it
 // returns nil.
 func (ld *Ledger) killRefused(slot leaseSlot) *Refusal {

@@ -227,3 +227,64 @@ func TestLicenseLimitsTheTTLAndGracePeriodThatAPolicyCanSet(t *testing.T) {
 	w.equal("TTL", l.Remaining, 40*time.Second)
 	w.equal("grace period", l.Grace, 20*time.Second)
 }
+
+// idleWorld returns a ledger in which the idle timeout has just reclaimed the only seat of cad from session 1, which last
+// sent a heartbeat 40 s before.
+func idleWorld(t *testing.T, cad lease.Entitlement) (*world, lease.Ref) {
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleIdleTimeout, "", lease.Subject{}, time.Minute)}}, cad)
+	ref := w.must(checkout(1, "cad", 1)).Leases[0].Ref
+	w.wait(40 * time.Second)
+	r := w.must(lease.Renew{Session: session(1), Idle: time.Hour})
+	w.equal("lost", r.Lost[0].Ref, ref)
+	w.equal("held", len(r.Leases), 0)
+	return w, ref
+}
+
+func TestSeatReclaimedAsIdleIsFreeOnceItsProgramConfirmsTheLoss(t *testing.T) {
+	for name, confirm := range map[string]func(lease.Ref) lease.CheckIn{
+		"by lease":   func(ref lease.Ref) lease.CheckIn { return lease.CheckIn{Session: session(1), Refs: []lease.Ref{ref}} },
+		"all leases": func(lease.Ref) lease.CheckIn { return lease.CheckIn{Session: session(1)} },
+		"by closing": func(lease.Ref) lease.CheckIn { return lease.CheckIn{Session: session(1), Close: true} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, ref := idleWorld(t, feature("cad", 1))
+			w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
+			w.equal("another session's check-in is refused", w.do(lease.CheckIn{Session: session(2), Refs: []lease.Ref{ref}}).Refusal != nil, true)
+			w.equal("reason", w.must(confirm(ref)).Released[0].Reason, lease.ReleasedTimeout)
+			w.wantHolders("cad", 2)
+		})
+	}
+}
+
+// The program may not have received the response, and then uses the seat for as long as its previous heartbeat allows.
+func TestSeatReclaimedAsIdleIsOtherwiseFreeWhenItsLeaseWouldHaveExpired(t *testing.T) {
+	w, ref := idleWorld(t, feature("cad", 1))
+	w.wait(lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace - 40*time.Second - time.Millisecond)
+	w.equal("the loss is reported again", len(w.must(lease.Renew{Session: session(1), Held: []lease.Ref{ref}, Idle: time.Hour}).Lost), 1)
+	w.equal("another session is denied", w.do(checkout(2, "cad", 1)).Refusal != nil, true)
+	w.wait(time.Millisecond)
+	w.must(checkout(3, "cad", 1))
+}
+
+func TestProgramGetsTheSeatThatItLostAsIdleAgainUnlessSomebodyWaits(t *testing.T) {
+	w, ref := idleWorld(t, feature("cad", 1))
+	w.equal("the lease is new", w.must(checkout(1, "cad", 1)).Leases[0].Token > ref.Token, true)
+
+	w, _ = idleWorld(t, feature("cad", 1))
+	w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
+	w.wantQueuedAt(2, waiting(checkout(1, "cad", 1)))
+}
+
+func TestSeatReclaimedAsIdleLingersAsLongAsTheLicenseRequires(t *testing.T) {
+	cad := feature("cad", 1)
+	cad.LingerMin = time.Hour
+	w, ref := idleWorld(t, cad)
+	w.wait(time.Second)
+	w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{ref}})
+	w.wait(time.Hour - time.Second - time.Millisecond)
+	w.expireDue()
+	w.equal("seats in use during the linger time", w.used("cad"), 1)
+	w.wait(time.Millisecond)
+	w.expireDue()
+	w.equal("seats in use", w.used("cad"), 0)
+}

@@ -106,7 +106,11 @@ func (ld *Ledger) checkIn(c CheckIn) Reply {
 	who := ld.matchSession(slot)
 	for _, l := range slots {
 		ld.acceptOffer(l)
-		r.Released = append(r.Released, ld.end(l, checkedIn, why, who))
+		if ld.awaitsConfirmation(l) {
+			r.Released = append(r.Released, ld.end(l, idleConfirmed, ReleasedTimeout, who))
+		} else {
+			r.Released = append(r.Released, ld.end(l, checkedIn, why, who))
+		}
 	}
 	ld.storeResult(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Released: r.Released, Lost: lost})
 	if c.Close && ld.allPinned(s) {
@@ -121,7 +125,7 @@ func (ld *Ledger) checkIn(c CheckIn) Reply {
 func (ld *Ledger) leasesToReturn(session sessionSlot, s *sessionRow, c CheckIn) (slots []leaseSlot, lost []Lost) {
 	if len(c.Refs) == 0 || c.Close {
 		ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {
-			if p := ld.pinAt(slot); p == nil || p.Kind == PinOffered {
+			if p := ld.pinAt(slot); p == nil || p.Kind == PinOffered || p.Kind == PinIdle {
 				slots = append(slots, slot)
 			}
 		})
@@ -132,7 +136,7 @@ func (ld *Ledger) leasesToReturn(session sessionSlot, s *sessionRow, c CheckIn) 
 	seen := map[ID]bool{}
 	for _, r := range c.Refs {
 		switch {
-		case !ld.holds(session, r) || ld.borrowedBy(session, r):
+		case !ld.holds(session, r) && !ld.mayConfirm(session, r) || ld.borrowedBy(session, r):
 			lost = append(lost, Lost{Ref: r})
 		case !c.Close && !seen[r.ID]:
 			slots = append(slots, ld.findLease(r.ID))
@@ -176,6 +180,7 @@ const (
 	checkedIn        cause = iota
 	returned               // the holder of the borrow token returned it
 	idled                  // the policy's idle timeout passed
+	idleConfirmed          // its program has confirmed that it lost the lease as idle
 	killed                 // an operator killed it
 	reclaimedOffline       // an operator reclaimed a borrowed lease before its borrow period ended
 	licenseEnded           // its license has the term EndAtExpiry, and no longer covers it
@@ -217,6 +222,10 @@ func (ld *Ledger) pinAfter(slot leaseSlot, c cause, who matched) Pin {
 		kept.End = 0
 	case c == licenseEnded: // these seats cannot be granted, and counting them would end further leases
 		kept.End = 0
+	case c == idled && ld.applies(idleSeatsHaveOneHolder):
+		kept = Pin{Kind: PinIdle, End: max(kept.End, ld.leaseDue(slot))}
+	case c == idleConfirmed:
+		kept.End = min(kept.End, pin.End)
 	case pin != nil && pin.Kind != PinBorrowed: // the lease ended earlier, and its seats are still being kept in use
 		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
 	case c == killed, c == reclaimedOffline:

@@ -32,9 +32,14 @@ func (ld *Ledger) renew(c Renew) Reply {
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
+	if ld.applies(idleSeatsHaveOneHolder) { // the heartbeat must not extend an idle lease
+		ld.reclaimIdle(slot, c.Idle)
+	}
 	ld.heartbeat(s)
 	ld.acceptOffersOf(s)
-	ld.reclaimIdle(slot, c.Idle)
+	if !ld.applies(idleSeatsHaveOneHolder) {
+		ld.reclaimIdle(slot, c.Idle)
+	}
 	ld.endUnlicensed(slot)
 	r := Reply{Session: ld.sessionInfo(s)}
 	ld.eachLeaseOf(s, func(slot leaseSlot, _ *leaseRow) {

@@ -319,7 +319,13 @@ func (s *Session) applyRenewal(sent Instant, asked []*pb.LeaseRef, resp *pb.Rene
 	}
 	for _, l := range resp.Lost {
 		alive[lease.ID(l.Id)] = true // skip this lease in the next loop
-		s.drop(lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}, lease.Reason(l.Reason))
+		ref := lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}
+		s.drop(ref, lease.Reason(l.Reason))
+		if lease.Reason(l.Reason) == idleTimeout { // the cluster keeps the seats in use until a check-in confirms the loss
+			s.returning[ref.ID] = ref
+			s.needsCleanup = true
+			s.wakeHeartbeat()
+		}
 	}
 	for _, r := range asked {
 		if !alive[lease.ID(r.Id)] {

@@ -57,6 +57,37 @@ func TestHeartbeatReportsTheIdleTime(t *testing.T) {
 	})
 }
 
+// The cluster keeps an idle seat in use until it knows that the program has learned of the loss.
+func TestLossOfAnIdleSeatIsConfirmedAtOnceAfterTheProgramWasTold(t *testing.T) {
+	for _, scheduled := range []bool{false, true} {
+		bubble(t, func(t *testing.T) {
+			f := newFake(t, "a:1")
+			_, s := f.open(t, f.config("a:1"), SessionConfig{Idle: func() time.Duration { return time.Hour }})
+			l := mustCheckout(t, s, "cad")
+			var confirmations atomic.Int32
+			f.set(func() {
+				f.revokeAll()
+				f.sessions[s.ID().String()].lost[0].Reason = lease.ReleasedTimeout.String()
+				f.before = func(_ string, req any) error {
+					if r, ok := req.(*pb.CheckinRequest); ok && len(r.Refs) == 1 && r.Refs[0].Id == uint64(l.ID()) && !l.Valid() {
+						confirmations.Add(1)
+					}
+					return nil
+				}
+			})
+			if scheduled {
+				<-l.Lost()
+			} else if err := s.Renew(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			if n := confirmations.Load(); n != 1 {
+				t.Errorf("scheduled heartbeat %v: %d confirmations, want 1", scheduled, n)
+			}
+		})
+	}
+}
+
 func TestReclaimedSeatIsTakenAgainOnlyWhenTheUserIsActive(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
