@@ -146,6 +146,9 @@ func (a *Gate) enterOrQueue(pass *Pass, wake func()) (w *waiter, limit string) {
 		a.dropIfEmpty(r)
 		return nil, "client"
 	}
+	if a.mustGiveWay(r, pass) {
+		return nil, "tenant"
+	}
 	r.markActive(pass)
 	slotGroup := slotGroupOf(pass.Class)
 	if a.fits(r, pass) {

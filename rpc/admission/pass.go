@@ -72,7 +72,7 @@ func (p *Pass) TryEnter() bool {
 	}
 	r := a.bucketOf(p.Tenant)
 	r.markActive(p)
-	if a.clientIsFull(r, p.client) || !a.fits(r, p) {
+	if a.clientIsFull(r, p.client) || a.mustGiveWay(r, p) || !a.fits(r, p) {
 		a.dropIfEmpty(r)
 		return false
 	}

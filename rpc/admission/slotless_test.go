@@ -3,6 +3,7 @@ package admission
 import (
 	"strconv"
 	"testing"
+	"testing/synctest"
 
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -72,5 +73,30 @@ func TestHeartbeatsDoNotReduceTheConcurrencyLimitOfAnotherTenant(t *testing.T) {
 			}
 			defer checkout.Leave()
 		}
+	})
+}
+
+func TestCheckoutsAreRefusedWhileCheckInsOfTheirTenantMustWait(t *testing.T) {
+	withGate(t, testLimits, func(d testGate) {
+		running := d.admitHeartbeats("farm")
+		checkIn := d.pass("farm", wire.Keeping, "leaver")
+		checkIn.Slotless = true
+		admitted := d.enterAsync(checkIn)
+		synctest.Wait()
+
+		start := d.pass("farm", wire.Asking, "starter")
+		if start.Enter(t.Context()) == nil {
+			t.Error("a checkout has overtaken a check-in")
+		}
+		start.Leave()
+		leaveAll(d.admit("farm", wire.Reading, 1))
+		leaveAll(d.admit("other", wire.Asking, 1))
+
+		leaveAll(running)
+		if err := <-admitted; err != nil {
+			t.Error(err)
+		}
+		checkIn.Leave()
+		leaveAll(d.admit("farm", wire.Asking, 1))
 	})
 }

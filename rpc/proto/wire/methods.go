@@ -11,7 +11,7 @@ import (
 type Method struct {
 	// Class is the method's priority in admission control.
 	Class Class
-	// Slotless marks a method that every running program calls, and that waits at most for its commit. Such a call
+	// Slotless marks a method that all programs may call at once, and that waits at most for its commit. Such a call
 	// normally needs no concurrency slot, so that the commit time does not limit the number of programs.
 	Slotless bool
 	// Report marks a method that reads the usage history, and may therefore take up to ReportTimeout.
@@ -42,13 +42,13 @@ var Methods = map[string]Method{
 
 	pb.Borrowing_Borrow_FullMethodName:          {Class: Asking, safety: ifSequenced, RequestsSeats: true, AnyCluster: true},
 	pb.Borrowing_RenewBorrow_FullMethodName:     {Class: Keeping, safety: idempotent, AnyCluster: true},
-	pb.Borrowing_ReturnBorrow_FullMethodName:    {Class: Keeping, safety: idempotent, AnyCluster: true},
+	pb.Borrowing_ReturnBorrow_FullMethodName:    {Class: Keeping, Slotless: true, safety: idempotent, AnyCluster: true},
 	pb.Borrowing_RevokeBorrow_FullMethodName:    {Class: Keeping, safety: revokeBorrowSafety, Dashboard: "POST /v1/borrow/revoke"},
 	pb.Borrowing_BorrowKeys_FullMethodName:      {Class: Keeping, safety: readOnly},
 	pb.Borrowing_RotateBorrowKey_FullMethodName: {Class: Keeping, safety: once},
 
 	pb.Queue_QueueList_FullMethodName:     {Class: Reading, safety: readOnly, Dashboard: "GET /v1/queue"},
-	pb.Queue_QueueLeave_FullMethodName:    {Class: Keeping, safety: idempotent},
+	pb.Queue_QueueLeave_FullMethodName:    {Class: Keeping, Slotless: true, safety: idempotent},
 	pb.Queue_QueueCancel_FullMethodName:   {Class: Keeping, safety: once, Dashboard: "POST /v1/queue/cancel"}, // handles are reused
 	pb.Queue_BookingCreate_FullMethodName: {Class: Asking, safety: idempotent},
 	pb.Queue_BookingHold_FullMethodName:   {Class: Asking, safety: idempotent, RequestsSeats: true},
