@@ -49,8 +49,8 @@ var (
 	checkoutPolicy  = policy{tryOtherClusters: true, bounded: true, returnBusy: true}
 	pollPolicy      = policy{tryOtherClusters: true, bounded: true, returnBusy: true, rounds: oneRound}
 	checkinPolicy   = policy{tryOtherClusters: true, bounded: true}
-	leavePolicy     = policy{tryOtherClusters: true, rounds: oneRound}
-	closePolicy     = policy{tryOtherClusters: true}
+	leavePolicy     = policy{tryOtherClusters: true, urgent: true, rounds: oneRound}
+	closePolicy     = policy{tryOtherClusters: true, urgent: true}
 	heartbeatPolicy = policy{tryOtherClusters: true, retryTLS: true, urgent: true, rounds: untilDone}
 	batchPolicy     = policy{tryOtherClusters: true, rounds: untilDone}
 )

@@ -50,7 +50,7 @@ func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool
 			return leases, refused, err
 		}
 		if sleep.For(ctx, min(left, lookEvery)) != nil { // a machine license has no wait queue
-			return nil, nil, s.abortCheckout(ctx, &pendingCheckout{}, err.(*Error))
+			return nil, nil, s.interrupted(ctx, err.(*Error))
 		}
 	}
 }

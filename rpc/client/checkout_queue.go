@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -48,26 +49,47 @@ func (s *Session) noteQueued(w *pendingCheckout, e *Error) {
 	}
 }
 
-// leaveQueue removes the queue entry of an abandoned checkout in the background. If the request fails, the entry is
-// removed when its deadline passes or the session closes. If the cluster grants the abandoned checkout in the meantime,
-// a heartbeat releases the seats.
-func (s *Session) leaveQueue(ticket uint64) {
-	s.mu.Lock()
-	req := &pb.QueueLeaveRequest{SessionId: s.id.String(), SessionSecret: s.secret, Incarnation: s.incarnation, Ticket: ticket, Tenant: s.c.cfg.Tenant}
-	over := s.over != nil
-	p := s.plan(leavePolicy)
-	s.mu.Unlock()
-	if ticket == 0 || over {
-		return // there is no entry, or closing the session removes it
+// leaveDelay is how long a failed checkout keeps its queue entry. Most programs close their session within that time, which
+// removes the entry without a further request.
+const leaveDelay = 250 * time.Millisecond
+
+// leaveQueue removes the queue entry of a failed checkout in the background. If the request fails, the entry is removed
+// when its deadline passes or the session closes. If the cluster may have granted the checkout (doubt), a heartbeat follows
+// and releases the seats.
+func (s *Session) leaveQueue(ticket uint64, failure error, doubt bool) {
+	if reasonIs(failure, Unauthenticated) {
+		ticket = 0 // the heartbeat would be refused too, so this request must also release what has been granted
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, s.c.cfg.CallTimeout)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	req := &pb.QueueLeaveRequest{SessionId: s.id.String(), SessionSecret: s.secret, Incarnation: s.incarnation, Ticket: ticket, Tenant: s.c.cfg.Tenant}
+	p := s.plan(leavePolicy)
+	delay, endDelay := context.WithTimeout(s.ctx, leaveDelay)
+	s.endLeaveDelay = endDelay
+
 	go func() {
-		defer cancel()
-		_, _ = s.c.do(ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
+		<-delay.Done()
+		if s.ctx.Err() != nil {
+			return
+		}
+		_, _ = s.c.do(s.ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 			_, err := pb.NewQueueClient(cc).QueueLeave(ctx, req, opts...)
 			return err
 		})
+		if doubt {
+			s.resolveDoubt()
+		}
 	}()
+}
+
+// leaveNow ends the delay of leaveQueue, because a new checkout of the same items would take over the queue entry and then
+// lose it.
+func (s *Session) leaveNow() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.endLeaveDelay != nil {
+		s.endLeaveDelay()
+	}
 }
 
 func refusedOf(list []*pb.RefusedItem) (out []Refused) {

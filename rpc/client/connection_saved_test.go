@@ -115,6 +115,28 @@ func TestRunningProgramKeepsItsSeatWhenItsStringIsReplaced(t *testing.T) {
 	})
 }
 
+func TestProgramBacksOffWhileItsAccessTokenIsRefusedButAdoptsANewOneInTime(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newSecuredFake(t, "a:1", "leaked")
+		l, file, _ := startConnected(t, f)
+		before := l.Ref()
+		f.useToken("new")
+		f.set(func() { f.secrets = nil })
+		time.Sleep(f.ttl + f.grace - 5*time.Second)
+		f.set(func() {
+			if len(f.secrets) > 20 {
+				t.Errorf("%d heartbeats were refused, want at most 20", len(f.secrets))
+			}
+		})
+
+		f.connect(t, file)
+		time.Sleep(10 * time.Minute)
+		if !l.Valid() || l.Ref() != before {
+			t.Errorf("lease %v has become %v: %v", before, l.Ref(), l.Err())
+		}
+	})
+}
+
 func TestLostSeatReturnsWhenANewStringIsSavedLater(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newSecuredFake(t, "a:1", "leaked")

@@ -264,8 +264,7 @@ func (s *Session) beatFailed(gen uint64, overtakes bool, err error) error {
 	case lease.Fenced:
 		return s.fence(e)
 	default:
-		limit := s.plan(heartbeatPolicy).pauseLimit
-		s.nextBeat = s.c.now().Add(max(fullJitter(s.failures, limit, s.c.jitter()), minSleep))
+		s.nextBeat = s.c.now().Add(max(s.retryDelay(e), minSleep))
 		s.failures++
 		if e.Final {
 			s.beatRefusal = e
@@ -274,6 +273,25 @@ func (s *Session) beatFailed(gen uint64, overtakes bool, err error) error {
 		}
 	}
 	return err
+}
+
+// retryDelay returns the delay after a failed heartbeat. Only a person can replace a refused access token, so the session
+// then keeps its usual interval. It tries more often as a lease nears a deadline, so that a token that is saved late still
+// keeps the seat. The caller must hold mu.
+func (s *Session) retryDelay(e *Error) time.Duration {
+	limit := s.plan(heartbeatPolicy).pauseLimit
+	if e.Reason != Unauthenticated {
+		return fullJitter(s.failures, limit, s.c.jitter())
+	}
+
+	now := s.c.now()
+	delay := max(s.heartbeat, limit)
+	for _, h := range s.held {
+		if at, ok := h.belief.NextChange(now); ok {
+			delay = min(delay, max(at.Sub(now)/2, min(limit, MinRetryInterval)))
+		}
+	}
+	return delay - time.Duration(s.c.jitter()*jitterShare*float64(delay))
 }
 
 // heldRefs iterates over the leases in s.held. The caller must hold mu.

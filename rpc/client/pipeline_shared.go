@@ -19,7 +19,7 @@ const (
 	// that only sends the heartbeats of one session therefore never opens a stream.
 	pipelineAfter = time.Second
 	// unaryAfterNone is how long the client uses unary calls after a node reported that it does not support streams.
-	// unaryAfterFull is how long the client uses unary calls after a node reported that it has too many streams.
+	// unaryAfterFull is how long the client uses unary calls after a node refused a stream for another reason.
 	unaryAfterNone = 5 * time.Minute
 	unaryAfterFull = 30 * time.Second
 )
@@ -144,7 +144,8 @@ func (l *links) pipeline(k *link, c *Client, mayOpen bool) *Pipeline {
 }
 
 // mayBeUnary reports whether a request can be sent as a unary call after its stream has ended. The fallback is allowed
-// if the stream was closed normally, or if the node does not support streams or has too many.
+// if the stream was closed normally, or if the node does not support streams or has too many. It is also allowed if the
+// node refuses the access token, because a check-in needs none.
 func (l *links) mayBeUnary(k *link, err error, now Instant) bool {
 	if errors.Is(err, errPipelineOver) {
 		return true
@@ -153,7 +154,7 @@ func (l *links) mayBeUnary(k *link, err error, now Instant) bool {
 	switch status.Code(err) {
 	case codes.Unimplemented:
 		after = unaryAfterNone
-	case codes.ResourceExhausted:
+	case codes.ResourceExhausted, codes.Unauthenticated:
 		after = unaryAfterFull
 	default:
 		return false

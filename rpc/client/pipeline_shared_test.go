@@ -27,6 +27,7 @@ import (
 type streams struct {
 	offered bool
 	full    bool // reject new streams as overloaded
+	refused bool // reject new streams because of their access token
 	tried   int  // the number of streams that were opened or rejected
 	open    int
 	// lost is called with the method of each call. If it returns true, the stream ends instead of delivering the response.
@@ -42,6 +43,7 @@ func (n *fakeNode) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, 
 	f.mu.Lock()
 	f.streams.tried++
 	offered, full, leading, leader := f.streams.offered, f.streams.full, f.leader == n.addr, f.leader
+	refused := f.streams.refused
 	f.mu.Unlock()
 	elsewhere := func(leader string) error {
 		st, _ := status.New(codes.Unavailable, "not the leader").WithDetails(protoadapt.MessageV1Of(&pb.NotLeader{LeaderAddress: leader}))
@@ -50,6 +52,8 @@ func (n *fakeNode) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, 
 	switch {
 	case !offered:
 		return n.UnimplementedSeatsServer.Pipeline(stream)
+	case refused:
+		return problem(codes.Unauthenticated, Unauthenticated, true, 0)
 	case full:
 		return problem(codes.ResourceExhausted, lease.Overloaded, false, time.Second)
 	case !leading:
@@ -432,5 +436,24 @@ func TestPipelineBatchesConcurrentCalls(t *testing.T) {
 		if _, err := p.Renew(t.Context(), &pb.RenewRequest{}); err == nil || p.Err() == nil {
 			t.Error("a closed stream takes calls")
 		}
+	})
+}
+
+func TestCheckInIsSentAsAUnaryCallIfItsStreamIsRefusedForTheAccessToken(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1")
+		f.streams.offered = true
+		f.streams.refused = true
+		_, s := f.open(t, f.config("a:1"), SessionConfig{})
+		s.c.stopForwarding() // forwarded calls never use a stream
+		l := mustCheckout(t, s, "cad")
+		if err := l.CheckIn(t.Context()); err != nil || f.seatsInUse() != 0 {
+			t.Errorf("%d seats are in use: %v", f.seatsInUse(), err)
+		}
+		f.set(func() {
+			if f.streams.tried != 1 {
+				t.Errorf("%d streams were tried, want 1", f.streams.tried)
+			}
+		})
 	})
 }

@@ -15,8 +15,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// checkoutRequests returns how many checkouts the first node has responded to.
-func (f *farm) checkoutRequests() (n int) {
+// requests returns how many calls of a method the first node has responded to.
+func (f *farm) requests(method string) (n int) {
 	families, err := f.Metrics.Gather()
 	if err != nil {
 		f.t.Fatal(err)
@@ -24,7 +24,7 @@ func (f *farm) checkoutRequests() (n int) {
 	for _, family := range families {
 		for _, m := range family.Metric {
 			for _, label := range m.Label {
-				if family.GetName() == "seatkeeper_rpc_requests_total" && strings.HasSuffix(label.GetValue(), "Checkout") {
+				if family.GetName() == "seatkeeper_rpc_requests_total" && strings.HasSuffix(label.GetValue(), method) {
 					n += int(m.Counter.GetValue())
 				}
 			}
@@ -37,11 +37,11 @@ func (f *farm) checkoutRequests() (n int) {
 func (f *farm) loadOf(period time.Duration) (requests, commands int) {
 	time.Sleep(30 * time.Second)
 	synctest.Wait() // polls can end at this very instant
-	requests = f.checkoutRequests()
+	requests = f.requests("Checkout")
 	before := f.slow.checkouts.Load()
 	time.Sleep(period)
 	synctest.Wait()
-	requests = f.checkoutRequests() - requests
+	requests = f.requests("Checkout") - requests
 	if requests == 0 {
 		f.t.Fatal("no request was counted")
 	}

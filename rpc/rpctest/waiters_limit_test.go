@@ -74,7 +74,7 @@ func TestLimitOfWaitersAddsNoRequestAtTheStartOfAWait(t *testing.T) {
 			f.queueUp(5, f.startPoller)
 			time.Sleep(40 * time.Second)
 			synctest.Wait() // polls can end at this very instant
-			requests[limit] = f.checkoutRequests()
+			requests[limit] = f.requests("Checkout")
 		}, withWaitingLimit(limit))
 	}
 	if requests[10] > requests[1000] {
