@@ -167,11 +167,7 @@ func (h *borrowingService) token(a cluster.Applied, prove bool) (issued, error) 
 	lent := a.Reply.Lent
 	var seed [32]byte
 	var known bool
-	var keys []lease.BorrowKey
-	st := h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) {
-		seed, known = ld.BorrowSeed(lent.Kid)
-		keys = ld.BorrowKeys()
-	})
+	st := h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { seed, known = ld.BorrowSeed(lent.Kid) })
 	if !known { // the key was rotated after the command was applied
 		return issued{}, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the signing key was rotated during this request; retry with the same seq"}
 	}
@@ -193,7 +189,7 @@ func (h *borrowingService) token(a cluster.Applied, prove bool) (issued, error) 
 	if prove {
 		asked = new(proof.ForToken(text))
 	}
-	set, err := json.Marshal(jwks(keys))
+	set, err := json.Marshal(h.s.auth.BorrowKeys())
 	return issued{lease: encode.Lease(l), text: text, until: encode.Date(l.Until), jwks: string(set), proof: h.s.prove(asked, a),
 		renewAfter: uint64(max(0, l.Remaining/BorrowRenewAfter).Milliseconds())}, err
 }
@@ -217,14 +213,6 @@ func sign(c *offline.Claims, kid string, seed [32]byte) (string, error) {
 	return signed.CompactSerialize()
 }
 
-func jwks(keys []lease.BorrowKey) offline.Keys {
-	set := offline.Keys{Keys: []offline.Key{}}
-	for _, k := range keys {
-		set.Keys = append(set.Keys, offline.NewKey(k.Kid, k.Public))
-	}
-	return set
-}
-
 // verifyToken checks the signature of a borrow token and returns its claims. A valid signature authorizes the caller to
 // renew or return the seat. Expiry is not checked here, because the replicated state decides whether the lease still
 // exists.
@@ -232,9 +220,7 @@ func (h *borrowingService) verifyToken(ctx context.Context, token string) (c off
 	if token == "" {
 		return c, apierror.Invalid("token is missing")
 	}
-	var keys []lease.BorrowKey
-	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { keys = ld.BorrowKeys() })
-	c, err = offline.Read(token, jwks(keys))
+	c, err = offline.Read(token, h.s.auth.BorrowKeys())
 	switch offline.CodeOf(err) {
 	case "":
 		if who := auth.CallerOf(ctx); who.Tenant() != "" && who.Tenant() != c.Tenant {
@@ -279,6 +265,15 @@ func (h *borrowingService) ReturnBorrow(ctx context.Context, r *pb.ReturnBorrowR
 	c, err := h.verifyToken(ctx, r.GetToken())
 	if err != nil {
 		return nil, err
+	}
+	if auth.CallerOf(ctx).Owner != "" { // a signature outlives its seat, and must not let a removed user fill the log
+		var found []lease.Lease
+		if _, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) { found, _ = ld.Leases(lease.Filter{ID: c.LeaseID}, 0, 1) }); err != nil {
+			return nil, err
+		}
+		if len(found) == 0 {
+			return nil, &lease.Refusal{Reason: lease.Fenced, Message: "the seat is no longer borrowed; nothing was changed", Final: true}
+		}
 	}
 	applied, err := h.s.replicate(ctx, lease.ReturnEarly{Ref: c.Ref()})
 	if err != nil {
@@ -395,9 +390,7 @@ func newBorrowKey() (lease.RotateBorrowKey, error) {
 
 // serveJWKS serves the public keys for borrow tokens from this node's local state.
 func (s *Server) serveJWKS(w http.ResponseWriter, _ *http.Request) {
-	var keys []lease.BorrowKey
-	s.cfg.Node.ReadStale(func(ld *lease.Ledger) { keys = ld.BorrowKeys() })
-	text, err := json.Marshal(jwks(keys))
+	text, err := json.Marshal(s.auth.BorrowKeys())
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError) // cannot happen: the keys consist of plain strings
 		return

@@ -60,8 +60,10 @@ type Caller struct {
 	// relayed is true if the call came through a proxy or another node.
 	relayed bool
 	// Token is the caller's validated access token, or the stand-in for a caller that is admitted by its network. It is nil
-	// while authentication is disabled, and for an exempt session.
+	// while authentication is disabled, and for a caller that has only a secret.
 	Token *access.Token
+	// Owner is set if the caller was admitted by a session's secret or a borrow token. It is the tenant of those seats.
+	Owner string
 	// User is set if the caller's access token or certificate is restricted to one user. If User is empty, the caller
 	// may act as any user.
 	User string
@@ -95,20 +97,27 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	who := a.CallerAt(ctx)
 	table, today := a.Node.Access()
 	r, known := Rules[method]
-	lacksToken := (table.Enforced() || a.TokensRequired) && !hasAuthorization(ctx)
+	required := table.Enforced() || a.TokensRequired
+	lacksToken := required && !hasAuthorization(ctx)
 	var token *access.Token
+	var tokenErr error
 	if lacksToken && table.Enforced() {
 		token = a.networkToken(who.IP, r, req)
 		lacksToken = token == nil
 	}
-	exempt := false
-	if lacksToken && r.Keeps {
+	if token == nil && table.Enforced() && !r.Open {
+		if token, tokenErr = a.validateToken(ctx, table, today); token != nil {
+			who.Name = "token:" + token.ID
+		}
+	}
+
+	if lacksToken && r.Keeps || required && r.Releases && (token == nil || byNetwork(token)) {
 		var err error
-		exempt, err = a.isExempt(req, table.Enforced())
-		if err != nil {
+		if who.Owner, err = a.ownerBySecret(req, r.Keeps && table.Enforced()); err != nil {
 			return who, err
 		}
 	}
+	exempt := who.Owner != ""
 	switch {
 	case r.Open:
 		return who, nil
@@ -128,12 +137,8 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		return who, badToken(wire.DetailNoTokensYet, none)
 	}
 	if table.Enforced() && !exempt {
-		if token == nil {
-			var err error
-			if token, err = a.validateToken(ctx, table, today); err != nil {
-				return who, err
-			}
-			who.Name = "token:" + token.ID
+		if tokenErr != nil {
+			return who, tokenErr
 		}
 		who.Token = token
 		who.node = a.Node
@@ -152,7 +157,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	if err := a.HoldToCertificate(ctx, &who); err != nil {
 		return who, err
 	}
-	if conn := listener.PeerOf(ctx); conn != nil && !conn.Accepted.Load() {
+	if conn := listener.PeerOf(ctx); conn != nil && !conn.Accepted.Load() && !(exempt && r.Releases) {
 		conn.Token.Store(who.Token)
 		conn.Accepted.Store(true)
 	}

@@ -7,11 +7,13 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// This file admits the calls of sessions that were opened before authentication was enabled; see
+// This file admits calls by a session's secret or a borrow token, instead of an access token. Anybody may release seats
+// that way. Only a session that was opened before authentication was enabled may also keep them; see
 // lease.Ledger.ExemptSessions. Until the first access token exists, that is true of every session.
 
 const sessionIDBytes = len(lease.SessionID{})
@@ -35,33 +37,39 @@ func (a *Authenticator) hasExemptSessions(enforced bool) bool {
 	return needed
 }
 
-// isExempt reports whether a request has the secret of an exempt session. Only the leader decides, because a follower
-// may not know the session yet.
+// ownerBySecret returns the tenant of the session or borrowed seat whose secret a request has, or "" if the secret is
+// wrong. With onlyExempt, only exempt sessions count. Only the leader decides, because a follower may not know the session
+// or the signing key yet.
 //
 // A batch needs one exempt session, so that a session that has expired does not cost the others their seats. The IDs of
 // the other sessions are erased from the request, and the response reports those sessions as unknown.
-func (a *Authenticator) isExempt(req any, enforced bool) (bool, error) {
+func (a *Authenticator) ownerBySecret(req any, onlyExempt bool) (tenant string, err error) {
 	if !a.Node.Leading() {
-		return false, &cluster.NotLeaderError{}
+		return "", &cluster.NotLeaderError{}
 	}
+	if r, ok := req.(*pb.ReturnBorrowRequest); ok {
+		claims, _ := offline.Read(r.GetToken(), a.BorrowKeys()) // an invalid borrow token has no claims
+		return claims.Tenant, nil
+	}
+
 	sessions := secretsOf(req)
-	exempt := make([]bool, len(sessions))
-	found := false
+	admitted := make([]bool, len(sessions))
 	a.Node.ReadStale(func(ld *lease.Ledger) {
 		for i, s := range sessions {
-			valid, marked := ld.CheckSecret(s.ID, s.Digest)
-			exempt[i] = marked || valid && !enforced
-			found = found || exempt[i]
+			valid, exempt := ld.CheckSecret(s.ID, s.Digest)
+			if admitted[i] = exempt || valid && !onlyExempt; admitted[i] && tenant == "" {
+				tenant = ld.TenantOf(s.ID)
+			}
 		}
 	})
-	if batch, ok := req.(*pb.RenewBatchRequest); ok && found {
+	if batch, ok := req.(*pb.RenewBatchRequest); ok && tenant != "" {
 		for i := range sessions {
-			if !exempt[i] {
+			if !admitted[i] {
 				clear(batch.SessionIds[i*sessionIDBytes:][:sessionIDBytes])
 			}
 		}
 	}
-	return found, nil
+	return tenant, nil
 }
 
 // secretsOf returns the sessions that a request acts on, with the digests of their secrets. It returns nil for a
@@ -80,4 +88,15 @@ func secretsOf(req any) []lease.Heartbeat {
 		}
 	}
 	return nil
+}
+
+// BorrowKeys returns the public keys for borrow tokens from this node's local state.
+func (a *Authenticator) BorrowKeys() offline.Keys {
+	var keys []lease.BorrowKey
+	a.Node.ReadStale(func(ld *lease.Ledger) { keys = ld.BorrowKeys() })
+	set := offline.Keys{Keys: []offline.Key{}}
+	for _, k := range keys {
+		set.Keys = append(set.Keys, offline.NewKey(k.Kid, k.Public))
+	}
+	return set
 }

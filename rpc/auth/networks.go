@@ -68,7 +68,7 @@ func (list Networks) tokenFor(ip string) *access.Token {
 // networkToken returns the stand-in token for a call without an access token, or nil if its network does not admit it.
 func (a *Authenticator) networkToken(ip string, r Rule, req any) *access.Token {
 	token := a.ClientSettings().Networks.tokenFor(ip)
-	if token != nil && r.Keeps && a.CheckSessions(Caller{Token: token}, req) != nil {
+	if token != nil && (r.Keeps || r.Releases) && a.CheckSessions(Caller{Token: token}, req) != nil {
 		return nil // another tenant's session may still be exempt from authentication
 	}
 	return token

@@ -22,9 +22,12 @@ type Rule struct {
 	Acts bool
 	// Open marks a call that needs no access token.
 	Open bool
-	// Keeps marks a call that can only keep or release a session's seats. A session from before authentication was
-	// enabled may make the call without an access token.
+	// Keeps marks a call that can only keep a session's seats. A session from before authentication was enabled may make
+	// the call without an access token.
 	Keeps bool
+	// Releases marks a call that can only give up seats or queue entries. It needs no valid access token if it has the
+	// session's secret or the borrow token, because a refusal would keep the seats from other users.
+	Releases bool
 	// Vendor says how the call is limited to one vendor. By default, an access token that is bound to a vendor may not
 	// make the call.
 	Vendor VendorScope
@@ -62,7 +65,7 @@ var Rules = map[string]Rule{
 	pb.Seats_Renew_FullMethodName:      {Roles: seatUsers, Keeps: true},
 	pb.Seats_RenewBatch_FullMethodName: {Roles: seatUsers, Keeps: true},
 	pb.Seats_Pipeline_FullMethodName:   {Roles: seatUsers}, // each call on the stream is authorized separately
-	pb.Seats_Checkin_FullMethodName:    {Roles: seatUsers, Keeps: true},
+	pb.Seats_Checkin_FullMethodName:    {Roles: seatUsers, Releases: true},
 	pb.Seats_Verify_FullMethodName:     {Roles: allRoles, Vendor: VendorInHandler},
 
 	pb.Cluster_Status_FullMethodName:             {Roles: allRoles, Vendor: VendorInHandler},
@@ -86,7 +89,7 @@ var Rules = map[string]Rule{
 
 	pb.Borrowing_Borrow_FullMethodName:          {Roles: seatUsers, Acts: true},
 	pb.Borrowing_RenewBorrow_FullMethodName:     {Roles: seatUsers},
-	pb.Borrowing_ReturnBorrow_FullMethodName:    {Roles: seatUsers},
+	pb.Borrowing_ReturnBorrow_FullMethodName:    {Roles: seatUsers, Releases: true},
 	pb.Borrowing_RevokeBorrow_FullMethodName:    {Roles: seatAdministrators},
 	pb.Borrowing_BorrowKeys_FullMethodName:      {Roles: allRoles, Vendor: NoVendorData}, // returns only public keys
 	pb.Borrowing_RotateBorrowKey_FullMethodName: {Roles: adminsOnly, Wide: true},
@@ -130,7 +133,7 @@ var Rules = map[string]Rule{
 	pb.SignIn_SignOut_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 
 	pb.Queue_QueueList_FullMethodName:     {Roles: queueReaders, Clients: Holders},
-	pb.Queue_QueueLeave_FullMethodName:    {Roles: seatUsers, Keeps: true},
+	pb.Queue_QueueLeave_FullMethodName:    {Roles: seatUsers, Releases: true},
 	pb.Queue_QueueCancel_FullMethodName:   {Roles: seatAdministrators},
 	pb.Queue_BookingCreate_FullMethodName: {Roles: schedulers},
 	pb.Queue_BookingHold_FullMethodName:   {Roles: schedulers},

@@ -49,6 +49,9 @@ func (op *operation) describeAccess() error {
 			op.Roles = append(op.Roles, role.String())
 		}
 		text := "Roles: " + strings.Join(op.Roles, ", ") + "."
+		if rule.Releases {
+			text += " A small request with the session's secret or the borrow token needs no valid access token."
+		}
 		if rule.Clients != 0 {
 			op.OwnRecords = true
 			text += " A client's access token that is scoped to a user can read that user's records."
