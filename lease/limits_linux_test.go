@@ -54,6 +54,7 @@ type lockTimer struct {
 	ledger       *lease.Ledger
 	total, worst time.Duration
 	steps        int
+	index        uint64 // of the last log entry
 }
 
 func (m *lockTimer) locked(step func()) {
@@ -64,8 +65,17 @@ func (m *lockTimer) locked(step func()) {
 	m.ledger.TakeEvents()
 }
 
-func (m *lockTimer) setUp(c lease.Command) { apply(m.B, m.ledger, c) }
-func (m *lockTimer) apply(c lease.Command) { m.locked(func() { m.setUp(c) }) }
+// setUp applies commands as one log entry.
+func (m *lockTimer) setUp(entry ...lease.Command) {
+	m.index++
+	for _, c := range entry {
+		if r := m.ledger.Apply(m.index, c); r.Refusal != nil {
+			m.Fatal(r.Refusal)
+		}
+	}
+}
+
+func (m *lockTimer) apply(entry ...lease.Command) { m.locked(func() { m.setUp(entry...) }) }
 
 // reapply applies a policy after adding a group that differs in each round, because applying an unchanged policy takes no work.
 func (m *lockTimer) reapply(c lease.ApplyPolicy, round int) {
@@ -255,6 +265,7 @@ type limitCase struct {
 
 var limitCases = slices.Concat(
 	otherLimitCases,
+	fullEntryCases(),
 	editionCases("200-pools", 200, 1),
 	editionCases("4200-pools", 4200, 1),
 	editionCases("4200-large-pools", 4200, 900, rulesPerUser(lease.RuleMax, "cad", 10)...),
@@ -432,7 +443,7 @@ func BenchmarkLimits(b *testing.B) {
 	for _, c := range limitCases {
 		for _, place := range []string{"alone", "beside"} {
 			b.Run(c.name+"/"+place, func(b *testing.B) {
-				m := &lockTimer{B: b, ledger: ledgerAtStartDate()}
+				m := &lockTimer{B: b, ledger: ledgerAtStartDate(), index: 1}
 				for i := 1; i <= 5 && place == "beside"; i++ {
 					addBusyTenant(b, m.ledger, fmt.Sprint("busy", i), i*1_000_000, 20_000)
 				}

@@ -76,13 +76,13 @@ func TestCrowdThatLeavesCostsWorkInProportionToItsSize(t *testing.T) {
 func TestQueueWorkOfALogEntryIsBoundedHoweverManyCommandsAndTenantsItHas(t *testing.T) {
 	ledger := ledgerAtStartDate()
 	var entry []lease.Command
-	for i := range 4 {
-		entry = append(entry, twoFeatureCrowd.gather(t, ledger, fmt.Sprint("farm", i), i*10_000, 900)[:300]...)
+	for i := range 8 {
+		entry = append(entry, twoFeatureCrowd.gather(t, ledger, fmt.Sprint("farm", i), i*10_000, 400)[:200]...)
 	}
 	apply(t, ledger, install("lab", "L", feature("cad", 1)))
-	apply(t, ledger, request("lab", 50_000, "ann", seatOf("cad")))
-	mustQueue(t, ledger, waiting(request("lab", 50_001, "bob", seatOf("cad"))))
-	for _, cmd := range append(entry, lease.CheckIn{Session: nthSession(50_000)}) {
+	apply(t, ledger, request("lab", 90_000, "ann", seatOf("cad")))
+	mustQueue(t, ledger, waiting(request("lab", 90_001, "bob", seatOf("cad"))))
+	for _, cmd := range append(entry, lease.CheckIn{Session: nthSession(90_000)}) {
 		ledger.Apply(100, cmd)
 	}
 	if work := ledger.QueueWorkOfEntry(); work < lease.EntryWorkLimit || work > lease.EntryWorkLimit*101/100 {
