@@ -178,7 +178,7 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 	with("the server decides how severe an unreachable node is", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
 			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}},
-			ListsAlarms: true, ActiveAlarms: []*pb.Alarm{{Kind: "node_lost", Subject: "n4", Severity: "warning", Text: "node n4 is unreachable"}}},
+			ListsAlarms: true, ActiveAlarms: []*pb.Alarm{{Kind: "node_lost", Subject: "n4", Severity: "warning", Summary: "node n4 is unreachable"}}},
 	}, func() { p.waitForText(".findings [data-level=warn]", "Node n4 is unreachable") })
 
 	with("a retired node says so instead of reporting a lost quorum", map[string]proto.Message{

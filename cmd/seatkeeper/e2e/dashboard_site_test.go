@@ -298,7 +298,7 @@ func TestDashboardShowsWhatNeedsAttentionAmongTwoThousandFeatures(t *testing.T) 
 	p := openBrowser(t)
 	status := &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-01T12:00:00Z", ListsAlarms: true}
 	alarm := func(kind, subject, severity, text string) {
-		status.ActiveAlarms = append(status.ActiveAlarms, &pb.Alarm{Kind: kind, Subject: "default/" + subject, Severity: severity, Tenant: "default", Text: text})
+		status.ActiveAlarms = append(status.ActiveAlarms, &pb.Alarm{Kind: kind, Subject: "default/" + subject, Severity: severity, Tenant: "default", Summary: text})
 	}
 	for i := range 2000 {
 		pool := &pb.PoolStatus{Tenant: "default", Vendor: "acme", Feature: fmt.Sprintf("f%04d", i), Version: "1.0", Total: 5, Free: proto.Int32(5)}

@@ -81,7 +81,7 @@ func TestDoctorAndDebugBundleWorkThroughALoadBalancer(t *testing.T) {
 	}
 
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
-	if out, _ := runExpecting(t, 0, env, "debug", "bundle", "--output", file, "--duration", "1s"); !strings.Contains(out, "from 3 nodes, 0 missing") {
+	if out, _ := runExpecting(t, 0, env, "debug", "bundle", file, "--duration", "1s"); !strings.Contains(out, "from 3 nodes, 0 missing") {
 		t.Errorf("the bundle is incomplete: %s", out)
 	}
 	files := readBundle(t, file)

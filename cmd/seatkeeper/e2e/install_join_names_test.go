@@ -44,30 +44,33 @@ func TestLimitOfNamesIsSharedByAllNodes(t *testing.T) {
 	}
 }
 
-func TestNodeOfTheLastReleaseJoinsAndAgreesOnTheSharedSettings(t *testing.T) {
+func TestNodesJoinANodeOfTheLastReleaseAndAgreeOnTheSharedSettings(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	released := releasedBuild(t)
 	hosts := newHosts(t, 3)
-	first, old := hosts[0], hosts[2]
-	token := joinTokenText.FindString(first.mustRun(first.setupArgs("init")...))
-	first.replaceInConfig("acl:", nameLimit)
-	first.start()
-	first.waitForTolerance(0)
-	hosts[1].mustRun(hosts[1].setupArgs("join", token)...)
-	hosts[1].start()
-	if out, err := exec.Command(released, old.setupArgs("join", token)...).CombinedOutput(); err != nil {
+	old := hosts[0]
+	out, err := exec.Command(released, old.setupArgs("init")...).CombinedOutput()
+	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	// The alarm about this difference shows when a leader has compared the nodes.
-	old.replaceInConfig("acl:", "notify: {command: cat}\nacl:")
+	old.replaceInConfig("acl:", nameLimit)
 	old.server = startProcess(t, nil, exec.Command(released, "server", "--config", old.file("seatkeeper.yaml")))
-	first.waitForTolerance(1)
+	old.waitForTolerance(0)
+	for _, h := range hosts[1:] {
+		h.mustRun(h.setupArgs("join", joinTokenText.FindString(string(out)))...)
+	}
+	// The alarm about this difference shows when a leader has compared the nodes.
+	hosts[2].replaceInConfig("acl:", "notify: {command: cat}\nacl:")
+	for _, h := range hosts[1:] {
+		h.start()
+	}
+	old.waitForTolerance(1)
 
 	for _, leader := range []string{"node-1", "node-3"} {
-		first.makeLeader(leader)
-		first.waitForStdout("notify is not set on node-1", "status", "--config", first.file("admin.yaml"))
-		if status := first.runAsAdmin("status"); strings.Contains(status, "history") || strings.Contains(status, "differs") {
+		old.makeLeader(leader)
+		old.waitForStdout("notify is not set on node-1", "status", "--config", old.file("admin.yaml"))
+		if status := old.runAsAdmin("status"); strings.Contains(status, "history") || strings.Contains(status, "differs") {
 			t.Errorf("with the leader %s:\n%s", leader, status)
 		}
 	}

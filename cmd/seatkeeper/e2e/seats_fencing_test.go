@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -414,6 +415,8 @@ func testSessionTakeover(t *testing.T, s *testCluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// A copy starts its own session, unless it cannot be told from the original, as on a cloned disk.
+	data = bytes.Replace(data, []byte(`"lock"`), []byte(`"unknown"`), 1)
 	if err := os.WriteFile(moved, data, 0o600); err != nil {
 		t.Fatal(err)
 	}

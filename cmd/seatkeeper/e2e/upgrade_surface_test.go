@@ -16,7 +16,7 @@ import (
 )
 
 // surfaceList has one line for each item of the documented surface.
-const surfaceList = "testdata/surface.txt"
+const surfaceList = "testdata/surface.list"
 
 var writeSurface = flag.Bool("write-reference", false, "rewrite "+surfaceList)
 
