@@ -56,11 +56,13 @@ type Facts struct {
 // List returns the active alarms, the most urgent first. No two of them have the same kind and subject. List
 // also sets the severity of each expiry in Pools.
 func (f *Facts) List() []Alarm {
+	var list []Alarm
 	if at := slices.IndexFunc(f.Raised, func(a lease.Alarm) bool { return a.Kind == cluster.FaultRetired }); at >= 0 {
-		return described(f.Raised[at : at+1]) // a retired node's view of the cluster is outdated
+		list = described(f.Raised[at : at+1]) // a retired node's view of the cluster is outdated
+	} else {
+		list = ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(), f.fillingTables(),
+			f.expiringCertificates(), f.expiringTokens(), f.expiringSeats(), f.dueRenewals(), f.missingNames(), f.overdrafts(), f.fullPools()))
 	}
-	list := ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(), f.fillingTables(),
-		f.expiringCertificates(), f.expiringTokens(), f.expiringSeats(), f.dueRenewals(), f.missingNames(), f.overdrafts(), f.fullPools()))
 	for _, a := range list {
 		a.Summary = cmp.Or(a.Summary, a.Text)
 		if a.Steps == nil {
