@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
@@ -87,46 +88,39 @@ func (h *clusterService) Usage(ctx context.Context, r *pb.UsageRequest) (*pb.Usa
 }
 
 // Kill selects leases with a linearizable read, then revokes them by ID and fencing token. Handles can be reused, but
-// IDs cannot, so a lease that is granted between the two steps is never revoked by mistake.
+// IDs cannot, so a lease that is granted between the two steps is never revoked by mistake. A user's queue entries
+// are canceled first, because they would get the freed seats.
 func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillResponse, error) {
 	sel, err := selectionOf(r)
 	if err != nil {
 		return nil, err
 	}
-	var found []lease.Lease
-	var whole bool
-	var waits error
-	var lingers []time.Duration // set only in a dry run
-	st, err := h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
-		found, whole = sel.find(ld)
-		waits = RejectQueueHandles(ld, sel.filter.Tenant, sel.handles...)
-		lingers = nil
-		for i := 0; r.GetDryRun() && i < len(found); i++ {
-			lingers = append(lingers, ld.LingerAfterKill(found[i].ID))
-		}
-	})
-	if err = cmp.Or(err, waits); err != nil {
+	t, err := h.targetsOf(ctx, sel, r.GetDryRun())
+	if err != nil {
 		return nil, err
 	}
-	if !whole {
-		return nil, apierror.Invalid(fmt.Sprintf("more than %d leases match; narrow the selection", MaxKill))
+	answer := &pb.KillResponse{CanceledWaits: uint32(len(t.waits))}
+	if len(t.waits) > 0 && !r.GetDryRun() {
+		if answer.CanceledWaits, err = h.s.cancelWaits(ctx, sel.filter.Tenant, t.waits); err != nil {
+			return nil, err
+		}
+		if t, err = h.targetsOf(ctx, sel, false); err != nil { // some entries may have been served in the meantime
+			return nil, err
+		}
 	}
-	// The ledger would refuse only the chunk with this lease, after it has applied the earlier chunks.
-	if i := slices.IndexFunc(found, func(l lease.Lease) bool { return l.External != nil }); i >= 0 {
-		return nil, apierror.Invalid(fmt.Sprintf("nothing was revoked: handle %d is a checkout on the third-party server %s; remove it there with that server's own lmremove or rlmremove",
-			found[i].Handle, cmp.Or(found[i].External.Server, "of mirror "+found[i].External.Mirror)))
-	}
-	answer := &pb.KillResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
+	answer.BookingNote = t.bookingNote
+	answer.RaftIndex, answer.Term = t.read.AppliedIndex, t.read.AppliedTerm
+
 	if r.GetDryRun() {
-		answer.Killed = encode.LeaseEntries(found)
-		for i, d := range lingers {
+		answer.Killed = encode.LeaseEntries(t.leases)
+		for i, d := range t.lingers {
 			if d > 0 {
 				answer.Killed[i].LingerMs = new(encode.Millis(d))
 			}
 		}
 		return answer, nil
 	}
-	for chunk := range slices.Chunk(found, killChunk) {
+	for chunk := range slices.Chunk(t.leases, killChunk) {
 		cmd := lease.Kill{By: auth.CallerOf(ctx).Name}
 		for _, l := range chunk {
 			cmd.Refs = append(cmd.Refs, l.Ref)
@@ -150,6 +144,44 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 		}
 	}
 	return answer, nil
+}
+
+// targets are what a selection covers at one point in the log.
+type targets struct {
+	read        fsm.Status
+	leases      []lease.Lease
+	lingers     []time.Duration // set only in a dry run
+	waits       []lease.Handle
+	bookingNote *string
+}
+
+// targetsOf returns an error if Kill cannot revoke everything that the selection covers.
+func (h *clusterService) targetsOf(ctx context.Context, sel selection, dryRun bool) (t targets, err error) {
+	var whole bool
+	var queueHandle error
+	t.read, err = h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		t.leases, whole = sel.find(ld)
+		t.waits = sel.queueEntries(ld)
+		t.bookingNote = sel.bookingNote(ld)
+		queueHandle = RejectQueueHandles(ld, sel.filter.Tenant, sel.handles...)
+		t.lingers = nil
+		for i := 0; dryRun && i < len(t.leases); i++ {
+			t.lingers = append(t.lingers, ld.LingerAfterKill(t.leases[i].ID))
+		}
+	})
+	if err = cmp.Or(err, queueHandle); err != nil {
+		return t, err
+	}
+	if !whole {
+		return t, apierror.Invalid(fmt.Sprintf("more than %d leases match; narrow the selection", MaxKill))
+	}
+	// The ledger would refuse only the chunk with this lease, after it has applied the earlier chunks.
+	if i := slices.IndexFunc(t.leases, func(l lease.Lease) bool { return l.External != nil }); i >= 0 {
+		l := t.leases[i]
+		return t, apierror.Invalid(fmt.Sprintf("nothing was revoked: handle %d is a checkout on the third-party server %s; remove it there with that server's own lmremove or rlmremove",
+			l.Handle, cmp.Or(l.External.Server, "of mirror "+l.External.Mirror)))
+	}
+	return t, nil
 }
 
 // RejectQueueHandles returns an error if one of the handles belongs to a queue entry, which holds no seat.

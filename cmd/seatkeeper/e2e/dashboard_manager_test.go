@@ -10,6 +10,9 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // waitForMenu waits until the menu offers exactly the given sections.
@@ -136,12 +139,16 @@ func testManagerAddsAndRemovesAColleague(t *testing.T, p *page, s *testCluster, 
 
 	p.press("Sign out")
 	p.signIn(manager, "manager")
+	if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "mesh", Count: new(int32(2)), QueueMs: 600_000, User: "ann", Host: "farm"}); client.ReasonOf(err) != "queued" {
+		t.Fatal(err)
+	}
 	p.open("user")
 	p.press("Remove colleague ann")
 	p.confirmDialog("remove")
 	p.waitForText("#kill-all", "ann still has 1 access token that only an admin can revoke")
 	p.screenshot("manager-removal")
 	p.confirmDialog("kill-all")
+	p.waitForText("#said", "1 waiting request canceled")
 	s.waitInUse(t, "mesh", 0)
 	if code, _, stderr := run(t, workstation, "run", "mesh", "--", "true"); code != 77 {
 		t.Errorf("a removed colleague's program: exit code %d, %s", code, stderr)

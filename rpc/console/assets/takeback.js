@@ -8,7 +8,6 @@ import { Table } from './table.js';
 import { confirm, modal } from './dialog.js';
 /** @import { App } from './app.js' */
 
-const BATCH = 1000; // lease IDs per request
 const LISTED = 200;
 
 /**
@@ -109,17 +108,23 @@ function summary(leases) {
   return `${plural(leases.length, 'lease')}, ${plural(sum(all, (c) => c.count) - kept, 'seat')} freed immediately${kept ? `, ${number(kept)} still in use` : ''}`;
 }
 
+/** whatRemains says how to free the seats that a user keeps. @param {Api.KillResponse} response */
+function whatRemains({ killed, booking_note: bookings }) {
+  const borrowed = killed.some(isBorrowed) && 'To free a borrowed seat early, revoke it under Leases and select "Free the seat now", if its license allows that.';
+  return [borrowed, bookings].filter(Boolean).join(' ');
+}
+
 /**
- * revokeAll revokes only the leases that the dialog lists, not any that the user checks out in the meantime.
+ * revokeAll cancels a user's waiting requests and revokes the user's leases, including any that are granted while the dialog is open.
  * @param {App} app @param {{user: string, tenant: string}} holder
  * @param {string} [removal] the result of removing the user, if that has just happened
  */
 export async function revokeAll(app, { user, tenant }, removal = '') {
-  const { killed: held } = await post('/v1/kill', { user, tenant, dry_run: true });
-  const listed = held.filter((l) => !l.external);
-  const external = held.length - listed.length;
-  if (!listed.length) {
-    if (!removal) report(`${user} no longer holds any leases${external ? ' that can be revoked here' : ''}`);
+  const preview = await post('/v1/kill', { user, tenant, dry_run: true });
+  const { killed: listed, canceled_waits: waits } = preview;
+  const remains = whatRemains(preview);
+  if (!listed.length && !waits) {
+    if (!removal || remains) report(`${removal || `${user} no longer holds any leases.`} ${remains}`.trim());
     return;
   }
   const rows = charges(listed);
@@ -133,14 +138,12 @@ export async function revokeAll(app, { user, tenant }, removal = '') {
   ]);
   table.set(rows, LISTED);
   async function run() {
-    const taken = [];
-    for (let i = 0; i < listed.length; i += BATCH) {
-      taken.push(...(await post('/v1/kill', { tenant, lease_ids: listed.slice(i, i + BATCH).map((l) => l.id) })).killed);
-    }
-    return `${removal} Revoked from ${user}: ${summary(taken)}`.trim();
+    const done = await post('/v1/kill', { user, tenant });
+    const canceled = done.canceled_waits ? `, ${plural(done.canceled_waits, 'waiting request')} canceled` : '';
+    return `${removal} Revoked from ${user}: ${summary(done.killed)}${canceled}. ${whatRemains(done)}`.trim();
   }
   const title = `Revoke all leases of ${user}${multiTenant(app.status, listed) ? ` in tenant ${tenant}` : ''}?`;
   confirm(app, { id: 'kill-all', title, yes: 'Revoke all', no: 'Cancel', danger: true, run },
-    removal && h('p', { text: removal }), table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }),
-    external > 0 && h('p', { class: 'muted', text: `This leaves ${plural(external, 'checkout')} that only a third-party license server can remove.` }));
+    removal && h('p', { text: removal }), listed.length > 0 && table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }),
+    waits > 0 && h('p', { text: `This also cancels ${plural(waits, 'waiting request')}.` }), remains && h('p', { text: remains }));
 }

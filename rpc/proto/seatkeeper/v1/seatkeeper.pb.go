@@ -2784,7 +2784,8 @@ type KillRequest struct {
 	LeaseIds []uint64 `protobuf:"varint,2,rep,packed,name=lease_ids,json=leaseIds,proto3" json:"lease_ids,omitempty"`
 	// Only the leases with these handles. All other leases that share their seats are revoked too.
 	Handles []uint32 `protobuf:"varint,3,rep,packed,name=handles,proto3" json:"handles,omitempty"`
-	// Only leases of this user.
+	// Only leases of this user. Unless `lease_ids` or `handles` is set, the user's matching queue entries are canceled
+	// first, so that they do not get the freed seats.
 	User string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
 	// Only leases on this host.
 	Host string `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
@@ -2892,7 +2893,12 @@ type KillResponse struct {
 	// The index of the Raft log entry that this response reflects.
 	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	// The Raft term of that log entry.
-	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// The number of the user's queue entries that were canceled, or that would be canceled in a dry run.
+	CanceledWaits uint32 `protobuf:"varint,4,opt,name=canceled_waits,json=canceledWaits,proto3" json:"canceled_waits,omitempty"`
+	// A message that names the user's bookings, which keep their seats, and says how to cancel them. Absent if there are
+	// none, or if the request does not select by user.
+	BookingNote   *string `protobuf:"bytes,5,opt,name=booking_note,json=bookingNote,proto3,oneof" json:"booking_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2946,6 +2952,20 @@ func (x *KillResponse) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *KillResponse) GetCanceledWaits() uint32 {
+	if x != nil {
+		return x.CanceledWaits
+	}
+	return 0
+}
+
+func (x *KillResponse) GetBookingNote() string {
+	if x != nil && x.BookingNote != nil {
+		return *x.BookingNote
+	}
+	return ""
 }
 
 // LiftFenceRequest is the request for `Cluster.LiftFence`.
@@ -4830,12 +4850,15 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
 	"session_id\x18\x06 \x01(\tR\tsessionId\x12\x18\n" +
 	"\afeature\x18\a \x01(\tR\afeature\x12\x17\n" +
-	"\adry_run\x18\b \x01(\bR\x06dryRun\"t\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\"\xd4\x01\n" +
 	"\fKillResponse\x121\n" +
 	"\x06killed\x18\x01 \x03(\v2\x19.seatkeeper.v1.LeaseEntryR\x06killed\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"p\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12%\n" +
+	"\x0ecanceled_waits\x18\x04 \x01(\rR\rcanceledWaits\x12&\n" +
+	"\fbooking_note\x18\x05 \x01(\tH\x00R\vbookingNote\x88\x01\x01B\x0f\n" +
+	"\r_booking_note\"p\n" +
 	"\x10LiftFenceRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12*\n" +
@@ -5173,6 +5196,7 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[9].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[16].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[17].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[23].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

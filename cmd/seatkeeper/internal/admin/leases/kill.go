@@ -31,6 +31,10 @@ func KillCommand(a *cli.App) *cobra.Command {
 without revoking them. A handle selects a seat, so all sessions that share the
 seat lose it and it becomes free.
 
+With --user and no handle or ID, it first cancels the user's matching requests
+in the wait queue, so that the seats go to other people. It names the user's
+bookings, which keep their seats.
+
 On a terminal, the command asks before it revokes several leases that you did
 not select by handle or ID. It exits with 1 if a handle or ID matches no lease.
 
@@ -38,8 +42,8 @@ A holder may keep running until its next heartbeat. Resources that check the
 fencing token are protected during that time.
 
 If the license sets a linger or minimum checkout time, the seats stay in use (in
-the state "lingering") until that time has passed. To remove a request that is
-waiting for seats, use "seatkeeper queue cancel".`,
+the state "lingering") until that time has passed. To remove a single request
+that is waiting for seats, use "seatkeeper queue cancel".`,
 		Example: `  seatkeeper kill 101
   seatkeeper kill --user ann --host ws1 --dry-run`,
 		SuggestFor:  []string{"revoke"},
@@ -82,14 +86,22 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 		}
 	}
 	missing := missingLeases(ctx, c, req, found)
+	affected := len(found) + int(answer.CanceledWaits)
 	switch {
-	case req.DryRun || len(found) == 0:
-	case len(found) > 1 && len(req.Handles)+len(req.LeaseIds) == 0 && !yes && a.Attended():
+	case req.DryRun || affected == 0:
+	case affected > 1 && len(req.Handles)+len(req.LeaseIds) == 0 && !yes && a.Attended():
 		fmt.Fprintf(a.Stderr, "This revokes %s. To list them, use --dry-run.\n", cli.Plural(len(found), "lease"))
+		if answer.CanceledWaits > 0 {
+			fmt.Fprintf(a.Stderr, "It also cancels %s.\n", cli.Plural(answer.CanceledWaits, "waiting request"))
+		}
 		if err := a.Confirm(); err != nil {
 			return err
 		}
-		answer, err = killExactly(ctx, c, req.Tenant, found)
+		if req.User != "" { // the user's waiting requests may have become leases by now
+			answer, err = c.Cluster.Kill(ctx, req)
+		} else {
+			answer, err = killExactly(ctx, c, req.Tenant, found)
+		}
 	default:
 		answer, err = c.Cluster.Kill(ctx, req)
 	}
@@ -105,6 +117,12 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 	draw := func(t *cli.Table) {
 		view.DrawLeases(t, answer.Killed, cli.DateFor(ctx, c, req.Tenant, answer.Killed...))
 		summarizeKilled(t, answer.Killed, req.DryRun)
+		if answer.CanceledWaits > 0 {
+			t.Text("%s %s", cli.Plural(answer.CanceledWaits, "waiting request"), map[bool]string{false: "canceled", true: "would be canceled"}[req.DryRun])
+		}
+		if answer.BookingNote != nil {
+			t.Text("%s", cli.Printable(*answer.BookingNote))
+		}
 	}
 	return errors.Join(a.Print(answer, draw), missing)
 }

@@ -121,13 +121,28 @@ func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, user string) error
 		a.Warnf("%s still has %s that only an admin can revoke, with no tenant or a higher role: ask an admin to run this command too",
 			name, cli.Plural(int(answer.Remaining), "access token"))
 	}
-	// The hint is optional, so the command succeeds even if the leases cannot be read.
-	if held, _ := c.Cluster.Kill(ctx, &pb.KillRequest{Tenant: tenant, User: user, DryRun: true}); len(held.GetKilled()) > 0 {
-		fmt.Fprintf(a.Stderr, "%s still holds %s; to free the seats now, run `seatkeeper kill --user NAME` for the same tenant\n",
-			name, cli.Plural(len(held.Killed), "lease"))
-	}
+	printHoldings(ctx, a, c, tenant, user)
 	printNotes(a, answer)
 	return a.PrintIfStructured(answer)
+}
+
+// printHoldings says what a user still holds, waits for and has booked. The hint is optional, so it reports no errors.
+func printHoldings(ctx context.Context, a *cli.App, c *cli.Conn, tenant, user string) {
+	const advice = "; to free the seats now, run `seatkeeper kill --user NAME` for the same tenant\n"
+	name := cli.Printable(user)
+	held, err := c.Cluster.Kill(ctx, &pb.KillRequest{Tenant: tenant, User: user, DryRun: true})
+	leases := cli.Plural(len(held.GetKilled()), "lease")
+	switch {
+	case client.ReasonOf(err) == lease.Invalid: // the leases are too many, or include external checkouts
+		fmt.Fprintf(a.Stderr, "%s still holds leases"+advice, name)
+	case held.GetCanceledWaits() > 0:
+		fmt.Fprintf(a.Stderr, "%s still holds %s and has %s"+advice, name, leases, cli.Plural(held.CanceledWaits, "waiting request"))
+	case len(held.GetKilled()) > 0:
+		fmt.Fprintf(a.Stderr, "%s still holds %s"+advice, name, leases)
+	}
+	if note := held.GetBookingNote(); note != "" {
+		fmt.Fprintln(a.Stderr, cli.Printable(note))
+	}
 }
 
 func printNotes(a *cli.App, answer *pb.TokenRevokeResponse) {
