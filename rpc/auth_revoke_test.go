@@ -148,3 +148,18 @@ func TestCallsAboutOneTenantsTokensDoNotBlockAnotherTenant(t *testing.T) {
 		calls.Wait()
 	})
 }
+
+func TestRevocationsOfManyTokensShareCommits(t *testing.T) {
+	onLeaderAndFollower(t, func(t *testing.T, s *managedSite) {
+		const tokens = 200
+		for range tokens {
+			s.token(access.Token{Role: access.Client, Tenant: "lab"})
+		}
+		commitOnlyTogether[fsm.RevokeToken](t, s.leader.node, tokens)
+
+		got, err := pb.NewAccessClient(s.conn).TokenRevoke(s.as(s.admin), &pb.TokenRevokeRequest{All: true, Tenant: "lab"})
+		if left := s.listedIDs(s.admin); err != nil || len(got.Revoked) != tokens || len(left) != 1 {
+			t.Errorf("%d revoked, %d left, %v", len(got.GetRevoked()), len(left), err)
+		}
+	})
+}

@@ -35,12 +35,8 @@ func (h *accessService) dropExpired(ctx context.Context, next *access.Token, ove
 	default:
 		ids = firstExpired(table.Expiring(), settled-lease.Date(alarms.ExpiredTokenNotice/time.Millisecond))
 	}
-	for _, id := range ids[:min(len(ids), maxDropped)] {
-		if _, err := h.revokeIfKnown(ctx, fsm.RevokeToken{ID: id, By: "expiry"}); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err = removeAll(ctx, h.s, ids[:min(len(ids), maxDropped)], func(id string) lease.Command { return fsm.RevokeToken{ID: id, By: "expiry"} })
+	return err
 }
 
 // expiredOfTenant returns the IDs of the expired tokens that count toward a tenant's quota.

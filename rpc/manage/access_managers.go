@@ -3,7 +3,6 @@ package manage
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -142,6 +141,7 @@ func (h *accessService) revokeListed(ctx context.Context, r *pb.TokenRevokeReque
 	answer.Remaining = 0
 	tokens := tokensOf(table, tenant, !r.GetAll())
 	slices.SortFunc(tokens, access.CompareAges) // a manager goes before the tokens that it has created
+	var covered []*access.Token
 	for _, x := range tokens {
 		if x.User != r.GetUser() && !r.GetAll() {
 			continue
@@ -153,22 +153,12 @@ func (h *accessService) revokeListed(ctx context.Context, r *pb.TokenRevokeReque
 			continue
 		}
 		again = again || len(x.ManagedRoles()) > 0
-		revoked, err := h.revokeIfKnown(ctx, fsm.RevokeToken{ID: x.ID, By: caller.Name})
-		if err != nil {
-			return false, err
-		}
-		if revoked {
-			answer.Revoked = append(answer.Revoked, tokenPB(*x, today))
-		}
+		covered = append(covered, x)
 	}
-	return again, nil
-}
 
-// revokeIfKnown revokes an access token. It returns false if another caller has just revoked it.
-func (h *accessService) revokeIfKnown(ctx context.Context, c fsm.RevokeToken) (bool, error) {
-	_, err := h.s.cfg.Replicate(ctx, c)
-	if refusal, ok := errors.AsType[*lease.Refusal](err); ok && refusal.Reason == access.UnknownToken(c.ID).Reason {
-		return false, nil
+	revoked, err := removeAll(ctx, h.s, covered, func(x *access.Token) lease.Command { return fsm.RevokeToken{ID: x.ID, By: caller.Name} })
+	for _, x := range revoked {
+		answer.Revoked = append(answer.Revoked, tokenPB(*x, today))
 	}
-	return err == nil, err
+	return again, err
 }
