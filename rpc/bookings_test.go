@@ -128,3 +128,13 @@ func TestSeatThatAJobUsesOnAThirdPartyLicenseServerIsNotCountedTwice(t *testing.
 	report(1, lease.ExternalCheckout{ID: 1, User: "app", Host: "pod", Count: 1})
 	granted("/v1/bookings", `{"id":"next","feature":"fem","for_ms":"60000"}`)
 }
+
+func TestWaitingBookingLearnsThatItsLicenseWasRemoved(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	a.checkout(t, "mesh", "ann")
+	answered := make(chan httpResponse)
+	go func() { answered <- a.post(t, "/v1/bookings/hold", holdMesh("job", `,"wait_ms":60000`)) }()
+	eventually(t, "the booking waits", func() bool { return hasWaiters(a) })
+	applyTo(t, a.node, lease.RemoveLicense{Tenant: lease.DefaultTenant, ID: "lic-1", Vendor: "acme"})
+	wantRefusal(t, <-answered, http.StatusNotFound, lease.NoFeature, "mesh")
+}

@@ -228,3 +228,16 @@ func TestPanicInOneRequestDoesNotCrashTheNode(t *testing.T) {
 	}
 	a.checkout(t, "cad", "ann")
 }
+
+func TestOversizedPolicyIsRefusedWithThePolicysLimit(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	members := make([]string, 80_000)
+	for i := range members {
+		members[i] = fmt.Sprintf(`"user%d"`, i)
+	}
+	a.node.set(func() { // like a real node, which cannot fit the policy into a log entry
+		a.node.delay = func(lease.Command) <-chan struct{} { a.node.fail = cluster.ErrTooLarge; return nil }
+	})
+	got := a.call(t, http.MethodPut, "/v1/policy", `{"policy":{"groups":[{"name":"all","members":[`+strings.Join(members, ",")+`]}]}}`)
+	wantRefusal(t, got, http.StatusBadRequest, lease.Invalid, "the names in the policy total", "the limit is 262144")
+}
