@@ -33,7 +33,7 @@ func (h *seatsService) attempt(ctx context.Context, x *waitingCheckout) (cluster
 			r.Reply.Session.Heartbeat = min(r.Reply.Session.Heartbeat, leeway.TTL/lease.HeartbeatFraction)
 			return cluster.Applied{Reply: &r.Reply}, r.Reply.Refusal
 		}
-		cmd.Wait = r.Reply.Place.Remaining // a shorter wait would make every node try all waiters of the feature again
+		cmd.Wait = max(cmd.Wait, r.Reply.Place.Remaining) // a shorter wait would make every node try all waiters of the feature again
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.s.cfg.RequestTimeout)
 	defer cancel()
@@ -43,6 +43,11 @@ func (h *seatsService) attempt(ctx context.Context, x *waitingCheckout) (cluster
 // isSameDeadline reports whether a queue entry lasts as long as a repeated request asks for, and hardly longer. The two
 // differ by the delays of the requests, and because cluster time is slow and advances in steps.
 func isSameDeadline(remaining, asked time.Duration) bool {
+	// A wait beyond lease.MaxWait is cut to that limit in each request, so it counts down only within one poll. Each recorded
+	// heartbeat extends its queue entry.
+	if asked > lease.MaxWait-MaxWait {
+		return remaining > asked/2
+	}
 	return asked <= remaining && remaining <= asked+min(asked/2, 2*time.Second+asked/100)
 }
 

@@ -49,11 +49,11 @@ func (f *farm) loadOf(period time.Duration) (requests, commands int) {
 }
 
 // startPoller runs a waiter that polls as released SDKs do, without their heartbeats. Its deadline wavers by a millisecond.
-func (f *farm) startPoller() *program {
+func (f *farm) startPoller(wait time.Duration) *program {
 	return f.run(time.Hour, func(ctx context.Context, c *client.Client, cfg client.SessionConfig) error {
 		id := lease.SessionID([]byte(cfg.Principal.User + "................")).String()
 		req := &pb.CheckoutRequest{Feature: "rare", User: cfg.Principal.User, Host: "farm", SessionId: id, SessionSecret: id, Incarnation: 1, WaitMs: 5000}
-		for until := time.Now().Add(time.Hour); ; until = until.Add(-time.Millisecond) {
+		for until := time.Now().Add(wait); ; until = until.Add(-time.Millisecond) {
 			req.QueueMs = uint32(time.Until(until).Milliseconds())
 			_, err := c.Seats().Checkout(ctx, req)
 			if reason := client.ReasonOf(err); ctx.Err() != nil || reason != lease.InQueue && reason != lease.Overloaded {
@@ -70,8 +70,9 @@ func TestWaiterNeedsNoMoreCommandsThanHeartbeatsAndKeepsItsPlace(t *testing.T) {
 		onFarm(t, 1, func(t *testing.T, f *farm) {
 			const waiters, period = 6, 5 * time.Minute
 			f.sellOut(profile)
-			f.queueUp(waiters/2, f.startWaiter)
-			f.queueUp(waiters/2, f.startPoller)
+			f.queueUp(waiters/3, f.startWaiter)
+			f.queueUp(waiters/3, func() *program { return f.startPoller(time.Hour) })
+			f.queueUp(waiters/3, func() *program { return f.startPoller(2 * lease.MaxWait) })
 			before := f.tickets()
 
 			_, commands := f.loadOf(period)

@@ -71,7 +71,7 @@ func TestLimitOfWaitersAddsNoRequestAtTheStartOfAWait(t *testing.T) {
 		onFarm(t, 1, func(t *testing.T, f *farm) {
 			f.sellOut("default")
 			f.queueUp(30, f.startWaiter)
-			f.queueUp(5, f.startPoller)
+			f.queueUp(5, func() *program { return f.startPoller(time.Hour) })
 			time.Sleep(40 * time.Second)
 			synctest.Wait() // polls can end at this very instant
 			requests[limit] = f.requests("Checkout")
