@@ -9,7 +9,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/goccy/go-yaml"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 )
@@ -45,11 +44,7 @@ func (a *App) Print(v any, draw func(*Table)) error {
 		return err
 	}
 	if format == "yaml" {
-		if data, err = yaml.JSONToYAML(data); err != nil {
-			return err
-		}
-		_, err = a.Stdout.Write(data)
-		return err
+		return writeYAML(a.Stdout, data)
 	}
 	var out bytes.Buffer
 	if err := json.Indent(&out, data, "", "  "); err != nil {
