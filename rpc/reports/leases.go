@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/usage"
@@ -113,6 +115,40 @@ func (r *ranking) trim() {
 		r.beyond = new(r.first[r.keep].rank)
 		r.first = r.first[:r.keep]
 	}
+}
+
+// SortLeases sorts a complete listing as Leases would. A client that needs all pages uses it, because Leases scans every lease
+// for each page.
+func SortLeases(list []*pb.LeaseEntry, order string) error {
+	r, err := newRanking(order, "", 0)
+	if err != nil {
+		return err
+	}
+	ranks := make(map[*pb.LeaseEntry]rank, len(list))
+	for _, e := range list {
+		at := r.rankOf(sortKeysOf(e))
+		at.ID = lease.ID(e.Id)
+		ranks[e] = at
+	}
+	slices.SortFunc(list, func(a, b *pb.LeaseEntry) int { return r.compare(ranks[a], ranks[b]) })
+	return nil
+}
+
+// sortKeysOf returns a lease that sorts like the listed one. Its times are only good for comparisons.
+func sortKeysOf(e *pb.LeaseEntry) *lease.Lease {
+	l := &lease.Lease{Handle: lease.Handle(e.Handle), Tenant: e.Tenant, Feature: e.Feature, Version: e.Version, Count: int(e.Count),
+		Principal: lease.Principal{User: e.User, Host: e.Host, Display: e.Display}, Deadline: lease.Time(e.RemainingMs)}
+	l.State, _ = lease.ParseState(e.State)
+	since, _ := time.Parse(time.RFC3339, e.Since)
+	l.Since = lease.Date(since.Unix()<<24 + int64(e.Handle)) // within a second, handles tell the order of the grants
+
+	switch until, _ := time.Parse(time.RFC3339, e.GetUntil()); {
+	case l.State == lease.Expiring:
+		l.Deadline = lease.Time(e.GraceMs) - math.MaxUint32
+	case e.RemainingMs == math.MaxUint32: // the field cannot hold the time
+		l.Deadline = lease.Time(max(until.UnixMilli(), math.MaxUint32))
+	}
+	return l
 }
 
 // Leases searches, sorts and counts the leases that match the filter.

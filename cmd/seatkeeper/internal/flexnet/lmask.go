@@ -184,15 +184,34 @@ func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err e
 	if s.partial && u.caller.User == "" {
 		return nil
 	}
-	all, err := cli.AllLeases(ctx, u.conn, &pb.LeasesRequest{Tenant: u.tenant()})
+	feature, served := featureShownAs(f.View().Feature, s.status.Pools)
+	if !served {
+		return nil
+	}
+	all, err := cli.AllLeases(ctx, u.conn, &pb.LeasesRequest{Tenant: u.tenant(), Feature: feature, IncludeDrawn: true})
 	if err != nil {
 		return err
 	}
-	queue, err := cli.AllPlaces(ctx, u.conn, &pb.QueueListRequest{Tenant: u.tenant()})
+	queue, err := cli.AllPlaces(ctx, u.conn, &pb.QueueListRequest{Tenant: u.tenant(), Feature: feature})
 	s.now = u.now()
 	s.leases = all.Leases
 	s.places = queue.GetPlaces()
 	return err
+}
+
+// featureShownAs returns the feature that lmstat shows under a name. An empty result selects all features, which is needed if
+// the name is empty or several features share it.
+func featureShownAs(name string, pools []*pb.PoolStatus) (feature string, served bool) {
+	for _, p := range pools {
+		if lmFeatureName(p.Feature) != name {
+			continue
+		}
+		if served && p.Feature != feature {
+			return "", true
+		}
+		feature, served = p.Feature, true
+	}
+	return feature, served || name == ""
 }
 
 func (u *lmutil) statusTimeout() time.Duration {

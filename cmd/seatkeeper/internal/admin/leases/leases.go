@@ -7,10 +7,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/reports"
 )
 
 func LeasesCommand(a *cli.App) *cobra.Command {
 	var req pb.LeasesRequest
+	var order string
 	cmd := &cobra.Command{
 		Use:   "leases",
 		Short: "List leases and their holders",
@@ -32,6 +34,11 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if order != "" {
+					if err := reports.SortLeases(answer.Leases, order); err != nil {
+						return cli.Usagef("--sort: %w", err)
+					}
+				}
 				if req.User == "" {
 					a.NoteOwnRecords(cmd.Context(), c, "leases")
 				}
@@ -52,7 +59,7 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 	f.StringVar(&req.User, "user", "", "only leases of this user")
 	f.StringVar(&req.Host, "host", "", "only leases from this host")
 	f.StringVar(&req.Search, "search", "", "only leases whose user, host, display, project, instance, feature or handle contain all these words")
-	f.StringVar(&req.Sort, "sort", "", "sort by since, remaining, user, host, feature, count, state or handle; prefix with - to reverse")
+	f.StringVar(&order, "sort", "", "sort by since, remaining, user, host, feature, count, state or handle; prefix with - to reverse")
 	f.StringVar(&req.State, "state", "", "only leases in this state: active, expiring, borrowed, lingering or quarantined")
 	f.StringVar(&req.SessionId, "session", "", "only leases of this session")
 	f.Uint32Var(&req.Handle, "handle", 0, "only the lease with this handle")
