@@ -1262,7 +1262,8 @@ type RenewRequest struct {
 	// The session's tenant. It selects the concurrency limits that apply to the request. Empty means the tenant that the
 	// access token is scoped to, or else "default".
 	Tenant string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// How long the application has been idle, in milliseconds. A policy's idle timeout uses it to reclaim seats.
+	// How long the application has been idle, in milliseconds. A policy's idle timeout uses it to reclaim seats. A
+	// reclaimed seat becomes free when the client checks in the lost lease, or when that lease would have expired.
 	IdleMs *uint64 `protobuf:"varint,50,opt,name=idle_ms,json=idleMs,proto3,oneof" json:"idle_ms,omitempty"`
 	// 16 to 128 random characters. If set, the response includes a license proof.
 	Nonce string `protobuf:"bytes,6,opt,name=nonce,proto3" json:"nonce,omitempty"`
