@@ -80,6 +80,8 @@ type Report struct {
 	Queued, Offered, Booked, Borrowed, Policies, Restored int
 	// BookedAfterWait counts the bookings that were served from the queue.
 	BookedAfterWait int
+	// Crowds counts the crowds of which at least half joined the queue and then gave up together.
+	Crowds int
 	// Replaced counts the leases that missed their heartbeats and were replaced on a shared seat by another session.
 	Replaced int
 	// Succeeded counts the leases of crashed jobs that the next job's checkout has ended.
@@ -143,6 +145,7 @@ func Run(cfg Config) *Report {
 	actors.Go(func() { w.operate(ctx) })
 	if cfg.Ruled {
 		actors.Go(func() { w.rule(ctx) })
+		actors.Go(func() { w.sendCrowds(ctx) })
 	}
 	actors.Go(func() { w.checkReads(ctx) })
 	actors.Go(func() { w.watchTime(ctx) })
