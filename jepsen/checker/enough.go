@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
@@ -120,7 +121,8 @@ func (r *Run) completedSince(at int64) (n int) {
 }
 
 // tally counts the responses by operation and result, such as "checkout/no_seats". Responses that name a
-// feature are also counted per feature.
+// feature are also counted per feature. Responses to the crowd have their own keys, such as "crowd leave/done", so
+// that they cannot hide a lack of other activity.
 func (r *Run) tally() map[string]int {
 	count := map[string]int{}
 	for _, p := range r.Pairs {
@@ -128,6 +130,10 @@ func (r *Run) tally() map[string]int {
 			continue
 		}
 		key := string(p.Done.F) + "/" + string(history.ResultOf(p.Done.Value))
+		if strings.HasPrefix(p.Invoke.Client, history.Leaver) {
+			count["crowd "+key]++
+			continue
+		}
 		count[key]++
 		for _, feature := range featuresOf(p.Done) {
 			count[feature+" "+key]++

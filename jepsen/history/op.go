@@ -130,3 +130,6 @@ func (o *Op) UnmarshalJSON(data []byte) error {
 
 // Newcomer begins the names of the clients that open new connections for every request.
 const Newcomer = "newcomer"
+
+// Leaver starts the name of each client in the crowd that joins the wait queue and gives up all at once.
+const Leaver = "leaver"

@@ -47,7 +47,7 @@ func (w *world) signEditions() (workload.Editions, error) {
 }
 
 // ruledCrew has more clients than there are seats, so that some clients are always waiting in the queue.
-var ruledCrew = workload.Crew{Waiters: 8, HTTPWaiters: 4, SDKWaiters: 2, Crashers: 3, Jobs: 3, Borrowers: 3, Operators: 1, Readers: 2, EditionUsers: 4, Renewers: 1}
+var ruledCrew = workload.Crew{Waiters: 8, HTTPWaiters: 4, SDKWaiters: 2, Crashers: 3, Leavers: 24, Jobs: 3, Borrowers: 3, Operators: 1, Readers: 2, EditionUsers: 4, Renewers: 1}
 
 // describeRuled fills in the test.json parameters for a run of the "rules" workload.
 func describeRuled(t *checker.Test, load workload.Config) {
@@ -55,12 +55,13 @@ func describeRuled(t *checker.Test, load workload.Config) {
 	if load.EditionUsers > 0 {
 		t.Editions = load.Editions.Feature
 	}
-	t.Workload = fmt.Sprintf("rules: %d gRPC waiters, %d HTTP waiters, %d SDK waiters, crashers %d, jobs %d, borrowers %d, edition users %d, operators %d, readers %d at %.1f/s each",
-		load.Waiters, load.HTTPWaiters, load.SDKWaiters, load.Crashers, load.Jobs, load.Borrowers, load.EditionUsers, load.Operators, load.Readers, load.Rate)
+	t.Workload = fmt.Sprintf("rules: %d gRPC waiters, %d HTTP waiters, %d SDK waiters, crashers %d, a crowd of %d, jobs %d, borrowers %d, edition users %d, operators %d, readers %d at %.1f/s each",
+		load.Waiters, load.HTTPWaiters, load.SDKWaiters, load.Crashers, load.Leavers, load.Jobs, load.Borrowers, load.EditionUsers, load.Operators, load.Readers, load.Rate)
 	t.Require = checker.Require{
 		PerPool: map[string]int{"checkout/granted": 10, "checkin/done": 5},
 		Overall: map[string]int{"checkout/queued": 20, "book/done": 5, "book/queued": 1, "cancel/done": 1, "borrow/granted": 5, "return/done": 1, "revoke/done": 1,
-			"policy/done": 4, "status/done": 20},
+			"policy/done": 4, "status/done": 20,
+			"crowd checkout/queued": load.Leavers, "crowd checkin/done": load.Leavers, "crowd leave/done": load.Leavers / 4},
 		PerFault: 5, Healthy: 20, Replacements: 3,
 	}
 }

@@ -104,6 +104,8 @@ type Crew struct {
 	Waiters, HTTPWaiters, SDKWaiters, Jobs, Borrowers, Operators int
 	// Crashers are waiters whose jobs crash, and are replaced by the next job.
 	Crashers int
+	// Leavers form a crowd that joins the queue every few seconds and gives up all at once.
+	Leavers int
 	// EditionUsers hold seats of Config.Editions, and Renewers renew its license.
 	EditionUsers, Renewers int
 }
@@ -111,7 +113,7 @@ type Crew struct {
 // Workers returns the total number of workers.
 func (c Crew) Workers() int {
 	return c.SDK + c.GRPC + c.HTTP + c.Reconnect + c.Crash + c.Fenced + c.Readers + c.Surge + c.Late + c.Newcomers + c.Agents + c.Steady +
-		c.Waiters + c.HTTPWaiters + c.SDKWaiters + c.Crashers + c.Jobs + c.Borrowers + c.Operators + c.EditionUsers + c.Renewers
+		c.Waiters + c.HTTPWaiters + c.SDKWaiters + c.Crashers + c.Leavers + c.Jobs + c.Borrowers + c.Operators + c.EditionUsers + c.Renewers
 }
 
 // Deliberate client bugs, for Config.Bug.
@@ -205,6 +207,7 @@ func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 			return newApplicationOf(x, c).run(ctx)
 		}},
 		{steady, "sdk", cfg.Steady, func(ctx context.Context, x *worker) error { return runSteady(ctx, x, w.steady[x.name]) }},
+		{history.Leaver, "grpc", cfg.Leavers, runLeaver},
 	}
 	for _, k := range kinds {
 		for i := range k.count {

@@ -71,7 +71,7 @@ const (
 func (w *worker) draw(n int) (name string, p *pb.Policy) {
 	p = &pb.Policy{Groups: []*pb.PolicyGroup{
 		{Name: fast, Members: []string{"waiter-1", "webwaiter-1"}, Priority: 10},
-		{Name: capped, Members: []string{"waiter-2", "webwaiter-2", "sdkwaiter-2", "crasher-2"}},
+		{Name: capped, Members: []string{"waiter-2", "webwaiter-2", "sdkwaiter-2", "crasher-2", "leaver-1", "leaver-2", "leaver-3", "leaver-4", "leaver-5", "leaver-6"}},
 		{Name: excluded, Members: []string{"waiter-4", "webwaiter-4", "crasher-3"}},
 		{Name: crashers, Members: []string{"crasher-1", "crasher-2", "crasher-3"}},
 	}}

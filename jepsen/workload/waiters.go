@@ -174,8 +174,15 @@ func (x *waiter) pause(ctx, call context.Context) {
 // leave removes the worker's request from the wait queue. If the removal fails or its outcome is unknown, the worker
 // abandons the session and any seats that the session is granted later.
 func (x *waiter) leave(ctx context.Context) {
+	x.request = ""
+	if x.h.leave(ctx) != nil {
+		x.h.newSession()
+	}
+}
+
+// leave removes the session's entries from the wait queue.
+func (h *holder) leave(ctx context.Context) error {
 	ask := history.Leave{}
-	h := x.h
 	r := &pb.QueueLeaveRequest{SessionId: h.id, SessionSecret: h.secret, Incarnation: h.incarnation, Tenant: h.tenant}
 	o := h.recording.do(h.op(history.FLeave, h.recording.newRequest(), 0, &ask), func() outcome {
 		answer, err := leaveQueue(ctx, h.api, r)
@@ -189,10 +196,7 @@ func (x *waiter) leave(ctx context.Context) {
 		}
 		return outcome{value: &got, index: answer.RaftIndex, term: answer.Term}
 	})
-	x.request = ""
-	if o.err != nil {
-		h.newSession()
-	}
+	return o.err
 }
 
 func leaveQueue(ctx context.Context, a api, r *pb.QueueLeaveRequest) (*pb.QueueLeaveResponse, error) {
