@@ -141,8 +141,8 @@ func (s *Session) checkinPlan() plan {
 	return p
 }
 
-func (s *Session) closePlan() plan {
-	p := s.plan(closePolicy)
+func (s *Session) leavingPlan(kind policy) plan {
+	p := s.plan(kind)
 	p.forward = s.c.mayForward()
 	return p
 }

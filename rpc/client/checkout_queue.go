@@ -63,7 +63,7 @@ func (s *Session) leaveQueue(ticket uint64, failure error, doubt bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	req := &pb.QueueLeaveRequest{SessionId: s.id.String(), SessionSecret: s.secret, Incarnation: s.incarnation, Ticket: ticket, Tenant: s.c.cfg.Tenant}
-	p := s.plan(leavePolicy)
+	p := s.leavingPlan(leavePolicy)
 	delay, endDelay := context.WithTimeout(s.ctx, leaveDelay)
 	s.endLeaveDelay = endDelay
 
