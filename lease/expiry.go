@@ -42,7 +42,7 @@ func (ld *Ledger) expire(c Expire) Reply {
 	case ld.leaseDue(slot) > ld.Now():
 		return Reply{Refusal: refuse(Fenced, "lease %d has not expired yet", c.ID)}
 	}
-	return Reply{Released: []Released{ld.release(slot, ld.dueReason(slot))}}
+	return Reply{Released: []Released{ld.endDue(slot)}}
 }
 
 func (ld *Ledger) expireSession(c ExpireSession) Reply {
@@ -55,6 +55,14 @@ func (ld *Ledger) expireSession(c ExpireSession) Reply {
 	}
 	ld.forgetSession(slot)
 	return Reply{}
+}
+
+// endDue ends a lease that has expired.
+func (ld *Ledger) endDue(slot leaseSlot) Released {
+	if ld.awaitsConfirmation(slot) {
+		return ld.end(slot, idleConfirmed, ReleasedTimeout, ld.matchHolder(slot))
+	}
+	return ld.release(slot, ld.dueReason(slot))
 }
 
 // dueReason returns the release reason for a lease that has expired.
@@ -170,7 +178,7 @@ func (ld *Ledger) reclaimFor(req *request, enough func() bool) (all bool) {
 		slot, _, ok := ld.leaseIndex.byDeadline().Top(ld.Now(), pools, ld.leaseDue)
 		gained := ok
 		if ok {
-			ld.release(slot, ld.dueReason(slot))
+			ld.endDue(slot)
 			ld.settleExcess() // the lease may have been the last running one on a lingering seat
 		} else {
 			ended := ld.endNextBooking()

@@ -47,21 +47,32 @@ func (ld *Ledger) mayConfirm(session sessionSlot, r Ref) bool {
 	return slot != 0 && ld.awaitsConfirmation(slot) && ld.leases.At(slot).Session == session && selects(r.Token, ld.leases.At(slot).Token)
 }
 
-// confirmByCheckout lets a program that asks for a feature again have the seats that it lost as idle. If somebody waits for
-// them, they stay in use, because they would go to the waiter although the program may only be repeating a request.
-func (ld *Ledger) confirmByCheckout(session sessionSlot, items []Item) {
+// confirmByCheckout lets a program that asks for a feature again have the seats that it lost as idle. They stay in use if they
+// would go to an earlier waiter instead, because the program may only be repeating a request.
+func (ld *Ledger) confirmByCheckout(req *request) {
+	if req.row == nil {
+		return
+	}
 	var confirmed []leaseSlot
-	ld.eachLeaseOf(ld.sessions.At(session), func(slot leaseSlot, l *leaseRow) {
-		if !ld.awaitsConfirmation(slot) {
+	ld.eachLeaseOf(req.row, func(slot leaseSlot, l *leaseRow) {
+		asked := func(it Item) bool { return it.Feature == ld.pools.At(ld.poolAt(slot)).Feature }
+		if !ld.awaitsConfirmation(slot) || !slices.ContainsFunc(req.Items, asked) {
 			return
 		}
-		pool, payer := ld.poolAt(slot), ld.payerOf(l.Charge)
-		wanted := ld.waiting(pool) > 0 || payer != 0 && ld.waiting(payer) > 0
-		if !wanted && slices.ContainsFunc(items, func(it Item) bool { return it.Feature == ld.pools.At(pool).Feature }) {
+		lingers := ld.inUseUntil(slot, idleConfirmed, matched{}) > ld.Now()
+		if lingers || !ld.claimedAhead(ld.poolAt(slot), req) && !ld.claimedAhead(ld.payerOf(l.Charge), req) {
 			confirmed = append(confirmed, slot)
 		}
 	})
 	for _, slot := range confirmed {
-		ld.end(slot, idleConfirmed, ReleasedTimeout, ld.matchSession(session))
+		ld.end(slot, idleConfirmed, ReleasedTimeout, ld.matchSession(req.slot))
 	}
+}
+
+// claimedAhead reports whether a waiter ahead of a request claims seats of a pool, which may be 0.
+func (ld *Ledger) claimedAhead(pool poolSlot, req *request) (claimed bool) {
+	if pool != 0 {
+		ld.eachClaim(pool, ld.turnOf(req), new(claimScan), func(claim) bool { claimed = true; return false })
+	}
+	return claimed
 }

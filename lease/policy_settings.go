@@ -50,6 +50,14 @@ func (ld *Ledger) dropProfile(slot leaseSlot) {
 	}
 }
 
+// KillRefused returns the refusal that a Kill of a lease would get now, or nil.
+func (ld *Ledger) KillRefused(id ID) *Refusal {
+	if slot := ld.findLease(id); slot != 0 {
+		return ld.killRefused(slot)
+	}
+	return nil
+}
+
 // killRefused returns a refusal if the policy does not yet allow an operator to kill a lease. Otherwise it
 // returns nil.
 func (ld *Ledger) killRefused(slot leaseSlot) *Refusal {

@@ -275,16 +275,39 @@ func TestProgramGetsTheSeatThatItLostAsIdleAgainUnlessSomebodyWaits(t *testing.T
 	w.wantQueuedAt(2, waiting(checkout(1, "cad", 1)))
 }
 
-func TestSeatReclaimedAsIdleLingersAsLongAsTheLicenseRequires(t *testing.T) {
+func TestWaitersThatCannotTakeASeatDoNotKeepItFromTheProgramThatLostItAsIdle(t *testing.T) {
+	w := newWorld(t, feature("cad", 10))
+	w.policy(timeRule(lease.RuleIdleTimeout, "", lease.Subject{}, time.Minute), rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleMax, "cad", user("bob"), 1))
+	w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(checkoutBy(2, "bob", "cad", 1))
+	w.wantQueuedAt(1, waiting(checkoutBy(3, "bob", "cad", 1)))
+	w.must(lease.Renew{Session: session(1), Idle: time.Hour})
+	w.must(checkoutBy(1, "ann", "cad", 1))
+}
+
+func TestSeatReclaimedAsIdleLingersForItsUserIfTheLicenseRequiresIt(t *testing.T) {
 	cad := feature("cad", 1)
 	cad.LingerMin = time.Hour
-	w, ref := idleWorld(t, cad)
-	w.wait(time.Second)
-	w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{ref}})
-	w.wait(time.Hour - time.Second - time.Millisecond)
-	w.expireDue()
-	w.equal("seats in use during the linger time", w.used("cad"), 1)
-	w.wait(time.Millisecond)
-	w.expireDue()
-	w.equal("seats in use", w.used("cad"), 0)
+	restarted := checkout(1, "cad", 1)
+	restarted.Session = session(3)
+	for name, comeBack := range map[string]func(w *world, ref lease.Ref){
+		"same session": func(w *world, _ lease.Ref) { w.must(checkout(1, "cad", 1)) },
+		"new session after a confirmation": func(w *world, ref lease.Ref) {
+			w.must(lease.CheckIn{Session: session(1), Refs: []lease.Ref{ref}})
+			w.must(restarted)
+		},
+		"new session after the expiry": func(w *world, _ lease.Ref) {
+			w.equal("denied while the first program may be running", w.do(restarted).Refusal != nil, true)
+			w.wait(lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace - 40*time.Second)
+			w.expireDue()
+			w.equal("seats in use", w.used("cad"), 1)
+			w.must(restarted)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, ref := idleWorld(t, cad)
+			w.wantQueuedAt(1, waiting(checkout(2, "cad", 1)))
+			comeBack(w, ref)
+		})
+	}
 }

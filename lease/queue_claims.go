@@ -77,7 +77,7 @@ func (ld *Ledger) unblocksWaiter(req *request, pools []poolSlot) bool {
 	}
 	limit := ld.queueWorkLimit(ld.queue.tenants[req.Tenant])
 	work := 0
-	defer func() { ld.queue.entryWork += work }()
+	defer func() { ld.entryWork.spent += work }()
 	seen := map[*waitlist]bool{}
 	for _, pool := range pools {
 		l := ld.queue.waitlistOf(ld.pools.At(pool).feature())

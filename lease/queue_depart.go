@@ -34,7 +34,7 @@ func (ld *Ledger) depart(slot entrySlot) {
 // cover all seats that can be claimed, nothing has changed for the waiters behind them.
 func (ld *Ledger) markHeirsOfSeats(l *waitlist, gone claim) {
 	var scan claimScan
-	defer func() { ld.queue.entryWork += scan.work }()
+	defer func() { ld.entryWork.spent += scan.work }()
 	from, to := l.before(gone), 0
 	for _, pool := range ld.poolIndex.ofFeature(l.key()) {
 		unclaimed := ld.unbooked(pool) - ld.keptByReservations(pool)

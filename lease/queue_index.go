@@ -22,9 +22,6 @@ type queueIndex struct {
 	tenants, backlog map[string]*tenantQueue
 	// marks lists what the current command has marked. It is empty between commands.
 	marks []mark
-	// entryWork is the work that the commands of the log entry at entryIndex have spent on the queue; see entryWorkLimit.
-	entryIndex uint64
-	entryWork  int
 	// byHandle finds a queue entry by its handle.
 	byHandle map[Handle]entrySlot
 	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.

@@ -4,4 +4,4 @@ package lease
 const EntryWorkLimit = entryWorkLimit
 
 // QueueWorkOfEntry returns the work that the commands of the last log entry have spent on the wait queue.
-func (ld *Ledger) QueueWorkOfEntry() int { return ld.queue.entryWork }
+func (ld *Ledger) QueueWorkOfEntry() int { return ld.entryWork.spent }

@@ -180,7 +180,7 @@ const (
 	checkedIn        cause = iota
 	returned               // the holder of the borrow token returned it
 	idled                  // the policy's idle timeout passed
-	idleConfirmed          // its program has confirmed that it lost the lease as idle
+	idleConfirmed          // its program has confirmed that it lost the lease as idle, or can no longer be using it
 	killed                 // an operator killed it
 	reclaimedOffline       // an operator reclaimed a borrowed lease before its borrow period ended
 	licenseEnded           // its license has the term EndAtExpiry, and no longer covers it
@@ -223,9 +223,8 @@ func (ld *Ledger) pinAfter(slot leaseSlot, c cause, who matched) Pin {
 	case c == licenseEnded: // these seats cannot be granted, and counting them would end further leases
 		kept.End = 0
 	case c == idled && ld.applies(idleSeatsHaveOneHolder):
-		kept = Pin{Kind: PinIdle, End: max(kept.End, ld.leaseDue(slot))}
-	case c == idleConfirmed:
-		kept.End = min(kept.End, pin.End)
+		kept = Pin{Kind: PinIdle, End: ld.leaseDue(slot)}
+	case c == idleConfirmed: // the license's terms count from now, because the program may have used the seats until now
 	case pin != nil && pin.Kind != PinBorrowed: // the lease ended earlier, and its seats are still being kept in use
 		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
 	case c == killed, c == reclaimedOffline:

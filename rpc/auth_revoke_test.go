@@ -163,3 +163,22 @@ func TestRevocationsOfManyTokensShareCommits(t *testing.T) {
 		}
 	})
 }
+
+func TestRevokingAUserWhoHasAllAdminTokensKeepsTheNewest(t *testing.T) {
+	onLeaderAndFollower(t, func(t *testing.T, s *managedSite) {
+		var newest string
+		for range 20 {
+			newest = s.token(access.Token{Role: access.Admin, User: "ann"})
+		}
+		tokens := pb.NewAccessClient(s.conn)
+		if _, err := tokens.TokenRevoke(s.as(newest), &pb.TokenRevokeRequest{Id: s.listedIDs(newest)[0]}); err != nil { // the site's own
+			t.Fatal(err)
+		}
+		before := s.listedIDs(newest)
+
+		_, err := tokens.TokenRevoke(s.as(newest), &pb.TokenRevokeRequest{User: "ann"})
+		if left := s.listedIDs(newest); err == nil || len(left) != 1 || left[0] != before[len(before)-1] {
+			t.Errorf("of %v, %v are left: %v", before, left, err)
+		}
+	})
+}

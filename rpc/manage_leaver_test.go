@@ -125,3 +125,16 @@ func TestKillCancelsOnlyTheQueueEntriesThatItSelectsByUser(t *testing.T) {
 		}
 	}
 }
+
+func TestKillThatThePolicyRefusesCancelsNoQueueEntry(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	if got := a.call(t, "PUT", "/v1/policy", `{"policy":{"rules":[{"kind":"min_kill","feature":"mesh","time_ms":600000}]}}`); got.status != http.StatusOK {
+		t.Fatal(got.text)
+	}
+	a.checkout(t, "mesh", "ann")
+	queueUp(t, a, "ann", "farm")
+	got := a.post(t, "/v1/kill", `{"user":"ann"}`)
+	if left := holdersAndWaiters(a); !strings.Contains(got.text, string(lease.TooSoon)) || left != "ann holds mesh. ann waits on farm." {
+		t.Error(got.text, left)
+	}
+}

@@ -34,6 +34,7 @@ var neverGenerated = map[string]string{
 
 	"Leave.Session.Seq":   "only checkouts and check-ins are numbered",
 	"Renew.Session.Seq":   "only checkouts and check-ins are numbered",
+	"Replaces.Seq":        "only checkouts and check-ins are numbered",
 	"Restore.BackupIndex": "only the audit log reads it",
 	"Restore.BackupHash":  "only the audit log reads it",
 }

@@ -13,7 +13,7 @@ import (
 // have equal indexes, whatever their history. A wrong index shows up here long before it causes a wrong response.
 
 // notCompared lists the fields of lease.Ledger that are not replicated state, or that the comparison of snapshots already covers.
-var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", "recounted"}
+var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events", "recounted", "entryWork"}
 
 // unstableLayoutTypes lists the types that are not compared between replicas, because their layout depends on a random seed or on
 // earlier queries. Ledger.Check verifies these types instead.

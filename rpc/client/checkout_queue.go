@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -49,10 +48,6 @@ func (s *Session) noteQueued(w *pendingCheckout, e *Error) {
 	}
 }
 
-// leaveDelay is how long a failed checkout keeps its queue entry. Most programs close their session within that time, which
-// removes the entry without a further request.
-const leaveDelay = 250 * time.Millisecond
-
 // leaveQueue removes the queue entry of a failed checkout in the background. If the request fails, the entry is removed
 // when its deadline passes or the session closes. If the cluster may have granted the checkout (doubt), a heartbeat follows
 // and releases the seats.
@@ -64,14 +59,11 @@ func (s *Session) leaveQueue(ticket uint64, failure error, doubt bool) {
 	defer s.mu.Unlock()
 	req := &pb.QueueLeaveRequest{SessionId: s.id.String(), SessionSecret: s.secret, Incarnation: s.incarnation, Ticket: ticket, Tenant: s.c.cfg.Tenant}
 	p := s.leavingPlan(leavePolicy)
-	delay, endDelay := context.WithTimeout(s.ctx, leaveDelay)
-	s.endLeaveDelay = endDelay
+	if s.over != nil {
+		return // closing the session removes the entry
+	}
 
 	go func() {
-		<-delay.Done()
-		if s.ctx.Err() != nil {
-			return
-		}
 		_, _ = s.c.do(s.ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 			_, err := pb.NewQueueClient(cc).QueueLeave(ctx, req, opts...)
 			return err
@@ -80,16 +72,6 @@ func (s *Session) leaveQueue(ticket uint64, failure error, doubt bool) {
 			s.resolveDoubt()
 		}
 	}()
-}
-
-// leaveNow ends the delay of leaveQueue, because a new checkout of the same items would take over the queue entry and then
-// lose it.
-func (s *Session) leaveNow() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.endLeaveDelay != nil {
-		s.endLeaveDelay()
-	}
 }
 
 func refusedOf(list []*pb.RefusedItem) (out []Refused) {

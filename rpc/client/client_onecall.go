@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/lastcheckout"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -122,7 +123,7 @@ func checkoutAlone(ctx context.Context, c *Client, o checkoutOptions, item Item)
 	if err != nil {
 		return nil, err
 	}
-	leases, err := s.CheckoutWait(ctx, o.wait, item)
+	leases, err := s.CheckoutWait(lastcheckout.Mark(ctx), o.wait, item)
 	if err != nil {
 		return nil, err
 	}

@@ -141,7 +141,8 @@ func (h *accessService) revokeListed(ctx context.Context, r *pb.TokenRevokeReque
 	answer.Remaining = 0
 	tokens := tokensOf(table, tenant, !r.GetAll())
 	slices.SortFunc(tokens, access.CompareAges) // a manager goes before the tokens that it has created
-	var covered []*access.Token
+	// The cluster keeps its last admin token. That must be the newest, so admin tokens are revoked one at a time.
+	batches := [][]*access.Token{nil}
 	for _, x := range tokens {
 		if x.User != r.GetUser() && !r.GetAll() {
 			continue
@@ -153,12 +154,21 @@ func (h *accessService) revokeListed(ctx context.Context, r *pb.TokenRevokeReque
 			continue
 		}
 		again = again || len(x.ManagedRoles()) > 0
-		covered = append(covered, x)
+		if x.Role == access.Admin && x.Tenant == "" {
+			batches = append(batches, []*access.Token{x})
+		} else {
+			batches[0] = append(batches[0], x)
+		}
 	}
 
-	revoked, err := removeAll(ctx, h.s, covered, func(x *access.Token) lease.Command { return fsm.RevokeToken{ID: x.ID, By: caller.Name} })
-	for _, x := range revoked {
-		answer.Revoked = append(answer.Revoked, tokenPB(*x, today))
+	for _, batch := range batches {
+		revoked, err := removeAll(ctx, h.s, batch, func(x *access.Token) lease.Command { return fsm.RevokeToken{ID: x.ID, By: caller.Name} })
+		if err != nil {
+			return false, err
+		}
+		for _, x := range revoked {
+			answer.Revoked = append(answer.Revoked, tokenPB(*x, today))
+		}
 	}
-	return again, err
+	return again, nil
 }

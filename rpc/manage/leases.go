@@ -101,6 +101,9 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	}
 	answer := &pb.KillResponse{CanceledWaits: uint32(len(t.waits))}
 	if len(t.waits) > 0 && !r.GetDryRun() {
+		if t.protected != nil { // a refused request must cancel nothing
+			return nil, t.protected
+		}
 		if answer.CanceledWaits, err = h.s.cancelWaits(ctx, sel.filter.Tenant, t.waits); err != nil {
 			return nil, err
 		}
@@ -153,6 +156,7 @@ type targets struct {
 	lingers     []time.Duration // set only in a dry run
 	waits       []lease.Handle
 	bookingNote *string
+	protected   *lease.Refusal // why the policy protects one of the leases; set only if there are waits
 }
 
 // targetsOf returns an error if Kill cannot revoke everything that the selection covers.
@@ -164,7 +168,10 @@ func (h *clusterService) targetsOf(ctx context.Context, sel selection, dryRun bo
 		t.waits = sel.queueEntries(ld)
 		t.bookingNote = sel.bookingNote(ld)
 		queueHandle = RejectQueueHandles(ld, sel.filter.Tenant, sel.handles...)
-		t.lingers = nil
+		t.lingers, t.protected = nil, nil
+		for i := 0; len(t.waits) > 0 && t.protected == nil && i < len(t.leases); i++ {
+			t.protected = ld.KillRefused(t.leases[i].ID)
+		}
 		for i := 0; dryRun && i < len(t.leases); i++ {
 			t.lingers = append(t.lingers, ld.LingerAfterKill(t.leases[i].ID))
 		}

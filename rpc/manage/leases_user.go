@@ -43,7 +43,7 @@ func (s *Services) cancelWaits(ctx context.Context, tenant string, handles []lea
 	return uint32(len(canceled)), err
 }
 
-// bookingNote names the user's bookings. Kill leaves them alone, because they belong to a scheduler.
+// bookingNote names the user's granted bookings. Kill leaves them alone, because they belong to a scheduler.
 func (s selection) bookingNote(ld *lease.Ledger) *string {
 	if !s.byUser() {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/lastcheckout"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -26,9 +27,16 @@ func (f *farm) cancelWait(then func(ctx context.Context, s *client.Session) erro
 func TestProgramThatCancelsItsWaitAndExitsSendsOneRequest(t *testing.T) {
 	onFarm(t, 1, func(t *testing.T, f *farm) {
 		f.sellOut("default")
-		f.cancelWait(func(ctx context.Context, s *client.Session) error {
+		f.run(time.Hour, func(ctx context.Context, c *client.Client, cfg client.SessionConfig) error {
+			s, err := c.OpenSession(ctx, cfg)
+			if err != nil {
+				return err
+			}
+			waiting, cancel := context.WithCancel(lastcheckout.Mark(ctx)) // as client.Checkout and the run command do
+			time.AfterFunc(10*time.Second, cancel)
+			_, err = s.CheckoutWait(waiting, time.Hour, client.Item{Feature: "rare"})
 			time.Sleep(10 * time.Millisecond) // the program prints an error
-			return s.Close(ctx)
+			return err
 		})
 		time.Sleep(9 * time.Second)
 		before := f.requests("Renew")
@@ -41,14 +49,14 @@ func TestProgramThatCancelsItsWaitAndExitsSendsOneRequest(t *testing.T) {
 	})
 }
 
-func TestProgramThatCancelsItsWaitAndKeepsRunningLeavesTheQueue(t *testing.T) {
+func TestProgramThatCancelsItsWaitAndKeepsRunningLeavesTheQueueAtOnce(t *testing.T) {
 	onFarm(t, 1, func(t *testing.T, f *farm) {
 		f.sellOut("default")
 		f.cancelWait(func(context.Context, *client.Session) error { return nil })
 		time.Sleep(9 * time.Second)
 		before := f.tickets()
 
-		time.Sleep(1500 * time.Millisecond)
+		time.Sleep(1050 * time.Millisecond)
 		if len(before) != 1 || len(f.tickets()) != 0 {
 			t.Errorf("the queue was %v, and is %v", before, f.tickets())
 		}

@@ -3,6 +3,7 @@ package check_test
 // limitRows maps each constant that docs/reference/limits.md documents to the first cell of its row.
 var limitRows = map[string]string{
 	"lease.MaxItems":            "Features in one checkout",
+	"lease.MaxReplaced":         "Crashed sessions that one checkout replaces",
 	"rpc.maxListedFeatures":     "Features that a preview without a feature lists",
 	"lease.MaxCount":            "Seats of one feature in a checkout or a license entry",
 	"lease.MaxUncounted":        "Seats of an uncounted feature in one checkout",

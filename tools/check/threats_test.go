@@ -9,6 +9,7 @@ import (
 // threatTests pairs each threat in docs/reference/security.md with a test that fails without the defense.
 var threatTests = []struct{ test, threat string }{
 	{"TestSignedResponsesLetAProgramDetectAForgedLicense", "A customer signs their own license, possibly to add seats to a genuine pool"},
+	{"TestReleaseWithAWrongSecretRevealsNothingAndProposesNoCommand", "A caller without a valid access token releases the seats of others"},
 	{"TestVerifierRejectsEveryModifiedProof", "A proof is modified, replayed or taken from another client"},
 	{"TestVerifierRejectsFalseStatementsSignedByTheCluster", "One license is installed on two clusters"},
 	{"TestEverySingleByteChangeInvalidatesAMachineLicense", "A machine license is edited, or copied to another machine"},

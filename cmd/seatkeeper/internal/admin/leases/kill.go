@@ -32,8 +32,8 @@ without revoking them. A handle selects a seat, so all sessions that share the
 seat lose it and it becomes free.
 
 With --user and no handle or ID, it first cancels the user's matching requests
-in the wait queue, so that the seats go to other people. It names the user's
-bookings, which keep their seats.
+in the wait queue, including waiting bookings, so that the seats go to other
+people. It names the user's granted bookings, which keep their seats.
 
 On a terminal, the command asks before it revokes several leases that you did
 not select by handle or ID. It exits with 1 if a handle or ID matches no lease.
