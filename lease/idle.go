@@ -60,7 +60,7 @@ func (ld *Ledger) confirmByCheckout(req *request) {
 			return
 		}
 		lingers := ld.inUseUntil(slot, idleConfirmed, matched{}) > ld.Now()
-		if lingers || !ld.claimedAhead(ld.poolAt(slot), req) && !ld.claimedAhead(ld.payerOf(l.Charge), req) {
+		if lingers || !ld.isAwaited(ld.poolAt(slot), req) && !ld.isAwaited(ld.payerOf(l.Charge), req) {
 			confirmed = append(confirmed, slot)
 		}
 	})
@@ -69,10 +69,15 @@ func (ld *Ledger) confirmByCheckout(req *request) {
 	}
 }
 
-// claimedAhead reports whether a waiter ahead of a request claims seats of a pool, which may be 0.
-func (ld *Ledger) claimedAhead(pool poolSlot, req *request) (claimed bool) {
-	if pool != 0 {
-		ld.eachClaim(pool, ld.turnOf(req), new(claimScan), func(claim) bool { claimed = true; return false })
+// isAwaited reports whether the waiters ahead of a request claim more seats of a pool than are free. The pool may be 0.
+func (ld *Ledger) isAwaited(pool poolSlot, req *request) bool {
+	if pool == 0 {
+		return false
 	}
-	return claimed
+	unclaimed := max(0, ld.unbooked(pool)-ld.keptByReservations(pool))
+	ld.eachClaim(pool, ld.turnOf(req), new(claimScan), func(x claim) bool {
+		unclaimed -= x.need
+		return unclaimed >= 0
+	})
+	return unclaimed < 0
 }

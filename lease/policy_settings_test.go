@@ -285,6 +285,23 @@ func TestWaitersThatCannotTakeASeatDoNotKeepItFromTheProgramThatLostItAsIdle(t *
 	w.must(checkoutBy(1, "ann", "cad", 1))
 }
 
+func TestProgramGetsTheSeatThatItLostAsIdleIfAFreeSeatIsEnoughForTheWaiter(t *testing.T) {
+	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{timeRule(lease.RuleIdleTimeout, "", lease.Subject{}, time.Minute)}}, feature("cad", 2), feature("mesh", 1))
+	w.must(checkout(1, "cad", 1))
+	w.must(checkout(2, "mesh", 1))
+	w.wantQueuedAt(1, waiting(withItem(checkout(3, "cad", 1), "mesh", 1)))
+	w.must(lease.Renew{Session: session(1), Idle: time.Hour})
+	w.must(checkout(1, "cad", 1))
+}
+
+func TestKillOfASeatReclaimedAsIdleReportsTheWholeLingerTime(t *testing.T) {
+	cad := feature("cad", 1)
+	cad.LingerMin = time.Hour
+	w, ref := idleWorld(t, cad)
+	w.equal("predicted", w.LingerAfterKill(ref.ID), time.Hour)
+	w.equal("reported", w.must(lease.Kill{Refs: []lease.Ref{ref}}).Leases[0].Remaining, time.Hour)
+}
+
 func TestSeatReclaimedAsIdleLingersForItsUserIfTheLicenseRequiresIt(t *testing.T) {
 	cad := feature("cad", 1)
 	cad.LingerMin = time.Hour

@@ -225,7 +225,7 @@ func (ld *Ledger) pinAfter(slot leaseSlot, c cause, who matched) Pin {
 	case c == idled && ld.applies(idleSeatsHaveOneHolder):
 		kept = Pin{Kind: PinIdle, End: ld.leaseDue(slot)}
 	case c == idleConfirmed: // the license's terms count from now, because the program may have used the seats until now
-	case pin != nil && pin.Kind != PinBorrowed: // the lease ended earlier, and its seats are still being kept in use
+	case pin != nil && pin.Kind != PinBorrowed && (pin.Kind != PinIdle || c != killed): // the lease ended earlier, and its seats are still being kept in use
 		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
 	case c == killed, c == reclaimedOffline:
 		kept.Kind = PinKilled

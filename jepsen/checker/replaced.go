@@ -10,7 +10,7 @@ import (
 
 // CheckReplaced implements check R7, on checkouts that replace crashed sessions. Such a checkout must close those
 // sessions and end their queue entries and leases, except for borrowed leases. A lingering lease has not ended. The
-// checkout must end no valid lease of another session. CheckQueue and CheckPolicy judge the grants that follow.
+// checkout must end no valid lease of another session. CheckQueue and CheckPolicy check the grants that follow.
 func CheckReplaced(r *Run) Verdict {
 	vb := newVerdictBuilder("R7", "a checkout ends exactly the sessions that it replaces")
 	closed := map[string]bool{}

@@ -228,7 +228,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "queue-cancel", what: "a cancelled waiter keeps its claim",
-		edits: []edit{{"lease/queue.go", "ld.waitlists.leave(ld, slot, true)\n\tp.Cancelled = true", "p.Cancelled = true"}},
+		edits: []edit{{"lease/queue.go", "ld.depart(slot)\n\tp.Cancelled = true", "p.Cancelled = true"}},
 		tests: []test{invariant("queue-order")},
 	},
 	{
