@@ -15,6 +15,7 @@ func (ld *Ledger) depart(slot entrySlot) {
 		ld.waitlists.leave(ld, slot, true)
 		return
 	}
+	ld.updateClaims() // the search for heirs would otherwise do that, and put the entry back on its waitlists
 	w := ld.queue.waiters[slot]
 	var claimed []*waitlist
 	if !w.aside {

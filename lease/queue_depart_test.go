@@ -118,3 +118,15 @@ func TestWaitersThatADepartureHeldBackAreServed(t *testing.T) {
 		w.wantHolders("cad", 1, 3, 4)
 	})
 }
+
+// Closing the session first changes what its queue entry needs, and then removes that entry.
+func TestWaiterThatHoldsASeatLeavesNoClaimBehindWhenItsSessionCloses(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), feature("mesh", 2))
+	w.policy(rule(lease.RuleMax, "mesh", user("bob"), 2))
+	w.must(checkoutBy(1, "eve", "mesh", 1))
+	w.must(checkoutBy(2, "ann", "cad", 1))
+	w.wantQueuedAt(1, waiting(withItem(checkoutBy(2, "ann", "cad", 1), "mesh", 2)))
+	w.wantQueuedAt(2, waiting(checkoutBy(3, "bob", "mesh", 1)))
+	w.must(lease.CheckIn{Session: session(2), Close: true})
+	w.wantHolders("mesh", 1, 3)
+}
