@@ -26,6 +26,10 @@ func (ld *Ledger) bookingsFenced(tenant string) *Refusal {
 // planBookingReclaiming is like planBooking, but reclaims expired leases before it refuses the booking for lack
 // of seats.
 func (ld *Ledger) planBookingReclaiming(req *request) (lines []BookedLine, refusal *Refusal) {
+	if r := ld.refuseCostlyRequest(req); r != nil {
+		return nil, r
+	}
+	defer func() { ld.entryWork.planned += req.scan.work }()
 	decided := func() bool {
 		lines, refusal = ld.planBooking(req)
 		return refusal == nil || !reclaimHelps(refusal)

@@ -95,6 +95,49 @@ func TestQueueWorkOfALogEntryIsBoundedHoweverManyCommandsAndTenantsItHas(t *test
 	}
 }
 
+func TestRequestsOfALogEntryCheckABoundedNumberOfWaiters(t *testing.T) {
+	for name, join := range map[string]func(n int) lease.Command{
+		"checkouts": func(n int) lease.Command { return waiting(request("farm", 10_000+n, "farm", twoFeatureCrowd.items...)) },
+		"bookings": func(n int) lease.Command {
+			booking := lease.MakeBooking{Tenant: "farm", ID: fmt.Sprint("job", n), Items: twoFeatureCrowd.items, For: time.Hour}
+			return lease.HoldBooking{MakeBooking: booking, Wait: time.Minute}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const size = 480
+			ledger := ledgerAtStartDate()
+			twoFeatureCrowd.gather(t, ledger, "farm", 0, size)
+			apply(t, ledger, install("farm", "M", feature("viewer", size)))
+			apply(t, ledger, install("lab", "L", feature("cad", size)))
+			var rest []int
+			for n := range size {
+				rest = append(rest, n)
+			}
+
+			for index := uint64(10_000); len(rest) > 0; index++ {
+				sent := rest
+				rest = nil
+				for _, n := range sent {
+					if r := ledger.Apply(index, join(n)).Refusal; r.Reason == lease.Overloaded && !r.Final {
+						rest = append(rest, n)
+					}
+				}
+				if work := ledger.PlanningWorkOfEntry(); work > lease.EntryWorkLimit*105/100 || len(rest) == len(sent) {
+					t.Fatalf("the entry took %d units of work, and refused %d of %d requests", work, len(rest), len(sent))
+				}
+				for _, other := range []lease.Checkout{request("lab", 2*int(index), "ann", seatOf("cad")), request("farm", 2*int(index)+1, "ann", seatOf("viewer"))} {
+					if r := ledger.Apply(index, other).Refusal; r != nil {
+						t.Fatalf("a request that meets no queue was refused: %v", r)
+					}
+				}
+			}
+			if got := ledger.QueueCounts(); got != 2*size {
+				t.Errorf("%d requests wait after their retries, want %d", got, 2*size)
+			}
+		})
+	}
+}
+
 func TestWaitersThatADepartureHeldBackAreServed(t *testing.T) {
 	t.Run("free seats", func(t *testing.T) {
 		w := newWorld(t, feature("cad", 4))

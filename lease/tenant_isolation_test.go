@@ -68,8 +68,10 @@ func request(tenant string, n int, user string, items ...lease.Item) lease.Check
 
 func seatOf(feature string) lease.Item { return lease.Item{Feature: feature, Count: 1} }
 
+// mustQueue applies a request that must wait. Each such request begins a log entry, because an entry's work is limited.
 func mustQueue(t testing.TB, b *lease.Ledger, c lease.Command) {
 	t.Helper()
+	b.EndEntry()
 	if r := b.Apply(1, c); r.Refusal == nil || r.Refusal.Reason != lease.InQueue {
 		t.Fatalf("%T does not wait: %v", c, r.Refusal)
 	}
