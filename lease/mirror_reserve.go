@@ -372,15 +372,8 @@ func (ld *Ledger) refuseMirrored(pool poolSlot) *Refusal {
 		return nil
 	}
 	server := serverText(ld.externalPoolAt(g.records[0]).source())
-	if list := ld.externalReservations(g); len(list) > 0 {
-		owner := "others"
-		if list[0].For.Type != Everybody {
-			owner = list[0].For.String()
-		}
-		if len(list) > 1 {
-			owner += " and more"
-		}
-		return refuse(ReservedForOthers, "feature %s: %s has reserved free seats for %s; try again later", feature, server, owner)
+	if len(ld.externalReservations(g)) > 0 {
+		return refuse(ReservedForOthers, "feature %s: %s has reserved free seats for others; try again later", feature, server)
 	}
 	return refuse(ReservedForOthers, "feature %s: too few seats are available, because %d must stay free for direct users of %s; try again later", feature, g.withheld, server)
 }

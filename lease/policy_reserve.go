@@ -500,7 +500,7 @@ func (x *poolRules) couldFill(is *subjects, n int) (own int) {
 
 // refuseReserved returns a refusal if a pool has n free seats but the principal cannot get them because they are
 // reserved for others. Otherwise it returns nil. The booked argument is how many of the requested seats come from the
-// request's booking.
+// request's booking. Only the refusal's rule names an owner, because the API removes that for callers who may not know it.
 func (ld *Ledger) refuseReserved(pool poolSlot, who matched, n, booked, available int) *Refusal {
 	free := ld.freeSeats(pool)
 	if ld.applies(reservationsIgnoreBookedSeats) {
@@ -517,11 +517,11 @@ func (ld *Ledger) refuseReserved(pool poolSlot, who matched, n, booked, availabl
 	}
 	x := ld.rulesOf(pool)
 	if available > 0 {
-		r := refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others: %s); request fewer, or try again later",
-			x.feature, countText(n, "free seat"), available, isOrAre(available), others, x.reservedForText())
+		r := refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others); request fewer, or try again later",
+			x.feature, countText(n, "free seat"), available, isOrAre(available), others)
 		return ld.causedBy(x.reservationOfOthers(who.is), r)
 	}
-	r := refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others (%s); try again later", x.feature, free, x.reservedForText())
+	r := refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others; try again later", x.feature, free)
 	return ld.causedBy(x.reservationOfOthers(who.is), r)
 }
 
@@ -564,26 +564,4 @@ func (ld *Ledger) reserved(pool poolSlot) (list []Reservation) {
 		}
 	}
 	return list
-}
-
-// reservedForText lists whom the free seats are reserved for, for use in a message. Only the first few names are
-// included.
-func (x *poolRules) reservedForText() (names string) {
-	const shown = 3
-	var list []string
-	for n := range x.keeps.each {
-		if name := x.tenant.policy.Rules[x.reserve[n]].Who.String(); x.settled().unfilled[n] > 0 && !slices.Contains(list, name) {
-			list = append(list, name)
-		}
-	}
-	for n, name := range list {
-		switch {
-		case n == shown:
-			return names + " and more"
-		case n > 0:
-			names += ", "
-		}
-		names += name
-	}
-	return names
 }

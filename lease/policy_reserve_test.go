@@ -184,7 +184,7 @@ func TestUserOutsideTheAllowListWaitsOnlyForReservedSeats(t *testing.T) {
 func TestRefusalSaysHowManySeatsAreAvailable(t *testing.T) {
 	w := newPolicyWorld(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("vip"), 1)}}, feature("cad", 5))
 	for n, want := range []string{
-		"feature cad: the request needs 4 free seats, but only 3 are available (1 reserved for others: user vip); request fewer, or try again later",
+		"feature cad: the request needs 4 free seats, but only 3 are available (1 reserved for others); request fewer, or try again later",
 		"feature cad: requested 4 seats, but only 2 are available (2 of 5 in use); request fewer, or try again later",
 	} {
 		w.must(checkout(byte(1+n), "cad", 1))

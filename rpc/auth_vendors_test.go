@@ -150,7 +150,7 @@ var boundMayCall = map[string]bool{
 
 func TestVendorScopedTokenCannotReadOrChangeDataOfAnotherVendor(t *testing.T) {
 	v := startTwoVendors(t)
-	bound, unbound := v.token(`{"role":"vendor","vendor":"acme"}`), v.token(`{"role":"vendor"}`)
+	bound, unbound := v.token(`{"role":"vendor","vendor":"acme"}`), v.token(`{"role":"vendor","all_vendors":true}`)
 	from := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
 	own := v.file("acme", "default", "main", entry("cad", "1.0", 2))
 	eventually(t, "the follower has caught up", func() bool {

@@ -94,7 +94,9 @@ type Config struct {
 	// open to everyone until the first access token is created. BindUser restricts a client to the user named in its
 	// certificate (CN).
 	TokensRequired bool
-	BindUser       bool
+	// OnlyNodesBootstrap lets only a caller with a node's certificate create the first access token, except by a reset.
+	OnlyNodesBootstrap bool
+	BindUser           bool
 	// Clients says which networks need no access token, and what clients may read.
 	Clients auth.ClientSettings
 	// ConfirmReset checks a request to reset the admin token. It returns nil if someone with access to this node's host

@@ -54,6 +54,8 @@ type pipelineCall struct {
 	attempt *admission.Attempt // nil unless the call had to wait for admission
 	counted bool               // included in the connection's in-flight count
 	permit  bool               // counts toward maxStreamedRenewals
+	// hidesColleagues is true for the checkout of a caller that may not learn the owner of a reservation.
+	hidesColleagues bool
 }
 
 // read authorizes and decodes a call. If either step fails, it sets x.err.
@@ -118,6 +120,7 @@ func (x *pipelineCall) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth
 		return
 	}
 	decode.HideCredentials(r)
+	x.hidesColleagues = who.HidesColleagues()
 	var cmd lease.Checkout
 	cmd, x.minted, x.err = p.s.checkoutOf(&admittedCall{Context: p.ctx, caller: who}, r)
 	if x.err != nil {
@@ -133,6 +136,9 @@ func (x *pipelineCall) answer(s *Server, a *pb.PipelineAnswer) {
 	err := x.err
 	if err == nil && x.applied.Reply.Refusal != nil {
 		err = s.explain(x.cmd, x.applied.Reply.Refusal)
+	}
+	if x.hidesColleagues {
+		err = auth.WithoutReservation(err)
 	}
 	method := callMethods[x.what]
 	s.metrics.Of(method).Seconds.Observe(time.Since(x.began).Seconds())
@@ -155,6 +161,9 @@ func (x *pipelineCall) answer(s *Server, a *pb.PipelineAnswer) {
 	case callCheckout:
 		a.Of = &pb.PipelineAnswer_Checkout{Checkout: checkoutPB(*x.applied, x.minted)}
 		a.GetCheckout().Proof = s.prove(x.asked, *x.applied)
+		if x.hidesColleagues {
+			auth.HideReservations(a.GetCheckout())
+		}
 	case callCheckin:
 		a.Of = &pb.PipelineAnswer_Checkin{Checkin: checkinPB(*x.applied)}
 	}

@@ -13,8 +13,6 @@ tls:
   cert: /run/secrets/node.pem
   key: /run/secrets/node-key.pem
   ca: /run/secrets/ca.pem
-acl:
-  required: true
 backups:
   dir: /var/lib/seatkeeper/backups
   keep: 0

@@ -32,7 +32,12 @@ const (
 	Join Role = 8
 	// The Manager role looks after licenses and seats, and gives users access. It has no power over the cluster.
 	Manager Role = 9
+	// The Metrics role can only read the metrics.
+	Metrics Role = 10
 )
+
+// RoleList names all roles, for messages.
+const RoleList = "viewer, operator, manager, admin, vendor, client, mirror, scheduler, metrics or join"
 
 var roleNames = map[Role]string{
 	Viewer:    "viewer",
@@ -44,6 +49,7 @@ var roleNames = map[Role]string{
 	Scheduler: "scheduler",
 	Join:      "join",
 	Manager:   "manager",
+	Metrics:   "metrics",
 }
 
 func (r Role) String() string {
@@ -60,7 +66,7 @@ func ParseRole(name string) (Role, error) {
 			return r, nil
 		}
 	}
-	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, manager, admin, vendor, client, mirror, scheduler or join", name)
+	return 0, fmt.Errorf("unknown role %.40q: use %s", name, RoleList)
 }
 
 // Digest is the SHA-256 of a token's text. The text itself is never stored.
@@ -89,7 +95,7 @@ func (t *Token) Expired(now lease.Date) bool { return t.Expires != 0 && now >= t
 func (t *Token) ManagedRoles() []Role {
 	switch {
 	case t.Role == Admin && t.Tenant == "":
-		return []Role{Client, Viewer, Scheduler, Manager, Operator, Vendor, Mirror, Admin, Join}
+		return []Role{Client, Viewer, Scheduler, Manager, Operator, Vendor, Mirror, Metrics, Admin, Join}
 	case t.Role == Manager && t.Tenant == "":
 		return []Role{Client, Viewer, Scheduler, Manager}
 	case t.Role == Manager:

@@ -41,10 +41,11 @@ type Node interface {
 
 // Authenticator authenticates and authorizes the callers of one node. rpc.Config documents its settings.
 type Authenticator struct {
-	Node           Node
-	TokensRequired bool
-	BindUser       bool
-	PeerName       string
+	Node               Node
+	TokensRequired     bool
+	OnlyNodesBootstrap bool
+	BindUser           bool
+	PeerName           string
 
 	clients atomic.Pointer[ClientSettings]
 }
@@ -119,6 +120,8 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	}
 	exempt := who.Owner != ""
 	switch {
+	case method == pb.Access_AclBootstrap_FullMethodName && !table.Enforced():
+		return who, a.authorizeBootstrap(ctx, req)
 	case r.Open:
 		return who, nil
 	case lacksToken && method == pb.Seats_Pipeline_FullMethodName && a.mayOpenPipeline(table.Enforced()):
@@ -171,6 +174,17 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		return who, a.checkUnknownOrigin(req)
 	}
 	return who, nil
+}
+
+// authorizeBootstrap checks that the caller may create the first access token. The leader sees only a node's certificate on a
+// forwarded call, so every node must check this before it forwards one. The handler of a reset checks the proof for that.
+func (a *Authenticator) authorizeBootstrap(ctx context.Context, req any) error {
+	r, _ := req.(*pb.AclBootstrapRequest)
+	if conn := listener.PeerOf(ctx); !a.OnlyNodesBootstrap || r.GetResetAdmin() || conn != nil && a.IsMember(conn) {
+		return nil
+	}
+	return apierror.Forbidden("the first access token needs a node's certificate; run `seatkeeper acl bootstrap` with --client-cert and --client-key, " +
+		"or with --reset on the leader's host")
 }
 
 // Screen identifies a caller before its request is read, and returns an error if the caller may only make calls that are

@@ -122,11 +122,9 @@ func (c Caller) redactForClient(response any) {
 			a.Steps = nil
 			a.Page = ""
 		}
-		for _, p := range r.Pools {
-			if p.External != nil && !c.ShowHolders {
-				p.External.Queue = nil
-			}
-		}
+	}
+	if c.HidesColleagues() {
+		c.hideColleagues(response)
 	}
 }
 

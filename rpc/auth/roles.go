@@ -165,7 +165,7 @@ var Rules = map[string]Rule{
 	pb.Notes_NoteList_FullMethodName: {Roles: stateReaders},
 	pb.Notes_NoteSet_FullMethodName:  {Roles: seatAdministrators},
 
-	MetricsMethod: {Roles: clusterReaders, Wide: true},
+	MetricsMethod: {Roles: []access.Role{access.Metrics, access.Viewer, access.Operator}, Wide: true},
 }
 
 // Allows reports whether a role may make the call.

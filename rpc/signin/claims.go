@@ -21,7 +21,7 @@ type Rules struct {
 	// AllTenants. A client always has a tenant.
 	TenantClaim string
 	AllTenants  []string
-	// VendorClaim optionally names the claim that holds the vendor of a user with the role vendor. The user may then act
+	// VendorClaim names the claim that holds the vendor of a user with the role vendor. The user may then act
 	// only for that vendor.
 	VendorClaim string
 	// HostedDomains, unless empty, lists the Google Workspace domains whose accounts may sign in.
@@ -154,7 +154,7 @@ func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 	default:
 		return t, fmt.Errorf("%s has no role in this cluster: %s", t.User, r.whyNoRole(c))
 	}
-	if t.Role == access.Vendor && r.VendorClaim != "" {
+	if t.Role == access.Vendor {
 		if t.Vendor, err = c.only(r.VendorClaim, "vendor", t.User); err != nil {
 			return t, err
 		}

@@ -226,7 +226,7 @@ func TestSignedInClientAlwaysHasATenant(t *testing.T) {
 		{claim, claims{"realm": roles("engineers", "roaming")}, "ann client lab"},
 		{claim, claims{"realm": roles("engineers", "roaming"), claim: nil}, "ann client default"},
 		{"", claims{"realm": roles("engineers", "staff")}, "ann viewer "},
-		{"", claims{"realm": roles("engineers", "suppliers")}, "ann vendor "},
+		{"", claims{"realm": roles("engineers", "suppliers")}, ""}, // a vendor that is not named
 		{claim, claims{"realm": roles("engineers"), claim: nil}, ""},
 		{claim, claims{"realm": roles("engineers"), claim: "line\nbreak"}, ""},
 		{claim, claims{"realm": roles("engineers", "roaming"), claim: []string{"lab", "acme"}}, ""},

@@ -24,7 +24,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestSignedResponsesLetAProgramDetectAClonedCluster", "A data directory is copied or rolled back"},
 
 	{"TestOnePortServesGRPCAndJSONOverTLS", "An attacker reads or modifies network traffic"},
-	{"TestNonLoopbackAPIWithoutTLSRequiresTheInsecureSetting", "A server is exposed without protection by mistake"},
+	{"TestNodeWithoutTLSRequiresTheInsecureSetting", "A server is exposed without protection by mistake"},
 	{"TestNodesReplicateOverTLSAndRejectUntrustedPeers", "An attacker poses as a Raft peer"},
 	{"TestNodeWithAnotherClusterNameOrGossipKeyCannotJoin", "An attacker poses as a gossip peer"},
 	{"TestRetiredNodeCannotRejoinUntilAnOperatorReadmitsIt", "A host that was taken out of service keeps running or comes back"},

@@ -40,10 +40,10 @@ tls:
   peerName: node.seatkeeper
 
 acl:
-  # Require an access token for every request. Create the first one with "seatkeeper acl bootstrap".
+  # With insecure: true, set this to false to allow all requests until the first access token is created.
   required: true
 
-# Set this to true to run without TLS, or to require neither access tokens nor client certificates.
+# Set this to true to run without TLS or without access tokens. Everyone who reaches a node can then take the cluster over.
 insecure: false
 
 # Additional settings for the configuration file, such as limits, snapshots, backups and tracing.
@@ -118,7 +118,7 @@ serviceMonitor:
   enabled: false
   interval: 30s
   labels: {}
-  # The Secret whose entry "token" holds an access token with the viewer role.
+  # The Secret whose entry "token" holds an access token with the metrics role.
   tokenSecret: ""
   # The Secret with a client's tls.crt and tls.key. Set it if tls.clientCerts is "required". Otherwise
   # Prometheus uses the nodes' certificate, with which it could impersonate a node.

@@ -53,7 +53,7 @@ func (g *Generator) changeKeys() {
 
 // changeAccess creates, revokes or uses an access token.
 func (g *Generator) changeAccess() {
-	roles := []access.Role{access.Admin, access.Admin, access.Join, access.Join, access.Mirror, access.Client, access.Vendor, access.Manager}
+	roles := []access.Role{access.Admin, access.Admin, access.Join, access.Join, access.Mirror, access.Client, access.Vendor, access.Manager, access.Metrics}
 	table, _ := g.cluster.State().Access()
 	if !table.Enforced() && g.usually() {
 		g.propose(fsm.CreateToken{Token: access.Token{ID: fmt.Sprintf("%016x", 0), Digest: access.Digest{1}, Role: access.Admin}, First: true})

@@ -46,7 +46,7 @@ function staleness({ external }) {
 /** reservedFor says why the reserved seats of a pool are withheld. @param {Api.PoolStatus} p */
 function reservedFor({ reserved_for: owned, booked, external, draw }) {
   return [
-    ...owned.map((r) => `${r.seats} for ${r.who_type} ${r.who}${r.unprotected ? ` (not protected: others can use up ${draw?.feature})` : ''}`),
+    ...owned.map((r) => `${r.seats} for ${r.who ? `${r.who_type} ${r.who}` : 'others'}${r.unprotected ? ` (not protected: others can use up ${draw?.feature})` : ''}`),
     booked && `${booked} booked for jobs`,
     ...(external?.reservations ?? []).filter((r) => !r.who).map((r) => `${r.seats} for unknown owners`),
     external?.headroom && `headroom of ${external.headroom}`,

@@ -20,6 +20,7 @@ const ROLES = {
   operator: 'operator: revokes leases, edits the policy',
   vendor: 'vendor: applies licenses',
   mirror: 'mirror: reports a third-party server',
+  metrics: 'metrics: reads only the metrics',
   admin: 'admin: full access',
 };
 
@@ -52,18 +53,29 @@ function create(app) {
   const [tenant, user, vendor] = [needsTenant ? app.oneTenant : app.tenant, '', ''].map((value) => h('input', { value, placeholder: 'any', maxlength: 120, autocomplete: 'off' }));
   tenant.required = needsTenant;
   if (needsTenant) tenant.placeholder = '';
+  tenant.id = 'token-tenant';
+  const allTenants = h('input', { id: 'token-all-tenants', type: 'checkbox' });
+  const allTenantsField = labelled('Valid for all tenants', allTenants);
   vendor.id = 'token-vendor';
-  vendor.disabled = true;
-  role.addEventListener('change', () => {
+  vendor.placeholder = '';
+  vendor.required = true;
+  function fitRole() {
+    const isClient = role.value === 'client' && !needsTenant;
+    allTenantsField.hidden = !isClient;
+    allTenants.checked &&= isClient;
+    tenant.disabled = allTenants.checked || role.value === 'metrics';
+    if (!needsTenant) tenant.placeholder = isClient && !allTenants.checked ? 'default' : 'any';
     vendor.disabled = role.value !== 'vendor';
-    user.disabled = role.value === 'manager';
-  });
+    user.disabled = ['manager', 'metrics'].includes(role.value);
+  }
+  for (const field of [role, allTenants]) field.addEventListener('change', fitRole);
+  fitRole();
   const lifetime = lifetimeField();
   /** @type {Map<string, Awaited<ReturnType<typeof mint>>>} one token for each distinct request, because a retry keeps the first request's role */
   const minted = new Map();
   async function run() {
-    const asked = { description: description.value, role: role.value, tenant: tenant.value.trim(), user: user.disabled ? '' : user.value.trim(),
-      ...(!vendor.disabled && vendor.value.trim() && { vendor: vendor.value.trim() }),
+    const asked = { description: description.value, role: role.value, tenant: tenant.disabled ? '' : tenant.value.trim(), user: user.disabled ? '' : user.value.trim(),
+      ...(!vendor.disabled && { vendor: vendor.value.trim() }), ...(allTenants.checked && { all_tenants: true }),
       expires_in_s: lifetime.seconds() };
     const own = minted.get(JSON.stringify(asked)) ?? await mint(asked.role);
     minted.set(JSON.stringify(asked), own);
@@ -73,8 +85,8 @@ function create(app) {
     return `Created access token ${made.token?.id}`;
   }
   const dialog = confirm(app, { id: 'create', title: 'New access token', yes: 'Create', run }, labelled('Description', description), labelled('Role', role),
-    !who.tenant && labelled('Restrict to tenant', tenant), labelled('Restrict to user', user),
-    who.managed_roles.includes('vendor') && labelled('Restrict to vendor (vendor role only)', vendor), lifetime.el);
+    !who.tenant && labelled('Restrict to tenant', tenant), !who.tenant && allTenantsField, labelled('Restrict to user', user),
+    who.managed_roles.includes('vendor') && labelled('Vendor (vendor role only)', vendor), lifetime.el);
 }
 
 /** @param {App} app @param {Api.AccessToken} t */

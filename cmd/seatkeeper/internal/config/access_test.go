@@ -24,7 +24,7 @@ func TestSettingsForAllowedNetworksAndMinimumTLSVersionAreValidated(t *testing.T
 		`tls: {min_version: "1.1"}`:                                              "use 1.2 or 1.3",
 	} {
 		file := filepath.Join(t.TempDir(), "node.yaml")
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte("insecure: true\n"+text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		l, err := Load(file, func(string) (string, bool) { return "", false }, nil)

@@ -20,6 +20,8 @@ const (
 // LocalNode describes the node on the host where a command runs.
 type LocalNode struct {
 	File, DataDir string
+	// Cert and Key are the files of the node's certificate. They are empty if the node has none, or issues its own.
+	Cert, Key string
 	// Members lists the addresses that were added to client.addr from the node's data directory.
 	Members []string
 }
@@ -29,7 +31,7 @@ type LocalNode struct {
 // address. Call UseLocalNode after UseNodeTLS and UseSavedConnection.
 func (l *Loaded) UseLocalNode(nodeFile string) {
 	if l.hasServerSettings() {
-		l.Node = &LocalNode{File: l.File, DataDir: l.DataDir}
+		l.Node = l.asLocalNode()
 		if l.defaultAddress {
 			l.useAddressesOf(l)
 		}
@@ -44,7 +46,7 @@ func (l *Loaded) UseLocalNode(nodeFile string) {
 	if err != nil || !node.hasServerSettings() {
 		return // this host is not a node, or the user may not read its files
 	}
-	local := &LocalNode{File: node.File, DataDir: node.DataDir}
+	local := node.asLocalNode()
 	if noAddress {
 		l.Node = local
 		l.useTLSOf(node)
@@ -58,6 +60,10 @@ func (l *Loaded) UseLocalNode(nodeFile string) {
 		l.Node = local
 		l.Node.Members = l.Client.addAddresses(members)
 	}
+}
+
+func (l *Loaded) asLocalNode() *LocalNode {
+	return &LocalNode{File: l.File, DataDir: l.DataDir, Cert: l.TLS.Cert, Key: l.TLS.Key}
 }
 
 // useTLSOf is like UseNodeTLS for a node with another config file. That file's client section does not apply.

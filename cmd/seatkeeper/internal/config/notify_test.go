@@ -11,6 +11,7 @@ func TestNotifyCommandForAShellIsValidButUnusableOnWindows(t *testing.T) {
 	}
 
 	c := Default()
+	c.Insecure = true
 	c.Notify.Command = shellLine("notify --urgent")
 	if found := c.Validate(); len(found) > 0 {
 		t.Errorf("the node would not start: %v", found)

@@ -42,7 +42,7 @@ func defaultOIDC() OIDC {
 	return OIDC{Scopes: []string{"profile", "email"}, ValidFor: "12h", NameClaim: "preferred_username", RolesClaim: "groups"}
 }
 
-func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
+func (o *OIDC) validate(tokensRequired bool, bad func(key, format string, args ...any)) {
 	hasRoles := len(slices.Concat(o.Admins, o.Operators, o.Managers, o.Viewers, o.Vendors, o.Clients)) > 0
 	if o.Issuer == "" && o.ClientID == "" && !hasRoles {
 		return
@@ -50,8 +50,8 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 	if u, err := url.Parse(o.Issuer); err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && (u.Scheme != "http" || !IsLoopback(u.Hostname())) {
 		bad("oidc.issuer", "must be the identity provider's https:// issuer URL, exactly as the provider reports it")
 	}
-	if !acl.Required {
-		bad("oidc.issuer", "needs acl.required: true, because otherwise a cluster with no access tokens accepts unauthenticated requests")
+	if !tokensRequired {
+		bad("oidc.issuer", "needs acl.required: true together with insecure: true, because otherwise a cluster with no access tokens accepts unauthenticated requests")
 	}
 	if o.ClientID == "" {
 		bad("oidc.client_id", "must be set to this cluster's client ID at the identity provider")
@@ -67,6 +67,9 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 	}
 	if o.VendorClaim != "" && len(o.Vendors) == 0 {
 		bad("oidc.vendor_claim", "needs oidc.vendors, because it applies only to users with the role vendor")
+	}
+	if o.VendorClaim == "" && len(o.Vendors) > 0 {
+		bad("oidc.vendors", "needs oidc.vendor_claim, which binds each of these users to a vendor; list people who manage the licenses of all vendors in oidc.managers")
 	}
 	checkDomains := func(key string, domains []string) {
 		for _, domain := range domains {

@@ -14,10 +14,12 @@ func TestIncompleteOrInvalidOIDCConfigIsRejected(t *testing.T) {
 		"1m to 720h":     func(c *Config) { c.OIDC.ValidFor = "0s" },
 		"no user could":  func(c *Config) { c.OIDC.Viewers = nil },
 		"oidc.vendors":   func(c *Config) { c.OIDC.VendorClaim = "company" },
+		"binds each":     func(c *Config) { c.OIDC.Vendors = []string{"suppliers"} },
 		"not a domain":   func(c *Config) { c.OIDC.HostedDomains = []string{"@example.com"} },
 		"tenant_claim":   func(c *Config) { c.OIDC.AllTenants = []string{"it"} },
 	} {
 		c := Default()
+		c.Insecure = true
 		c.ACL.Required, c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.Viewers = true, "https://id.example.com", "seats", []string{"staff"}
 		change(&c)
 		if found := c.Validate(); len(found) != 1 || !strings.Contains(found[0].Message, want) {

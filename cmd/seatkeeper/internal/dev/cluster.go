@@ -201,6 +201,7 @@ func (d *Cluster) MakeVendor() error {
 func (d *Cluster) WriteNodeConfig(node *Node, label, gossipKey string) error {
 	c := config.Default()
 	c.Name = node.Name
+	c.Insecure = true
 	c.ClusterName = label
 	c.DataDir = node.Dir
 	c.API.Bind = node.API
@@ -234,13 +235,17 @@ func (d *Cluster) Address() string {
 // newClient creates a client for this cluster. The client ignores the environment, because any certificates or access
 // tokens set there belong to another cluster.
 func (d *Cluster) newClient(timeout time.Duration) (*client.Client, error) {
+	return cli.NewClientOf(d.clientConfig(timeout))
+}
+
+func (d *Cluster) clientConfig(timeout time.Duration) client.Config {
 	addresses := config.SplitList(d.Address())
 	if d.caCert != "" {
 		for i, a := range addresses {
 			addresses[i] = "https://" + a
 		}
 	}
-	return cli.NewClientOf(client.Config{Addresses: addresses, CACert: d.caCert, Token: d.token, CallTimeout: timeout})
+	return client.Config{Addresses: addresses, CACert: d.caCert, Token: d.token, CallTimeout: timeout}
 }
 
 func (d *Cluster) dial(timeout time.Duration) (*cli.Conn, error) {

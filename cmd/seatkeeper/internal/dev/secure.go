@@ -67,8 +67,10 @@ func (d *Cluster) secure() error {
 	return err
 }
 
+func pairFiles(base string) (cert, key string) { return base + ".pem", base + "-key.pem" }
+
 func writePair(base string, certPEM, keyPEM []byte) (cert, key string, err error) {
-	cert, key = base+".pem", base+"-key.pem"
+	cert, key = pairFiles(base)
 	if err := os.WriteFile(cert, certPEM, 0o600); err != nil {
 		return "", "", err
 	}
@@ -103,10 +105,13 @@ func (n *Node) secureConfig(tls map[string]string) error {
 
 // bootstrapACL registers the admin token, unless an earlier run has done so.
 func (d *Cluster) bootstrapACL(ctx context.Context) error {
-	c, err := d.dial(time.Second)
+	asNode := d.clientConfig(time.Second)
+	asNode.ClientCert, asNode.ClientKey = pairFiles(d.Nodes[0].Dir)
+	cl, err := cli.NewClientOf(asNode)
 	if err != nil {
 		return err
 	}
+	c := cli.ConnOf(cl)
 	defer c.Close()
 	id, _, _ := strings.Cut(strings.TrimPrefix(d.token, "skt_"), "_")
 	digest := sha256.Sum256([]byte(d.token))

@@ -11,6 +11,7 @@ import (
 
 const everyDuration = `raft: {timeout: 0.5 s}
 backups: {every: 1w}
+insecure: true
 acl: {required: true}
 oidc: {issuer: "https://sso.example.com", client_id: a, admins: [a], valid_for: 30d}
 agent: {default_ttl: 1d, rejoin: 2 min}

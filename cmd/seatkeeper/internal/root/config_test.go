@@ -21,14 +21,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 )
 
-func TestDefaultConfigIsValid(t *testing.T) {
+func TestDefaultConfigLacksOnlyTLS(t *testing.T) {
 	c := config.Default()
-	if found := c.Validate(); len(found) > 0 {
-		t.Fatalf("the default config is invalid: %v", found)
+	if found := c.Validate(); len(found) != 1 || found[0].Key != "tls" {
+		t.Fatalf("the default config has the problems %v", found)
 	}
 }
 
-func TestConfigInitTemplateIsValidAndMatchesTheDefaults(t *testing.T) {
+func TestConfigInitTemplateMatchesTheDefaults(t *testing.T) {
 	text, err := server.ConfigTemplate()
 	if err != nil {
 		t.Fatal(err)
@@ -37,8 +37,8 @@ func TestConfigInitTemplateIsValidAndMatchesTheDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Check(); err != nil {
-		t.Fatal(err)
+	if found := l.Validate(); len(found) != 1 || found[0].Key != "tls" {
+		t.Fatalf("the template has the problems %v", found)
 	}
 	want := config.Default()
 	want.Gossip.Key = l.Gossip.Key
@@ -168,14 +168,15 @@ func TestYAMLFilesAreReadInWindowsEncodings(t *testing.T) {
 	}
 }
 
-func TestNonLoopbackAPIWithoutTLSRequiresTheInsecureSetting(t *testing.T) {
+func TestNodeWithoutTLSRequiresTheInsecureSetting(t *testing.T) {
 	for _, c := range []struct {
 		name, bind, advertise string
 		insecure, want        bool
 	}{
-		{"loopback", "127.0.0.1:7800", "", false, true},
-		{"IPv6 loopback", "[::1]:7800", "", false, true},
-		{"localhost", "localhost:7800", "", false, true},
+		{"loopback", "127.0.0.1:7800", "", false, false},
+		{"IPv6 loopback", "[::1]:7800", "", false, false},
+		{"localhost", "localhost:7800", "", false, false},
+		{"loopback allowed by insecure", "127.0.0.1:7800", "", true, true},
 		{"all interfaces", "0.0.0.0:7800", "127.0.0.1:7800", false, false},
 		{"all IPv6 interfaces", "[::]:7800", "127.0.0.1:7800", false, false},
 		{"without a host", ":7800", "127.0.0.1:7800", false, false},
@@ -196,6 +197,22 @@ func TestNonLoopbackAPIWithoutTLSRequiresTheInsecureSetting(t *testing.T) {
 	}
 }
 
+func TestNodeThatMayAdmitUsersByCertificateAloneIsToldWhatToDoFirst(t *testing.T) {
+	cfg := config.Default()
+	cfg.TLS.Cert, cfg.TLS.Key, cfg.TLS.CA = "node.pem", "node-key.pem", "ca.pem"
+	if found := cfg.Validate(); len(found) > 0 || !cfg.TokensRequired() {
+		t.Errorf("TLS alone: problems %v, tokens required: %v", found, cfg.TokensRequired())
+	}
+	cfg.TLS.ClientCerts = config.ClientCertsRequired
+	if found := cfg.Validate(); len(found) != 1 || !strings.Contains(found[0].Message, "access.networks") {
+		t.Errorf("only client certificates: %v", found)
+	}
+	cfg.ACL.Required = true
+	if found := cfg.Validate(); len(found) > 0 {
+		t.Errorf("after the step: %v", found)
+	}
+}
+
 func TestNumericSettingsAreRangeChecked(t *testing.T) {
 	for _, c := range []struct {
 		key  string
@@ -206,6 +223,8 @@ func TestNumericSettingsAreRangeChecked(t *testing.T) {
 		{"limits.in_flight_per_tenant", func(c *config.Config) { c.Limits.InFlightPerTenant = 1 }, true},
 		{"limits.connections", func(c *config.Config) { c.Limits.Connections = 0 }, true},
 		{"limits.connections", func(c *config.Config) { c.Limits.Connections = -1 }, false},
+		{"limits.pipelines", func(c *config.Config) { c.Limits.Pipelines = 0 }, true},
+		{"limits.pipelines", func(c *config.Config) { c.Limits.Pipelines = -1 }, false},
 		{"limits.in_flight_of.acme", func(c *config.Config) { c.Limits.InFlightOf = map[string]int{"acme": 1} }, true},
 		{"limits.in_flight_of.acme", func(c *config.Config) { c.Limits.InFlightOf = map[string]int{"acme": 0, "umbra": 1} }, false},
 		{"raft.timeout", func(c *config.Config) { c.Raft.Timeout = config.MinRaftTimeout.String() }, true},
@@ -225,6 +244,7 @@ func TestNumericSettingsAreRangeChecked(t *testing.T) {
 		{"disk.low_mib", func(c *config.Config) { c.Disk.LowMiB = cluster.MaxLowMiB }, true},
 	} {
 		cfg := config.Default()
+		cfg.Insecure = true
 		c.set(&cfg)
 		found := cfg.Validate()
 		if (len(found) == 0) != c.want || len(found) > 0 && found[0].Key != c.key {

@@ -111,7 +111,7 @@ func TestArgumentsAndInputFilesTakePrecedenceOverGlobalFlags(t *testing.T) {
 	if code, stderr, sent := runRefused(t, strings.Fields(files.Replace("policy apply POLICY --tenant default"))); code != cli.ExitUsage || sent {
 		t.Errorf("a policy for another tenant: exit code %d, tenant sent: %v, stderr %q", code, sent, stderr)
 	}
-	node := clitest.WriteFile(t, "node.yaml", "name: n1\ndata_dir: "+t.TempDir()+"\n")
+	node := clitest.WriteFile(t, "node.yaml", "name: n1\ninsecure: true\ndata_dir: "+t.TempDir()+"\n")
 	code, stdout, stderr := clitest.Run(t, nil, "--config", "admin.yaml", "config", "validate", node)
 	if code != 0 || !strings.Contains(stdout, "node n1") || !strings.Contains(stderr, "--config has no effect") {
 		t.Errorf("two config files: exit code %d, stdout %q, stderr %q", code, stdout, stderr)

@@ -96,7 +96,7 @@ func writeConfig(a *cli.App, file, text string, force bool) error {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.Stderr, "wrote %s: set name and join, then run `seatkeeper server --config %s`\n", file, file)
+	fmt.Fprintf(a.Stderr, "wrote %s: set name, join and tls, then run `seatkeeper server --config %s`\n", file, file)
 	return a.PrintIfStructured(map[string]string{"file": file})
 }
 

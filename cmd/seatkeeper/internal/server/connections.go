@@ -20,6 +20,18 @@ const (
 	minConnections = 1000
 )
 
+// By default, pipelines may use a sixteenth of the memory.
+const (
+	// pipelineMemory is the most that a caller can make one pipeline hold.
+	pipelineMemory = 700 << 10
+	minPipelines   = 64
+)
+
+// defaultPipelines returns how many pipelines a node with the given bytes of memory accepts.
+func defaultPipelines(memory uint64) int {
+	return int(min(max(memory/16/pipelineMemory, minPipelines), rpc.DefaultPipelines))
+}
+
 // unknownMemory is the result of usableMemory if nothing reports a size.
 const unknownMemory = math.MaxInt64
 

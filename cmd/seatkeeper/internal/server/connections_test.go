@@ -44,3 +44,11 @@ func TestConnectionLimitIsLoggedWithTheSettingOrResourceThatDeterminesIt(t *test
 		t.Errorf("%d warnings, want one for the configured value: %s", warnings, out.String())
 	}
 }
+
+func TestDefaultPipelinesFitIntoTheMemory(t *testing.T) {
+	for memory, want := range map[uint64]int{256 << 20: 64, 1 << 30: 93, 8 << 30: 748, 24 << 30: 2048, unknownMemory: 2048} {
+		if got := defaultPipelines(memory); got != want {
+			t.Errorf("%d MiB: %d pipelines, want %d", memory>>20, got, want)
+		}
+	}
+}

@@ -24,7 +24,7 @@ func TestHealthCommandFallsBackToClientSettingsIfThereIsNoNodeConfig(t *testing.
 	address := node.Listener.Addr().String()
 	ca := clitest.WriteFile(t, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: node.Certificate().Raw})))
 	adminFile := clitest.WriteFile(t, "admin.yaml", fmt.Sprintf("client: {addr: %q, cacert: %q}\n", node.URL, ca))
-	nodeFile := clitest.WriteFile(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: %q}\n", t.TempDir(), address))
+	nodeFile := clitest.WriteFile(t, "node.yaml", fmt.Sprintf("name: n1\ninsecure: true\ndata_dir: %s\napi: {bind: %q}\n", t.TempDir(), address))
 	for _, c := range []struct {
 		name string
 		env  map[string]string

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -138,9 +139,11 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	running.Store(l)
 	served := rpc.Config{
 		Node: node, Version: cli.BuildVersion(), TrustedKeys: l.TrustedKeys,
-		Limits: inFlight(&l.Limits), Connections: connectionLimit(l.Limits.Connections, log), Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
+		Limits: inFlight(&l.Limits), Connections: connectionLimit(l.Limits.Connections, log), Waiters: l.Limits.Waiting,
+		Pipelines:      cmp.Or(l.Limits.Pipelines, defaultPipelines(usableMemory())),
 		StatusWait:     max(rpc.DefaultStatusWait, 3*settings.HeartbeatTimeout/4), // two round trips, and less than the 2 s that a client waits
-		TokensRequired: l.ACL.Required, SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: localnode.ConfirmReset(l.DataDir),
+		TokensRequired: l.TokensRequired(), OnlyNodesBootstrap: !l.Insecure,
+		SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: localnode.ConfirmReset(l.DataDir),
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs, ProbeProvider: signIn.Probe},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}

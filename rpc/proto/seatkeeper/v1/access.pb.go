@@ -26,7 +26,7 @@ type AccessToken struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The token's public ID (16 hexadecimal digits).
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The token's role: "client", "viewer", "operator", "vendor" or "admin".
+	// The token's role, as in `TokenCreateRequest`.
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
 	// The tenant that the token is scoped to. Empty means all tenants.
 	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -275,9 +275,9 @@ func (x *AclBootstrapResponse) GetSecret() string {
 // TokenCreateRequest is the request for `Access.TokenCreate`.
 type TokenCreateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The token's role: "client", "viewer", "operator", "manager", "vendor", "mirror", "scheduler", "join" or "admin". Required.
+	// The token's role: "client", "viewer", "operator", "manager", "vendor", "mirror", "scheduler", "metrics", "join" or "admin". Required.
 	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
-	// If set, the token may act only for this tenant.
+	// If set, the token may act only for this tenant. For the role "client", the default is "default".
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// If set, the token may check out, preview and borrow only as this user.
 	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
@@ -289,8 +289,13 @@ type TokenCreateRequest struct {
 	TokenId string `protobuf:"bytes,6,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	// The SHA-256 digest of the generated token, as in `AclBootstrapRequest`. Optional.
 	TokenDigest []byte `protobuf:"bytes,7,opt,name=token_digest,json=tokenDigest,proto3" json:"token_digest,omitempty"`
-	// If set, the token may see and change only this vendor's licenses and usage. It needs the role "vendor".
-	Vendor        string `protobuf:"bytes,8,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// If set, the token may see and change only this vendor's licenses and usage. It needs the role "vendor", and
+	// that role needs either this field or `all_vendors`.
+	Vendor string `protobuf:"bytes,8,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// If true, a token with the role "client" may act for all tenants.
+	AllTenants bool `protobuf:"varint,9,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
+	// If true, a token with the role "vendor" may see and change the licenses and usage of all vendors.
+	AllVendors    bool `protobuf:"varint,10,opt,name=all_vendors,json=allVendors,proto3" json:"all_vendors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,6 +384,20 @@ func (x *TokenCreateRequest) GetVendor() string {
 		return x.Vendor
 	}
 	return ""
+}
+
+func (x *TokenCreateRequest) GetAllTenants() bool {
+	if x != nil {
+		return x.AllTenants
+	}
+	return false
+}
+
+func (x *TokenCreateRequest) GetAllVendors() bool {
+	if x != nil {
+		return x.AllVendors
+	}
+	return false
 }
 
 // TokenCreateResponse is the response from `Access.TokenCreate`.
@@ -1360,7 +1379,7 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"resetAdmin\"`\n" +
 	"\x14AclBootstrapResponse\x120\n" +
 	"\x05token\x18\x01 \x01(\v2\x1a.seatkeeper.v1.AccessTokenR\x05token\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\tR\x06secret\"\xee\x01\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\"\xb0\x02\n" +
 	"\x12TokenCreateRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -1370,7 +1389,12 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"expiresInS\x12\x19\n" +
 	"\btoken_id\x18\x06 \x01(\tR\atokenId\x12!\n" +
 	"\ftoken_digest\x18\a \x01(\fR\vtokenDigest\x12\x16\n" +
-	"\x06vendor\x18\b \x01(\tR\x06vendor\"\xbb\x01\n" +
+	"\x06vendor\x18\b \x01(\tR\x06vendor\x12\x1f\n" +
+	"\vall_tenants\x18\t \x01(\bR\n" +
+	"allTenants\x12\x1f\n" +
+	"\vall_vendors\x18\n" +
+	" \x01(\bR\n" +
+	"allVendors\"\xbb\x01\n" +
 	"\x13TokenCreateResponse\x120\n" +
 	"\x05token\x18\x01 \x01(\v2\x1a.seatkeeper.v1.AccessTokenR\x05token\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12-\n" +

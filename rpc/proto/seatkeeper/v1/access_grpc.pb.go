@@ -30,11 +30,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Access manages the access tokens that authenticate API calls. A cluster accepts every caller until its first access
-// token is created, unless `acl.required` is set. After that, calls must send the header "Authorization: Bearer TOKEN".
+// Access manages the access tokens that authenticate API calls. Calls must send the header
+// "Authorization: Bearer TOKEN". Only a cluster with `insecure: true` accepts every caller until its first access token is created.
 type AccessClient interface {
-	// AclBootstrap enables authentication and creates the first access token, which has the admin role. It needs no
-	// access token and succeeds only once per cluster, unless `reset_admin` is set.
+	// AclBootstrap enables authentication and creates the first access token, which has the admin role. It succeeds only
+	// once per cluster, and needs a node's certificate instead of an access token, unless `reset_admin` or the node's `insecure` is set.
 	AclBootstrap(ctx context.Context, in *AclBootstrapRequest, opts ...grpc.CallOption) (*AclBootstrapResponse, error)
 	// TokenCreate creates an access token.
 	TokenCreate(ctx context.Context, in *TokenCreateRequest, opts ...grpc.CallOption) (*TokenCreateResponse, error)
@@ -108,11 +108,11 @@ func (c *accessClient) WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...gr
 // All implementations must embed UnimplementedAccessServer
 // for forward compatibility.
 //
-// Access manages the access tokens that authenticate API calls. A cluster accepts every caller until its first access
-// token is created, unless `acl.required` is set. After that, calls must send the header "Authorization: Bearer TOKEN".
+// Access manages the access tokens that authenticate API calls. Calls must send the header
+// "Authorization: Bearer TOKEN". Only a cluster with `insecure: true` accepts every caller until its first access token is created.
 type AccessServer interface {
-	// AclBootstrap enables authentication and creates the first access token, which has the admin role. It needs no
-	// access token and succeeds only once per cluster, unless `reset_admin` is set.
+	// AclBootstrap enables authentication and creates the first access token, which has the admin role. It succeeds only
+	// once per cluster, and needs a node's certificate instead of an access token, unless `reset_admin` or the node's `insecure` is set.
 	AclBootstrap(context.Context, *AclBootstrapRequest) (*AclBootstrapResponse, error)
 	// TokenCreate creates an access token.
 	TokenCreate(context.Context, *TokenCreateRequest) (*TokenCreateResponse, error)

@@ -109,7 +109,7 @@ type ExamineResponse struct {
 	UptimeMs uint64 `protobuf:"varint,18,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
 	// True if the API uses TLS.
 	Tls bool `protobuf:"varint,19,opt,name=tls,proto3" json:"tls,omitempty"`
-	// The node's `acl.required` setting.
+	// True if the node requires an access token even before the first one is created.
 	TokensRequired bool `protobuf:"varint,20,opt,name=tokens_required,json=tokensRequired,proto3" json:"tokens_required,omitempty"`
 	// The log version that the cluster uses, as far as this node knows.
 	LogVersion uint32 `protobuf:"varint,150,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`

@@ -859,7 +859,8 @@ type PoolReservation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What `who` names, as in `PolicyRule`.
 	WhoType string `protobuf:"bytes,1,opt,name=who_type,json=whoType,proto3" json:"who_type,omitempty"`
-	// The user, host, group or project that the seats are reserved for.
+	// The user, host, group or project that the seats are reserved for. Unless `access.show_holders` is set, a client gets
+	// the reservations of all others as one entry that has only `seats`.
 	Who string `protobuf:"bytes,2,opt,name=who,proto3" json:"who,omitempty"`
 	// The number of free seats that the reservation currently withholds from others.
 	Seats int32 `protobuf:"varint,3,opt,name=seats,proto3" json:"seats,omitempty"`

@@ -26,6 +26,7 @@ import (
 type stringOptions struct {
 	addresses          []string
 	systemCA, newToken bool
+	allTenants         bool
 	tokenFile          string
 	user, description  string
 	life               time.Duration
@@ -51,18 +52,17 @@ accept it in place of an address.
 
 With --new-token, the string includes a new access token with the role client.
 With --token-file, it includes an existing one. It never includes your own.
-With --tenant, it selects that tenant, and a new token is scoped to it.
-Only an admin can list and revoke a token without a tenant, so give
---tenant default at a site that has no other tenants.
+With --tenant, it selects that tenant. A new token is scoped to the selected
+tenant, or to the tenant default, unless you give --all-tenants.
 
 See docs/use/workstations.md.`,
-		Example: `  seatkeeper connection-string --new-token --tenant default --description workstations
+		Example: `  seatkeeper connection-string --new-token --description workstations
   seatkeeper connection-string --new-token --tenant lab --user ann
   seatkeeper connection-string --address licenses.example.com`,
 		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			for _, name := range []string{"user", "description", "expires-in"} {
+			for _, name := range []string{"user", "description", "expires-in", "all-tenants"} {
 				if cmd.Flags().Changed(name) && !o.newToken {
 					return cli.Usagef("--%s describes a new access token: add --new-token", name)
 				}
@@ -78,6 +78,7 @@ See docs/use/workstations.md.`,
 	f.BoolVar(&o.systemCA, "system-ca", false, "omit the fingerprints, so that clients verify the certificate with their system's CAs")
 	f.BoolVar(&o.newToken, "new-token", false, "create an access token with the role client, and include it")
 	f.StringVar(&o.tokenFile, "token-file", "", "include the access token from this file, which may hold an older connection string")
+	f.BoolVar(&o.allTenants, "all-tenants", false, "make the new access token valid for all tenants")
 	f.StringVar(&o.user, "user", "", "scope the new access token to this user (default: all users)")
 	f.StringVar(&o.description, "description", "connection string", "description of the new access token")
 	f.DurationVar(&o.life, "expires-in", 0, "how long the new access token is valid, such as 90d (default: it never expires)")
@@ -103,17 +104,20 @@ func printConnectionString(ctx context.Context, a *cli.App, o stringOptions) err
 				"print it after all nodes have joined, or give one DNS name for all nodes with --address")
 		}
 		s.Tenant = a.TenantFlag()
+		if o.newToken {
+			s.Tenant = tenantOfNewToken(a, access.Client, o.allTenants)
+		}
 		a.WarnOfSimilarTenant(ctx, c, s.Tenant)
 		var tokenID string
 		switch {
 		case o.newToken:
-			r := &pb.TokenCreateRequest{Role: access.Client.String(), Tenant: s.Tenant, User: o.user, Description: o.description, ExpiresInS: uint32(o.life / time.Second)}
+			r := &pb.TokenCreateRequest{Role: access.Client.String(), Tenant: s.Tenant, AllTenants: o.allTenants,
+				User: o.user, Description: o.description, ExpiresInS: uint32(o.life / time.Second)}
 			s.Token, r.TokenId, r.TokenDigest = cli.MintToken()
 			made, err := c.Client.Access().TokenCreate(ctx, r)
 			if err != nil {
 				return cli.APIError(err)
 			}
-			warnOfIgnoredTenant(a, made.GetToken())
 			s.Tenant = made.GetToken().GetTenant()
 			tokenID = r.TokenId
 			fmt.Fprintf(a.Stderr, "created access token %s: save the string now, because it is not shown again, and keep it as secret as the token\n", tokenID)

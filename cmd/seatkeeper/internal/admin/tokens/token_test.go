@@ -46,7 +46,7 @@ func TestTokenCreateScopesTheTokenToAVendorOrReportsWhyNot(t *testing.T) {
 		listed string // the last column that "token list" prints; empty if no token may exist afterward
 	}{
 		{"--role vendor --vendor acme", "all tenants and vendor acme", "acme"},
-		{"--role vendor", "all vendors", "-"},
+		{"--role vendor --all-vendors", "role vendor for all tenants:", "-"},
 		{"--role viewer --vendor acme", "--role vendor", ""},
 		{"--role vendor --vendor=", "is empty", ""},
 	} {

@@ -226,6 +226,7 @@ type Command struct {
 	//	*Command_ReserveForMirror
 	//	*Command_CreateTokenV5
 	//	*Command_CreateTokenV7
+	//	*Command_CreateTokenV9
 	//	*Command_CheckoutV5
 	//	*Command_BorrowV5
 	//	*Command_MakeBookingV5
@@ -707,6 +708,15 @@ func (x *Command) GetCreateTokenV7() *CreateToken {
 	return nil
 }
 
+func (x *Command) GetCreateTokenV9() *CreateToken {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CreateTokenV9); ok {
+			return x.CreateTokenV9
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetCheckoutV5() *Checkout {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_CheckoutV5); ok {
@@ -1051,6 +1061,11 @@ type Command_CreateTokenV7 struct {
 	CreateTokenV7 *CreateToken `protobuf:"bytes,230,opt,name=create_token_v7,json=createTokenV7,proto3,oneof"`
 }
 
+type Command_CreateTokenV9 struct {
+	// A token with the role metrics. It needs log version 9.
+	CreateTokenV9 *CreateToken `protobuf:"bytes,255,opt,name=create_token_v9,json=createTokenV9,proto3,oneof"`
+}
+
 type Command_CheckoutV5 struct {
 	// These four kinds have an item that limits the pools that it accepts.
 	CheckoutV5 *Checkout `protobuf:"bytes,159,opt,name=checkout_v5,json=checkoutV5,proto3,oneof"`
@@ -1212,6 +1227,8 @@ func (*Command_ReserveForMirror) isCommand_Kind() {}
 func (*Command_CreateTokenV5) isCommand_Kind() {}
 
 func (*Command_CreateTokenV7) isCommand_Kind() {}
+
+func (*Command_CreateTokenV9) isCommand_Kind() {}
 
 func (*Command_CheckoutV5) isCommand_Kind() {}
 
@@ -5526,7 +5543,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\x89\"\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xd4\"\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5578,7 +5595,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\rremove_mirror\x18\x9c\x01 \x01(\v2\x1f.seatkeeper.log.v1.RemoveMirrorH\x00R\fremoveMirror\x12T\n" +
 	"\x12reserve_for_mirror\x18\x9d\x01 \x01(\v2#.seatkeeper.log.v1.ReserveForMirrorH\x00R\x10reserveForMirror\x12I\n" +
 	"\x0fcreate_token_v5\x18\x9e\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV5\x12I\n" +
-	"\x0fcreate_token_v7\x18\xe6\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV7\x12?\n" +
+	"\x0fcreate_token_v7\x18\xe6\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV7\x12I\n" +
+	"\x0fcreate_token_v9\x18\xff\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV9\x12?\n" +
 	"\vcheckout_v5\x18\x9f\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
 	"checkoutV5\x129\n" +
 	"\tborrow_v5\x18\xa0\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV5\x12I\n" +
@@ -6026,110 +6044,111 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*ReserveForMirror)(nil), // 66: seatkeeper.log.v1.ReserveForMirror
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
-	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
-	2,  // 1: seatkeeper.log.v1.Entry.commands:type_name -> seatkeeper.log.v1.Command
-	7,  // 2: seatkeeper.log.v1.Command.checkout:type_name -> seatkeeper.log.v1.Checkout
-	8,  // 3: seatkeeper.log.v1.Command.renew:type_name -> seatkeeper.log.v1.Renew
-	11, // 4: seatkeeper.log.v1.Command.check_in:type_name -> seatkeeper.log.v1.CheckIn
-	12, // 5: seatkeeper.log.v1.Command.expire:type_name -> seatkeeper.log.v1.Expire
-	13, // 6: seatkeeper.log.v1.Command.expire_session:type_name -> seatkeeper.log.v1.ExpireSession
-	14, // 7: seatkeeper.log.v1.Command.kill:type_name -> seatkeeper.log.v1.Kill
-	15, // 8: seatkeeper.log.v1.Command.install_licence:type_name -> seatkeeper.log.v1.InstallLicence
-	16, // 9: seatkeeper.log.v1.Command.remove_licence:type_name -> seatkeeper.log.v1.RemoveLicence
-	24, // 10: seatkeeper.log.v1.Command.fence:type_name -> seatkeeper.log.v1.Fence
-	25, // 11: seatkeeper.log.v1.Command.tick:type_name -> seatkeeper.log.v1.Tick
-	29, // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
-	30, // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
-	9,  // 14: seatkeeper.log.v1.Command.renew_many:type_name -> seatkeeper.log.v1.RenewMany
-	10, // 15: seatkeeper.log.v1.Command.renew_at:type_name -> seatkeeper.log.v1.RenewAt
-	15, // 16: seatkeeper.log.v1.Command.install_licence_v2:type_name -> seatkeeper.log.v1.InstallLicence
-	15, // 17: seatkeeper.log.v1.Command.install_licence_v3:type_name -> seatkeeper.log.v1.InstallLicence
-	23, // 18: seatkeeper.log.v1.Command.set_cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
-	36, // 19: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
-	17, // 20: seatkeeper.log.v1.Command.borrow:type_name -> seatkeeper.log.v1.Borrow
-	18, // 21: seatkeeper.log.v1.Command.renew_borrow:type_name -> seatkeeper.log.v1.RenewBorrow
-	19, // 22: seatkeeper.log.v1.Command.return_early:type_name -> seatkeeper.log.v1.ReturnEarly
-	20, // 23: seatkeeper.log.v1.Command.revoke_borrow:type_name -> seatkeeper.log.v1.RevokeBorrow
-	21, // 24: seatkeeper.log.v1.Command.rotate_borrow_key:type_name -> seatkeeper.log.v1.RotateBorrowKey
-	40, // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
-	41, // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
-	42, // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
-	45, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
-	46, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
-	44, // 30: seatkeeper.log.v1.Command.hold_booking:type_name -> seatkeeper.log.v1.HoldBooking
-	47, // 31: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
-	48, // 32: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
-	15, // 33: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
-	16, // 34: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
-	36, // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
-	52, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
-	22, // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
-	15, // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
-	15, // 39: seatkeeper.log.v1.Command.install_licence_v8:type_name -> seatkeeper.log.v1.InstallLicence
-	54, // 40: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
-	55, // 41: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
-	59, // 42: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	63, // 43: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
-	64, // 44: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
-	65, // 45: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
-	66, // 46: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
-	47, // 47: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
-	47, // 48: seatkeeper.log.v1.Command.create_token_v7:type_name -> seatkeeper.log.v1.CreateToken
-	7,  // 49: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
-	17, // 50: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
-	42, // 51: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
-	44, // 52: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
-	56, // 53: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
-	50, // 54: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
-	7,  // 55: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
-	7,  // 56: seatkeeper.log.v1.Command.checkout_v9:type_name -> seatkeeper.log.v1.Checkout
-	26, // 57: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
-	28, // 58: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
-	27, // 59: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
-	49, // 60: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
-	57, // 61: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
-	59, // 62: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
-	61, // 63: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
-	36, // 64: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
-	3,  // 65: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 66: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 67: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 68: seatkeeper.log.v1.Checkout.replaces:type_name -> seatkeeper.log.v1.SessionRef
-	3,  // 69: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 70: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 71: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 72: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 73: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 74: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31, // 75: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 76: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 77: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 78: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 79: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 80: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32, // 81: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33, // 82: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35, // 83: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34, // 84: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37, // 85: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38, // 86: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39, // 87: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 88: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 89: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 90: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43, // 91: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,  // 92: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42, // 93: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	51, // 94: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	53, // 95: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58, // 96: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
-	60, // 97: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	62, // 98: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
-	99, // [99:99] is the sub-list for method output_type
-	99, // [99:99] is the sub-list for method input_type
-	99, // [99:99] is the sub-list for extension type_name
-	99, // [99:99] is the sub-list for extension extendee
-	0,  // [0:99] is the sub-list for field type_name
+	1,   // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
+	2,   // 1: seatkeeper.log.v1.Entry.commands:type_name -> seatkeeper.log.v1.Command
+	7,   // 2: seatkeeper.log.v1.Command.checkout:type_name -> seatkeeper.log.v1.Checkout
+	8,   // 3: seatkeeper.log.v1.Command.renew:type_name -> seatkeeper.log.v1.Renew
+	11,  // 4: seatkeeper.log.v1.Command.check_in:type_name -> seatkeeper.log.v1.CheckIn
+	12,  // 5: seatkeeper.log.v1.Command.expire:type_name -> seatkeeper.log.v1.Expire
+	13,  // 6: seatkeeper.log.v1.Command.expire_session:type_name -> seatkeeper.log.v1.ExpireSession
+	14,  // 7: seatkeeper.log.v1.Command.kill:type_name -> seatkeeper.log.v1.Kill
+	15,  // 8: seatkeeper.log.v1.Command.install_licence:type_name -> seatkeeper.log.v1.InstallLicence
+	16,  // 9: seatkeeper.log.v1.Command.remove_licence:type_name -> seatkeeper.log.v1.RemoveLicence
+	24,  // 10: seatkeeper.log.v1.Command.fence:type_name -> seatkeeper.log.v1.Fence
+	25,  // 11: seatkeeper.log.v1.Command.tick:type_name -> seatkeeper.log.v1.Tick
+	29,  // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
+	30,  // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
+	9,   // 14: seatkeeper.log.v1.Command.renew_many:type_name -> seatkeeper.log.v1.RenewMany
+	10,  // 15: seatkeeper.log.v1.Command.renew_at:type_name -> seatkeeper.log.v1.RenewAt
+	15,  // 16: seatkeeper.log.v1.Command.install_licence_v2:type_name -> seatkeeper.log.v1.InstallLicence
+	15,  // 17: seatkeeper.log.v1.Command.install_licence_v3:type_name -> seatkeeper.log.v1.InstallLicence
+	23,  // 18: seatkeeper.log.v1.Command.set_cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	36,  // 19: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
+	17,  // 20: seatkeeper.log.v1.Command.borrow:type_name -> seatkeeper.log.v1.Borrow
+	18,  // 21: seatkeeper.log.v1.Command.renew_borrow:type_name -> seatkeeper.log.v1.RenewBorrow
+	19,  // 22: seatkeeper.log.v1.Command.return_early:type_name -> seatkeeper.log.v1.ReturnEarly
+	20,  // 23: seatkeeper.log.v1.Command.revoke_borrow:type_name -> seatkeeper.log.v1.RevokeBorrow
+	21,  // 24: seatkeeper.log.v1.Command.rotate_borrow_key:type_name -> seatkeeper.log.v1.RotateBorrowKey
+	40,  // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
+	41,  // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
+	42,  // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
+	45,  // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
+	46,  // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
+	44,  // 30: seatkeeper.log.v1.Command.hold_booking:type_name -> seatkeeper.log.v1.HoldBooking
+	47,  // 31: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
+	48,  // 32: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
+	15,  // 33: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
+	16,  // 34: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
+	36,  // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
+	52,  // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
+	22,  // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
+	15,  // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
+	15,  // 39: seatkeeper.log.v1.Command.install_licence_v8:type_name -> seatkeeper.log.v1.InstallLicence
+	54,  // 40: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
+	55,  // 41: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
+	59,  // 42: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
+	63,  // 43: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	64,  // 44: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	65,  // 45: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	66,  // 46: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	47,  // 47: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
+	47,  // 48: seatkeeper.log.v1.Command.create_token_v7:type_name -> seatkeeper.log.v1.CreateToken
+	47,  // 49: seatkeeper.log.v1.Command.create_token_v9:type_name -> seatkeeper.log.v1.CreateToken
+	7,   // 50: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
+	17,  // 51: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
+	42,  // 52: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
+	44,  // 53: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
+	56,  // 54: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
+	50,  // 55: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
+	7,   // 56: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
+	7,   // 57: seatkeeper.log.v1.Command.checkout_v9:type_name -> seatkeeper.log.v1.Checkout
+	26,  // 58: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
+	28,  // 59: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
+	27,  // 60: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
+	49,  // 61: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
+	57,  // 62: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
+	59,  // 63: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
+	61,  // 64: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
+	36,  // 65: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
+	3,   // 66: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,   // 67: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,   // 68: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,   // 69: seatkeeper.log.v1.Checkout.replaces:type_name -> seatkeeper.log.v1.SessionRef
+	3,   // 70: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,   // 71: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,   // 72: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,   // 73: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,   // 74: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,   // 75: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	31,  // 76: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,   // 77: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,   // 78: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,   // 79: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,   // 80: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,   // 81: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	32,  // 82: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	33,  // 83: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	35,  // 84: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	34,  // 85: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	37,  // 86: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	38,  // 87: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	39,  // 88: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,   // 89: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,   // 90: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,   // 91: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43,  // 92: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,   // 93: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	42,  // 94: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	51,  // 95: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	53,  // 96: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	58,  // 97: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
+	60,  // 98: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	62,  // 99: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	100, // [100:100] is the sub-list for method output_type
+	100, // [100:100] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -6186,6 +6205,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_ReserveForMirror)(nil),
 		(*Command_CreateTokenV5)(nil),
 		(*Command_CreateTokenV7)(nil),
+		(*Command_CreateTokenV9)(nil),
 		(*Command_CheckoutV5)(nil),
 		(*Command_BorrowV5)(nil),
 		(*Command_MakeBookingV5)(nil),
