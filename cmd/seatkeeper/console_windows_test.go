@@ -45,6 +45,7 @@ type job struct {
 	cmd                      *exec.Cmd
 	input                    io.Closer
 	run, supervisor, program windows.Handle
+	helpers                  []windows.Handle
 }
 
 func startJob(t *testing.T, c *dev.Cluster, kind string, flags ...string) *job {
@@ -64,7 +65,7 @@ func startJob(t *testing.T, c *dev.Cluster, kind string, flags ...string) *job {
 		must(t, err)
 		processes = append(processes, openProcess(t, pid))
 	}
-	return &job{cmd: cmd, input: input, run: openProcess(t, cmd.Process.Pid), supervisor: processes[0], program: processes[1]}
+	return &job{cmd: cmd, input: input, run: openProcess(t, cmd.Process.Pid), supervisor: processes[0], program: processes[1], helpers: processes[2:]}
 }
 
 // openProcess returns the handle of a process, which is terminated at the end of the test.

@@ -37,7 +37,9 @@ func self() string {
 }
 
 // startNode starts a server with one seat of cad.
-func startNode(t *testing.T) *dev.Cluster {
+func startNode(t *testing.T) *dev.Cluster { return startNodeWith(t, "lifespan 5m grace 1m") }
+
+func startNodeWith(t *testing.T, profile string) *dev.Cluster {
 	port, err := dev.FreePorts(1)
 	must(t, err)
 	c, err := dev.NewCluster(self(), "", 1, port)
@@ -46,7 +48,7 @@ func startNode(t *testing.T) *dev.Cluster {
 
 	must(t, c.Start())
 	must(t, c.WaitReady(t.Context()))
-	must(t, c.InstallLicense(t.Context(), []dev.SampleFeature{{Name: "cad", Version: "1.0", Count: 1, Profile: "lifespan 5m grace 1m"}}))
+	must(t, c.InstallLicense(t.Context(), []dev.SampleFeature{{Name: "cad", Version: "1.0", Count: 1, Profile: profile}}))
 	return c
 }
 

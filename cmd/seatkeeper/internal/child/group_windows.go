@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/windows"
 )
@@ -31,36 +30,11 @@ func Run(cmd *exec.Cmd) error {
 
 	// This fails inside a job that forbids nested jobs. The command must still run there.
 	_ = cmd.Process.WithHandle(func(process uintptr) { _ = windows.AssignProcessToJobObject(job, windows.Handle(process)) })
-	if err := resume(cmd.Process.Pid); err != nil {
-		return errors.Join(fmt.Errorf("cannot resume the new process: %w", err), cmd.Cancel(), cmd.Wait())
+	threads := threadsOf([]Process{{PID: cmd.Process.Pid}}) // os/exec discards the thread's handle
+	if len(threads) == 0 || callOnThread(resumeThread, threads[0].id) < 0 {
+		return errors.Join(errors.New("cannot resume the new process"), cmd.Cancel(), cmd.Wait())
 	}
 	return cmd.Wait()
-}
-
-// resume starts a process that was created suspended. It must search for the thread, because os/exec discards its handle.
-func resume(pid int) error {
-	threads, err := windows.CreateToolhelp32Snapshot(windows.TH32CS_SNAPTHREAD, 0)
-	if err != nil {
-		return err
-	}
-	defer windows.CloseHandle(threads)
-
-	entry := windows.ThreadEntry32{Size: uint32(unsafe.Sizeof(windows.ThreadEntry32{}))}
-	err = windows.Thread32First(threads, &entry)
-	for err == nil && int(entry.OwnerProcessID) != pid {
-		err = windows.Thread32Next(threads, &entry)
-	}
-	if err != nil {
-		return err
-	}
-
-	thread, err := windows.OpenThread(windows.THREAD_SUSPEND_RESUME, false, entry.ThreadID)
-	if err != nil {
-		return err
-	}
-	defer windows.CloseHandle(thread)
-	_, err = windows.ResumeThread(thread)
-	return err
 }
 
 // Crashed reports whether a process has ended without choosing its exit code. Windows then uses the code of the exception,

@@ -14,8 +14,8 @@ type Process struct {
 	// Supervisor is true if the process follows a Tree of its own, and passes signals on to that tree.
 	Supervisor bool
 
-	parent, group int
-	zombie        bool
+	parent, group   int
+	zombie, stopped bool
 }
 
 // Status says how a command ended.
@@ -27,7 +27,7 @@ type Status struct {
 }
 
 // Tree is a command and all of its descendants. A Tree treats every child of this process as a member, so a process
-// that starts a Tree must start nothing else. Only one goroutine may call the methods of a Tree.
+// that starts a Tree must start nothing else that runs for long. Only one goroutine may call the methods of a Tree.
 type Tree struct {
 	// Exited is closed when the command has exited. Empty is closed after that, when all descendants have exited too.
 	Exited, Empty chan struct{}

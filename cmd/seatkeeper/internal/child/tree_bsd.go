@@ -50,6 +50,9 @@ func (t *Tree) start(cmd *exec.Cmd) error {
 	return nil
 }
 
+// lookUp returns all descendants, because asking ps for fewer processes is no faster.
+func (s *treeSystem) lookUp([]int) []Process { return s.descendants() }
+
 func (s *treeSystem) descendants() []Process {
 	ps := exec.Command("/bin/ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "state=", "-o", "comm=")
 	out, err := ps.Output()
@@ -62,7 +65,7 @@ func (s *treeSystem) descendants() []Process {
 		if len(f) < 5 {
 			continue
 		}
-		p := Process{Name: filepath.Base(strings.Join(f[4:], " ")), zombie: f[3][0] == 'Z'}
+		p := Process{Name: filepath.Base(strings.Join(f[4:], " ")), zombie: f[3][0] == 'Z', stopped: f[3][0] == 'T'}
 		p.PID, _ = strconv.Atoi(f[0])
 		p.parent, _ = strconv.Atoi(f[1])
 		p.group, _ = strconv.Atoi(f[2])

@@ -55,21 +55,29 @@ func (t *Tree) reap(command int) {
 	}
 }
 
-func (*treeSystem) descendants() []Process {
+func (s *treeSystem) descendants() []Process {
 	// The numbers in a /proc of another PID namespace would name the wrong processes.
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
 		return nil
 	}
 	entries, _ := os.ReadDir("/proc")
-	var table []Process
+	var pids []int
 	for _, e := range entries {
 		if pid, err := strconv.Atoi(e.Name()); err == nil {
-			if p, ok := readProcess(pid); ok {
-				table = append(table, p)
-			}
+			pids = append(pids, pid)
 		}
 	}
-	return descendantsIn(table)
+	return descendantsIn(s.lookUp(pids))
+}
+
+// lookUp returns those of the processes that exist.
+func (*treeSystem) lookUp(pids []int) (found []Process) {
+	for _, pid := range pids {
+		if p, ok := readProcess(pid); ok {
+			found = append(found, p)
+		}
+	}
+	return found
 }
 
 // readProcess parses /proc/PID/stat, which begins with "PID (NAME) STATE PARENT GROUP". The name may contain spaces and
@@ -85,7 +93,7 @@ func readProcess(pid int) (p Process, ok bool) {
 	_, err := fmt.Sscan(stat[right+1:], &state, &p.parent, &p.group)
 	p.PID = pid
 	p.Name = stat[left+1 : right]
-	p.zombie = state == "Z"
+	p.zombie, p.stopped = state == "Z", state == "T"
 	p.Supervisor = p.Name == supervisorName
 	return p, err == nil
 }

@@ -43,7 +43,7 @@ func startCommand(spec *runSpec, env []string) (*child.Tree, error) {
 		cmd.Stdin = os.Stdin
 		cmd.Stdout = os.Stdout
 		cmd.Stderr = os.Stderr
-		if spec.TermOnLoss { // also terminate the command if this process is killed and heartbeats stop
+		if spec.OnLost == termOnLoss { // also terminate the command if this process is killed and heartbeats stop
 			cmd.SysProcAttr = cli.EndWithParent()
 		}
 		return child.StartTree(cmd)

@@ -20,6 +20,13 @@ import (
 // maxKillAfter limits --kill-after.
 const maxKillAfter = 24 * time.Hour
 
+// These are the values of --on-lost.
+const (
+	pauseOnLoss = "pause"
+	termOnLoss  = "term"
+	warnOnLoss  = "warn"
+)
+
 // runOptions holds the flags of "seatkeeper run".
 type runOptions struct {
 	seats         seatFlags
@@ -52,7 +59,7 @@ type runSpec struct {
 
 	Path          string   // the executable of the command
 	Args          []string // the command line, including the command's name
-	TermOnLoss    bool     // --on-lost=term
+	OnLost        string
 	KillAfter     time.Duration
 	ReleaseOnExit bool
 	IsInit        bool // "run" is PID 1 of a container
@@ -88,13 +95,18 @@ same signal, so Ctrl-C stops a calling script.
 
 A seat can be lost while CMD is running, because the cluster was unreachable or
 the job was suspended beyond its TTL and grace period, or because an operator
-revoked the lease. By default, "run" prints a warning to stderr and lets CMD
-continue. It then waits to check out the seat again, unless an operator revoked
-it. After the idle timeout, it first waits for the user to be active.
+revoked the lease. "run" then waits to check out the seat again, unless an
+operator revoked it. After the idle timeout, it first waits for the user to be
+active.
 
-With --on-lost=term, "run" sends SIGTERM to CMD and its descendants instead. After
-a suspension, it first tries once to check out the seat again. With this flag,
-the processes also get SIGTERM if "run" itself is killed.
+By default, "run" pauses CMD and its descendants until the seat is back, and says
+how to resume them in order to save your work. If an operator revoked the seat
+and CMD has neither a terminal nor a desktop, "run" sends SIGTERM instead.
+With --on-lost=warn, "run" only prints a warning, and CMD runs without a seat.
+
+With --on-lost=term, any lost seat makes "run" send SIGTERM to CMD and its
+descendants. After a suspension, it first tries once to check out the seat again.
+With this flag, the processes also get SIGTERM if "run" itself is killed.
 
 If other leases of the same booking hold the seats, such as those of a job step
 that was killed, "run" waits until those leases would expire, unless --wait sets
@@ -157,7 +169,7 @@ while CMD is running and the cluster is reachable.`,
 	})
 	o.seats.add(cmd)
 	cmd.Flags().DurationVar(&o.wait, "wait", 0, "how long to wait for free seats")
-	cmd.Flags().StringVar(&o.onLost, "on-lost", "warn", "what to do if a seat is lost while CMD is running: warn, or term (send SIGTERM to CMD and its descendants)")
+	cmd.Flags().StringVar(&o.onLost, "on-lost", pauseOnLoss, "what to do if a seat is lost while CMD is running: pause (until the seat is back), term (send SIGTERM) or warn (let CMD run without a seat)")
 	cmd.Flags().DurationVar(&o.killAfter, "kill-after", 0, "send SIGKILL to processes that are still running this long after they were told to terminate (default: never)")
 	cmd.Flags().BoolVar(&o.releaseOnExit, "release-on-exit", false, "release the seats when CMD exits, even if it leaves processes running")
 	cmd.Flags().StringVar(&o.idle, "idle-file", "", "file that CMD modifies on user activity; its age is reported as idle time for the policy's idle timeout")
@@ -178,8 +190,8 @@ func (o runOptions) spec(a *cli.App, features, command []string) (*runSpec, erro
 	if _, err := seatrequest.WaitMillis(o.wait); err != nil {
 		return nil, err
 	}
-	if o.onLost != "warn" && o.onLost != "term" {
-		return nil, cli.Usagef("invalid --on-lost %q: use warn or term", o.onLost)
+	if o.onLost != pauseOnLoss && o.onLost != termOnLoss && o.onLost != warnOnLoss {
+		return nil, cli.Usagef("invalid --on-lost %q: use pause, term or warn", o.onLost)
 	}
 	if o.killAfter < 0 || o.killAfter > maxKillAfter {
 		return nil, cli.Usagef("--kill-after %s is out of range: use up to %s, or 0s to never send SIGKILL", o.killAfter, maxKillAfter)
@@ -199,7 +211,7 @@ func (o runOptions) spec(a *cli.App, features, command []string) (*runSpec, erro
 		Principal:  lease.Principal{User: f.user, Host: f.host, Display: f.display, VendorDefined: f.vendorDefined, Project: f.project},
 		InstanceID: f.instanceID, Booking: f.booking, BookingOptional: f.bookingOptional,
 		Wait: o.wait, WaitGiven: o.waitGiven, StateFile: o.state, BorrowFolder: folder, IdleFile: o.idle,
-		Path: path, Args: command, TermOnLoss: o.onLost == "term", KillAfter: o.killAfter, ReleaseOnExit: o.releaseOnExit,
+		Path: path, Args: command, OnLost: o.onLost, KillAfter: o.killAfter, ReleaseOnExit: o.releaseOnExit,
 		IsInit: os.Getpid() == 1,
 	}, nil
 }

@@ -51,10 +51,12 @@ func SuperviseIfAsked() {
 	}
 }
 
-// runReport is a message from the supervisor. A report is either a ping or the result.
+// runReport is a message from the supervisor. A report is a ping, a pause or the result.
 type runReport struct {
 	// Ping asks "run" to prove that it is alive by sending pong.
 	Ping bool
+	// Pause lists the processes that are paused now, so that "run" can resume them if the supervisor crashes.
+	Pause *child.Pause
 
 	// Code is the exit code for "run". Reason, Detail and Message describe an error that "run" must print.
 	Code                    int
@@ -111,6 +113,7 @@ func runSupervised(ctx context.Context, a *cli.App, spec *runSpec) error {
 	reports := decodeAll[runReport](gob.NewDecoder(from))
 	var received []os.Signal
 	var result runReport
+	paused := &child.Pause{}
 	for canceled, done := ctx.Done(), false; !done; {
 		select {
 		case s := <-caught:
@@ -124,9 +127,12 @@ func runSupervised(ctx context.Context, a *cli.App, spec *runSpec) error {
 		case r, ok := <-reports:
 			switch {
 			case !ok:
+				paused.Resume()
 				result, done = crashReport(supervisor), true
 			case r.Ping:
 				_ = send.Encode(pong)
+			case r.Pause != nil:
+				paused = r.Pause
 			case r.Detached:
 				result, done = r, true
 				go supervisor.Wait()

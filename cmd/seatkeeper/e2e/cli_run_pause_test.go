@@ -1,0 +1,338 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+)
+
+// Each subtest has its own feature with two seats, and a second one whose name ends with "-inner". Leases expire after 3 seconds.
+func TestRunPausesItsCommandWhileItHasNoSeat(t *testing.T) {
+	t.Parallel()
+	cases := map[string]func(runCase){
+		"launcher":    runCase.pausesDescendantsUntilTheSeatIsBack,
+		"forks":       runCase.pausesProcessesThatFork,
+		"free-seat":   runCase.doesNotPauseBesideAFreeSeat,
+		"nested":      runCase.staysPausedUntilBothRunsHaveSeats,
+		"unattended":  runCase.terminatesUnattendedCommandAfterRevocation,
+		"borrowed":    runCase.doesNotReplaceARevokedBorrowedSeat,
+		"desktop":     runCase.notifiesDesktopAndRespectsResume,
+		"job-control": runCase.resumesWithFg,
+		"inner-shell": runCase.hidesPauseFromAShellWithJobControl,
+		"signals":     runCase.endsPausedCommandOnSignals,
+		"interpreter": runCase.pausesAgainAfterAHandledCtrlC,
+		"gone":        runCase.leavesNothingPaused,
+		"idle":        runCase.pausesIdleCommandOnlyAfterADenial,
+	}
+	var features []dev.SampleFeature
+	for name := range cases {
+		for _, feature := range []string{name, name + "-inner"} {
+			f := borrowableFeature(feature)
+			f.Count, f.Profile = 2, "lifespan 2s grace 1s\nshare: none\nidle-floor: 2s"
+			features = append(features, f)
+		}
+	}
+	s := startCluster(t, withNodes(1), withFeatures(features...))
+	s.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", "idle_timeout:\n  - {feature: idle, time: 1m}\n"))
+	for name, test := range cases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(runCase{t, s, name})
+		})
+	}
+}
+
+// unattended starts a command without a terminal and without a desktop.
+func unattended(cmd *exec.Cmd) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.Args[2] = "unset DISPLAY WAYLAND_DISPLAY; " + cmd.Args[2]
+}
+
+// onDesktop starts a command without a terminal, on a mock desktop that writes its notifications to the returned file.
+func (c runCase) onDesktop() (notifications string, prepare func(*exec.Cmd)) {
+	dir := c.TempDir()
+	notifications = filepath.Join(dir, "notifications")
+	if err := os.WriteFile(filepath.Join(dir, "notify-send"), []byte("#!/bin/sh\necho \"$@\" >>"+notifications+"\n"), 0o755); err != nil {
+		c.Fatal(err)
+	}
+	return notifications, func(cmd *exec.Cmd) {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+		cmd.Args[2] = "export WAYLAND_DISPLAY=mock PATH=" + dir + ":$PATH; " + cmd.Args[2]
+	}
+}
+
+// daemonAndLauncher prints the PIDs of a daemon and of a launcher's program.
+const daemonAndLauncher = `(setsid sh -c 'echo $$; exec sleep 600 >/dev/null 2>&1' &); ` + launcher
+
+// processStat returns the fields of /proc/PID/stat from the state on, or nil if the process is gone.
+func processStat(pid int) []string {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	_, fields, _ := strings.Cut(string(stat), ") ")
+	return strings.Fields(fields)
+}
+
+func (c runCase) parent(p *os.Process) *os.Process {
+	pid, err := strconv.Atoi(processStat(p.Pid)[1])
+	if err != nil {
+		c.Fatal(err)
+	}
+	parent, _ := os.FindProcess(pid)
+	return parent
+}
+
+const paused, working = "T", "RSD" // states of a process
+
+func inState(states string, programs []*os.Process) error {
+	for _, p := range programs {
+		if stat := processStat(p.Pid); len(stat) == 0 || !strings.Contains(states, stat[0]) {
+			return fmt.Errorf("process %d is in state %v, want one of %s", p.Pid, stat[:min(1, len(stat))], states)
+		}
+	}
+	return nil
+}
+
+func (c runCase) await(states string, programs ...*os.Process) {
+	c.Helper()
+	eventually(c.T, "the state "+states, func() error { return inState(states, programs) })
+}
+
+// wantSteady watches processes for longer than "run" takes to react to a lost seat.
+func (c runCase) wantSteady(states string, programs ...*os.Process) {
+	c.Helper()
+	for range 250 {
+		if err := inState(states, programs); err != nil {
+			c.Fatal(err)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// book takes both seats of the feature as soon as they are free.
+func (c runCase) book() {
+	c.cluster.mustSucceed(c.T, "booking", "create", c.feature, c.feature+"=2", "--for", "1h", "--wait", waitTimeout.String())
+}
+
+func (c runCase) cancelBooking() { c.cluster.mustSucceed(c.T, "booking", "cancel", c.feature) }
+
+// displace suspends a job until somebody else has its seat.
+func (c runCase) displace(p *process) {
+	p.signalJob(syscall.SIGSTOP)
+	c.book()
+	p.signalJob(syscall.SIGCONT)
+}
+
+const pausedMessage = "paused the command"
+
+func (c runCase) pausesDescendantsUntilTheSeatIsBack() {
+	p := c.run("", daemonAndLauncher, unattended)
+	daemon, program := c.program(p), c.program(p)
+	for range 2 {
+		c.displace(p)
+		c.await(paused, daemon, program)
+		p.waitForStderr(pausedMessage)
+		c.cancelBooking()
+		c.await(working, daemon, program)
+		c.awaitSeats(1)
+	}
+	wantWords(c.T, "stderr", p.stderr.String(), "not renewed in time", "kill -CONT", "resumed the command")
+}
+
+func (c runCase) pausesProcessesThatFork() {
+	// Each worker is an orphan, and works half a second after it was forked.
+	p := c.run("", `echo >work; pwd; while :; do ( (sleep 0.5; echo >>work) & ); sleep 0.01; done`, unattended)
+	work := filepath.Join(p.line(), "work")
+	c.displace(p)
+	p.waitForStderr(pausedMessage)
+	before := len(readAll(c, work))
+	time.Sleep(time.Second)
+	if after := len(readAll(c, work)); after != before {
+		c.Errorf("%d workers ran during the pause", after-before)
+	}
+}
+
+func (c runCase) doesNotPauseBesideAFreeSeat() {
+	p := c.run("", launcher, unattended)
+	program := c.program(p)
+	p.signalJob(syscall.SIGSTOP)
+	c.awaitSeats(0)
+	p.signalJob(syscall.SIGCONT)
+	p.waitForStderr("checked out a seat of free-seat again")
+	c.wantSteady(working, program)
+}
+
+func (c runCase) staysPausedUntilBothRunsHaveSeats() {
+	inner := runCase{c.T, c.cluster, c.feature + "-inner"}
+	p := c.run("", `$RUN-inner -- sh -c 'echo $$; exec sleep 600'; true`, unattended)
+	program := c.program(p)
+	for _, order := range [][]runCase{{c, inner}, {inner, c}} {
+		p.signalJob(syscall.SIGSTOP)
+		inner.book()
+		c.displace(p)
+		c.await(paused, program, c.parent(program))
+		order[0].cancelBooking()
+		c.wantSteady(paused, program)
+		order[1].cancelBooking()
+		c.await(working, program)
+		c.awaitSeats(1)
+		inner.awaitSeats(1)
+	}
+
+	c.displace(p)
+	c.await(paused, program)
+	p.signal(syscall.SIGTERM)
+	c.awaitExit(program)
+	c.wantDeath(p, syscall.SIGTERM)
+}
+
+func (c runCase) terminatesUnattendedCommandAfterRevocation() {
+	p := c.run("", launcher, unattended)
+	program := c.program(p)
+	c.revoke(p)
+	c.awaitExit(program)
+	c.wantExit(p, 128+int(syscall.SIGTERM))
+	wantWords(c.T, "stderr", p.stderr.String(), "an operator revoked it", "SIGTERM")
+}
+
+func (c runCase) doesNotReplaceARevokedBorrowedSeat() {
+	folder := c.TempDir()
+	c.cluster.mustSucceed(c.T, "borrow", c.feature, "--for", "15s", "--folder", folder) // a renewal soon reveals the revocation
+	_, onDesktop := c.onDesktop()
+	p := c.run("--borrow-folder "+folder, launcher, onDesktop)
+	program := c.program(p)
+	c.cluster.mustSucceed(c.T, "borrow", "revoke", "--now", fmt.Sprint(c.cluster.leases(c.T, c.feature)[0].Handle))
+	c.await(paused, program)
+	c.wantSteady(paused, program)
+	c.wantSeats(0)
+}
+
+func (c runCase) notifiesDesktopAndRespectsResume() {
+	notifications, onDesktop := c.onDesktop()
+	p := c.run("", `sleep 600 >/dev/null 2>&1 & echo $!; setsid sleep 600 >/dev/null 2>&1 & echo $!`, onDesktop)
+	first, second := c.program(p), c.program(p)
+	c.wantExit(p, 0)
+
+	var advice []string
+	eventually(c.T, "a notification", func() error {
+		text, _ := os.ReadFile(notifications)
+		if advice = regexp.MustCompile(`an operator revoked it.*(kill -CONT \d+)`).FindStringSubmatch(string(text)); advice == nil {
+			c.cluster.cli(c.T, "kill", "--feature", c.feature)
+			return fmt.Errorf("got %q", text)
+		}
+		return nil
+	})
+	c.wantSteady(paused, first, second)
+	mustExec(c.T, "sh", "-c", advice[1])
+	c.await(working, first, second)
+	c.wantSteady(working, first, second)
+	c.wantSeats(0)
+}
+
+func (c runCase) resumesWithFg() {
+	keyboard, onTerminal := openTerminal(c.T)
+	p := c.shell(`exec 3>&2 2>&0; set -m; $RUN -- sh -c 'setsid sleep 600 >/dev/null 2>&1 3>&- & echo $!; read word; echo $word; kill $!; exit 7' 2>&3
+		echo $?; fg >/dev/null`, unattended, onTerminal)
+	daemon := c.program(p)
+	c.revoke(p)
+	p.waitForStderr("Ctrl-Z")
+	c.wantSteady(paused, daemon)
+
+	fmt.Fprint(keyboard, ctrlZ)
+	c.wantLine(p, strconv.Itoa(128+int(syscall.SIGTSTP))) // the pause itself would report SIGSTOP
+	c.await(working, daemon)
+	fmt.Fprintln(keyboard, "saved")
+	c.wantLine(p, "saved")
+	c.wantExit(p, 7)
+}
+
+// If the shell noticed that its job has stopped, it would take the terminal away from the job.
+func (c runCase) hidesPauseFromAShellWithJobControl() {
+	keyboard, onTerminal := openTerminal(c.T)
+	p := c.run("", `exec bash -c 'exec 2>&0; set -m; sh -c "echo \$\$; read word; echo \$word; exit 7"; echo $?'`, unattended, onTerminal)
+	program := c.program(p)
+	supervisor := c.parent(c.parent(program))
+	_ = supervisor.Signal(syscall.SIGSTOP)
+	c.book()
+	_ = supervisor.Signal(syscall.SIGCONT)
+	c.await(paused, program)
+	c.cancelBooking()
+	fmt.Fprintln(keyboard, "typed")
+	c.wantLine(p, "typed")
+	c.wantLine(p, "7")
+}
+
+func (c runCase) endsPausedCommandOnSignals() {
+	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
+		keyboard, onTerminal := openTerminal(c.T)
+		p := c.run("", `trap 'echo cleaned up; exit 7' INT TERM HUP; echo $$; while :; do sleep 0.1; done`, unattended, onTerminal)
+		program := c.program(p)
+		c.revoke(p)
+		p.waitForStderr(pausedMessage)
+		if s == syscall.SIGINT {
+			fmt.Fprint(keyboard, ctrlC)
+		} else {
+			p.signal(s)
+		}
+		c.awaitExit(program)
+		c.wantLine(p, "cleaned up")
+		c.wantExit(p, 7)
+	}
+}
+
+func (c runCase) pausesAgainAfterAHandledCtrlC() {
+	skipIfShort(c.T)
+	keyboard, onTerminal := openTerminal(c.T)
+	p := c.run("", `trap 'echo interrupted' INT; echo $$; while :; do sleep 0.1; done`, unattended, onTerminal)
+	program := c.program(p)
+	c.revoke(p)
+	p.waitForStderr(pausedMessage)
+	fmt.Fprint(keyboard, ctrlC)
+	c.wantLine(p, "interrupted")
+	c.await(paused, program)
+}
+
+func (c runCase) leavesNothingPaused() {
+	_, onDesktop := c.onDesktop()
+	for _, end := range []func(command *os.Process){
+		func(command *os.Process) { _ = command.Kill() },
+		func(command *os.Process) { _ = c.parent(command).Signal(syscall.SIGABRT) }, // crashes the supervisor like a panic
+	} {
+		p := c.run("--release-on-exit", `echo $$; setsid sleep 600 >/dev/null 2>&1 & echo $!; exec sleep 600 2>&-`, onDesktop)
+		command, daemon := c.program(p), c.program(p)
+		c.revoke(p)
+		p.waitForStderr(pausedMessage)
+		end(command)
+		p.exitCode()
+		c.await(working, daemon)
+	}
+}
+
+func (c runCase) pausesIdleCommandOnlyAfterADenial() {
+	journal := writeTempFile(c.T, "journal", "")
+	lastActive := func(ago time.Duration) {
+		if err := os.Chtimes(journal, time.Now(), time.Now().Add(-ago)); err != nil {
+			c.Fatal(err)
+		}
+	}
+	p := c.run("--idle-file "+journal, launcher, unattended)
+	program := c.program(p)
+	lastActive(time.Hour)
+	c.book()
+	c.wantSteady(working, program)
+
+	lastActive(0)
+	c.await(paused, program)
+	c.cancelBooking()
+	c.await(working, program)
+	c.awaitSeats(1)
+}

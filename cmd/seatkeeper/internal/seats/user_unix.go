@@ -1,0 +1,48 @@
+//go:build unix
+
+package seats
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"syscall"
+	"time"
+)
+
+// notifyTimeout limits the program that shows a notification, because the seats stay checked out while it runs.
+const notifyTimeout = 5 * time.Second
+
+// hasTerminal reports whether the job has a controlling terminal, even if its input and output are redirected.
+func hasTerminal() bool {
+	tty, err := os.Open("/dev/tty")
+	return err == nil && tty.Close() == nil
+}
+
+func hasDesktop() bool {
+	var console syscall.Stat_t // on macOS, it belongs to the user who is logged in
+	if runtime.GOOS == "darwin" && syscall.Stat("/dev/console", &console) == nil && int(console.Uid) == os.Getuid() && console.Uid != 0 {
+		return true
+	}
+	return os.Getenv("DISPLAY") != "" || os.Getenv("WAYLAND_DISPLAY") != ""
+}
+
+// notifyDesktop shows a notification, if the desktop has a program for that.
+func notifyDesktop(text string) {
+	args := []string{"notify-send", "--urgency=critical", "Seatkeeper", text}
+	if runtime.GOOS == "darwin" {
+		args = []string{"osascript", "-e", "on run argv", "-e", `display notification (item 1 of argv) with title "Seatkeeper"`, "-e", "end run", text}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), notifyTimeout)
+	defer cancel()
+	_ = exec.CommandContext(ctx, args[0], args[1:]...).Run()
+}
+
+func howToResume(pid int) string {
+	if hasTerminal() {
+		return fmt.Sprintf("press Ctrl-Z and enter `fg`, or run `kill -CONT %d` in another terminal", pid)
+	}
+	return fmt.Sprintf("run `kill -CONT %d`", pid)
+}
