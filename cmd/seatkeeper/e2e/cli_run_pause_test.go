@@ -24,6 +24,7 @@ func TestRunPausesItsCommandWhileItHasNoSeat(t *testing.T) {
 		"launcher":    runCase.pausesDescendantsUntilTheSeatIsBack,
 		"forks":       runCase.pausesProcessesThatFork,
 		"free-seat":   runCase.doesNotPauseBesideAFreeSeat,
+		"scheduler":   runCase.pausesAgainAfterASchedulerResumesTheJob,
 		"nested":      runCase.staysPausedUntilBothRunsHaveSeats,
 		"unattended":  runCase.terminatesUnattendedCommandAfterRevocation,
 		"borrowed":    runCase.doesNotReplaceARevokedBorrowedSeat,
@@ -132,6 +133,13 @@ func (c runCase) displace(p *process) {
 	p.signalJob(syscall.SIGCONT)
 }
 
+// displaceSupervisor is like displace, but the command keeps running meanwhile.
+func (c runCase) displaceSupervisor(supervisor *os.Process) {
+	_ = supervisor.Signal(syscall.SIGSTOP)
+	c.book()
+	_ = supervisor.Signal(syscall.SIGCONT)
+}
+
 const pausedMessage = "paused the command"
 
 func (c runCase) pausesDescendantsUntilTheSeatIsBack() {
@@ -171,15 +179,28 @@ func (c runCase) doesNotPauseBesideAFreeSeat() {
 	c.wantSteady(working, program)
 }
 
+func (c runCase) pausesAgainAfterASchedulerResumesTheJob() {
+	p := c.run("", launcher, unattended)
+	program := c.program(p)
+	c.displace(p)
+	p.waitForStderr(pausedMessage)
+	p.signalJob(syscall.SIGSTOP)
+	time.Sleep(2 * time.Second) // "run" does not notice a shorter suspension
+	p.signalJob(syscall.SIGCONT)
+	c.await(paused, program)
+}
+
 func (c runCase) staysPausedUntilBothRunsHaveSeats() {
 	inner := runCase{c.T, c.cluster, c.feature + "-inner"}
 	p := c.run("", `$RUN-inner -- sh -c 'echo $$; exec sleep 600'; true`, unattended)
 	program := c.program(p)
+	innerSupervisor := c.parent(program)
+	outerSupervisor := c.parent(c.parent(c.parent(innerSupervisor)))
 	for _, order := range [][]runCase{{c, inner}, {inner, c}} {
-		p.signalJob(syscall.SIGSTOP)
-		inner.book()
-		c.displace(p)
-		c.await(paused, program, c.parent(program))
+		inner.displaceSupervisor(innerSupervisor)
+		c.await(paused, program)
+		c.displaceSupervisor(outerSupervisor)
+		c.await(paused, innerSupervisor)
 		order[0].cancelBooking()
 		c.wantSteady(paused, program)
 		order[1].cancelBooking()
@@ -260,10 +281,7 @@ func (c runCase) hidesPauseFromAShellWithJobControl() {
 	keyboard, onTerminal := openTerminal(c.T)
 	p := c.run("", `exec bash -c 'exec 2>&0; set -m; sh -c "echo \$\$; read word; echo \$word; exit 7"; echo $?'`, unattended, onTerminal)
 	program := c.program(p)
-	supervisor := c.parent(c.parent(program))
-	_ = supervisor.Signal(syscall.SIGSTOP)
-	c.book()
-	_ = supervisor.Signal(syscall.SIGCONT)
+	c.displaceSupervisor(c.parent(c.parent(program)))
 	c.await(paused, program)
 	c.cancelBooking()
 	fmt.Fprintln(keyboard, "typed")

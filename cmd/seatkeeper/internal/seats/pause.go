@@ -51,8 +51,10 @@ func (s *supervisor) checkSeats() {
 		s.seats.giveUp()
 	case o.pause != nil:
 		if s.tree.Resumed(o.pause) {
-			o.resumedByUser = s.resume()
-			s.seats.say("the command was resumed and is running without a seat; save your work and exit it")
+			s.resume()
+			// A batch scheduler that has suspended the job continues all of its processes, including the paused ones.
+			o.resumedByUser = hasTerminal() || !s.seats.suspensions.justResumed()
+			s.seats.say("the command was resumed and is running without a seat")
 		}
 	case o.resumedByUser, time.Since(s.interruptedAt) < signalTime:
 	case loss.Final, time.Since(o.since) >= retakeTimeout:
