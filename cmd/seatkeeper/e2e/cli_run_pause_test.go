@@ -177,6 +177,9 @@ func (c runCase) doesNotPauseBesideAFreeSeat() {
 	p.signalJob(syscall.SIGCONT)
 	p.waitForStderr("checked out a seat of free-seat again")
 	c.wantSteady(working, program)
+	if said := p.stderr.String(); strings.Contains(said, pausedMessage) {
+		c.Error(said)
+	}
 }
 
 func (c runCase) pausesAgainAfterASchedulerResumesTheJob() {
