@@ -33,6 +33,7 @@ func (m *machine) onNewNode(vendors ...vendor) *machine {
 		config := filepath.Join(directory, "node.yaml")
 		must(m.t, os.WriteFile(config, fmt.Appendf(nil, `name: n1
 data_dir: %q
+insecure: true
 api: {bind: "127.0.0.1:%d"}
 raft: {bind: "127.0.0.1:%d"}
 gossip: {bind: "127.0.0.1:%d"}

@@ -5,6 +5,7 @@ package chart
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -175,12 +176,24 @@ for from; do from=${from#--from-file=}; mkdir -p "cluster/$name" && cp "${from#*
 		t.Errorf("the service has port %d", forwarded.Port)
 	}
 	h.publish("7800", fmt.Sprintf("%s:%d", pods[1].address, portOf(t, main, forwarded.TargetPort.StrVal)))
+	checkRoutes(t, filepath.Join(dir, "secrets", "ca.pem"), "")
 	if out := p.run(p.blocks[2]); !strings.Contains(out, "cad") || !strings.Contains(out, "seatkeeper-2") {
 		t.Errorf("the last documented commands print\n%s", out)
 	}
+	checkRoutes(t, filepath.Join(dir, "secrets", "ca.pem"), strings.TrimSpace(p.run("cat secrets/admin.token")))
 	p.run("seatkeeper checkout cad --user ann --host ws1")
 	for _, pod := range pods {
 		pod.stopGracefully()
+	}
+}
+
+// checkRoutes tries every route at the forwarded port against the manual's table of roles.
+func checkRoutes(t *testing.T, caFile, adminToken string) {
+	t.Helper()
+	cmd := exec.Command("go", "run", "./internal/routetest/check", "https://localhost:7800", caFile, "docs/reference/api-reference.md", adminToken)
+	cmd.Dir = "../.."
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v:\n%s", err, out)
 	}
 }
 

@@ -201,7 +201,7 @@ func runInEmptyRoot(t *testing.T, path string) {
 		t.Fatal(err)
 	}
 	api := freePort(t)
-	settings := fmt.Sprintf("name: node-1\ndata_dir: /var/lib/seatkeeper\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\ntrusted_keys: [%s]\n",
+	settings := fmt.Sprintf("name: node-1\ninsecure: true\ndata_dir: /var/lib/seatkeeper\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\ntrusted_keys: [%s]\n",
 		api, freePort(t), freePort(t), strings.TrimSpace(string(verifier)))
 	for name, text := range map[string]string{"etc/seatkeeper/seatkeeper.yaml": settings, "tmp/L-1.txt": licenseText} {
 		if err := os.WriteFile(filepath.Join(root, name), []byte(text), 0o644); err != nil {

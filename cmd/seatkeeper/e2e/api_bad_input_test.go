@@ -263,6 +263,7 @@ func testBadServerConfigs(t *testing.T, s *testCluster) {
 	configOf := func(change func(*config.Config)) string {
 		ip := reserveIP(t)
 		c := config.Default()
+		c.Insecure = true
 		c.Name, c.DataDir, c.ClusterName = "extra", filepath.Join(t.TempDir(), "data"), "extra"
 		c.API.Bind, c.Raft.Bind, c.Gossip.Bind = hostPort(ip, nodePort), hostPort(ip, nodePort+1), hostPort(ip, nodePort+2)
 		change(&c)

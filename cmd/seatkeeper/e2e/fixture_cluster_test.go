@@ -152,7 +152,7 @@ func (s *testCluster) create(t testing.TB) {
 	s.connect(t)
 	s.waitReady(t)
 	if s.options.kind != kindPlain {
-		s.clientToken = s.newToken(t, "--role", "client")
+		s.clientToken = s.newToken(t, "--role", "client", "--all-tenants")
 		s.connect(t)
 	}
 }
@@ -220,6 +220,7 @@ func (s *testCluster) configureByHand(t testing.TB, n *dev.Node) {
 	s.adaptConfig(t, n, func(c *config.Config) {
 		if s.options.kind == kindManualTLS {
 			s.runTLSCommand(t, "cert", "create", n.Name, "--host", ipOf(n))
+			c.Insecure = false
 			c.TLS.Cert, c.TLS.Key = s.certificateFiles(n.Name)
 			c.TLS.CA, c.TLS.ClientCerts, c.ACL.Required = s.caFile(), config.ClientCertsRequired, true
 		}
@@ -267,7 +268,12 @@ func (s *testCluster) replaceWithNewCluster(t testing.TB) {
 func (s *testCluster) bootstrapACL(t testing.TB) {
 	t.Helper()
 	eventually(t, "the first access token", func() error {
-		code, out, stderr := run(t, s.envWithToken(""), "acl", "bootstrap")
+		args := []string{"acl", "bootstrap"}
+		if s.options.kind == kindManualTLS {
+			cert, key := s.certificateFiles(s.Nodes[0].Name)
+			args = append(args, "--client-cert", cert, "--client-key", key)
+		}
+		code, out, stderr := run(t, s.envWithToken(""), args...)
 		if code != cli.ExitOK {
 			return errors.New(stderr)
 		}

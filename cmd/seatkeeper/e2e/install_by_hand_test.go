@@ -51,6 +51,7 @@ func TestManuallyConfiguredClusterServesJSONAPIOnEveryNode(t *testing.T) {
 		file := writeTempFile(t, name+".yaml", fmt.Sprintf(`# Node %[1]s
 name: %[1]s
 cluster_name: by-hand
+insecure: true
 data_dir: %[2]s
 api: {bind: "%[3]s"}
 raft: {bind: "%[4]s"}

@@ -197,9 +197,12 @@ func TestComposeInstallGuideProducesAWorkingCluster(t *testing.T) {
 	if code, _, stderr := run(t, nil, "license", "sign", document, "--key", vendor.Vendor.SignerFile, "--out", filepath.Join(dir, "floating.lic")); code != 0 {
 		t.Fatal(stderr)
 	}
+	caFile, urls := filepath.Join(dir, "secrets", "ca.pem"), localURLs(port)
+	checkRoutes(t, caFile, "", urls...)
 	if out := page.run(replaceAll(blocks[2], moved)); !strings.Contains(out, "cad") || !strings.Contains(out, "node-3") {
 		t.Errorf("the last block of commands printed\n%s", out)
 	}
+	checkRoutes(t, caFile, string(readAll(t, filepath.Join(dir, "secrets", "admin.token"))), urls...)
 	page.run("seatkeeper checkout cad --user ann --host ws1")
 	eventually(t, "an automatic backup", func() error {
 		for _, n := range nodes {

@@ -77,9 +77,12 @@ func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
 	if code, _, stderr := run(t, nil, "license", "sign", document, "--key", vendor.Vendor.SignerFile, "--out", filepath.Join(dir, "floating.lic")); code != 0 {
 		t.Fatal(stderr)
 	}
+	caFile, urls := filepath.Join(dir, "pki", "ca.pem"), localURLs(port)
+	checkRoutes(t, caFile, "", urls...)
 	if out := page.run(replaceAll(blocks[2], moved)); !strings.Contains(out, "cad") || !strings.Contains(out, "node-3") {
 		t.Errorf("the last block of commands printed\n%s", out)
 	}
+	checkRoutes(t, caFile, string(readAll(t, filepath.Join(dir, "admin.token"))), urls...)
 	for _, next := range []struct{ page, section, want string }{
 		{"docs/deploy/authentication.md", "Manage access tokens", " ann "},
 		{"docs/deploy/authentication.md", "Client certificates", "pki/ann-key.pem"},
@@ -100,6 +103,14 @@ func TestPackageInstallGuideProducesAWorkingCluster(t *testing.T) {
 			t.Errorf("a node exited with %d: %s", code, n.stderr.String())
 		}
 	}
+}
+
+// localURLs returns the API addresses of three nodes that share this host.
+func localURLs(port int) (urls []string) {
+	for i := range 3 {
+		urls = append(urls, fmt.Sprintf("https://localhost:%d", port+dev.PortsPerNode*i))
+	}
+	return urls
 }
 
 func TestCertificateGuideCreatesTheFilesThatItLists(t *testing.T) {

@@ -154,7 +154,7 @@ func TestReloadAppliesNewCertificatesAndReportsWhichSettingsNeedARestart(t *test
 		}
 	}
 	config := func(pair string, connections int) string {
-		return fmt.Sprintf("name: n1\ndata_dir: %[1]s/data\napi: {bind: %[2]s}\nraft: {bind: %[3]s}\ngossip: {bind: %[4]s}\n"+
+		return fmt.Sprintf("name: n1\ninsecure: true\ndata_dir: %[1]s/data\napi: {bind: %[2]s}\nraft: {bind: %[3]s}\ngossip: {bind: %[4]s}\n"+
 			"tls: {cert: %[1]s/%[5]s.pem, key: %[1]s/%[5]s-key.pem, ca: %[1]s/ca.pem}\nlimits: {connections: %[6]d}\n",
 			dir, hostPort(ip, nodePort), hostPort(ip, nodePort+1), hostPort(ip, nodePort+2), pair, connections)
 	}

@@ -89,7 +89,7 @@ func TestServerReportsAStartupFailureInOneLine(t *testing.T) {
 	ip := reserveIP(t)
 	address := func(p int) string { return hostPort(ip, p) }
 	config := func(dir string, first int) string {
-		return writeTempFile(t, "node.yaml", fmt.Sprintf("name: n1\ndata_dir: %s\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\n",
+		return writeTempFile(t, "node.yaml", fmt.Sprintf("name: n1\ninsecure: true\ndata_dir: %s\napi: {bind: %s}\nraft: {bind: %s}\ngossip: {bind: %s}\n",
 			dir, address(first), address(first+1), address(first+2)))
 	}
 	dir := t.TempDir()

@@ -2,7 +2,7 @@ package cli
 
 const (
 	toConnect       = "to connect this computer, run `seatkeeper connect STRING` with the connection string from your administrator"
-	toManageUsers   = "to add a user, run `seatkeeper connection-string --new-token --tenant default --user NAME`; to remove one, run `seatkeeper token revoke --user NAME`"
+	toManageUsers   = "to add a user, run `seatkeeper connection-string --new-token --user NAME`; to remove one, run `seatkeeper token revoke --user NAME`"
 	toOpenDashboard = "to open the dashboard, point a browser to /ui/ on the API port of any node"
 	toReport        = "to print a report, run `seatkeeper usage`; to export it, add -o csv"
 )

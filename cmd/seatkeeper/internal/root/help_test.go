@@ -74,7 +74,7 @@ func TestCommonUsageErrorsIncludeASuggestion(t *testing.T) {
 		"revoke 101":          "did you mean kill or borrow revoke or token revoke?",
 		"usage export":        "-o csv",
 		"login":               "seatkeeper connect STRING",
-		"invite ann":          "seatkeeper connection-string --new-token --tenant default --user NAME",
+		"invite ann":          "seatkeeper connection-string --new-token --user NAME",
 		"user add --name ann": "seatkeeper token revoke --user NAME",
 		"open":                "/ui/",
 		"dashboard":           "/ui/",

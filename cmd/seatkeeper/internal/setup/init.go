@@ -147,7 +147,7 @@ func (h *host) printInit(t *cli.Table, r result) {
 	}
 	t.Text("No backup contains the CA or the settings, so keep a copy of the directory %s in a safe place.\n", filepath.Dir(r.Config))
 	t.Text("To connect a workstation, join any other nodes first. Then print its string with:\n")
-	t.Text("    seatkeeper connection-string --new-token --tenant default --config %s", hint.Word(r.AdminConfig))
+	t.Text("    seatkeeper connection-string --new-token --config %s", hint.Word(r.AdminConfig))
 }
 
 // createCluster sets up the first node, and returns its config and a join token.

@@ -140,7 +140,7 @@ func connect(ctx context.Context, a *cli.App, s connection.String, to destinatio
 	case err != nil:
 		return fmt.Errorf("nothing was saved: %w", err)
 	case to.shared() && s.Token != "" && who.Role != access.Client.String():
-		return cli.Exitf(cli.ExitNotAllowed, "nothing was saved, because all users could read the file, and the access token does not have the role client: use a string from `seatkeeper connection-string --new-token --tenant default`")
+		return cli.Exitf(cli.ExitNotAllowed, "nothing was saved, because all users could read the file, and the access token does not have the role client: use a string from `seatkeeper connection-string --new-token`")
 	}
 	saved.Role = who.GetRole()
 	saved.User = who.GetUser()
