@@ -84,10 +84,10 @@ func Find(paths ...string) (text, path string, err error) {
 	return "", "", nil
 }
 
-// ParseFile decodes the connection string in a file of any common encoding. Lines that begin with # are comments.
+// ParseFile decodes the connection string in a file. Lines that begin with # are comments.
 func ParseFile(data []byte) (String, error) {
 	var parts []string
-	for line := range strings.Lines(strings.ReplaceAll(plaintext.Value(data), "\r", "\n")) {
+	for line := range strings.Lines(plaintext.LineFeeds(plaintext.Value(data))) {
 		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
 			parts = append(parts, line)
 		}

@@ -102,7 +102,7 @@ func (f File) blocks(kind string) ([]*pem.Block, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f, err)
 	}
-	text := plaintext.TrimLines(plaintext.Decode(data))
+	text := plaintext.TrimLines(plaintext.Unicode(data))
 	var list []*pem.Block
 	other := ""
 	for b, rest := pem.Decode([]byte(text)); b != nil; b, rest = pem.Decode(rest) {
@@ -121,6 +121,9 @@ func (f File) blocks(kind string) ([]*pem.Block, error) {
 	case other != "":
 		found = fmt.Sprintf("contains a PEM block of type %.40q", other)
 	case strings.Contains(text, "-----BEGIN"):
+		if err := plaintext.Check(text); err != nil {
+			return nil, fmt.Errorf("%s: %w", f, err)
+		}
 		found = "is damaged or truncated"
 	}
 	return nil, fmt.Errorf("%s: the file %s; expected a PEM %s, which begins with -----BEGIN %s-----", f, found, strings.ToLower(kind), kind)

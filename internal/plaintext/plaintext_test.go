@@ -2,24 +2,27 @@ package plaintext
 
 import "testing"
 
-func TestDecodeConvertsKnownEncodingsToUTF8(t *testing.T) {
+func TestUnicodeConvertsOnlyTextWithAByteOrderMark(t *testing.T) {
 	for data, want := range map[string]string{
-		"":                           "",
-		"Größe":                      "Größe",
-		"\xef\xbb\xbfGröße":          "Größe",
-		"\xff\xfej\x00\xf6\x00":      "jö",
-		"\xfe\xff\x00j\x00\xf6":      "jö",
-		"j\x00\xf6\x00":              "jö",
-		"\x00j\x00\xf6":              "jö",
-		"Gr\xf6\xdfe \x97 5 \x80":    "Größe — 5 €",
-		"\xa0\xa0\xa0\xa0\xc9ric":    "\u00a0\u00a0\u00a0\u00a0Éric",
-		"\xc8\xe2\xe0\xed":           "\xc8\xe2\xe0\xed", // Windows-1251
-		"jörg j\xf6rg":               "jörg j\xf6rg",
-		"no such byte in 1252: \x81": "no such byte in 1252: \x81",
+		"":                        "",
+		"a":                       "a",
+		"Größe":                   "Größe",
+		"\xef\xbb\xbfGröße":       "Größe",
+		"\xef\xbb\xbfGr\xf6\xdfe": "Gr\xf6\xdfe",
+		"\xff\xfej\x00\xf6\x00":   "jö",
+		"\xfe\xff\x00j\x00\xf6":   "jö",
+		"j\x00\xf6\x00":           "j\x00\xf6\x00",
+		"Gr\xf6\xdfe":             "Gr\xf6\xdfe",
 	} {
-		if got := Decode([]byte(data)); got != want {
+		if got := Unicode([]byte(data)); got != want {
 			t.Errorf("%q = %q, want %q", data, got, want)
 		}
+	}
+}
+
+func TestLineFeedsConvertsEachKindOfLineEnding(t *testing.T) {
+	if got := LineFeeds("a\nb\r\nc\rd\r\r\ne\r\rf"); got != "a\nb\nc\nd\ne\n\nf" {
+		t.Errorf("got %q", got)
 	}
 }
 

@@ -40,8 +40,8 @@ type Error struct {
 func (e *Error) Error() string { return e.Problems[0].Line(e.File) }
 
 // Decode decodes a file with a single YAML document into a struct and rejects unknown keys. It returns the syntax
-// tree, so that callers can look up positions. The tree is nil if the file has only comments. Decode accepts the
-// encodings that Windows editors produce, and the no-break spaces of text that was copied from a web page.
+// tree, so that callers can look up positions. The tree is nil if the file has only comments. Decode accepts
+// UTF-16 with a byte order mark, and the no-break spaces of text that was copied from a web page.
 func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 	text := Text(data)
 	return decodeTokens(text, lexer.Tokenize(text), into)

@@ -8,7 +8,7 @@ import (
 func TestDecodeHandlesLegacyEncodingsAndLineEndings(t *testing.T) {
 	for text, want := range map[string]string{
 		"# B\xfcro\nname: jörg # \xfc\n":                       "jörg",
-		"# one\nname: j\xf6rg # two\n":                         "jörg",
+		"# one\nname: j\xf6rg # two\n":                         "f:2:8: the file contains a character that is not UTF-8",
 		"# \xc8\xe2\xe0\xed\nname: ann\n":                      "ann",
 		"# one\nname: \xc8\xe2\xe0\xed # two\n":                "f:2:7: the file contains a character that is not UTF-8",
 		"# jörg\nname: \"a # \xf6\"\n":                         "f:2:12: the file contains a character that is not UTF-8",

@@ -13,7 +13,7 @@ import (
 
 // Text converts a file to the text that the YAML parser reads: UTF-8 with LF line endings and ordinary spaces.
 func Text(data []byte) string {
-	text := lineEnds.Replace(plaintext.Decode(data))
+	text := plaintext.LineFeeds(plaintext.Unicode(data)) // the parser counts a CRLF after a comment as two lines
 	if plaintext.Spaces(text) == text {
 		return text
 	}
@@ -24,9 +24,6 @@ func Text(data []byte) string {
 		return plaintext.Spaces(match)
 	})
 }
-
-// lineEnds converts line endings to LF, because the parser counts a CRLF after a comment as two lines.
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
 // spacing matches a single space or invisible character. YAML does not treat a no-break space as whitespace, so one
 // that was pasted from a web page would become part of a key or name. The first three alternatives match the text in
@@ -39,8 +36,7 @@ var spacing = lazyregexp.New(`\B"(?:[^"\\\n]|\\.)*"` + // in double quotes
 // checkEncoding reports the first byte that is not valid UTF-8 text. The YAML parser would silently replace the byte,
 // and a name that contains it would then never match. Invalid bytes are allowed in comments.
 func checkEncoding(text string) *Problem {
-	const bad = "\x00\ufffd" // searching for U+FFFD also finds invalid UTF-8
-	if !strings.ContainsAny(text, bad) {
+	if plaintext.Unreadable(text) < 0 {
 		return nil
 	}
 	comments := map[int]int{} // length of each line's comment, in characters
@@ -50,8 +46,8 @@ func checkEncoding(text string) *Problem {
 		}
 	}
 	for i, line := range strings.Split(text, "\n") {
-		if at := strings.IndexAny(line, bad); at >= 0 && utf8.RuneCountInString(line[at:]) > comments[i+1] {
-			return &Problem{Row: i + 1, Col: utf8.RuneCountInString(line[:at]) + 1, Message: "the file contains a character that is not UTF-8: save it as UTF-8"}
+		if at := plaintext.Unreadable(line); at >= 0 && utf8.RuneCountInString(line[at:]) > comments[i+1] {
+			return &Problem{Row: i + 1, Col: utf8.RuneCountInString(line[:at]) + 1, Message: plaintext.NotUTF8}
 		}
 	}
 	return nil

@@ -29,6 +29,11 @@ func parseDocument(text string) (string, lease.License, error) {
 		return "", lease.License{}, failAt(BadSyntax, 1, 1, "the file is empty: a license begins with the line %q", formatLine)
 	}
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
+	for i, line := range lines {
+		if strings.HasPrefix(line, "#") && !strings.HasPrefix(line, termPrefix) {
+			lines[i] = strings.ToValidUTF8(line, "?") // the signature covers comments too, and needs valid UTF-8
+		}
+	}
 	// Empty lines at the top move below the format line, so that all other lines keep their numbers.
 	if first := slices.IndexFunc(lines, func(line string) bool { return line != "" }); first > 0 {
 		lines[0] = lines[first]

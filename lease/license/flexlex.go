@@ -16,15 +16,16 @@ import (
 // decodeText converts a file from another program to UTF-8 with LF line endings. Windows saves "Unicode" as
 // UTF-16 with a byte order mark, and some files end their lines with CR alone.
 func decodeText(file []byte) string {
-	return plainLines.Replace(plaintext.Unicode(file))
+	return invisible.Replace(plaintext.LineFeeds(plaintext.Unicode(file)))
 }
 
-// plainLines normalizes line endings. It also removes byte order marks, DOS end-of-file characters and
-// zero-width spaces, which come from concatenating files or copying from web pages.
-var plainLines = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n", "\ufeff", "", "\x1a", "", "\u200b", "")
+// invisible removes byte order marks, DOS end-of-file characters and zero-width spaces, which come from concatenating
+// files or copying from web pages.
+var invisible = strings.NewReplacer("\ufeff", "", "\x1a", "", "\u200b", "")
 
 // legacyText maps each invalid UTF-8 byte to a distinct character. In a file that uses an old code page, two lines may
 // differ only in these bytes. Keeping the bytes distinct prevents the lines from being mistaken for duplicates.
+// The serials of imported lines depend on this mapping, so it must not change.
 func legacyText(text string) string {
 	if utf8.ValidString(text) {
 		return text

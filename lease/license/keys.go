@@ -104,7 +104,7 @@ func ParseSignerKey(file []byte) (string, error) {
 // message.
 func HasSignerKey(text string) bool { return strings.Contains(text, signerKeyPrefix) }
 
-func keyText(key string) string { return plaintext.Value([]byte(plaintext.Decode([]byte(key)))) }
+func keyText(key string) string { return plaintext.Value([]byte(key)) }
 
 func verifiers(keys []string) ([]note.Verifier, error) {
 	list := make([]note.Verifier, 0, len(keys))
@@ -151,6 +151,8 @@ func describeKey(text string) string {
 		return "this is a license, not a key"
 	case strings.HasPrefix(text, "-----BEGIN"):
 		return "this is a PEM file, such as a TLS key or certificate"
+	case strings.Contains(text, "+") && plaintext.Unreadable(text) >= 0:
+		return plaintext.Check(text).Error()
 	case strings.ContainsAny(text, "\r\n"):
 		return "the key has more than one line"
 	case strings.Contains(text, "+"):

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -67,12 +67,14 @@ func ParseOptions(file []byte) (*Options, error) {
 		return nil, failf(TooLarge, "the options file has %d bytes, but the limit is %d", len(file), MaxOptionsBytes)
 	}
 	text := decodeText(file)
-	if line, column, ok := firstBadByte(text); !ok {
-		return nil, failAt(BadSyntax, line, column, "the file contains a character that is not valid text: save it as UTF-8")
-	}
 	r := optionsReader{groups: map[string]int{}}
 	lines, _ := cutLines(text, (*flexLexer).nextOfOptions)
 	for _, l := range lines {
+		for _, w := range l.words {
+			if plaintext.Unreadable(w.text) >= 0 {
+				return nil, failAt(BadSyntax, w.line, w.column, plaintext.NotUTF8)
+			}
+		}
 		r.line(l)
 	}
 	r.keepLastSettings()
@@ -94,25 +96,6 @@ func ParseOptions(file []byte) (*Options, error) {
 
 // wholeFile is shown instead of a line's text when a problem concerns the whole file.
 const wholeFile = "(the whole file)"
-
-// firstBadByte returns the position of the first NUL or invalid UTF-8 byte. The last result is true if the text has no
-// such byte.
-func firstBadByte(text string) (line, column int, ok bool) {
-	line, column = 1, 1
-	for len(text) > 0 {
-		r, n := utf8.DecodeRuneInString(text)
-		switch {
-		case r == utf8.RuneError && n == 1 || r == 0:
-			return line, column, false
-		case r == '\n':
-			line++
-			column = 0
-		}
-		text = text[n:]
-		column++
-	}
-	return 0, 0, true
-}
 
 // optionsReader turns lines into a policy and an import report.
 type optionsReader struct {

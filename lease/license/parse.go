@@ -6,6 +6,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -342,6 +343,9 @@ func checkFormat(text string) error {
 		}
 		return failAt(BadSyntax, 1, len(formatLine)+1, "%.40q follows %q: remove it, or move it to its own line", text[len(formatLine):], formatLine)
 	}
+	if strings.HasPrefix(strings.ReplaceAll(text, "\x00", ""), formatLine) { // UTF-16 without a byte order mark
+		return failAt(BadSyntax, 1, 1, plaintext.NotUTF8)
+	}
 	return failAt(BadSyntax, 1, 1, "not a Seatkeeper license: the first line must be %q", formatLine)
 }
 
@@ -357,7 +361,7 @@ func checkLine(number int, text string) error {
 	for i, r := range text {
 		column++
 		if r == utf8.RuneError && !strings.HasPrefix(text[i:], string(utf8.RuneError)) {
-			return failAt(BadSyntax, number, column, "not UTF-8: save the file as UTF-8")
+			return failAt(BadSyntax, number, column, plaintext.NotUTF8)
 		}
 		if !unicode.IsPrint(r) {
 			return failAt(BadSyntax, number, column, "invisible character %U: remove it or use a space", r)

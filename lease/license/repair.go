@@ -13,13 +13,20 @@ import (
 // This file undoes what editors, shells and mail programs do to a license file. No repair changes a file that is valid
 // as it is. A wrong repair cannot forge a license, because only the repaired text is verified, parsed and stored.
 
-// repair restores the plain spaces, LF line endings and signature lines of a file, and converts a file that was saved in
-// a Windows code page to UTF-8. The second result reports a change of encoding that may have lost characters.
+// repair restores the plain spaces, LF line endings and signature lines of a file. It also converts a signed file from
+// another encoding, because the signature then proves the result. The second result reports a change of encoding that
+// may have lost characters.
 func repair(text string) (repaired string, recoded bool) {
-	original := text
-	text = fromCodePage(text)
-	recoded = text != original || !utf8.ValidString(text)
+	if converted := fromOtherEncoding(text); converted != text {
+		if repaired, _ = repairLines(converted); strings.Contains(repaired, "\n"+signatureMark) {
+			return repaired, true
+		}
+	}
+	repaired, recoded = repairLines(text)
+	return repaired, recoded || !utf8.ValidString(text)
+}
 
+func repairLines(text string) (repaired string, recoded bool) {
 	text = plaintext.TrimLines(strings.ReplaceAll(text, "\t", " "))
 	text = strings.TrimRight(text, "\n") + "\n"
 
@@ -35,13 +42,17 @@ func repair(text string) (repaired string, recoded bool) {
 // alteredSignature matches a signature line that was wrapped, or whose em dash was replaced by a conversion to ASCII.
 var alteredSignature = lazyregexp.New(`(?m)\n([-?\x{2013}\x{2014}\x{fffd}]{1,3}) (\w+)[ \n]([A-Za-z0-9+/]{91}=)$`)
 
-// fromCodePage uses the em dash of the signature line to detect how a file was converted.
-func fromCodePage(text string) string {
+// fromOtherEncoding returns the most likely original of a signed file.
+func fromOtherEncoding(text string) string {
+	switch strings.IndexByte(text, 0) { // UTF-16 without a byte order mark
+	case 0:
+		text = plaintext.Unicode([]byte("\xfe\xff" + text))
+	case 1:
+		text = plaintext.Unicode([]byte("\xff\xfe" + text))
+	}
 	if !utf8.ValidString(text) {
-		if strings.Contains(text, "\n\x97 ") {
-			return plaintext.Windows1252(text)
-		}
-		return plaintext.Decode([]byte(text))
+		text, _ = charmap.Windows1252.NewDecoder().String(text) // every byte decodes, so this cannot fail
+		return text
 	}
 	// When PowerShell redirects a program's output to a file, it reads the UTF-8 bytes as text in the console's code
 	// page. Some editors and mail programs do the same with Windows-1252.

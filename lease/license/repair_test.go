@@ -1,6 +1,7 @@
 package license
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -21,19 +22,28 @@ func encoded(t *testing.T, e encoding.Encoding, text string) string {
 // resaved returns variants of a text with the encodings and whitespace that editors, shells and web pages introduce.
 func resaved(t *testing.T, text string) map[string]string {
 	forms := map[string]string{
-		"UTF-16 without a byte order mark":  encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), text),
-		"Windows-1252":                      encoded(t, charmap.Windows1252, text),
-		"Windows-1252 with no-break spaces": encoded(t, charmap.Windows1252, strings.ReplaceAll(text, "\n", "\u00a0\r\n")),
-		"a space after the first line":      strings.Replace(text, "\n", " \n", 1),
-		"trailing spaces and tabs":          strings.ReplaceAll(text, "\n", " \t\n"),
-		"indented":                          "    " + strings.ReplaceAll(text, "\n", "\n    "),
-		"no-break spaces":                   strings.ReplaceAll(text, " ", "\u00a0") + "\u00a0",
-		"zero-width spaces":                 "\u200b" + text + "\u200b",
+		"a space after the first line": strings.Replace(text, "\n", " \n", 1),
+		"trailing spaces and tabs":     strings.ReplaceAll(text, "\n", " \t\n"),
+		"indented":                     "    " + strings.ReplaceAll(text, "\n", "\n    "),
+		"no-break spaces":              strings.ReplaceAll(text, " ", "\u00a0") + "\u00a0",
+		"zero-width spaces":            "\u200b" + text + "\u200b",
 	}
 	for how, file := range savedAs(text) {
 		forms[how] = string(file)
 	}
 	return forms
+}
+
+// recoded returns variants of a text whose encoding only a signature can confirm.
+func recoded(t *testing.T, text string) map[string]string {
+	return map[string]string{
+		"UTF-16 LE without a byte order mark": encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), text),
+		"UTF-16 BE without a byte order mark": encoded(t, unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM), text),
+		"Windows-1252":                        encoded(t, charmap.Windows1252, text),
+		"Windows-1252 with no-break spaces":   encoded(t, charmap.Windows1252, strings.ReplaceAll(text, "\n", "\u00a0\r\n")),
+		"Windows-1252, indented":              encoded(t, charmap.Windows1252, strings.ReplaceAll(text, "\n", "\n  ")),
+		"Latin-1, which has no em dash":       encoded(t, charmap.ISO8859_1, strings.ReplaceAll(text, "—", "?")),
+	}
 }
 
 var sampleWithUmlauts = strings.Replace(sample, "tenant: default\n", "tenant: default\ncustomer: Müller à Zürich\n", 1)
@@ -45,8 +55,10 @@ func TestSigningIgnoresEncodingAndWhitespaceChangesMadeByEditors(t *testing.T) {
 		if got, err := Sign([]byte(document), signer); err != nil || string(got) != string(want) {
 			t.Errorf("%s: %v\n%s", how, err, got)
 		}
-		if warned := len(Warnings([]byte(document))) > 0; warned != strings.HasPrefix(how, "Windows-1252") {
-			t.Errorf("%s: warnings %q", how, Warnings([]byte(document)))
+	}
+	for how, document := range recoded(t, sampleWithUmlauts) {
+		if _, err := Sign([]byte(document), signer); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+			t.Errorf("%s: %v", how, err)
 		}
 	}
 }
@@ -55,6 +67,7 @@ func TestLicenseReencodedByAnEditorVerifiesAndIsStoredInItsOriginalForm(t *testi
 	signer, trusted := keyPair(t, "acme")
 	file := string(signed(t, sampleWithUmlauts, signer))
 	forms := resaved(t, file)
+	maps.Copy(forms, recoded(t, file))
 	forms["empty lines at the top"] = "\r\n\r\n" + file
 	forms["wrapped signature line"] = strings.Replace(file, "— acme ", "— acme\n", 1)
 	for _, dash := range []string{"-", "--", "?", "???"} {
@@ -72,7 +85,10 @@ func TestLicenseReencodedByAnEditorVerifiesAndIsStoredInItsOriginalForm(t *testi
 			t.Errorf("Inspect, %s: signed by %q, %v", how, by, err)
 		}
 	}
-	for how, form := range resaved(t, strings.Replace(file, "count: 10", "count: 90", 1)) {
+	forged := strings.Replace(file, "count: 10", "count: 90", 1)
+	forms = resaved(t, forged)
+	maps.Copy(forms, recoded(t, forged))
+	for how, form := range forms {
 		if _, err := Verify([]byte(form), []string{trusted}); CodeOf(err) != BadSignature {
 			t.Errorf("a forged count, %s: %v", how, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -60,8 +61,7 @@ func requestText(request []byte) (string, error) {
 	if len(request) > MaxRequestBytes {
 		return "", failf(TooLarge, "the request is larger than %d bytes: keep only the output of seatkeeper license request", MaxRequestBytes)
 	}
-	// Keys and codes are ASCII, so removing zero bytes decodes UTF-16 of either byte order.
-	return strings.ReplaceAll(string(request), "\x00", ""), nil
+	return plaintext.Unicode(request), nil
 }
 
 var machineWord = lazyregexp.New(`\b` + machinePrefix + `[\w-]{10,}`)

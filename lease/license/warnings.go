@@ -3,9 +3,7 @@ package license
 import (
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -21,9 +19,6 @@ func Warnings(document []byte) (list []string) {
 		if rest, prefixed := strings.CutPrefix(line, termPrefix); prefixed && key != attributeKey && termOf(rest) == "" {
 			list = append(list, fmt.Sprintf("line %d: %.40q is not a known key, so the line is only a comment; check its spelling", i+1, key))
 		}
-	}
-	if !utf8.ValidString(plaintext.Unicode(document)) {
-		list = append(list, "the document is not UTF-8 and was read as Windows-1252; check its accented letters in the signed file")
 	}
 	if lines := l.ExpandedLines(); lines > lease.MaxLicenseLines {
 		list = append(list, fmt.Sprintf("the license has %d entries, counting each component of a package; servers refuse more than %d, so split it",

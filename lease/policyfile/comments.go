@@ -10,6 +10,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -36,7 +37,7 @@ func CommentedText(text string, p lease.Policy) (string, error) {
 			return unicode.ReplacementChar
 		}
 		return r
-	}, strings.TrimRight(lineEnds.Replace(text), "\n")) + "\n"
+	}, strings.TrimRight(plaintext.LineFeeds(text), "\n")) + "\n"
 	src, err := readStored(text)
 	if err != nil {
 		return "", err
@@ -60,8 +61,6 @@ func CommentedText(text string, p lease.Policy) (string, error) {
 	}
 	return text, nil
 }
-
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
 func readStored(text string) (*Source, error) {
 	if len(text) > lease.MaxPolicyText {

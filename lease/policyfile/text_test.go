@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 )
 
@@ -36,16 +35,14 @@ func TestPolicyFileReadsTheSameAfterAnEditorChangesItsEncodingOrWhitespace(t *te
 		t.Fatal(err)
 	}
 	noBreak := strings.ReplaceAll(text, " ", "\u00a0")
-	ansi, _ := charmap.Windows1252.NewEncoder().String(noBreak)
-	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String(text)
+	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
 	for how, form := range map[string]string{
-		"no-break spaces":                  noBreak,
-		"a no-break space after each key":  strings.ReplaceAll(text, ": ", "\u00a0: "),
-		"trailing no-break spaces":         strings.ReplaceAll(text, "\n", "\u00a0\n"),
-		"trailing spaces and CRLF":         strings.ReplaceAll(text, "\n", "  \r\n"),
-		"zero-width spaces":                strings.ReplaceAll(text, "ann", "ann\u200b"),
-		"Windows-1252":                     ansi,
-		"UTF-16 without a byte order mark": wide,
+		"no-break spaces":                 noBreak,
+		"a no-break space after each key": strings.ReplaceAll(text, ": ", "\u00a0: "),
+		"trailing no-break spaces":        strings.ReplaceAll(text, "\n", "\u00a0\n"),
+		"trailing spaces and CRLF":        strings.ReplaceAll(text, "\n", "  \r\n"),
+		"zero-width spaces":               strings.ReplaceAll(text, "ann", "ann\u200b"),
+		"UTF-16":                          wide,
 	} {
 		if got, err := Read("p.yaml", []byte(form)); err != nil || !reflect.DeepEqual(got.Policy, want.Policy) {
 			t.Errorf("%s: %v", how, err)
@@ -56,9 +53,9 @@ func TestPolicyFileReadsTheSameAfterAnEditorChangesItsEncodingOrWhitespace(t *te
 // The limits on an untrusted policy file must apply to the decoded text, so that an encoding such as UTF-16 cannot bypass them.
 func TestLimitsOnAnUntrustedPolicyFileApplyAfterItsTextIsDecoded(t *testing.T) {
 	nested := "max:\n" + strings.Repeat("- ", 100)
-	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String(nested)
-	for _, text := range []string{strings.ReplaceAll(nested, " ", "\u00a0"), wide} {
-		if _, wrong := ReadUntrusted(text); wrong == nil || !strings.Contains(wrong.Message, "nested too deeply") {
+	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(nested)
+	for text, want := range map[string]string{strings.ReplaceAll(nested, " ", "\u00a0"): "nested too deeply", wide: "valid UTF-8", wide[2:]: "not UTF-8"} {
+		if _, wrong := ReadUntrusted(text); wrong == nil || !strings.Contains(wrong.Message, want) {
 			t.Errorf("%.20q: %v", text, wrong)
 		}
 	}

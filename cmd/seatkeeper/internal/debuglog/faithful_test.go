@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/text/encoding/charmap"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/codepage"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -56,7 +57,12 @@ const cyrillicLog = morningTimestamp + ` 9:00:00 (acme) OUT: "cad" Иван@ws1
 func TestUserNamesInAnUnknownCodePageStayDistinct(t *testing.T) {
 	s := newSite(t, march)
 	s.importLogs(Options{}, must(charmap.Windows1251.NewEncoder().String(cyrillicLog)))
-	s.wantSums("user", "%C8%E2%E0%ED 1 120m 1 0/0, %CE%EB%E5%E3 1 60m 1 0/0")
+	s.wantSums("user", "Èâàí 1 120m 1 0/0, Îëåã 1 60m 1 0/0")
+
+	// Windows-1252 has no character for the first byte of these names in Shift JIS.
+	s = newSite(t, march)
+	s.importLogs(Options{}, strings.NewReplacer("Иван", "\x8d\xb2", "Олег", "\x8f\xb2").Replace(cyrillicLog))
+	s.wantSums("user", "%8D%B2 1 120m 1 0/0, %8F%B2 1 60m 1 0/0")
 }
 
 func TestImportRejectsRlmLogsAsUnsupported(t *testing.T) {
@@ -75,7 +81,7 @@ func TestImportRejectsRlmLogsAsUnsupported(t *testing.T) {
 func TestNamesAreDecodedWithTheGivenCodePage(t *testing.T) {
 	for codePage, name := range map[string]string{"cp1251": "Иван", "GBK": "张伟", "cp932": "山田　", "cp949": "김민수", "cp1252": "Jürgen"} {
 		s := newSite(t, march)
-		e := must(ParseEncoding(codePage))
+		e := must(codepage.Parse(codePage))
 		line := " 9:00:00 (acme) OUT: \"cad\" " + name + "@ws1\n"
 		// The second client sends its name in UTF-8.
 		log := morningTimestamp + must(e.NewEncoder().String(line)) + line + "10:00:00 (lmgrd) x\n"
@@ -84,7 +90,7 @@ func TestNamesAreDecodedWithTheGivenCodePage(t *testing.T) {
 		s.wantSums("user", strings.TrimSpace(name)+" 2 120m 2 0/0")
 	}
 	for _, name := range []string{"klingon", "utf-16le", "iso-2022-kr"} {
-		if _, err := ParseEncoding(name); err == nil {
+		if _, err := codepage.Parse(name); err == nil {
 			t.Errorf("%s was accepted", name)
 		}
 	}

@@ -2,17 +2,21 @@ package debuglog
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/codepage"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/logfile"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
@@ -143,26 +147,20 @@ func parseDated(text string) (line, bool) {
 }
 
 // eachLine visits the lines of a log, which may be compressed with gzip. It converts them to UTF-8, and cuts off lines that
-// are too long so that they do not parse. See decodeLine for codePage and guessed.
-func eachLine(r io.Reader, codePage encoding.Encoding, visit func(text string, guessed bool) error) error {
+// are too long so that they do not parse. See codepage.ServerLine for codePage and doubtful.
+func eachLine(r io.Reader, codePage encoding.Encoding, visit func(text string, doubtful bool) error) error {
 	lines, err := decompress(r)
 	if err != nil {
 		return err
 	}
-	start, err := lines.Peek(4)
-	if err != nil && err != io.EOF {
-		return err
-	}
-	if order, ok := plaintext.UTF16Order(start); ok {
-		lines = bufio.NewReaderSize(unicode.UTF16(order, unicode.UseBOM).NewDecoder().Reader(lines), maxLine)
-	}
+	lines = bufio.NewReaderSize(transform.NewReader(lines, unicode.BOMOverride(transform.Nop)), maxLine)
 	for {
 		// A file that was truncated under a writer begins with zeros, up to the writer's position.
 		for next, _ := lines.Peek(1); string(next) == "\x00"; next, _ = lines.Peek(1) {
 			_, _ = lines.Discard(1)
 		}
 		data, err := lines.ReadSlice('\n')
-		text, guessed := decodeLine(data, codePage)
+		text, doubtful := decodeLine(data, codePage)
 		if err == bufio.ErrBufferFull {
 			text = "(too long) " + text
 		}
@@ -173,7 +171,7 @@ func eachLine(r io.Reader, codePage encoding.Encoding, visit func(text string, g
 			return err
 		}
 		if len(data) > 0 {
-			if err := visit(text, guessed); err != nil {
+			if err := visit(text, doubtful); err != nil {
 				return err
 			}
 		}
@@ -181,4 +179,14 @@ func eachLine(r io.Reader, codePage encoding.Encoding, visit func(text string, g
 			return nil
 		}
 	}
+}
+
+// decodeLine converts a line to UTF-8 with ordinary spaces.
+func decodeLine(data []byte, codePage encoding.Encoding) (text string, doubtful bool) {
+	data = bytes.TrimRight(data, "\r\n")
+	if !bytes.ContainsFunc(data, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return string(data), false
+	}
+	text, doubtful = codepage.ServerLine(string(data), codePage)
+	return strings.ReplaceAll(plaintext.Spaces(text), "\t", " "), doubtful
 }

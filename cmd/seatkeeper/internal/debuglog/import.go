@@ -28,7 +28,7 @@ type Options struct {
 	Prefix string
 	// Zone is the time zone of the log. The default is the local one.
 	Zone *time.Location
-	// Encoding is the code page of the lines that are not in UTF-8, or nil if it is unknown.
+	// Encoding is the code page of the lines that are not in UTF-8, or nil for Windows-1252.
 	Encoding encoding.Encoding
 	Sharing  Sharing
 	// DryRun sends no records.

@@ -83,7 +83,7 @@ func (r *reader) read(name string, contents io.Reader, first time.Time) error {
 	f := r.beginFile(r.clock.now.UnixMilli())
 	f.continues = first.IsZero()
 	number, dated := 0, false
-	err := eachLine(contents, r.Encoding, func(text string, guessed bool) error {
+	err := eachLine(contents, r.Encoding, func(text string, doubtful bool) error {
 		number++
 		if number%1024 == 0 && r.ctx.Err() != nil {
 			return r.ctx.Err()
@@ -119,7 +119,7 @@ func (r *reader) read(name string, contents io.Reader, first time.Time) error {
 		if l.kind >= out && at < f.last-jitter.Milliseconds() {
 			r.summary.Moved++
 		}
-		if l.kind >= out && guessed {
+		if l.kind >= out && doubtful {
 			r.summary.UnknownEncoding++
 		}
 		f.last = max(f.last, at)

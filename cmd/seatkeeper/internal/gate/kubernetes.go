@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
 const (
@@ -96,7 +97,7 @@ func (k *kubernetes) send(ctx context.Context, method, path string, content fiel
 		if err != nil {
 			return nil, err
 		}
-		req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+		req.Header.Set("Authorization", "Bearer "+plaintext.Value(token))
 	}
 	resp, err := k.http.Do(req)
 	if err != nil {

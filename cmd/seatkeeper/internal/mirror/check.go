@@ -68,7 +68,11 @@ codes if the cluster is unreachable or refuses the access token.`,
 			if err := form.Check(); err != nil {
 				return cli.Usagef("--format %w", err)
 			}
-			r, parseErr := report.Parse(form, data, time.Now())
+			codePage, err := serverCodePage(&a.Cfg.Mirror)
+			if err != nil {
+				return err
+			}
+			r, parseErr := report.Parse(form, data, codePage, time.Now())
 			if err := a.Print(checkResult{sumByFeature(r.Pools), r}, func(t *cli.Table) { draw(t, r) }); err != nil {
 				return err
 			}

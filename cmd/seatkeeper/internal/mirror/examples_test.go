@@ -20,7 +20,7 @@ func convert(t *testing.T, script, status string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	r, err := report.Parse(report.List, data, time.Now())
+	r, err := report.Parse(report.List, data, nil, time.Now())
 	if err != nil {
 		t.Fatalf("%s: %v:\n%s", script, err, data)
 	}

@@ -7,7 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/codepage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/debuglog"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
@@ -21,11 +24,17 @@ func followSettings(c *config.Mirror) (cfg debuglog.FollowConfig, err error) {
 	if err != nil {
 		return cfg, cli.Exitf(cli.ExitConfig, "mirror.debug_log_sharing: %w", err)
 	}
-	cfg.Encoding, err = debuglog.ParseEncoding(c.DebugLogEncoding)
+	cfg.Encoding, err = serverCodePage(c)
+	return cfg, err
+}
+
+// serverCodePage returns the code page of the server's status reports and debug logs.
+func serverCodePage(c *config.Mirror) (encoding.Encoding, error) {
+	page, err := codepage.Parse(c.DebugLogEncoding)
 	if err != nil {
-		return cfg, cli.Exitf(cli.ExitConfig, "mirror.debug_log_encoding: %w", err)
+		return nil, cli.Exitf(cli.ExitConfig, "mirror.debug_log_encoding: %w", err)
 	}
-	return cfg, nil
+	return page, nil
 }
 
 // followLogs imports the debug logs of mirror.debug_logs as they grow, until ctx is done.

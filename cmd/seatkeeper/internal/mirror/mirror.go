@@ -75,6 +75,7 @@ func run(ctx context.Context, a *cli.App) error {
 	return a.WithConn(func(conn *cli.Conn) error {
 		s := settings{client: conn.Client, logger: cli.Logger(a).With("mirror", c.Name), name: c.Name, format: report.Format(c.Format), anyHost: c.AnyHost,
 			read:      func(ctx context.Context) ([]byte, error) { return runReportCommand(ctx, c) },
+			codePage:  follow.Encoding,
 			selection: selection{features: map[string]bool{}, prefix: c.Prefix, headroomSeats: c.HeadroomSeats, headroomPercent: c.Headroom}}
 		s.every, s.stale = c.Times()
 		for _, name := range c.Features {

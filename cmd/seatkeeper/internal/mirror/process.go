@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -38,8 +40,9 @@ type settings struct {
 	logger *slog.Logger
 	name   string
 	// read fetches a report from the third-party server.
-	read   func(context.Context) ([]byte, error)
-	format report.Format
+	read     func(context.Context) ([]byte, error)
+	format   report.Format
+	codePage encoding.Encoding
 	// every is the interval between reports. If the last report is older than stale, no new seats are granted.
 	every, stale time.Duration
 	anyHost      bool
@@ -128,7 +131,7 @@ func (p *process) observe(ctx context.Context) *observation {
 	data, err := p.read(ctx)
 	o.err = err
 	if err == nil {
-		o.Report, o.err = report.Parse(p.format, data, time.Now())
+		o.Report, o.err = report.Parse(p.format, data, p.codePage, time.Now())
 	}
 	if o.err == nil && len(o.Pools) == 0 && len(p.features) == 0 {
 		o.err = errEmptyList

@@ -73,18 +73,22 @@ func Check(file string, repeat time.Duration) error {
 
 // Render reads a template file and returns the body for one notification.
 func Render(file string, f Fields, repeat time.Duration) ([]byte, error) {
-	text, err := files.ReadLimited(file, maxTemplate)
+	saved, err := files.ReadLimited(file, maxTemplate)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %s", file, files.Message(err))
 	}
+	text := plaintext.LineFeeds(plaintext.Unicode(saved))
 	t, err := template.New(filepath.Base(file)).Funcs(template.FuncMap{
 		escapeFunc: escape,
 		"replace":  func(old, with, s string) string { return strings.ReplaceAll(s, old, with) },
-	}).Parse(plaintext.Decode(text))
+	}).Parse(text)
 	if err != nil {
 		return nil, err
 	}
 	for _, defined := range t.Templates() {
+		if plaintext.Unreadable(defined.Root.String()) >= 0 { // the tree has no comments
+			return nil, fmt.Errorf("%s: %w", file, plaintext.Check(text))
+		}
 		escapeActions(defined.Root)
 	}
 	var body boundedBuffer

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -39,9 +41,10 @@ func (f *File) Errorf(line int, c Column, format string, args ...any) error {
 	return fmt.Errorf("%s: %s", place, fmt.Sprintf(format, args...))
 }
 
-// Parse parses a product file. It fails unless every row is valid.
-func Parse(data []byte) (*File, error) {
-	t, err := readTable(data)
+// Parse parses a product file. It fails unless every row is valid. The code page applies to a file that is not
+// Unicode. If it is nil, such a file is refused.
+func Parse(data []byte, codePage encoding.Encoding) (*File, error) {
+	t, err := readTable(data, codePage)
 	if err != nil {
 		return nil, err
 	}

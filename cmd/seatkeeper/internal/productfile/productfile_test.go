@@ -14,7 +14,7 @@ const header = "product,features,seats,price,renewal date\n"
 
 // describe parses the CSV text of a product list, and returns a short form of its rows, or the parse error.
 func describe(text string) string {
-	f, err := Parse([]byte(text))
+	f, err := Parse([]byte(text), nil)
 	if err != nil {
 		return err.Error()
 	}
@@ -49,8 +49,8 @@ func TestCSVExportsOfDifferentSpreadsheetProgramsParseToTheSameProductList(t *te
 		"plain": header + "Café Suite,cad sim,1200,1299.5,2027-03-31\nview,,5,4000,2027-02-01",
 		"Excel in the US": "\ufeffLicenses 2027,,,,,\r\n,,,,,\r\nProduct Name,Feature(s),Qty,Unit Price (USD),Total Price,Renewal\r\n" +
 			"Café Suite,\"cad, sim\",\"1,200\",\"$1,299.50 \",x,3/31/2027\r\n,,,,,\r\nview,,5,\"$4,000 \",x,2/1/27\r\nTotal,,\"1,205\",,x,\r\n",
-		"Excel in Germany": "sep=;\r\nPreis;Produkt;Features;Anzahl;Verl\xe4ngerung\r\n1.299,50 \x80;Caf\xe9 Suite;\"cad\nsim\";1.200;31.03.2027\r\n" +
-			"4.000;view;;5;01.02.27\r\n5.299,50 \x80;;;;\r\n",
+		"Excel in Germany": "sep=;\r\nPreis;Produkt;Features;Anzahl;Verlängerung\r\n1.299,50 €;Café Suite;\"cad\nsim\";1.200;31.03.2027\r\n" +
+			"4.000;view;;5;01.02.27\r\n5.299,50 €;;;;\r\n",
 		"LibreOffice in France": "Produit;Features;Quantité;Prix;Date de renouvellement\nCafé Suite;cad + sim;1\u202f200;1\u202f299,50\u00a0€;31 mars 2027\n" +
 			"view;;5;4\u202f000,00\u00a0€;01/02/2027\n",
 		"Unicode text": inUTF16("PRODUCT\tFEATURES\tSEATS\tPRICE\tRENEWAL_DATE\r\nCafé Suite\tcad;sim\t1'200\tCHF 1’299.50\t46477\r\nview\t\t5\t4'000.–\t1-Feb-27\r\n"),
@@ -107,8 +107,8 @@ func TestCSVParseErrorsNameTheInvalidCellAndSayHowToFixIt(t *testing.T) {
 		header + "a,\"cad,1,1,\nb,,1,1,":                    "line 2, column 2: a quotation mark",
 		header + "Design Suite,,1,1,":                       "line 2, column 2 (features)",
 		header + ",,1,1,\nb,,1,1,":                          "line 2, column 1 (product)",
-		header + "a\x00,,1,1,":                              "control characters",
-		header + "\xc8\xe2\xe0\xed,a,1,1,":                  "line 2: the text is not in UTF-8",
+		header + "a\x01,,1,1,":                              "control characters",
+		header + "\xc8\xe2\xe0\xed,a,1,1,":                  "line 2: the file contains a character that is not UTF-8",
 		header + strings.Repeat("a\n", lease.MaxProducts+1): "exceeds the limit",
 		header:                             "no products",
 		"product,price,Price (EUR)\na,1,2": "line 1, column 3 (Price (EUR)): column 2 (price) has the same meaning",
@@ -145,7 +145,7 @@ func TestCurrencyColumnMustAgreeWithThePrices(t *testing.T) {
 }
 
 func TestCSVParserReportsTheColumnsAndRowsThatItIgnores(t *testing.T) {
-	f, err := Parse([]byte("product,seats,price per month\na,1,5\nTotal:,1,5\n"))
+	f, err := Parse([]byte("product,seats,price per month\na,1,5\nTotal:,1,5\n"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestCostIsThatOfOneSeatOrOfTheRowAsTheDataShows(t *testing.T) {
 		"product,qty,Total cost\na,2,included":                                        {"a[a] 2x", "line 2, column 3"},
 		"product,qty,Total cost\na,0,5":                                               {"a[a] 0x", "no seats"},
 	} {
-		f, err := Parse([]byte(text))
+		f, err := Parse([]byte(text), nil)
 		if err != nil {
 			t.Fatal(text, err)
 		}
@@ -187,7 +187,7 @@ func TestCostIsThatOfOneSeatOrOfTheRowAsTheDataShows(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add(header + "Design Suite,\"cad, sim\",\"1,200\",$1299.50,31 March 2027\nTotal,,1,2,\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		file, err := Parse([]byte(text))
+		file, err := Parse([]byte(text), nil)
 		if err != nil {
 			return
 		}
@@ -222,7 +222,7 @@ func TestColumnForATermDiscountOrMaintenanceWarnsThatTheYearlyPriceMayBeWrong(t 
 		"Unit price,Terminal":        false,
 		"Order,Discount":             false, // the file has no price
 	} {
-		f, err := Parse([]byte("product,seats," + headers + "\na,1,900,36"))
+		f, err := Parse([]byte("product,seats,"+headers+"\na,1,900,36"), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding"
+
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
@@ -112,11 +114,11 @@ func (t *table) value(r record, c Column) string {
 	return ""
 }
 
-var separatorLine = lazyregexp.New(`(?i)^"?sep=([,;\t|])"?[,;\t]*\r?\n`)
+var separatorLine = lazyregexp.New(`(?i)^"?sep=([,;\t|])"?[,;\t]*\n`)
 
 // readTable splits a file at the delimiter that gives the best header.
-func readTable(data []byte) (*table, error) {
-	text, err := decode(data)
+func readTable(data []byte, codePage encoding.Encoding) (*table, error) {
+	text, err := decode(data, codePage)
 	if err != nil {
 		return nil, err
 	}
@@ -137,18 +139,17 @@ func readTable(data []byte) (*table, error) {
 	return best, best.err
 }
 
-func decode(data []byte) (string, error) {
-	text := plaintext.Decode(data)
+func decode(data []byte, codePage encoding.Encoding) (string, error) {
+	text := plaintext.Unicode(data)
 	if strings.HasPrefix(text, "PK\x03\x04") || strings.HasPrefix(text, "\xd0\xcf\x11\xe0") {
 		return "", errors.New("this is a workbook, not a CSV file: save the sheet as CSV")
 	}
-	if !strings.Contains(text, "\n") {
-		text = strings.ReplaceAll(text, "\r", "\n")
+	if codePage != nil && !utf8.ValidString(text) {
+		text, _ = codePage.NewDecoder().String(text) // Check finds what does not decode
 	}
-	for i, line := range strings.Split(text, "\n") {
-		if !utf8.ValidString(line) {
-			return "", fmt.Errorf(`line %d: the text is not in UTF-8, UTF-16 or Windows-1252: save the sheet as "CSV UTF-8"`, i+1)
-		}
+	text = plaintext.LineFeeds(text)
+	if err := plaintext.Check(text); err != nil {
+		return "", fmt.Errorf(`%w ("CSV UTF-8" in Excel), or give its code page with --encoding, such as cp1252 or cp1250`, err)
 	}
 	return plaintext.Spaces(text), nil
 }

@@ -4,7 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
+
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
 // maxBookingList limits the standard input of "extend custom". It is enough for a million jobs.
@@ -28,7 +29,7 @@ func (c custom) active(context.Context) ([]string, error) {
 	if len(text) > maxBookingList {
 		return nil, fmt.Errorf("the list of bookings is larger than %d MiB", maxBookingList>>20)
 	}
-	return splitAny(strings.TrimPrefix(string(text), "\ufeff"), "\r\n"), err
+	return splitAny(plaintext.Unicode(text), "\r\n"), err
 }
 
 func (custom) pending(context.Context, string) ([]owner, error) { return nil, nil }

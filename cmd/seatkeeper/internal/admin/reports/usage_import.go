@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/codepage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/debuglog"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
@@ -53,7 +54,7 @@ with --dry-run first. To undo an import, run "seatkeeper usage imports remove".`
 			if err != nil {
 				return cli.Usagef("invalid --share: %w", err)
 			}
-			o.Encoding, err = debuglog.ParseEncoding(codePage)
+			o.Encoding, err = codepage.Parse(codePage)
 			if err != nil {
 				return cli.Usagef("invalid --encoding: %w", err)
 			}

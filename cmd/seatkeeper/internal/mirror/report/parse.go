@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 	"unicode"
-	"unicode/utf8"
 
+	"golang.org/x/text/encoding"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/codepage"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -20,7 +22,8 @@ type parser interface {
 
 // Parse parses a report. The times in the report are taken to be in the time zone of now. If the report does not give
 // its own date, now also provides that. If Parse returns an error, only the report's Lines and Failures are valid.
-func Parse(format Format, data []byte, now time.Time) (*Report, error) {
+// See codepage.ServerLine for codePage.
+func Parse(format Format, data []byte, codePage encoding.Encoding, now time.Time) (*Report, error) {
 	r := &Report{}
 	var p parser
 	switch format {
@@ -33,12 +36,16 @@ func Parse(format Format, data []byte, now time.Time) (*Report, error) {
 	default:
 		return r, format.Check()
 	}
-	for number, text := range lines(data) {
+	var doubtful bool
+	for number, text := range lines(data, codePage, &doubtful) {
 		if len(r.Lines) == maxLines {
 			return &Report{}, fmt.Errorf("the report has more than %d lines: make the command list fewer features", maxLines)
 		}
 		fate, becomes := p.read(text)
 		r.Lines = append(r.Lines, Line{number, text, fate, becomes})
+	}
+	if doubtful {
+		r.Warnings = append(r.Warnings, "names in the report may be misspelled, because their code page is unknown; set mirror.debug_log_encoding")
 	}
 	p.finish()
 	r.Failures = distinct(r.Failures)
@@ -88,7 +95,7 @@ func (r *Report) fail(server, text string) (Fate, string) {
 // Guess detects the format of a saved report. A running mirror does not guess the format, because the empty output of a
 // broken command would look like a valid list with no seats in use.
 func Guess(data []byte) Format {
-	for _, l := range lines(data) {
+	for _, l := range lines(data, nil, new(bool)) {
 		switch {
 		case hasPrefix(l, "Users of ", "Flexible License Manager", "License server status:", lmUnreachable), lmPart.MatchString(l):
 			return Lmstat
@@ -99,16 +106,15 @@ func Guess(data []byte) Format {
 	return List
 }
 
-// lines yields the non-empty lines of a report with their numbers, in UTF-8 and with single spaces between words. The
-// encoding can differ from line to line, because the server prints names in whatever encoding its clients used.
-func lines(data []byte) iter.Seq2[int, string] {
+// lines yields the non-empty lines of a report with their numbers, in UTF-8 and with single spaces between words. It sets
+// doubtful if a name may be misspelled.
+func lines(data []byte, codePage encoding.Encoding, doubtful *bool) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		number := 0
-		for l := range strings.SplitSeq(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plaintext.Unicode(data)), "\n") {
+		for raw := range strings.SplitSeq(plaintext.LineFeeds(plaintext.Unicode(data)), "\n") {
 			number++
-			if !utf8.ValidString(l) {
-				l = plaintext.Windows1252(l)
-			}
+			l, doubt := codepage.ServerLine(raw, codePage)
+			*doubtful = *doubtful || doubt
 			l = strings.Map(func(c rune) rune {
 				if unicode.IsControl(c) {
 					return '_'

@@ -43,7 +43,7 @@ type Report struct {
 	Failures []Failure `json:"failures"`
 	// Lines describes how each non-empty line was interpreted.
 	Lines []Line `json:"lines"`
-	// Warnings names the counts that were lowered to the cluster's limit.
+	// Warnings names the counts that were lowered to the cluster's limit, and says if names may be misspelled.
 	Warnings []string `json:"-"`
 }
 

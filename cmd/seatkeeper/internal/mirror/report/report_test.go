@@ -79,7 +79,7 @@ func summary(r *Report) (all []string) {
 // parse parses a license server's status report, and fails the test if the parser does not understand every line.
 func parse(t *testing.T, text string) *Report {
 	t.Helper()
-	r, err := Parse(Guess([]byte(text)), []byte(text), now)
+	r, err := Parse(Guess([]byte(text)), []byte(text), nil, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -292,7 +292,7 @@ func TestParseShortensOrRejectsNamesThatAreTooLong(t *testing.T) {
 		List:    {"total " + long + " 1", "ann a " + long + " 1"},
 	} {
 		for _, text := range texts {
-			r, _ := Parse(format, []byte(text), now)
+			r, _ := Parse(format, []byte(text), nil, now)
 			if checkInvariants(t, r); !slices.ContainsFunc(r.Lines, func(l Line) bool { return l.Fate == NotUnderstood && l.Becomes == nameTooLong }) {
 				t.Errorf("%+v", r.Lines)
 			}
@@ -313,7 +313,7 @@ func TestParseRejectsEmptyMalformedOrOversizedStatusReports(t *testing.T) {
 		{List, strings.Repeat("#\n", maxLines+1), "more than 1000000 lines"},
 		{"xml", "", "use lmstat"},
 	} {
-		if _, err := Parse(c.format, []byte(c.text), now); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Parse(c.format, []byte(c.text), nil, now); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s %.40q: %v, want %q", c.format, c.text, err, c.want)
 		}
 	}
@@ -363,7 +363,7 @@ func FuzzParse(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, format, text string) {
-		r, _ := Parse(Format(format), []byte(text), now)
+		r, _ := Parse(Format(format), []byte(text), nil, now)
 		checkInvariants(t, r)
 	})
 }
@@ -377,7 +377,7 @@ func FuzzPoolsAddUpToTheHeader(f *testing.F) {
 		if strings.Contains(details+rows, "Total") {
 			t.Skip("another header")
 		}
-		r, _ := Parse(Lmstat, []byte(header(int(total), int(inUse))+details+"\n"+oldTable+rows), now)
+		r, _ := Parse(Lmstat, []byte(header(int(total), int(inUse))+details+"\n"+oldTable+rows), nil, now)
 		checkInvariants(t, r)
 		seats, held, reserved := 0, 0, 0
 		for _, p := range r.Pools {
@@ -410,7 +410,7 @@ func BenchmarkParse(b *testing.B) {
 		b.Run(fmt.Sprint(features), func(b *testing.B) {
 			b.SetBytes(int64(len(data)))
 			for b.Loop() {
-				if r, err := Parse(Lmstat, data, now); err != nil || len(r.Pools) != features || len(data) > MaxBytes {
+				if r, err := Parse(Lmstat, data, nil, now); err != nil || len(r.Pools) != features || len(data) > MaxBytes {
 					b.Fatal(err, len(r.Pools), len(data))
 				}
 			}

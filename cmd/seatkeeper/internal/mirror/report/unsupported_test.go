@@ -14,19 +14,19 @@ func TestParseRejectsReportsFromUnsupportedLicenseServers(t *testing.T) {
 		{"LS-DYNA", "PROGRAM          EXPIRATION CPUS  USED   FREE    MAX | QUEUE\nMPPDYNA          12/30/2027          4     12     16 |     0\n"},
 	} {
 		for _, format := range []Format{Guess([]byte(c.text)), Lmstat, Rlmstat} {
-			r, err := Parse(format, []byte(c.text), now)
+			r, err := Parse(format, []byte(c.text), nil, now)
 			if err == nil || !strings.Contains(err.Error(), "format of "+c.server+" is not supported") || len(r.Lines)+len(r.Pools) > 0 {
 				t.Errorf("%s as %s: %v, %+v", c.server, format, err, r)
 			}
 		}
 	}
 	unknown := []byte("Some License Monitor 1.0\nfeature mesh: 2 of 10\n")
-	if _, err := Parse(Guess(unknown), unknown, now); err == nil || !strings.Contains(err.Error(), "not in a supported format") {
+	if _, err := Parse(Guess(unknown), unknown, nil, now); err == nil || !strings.Contains(err.Error(), "not in a supported format") {
 		t.Errorf("an unknown format: %v", err)
 	}
 	// A report in Seatkeeper's own list format may have been converted from the output of an unsupported license server. A
 	// comment line that names that server must not cause an error.
-	if _, err := Parse(List, []byte("# LM-X License Server on 6200@lic1:\nann ws mesh 2\n"), now); err != nil {
+	if _, err := Parse(List, []byte("# LM-X License Server on 6200@lic1:\nann ws mesh 2\n"), nil, now); err != nil {
 		t.Error(err)
 	}
 }
