@@ -191,6 +191,34 @@ func TestPriceImportReadsExcelsPlainCSVInTheGivenCodePage(t *testing.T) {
 	s.expect(t, cli.ExitUsage, "price import --encoding klingon "+file, "not a known code page")
 }
 
+func TestPolicyAndProductsThatAreSavedWithOutAreImportedUnchanged(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, withNodes(1))
+	dir := t.TempDir()
+	policy, products := filepath.Join(dir, "policy.yaml"), filepath.Join(dir, "products.csv")
+	s.expect(t, cli.ExitOK, "policy apply "+writeTempFile(t, "p.yaml", "exclude: [{feature: cad, user: françois}] # Büro\n"))
+	s.expect(t, cli.ExitOK, "price import "+writeTempFile(t, "p.csv", "product,features,seats,price,vendor\nStrömung,cad,5,1299,acme\n"))
+
+	for _, c := range []struct{ command, file, printing, mark string }{
+		{"policy show", policy, "policy show", ""},
+		{"price products", products, "price products -o csv", "\ufeff"}, // without the mark, Excel assumes the system's code page
+	} {
+		printed := s.expect(t, cli.ExitOK, c.printing)
+		if out := s.expect(t, cli.ExitOK, c.command+" --out "+c.file); out != "" {
+			t.Errorf("%s also printed:\n%s", c.command, out)
+		}
+		if saved, err := os.ReadFile(c.file); err != nil || string(saved) != c.mark+printed {
+			t.Errorf("%s saved %q, want %q: %v", c.command, saved, c.mark+printed, err)
+		}
+		if out := s.expect(t, cli.ExitOK, c.command+" --out -"); out != printed {
+			t.Errorf("%s --out - printed %q, want %q", c.command, out, printed)
+		}
+		s.expect(t, cli.ExitError1, c.command+" --out "+writeTempFile(t, "edited", "edited"), "already exists")
+	}
+	s.expect(t, cli.ExitOK, "policy apply "+policy, "already up to date")
+	s.expect(t, cli.ExitOK, "price import "+products, "0 added, 0 changed, 1 unchanged")
+}
+
 func TestMirrorCheckReadsTheStatusReportInTheConfiguredCodePage(t *testing.T) {
 	t.Parallel()
 	status := writeTempFile(t, "status.txt", savedIn(t, charmap.Windows1251, "total cad 5\nиванов ws1 cad 1\n"))
