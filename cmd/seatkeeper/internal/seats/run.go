@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -222,7 +223,7 @@ func refuseOtherFile(state string) error {
 	if info, err := os.Stat(state); err != nil || !info.Mode().IsRegular() {
 		return nil // the SDK creates the file or reports the problem
 	}
-	data, err := files.ReadLimited(state, files.MaxStateBytes)
+	data, err := fileio.ReadLimited(state, files.MaxStateBytes)
 	text := strings.Trim(string(data), "\x00 \r\n") // a power failure can leave a file empty or filled with zeros
 	if err != nil || text == "" || strings.Contains(text, `"session_id"`) {
 		return nil
