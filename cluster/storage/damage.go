@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 )
 
 // DamageError is returned when a file in the data directory is corrupt. The node must not run with a corrupt file,
@@ -72,7 +74,7 @@ func inspectLog(dir, id string, snapshotIndex uint64) (st logState, err error) {
 		err = fmt.Errorf("it uses the unknown log store %q", st.layout)
 	}
 	if errors.Is(err, fs.ErrPermission) { // a permission error is not corruption, so do not advise a rebuild
-		return logState{}, fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+		return logState{}, fmt.Errorf("%s cannot be read: %w", path, fileio.WithoutPath(err))
 	}
 	if err != nil {
 		return logState{}, &DamageError{File: path, What: err.Error(), ID: id}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/filelock"
 	"github.com/seatkeeper/seatkeeper/internal/private"
 )
@@ -122,7 +123,7 @@ func makeDataDir(dir string) error {
 	case err == nil:
 		return atomicfile.SyncDir(filepath.Dir(dir))
 	case !errors.Is(err, fs.ErrExist):
-		return fmt.Errorf("data directory %s cannot be created: %w", dir, withoutPath(err))
+		return fmt.Errorf("data directory %s cannot be created: %w", dir, fileio.WithoutPath(err))
 	}
 	return nil
 }
@@ -138,7 +139,7 @@ func CheckPath(dir string) error {
 			return fmt.Errorf("data directory %s: its parent directory does not exist", dir)
 		}
 	case err != nil:
-		return fmt.Errorf("data directory %s cannot be created: %w", dir, withoutPath(err))
+		return fmt.Errorf("data directory %s cannot be created: %w", dir, fileio.WithoutPath(err))
 	}
 	return nil
 }
@@ -147,7 +148,7 @@ func CheckPath(dir string) error {
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("data directory %s cannot be used: %w", dir, withoutPath(err))
+		return nil, fmt.Errorf("data directory %s cannot be used: %w", dir, fileio.WithoutPath(err))
 	}
 	if err := filelock.TryLock(f); err != nil {
 		f.Close()

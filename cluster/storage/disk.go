@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,14 +26,6 @@ const (
 // writeSynced atomically and durably replaces a file that only this node writes.
 func writeSynced(path, content string) error {
 	return atomicfile.Write(path, []byte(content), atomicfile.SingleWriter)
-}
-
-// withoutPath strips the path from a *fs.PathError, for messages that already include it.
-func withoutPath(err error) error {
-	if pe := (*fs.PathError)(nil); errors.As(err, &pe) {
-		return pe.Err
-	}
-	return err
 }
 
 // writeFailed returns the one-line error that a node reports when it exits after a failed write. After a failed write

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 )
 
 // gossipKeysFile stores rotated gossip keys, because a node cannot write to its config file.
@@ -34,7 +36,7 @@ func GossipKeys(dir string, configured [][]byte) (keys [][]byte, rotated bool, e
 		return configured, false, nil
 	}
 	if err != nil {
-		return nil, false, fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+		return nil, false, fmt.Errorf("%s cannot be read: %w", path, fileio.WithoutPath(err))
 	}
 	var saved rotatedKeys
 	if json.Unmarshal(text, &saved) != nil || len(saved.Keys) == 0 {

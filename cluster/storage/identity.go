@@ -14,6 +14,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
@@ -51,7 +52,7 @@ func ensureIncarnation(dir string) (string, error) {
 		}
 		incarnation = st.incarnation
 	case !errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("data directory %s cannot be read: %w", dir, withoutPath(err))
+		return "", fmt.Errorf("data directory %s cannot be read: %w", dir, fileio.WithoutPath(err))
 	case incarnation != "":
 		return "", &DamageError{File: logPath, What: "it is missing although " + idFile + " exists"}
 	default:
@@ -61,7 +62,7 @@ func ensureIncarnation(dir string) (string, error) {
 			}
 		}
 		if err := atomicfile.Remove(filepath.Join(dir, tokensFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("data directory %s: %w", dir, withoutPath(err)) // the saved access tokens may belong to another cluster
+			return "", fmt.Errorf("data directory %s: %w", dir, fileio.WithoutPath(err)) // the saved access tokens may belong to another cluster
 		}
 		var random [4]byte
 		rand.Read(random[:]) // never fails
@@ -83,7 +84,7 @@ func readIncarnation(path string) (string, error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+		return "", fmt.Errorf("%s cannot be read: %w", path, fileio.WithoutPath(err))
 	}
 	id := strings.TrimSpace(string(b))
 	if !incarnationForm.MatchString(id) {

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 )
 
 // Keys that this package stores in raft.db, in addition to the keys of the Raft library.
@@ -94,7 +95,7 @@ func (c *Log) openMarks(dir string, last uint64) error {
 	path := filepath.Join(dir, markFile)
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return fmt.Errorf("%s cannot be written: %w", path, withoutPath(err))
+		return fmt.Errorf("%s cannot be written: %w", path, fileio.WithoutPath(err))
 	}
 	c.marks = &marks{file: file}
 	c.mark.last = last
@@ -124,7 +125,7 @@ func openBolt(path string, readOnly bool) (*raftboltdb.BoltStore, error) {
 func createLog(path, incarnation string) error {
 	tmp := path + ".tmp"
 	if err := atomicfile.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s cannot be removed: %w", tmp, withoutPath(err))
+		return fmt.Errorf("%s cannot be removed: %w", tmp, fileio.WithoutPath(err))
 	}
 	b, err := openBolt(tmp, false)
 	if err != nil {
@@ -156,7 +157,7 @@ func (c *Log) openJournal(dir string, st logState) (err error) {
 	}
 	file, err := openDirect(path)
 	if err != nil {
-		return fmt.Errorf("%s cannot be written: %w", path, withoutPath(err))
+		return fmt.Errorf("%s cannot be written: %w", path, fileio.WithoutPath(err))
 	}
 	c.journal, err = newJournal(c.entries, journalOnDisk{file}, st.journal, func(err error) {
 		if fail := c.fail.Load(); fail != nil {

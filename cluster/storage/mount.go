@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 )
 
 // mountNote records where the data directory's disk is mounted. If that disk is not mounted, the empty mount point
@@ -44,7 +46,7 @@ func CheckMount(note, dir string) error {
 		err = json.Unmarshal(text, &was)
 	}
 	if err != nil {
-		return fmt.Errorf("%s cannot be read (%w): make sure that the disk of %s is mounted, then delete this file", note, withoutPath(err), dir)
+		return fmt.Errorf("%s cannot be read (%w): make sure that the disk of %s is mounted, then delete this file", note, fileio.WithoutPath(err), dir)
 	}
 	if was.DataDir == dir && mountPointOf(was.MountPoint) != was.MountPoint {
 		return fmt.Errorf("no disk is mounted at %s, which held data directory %s: mount the disk, or delete %s if the data has moved or is lost",

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 )
 
 // spentFile marks the data directory as invalidated and contains the reason. The operator is expected to move the
@@ -49,7 +50,7 @@ func MarkSpent(dir, why string) error {
 		return err
 	}
 	if err := writeSynced(filepath.Join(dir, spentFile), oneLine(why)+"\n"); err != nil {
-		return fmt.Errorf("data directory %s: %w", dir, withoutPath(err))
+		return fmt.Errorf("data directory %s: %w", dir, fileio.WithoutPath(err))
 	}
 	return nil
 }
@@ -62,7 +63,7 @@ func spentReason(dir string) (why string, err error) {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR): // an invalid dir is reported when it is opened
 		return "", nil
 	case err != nil:
-		return "", fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+		return "", fmt.Errorf("%s cannot be read: %w", path, fileio.WithoutPath(err))
 	}
 	why = oneLine(string(text))
 	if why == "" {
@@ -125,7 +126,7 @@ func readVersion(path string) (uint32, error) {
 		return 0, nil
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+		return 0, fmt.Errorf("%s cannot be read: %w", path, fileio.WithoutPath(err))
 	}
 	v, err := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 32)
 	if err != nil || v < fsm.FirstVersion {
@@ -169,7 +170,7 @@ func FormerMembers(dir string) ([]string, error) {
 	path := filepath.Join(dir, formerFile)
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+		return nil, fmt.Errorf("%s cannot be read: %w", path, fileio.WithoutPath(err))
 	}
 	return strings.Fields(string(text)), nil
 }
@@ -183,7 +184,7 @@ func LostVoters(dir string) (list []raft.Server, err error) {
 	path := filepath.Join(dir, lostFile)
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+		return nil, fmt.Errorf("%s cannot be read: %w", path, fileio.WithoutPath(err))
 	}
 	for line := range strings.Lines(string(text)) {
 		id, address, _ := strings.Cut(strings.TrimSpace(line), " ")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 )
 
 // File names used during a recovery. The new files are created in recoveryTmp. Renaming recoveryTmp to recoveryReady
@@ -38,7 +39,7 @@ var keyTerm = []byte("CurrentTerm")
 // OpenForRecovery opens a stopped node's data directory read-only, in preparation for Replace.
 func OpenForRecovery(dir, name string) (_ *Dir, err error) {
 	if _, err := os.Stat(dir); err != nil {
-		return nil, fmt.Errorf("data directory %s: %w", dir, withoutPath(err))
+		return nil, fmt.Errorf("data directory %s: %w", dir, fileio.WithoutPath(err))
 	}
 	d := &Dir{path: dir}
 	if d.lock, err = lockDir(dir); err != nil {
@@ -225,7 +226,7 @@ func finishRecovery(dir string) (kept string, err error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("completing the recovery in %s: %w", dir, withoutPath(err))
+		return "", fmt.Errorf("completing the recovery in %s: %w", dir, fileio.WithoutPath(err))
 	}
 	kept = filepath.Join(dir, filepath.Base(string(bytes.TrimSpace(name))))
 	if err := os.Mkdir(kept, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {

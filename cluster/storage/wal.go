@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 )
 
 // Earlier releases could keep entries in the segment files of hashicorp/raft-wal 0.4. The code in this
@@ -47,7 +48,7 @@ type segment struct {
 // inspectSegments reads and validates all entries in the segment files.
 func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
 	if _, err := os.Stat(dir); err != nil {
-		return withoutPath(err)
+		return fileio.WithoutPath(err)
 	}
 	var list struct{ Segments []segment }
 	if st.walList != nil {

@@ -3,13 +3,13 @@
 package atomicfile
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
+
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 )
 
 // An Option changes how Write replaces a file.
@@ -76,19 +76,11 @@ func SyncDir(dir string) error {
 	}
 	d, err := os.Open(dir)
 	if err != nil {
-		return fmt.Errorf("directory %s cannot be read: %w", dir, withoutPath(err))
+		return fmt.Errorf("directory %s cannot be read: %w", dir, fileio.WithoutPath(err))
 	}
 	defer d.Close()
 	if err := d.Sync(); err != nil {
-		return fmt.Errorf("directory %s cannot be synced: %w", dir, withoutPath(err))
+		return fmt.Errorf("directory %s cannot be synced: %w", dir, fileio.WithoutPath(err))
 	}
 	return nil
-}
-
-// withoutPath strips the path from an error, for messages that already name it.
-func withoutPath(err error) error {
-	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		return pathErr.Err
-	}
-	return err
 }

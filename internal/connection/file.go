@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/seatkeeper/seatkeeper/internal/account"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -96,17 +96,7 @@ func ParseFile(data []byte) (String, error) {
 }
 
 // ReadSmall reads a file that holds a connection string or an access token. Errors do not repeat the path.
-func ReadSmall(path string) (data []byte, err error) {
-	file, err := os.Open(path)
-	if err == nil {
-		defer file.Close()
-		data, err = io.ReadAll(io.LimitReader(file, maxFileBytes+1))
-	}
-	if failed, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, failed.Err
-	}
-	if len(data) > maxFileBytes {
-		return nil, fmt.Errorf("the file is larger than %d KiB", maxFileBytes>>10)
-	}
-	return data, err
+func ReadSmall(path string) ([]byte, error) {
+	data, err := fileio.ReadLimited(path, maxFileBytes)
+	return data, fileio.WithoutPath(err)
 }

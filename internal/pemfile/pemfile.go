@@ -6,13 +6,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"strings"
 
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -95,12 +92,12 @@ func LoadPair(cert, key File) (tls.Certificate, error) {
 
 // blocks returns the file's PEM blocks of one kind. The kind "PRIVATE KEY" includes types such as "EC PRIVATE KEY".
 func (f File) blocks(kind string) ([]*pem.Block, error) {
-	data, err := f.read()
-	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		err = pathErr.Err
+	if f.Path == "" {
+		return nil, fmt.Errorf("%s: no file is given", f)
 	}
+	data, err := fileio.ReadLimited(f.Path, maxBytes)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f, err)
+		return nil, fmt.Errorf("%s: %w", f, fileio.WithoutPath(err))
 	}
 	text := plaintext.TrimLines(plaintext.Unicode(data))
 	var list []*pem.Block
@@ -127,20 +124,4 @@ func (f File) blocks(kind string) ([]*pem.Block, error) {
 		found = "is damaged or truncated"
 	}
 	return nil, fmt.Errorf("%s: the file %s; expected a PEM %s, which begins with -----BEGIN %s-----", f, found, strings.ToLower(kind), kind)
-}
-
-func (f File) read() ([]byte, error) {
-	if f.Path == "" {
-		return nil, errors.New("no file is given")
-	}
-	file, err := os.Open(f.Path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxBytes+1))
-	if len(data) > maxBytes {
-		return nil, fmt.Errorf("the file is larger than %d MiB; expected a PEM file", maxBytes>>20)
-	}
-	return data, err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
@@ -41,7 +42,7 @@ func (a *App) ReadFile(name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	data, err := files.ReadAtMost(f, limit)
+	data, err := fileio.ReadAtMost(f, limit)
 	if err != nil {
 		return nil, Exitf(ExitError1, "%s: %s", name, files.Message(err))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -34,7 +35,7 @@ func selectedVendors(cmd *cobra.Command) (names []string) {
 	}
 	for _, value := range values {
 		if strings.HasSuffix(value, ".key") {
-			key, _ := files.ReadLimited(value, files.MaxStateBytes) // the command reports an invalid value
+			key, _ := fileio.ReadLimited(value, files.MaxStateBytes) // the command reports an invalid value
 			value, _ = license.KeyID(string(key))
 		}
 		name, _, _ := strings.Cut(value, "+")

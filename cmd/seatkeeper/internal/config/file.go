@@ -14,6 +14,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/hint"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/internal/strictyaml"
@@ -149,7 +150,7 @@ func (l *Loaded) overridden(key string) bool {
 
 func (l *Loaded) readFile() error {
 	fail := func(p Problem) error { return &Error{File: l.File, Problems: []Problem{p}} }
-	data, err := files.ReadLimited(l.File, maxConfigBytes)
+	data, err := fileio.ReadLimited(l.File, maxConfigBytes)
 	if errors.Is(err, fs.ErrPermission) {
 		return fail(Problem{Message: files.Message(err) + ": " + hint.UnreadableConfig(l.File)})
 	}
@@ -229,7 +230,7 @@ func (f field) secretFile(lookupEnv func(string) (string, bool)) (source, value 
 		return "", "", nil
 	}
 	source = "env " + f.env + "_FILE"
-	text, err := files.ReadLimited(name, maxConfigBytes)
+	text, err := fileio.ReadLimited(name, maxConfigBytes)
 	if err != nil {
 		return "", "", &Error{Problems: []Problem{{Key: f.Key, Message: fmt.Sprintf("%s (%s): %s: %s", f.Key, source, name, files.Message(err))}}}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
@@ -170,7 +171,7 @@ func (d *Cluster) installTenants(ctx context.Context, t *bench.Target, needs ben
 		return err
 	}
 	defer c.Close()
-	key, err := files.ReadLimited(d.Vendor.SignerFile, files.MaxStateBytes)
+	key, err := fileio.ReadLimited(d.Vendor.SignerFile, files.MaxStateBytes)
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -163,7 +164,7 @@ func NewGossipKey() (string, error) {
 // method creates it with the text that the callback returns.
 func (d *Cluster) keep(name string, make func() (string, error)) (string, error) {
 	path := filepath.Join(d.Dir, name)
-	data, err := files.ReadLimited(path, files.MaxStateBytes)
+	data, err := fileio.ReadLimited(path, files.MaxStateBytes)
 	if err == nil {
 		return strings.TrimSpace(string(data)), nil
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -232,7 +233,7 @@ func (d *Cluster) InstallLicense(ctx context.Context, features []SampleFeature) 
 }
 
 func (d *Cluster) sign(id string, features []SampleFeature) ([]byte, error) {
-	key, err := files.ReadLimited(d.Vendor.SignerFile, files.MaxStateBytes)
+	key, err := fileio.ReadLimited(d.Vendor.SignerFile, files.MaxStateBytes)
 	if err != nil {
 		return nil, err
 	}

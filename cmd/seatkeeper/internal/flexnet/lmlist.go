@@ -14,9 +14,9 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/dns"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -110,7 +110,7 @@ func serversOf(text string) pathEntry {
 	for _, part := range parts {
 		if isAddress(part) {
 			servers = append(servers, part)
-		} else if data, err := files.ReadLimited(part, license.MaxImportBytes); err == nil {
+		} else if data, err := fileio.ReadLimited(part, license.MaxImportBytes); err == nil {
 			servers, missing = append(servers, ServerLines(data)...), lmNoServer
 		}
 	}

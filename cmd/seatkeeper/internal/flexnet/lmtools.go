@@ -12,8 +12,8 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/hint"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
@@ -156,7 +156,7 @@ func writeCksums(w io.Writer, lines []lmLicense) {
 // lmcksumFile lists the entries of one license file. lmcksumFile fails with FlexNet error -2 if an entry has missing
 // fields.
 func (u *lmutil) lmcksumFile(ctx context.Context, name string) error {
-	data, err := files.ReadLimited(name, license.MaxImportBytes)
+	data, err := fileio.ReadLimited(name, license.MaxImportBytes)
 	if err != nil {
 		return u.fail(ctx, "lmcksum", lmNoFile)
 	}

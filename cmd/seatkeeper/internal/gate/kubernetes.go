@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -93,7 +94,7 @@ func (k *kubernetes) send(ctx context.Context, method, path string, content fiel
 		req.Header.Set("Content-Type", "application/merge-patch+json")
 	}
 	if k.tokenFile != "" {
-		token, err := files.ReadLimited(k.tokenFile, files.MaxStateBytes)
+		token, err := fileio.ReadLimited(k.tokenFile, files.MaxStateBytes)
 		if err != nil {
 			return nil, err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror/report"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -152,7 +153,7 @@ func reportToCheck(ctx context.Context, a *cli.App, args []string) (data []byte,
 			return nil, "", err
 		}
 	default:
-		data, err = files.ReadLimited(args[0], report.MaxBytes)
+		data, err = fileio.ReadLimited(args[0], report.MaxBytes)
 		if mirrorSection.Match(data) {
 			return nil, "", cli.Usagef("%s is a config file, not a report: to check the output of its command, run `seatkeeper mirror check --config %[1]s`", args[0])
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -73,7 +74,7 @@ func Check(file string, repeat time.Duration) error {
 
 // Render reads a template file and returns the body for one notification.
 func Render(file string, f Fields, repeat time.Duration) ([]byte, error) {
-	saved, err := files.ReadLimited(file, maxTemplate)
+	saved, err := fileio.ReadLimited(file, maxTemplate)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %s", file, files.Message(err))
 	}

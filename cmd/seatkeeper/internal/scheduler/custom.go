@@ -3,8 +3,8 @@ package scheduler
 import (
 	"context"
 	"fmt"
-	"io"
 
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 )
 
@@ -25,11 +25,11 @@ func (c custom) starting(_ context.Context, args []string) (*job, error) {
 func (custom) report(context.Context, []string, *refusal) error { return nil }
 
 func (c custom) active(context.Context) ([]string, error) {
-	text, err := io.ReadAll(io.LimitReader(c.app.Stdin, maxBookingList+1))
-	if len(text) > maxBookingList {
-		return nil, fmt.Errorf("the list of bookings is larger than %d MiB", maxBookingList>>20)
+	text, err := fileio.ReadAtMost(c.app.Stdin, maxBookingList)
+	if err != nil {
+		return nil, fmt.Errorf("the list of bookings: %w", err)
 	}
-	return splitAny(plaintext.Unicode(text), "\r\n"), err
+	return splitAny(plaintext.Unicode(text), "\r\n"), nil
 }
 
 func (custom) pending(context.Context, string) ([]owner, error) { return nil, nil }

@@ -7,8 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -57,7 +57,7 @@ func (e *enrollment) Settings() (*pb.JoinResponse, error) {
 	r.SharedFiles = map[string][]byte{}
 	for key, path := range l.SharedFiles() {
 		// If the file cannot be read, the joining node reports that it is missing.
-		if data, err := files.ReadLimited(*path, maxSharedFile); err == nil {
+		if data, err := fileio.ReadLimited(*path, maxSharedFile); err == nil {
 			r.SharedFiles[key] = data
 		}
 	}
