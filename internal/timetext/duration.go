@@ -75,3 +75,9 @@ func ParseDuration(s string) (time.Duration, error) {
 	}
 	return sum, nil
 }
+
+// FormatDuration omits trailing zero units, so that 1h0m0s becomes 1h. It never uses days, because earlier releases must
+// be able to read the policies that contain the result.
+func FormatDuration(d time.Duration) string { return zeroUnits.Replace(d.String()) }
+
+var zeroUnits = strings.NewReplacer("h0m0s", "h", "m0s", "m")

@@ -355,19 +355,6 @@ func parseSpan(s string) (time.Duration, error) {
 	return d, err
 }
 
-// spanText formats a duration without trailing zero units, for example as 10m instead of 10m0s. It never uses days,
-// because earlier releases must be able to read the result.
-func spanText(d time.Duration) string {
-	s := d.String()
-	if strings.HasSuffix(s, "m0s") {
-		s = s[:len(s)-2]
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = s[:len(s)-2]
-	}
-	return s
-}
-
 // Write encodes a policy in the format that Read accepts. It leaves out the comments in the policy's text.
 func Write(p lease.Policy) ([]byte, error) {
 	doc := policyFile{Tenant: p.Tenant, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
@@ -399,10 +386,10 @@ func Write(p lease.Policy) ([]byte, error) {
 		case countsSeats(r.Kind):
 			x.Seats = &seats
 		case r.Kind == lease.RuleProfile:
-			x.Lifespan = spanText(r.Time)
-			x.Grace = spanText(r.Grace)
+			x.Lifespan = timetext.FormatDuration(r.Time)
+			x.Grace = timetext.FormatDuration(r.Grace)
 		case takesTime(r.Kind):
-			x.Time = spanText(r.Time)
+			x.Time = timetext.FormatDuration(r.Time)
 		}
 		*list = append(*list, x)
 	}

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/internal/timetext"
@@ -15,12 +14,7 @@ func durationIn(text string, least, most time.Duration) (time.Duration, error) {
 		return 0, err
 	}
 	if d < least || d > most {
-		return 0, fmt.Errorf("%s is out of range: use %s to %s", text, shortDuration(least), shortDuration(most))
+		return 0, fmt.Errorf("%s is out of range: use %s to %s", text, timetext.FormatDuration(least), timetext.FormatDuration(most))
 	}
 	return d, nil
-}
-
-// shortDuration omits trailing zero units, so that 1h0m0s becomes 1h.
-func shortDuration(d time.Duration) string {
-	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }

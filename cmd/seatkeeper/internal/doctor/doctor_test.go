@@ -323,16 +323,16 @@ var plantedFaults = []plantedFault{
 	{name: "full disk", plant: func(w *doctorWorld) {
 		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.NearlyFull = 3<<30, proto.Bool(true)
 	},
-		level: doctor.LevelFail, check: "disk/space", what: "3.0 GiB free of 100.0 GiB (3 %)", do: "free space", code: 1},
+		level: doctor.LevelFail, check: "disk/space", what: "3.0 GiB free of 100 GiB (3 %)", do: "free space", code: 1},
 	{name: "disk full to the last byte", plant: func(w *doctorWorld) {
 		w.nodes[1].response.Disk.NearlyFull = proto.Bool(true)
 		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.Error = 0, "write /d/disk.probe: no space left on device"
-	}, level: doctor.LevelFail, check: "disk/space", what: "0 KiB free of 100.0 GiB (0 %)", do: "free space", code: 1, reportedFirst: true},
+	}, level: doctor.LevelFail, check: "disk/space", what: "0 B free of 100 GiB (0 %)", do: "free space", code: 1, reportedFirst: true},
 	{name: "disk without inodes", plant: func(w *doctorWorld) { w.nodes[1].response.Disk.Error = "open /d/disk.probe: no space left on device" },
 		level: doctor.LevelFail, check: "disk/space", what: "cannot create files", do: "df -i", code: 1},
 	{name: "disk below the configured free space threshold", plant: func(w *doctorWorld) {
 		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.NearlyFull = 20<<30, proto.Bool(true)
-	}, level: doctor.LevelFail, check: "disk/space", what: "20.0 GiB free of 100.0 GiB (20 %)", do: "free space", code: 1},
+	}, level: doctor.LevelFail, check: "disk/space", what: "20 GiB free of 100 GiB (20 %)", do: "free space", code: 1},
 	{name: "disk that is filling up", plant: func(w *doctorWorld) {
 		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.NearlyFull = 7<<30, proto.Bool(false)
 		filling := w.nodes[1].response
@@ -590,7 +590,7 @@ func TestDoctorChecksTheDiskOfAStoppedLocalNode(t *testing.T) {
 		tried cluster.DiskTried
 		want  string
 	}{
-		"full":   {cluster.DiskTried{Free: 1 << 20, Total: 100 << 30}, "1 MiB free of 100.0 GiB (0 %)"},
+		"full":   {cluster.DiskTried{Free: 1 << 20, Total: 100 << 30}, "1.0 MiB free of 100 GiB (0 %)"},
 		"slow":   {cluster.DiskTried{Free: 50 << 30, Total: 100 << 30, Syncs: []time.Duration{time.Second, 2 * time.Second}}, "fsync latency is 2s"},
 		"broken": {cluster.DiskTried{Err: errors.New("input/output error")}, "input/output error"},
 	} {

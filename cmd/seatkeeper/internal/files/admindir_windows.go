@@ -5,6 +5,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/windows"
+
+	"github.com/seatkeeper/seatkeeper/internal/private"
 )
 
 // ReserveForAdmins makes dir a directory that only administrators can write, and that all users can read. It also takes
@@ -16,12 +18,5 @@ func ReserveForAdmins(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	descriptor, err := windows.SecurityDescriptorFromString("O:BAD:P(A;OICI;FA;;;BA)(A;OICI;FA;;;SY)(A;OICI;FRFX;;;BU)")
-	if err != nil {
-		return err
-	}
-	owner, _, _ := descriptor.Owner() // the descriptor has both parts
-	list, _, _ := descriptor.DACL()
-	const parts = windows.OWNER_SECURITY_INFORMATION | windows.DACL_SECURITY_INFORMATION | windows.PROTECTED_DACL_SECURITY_INFORMATION
-	return windows.SetNamedSecurityInfo(dir, windows.SE_FILE_OBJECT, parts, owner, nil, list, nil)
+	return private.Protect(dir, private.Access{Managed: true, Reader: private.AllUsers})
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
@@ -63,11 +65,11 @@ func (b *Bar) Set(done, total int64) {
 
 func (b *Bar) Text() string {
 	if b.Total == 0 {
-		return fmt.Sprintf("%s %s", b.What, ByteCount(b.Done))
+		return fmt.Sprintf("%s %s", b.What, humanize.IBytes(uint64(b.Done)))
 	}
 	const width = 30
 	full := int(min(b.Done, b.Total) * width / b.Total)
-	return fmt.Sprintf("%s [%s%s] %3d%% of %s", b.What, strings.Repeat("=", full), strings.Repeat(" ", width-full), min(b.Done, b.Total)*100/b.Total, ByteCount(b.Total))
+	return fmt.Sprintf("%s [%s%s] %3d%% of %s", b.What, strings.Repeat("=", full), strings.Repeat(" ", width-full), min(b.Done, b.Total)*100/b.Total, humanize.IBytes(uint64(b.Total)))
 }
 
 // End erases the bar, so that the result can be printed in its place.
@@ -75,14 +77,4 @@ func (b *Bar) End() {
 	if b.W != nil {
 		fmt.Fprint(b.W, "\r\x1b[K")
 	}
-}
-
-func ByteCount(n int64) string {
-	switch {
-	case n >= 10<<20:
-		return fmt.Sprintf("%d MiB", n>>20)
-	case n >= 10<<10:
-		return fmt.Sprintf("%d KiB", n>>10)
-	}
-	return fmt.Sprintf("%d bytes", n)
 }

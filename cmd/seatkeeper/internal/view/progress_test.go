@@ -14,10 +14,10 @@ func TestProgressBarShowsTheProgressOfATransfer(t *testing.T) {
 		done, total int64
 		want        string
 	}{
-		{0, 0, "sending 0 bytes"},
+		{0, 0, "sending 0 B"},
 		{20 << 20, 0, "sending 20 MiB"},
-		{0, 300, "sending [                              ]   0% of 300 bytes"},
-		{150, 300, "sending [===============               ]  50% of 300 bytes"},
+		{0, 300, "sending [                              ]   0% of 300 B"},
+		{150, 300, "sending [===============               ]  50% of 300 B"},
 		{64 << 10, 20 << 10, "sending [==============================] 100% of 20 KiB"}, // the file grew during the transfer
 	} {
 		if got := (&view.Bar{What: "sending", Done: c.done, Total: c.total}).Text(); got != c.want {

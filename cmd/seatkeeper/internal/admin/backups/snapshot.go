@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
@@ -110,7 +111,7 @@ only as digests.`,
 				a.Warnf("the backup has the whole state, but not all of the usage history: %s", h.Error)
 			}
 			return summary.Print(info, func(t *cli.Table) {
-				t.Text("saved %s: raft index %d, %s, sha256 %s", info.File, info.Index, view.ByteCount(info.Size), info.SHA256)
+				t.Text("saved %s: raft index %d, %s, sha256 %s", info.File, info.Index, humanize.IBytes(uint64(info.Size)), info.SHA256)
 			})
 		},
 	}
@@ -229,7 +230,7 @@ func snapshotInspectCommand(a *cli.App) *cobra.Command {
 			info.File = args[0]
 			err = a.Print(info, func(t *cli.Table) {
 				for _, row := range [][2]any{
-					{"file", info.File}, {"size", view.ByteCount(info.Size)}, {"sha256", info.SHA256}, {"format", info.Format},
+					{"file", info.File}, {"size", humanize.IBytes(uint64(info.Size))}, {"sha256", info.SHA256}, {"format", info.Format},
 					{"log version", max(info.LogVersion, fsm.FirstVersion)}, {"cluster", info.ClusterID}, {"raft index", info.Index}, {"term", info.Term},
 					{"cluster time", time.Duration(info.ClusterTime).Round(time.Millisecond)},
 					{"made", info.MadeAt.Format(time.RFC3339) + " by " + info.MadeBy + ", version " + info.Version},
