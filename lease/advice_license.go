@@ -327,5 +327,5 @@ func firstWarnings(list []string, format, noun string) []string {
 	if len(list) <= maxWarningsOfAKind {
 		return list
 	}
-	return append(list[:maxWarningsOfAKind], fmt.Sprintf(format, countText(len(list)-maxWarningsOfAKind, noun)))
+	return append(list[:maxWarningsOfAKind], fmt.Sprintf(format, Plural(len(list)-maxWarningsOfAKind, noun)))
 }

@@ -198,7 +198,7 @@ func (tl *timeline) renewalFault(k familyKey, today *seatChange, now Date) strin
 	if renews || start <= now || last.Seats == 0 || others > 0 && tl.first.Count != last.Seats {
 		return ""
 	}
-	seats := countText(last.Seats, today.unit(k)) + " of " + k.name()
+	seats := Plural(last.Seats, today.unit(k)) + " of " + k.name()
 	if last.Seats >= MaxSeats {
 		seats = "the unlimited seats of " + k.name()
 	}

@@ -233,7 +233,7 @@ func (v *View) promiseWarnings(p *preview, moments []moment) (list []string) {
 			_, anyway := m.before.bookable(tenant, it)
 			_, refusal := m.after.bookable(tenant, it)
 			if anyway == nil && refusal != nil && m.after.Calendar() <= v.t.Calendar+Date(MaxBooking.Milliseconds()) {
-				list = append(list, fmt.Sprintf("%s%s of %s will hold no seats: %s", m.prefix, countText(bookings[it], "booking"), it.Feature, refusal.Message))
+				list = append(list, fmt.Sprintf("%s%s of %s will hold no seats: %s", m.prefix, Plural(bookings[it], "booking"), it.Feature, refusal.Message))
 				break
 			}
 		}

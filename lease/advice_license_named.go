@@ -48,7 +48,7 @@ func (s productSeats) floating() int {
 
 func (s productSeats) kindsText() string {
 	if s.uncounted {
-		return "unlimited floating and " + countText(s.named, "named seat")
+		return "unlimited floating and " + Plural(s.named, "named seat")
 	}
-	return fmt.Sprintf("%d floating and %s", s.floating(), countText(s.named, "named seat"))
+	return fmt.Sprintf("%d floating and %s", s.floating(), Plural(s.named, "named seat"))
 }

@@ -157,7 +157,7 @@ func (c *seatChange) gainText(k familyKey, without map[familyKey]productSeats) s
 	case c.after[k].uncounted:
 		return "unlimited seats of " + k.name()
 	}
-	return countText(c.after[k].signed-without[k].signed, c.unit(k)) + " of " + k.name()
+	return Plural(c.after[k].signed-without[k].signed, c.unit(k)) + " of " + k.name()
 }
 
 // warnings describes the products that lose seats. It skips a loss that is no larger than the one in reported, and records
@@ -176,7 +176,7 @@ func (c *seatChange) warnings(reported map[familyKey]int) (list []string) {
 			}
 		case lost <= 0 && renewed > 0 && now.inGrace > 0 && k.payer == "":
 			list = append(list, fmt.Sprintf("this file renews %d of the %s of %s that are in their grace days, and does not add to them; the total becomes %d",
-				renewed, countText(was.inGrace, c.unit(k)), k.name(), now.signed))
+				renewed, Plural(was.inGrace, c.unit(k)), k.name(), now.signed))
 		}
 		if from, to, found := loweredVersion(was.versions, now.versions); found && !k.paidBySuite {
 			list = append(list, fmt.Sprintf("this file lowers %ss of %s from version %s to %s; requests for the higher version cannot use them, and running programs may be in excess",
@@ -243,7 +243,7 @@ func (c *seatChange) lossText(k familyKey) string {
 		was = "unlimited"
 	}
 	left := c.after[k].signed
-	loss := fmt.Sprintf("reduces %s from %s to %s", k.name(), was, countText(left, c.unit(k)))
+	loss := fmt.Sprintf("reduces %s from %s to %s", k.name(), was, Plural(left, c.unit(k)))
 	switch {
 	case k.paidBySuite:
 		loss = fmt.Sprintf("removes %s from the suite %s", k.name(), k.payer)

@@ -23,7 +23,7 @@ func namedFindings(periods []namedPeriod, holders floatingHolders) (list []Findi
 					continue
 				}
 			}
-			f := Finding{Rule: -1, Group: -1, Means: period.ld.productName(p) + " is licensed for " + countText(p.Count, "named user")}
+			f := Finding{Rule: -1, Group: -1, Means: period.ld.productName(p) + " is licensed for " + Plural(p.Count, "named user")}
 			f.Severity, f.Now = p.list.describe(p.Feature)
 			findings = append(findings, f)
 			if names := period.ld.excludedFrom(p); len(names) > 0 {
@@ -56,7 +56,7 @@ func otherProducts(names []string, fault string) []Finding {
 		return nil
 	}
 	rest := names[maxWarningsOfAKind:]
-	return []Finding{{Rule: -1, Group: -1, Severity: FindingWarning, Means: fault + " also affect " + countText(len(rest), "other product"),
+	return []Finding{{Rule: -1, Group: -1, Severity: FindingWarning, Means: fault + " also affect " + Plural(len(rest), "other product"),
 		Now: someOf(rest[:min(len(rest), maxListedUsers)], len(rest))}}
 }
 

@@ -58,7 +58,7 @@ func (r *Rule) Explain() string {
 	case RuleExcludeBorrow:
 		return fmt.Sprintf("%s may not borrow %s", who, feature)
 	case RuleMaxBorrow:
-		return fmt.Sprintf("%s may be borrowed for at most %s%s", feature, countText(r.Seats, "hour"), whose)
+		return fmt.Sprintf("%s may be borrowed for at most %s%s", feature, Plural(r.Seats, "hour"), whose)
 	case RuleBorrowLow:
 		return fmt.Sprintf("%s of %s cannot be borrowed", seatsText(r.Seats), feature)
 	}
@@ -533,7 +533,7 @@ func (g *PolicyGroup) Explain() string {
 	if g.Hosts {
 		kind = "host group"
 	}
-	text := fmt.Sprintf("%s %s has %s", kind, g.Name, countText(len(g.Members), "member"))
+	text := fmt.Sprintf("%s %s has %s", kind, g.Name, Plural(len(g.Members), "member"))
 	if g.Priority != 0 {
 		text += fmt.Sprintf(" and priority %d in the queue", g.Priority)
 	}

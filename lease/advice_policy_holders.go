@@ -143,7 +143,7 @@ func (f *Finding) warnOfDenied(clients *[deniedKinds]map[string]bool) {
 	for kind, set := range clients {
 		if names := slices.Sorted(maps.Keys(set)); len(names) > 0 {
 			list := someOf(names[:min(len(names), namedHolders)], len(names))
-			parts = append(parts, fmt.Sprintf(formats[kind], countText(len(names), nouns[kind]), list))
+			parts = append(parts, fmt.Sprintf(formats[kind], Plural(len(names), nouns[kind]), list))
 		}
 	}
 	now := "the policy would deny " + strings.Join(parts, " and ")

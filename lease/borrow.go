@@ -287,7 +287,7 @@ func (ld *Ledger) refuseBorrow(req *request, u usage) *Refusal {
 	case refusal != nil:
 		return refusal
 	case req.borrow > longest:
-		r := refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(longest/time.Hour), "hour"))
+		r := refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, Plural(int(longest/time.Hour), "hour"))
 		if longest == time.Duration(hours)*time.Hour {
 			return ld.causedBy(ld.rulesOf(u.pool).setting(RuleMaxBorrow, req.who.is), r)
 		}

@@ -134,7 +134,7 @@ func (ld *Ledger) usageText(req *request, count int, pools []poolSlot) string {
 		text += fmt.Sprintf(", %d held for earlier requests", claimed)
 	}
 	if waiting > 0 {
-		text += fmt.Sprintf(", %s in the queue", countText(waiting, "request"))
+		text += fmt.Sprintf(", %s in the queue", Plural(waiting, "request"))
 	}
 	if booked > 0 {
 		text += fmt.Sprintf(", %d booked", booked)

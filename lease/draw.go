@@ -31,7 +31,7 @@ func (d *Draw) costText() string {
 	if d.Suite {
 		return "it needs a seat of the suite " + d.Of
 	}
-	return fmt.Sprintf("a seat costs %s from %s", countText(d.Cost, "license token"), d.Of)
+	return fmt.Sprintf("a seat costs %s from %s", Plural(d.Cost, "license token"), d.Of)
 }
 
 // cost returns how many license tokens or suite seats pay for n seats of the feature.

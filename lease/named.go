@@ -234,7 +234,7 @@ func (x *poolRules) whyNoPlace(who Principal) string {
 		for n := range x.list.each() {
 			position++
 			if known && n == own {
-				return fmt.Sprintf("%s is number %d on the policy's list, but the license has only %s", who.User, position, countText(x.list.places, "place"))
+				return fmt.Sprintf("%s is number %d on the policy's list, but the license has only %s", who.User, position, Plural(x.list.places, "place"))
 			}
 			if !known {
 				break

@@ -518,7 +518,7 @@ func (ld *Ledger) refuseReserved(pool poolSlot, who matched, n, booked, availabl
 	x := ld.rulesOf(pool)
 	if available > 0 {
 		r := refuse(ReservedForOthers, "feature %s: the request needs %s, but only %d %s available (%d reserved for others); request fewer, or try again later",
-			x.feature, countText(n, "free seat"), available, isOrAre(available), others)
+			x.feature, Plural(n, "free seat"), available, isOrAre(available), others)
 		return ld.causedBy(x.reservationOfOthers(who.is), r)
 	}
 	r := refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others; try again later", x.feature, free)

@@ -159,10 +159,10 @@ func editionText(feature, variant string) string {
 	return fmt.Sprintf("%s (edition %q)", feature, variant)
 }
 
-func seatsText(n int) string { return countText(n, "seat") }
+func seatsText(n int) string { return Plural(n, "seat") }
 
-// countText formats a count with a noun whose plural ends in "s".
-func countText(n int, noun string) string {
+// Plural formats a count with a noun whose plural ends in "s".
+func Plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

@@ -250,7 +250,7 @@ func (ld *Ledger) sessionsExceeded(pool poolSlot, who Principal, n int, stays Ti
 		until = fmt.Sprintf(" (a crashed session still counts for another %v)", stays.Sub(ld.Now()).Round(time.Second))
 	}
 	return refuse(SessionsExceeded, "feature %s: %s already has %s, the most that the license allows; close one%s",
-		ld.pools.At(pool).Feature, nameOf(who), countText(n, "session"), until)
+		ld.pools.At(pool).Feature, nameOf(who), Plural(n, "session"), until)
 }
 
 // evictSharer removes a lease from a shared seat to make room for another session. On a suite seat, it removes the

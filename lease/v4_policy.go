@@ -165,7 +165,7 @@ func (ld *Ledger) borrowRefusalV4(pool poolSlot, req *request, n int) *Refusal {
 	case refusal != nil:
 		return refusal
 	case req.borrow > most:
-		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(most/time.Hour), "hour"))
+		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, Plural(int(most/time.Hour), "hour"))
 	case expiry != 0 && ld.Calendar()+Date(req.borrow.Milliseconds()) > expiry:
 		return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", p.Feature, expiry.Time().Format(time.DateTime))
 	case n > 0 && !p.Terms.Uncounted:

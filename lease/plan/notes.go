@@ -17,7 +17,7 @@ func findings(in *Input, r *Result) (list []string) {
 	rec := in.Recommendation
 	if rec.Interactive > 0 {
 		note := fmt.Sprintf("Batch accounts made %.0f%% of the requests. Interactive users need %s.",
-			100-percent(r.Recorded.InteractiveRequests, r.Requests), plural(rec.Interactive, "seat"))
+			100-percent(r.Recorded.InteractiveRequests, r.Requests), lease.Plural(rec.Interactive, "seat"))
 		if rec.Overall < rec.Interactive {
 			note += fmt.Sprintf(" A count of %d meets the target for all requests together, but not for the interactive users.", rec.Overall)
 		}
@@ -25,13 +25,13 @@ func findings(in *Input, r *Result) (list []string) {
 	}
 	if i := slices.IndexFunc(r.Outcomes, func(o Outcome) bool { return o.Seats == rec.Seats }); i >= 0 {
 		list = append(list, fmt.Sprintf("With %s, %.1f%% of user-days have a refusal, compared with %.1f%% in the records.",
-			plural(rec.Seats, "seat"), r.Outcomes[i].UserDaysRefusedPercent(), r.Recorded.UserDaysRefusedPercent()))
+			lease.Plural(rec.Seats, "seat"), r.Outcomes[i].UserDaysRefusedPercent(), r.Recorded.UserDaysRefusedPercent()))
 	}
 	disagrees := func(o Outcome) bool { return (o.worstPercent() < rec.Target) != (o.Seats >= rec.Seats) }
 	if slices.ContainsFunc(r.Outcomes, disagrees) && !in.Truncated() {
 		list = append(list, "The table is one simulation of what follows each refusal, so it can meet the target at a slightly different count than the recommended one.")
 	}
-	joined := fmt.Sprintf("The records contain %s. Attempts that were joined as retries: %d.", plural(r.TrueDenials, "true denial"), r.Retries)
+	joined := fmt.Sprintf("The records contain %s. Attempts that were joined as retries: %d.", lease.Plural(r.TrueDenials, "true denial"), r.Retries)
 	if r.AmbiguousRetries > 0 {
 		joined += fmt.Sprintf(" Ambiguous attempts among them (same user and host, no instance ID): %d.", r.AmbiguousRetries)
 		if rec.High == rec.Seats {
@@ -99,16 +99,9 @@ func assumptions(h *history, r *Result, target float64) []string {
 func span(d millis) string {
 	switch {
 	case d >= 2*day:
-		return plural(int((d+day/2)/day), "day")
+		return lease.Plural(int((d+day/2)/day), "day")
 	case d >= hour:
-		return plural(int((d+hour/2)/hour), "hour")
+		return lease.Plural(int((d+hour/2)/hour), "hour")
 	}
-	return plural(max(1, int(d*60/hour)), "minute")
-}
-
-func plural(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
+	return lease.Plural(max(1, int(d*60/hour)), "minute")
 }

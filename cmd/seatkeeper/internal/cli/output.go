@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // Formats are the values of -o.
@@ -137,10 +139,7 @@ func Millis[T uint32 | uint64](ms T) time.Duration {
 
 // Plural formats a count and a noun with a regular plural, such as "1 seat" or "2 seats".
 func Plural[T int | int32 | int64 | uint32 | uint64](n T, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
+	return lease.Plural(int(n), noun)
 }
 
 func YesNo(b bool) string {
