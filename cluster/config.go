@@ -229,9 +229,9 @@ func (c Config) withDefaults() Config {
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	switch {
-	case len(c.Name) > maxNameLen || !nodeName.MatchString(c.Name):
+	case len(c.Name) > maxNameLen || !nodeName().MatchString(c.Name):
 		return fmt.Errorf("invalid node name %.80q: use 1 to %d letters, digits, '.', '_' or '-'", c.Name, maxNameLen)
-	case len(c.ClusterName) > maxNameLen || !nodeName.MatchString(c.ClusterName):
+	case len(c.ClusterName) > maxNameLen || !nodeName().MatchString(c.ClusterName):
 		return fmt.Errorf("invalid cluster name %.80q: use 1 to %d letters, digits, '.', '_' or '-'", c.ClusterName, maxNameLen)
 	case c.APIAddress == "":
 		return errors.New("API address is missing: it is needed to redirect clients to this node")

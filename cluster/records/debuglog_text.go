@@ -111,7 +111,7 @@ func (t *debugText) balance(path string, date lease.Date, live []lease.UsageReco
 	open := map[seat]int{}
 	if f, err := os.Open(path); err == nil {
 		for in := bufio.NewScanner(f); in.Scan(); {
-			if m := debugOutInLine.FindStringSubmatch(in.Text()); m != nil {
+			if m := debugOutInLine().FindStringSubmatch(in.Text()); m != nil {
 				if k := (seat{m[1], m[3]}); m[2] == "OUT" {
 					open[k]++
 				} else if open[k] > 0 {

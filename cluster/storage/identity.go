@@ -27,7 +27,7 @@ const idAdvice = "write the last 8 characters of this node's ID into the file (t
 // incarnation.
 func SplitID(id string) (name, incarnation string, ok bool) {
 	i := strings.LastIndexByte(id, '-')
-	if i < 0 || !incarnationForm.MatchString(id[i+1:]) {
+	if i < 0 || !incarnationForm().MatchString(id[i+1:]) {
 		return id, "", false
 	}
 	return id[:i], id[i+1:], true
@@ -47,7 +47,7 @@ func ensureIncarnation(dir string) (string, error) {
 		return incarnation, nil
 	case err == nil:
 		st, err := inspectLog(dir, "", 0)
-		if err != nil || !st.unused || !incarnationForm.MatchString(st.incarnation) {
+		if err != nil || !st.unused || !incarnationForm().MatchString(st.incarnation) {
 			return "", fmt.Errorf("%s is missing although %s exists: %s", idPath, logFile, idAdvice)
 		}
 		incarnation = st.incarnation
@@ -87,7 +87,7 @@ func readIncarnation(path string) (string, error) {
 		return "", fmt.Errorf("%s cannot be read: %w", path, fileio.WithoutPath(err))
 	}
 	id := strings.TrimSpace(string(b))
-	if !incarnationForm.MatchString(id) {
+	if !incarnationForm().MatchString(id) {
 		return "", fmt.Errorf("%s must contain 8 hexadecimal digits: %s", path, idAdvice)
 	}
 	return id, nil

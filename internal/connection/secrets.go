@@ -12,11 +12,11 @@ var secret = lazyregexp.New(`(?i)(sk[cjt]_)[\w-]{20,}`)
 
 // Redact hides the connection strings, join tokens and access tokens in a text. Their prefixes remain, so that the reader
 // can tell what was hidden.
-func Redact(text string) string { return secret.ReplaceAllString(text, "${1}(hidden)") }
+func Redact(text string) string { return secret().ReplaceAllString(text, "${1}(hidden)") }
 
 // RedactError is like Redact for an error, which may be nil. An error that quotes a secret loses its type and its causes.
 func RedactError(err error) error {
-	if err == nil || !secret.MatchString(err.Error()) {
+	if err == nil || !secret().MatchString(err.Error()) {
 		return err
 	}
 	return errors.New(Redact(err.Error()))

@@ -16,7 +16,7 @@ var vendorFileName = lazyregexp.New(`^connection-([a-z0-9_]{1,128})\.txt$`)
 // that path is empty or no license can have such a vendor. Letter case is ignored, as it is by many file systems.
 func VendorFile(general, vendor string) string {
 	name := "connection-" + strings.ToLower(vendor) + ".txt"
-	if general == "" || !vendorFileName.MatchString(name) {
+	if general == "" || !vendorFileName().MatchString(name) {
 		return ""
 	}
 	return filepath.Join(filepath.Dir(general), name)
@@ -38,7 +38,7 @@ func SavedVendors(env Lookup) (vendors []string) {
 	for _, file := range Files(env, nil) {
 		entries, _ := os.ReadDir(filepath.Dir(file)) // Find does not use an inaccessible directory either
 		for _, entry := range entries {
-			if match := vendorFileName.FindStringSubmatch(entry.Name()); match != nil && file != "" {
+			if match := vendorFileName().FindStringSubmatch(entry.Name()); match != nil && file != "" {
 				vendors = append(vendors, match[1])
 			}
 		}

@@ -58,7 +58,7 @@ var plainWord = lazyregexp.New(`^[\w./-]+$`)
 
 // Word quotes a path for the shell.
 func Word(path string) string {
-	if plainWord.MatchString(path) {
+	if plainWord().MatchString(path) {
 		return path
 	}
 	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"

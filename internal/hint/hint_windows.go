@@ -55,7 +55,7 @@ var plainWord = lazyregexp.New(`^[\w.:\\/-]+$`)
 
 // Word quotes a path for PowerShell and cmd.exe. A path cannot contain a quotation mark.
 func Word(path string) string {
-	if plainWord.MatchString(path) {
+	if plainWord().MatchString(path) {
 		return path
 	}
 	return `"` + path + `"`

@@ -74,7 +74,7 @@ func openTo(descriptor *windows.SECURITY_DESCRIPTOR) (string, error) {
 			continue
 		}
 		account := (*windows.SID)(unsafe.Pointer(&entry.SidStart))
-		if broadGroups.MatchString(account.String()) {
+		if broadGroups().MatchString(account.String()) {
 			return accountName(account), nil
 		}
 	}

@@ -88,7 +88,7 @@ func yamlProblem(err error, of reflect.Type) Problem {
 		p.Message = "the line is indented with a tab, which YAML does not allow: use spaces"
 	}
 	found := fmt.Sprintf("%q", tk.Value)
-	if openKeys(of) != nil && !keyForm.MatchString(tk.Value) {
+	if openKeys(of) != nil && !keyForm().MatchString(tk.Value) {
 		found = hidden
 	}
 	var wrong *yaml.TypeError

@@ -37,7 +37,7 @@ func Excerpt(tk *token.Token, of reflect.Type) string {
 		case open == nil, t.Type > token.UnknownType && t.Type < token.CommentType: // punctuation, such as brackets and colons
 		case t.Next != nil && t.Next.Type == token.MappingValueType:
 			shown = open[t.Value]
-			if !keyForm.MatchString(t.Value) {
+			if !keyForm().MatchString(t.Value) {
 				text = hidden
 			}
 		case !shown || t.Type == token.InvalidType:

@@ -17,7 +17,7 @@ func Text(data []byte) string {
 	if plaintext.Spaces(text) == text {
 		return text
 	}
-	return spacing.ReplaceAllStringFunc(text, func(match string) string {
+	return spacing().ReplaceAllStringFunc(text, func(match string) string {
 		if utf8.RuneCountInString(match) > 1 {
 			return match
 		}

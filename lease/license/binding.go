@@ -22,7 +22,7 @@ func (b *Binding) Add(request []byte) error {
 		return err
 	}
 	codes := machineCodesIn(text)
-	if len(codes) == 0 || requestedKey.MatchString(text) {
+	if len(codes) == 0 || requestedKey().MatchString(text) {
 		key, err := ParseRequest(request)
 		if err != nil {
 			return err

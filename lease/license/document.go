@@ -167,7 +167,7 @@ func convertSpan(limit time.Duration) converter {
 var explicitProfile = lazyregexp.New(`^lifespan +(.+?) +grace +(.+)$`)
 
 func convertProfile(value string, zone *time.Location) (string, error) {
-	m := explicitProfile.FindStringSubmatch(value)
+	m := explicitProfile().FindStringSubmatch(value)
 	if m == nil {
 		return value, nil // parse lists the valid profiles
 	}

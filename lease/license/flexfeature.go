@@ -156,7 +156,7 @@ var flexRestricting = []string{"HOSTID", "START", "ISSUED", "SUPERSEDE", "SUPERS
 var oldHostIDs = []string{"ID", "ID_STRING", "HOSTNAME", "USER", "DISPLAY", "INTERNET", "DISK_SERIAL_NUM", "FLEXID", "COMPOSITE"}
 
 func unknownWord(w flexWord) error {
-	if directive.MatchString(w.text) {
+	if directive().MatchString(w.text) {
 		return fmt.Errorf("another %s starts in the middle of this line: insert a line break before it", strings.ToUpper(w.text))
 	}
 	return fmt.Errorf("%q is not recognized and may restrict the license: correct it, or remove it if the vendor agrees", printable(w.text))

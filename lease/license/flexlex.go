@@ -165,9 +165,9 @@ func (l *flexLexer) nextOfLicense(physical []string) int {
 		// A quoted notice may continue with a word such as "Server".
 		mayBeNotice := l.inQuote && (strings.Count(text, `"`)%2 != 0 || word != strings.ToUpper(word))
 		switch {
-		case len(l.words) >= least && licensing.MatchString(text):
+		case len(l.words) >= least && licensing().MatchString(text):
 			return 0
-		case directive.MatchString(word) && !mayBeNotice:
+		case directive().MatchString(word) && !mayBeNotice:
 			return 0
 		case isSkipped(text):
 			continue
@@ -176,7 +176,7 @@ func (l *flexLexer) nextOfLicense(physical []string) int {
 		if unfinished || at < l.reaches {
 			return next
 		}
-		if attributeLike.MatchString(text) {
+		if attributeLike().MatchString(text) {
 			l.reaches = at
 			return next
 		}
@@ -222,7 +222,7 @@ func (l *flexLexer) read(text string, number int) (more bool) {
 		case unicode.IsSpace(r):
 			l.word.WriteByte(' ')
 		default:
-			if r == '{' && !l.inQuote && takesBraces.MatchString(l.word.String()) {
+			if r == '{' && !l.inQuote && takesBraces().MatchString(l.word.String()) {
 				l.inBraces = true
 				l.braceLine = number
 				l.braceColumn = column

@@ -31,8 +31,8 @@ func repairLines(text string) (repaired string, recoded bool) {
 	text = strings.TrimRight(text, "\n") + "\n"
 
 	start := max(0, len(text)-maxLineBytes)
-	end := alteredSignature.ReplaceAllStringFunc(text[start:], func(line string) string {
-		m := alteredSignature.FindStringSubmatch(line)
+	end := alteredSignature().ReplaceAllStringFunc(text[start:], func(line string) string {
+		m := alteredSignature().FindStringSubmatch(line)
 		recoded = recoded || m[1]+" " != signatureMark
 		return "\n" + signatureMark + m[2] + " " + m[3]
 	})

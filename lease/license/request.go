@@ -69,7 +69,7 @@ var machineWord = lazyregexp.New(`\b` + machinePrefix + `[\w-]{10,}`)
 // machineCodesIn finds the machine codes in a text. It includes damaged ones, so that they are reported instead of
 // skipped. Unlike a phrase such as "machine-independent", a code has capital letters or its full length.
 func machineCodesIn(text string) (codes []string) {
-	for _, found := range machineWord.FindAllStringSubmatch(text, -1) {
+	for _, found := range machineWord().FindAllStringSubmatch(text, -1) {
 		if word := found[0]; word != strings.ToLower(word) || len(word) == machineCodeLen {
 			codes = append(codes, word)
 		}
@@ -91,7 +91,7 @@ func ParseRequest(request []byte) (keyName string, err error) {
 	if err != nil {
 		return "", err
 	}
-	for _, found := range requestedKey.FindAllStringSubmatch(text, -1) {
+	for _, found := range requestedKey().FindAllStringSubmatch(text, -1) {
 		if _, ok := ParseKeyName(found[1]); !ok {
 			return "", failf(BadSyntax, "the key in the request is damaged or truncated: ask the customer to send it again as an attachment")
 		}

@@ -28,8 +28,8 @@ var (
 // CommentedText returns the text to store with a policy, or "" if it has no comments. The result always names the tenant, so
 // that a copy of it is never applied to another one by accident.
 func CommentedText(text string, p lease.Policy) (string, error) {
-	text = shownHeader.ReplaceAllString(text, "")
-	if !comment.MatchString(text) {
+	text = shownHeader().ReplaceAllString(text, "")
+	if !comment().MatchString(text) {
 		return "", nil
 	}
 	text = strings.Map(func(r rune) rune {
@@ -47,7 +47,7 @@ func CommentedText(text string, p lease.Policy) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		start := len(firstKey.FindString(text))
+		start := len(firstKey().FindString(text))
 		if !strings.Contains(text[:start], "---") { // a comment above the first key belongs to that key
 			start = 0
 		}

@@ -186,7 +186,7 @@ var optionsLine = lazyregexp.New(`(?im)^(include|exclude|reserve|max|group|host_
 
 // withOptionsHint says how to read a text that is not a policy, if the text looks like an options file.
 func withOptionsHint(p *strictyaml.Problem, text string) *strictyaml.Problem {
-	if optionsLine.MatchString(text) {
+	if optionsLine().MatchString(text) {
 		p.Message += "; if this is a FlexNet options file, use `seatkeeper policy check` or `seatkeeper policy apply` with --from-options"
 	}
 	return p

@@ -13,7 +13,7 @@ var plainPrice = lazyregexp.New(`^\d+(\.\d\d?)?$`)
 
 // PriceText parses a price that a person has typed.
 func PriceText(text string) (float64, error) {
-	if !plainPrice.MatchString(text) {
+	if !plainPrice().MatchString(text) {
 		return 0, fmt.Errorf("invalid price %.80q: write a number such as 4000 or 1299.50, with a decimal point, at most two decimal places, no thousands separator and no currency", text)
 	}
 	price, err := strconv.ParseFloat(text, 64)

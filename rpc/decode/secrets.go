@@ -29,8 +29,8 @@ func HideCredentials(req any) {
 func hideIn(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.String:
-		if text := v.String(); len(text) >= minCredential && strings.Contains(text, "_") && credential.MatchString(text) {
-			v.SetString(credential.ReplaceAllStringFunc(text, connection.Redact))
+		if text := v.String(); len(text) >= minCredential && strings.Contains(text, "_") && credential().MatchString(text) {
+			v.SetString(credential().ReplaceAllStringFunc(text, connection.Redact))
 		}
 	case reflect.Pointer, reflect.Interface:
 		hideIn(v.Elem())

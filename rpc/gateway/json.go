@@ -90,8 +90,8 @@ func (JsonCodec) Unmarshal(data []byte, v any) error {
 // API does, such as wait_ms instead of waitMs.
 func plainJSONError(err error) string {
 	text := strings.ReplaceAll(err.Error(), "\u00a0", " ")
-	text = fieldOfError.ReplaceAllStringFunc(text, func(name string) string {
-		return strings.ToLower(capital.ReplaceAllString(name, "_$0"))
+	text = fieldOfError().ReplaceAllStringFunc(text, func(name string) string {
+		return strings.ToLower(capital().ReplaceAllString(name, "_$0"))
 	})
 	return "JSON: " + strings.TrimPrefix(text, "proto: ")
 }
@@ -105,7 +105,7 @@ var (
 
 // plainQueryError rewrites an error about a malformed query parameter to say what value is expected.
 func plainQueryError(err error) error {
-	m := valueOfError.FindStringSubmatch(fmt.Sprint(err))
+	m := valueOfError().FindStringSubmatch(fmt.Sprint(err))
 	switch {
 	case m == nil:
 		return err

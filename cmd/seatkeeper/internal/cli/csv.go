@@ -88,7 +88,7 @@ func spreadsheetText(text string) string {
 	if text == "-" {
 		return text
 	}
-	text = formulaStart.ReplaceAllString(text, "$1'$2")
+	text = formulaStart().ReplaceAllString(text, "$1'$2")
 	if strings.IndexAny(text, "\t\r\n") == 0 {
 		return "'" + text
 	}

@@ -103,7 +103,7 @@ func flagsForArgument(cmd *cobra.Command) (flags []string) {
 			flags = append(flags, flag)
 		}
 	}
-	for _, match := range flagInUsage.FindAllStringSubmatch(cmd.Use, -1) {
+	for _, match := range flagInUsage().FindAllStringSubmatch(cmd.Use, -1) {
 		add(match[1])
 	}
 	for _, name := range subjectFlags {

@@ -84,7 +84,7 @@ func (c *Config) CertHosts() (hosts []string) {
 var dnsName = lazyregexp.New(`^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$`)
 
 // IsDNSName reports whether a certificate can have the name, which may begin with a wildcard.
-func IsDNSName(name string) bool { return len(name) <= 253 && dnsName.MatchString(name) }
+func IsDNSName(name string) bool { return len(name) <= 253 && dnsName().MatchString(name) }
 
 // validateTLS checks that the TLS settings are consistent. The certificate files are not read until the server starts.
 func (c *Config) validateTLS(bad func(key, format string, args ...any)) {

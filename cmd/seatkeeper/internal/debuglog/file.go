@@ -99,7 +99,7 @@ func (f *file) findStart(zone *time.Location) error {
 	err := eachLine(f.contents(), nil, func(text string, _ bool) error {
 		l, ok := parseDated(text)
 		if !ok {
-			rlm = rlm || rlmLine.MatchString(text)
+			rlm = rlm || rlmLine().MatchString(text)
 			return nil
 		}
 		if first.IsZero() {

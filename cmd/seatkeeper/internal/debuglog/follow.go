@@ -184,7 +184,7 @@ var rotatedSuffix = lazyregexp.New(`^[._-](old|\d[\d._-]*)(\.gz)?$`)
 func rotatedPaths(log string) (paths []string) {
 	entries, _ := os.ReadDir(filepath.Dir(log)) // the log itself may still be readable
 	for _, e := range entries {
-		if suffix, found := strings.CutPrefix(e.Name(), filepath.Base(log)); found && rotatedSuffix.MatchString(suffix) {
+		if suffix, found := strings.CutPrefix(e.Name(), filepath.Base(log)); found && rotatedSuffix().MatchString(suffix) {
 			paths = append(paths, filepath.Join(filepath.Dir(log), e.Name()))
 		}
 	}

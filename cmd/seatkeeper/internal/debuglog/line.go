@@ -93,7 +93,7 @@ func parseLine(text string) (l line, ok bool) {
 	case "UPGRADE:":
 		ok = l.parseUsage(upgraded, rest)
 	default:
-		ok = !anyUsage.MatchString(message)
+		ok = !anyUsage().MatchString(message)
 		l.message = message
 		l.parseMessage(message)
 	}
@@ -181,7 +181,7 @@ func (l *line) parseUsage(k kind, text string) bool {
 	remarks, verbose, _ := strings.Cut(remarks, "^^^")
 	l.grouped = isGrouped(verbose)
 	if k == upgraded {
-		m := seatChange.FindStringSubmatch(remarks)
+		m := seatChange().FindStringSubmatch(remarks)
 		if m == nil {
 			return false
 		}
@@ -192,7 +192,7 @@ func (l *line) parseUsage(k kind, text string) bool {
 	if !strings.Contains(remarks, "(") && k != denied {
 		return true
 	}
-	if m := seatCount.FindStringSubmatch(remarks); m != nil {
+	if m := seatCount().FindStringSubmatch(remarks); m != nil {
 		l.count = parseCount(m[1])
 	}
 	switch k {
@@ -222,7 +222,7 @@ func isGrouped(verbose string) bool {
 }
 
 func denialReason(remarks string) string {
-	if m := errorCode.FindStringSubmatch(remarks); m != nil {
+	if m := errorCode().FindStringSubmatch(remarks); m != nil {
 		code, _ := strconv.Atoi(m[1])
 		return cmp.Or(flexnet.ReasonOf(code), otherReason)
 	}
@@ -259,7 +259,7 @@ var (
 // parseMessage recognizes dates, starts and exits. "Server started on" is not taken as a start, because a vendor daemon
 // can also write that when it rereads its license file.
 func (l *line) parseMessage(message string) {
-	if m := datedMessage.FindStringSubmatch(message); m != nil {
+	if m := datedMessage().FindStringSubmatch(message); m != nil {
 		// A daemon repeats its start date in later summaries.
 		if clock, ok := parseClock(m[4]); ok && (clock-l.clock).Abs() <= time.Second {
 			l.date = parseDate(strings.Join(m[1:4], " "))
@@ -267,16 +267,16 @@ func (l *line) parseMessage(message string) {
 	} else if l.vendor != "" {
 		if strings.HasPrefix(message, "EXITING DUE TO SIGNAL") || strings.HasPrefix(message, "EXITING WITH CODE") {
 			l.kind = exited
-		} else if vendorStarted.MatchString(message) {
+		} else if vendorStarted().MatchString(message) {
 			l.kind = started
 		}
-	} else if m := lmgrdStarted.FindStringSubmatch(message); m != nil {
+	} else if m := lmgrdStarted().FindStringSubmatch(message); m != nil {
 		l.kind = started
 		l.server = m[1]
 		l.date = parseDate(m[2])
-	} else if m := lmgrdStarts.FindStringSubmatch(message); m != nil {
+	} else if m := lmgrdStarts().FindStringSubmatch(message); m != nil {
 		l.kind, l.vendor = started, m[1]
-	} else if m := lmgrdSawExit.FindStringSubmatch(message); m != nil {
+	} else if m := lmgrdSawExit().FindStringSubmatch(message); m != nil {
 		l.kind, l.vendor = exited, m[1]
 	}
 }

@@ -51,12 +51,12 @@ func (list *listing) replacedAt(at millis) *listing {
 func (r *reader) noteListing(l *line, at millis) {
 	names := l.message
 	list := r.listings[l.vendor]
-	if start := listStart.FindStringSubmatch(names); start != nil && (list != nil || len(r.listings) < maxVendors) {
+	if start := listStart().FindStringSubmatch(names); start != nil && (list != nil || len(r.listings) < maxVendors) {
 		names = names[len(start[0]):]
 		list = list.replacedAt(at)
 		r.listings[strings.Clone(l.vendor)] = list
 	} else if list != nil && list.open {
-		list.open = !listEnd.MatchString(names)
+		list.open = !listEnd().MatchString(names)
 	}
 	if list == nil || !list.open {
 		return

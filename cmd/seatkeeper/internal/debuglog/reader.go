@@ -92,7 +92,7 @@ func (r *reader) read(name string, contents io.Reader, first time.Time) error {
 			return nil
 		}
 		r.summary.Lines++
-		r.foreign = r.foreign || !ownLine.MatchString(text)
+		r.foreign = r.foreign || !ownLine().MatchString(text)
 		l, ok := parseDated(text)
 		if ok && l.feature != "" {
 			l.feature = r.Prefix + l.feature

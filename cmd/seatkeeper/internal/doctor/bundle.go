@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -135,7 +136,7 @@ func isProfile(name string) bool { return strings.HasSuffix(name, ".pb.gz") }
 
 // secretPatterns match private keys, and common secrets such as passwords, which connection.Redact does not know. The
 // collected files should contain no secrets, so redaction is only a second line of defense.
-var secretPatterns = []*lazyregexp.Regexp{
+var secretPatterns = []func() *regexp.Regexp{
 	lazyregexp.New(`(?i)bearer\s+[0-9A-Za-z._~+/=-]{8,}`),
 	lazyregexp.New(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----`),
 	lazyregexp.New(`PRIVATE\+KEY\+[^\s"]+`), // private signing keys
@@ -150,7 +151,7 @@ func scrub(text []byte) []byte {
 		if i == len(secretPatterns)-1 {
 			with = "${1}(removed)"
 		}
-		text = shape.ReplaceAll(text, []byte(with))
+		text = shape().ReplaceAll(text, []byte(with))
 	}
 	return text
 }

@@ -121,7 +121,7 @@ func serversOf(text string) pathEntry {
 }
 
 func isAddress(s string) bool {
-	return strings.Contains(s, "@") && !strings.ContainsAny(s, `/\`) || hostAndPort.MatchString(s)
+	return strings.Contains(s, "@") && !strings.ContainsAny(s, `/\`) || hostAndPort().MatchString(s)
 }
 
 // LmEntries splits a search path into its entries at colons and semicolons.

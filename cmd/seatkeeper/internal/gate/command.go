@@ -55,7 +55,7 @@ needs permissions for Leases. See docs/integrate/kubernetes.md.`,
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("leader-election") { // an empty value must not turn the election off
-				parts := leaseForm.FindStringSubmatch(o.leaderElection)
+				parts := leaseForm().FindStringSubmatch(o.leaderElection)
 				if parts == nil {
 					return cli.Usagef("invalid --leader-election %.80q: use NAMESPACE/NAME with lowercase letters, digits and dashes, such as licensing/seatkeeper-gate", o.leaderElection)
 				}
@@ -95,7 +95,7 @@ func (o *options) addServerFlags(cmd *cobra.Command) {
 
 // checkName validates --name. It has no default, because two gates with the same name would cancel each other's bookings.
 func (o options) checkName() error {
-	if !nameForm.MatchString(o.name) {
+	if !nameForm().MatchString(o.name) {
 		return cli.Usagef("invalid --name %q: name this Kubernetes cluster with 1 to 20 lowercase letters, digits and dashes", o.name)
 	}
 	return nil

@@ -154,7 +154,7 @@ func reportToCheck(ctx context.Context, a *cli.App, args []string) (data []byte,
 		}
 	default:
 		data, err = fileio.ReadLimited(args[0], report.MaxBytes)
-		if mirrorSection.Match(data) {
+		if mirrorSection().Match(data) {
 			return nil, "", cli.Usagef("%s is a config file, not a report: to check the output of its command, run `seatkeeper mirror check --config %[1]s`", args[0])
 		}
 	}

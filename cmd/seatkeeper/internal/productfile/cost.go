@@ -27,8 +27,8 @@ func isTotalPrice(header string) bool {
 func (f *File) hasTotalPrices(products, totals []record, numbers *numberStyle) bool {
 	t := f.table
 	header := t.cell(t.header, Price)
-	isCost := costWord.MatchString(header)
-	if t.totalPrices || header == "" || unitWord.MatchString(header) {
+	isCost := costWord().MatchString(header)
+	if t.totalPrices || header == "" || unitWord().MatchString(header) {
 		return t.totalPrices
 	}
 	amount := func(r record, at int) float64 {

@@ -18,7 +18,7 @@ const (
 var currencySign = lazyregexp.New(`^[a-z]{0,3}\p{Sc}$`)
 
 func isCurrency(unit string) bool {
-	return currencySign.MatchString(unit) || slices.Contains(strings.Fields(currencyNames), unit)
+	return currencySign().MatchString(unit) || slices.Contains(strings.Fields(currencyNames), unit)
 }
 
 // currencyOf returns the same name for the code and the sign of a common currency.

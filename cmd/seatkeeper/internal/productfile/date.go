@@ -52,8 +52,8 @@ var (
 
 // readDate returns the two possible values of a cell. A value is 0 if the cell is invalid in that order.
 func readDate(cell string) (dayFirst, monthFirst lease.Date) {
-	text := timeOfDay.ReplaceAllString(strings.ToLower(cell), "")
-	parts := strings.Fields(datePart.ReplaceAllString(fillers.ReplaceAllString(text, "$2 "), " $1 "))
+	text := timeOfDay().ReplaceAllString(strings.ToLower(cell), "")
+	parts := strings.Fields(datePart().ReplaceAllString(fillers().ReplaceAllString(text, "$2 "), " $1 "))
 	if len(parts) == 1 && len(parts[0]) == len("20060102") {
 		parts = []string{parts[0][:4], parts[0][4:6], parts[0][6:]}
 	}
@@ -120,7 +120,7 @@ func dateOrderOf(t *table, records []record, decimalComma bool) (o dateOrder) {
 
 // parse returns the start of a day in UTC, or 0 if the cell has no date.
 func (o dateOrder) parse(cell string) (lease.Date, error) {
-	if noDate.MatchString(cell) {
+	if noDate().MatchString(cell) {
 		return 0, nil
 	}
 	dayFirst, monthFirst := readDate(cell)

@@ -25,7 +25,7 @@ type number struct {
 }
 
 func parseNumber(cell string) (n number) {
-	m := amount.FindStringSubmatch(cell)
+	m := amount().FindStringSubmatch(cell)
 	if m == nil || len(cell) > lease.MaxNameLen {
 		return number{}
 	}
@@ -36,8 +36,8 @@ func parseNumber(cell string) (n number) {
 		}
 		n.currency = unit
 	}
-	n.point = valueOf(withPoint.FindStringSubmatch(m[2]))
-	n.comma = valueOf(withComma.FindStringSubmatch(m[2]))
+	n.point = valueOf(withPoint().FindStringSubmatch(m[2]))
+	n.comma = valueOf(withComma().FindStringSubmatch(m[2]))
 	return n
 }
 
@@ -135,7 +135,7 @@ func (s *numberStyle) cents(cell string) (*int64, error) {
 	if cell == "" {
 		return nil, nil
 	}
-	if accountingZero.MatchString(cell) {
+	if accountingZero().MatchString(cell) {
 		return new(int64(0)), nil
 	}
 	n := parseNumber(cell)

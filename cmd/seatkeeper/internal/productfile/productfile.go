@@ -152,12 +152,12 @@ func (t *table) isTotal(r record, last bool) bool {
 	name := t.cell(r, Product)
 	features := t.cell(r, Features)
 	switch {
-	case t.value(r, Renewal) != "" && !totalLabel.MatchString(t.cell(r, Renewal)):
+	case t.value(r, Renewal) != "" && !totalLabel().MatchString(t.cell(r, Renewal)):
 		return false
 	case name != "" && features != "":
 		return false
 	case name != "" || features != "":
-		return totalLabel.MatchString(name + features)
+		return totalLabel().MatchString(name + features)
 	}
-	return last || slices.ContainsFunc(r.cells, totalLabel.MatchString)
+	return last || slices.ContainsFunc(r.cells, totalLabel().MatchString)
 }

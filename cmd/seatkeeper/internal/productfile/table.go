@@ -108,7 +108,7 @@ var placeholder = lazyregexp.New(`(?i)^([-–—?]+|n/?a|tbd|none|unknown)$`)
 
 // value is like cell, but treats a placeholder such as "n/a" as an empty cell.
 func (t *table) value(r record, c Column) string {
-	if text := t.cell(r, c); !placeholder.MatchString(text) {
+	if text := t.cell(r, c); !placeholder().MatchString(text) {
 		return text
 	}
 	return ""
@@ -123,7 +123,7 @@ func readTable(data []byte, codePage encoding.Encoding) (*table, error) {
 		return nil, err
 	}
 	delimiters := ",;\t|"
-	if m := separatorLine.FindStringSubmatch(text); m != nil {
+	if m := separatorLine().FindStringSubmatch(text); m != nil {
 		delimiters = m[1]
 		text = "\n" + text[len(m[0]):]
 	}
@@ -190,7 +190,7 @@ var escapedFormula = lazyregexp.New(`(^|;)'([\p{Z}"]*[=+\-@＝＋－＠])`)
 
 func cleanCell(cell string) string {
 	if strings.Contains(cell, "'") {
-		cell = escapedFormula.ReplaceAllString(cell, "$1$2")
+		cell = escapedFormula().ReplaceAllString(cell, "$1$2")
 	}
 	return strings.TrimSpace(cell)
 }

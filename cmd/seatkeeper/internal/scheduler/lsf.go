@@ -65,8 +65,8 @@ type lsfUsage struct{ stated, total demand }
 // "solver 1.00 mem 100", the result has only that alternative.
 func parseLSF(requirement, chosen string, size allocation, features []string) (r request, err error) {
 	var all []lsfUsage
-	for _, alternative := range strings.Split(alternativeBreak.ReplaceAllString(requirement, "}\x00"), "\x00") {
-		terms := compoundTerm.FindAllStringSubmatch(alternative, -1)
+	for _, alternative := range strings.Split(alternativeBreak().ReplaceAllString(requirement, "}\x00"), "\x00") {
+		terms := compoundTerm().FindAllStringSubmatch(alternative, -1)
 		if terms == nil {
 			terms = [][]string{{"", "", alternative}}
 		}
@@ -77,7 +77,7 @@ func parseLSF(requirement, chosen string, size allocation, features []string) (r
 				tasks = int(n)
 			}
 			remaining -= tasks
-			for _, section := range rusageSection.FindAllStringSubmatch(term[2], -1) {
+			for _, section := range rusageSection().FindAllStringSubmatch(term[2], -1) {
 				if usages, err = addRusage(usages, section[1], allocation{tasks, min(tasks, size.hosts)}, features); err != nil {
 					return nil, err
 				}

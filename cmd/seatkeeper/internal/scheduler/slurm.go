@@ -156,7 +156,7 @@ var nodeRange = lazyregexp.New(`\[([^],-]*)[^]]*\]`)
 
 // firstNode returns the first name in a list such as "rack[1-2]n[07-12,15],login".
 func firstNode(list string) string {
-	first, _, _ := strings.Cut(nodeRange.ReplaceAllString(list, "$1"), ",")
+	first, _, _ := strings.Cut(nodeRange().ReplaceAllString(list, "$1"), ",")
 	return first
 }
 
@@ -189,7 +189,7 @@ var clusterName = lazyregexp.New(`(?m)^ClusterName *= *(\S+)`)
 
 func (s slurm) cluster(ctx context.Context) (string, error) {
 	out, err := s.run(ctx, "scontrol", "show", "config")
-	if m := clusterName.FindStringSubmatch(out); m != nil {
+	if m := clusterName().FindStringSubmatch(out); m != nil {
 		return m[1], nil
 	}
 	return "", cmp.Or(err, errors.New("scontrol show config does not list ClusterName"))
@@ -217,7 +217,7 @@ var licenseLine = lazyregexp.New(`(?m)^LicenseName=(\S+) +Total=(\d+)`)
 
 func (s slurm) licenses(ctx context.Context) (list []slurmLicense, err error) {
 	out, err := s.run(ctx, "scontrol", "--oneliner", "show", "licenses")
-	for _, m := range licenseLine.FindAllStringSubmatch(out, -1) {
+	for _, m := range licenseLine().FindAllStringSubmatch(out, -1) {
 		total, _ := strconv.ParseInt(m[2], 10, 64)
 		list = append(list, slurmLicense{m[1], total})
 	}

@@ -25,7 +25,7 @@ var ErrUnknownTerm = errors.New("only VARIANT, VERSION and VENDOR can follow a f
 
 // ParseSelector parses FEATURE[:VERSION], followed by any of :VARIANT=, :VERSION= and :VENDOR=. The item has no count.
 func ParseSelector(text string) (*pb.Item, error) {
-	parts := selectorTerm.Split(text, -1)
+	parts := selectorTerm().Split(text, -1)
 	feature, version := lease.SplitItem(parts[0])
 	if feature == "" {
 		return nil, errors.New("the feature is missing")
@@ -34,7 +34,7 @@ func ParseSelector(text string) (*pb.Item, error) {
 		return nil, ErrUnknownTerm
 	}
 	terms := map[string]string{"VERSION": version}
-	for i, match := range selectorTerm.FindAllStringSubmatch(text, -1) {
+	for i, match := range selectorTerm().FindAllStringSubmatch(text, -1) {
 		key := strings.ToUpper(match[1])
 		if terms[key] != "" {
 			return nil, fmt.Errorf("the %s is given twice", strings.ToLower(key))
@@ -60,12 +60,12 @@ func ParseSelector(text string) (*pb.Item, error) {
 
 // CutCount splits SELECTOR[=COUNT]. A variant can contain "=", so only a number at the very end is its count.
 func CutCount(text string) (selector, count string, counted bool) {
-	terms := selectorTerm.FindAllStringIndex(text, -1)
+	terms := selectorTerm().FindAllStringIndex(text, -1)
 	if terms == nil {
 		return strings.Cut(text, "=")
 	}
 	lastValue := terms[len(terms)-1][1]
-	at := trailingCount.FindStringIndex(text[lastValue:])
+	at := trailingCount().FindStringIndex(text[lastValue:])
 	if at == nil {
 		return text, "", false
 	}
@@ -75,7 +75,7 @@ func CutCount(text string) (selector, count string, counted bool) {
 // CutName splits [NAME=]SELECTOR. The name is empty if the text is only a selector.
 func CutName(text string) (name, selector string) {
 	at := strings.IndexByte(text, '=')
-	if term := selectorTerm.FindStringIndex(text); at <= 0 || term != nil && term[1] == at+1 {
+	if term := selectorTerm().FindStringIndex(text); at <= 0 || term != nil && term[1] == at+1 {
 		return "", text
 	}
 	return text[:at], text[at+1:]

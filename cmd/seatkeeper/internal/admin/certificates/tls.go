@@ -145,7 +145,7 @@ func check(k certs.Kind, days int) error {
 	switch {
 	case days < 1 || days > certs.MaxCertDays:
 		return cli.Usagef("--days %d is out of range: use 1 to %d", days, certs.MaxCertDays)
-	case !fileName.MatchString(k.Name):
+	case !fileName().MatchString(k.Name):
 		return cli.Usagef("%.80q is not a valid name: use up to 64 letters, digits, dots, dashes, underscores and @", k.Name)
 	case k.Name == "ca":
 		return cli.Usagef("the name ca is reserved for the CA's files: choose another one")

@@ -98,7 +98,7 @@ func parsePeriod(s string, now time.Time) (from, to time.Time, err error) {
 	text := strings.ToLower(s)
 	year, first := now.Year(), 0 // first counts months from January of that year
 	months := map[string]int{"last-month": 1, "last-quarter": 3, "last-year": 12}[text]
-	if m := namedPeriod.FindStringSubmatch(text); m != nil {
+	if m := namedPeriod().FindStringSubmatch(text); m != nil {
 		year, _ = strconv.Atoi(m[1])
 		months = 12
 		if month, err := strconv.Atoi(m[2]); err == nil {

@@ -24,14 +24,14 @@ func (p *list) read(line string) (Fate, string) {
 	if strings.HasPrefix(line, "#") {
 		return Skipped, "comment"
 	}
-	if m := listTotal.FindStringSubmatch(line); m != nil {
+	if m := listTotal().FindStringSubmatch(line); m != nil {
 		if tooLong(m[1]) {
 			return NotUnderstood, nameTooLong
 		}
 		p.pools.get(poolKey{feature: m[1]}).addSeats(number(m[2]), expiry{})
 		return Counted, fmt.Sprintf("%s: %d total", m[1], number(m[2]))
 	}
-	if m := listHolder.FindStringSubmatch(line); m != nil {
+	if m := listHolder().FindStringSubmatch(line); m != nil {
 		if tooLong(m[3]) {
 			return NotUnderstood, nameTooLong
 		}

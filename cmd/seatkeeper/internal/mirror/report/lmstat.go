@@ -67,11 +67,11 @@ func newLmstat(r *Report, now time.Time) *lmstat {
 }
 
 func (p *lmstat) read(line string) (Fate, string) {
-	if m := lmFeature.FindStringSubmatch(line); m != nil {
+	if m := lmFeature().FindStringSubmatch(line); m != nil {
 		return p.readHeader(m[1], m[2])
 	}
-	if m := lmPart.FindStringSubmatch(line); m != nil {
-		return p.readPart(lmTerms.FindStringSubmatch(m[1]), lmTotals.FindStringSubmatch(m[2]))
+	if m := lmPart().FindStringSubmatch(line); m != nil {
+		return p.readPart(lmTerms().FindStringSubmatch(m[1]), lmTotals().FindStringSubmatch(m[2]))
 	}
 	if p.block != nil {
 		if fate, becomes := p.readDetail(line); fate != "" {
@@ -94,21 +94,21 @@ func (p *lmstat) read(line string) (Fate, string) {
 
 // readStatus reads the lines between the features. For any other line, it returns an empty fate.
 func (p *lmstat) readStatus(line string) (Fate, string) {
-	if m := lmServer.FindStringSubmatch(line); m != nil {
+	if m := lmServer().FindStringSubmatch(line); m != nil {
 		p.beginSection(serverName(m[1]))
 		return Skipped, "the features below are on the server " + p.server
 	}
-	if m := lmDate.FindStringSubmatch(line); m != nil {
+	if m := lmDate().FindStringSubmatch(line); m != nil {
 		if at := parseTime(m[1], p.now); !at.IsZero() {
 			p.now = at
 		}
 		p.table = nil
 		return Skipped, "the time of the report"
 	}
-	if m := lmDaemonUp.FindStringSubmatch(line); m != nil {
+	if m := lmDaemonUp().FindStringSubmatch(line); m != nil {
 		return p.readDaemon(m[1])
 	}
-	if m := lmTableHeader.FindStringSubmatch(line); m != nil {
+	if m := lmTableHeader().FindStringSubmatch(line); m != nil {
 		p.table, p.vendorFirst = table{}, strings.HasPrefix(m[1], "Vendor")
 		if p.tables[p.server] == nil { // otherwise the report lists the server twice
 			p.tables[p.server] = p.table
@@ -122,7 +122,7 @@ func (p *lmstat) readStatus(line string) (Fate, string) {
 		}
 		p.failed = true
 		return p.fail(p.server, line)
-	case lmDown.MatchString(line):
+	case lmDown().MatchString(line):
 		if p.daemonPart || p.serves {
 			p.failed = true
 			return p.fail(p.server, line)
@@ -175,9 +175,9 @@ func (p *lmstat) readHeader(feature, rest string) (Fate, string) {
 	p.block = nil
 	p.table = nil
 	p.listed = true
-	m := lmTotals.FindStringSubmatch(rest)
+	m := lmTotals().FindStringSubmatch(rest)
 	switch {
-	case strings.HasPrefix(rest, "Cannot get users") && lmNoContact.MatchString(rest) && !p.failed:
+	case strings.HasPrefix(rest, "Cannot get users") && lmNoContact().MatchString(rest) && !p.failed:
 		p.failed = true
 		return p.fail(p.server, rest)
 	case hasPrefix(rest, "(Error", "Cannot get users"):
@@ -242,7 +242,7 @@ func (p *lmstat) readDetail(line string) (Fate, string) {
 	if hasPrefix(line, "vendor_string:", "platforms:", "floating license", "nodelocked license", "uncounted nodelocked license") {
 		return Skipped, "license terms"
 	}
-	if m := lmTerms.FindStringSubmatch(line); m != nil {
+	if m := lmTerms().FindStringSubmatch(line); m != nil {
 		terms := p.licenseOf(m)
 		p.version = terms.version
 		if tooLong(terms.vendor) {
@@ -251,17 +251,17 @@ func (p *lmstat) readDetail(line string) (Fate, string) {
 		b.terms = append(b.terms, terms)
 		return Skipped, "license terms"
 	}
-	if m := lmHolder.FindStringSubmatch(line); m != nil {
+	if m := lmHolder().FindStringSubmatch(line); m != nil {
 		details, _, linger := strings.Cut(m[5], " (linger:")
 		h := Holder{ID: strings.TrimSuffix(line, m[5]) + details, Version: validVersion(m[2]), PoolVersion: p.version,
 			Count: 1, Start: parseTime(m[4], p.now), Linger: linger, Handle: cutName(m[3])}
-		if count := lmCount.FindStringSubmatch(details); count != nil {
+		if count := lmCount().FindStringSubmatch(details); count != nil {
 			h.Count = number(count[1])
 		}
 		b.clients = append(b.clients, client{Holder: h, words: strings.Fields(m[1]), line: len(p.Lines)})
 		return Counted, "" // described once the names are split
 	}
-	if m := lmQueued.FindStringSubmatch(line); m != nil {
+	if m := lmQueued().FindStringSubmatch(line); m != nil {
 		words := strings.Fields(m[1])
 		if last := len(words) - 1; last > 1 && validVersion(words[last]) != "" { // a queued request has its version twice
 			words = words[:last]
@@ -270,7 +270,7 @@ func (p *lmstat) readDetail(line string) (Fate, string) {
 		b.clients = append(b.clients, client{Holder: h, words: words, line: len(p.Lines), queued: true})
 		return Counted, ""
 	}
-	if m := lmReservation.FindStringSubmatch(line); m != nil {
+	if m := lmReservation().FindStringSubmatch(line); m != nil {
 		r := Reservation{Seats: number(m[1])}
 		if kind := strings.TrimPrefix(strings.ToLower(m[2]), "user_"); slices.Contains(reservationTypes, kind) {
 			r.Type, r.Name = kind, cutName(m[3])
@@ -278,7 +278,7 @@ func (p *lmstat) readDetail(line string) (Fate, string) {
 		b.reservations = append(b.reservations, reservation{r, p.version})
 		return Counted, fmt.Sprintf("%s: %d reserved for %s %s", b.feature, r.Seats, strings.ToLower(m[2]), m[3])
 	}
-	if m := lmPartQueue.FindStringSubmatch(line); m != nil {
+	if m := lmPartQueue().FindStringSubmatch(line); m != nil {
 		if queued := number(m[1]); queued > 0 {
 			b.clients = append(b.clients, client{Holder: Holder{User: Unlisted, PoolVersion: p.version, Count: queued}, queued: true})
 		}

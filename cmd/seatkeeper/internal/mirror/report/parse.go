@@ -97,9 +97,9 @@ func (r *Report) fail(server, text string) (Fate, string) {
 func Guess(data []byte) Format {
 	for _, l := range lines(data, nil, new(bool)) {
 		switch {
-		case hasPrefix(l, "Users of ", "Flexible License Manager", "License server status:", lmUnreachable), lmPart.MatchString(l):
+		case hasPrefix(l, "Users of ", "Flexible License Manager", "License server status:", lmUnreachable), lmPart().MatchString(l):
 			return Lmstat
-		case hasPrefix(l, "rlmutil v", "rlmstat v", "rlm status on "), rlmSection.MatchString(l):
+		case hasPrefix(l, "rlmutil v", "rlmstat v", "rlm status on "), rlmSection().MatchString(l):
 			return Rlmstat
 		}
 	}

@@ -44,7 +44,7 @@ func newRlmstat(r *Report, now time.Time) *rlmstat {
 func (p *rlmstat) read(line string) (Fate, string) {
 	heading := p.heading
 	p.heading = poolKey{}
-	if m := rlmSection.FindStringSubmatch(line); m != nil {
+	if m := rlmSection().FindStringSubmatch(line); m != nil {
 		p.vendor = m[1]
 		p.section = m[2]
 		p.server = serverName(m[3])
@@ -64,17 +64,17 @@ func (p *rlmstat) read(line string) (Fate, string) {
 	if p.section == "ignored" {
 		return Skipped, "the section is repeated, or its heading is not understood"
 	}
-	if m := rlmHolder.FindStringSubmatch(line); m != nil {
+	if m := rlmHolder().FindStringSubmatch(line); m != nil {
 		return p.readHolder(m)
 	}
-	if m := rlmPool.FindStringSubmatch(line); m != nil {
+	if m := rlmPool().FindStringSubmatch(line); m != nil {
 		if tooLong(m[1]) {
 			return NotUnderstood, nameTooLong
 		}
 		p.heading = poolKey{p.server, p.vendor, m[1], validVersion(m[2])}
 		return Skipped, "heading"
 	}
-	if m := rlmCount.FindStringSubmatch(line); m != nil && heading.feature != "" {
+	if m := rlmCount().FindStringSubmatch(line); m != nil && heading.feature != "" {
 		return p.addPool(heading, number(m[1]), number(m[2]), number(m[3]), parseExpiry(m[4], p.now.Location()))
 	}
 	switch {
@@ -92,20 +92,20 @@ func (p *rlmstat) read(line string) (Fate, string) {
 // readStatus reads the lines that say which servers are running. For any other line, it returns an empty fate.
 func (p *rlmstat) readStatus(line string) (Fate, string) {
 	if hasPrefix(line, "-----", "rlm status on ", "Setting license file path", "rlmutil v", "rlmstat v") {
-		if m := rlmServer.FindStringSubmatch(line); m != nil {
+		if m := rlmServer().FindStringSubmatch(line); m != nil {
 			p.server = serverName(m[1])
 		}
 		p.section, p.failing = "", false
 		return Skipped, "heading"
 	}
-	if m := rlmStoppedISV.FindStringSubmatch(line); m != nil && p.section == "" {
+	if m := rlmStoppedISV().FindStringSubmatch(line); m != nil && p.section == "" {
 		return p.fail(p.server, "the ISV server "+m[1]+" is not running")
 	}
-	if rlmUnreachable.MatchString(line) && (!p.failing || strings.HasPrefix(line, "Error")) {
+	if rlmUnreachable().MatchString(line) && (!p.failing || strings.HasPrefix(line, "Error")) {
 		p.section, p.failing = "", true
 		return p.fail("", line)
 	}
-	if m := rlmAttempt.FindStringSubmatch(line); m != nil && p.failing {
+	if m := rlmAttempt().FindStringSubmatch(line); m != nil && p.failing {
 		p.Failures[len(p.Failures)-1].Server = serverName(m[1])
 		return Skipped, "the server that is down"
 	}

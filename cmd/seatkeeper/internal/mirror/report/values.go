@@ -85,7 +85,7 @@ type expiry struct {
 var neverExpires = lazyregexp.New(`(?i)^(permanent|\d+-[a-z]{3}-(0+|1900)$)`)
 
 func parseExpiry(s string, zone *time.Location) expiry {
-	if neverExpires.MatchString(s) {
+	if neverExpires().MatchString(s) {
 		return expiry{known: true}
 	}
 	for _, layout := range []string{"2-Jan-2006", "2006-1-2"} {
