@@ -45,7 +45,7 @@ type proposer struct {
 	handOver   func([]byte) []byte               // may be nil
 	version    func() uint32                     // returns the current log version
 	located    func(lease.Command) lease.Command // fsm.FSM.Located; may be nil
-	full       *atomic.Pointer[fullError]        // set while low disk space blocks commands that take seats
+	checkRoom  func(tenant string) error         // Node.checkRoom
 	tracer     trace.Tracer                      // nil if tracing is off
 	applies    *applies                          // apply times of recent entries, recorded only when tracing is on
 	over       func()                            // called when an entry starts a new period of leadership in the same term; may be nil

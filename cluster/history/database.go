@@ -234,16 +234,6 @@ func (d *database) size() (used, file int64, err error) {
 	return used, file, err
 }
 
-// onDisk returns the size of the database's files.
-func (d *database) onDisk() (size int64) {
-	for _, suffix := range []string{"", "-wal"} {
-		if info, err := os.Stat(d.path + suffix); err == nil {
-			size += info.Size()
-		}
-	}
-	return size
-}
-
 // checkpoint moves the write-ahead log into the database file, as far as the readers allow.
 func (d *database) checkpoint() error {
 	d.mu.Lock()

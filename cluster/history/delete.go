@@ -8,14 +8,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// deleteOldest deletes one batch of a stream's oldest records, after it has summarized their days. If limit is not 0, it
-// deletes nothing at or after that date. The result is the date before which the stream now has no records, or 0 if there
-// was nothing to delete.
+// deleteOldest deletes one batch of a stream's oldest records, after it has summarized their days. The current day
+// has no summary yet, so it stays. If limit is not 0, deleteOldest deletes nothing at or after that date. The result is the
+// date before which the stream now has no records, or 0 if there was nothing to delete.
 func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, rows int64, limit lease.Date) (before lease.Date, err error) {
 	table := recordTables[stream]
+	today := DayOf(s.applied().Date)
 	err = s.maintain(func(d *database) error {
 		return d.scan(ctx, func(sc *scanner) error {
-			date, err := sc.number("SELECT max(date) + 1 FROM (SELECT date FROM "+table+" ORDER BY date LIMIT ?)", rows)
+			date, err := sc.number("SELECT max(date) + 1 FROM (SELECT date FROM "+table+" WHERE date < ? ORDER BY date LIMIT ?)", today, rows)
 			before = lease.Date(date)
 			return err
 		})
@@ -26,8 +27,7 @@ func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, rows int64,
 	if err != nil || before == 0 {
 		return 0, err
 	}
-	// If the disk is too full even for a summary, the records must go anyway.
-	if err := s.summarize(ctx, before); err != nil && (limit != 0 || ctx.Err() != nil) {
+	if err := s.summarize(ctx, before); err != nil {
 		return 0, err
 	}
 	return before, s.maintain(func(d *database) error {

@@ -31,6 +31,7 @@ type observer struct {
 	capacity map[string][]lease.Capacity
 	polling  map[string]pollingStates
 	imports  []*lease.LogImport
+	shares   shares
 	// restate is true if the next entry must record all capacities, because the record at midnight may be missing.
 	restate bool
 }
@@ -100,6 +101,7 @@ func (s *Store) Observe(applied Entry, ld *lease.Ledger) {
 		o.passTime(&e, ld.Now().Sub(o.now))
 	}
 	o.noteCapacities(&e, ld, applied.Recounted)
+	s.chargeShares(events, ld.Now())
 	policies := ld.AllPolicies()
 	if policies.Regroups(o.policies) {
 		e.regrouped = new(policies)
@@ -134,7 +136,7 @@ func (s *Store) Restored(cluster string, index uint64, ld *lease.Ledger) {
 
 func (o *observer) reset(cluster string, at Position, ld *lease.Ledger) {
 	*o = observer{cluster: cluster, at: at, queued: at, now: ld.Now(), settled: ld.SettledDate(), rewind: ld.Rewind, policies: ld.AllPolicies(), ledger: ld, capacity: map[string][]lease.Capacity{}, restate: true,
-		polling: pollingStatesOf(ld, ""), imports: ld.LogImports()}
+		polling: pollingStatesOf(ld, ""), imports: ld.LogImports(), shares: shares{paidUntil: map[string]byStream[lease.Time]{}}}
 	if at.Index == lastIndex {
 		o.at.Date++
 	}
@@ -192,6 +194,7 @@ func (o *observer) noteCapacities(e *entry, ld *lease.Ledger, tenants []string) 
 		o.capacity[tenant] = list
 		if len(list) == 0 {
 			delete(o.capacity, tenant)
+			delete(o.shares.paidUntil, tenant)
 		}
 		states := pollingStatesOf(ld, tenant)[tenant]
 		e.pollings = append(e.pollings, states.changesFrom(o.polling[tenant], e.covers.Through)...)

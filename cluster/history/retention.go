@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -13,9 +12,8 @@ import (
 )
 
 const (
-	// keptBytes is the size of the records that are kept even if the disk is short of space. Deleting less than that would
-	// not help the disk.
-	keptBytes = 16 << 20
+	// smallBytes is an amount of history that is too small to matter for the disk.
+	smallBytes = 16 << 20
 	// A deletion takes minBatch records, and one more for each largeRow bytes of excess, so that it frees little more than
 	// it must.
 	minBatch = 200
@@ -69,33 +67,27 @@ func (s *Store) recordFloor(st *state) lease.Date {
 	return max(s.ageFloor(st, s.cfg.RecordDays), s.nameFloor(st))
 }
 
-// ageFloors returns the dates before which records and summaries are too old.
-func (s *Store) ageFloors(st *state) (records byStream[lease.Date], summaries lease.Date) {
-	floor := s.recordFloor(st)
-	return byStream[lease.Date]{Usage: floor, Denials: floor}, s.ageFloor(st, s.cfg.SummaryDays)
-}
-
-// floors returns the dates before which the store does not keep records and summaries, for their age or for lack of space.
+// floors returns the dates before which the store does not keep records and summaries, for their age or for a size limit.
 func (s *Store) floors(st *state) (records byStream[lease.Date], summaries lease.Date) {
-	records, summaries = s.ageFloors(st)
+	aged := s.recordFloor(st)
+	summaries = s.ageFloor(st, s.cfg.SummaryDays)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	summaries = max(summaries, s.summaryFloor)
 	for _, stream := range streams {
-		records[stream] = max(records[stream], s.floor[stream], summaries)
+		records[stream] = max(aged, s.floor[stream], summaries)
 	}
 	return records, summaries
 }
 
-func (s *Store) setFloors(records byStream[lease.Date], summaries lease.Date) {
+func (s *Store) clearFloors() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.floor = records
-	s.summaryFloor = summaries
+	s.floor = byStream[lease.Date]{}
+	s.summaryFloor = 0
 }
 
-// enforceRetention deletes the records that are too old, and then the oldest records until the database fits its limits
-// and the disk.
+// enforceRetention deletes the records that are too old, and then the oldest records until the database fits its limits.
 func (s *Store) enforceRetention(ctx context.Context) error {
 	m := &s.maintainer
 	if s.cfg.Wall().Sub(m.squeezed) > squeezedFor {
@@ -108,24 +100,8 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 	if err := measure(); err != nil {
 		return err
 	}
-	fits := int64(math.MaxInt64) // on the disk
-	if s.cfg.Headroom != nil {
-		switch headroom, givenUp := s.cfg.Headroom(), s.givenUp.Load(); {
-		case headroom < 0:
-			// While a long report runs, the files cannot shrink. Their excess will be freed without further deletions.
-			if err := s.maintain((*database).checkpoint); err != nil {
-				return err
-			}
-			fits = max(m.db.onDisk()+s.cfg.Headroom()-walBytes, m.db.state.Load().SummaryBytes+keptBytes)
-		case givenUp > 0 && headroom > 2*givenUp+keptBytes: // there is room to fetch the deleted records again
-			s.givenUp.Store(0)
-			defer s.revision.Add(1)
-			s.setFloors(byStream[lease.Date]{}, 0)
-			s.report(func(st *Status) { st.Squeezed = nil })
-		}
-	}
-	for ctx.Err() == nil {
-		deleted, err := s.deleteSome(ctx, used, fits)
+	for ctx.Err() == nil && !m.migrating {
+		deleted, err := s.deleteSome(ctx, used)
 		if err == nil {
 			err = measure()
 		}
@@ -136,7 +112,7 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 			break
 		}
 	}
-	if limits := s.limits(m.db.state.Load()); file > min(fits, limits.Usage+limits.Denials, used+used/4+keptBytes) {
+	if limits := s.limits(m.db.state.Load()); file > min(limits.Usage+limits.Denials, used+used/4+smallBytes) {
 		if err := errors.Join(s.maintain((*database).shrink), measure()); err != nil {
 			return err
 		}
@@ -159,19 +135,13 @@ func lastCovered(st *state) Position {
 	return Position{}
 }
 
-// deleteSome deletes one batch of records or summaries, if any must go. The arguments are the bytes that the database
-// uses and may use.
-func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool, err error) {
+// deleteSome deletes one batch of records or summaries, if any must go. The argument is the bytes that the database uses.
+func (s *Store) deleteSome(ctx context.Context, used int64) (deleted bool, err error) {
 	m := &s.maintainer
 	st := m.db.state.Load()
 	floors, summaryFloor := s.floors(st)
 	size := st.sizes(used)
 	limits := s.limits(st)
-	if m.migrating { // only a shortage of disk space can justify deleting records now
-		floors = byStream[lease.Date]{}
-		summaryFloor = 0
-		limits = size
-	}
 	oldest := func(stream hv1.Stream) lease.Date {
 		if list := st.held(stream); len(list) > 0 {
 			return list[0].After.edge()
@@ -196,7 +166,7 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 	}
 	if tooLarge := size.Summaries > limits.Summaries; first != 0 && (first < summaryFloor || tooLarge) {
 		if first >= summaryFloor {
-			s.squeeze(fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB), "daily summaries", first+Day, &s.summaryFloor)
+			s.squeeze(s.budget(Usage), "daily summaries", first+Day, &s.summaryFloor)
 		}
 		return true, s.maintain(func(d *database) error {
 			return d.update(func(u *update) error {
@@ -205,43 +175,39 @@ func (s *Store) deleteSome(ctx context.Context, used, fits int64) (deleted bool,
 			})
 		})
 	}
-	type excess struct {
-		stream hv1.Stream
-		bytes  int64
-		limit  string
-	}
-	older := Denials
-	newer := Usage
-	if oldest(Usage) < oldest(Denials) {
-		older = Usage
-		newer = Denials
-	}
-	const disk = "the free space on the disk"
-	for _, x := range []excess{
-		{Denials, size.Denials - limits.Denials, fmt.Sprintf("history.denials_mib (%d)", s.cfg.DenialsMiB)},
-		{Usage, size.Usage - limits.Usage, fmt.Sprintf("history.usage_mib (%d)", s.cfg.UsageMiB)},
-		{older, used - fits, disk},
-		{newer, used - fits, disk},
-	} {
-		if x.bytes <= 0 {
+	excess := byStream[int64]{Usage: size.Usage - limits.Usage, Denials: size.Denials - limits.Denials}
+	for _, stream := range [...]hv1.Stream{Denials, Usage} {
+		if excess[stream] <= 0 {
 			continue
 		}
-		switch before, err := s.deleteOldest(ctx, x.stream, min(x.bytes/largeRow+minBatch, batchRows), 0); {
+		switch before, err := s.deleteOldest(ctx, stream, min(excess[stream]/largeRow+minBatch, batchRows), 0); {
 		case err != nil:
 			return false, err
 		case before != 0:
-			if x.limit == disk {
-				s.givenUp.Store(max(s.givenUp.Load(), used-fits))
-			}
-			s.squeeze(x.limit, recordTables[x.stream], before, &s.floor[x.stream])
+			s.squeeze(s.budget(stream), recordTables[stream], before, &s.floor[stream])
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
+// budget is the setting that limits the size of a stream.
+type budget struct {
+	key string
+	mib int
+}
+
+func (b budget) String() string { return fmt.Sprintf("%s (%d)", b.key, b.mib) }
+
+func (s *Store) budget(stream hv1.Stream) budget {
+	if stream == Denials {
+		return budget{"history.denials_mib", s.cfg.DenialsMiB}
+	}
+	return budget{"history.usage_mib", s.cfg.UsageMiB}
+}
+
 // squeeze raises the alarm about deleted records, and raises one of the store's floors so that they are not fetched again.
-func (s *Store) squeeze(limit, what string, before lease.Date, floor *lease.Date) {
+func (s *Store) squeeze(limit budget, what string, before lease.Date, floor *lease.Date) {
 	s.maintainer.squeezed = s.cfg.Wall()
 	s.report(func(st *Status) {
 		*floor = max(*floor, before)

@@ -2,6 +2,7 @@ package history_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,5 +100,41 @@ func TestDeletedTotalsOfAnImportAreReportedAsExpired(t *testing.T) {
 	q.Tenant = "other"
 	if _, c := n.bill(q); !c.Complete() {
 		t.Errorf("another tenant's report has the gaps %+v", c.Gaps)
+	}
+}
+
+func TestTenantIsSlowedDownOnlyBeyondItsDailyShare(t *testing.T) {
+	for feature, setting := range map[string]string{"cad": "history.usage_mib (1)", "unlicensed": "history.denials_mib (1)"} {
+		site := simulated.NewSite("c1", monday)
+		n := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1, DenialsMiB: 1}})
+		installLicense(site)
+		start := func(most int, pause time.Duration) (started int, err error) {
+			for ; started < most && err == nil; started++ {
+				c := site.Checkout(feature, 1, lease.Principal{User: "ann"})
+				site.ApplyAfter(pause, c)
+				site.Apply(simulated.CheckIn(c))
+				err = n.CheckShare(lease.DefaultTenant)
+			}
+			return started, err
+		}
+		if started, err := start(9000, 0); err == nil || started < 8192 {
+			t.Errorf("%s: the only tenant started %d programs, with the error %v", feature, started, err)
+		}
+
+		site.Install(lease.License{ID: "p", Vendor: "acme", Tenant: "paying", Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Serial: "4", Count: 1}}})
+		site.Pass(day)
+		if started, err := start(1500, day/500); err != nil {
+			t.Errorf("%s: 500 starts a day were refused after %d: %v", feature, started, err)
+		}
+		if started, err := start(600, 0); err == nil || !strings.Contains(err.Error(), setting) || started < 500 {
+			t.Errorf("%s: a loop started %d programs, with the error %v", feature, started, err)
+		}
+		if err := n.CheckShare("paying"); err != nil {
+			t.Errorf("%s: the other tenant: %v", feature, err)
+		}
+		site.Pass(10 * time.Minute)
+		if _, err := start(1, 0); err != nil {
+			t.Errorf("%s: after the loop has stopped: %v", feature, err)
+		}
 	}
 }

@@ -62,8 +62,8 @@ type Config struct {
 	Logger hclog.Logger
 	// View returns the current state of the node. If View is nil, the store only records entries.
 	View func() View
-	// Headroom returns how many more bytes the history may take from its disk. A negative number asks the history to
-	// shrink. If Headroom is nil, only Retention limits the size.
+	// Headroom returns how many more bytes the history may take from its disk. Migrating, fetching and importing records
+	// wait for that space. The records of new log entries do not. If Headroom is nil, the disk always has room.
 	Headroom func() int64
 	// Wall is the node's clock. The default is time.Now.
 	Wall func() time.Time
@@ -85,7 +85,7 @@ type Status struct {
 	WriteError, MaintenanceError error
 	// Damage is set while the file of a damaged database exists.
 	Damage error
-	// Squeezed is set if records were recently deleted before their time, for lack of space.
+	// Squeezed is set if records were recently deleted before their time, for a size limit.
 	Squeezed error
 	// Missing lists the periods whose usage records the store should have but lacks.
 	// OpenEnded is true if the first of them has no known start.
@@ -104,7 +104,6 @@ type Store struct {
 	writeDue       chan struct{}
 	maintenanceDue chan struct{}
 	delay          *time.Timer
-	givenUp        atomic.Int64 // roughly the bytes that were deleted because the disk was short of space
 	revision       atomic.Uint32
 
 	// swap is held for reading while db is in use. Only the writer goroutine replaces db.
@@ -120,7 +119,7 @@ type Store struct {
 	status      Status
 	writeFailed bool // the last write failed
 	failedAt    time.Time
-	// floor is the date before which records were deleted for lack of space, and must not be fetched again.
+	// floor is the date before which records were deleted for a size limit, and must not be fetched again.
 	floor        byStream[lease.Date]
 	summaryFloor lease.Date
 }

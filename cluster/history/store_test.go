@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -187,66 +186,59 @@ func TestSizeLimitDeletesOldestRecordsButKeepsTheirTotals(t *testing.T) {
 func TestFloodOfDenialsDoesNotEvictUsageRecords(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	n := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1, DenialsMiB: 1}})
+	roomForSummary := open(t, site, history.Config{Retention: history.Retention{DenialsMiB: 1}})
 	installLicense(site)
 	recordLeases(site, 2000)
-	const flood = 20_000
+	site.Pass(day)
+	const flood = 8000
 	for i := range flood {
 		site.ApplyAfter(time.Millisecond, site.Checkout(fmt.Sprint("unknown-", i), 1, lease.Principal{User: fmt.Sprint(strings.Repeat("u", 100), i)}))
-		if i%5000 == 0 {
-			n.maintain()
-		}
 	}
 	status, c := n.maintain(), n.contents()
-	if c.leases != 2000 || !c.listed.Complete() || c.denials == 0 || c.denials == flood || status.Bytes > 3<<20 {
-		t.Errorf("%d leases and %d denials are left in %d bytes", c.leases, c.denials, status.Bytes)
+	if c.leases != 2000 || !c.listed.Complete() || c.denials != flood || status.Bytes < 2<<20 {
+		t.Errorf("on the day of the flood, %d leases and %d denials are left in %d bytes", c.leases, c.denials, status.Bytes)
 	}
-	if gap := c.summed.Gaps[0]; !gap.DenialsOnly || gap.Reason != history.Expired {
-		t.Errorf("the coverage is %+v", c.summed)
+
+	n.close()
+	site.Pass(day)
+	roomForSummary.maintain()
+	if c = roomForSummary.contents(); c.leases != 2000 || c.denials == flood || !c.summed.Complete() {
+		t.Errorf("on the next day, %d leases and %d denials are left, with the coverage %+v", c.leases, c.denials, c.summed)
 	}
 }
 
-func TestHistoryDropsRecordsOnLowDiskSpaceAndLaterFetchesThemFromAPeer(t *testing.T) {
+func TestShortDiskDeletesAndDropsNoRecords(t *testing.T) {
 	if testing.Short() {
-		t.Skip("the history must grow beyond the 16 MiB that it always keeps")
+		t.Skip("the history must be too large to count as small")
 	}
 	site := simulated.NewSite("c1", monday)
-	var disk atomic.Int64 // the disk space in bytes that the usage history may take
-	disk.Store(1 << 30)
-	dir := t.TempDir()
-	size := func() (total int64) {
-		for _, file := range must(os.ReadDir(dir)) {
-			if info, err := file.Info(); err == nil {
-				total += info.Size()
-			}
-		}
-		return total
-	}
-	tight := open(t, site, history.Config{Dir: dir, Headroom: func() int64 { return disk.Load() - size() }})
-	peer := open(t, site, history.Config{})
+	n := open(t, site, history.Config{Headroom: func() int64 { return -1 << 30 }})
 	installLicense(site)
-	const days, perDay = 5, 22_000
+	const days, perDay = 4, 22_000
 	for range days {
 		recordLeases(site, perDay)
 		site.Pass(day - perDay*time.Second)
-		tight.Persist()
-		peer.Persist()
+		n.Persist()
 	}
-	if status := tight.maintain(); status.Squeezed != nil || status.Bytes < 23<<20 {
-		t.Fatalf("with enough space, the file has %d bytes and the status is %+v", size(), status)
+	if status, c := n.maintain(), n.contents(); status.Squeezed != nil || c.leases != days*perDay || !c.listed.Complete() {
+		t.Errorf("%d records are left, with the coverage %+v and the status %+v", c.leases, c.listed, status)
 	}
-	disk.Store(23 << 20)
-	// This call deletes records, which grows SQLite's write-ahead log. The next call of maintain trims that log.
-	tight.maintain()
-	if status, c := tight.maintain(), tight.contents(); status.Squeezed == nil || size() > disk.Load() || c.leases < days*perDay/2 || c.totals["cad "].Checkouts != days*perDay {
-		t.Errorf("the file has %d bytes and %d records; the status is %+v", size(), c.leases, status)
+}
+
+func TestSizeLimitKeepsADayUntilItHasASummary(t *testing.T) {
+	site := simulated.NewSite("c1", monday)
+	n := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1}})
+	installLicense(site)
+	const leases = 8000
+	recordLeases(site, leases)
+	if status, c := n.maintain(), n.contents(); status.Squeezed != nil || c.leases != leases {
+		t.Errorf("on the same day, %d records are left, and the status is %+v", c.leases, status)
 	}
-	if tight.fetch(peer); tight.contents().leases == days*perDay {
-		t.Error("the node fetched records for which it has no space")
-	}
-	disk.Store(1 << 30)
-	status := tight.maintain()
-	if tight.fetch(peer); status.Squeezed != nil || tight.contents().leases != days*perDay {
-		t.Errorf("with space again, the node has %d records and the status %+v", tight.contents().leases, status)
+
+	site.Pass(day)
+	status, c := n.maintain(), n.contents()
+	if status.Squeezed == nil || c.leases == leases || c.totals["cad "].Checkouts != leases || !c.summed.Complete() {
+		t.Errorf("on the next day, %d records are left, with the totals %v and the status %+v", c.leases, c.totals, status)
 	}
 }
 

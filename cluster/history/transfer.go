@@ -144,26 +144,14 @@ func (s *Store) Inventory(ctx context.Context) (i Inventory, err error) {
 
 // Wanted returns the parts of another node's inventory that this store lacks and would keep. It leaves out the entries
 // that this node has not applied yet, because it will record those itself.
-func (s *Store) Wanted(ctx context.Context, offered Inventory) ([]Selection, error) {
-	return s.lacks(ctx, offered, s.floors)
-}
-
-// Lacks is like Wanted, but includes the records that the store has given up only while its disk is short of space.
-func (s *Store) Lacks(ctx context.Context, offered Inventory) ([]Selection, error) {
-	if s.givenUp.Load() > 0 {
-		return s.lacks(ctx, offered, s.ageFloors)
-	}
-	return s.Wanted(ctx, offered)
-}
-
-func (s *Store) lacks(ctx context.Context, offered Inventory, floorsOf func(*state) (byStream[lease.Date], lease.Date)) (wanted []Selection, err error) {
+func (s *Store) Wanted(ctx context.Context, offered Inventory) (wanted []Selection, err error) {
 	applied := s.applied()
 	err = s.scanNow(ctx, func(cluster string, sc *scanner) error {
 		own, err := sc.inventory(cluster)
 		if err != nil || cluster != offered.Cluster || own.Rewinds != offered.Rewinds {
 			return err
 		}
-		own.floors, own.summaryFloor = floorsOf(&sc.state)
+		own.floors, own.summaryFloor = s.floors(&sc.state)
 		wanted = offered.Beyond(&own, applied)
 		return nil
 	})
@@ -327,7 +315,7 @@ func (in *Import) Add(ctx context.Context, c *Chunk) error {
 // checkSpace returns an error if the disk has no room for records other than those of new log entries.
 func (s *Store) checkSpace(d *database) error {
 	if s.cfg.Headroom != nil && s.cfg.Headroom() < 0 {
-		if used, _, err := d.size(); err != nil || used > d.state.Load().SummaryBytes+keptBytes {
+		if used, _, err := d.size(); err != nil || used > d.state.Load().SummaryBytes+smallBytes {
 			return cmp.Or(err, errNoSpace)
 		}
 	}

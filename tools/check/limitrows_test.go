@@ -44,6 +44,7 @@ var limitRows = map[string]string{
 	"debuglog.maxLine":          "Length of a line in a debug log",
 	"debuglog.maxVendors":       "Vendor daemons in one debug log",
 	"debuglog.maxOpen":          "Open checkouts of one vendor daemon in a debug log",
+	"history.SharePerMiB":       "Daily checkouts or denials of a tenant, for each MiB of the history's limit",
 	"history.MaxLogLead":        "Time by which a debug log may be ahead of the cluster",
 	"history.MaxLogBatch":       "Checkouts and denials in one request of an import",
 	"history.MaxListedBytes":    "Total size of the feature names that one import lists",
