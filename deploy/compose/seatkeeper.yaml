@@ -13,9 +13,5 @@ tls:
   cert: /run/secrets/node.pem
   key: /run/secrets/node-key.pem
   ca: /run/secrets/ca.pem
-backups:
-  dir: /var/lib/seatkeeper/backups
-  keep: 0
-  max_mib: 2048
 log:
   format: json

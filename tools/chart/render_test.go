@@ -329,18 +329,3 @@ func TestChartRejectsInvalidOrInsecureValues(t *testing.T) {
 		}
 	}
 }
-
-func TestChartEnablesBackupsUnlessTheValuesSetTheirDirectory(t *testing.T) {
-	for values, want := range map[string]string{
-		``:                                   "map[dir:/var/lib/seatkeeper/data/backups keep:0 max_mib:2048]",
-		`config: {backups: {keep: 5}}`:       "map[dir:/var/lib/seatkeeper/data/backups keep:5 max_mib:2048]",
-		`config: {backups: {dir: /backups}}`: "map[dir:/backups]",
-		`config: {backups: {dir: ""}}`:       "map[dir:]",
-	} {
-		var config struct{ Backups map[string]any }
-		err := yaml.Unmarshal([]byte(mustRender(t, values).config.Data["seatkeeper.yaml"]), &config)
-		if got := fmt.Sprint(config.Backups); err != nil || got != want {
-			t.Errorf("with the values %q, backups is %s (%v), want %s", values, got, err, want)
-		}
-	}
-}

@@ -88,7 +88,7 @@ var siteFaults = []siteFault{
 		finding: `FAIL  config/reload: node node-3.*lgo.*config validate`, alarm: "config file is invalid", fix: onMachines(restoreGoodFiles+reloadNode, 3)},
 	{name: "trusted_keys missing", inject: onMachines(editConfig("/trusted_keys/d")+reloadNode, 3),
 		finding: `FAIL  config/trusted_keys: .*none on node-3.*same trusted_keys`, alarm: "trusted_keys differ on node-3", fix: onMachines(restoreGoodFiles+reloadNode, 3)},
-	{name: "backup directory missing", inject: onMachines(editConfig("s|^backups: .*|backups: {dir: /var/backups}|")+restartNode, 3),
+	{name: "backup directory missing", inject: onMachines(editConfig("s|^data_dir: .*|&\\nbackups: {dir: /var/backups}|")+restartNode, 3),
 		finding: `FAIL  backup: node node-3.*/var/backups.*make sure that backups.dir exists`, alarm: "cannot write backups", fix: onMachines("install -d -o seatkeeper /var/backups", 3)},
 	{name: "another gossip key", inject: onMachines(editConfig("/^gossip/s|key: .*|key: $(head -c 32 /dev/urandom | base64)}|")+reloadNode, 3),
 		finding: `FAIL  gossip/key: .*on node-3.*same gossip.key`, fix: onMachines(restoreGoodFiles+restartNode, 3)},

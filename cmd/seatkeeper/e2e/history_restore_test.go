@@ -155,7 +155,7 @@ func TestScheduledBackupsReuseTheUsageHistoryFilesOfPastDays(t *testing.T) {
 	t.Parallel()
 	const days = 4
 	// Scheduled backups are off at first, because the test counts the backups that are written.
-	h := newHistoryTest(t, withNodes(1), withConfig(func(c *config.Config) { c.Backups.Dir = "" }))
+	h := newHistoryTest(t, withNodes(1), withConfig(func(c *config.Config) { c.Backups.Dir = config.BackupsOff }))
 	past := h.addPastDays(t, days)
 	h.recordPeriod(t, 0)
 
@@ -210,7 +210,7 @@ func TestScheduledBackupsReuseTheUsageHistoryFilesOfPastDays(t *testing.T) {
 		}
 	}
 
-	restartWith("")
+	restartWith(config.BackupsOff)
 	h.replaceWithNewCluster(t)
 	alone := writeTempFile(t, "copy.snap", string(readAll(t, second)))
 	if code, _, stderr := h.cli(t, "snapshot", "inspect", alone); code != cli.ExitError1 || !strings.Contains(stderr, "state is intact") {

@@ -60,8 +60,8 @@ func TestNewClusterWritesBackupsByDefault(t *testing.T) {
 	if out := h.mustRun(h.setupArgs("init")...); !strings.Contains(out, "keep a copy of the directory "+filepath.Dir(h.file("admin.yaml"))+" ") {
 		t.Errorf("init does not say to copy the configuration directory:\n%s", out)
 	}
-	if text := string(readAll(t, h.file("seatkeeper.yaml"))); !strings.Contains(text, "  keep: 0\n") {
-		t.Errorf("a new cluster does not thin its backups:\n%s", text)
+	if text := string(readAll(t, h.file("seatkeeper.yaml"))); strings.Contains(text, "backups:") {
+		t.Errorf("init repeats the defaults of the backups:\n%s", text)
 	}
 	h.start()
 	h.waitForTolerance(0)
@@ -85,7 +85,7 @@ func TestJoinedNodesInheritClusterSettings(t *testing.T) {
 notify: {command: %s, template: %s}
 oidc: {issuer: "https://%s", client_id: seats, client_secret: "a&b: c", admins: [it], scopes: [], ca: %s}
 acl:`, first.file("data/audit.log"), command, template, first.apiAddress(), first.file("ca.pem")))
-	first.replaceInConfig("backups:", "backups:\n  every: 1m")
+	first.replaceInConfig("audit:", "backups: {every: 1m}\naudit:")
 	first.start()
 	first.waitForTolerance(0)
 	if _, stdout, stderr := run(t, nil, "status", "--config", first.file("admin.yaml")); !strings.Contains(stdout, "1 of 3 voters has joined") {
@@ -96,10 +96,13 @@ acl:`, first.file("data/audit.log"), command, template, first.apiAddress(), firs
 		h.start()
 	}
 	first.waitForTolerance(1)
-	for _, path := range []string{"data/audit.log", "data/backups", "notify.tmpl", "oidc-ca.pem"} {
+	for _, path := range []string{"data/audit.log", "notify.tmpl", "oidc-ca.pem"} {
 		if _, err := os.Stat(second.file(path)); err != nil || !strings.Contains(second.shownSettings(), second.file(path)) {
 			t.Errorf("the joined node does not use its own %s (%v):\n%s", path, err, second.shownSettings())
 		}
+	}
+	if _, err := os.Stat(second.file("data/backups")); err != nil {
+		t.Errorf("the joined node has no backup directory of its own: %v", err)
 	}
 
 	third.replaceInConfig("notify:", "access: {show_holders: true}\nnotify:\n  resolved: true")
@@ -203,7 +206,7 @@ func TestRestoreDescribesTheBackupAndNamesMissingSettings(t *testing.T) {
 		h.mustRun(h.setupArgs("init")...)
 	}
 	const secret = "a-secret-argument"
-	lost.replaceInConfig("backups:", "trusted_proxies: [10.20.0.5]\naccess: {networks: [10.20.0.0/16=default]}\nnotify: {command: [echo, "+secret+"]}\nbackups:")
+	lost.replaceInConfig("# Use the same", "trusted_proxies: [10.20.0.5]\naccess: {networks: [10.20.0.0/16=default]}\nnotify: {command: [echo, "+secret+"]}\n# Use the same")
 	for _, h := range hosts {
 		h.start()
 		h.waitForTolerance(0)

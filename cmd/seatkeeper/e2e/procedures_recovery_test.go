@@ -173,7 +173,7 @@ func TestProcedureRebuildLostClusterBesideItsBackups(t *testing.T) {
 	p := startProcedure(t, "Restore into a new cluster")
 	const backupDir = "/var/lib/seatkeeper/backups"
 	// These settings admit the test's shell by its network, and make the nodes delete backups soon.
-	const settings = `/^  keep:/d; s|^backups:|access: {networks: [10.9.0.254/32=default]}\n&\n  keep: 2\n  every: 1m|`
+	const settings = `s|^data_dir: .*|&\naccess: {networks: [10.9.0.254/32=default]}\nbackups: {keep: 2, every: 1m}|`
 	for machine := 1; machine <= 3; machine++ {
 		p.sh(onMachines(editConfig(settings)+"; rm -f "+backupDir+"/*.snap"+restartNode, machine))
 		p.waitUntilHealthy(3)

@@ -77,7 +77,8 @@ podSecurityContext:
   fsGroup: 65532
 securityContext: {}
 
-# Each node's volume also holds up to 2 GiB of automatic backups, unless you set config.backups.dir.
+# Each node's volume also holds up to 2 GiB of automatic backups, unless you set config.backups.dir
+# to another directory or to "off", with the quotes.
 storage:
   size: 8Gi
   # If empty, the default storage class is used. Local SSDs are best, because every commit waits for a disk write.

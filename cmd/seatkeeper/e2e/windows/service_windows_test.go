@@ -31,7 +31,7 @@ func TestServiceKeepsALeaseThroughAReloadACrashAndAnUpgrade(t *testing.T) {
 	seat := admin.takeVerifiedSeat()
 
 	// The reload applies the log level. The other two settings take effect after the crash.
-	settings := regexp.MustCompile(`(?m)^backups:\n(  every: .*\n)?`).ReplaceAllString(readText(t, nodeFile), "backups:\n  every: 1m\n")
+	settings := readText(t, nodeFile) + "\nbackups: {every: 1m}"
 	auditLog := filepath.Join(serverDir, `logs\seatkeeper\audit.jsonl`)
 	writeText(t, nodeFile, fmt.Sprintf("%s\nlog: {level: debug}\naudit: {file: '%s'}\n", settings, auditLog))
 	must(t, node.send(svc.ParamChange))

@@ -11,7 +11,7 @@ import (
 // Backups configures automatic backups. All nodes should have the same backup settings. The current leader writes each
 // backup to Dir, which may be local or shared.
 type Backups struct {
-	// Dir is the backup directory. If Dir is empty, automatic backups are disabled.
+	// Dir is the backup directory, BackupsOff, or empty for the default; see Config.BackupDir.
 	Dir string `yaml:"dir"`
 	// Every is the interval between backups.
 	Every string `yaml:"every"`
@@ -19,6 +19,43 @@ type Backups struct {
 	Keep int `yaml:"keep"`
 	// MaxMiB limits the space that the backups and their usage history take up in Dir. Zero means no limit.
 	MaxMiB int `yaml:"max_mib"`
+}
+
+// BackupsOff is the value of backups.dir that turns automatic backups off.
+const BackupsOff = "off"
+
+// DefaultBackupDir is a subdirectory of the data directory, which is the only location that is known to be writable.
+const DefaultBackupDir = "backups"
+
+// defaultBackups returns the defaults that go with a value of backups.dir. The budget protects the data directory's
+// disk, so a directory that the site has chosen has none.
+func defaultBackups(dir string) Backups {
+	if dir == "" || dir == BackupsOff {
+		return Backups{Every: "1h", MaxMiB: 2048}
+	}
+	return Backups{Every: "1h", Keep: 48}
+}
+
+// completeBackups replaces the defaults that depend on backups.dir.
+func (l *Loaded) completeBackups() {
+	defaults := defaultBackups(l.Backups.Dir)
+	if l.Origin["backups.keep"] == "" {
+		l.Backups.Keep = defaults.Keep
+	}
+	if l.Origin["backups.max_mib"] == "" {
+		l.Backups.MaxMiB = defaults.MaxMiB
+	}
+}
+
+// BackupDir returns the directory of the automatic backups, or "" if they are off.
+func (c *Config) BackupDir() string {
+	switch c.Backups.Dir {
+	case "":
+		return filepath.Join(c.DataDir, DefaultBackupDir)
+	case BackupsOff:
+		return ""
+	}
+	return c.Backups.Dir
 }
 
 // These constants limit and schedule automatic backups. More than one backup a minute would keep the disk busy, and a

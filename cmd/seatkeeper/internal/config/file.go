@@ -74,6 +74,7 @@ func Load(file string, lookupEnv func(string) (string, bool), flags map[string]s
 		}
 		l.Origin[f.Key] = source
 	}
+	l.completeBackups()
 	if err := l.expandString(); err != nil {
 		return nil, err
 	}

@@ -205,6 +205,7 @@ func (d *Cluster) WriteNodeConfig(node *Node, label, gossipKey string) error {
 	c.Insecure = true
 	c.ClusterName = label
 	c.DataDir = node.Dir
+	c.Backups.Dir = config.BackupsOff
 	c.API.Bind = node.API
 	c.Raft.Bind = node.Raft
 	c.Gossip.Bind = node.Gossip

@@ -34,7 +34,7 @@ func (d *Doctor) checkOtherSecrets() {
 	}
 	check(filepath.Join(filepath.Dir(d.Server.File), filepath.Base(config.AdminFile)), "it contains an admin token")
 	check(d.Server.DataDir, "it contains the cluster's state and keys")
-	if dir := d.Server.Backups.Dir; !d.Server.InDataDir(dir) {
+	if dir := d.Server.BackupDir(); !d.Server.InDataDir(dir) {
 		check(dir, "its backups contain the cluster's keys")
 	}
 	if file := d.Server.Audit.File; !d.Server.InDataDir(file) {

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
@@ -16,8 +15,7 @@ func (d *Doctor) checkBackups(nodes []*Visit) {
 		return
 	}
 	if leader.Backups.Dir == "" {
-		d.warn("backup", leader.Name, fmt.Sprintf("no automatic backups are written, because the leader %s has no backups.dir", leader.Name),
-			"set backups.dir on every node and restart them one at a time (see docs/operate/backups.md); ignore this if you run seatkeeper snapshot save regularly")
+		d.ok("backup", leader.Name, "automatic backups are turned off on the leader %s", leader.Name)
 		return
 	}
 	switch newest := nodeWithNewestBackup(nodes); {

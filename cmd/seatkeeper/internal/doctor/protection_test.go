@@ -13,7 +13,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func TestDoctorWarnsAboutMissingBackupsAndMissingVoters(t *testing.T) {
+func TestDoctorReportsBackupsAndMissingVoters(t *testing.T) {
 	// backups enables hourly backups on all nodes, and gives node i a backup of age ages[i].
 	backups := func(ages ...time.Duration) func(*doctorWorld) {
 		return func(w *doctorWorld) {
@@ -31,7 +31,7 @@ func TestDoctorWarnsAboutMissingBackupsAndMissingVoters(t *testing.T) {
 		plant              func(*doctorWorld)
 		level, check, what string
 	}{
-		{"backups are off", func(w *doctorWorld) { w.nodes[0].response.Backups = &pb.BackupStatus{} }, doctor.LevelWarn, "backup", "no automatic backups"},
+		{"backups are off", func(w *doctorWorld) { w.nodes[0].response.Backups = &pb.BackupStatus{} }, doctor.LevelOK, "backup", "turned off"},
 		{"no backup", backups(), doctor.LevelWarn, "backup", "has not written"},
 		{"an old backup", backups(3 * time.Hour), doctor.LevelWarn, "backup", "3h0m0s old"},
 		{"a recent backup on a former leader", backups(time.Hour, time.Minute), doctor.LevelOK, "backup", "1m0s old, and is in /b on node-2"},

@@ -159,7 +159,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		served.Enrollment = &enrollment{node, keys, running.Load}
 	}
 	var backups *backupScheduler
-	if l.Backups.Dir != "" {
+	if l.BackupDir() != "" {
 		if backups, err = newBackupScheduler(&l.Config, production{node}, log.Named("backup"), registry); err != nil {
 			return errors.Join(err, node.Shutdown(ctx))
 		}

@@ -22,12 +22,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/private"
 )
 
-// A new node keeps its backups in the data directory, which is the only location that is known to be writable.
-const (
-	defaultBackupDir = "backups"
-	defaultBackupMiB = 2048
-)
-
 // A host holds the flags that describe the new node. The environment is not used, because the service would not have it.
 type host struct {
 	app *cli.App
@@ -91,9 +85,6 @@ func (h *host) settings(address string) (*config.Config, error) {
 	if err := h.checkSandbox(h.cmd.Context(), c.DataDir); err != nil {
 		return nil, err
 	}
-	c.Backups.Dir = filepath.Join(c.DataDir, defaultBackupDir)
-	c.Backups.Keep = 0
-	c.Backups.MaxMiB = defaultBackupMiB
 	c.API.Bind, c.API.Advertise = endpoint(0)
 	c.Raft.Bind, c.Raft.Advertise = endpoint(1)
 	c.Gossip.Bind, c.Gossip.Advertise = endpoint(2)

@@ -39,7 +39,7 @@ type result struct {
 }
 
 func (h *host) result(c *config.Config) result {
-	return result{Name: c.Name, Address: "https://" + config.Advertised(c.API.Bind, c.API.Advertise), Config: h.configFile(), CA: c.TLS.CA, Backups: c.Backups.Dir}
+	return result{Name: c.Name, Address: "https://" + config.Advertised(c.API.Bind, c.API.Advertise), Config: h.configFile(), CA: c.TLS.CA, Backups: c.BackupDir()}
 }
 
 // InitCommand returns "seatkeeper init".

@@ -56,7 +56,7 @@ func TestNewNodeUsesItsDataDirectoryIfSystemdBlocksTheAuditOrBackupPath(t *testi
 	}
 	c := config.Config{DataDir: "/data", Backups: config.Backups{Dir: "/nfs"}}
 	h.placeBackups(t.Context(), &c)
-	if c.Backups.Dir != "/data/backups" || c.Backups.MaxMiB == 0 {
+	if c.BackupDir() != "/data/backups" || c.Backups.MaxMiB == 0 {
 		t.Errorf("got %+v", c.Backups)
 	}
 	if warnings := h.app.Stderr.(*strings.Builder).String(); strings.Count(warnings, "warning") != 2 {

@@ -66,12 +66,6 @@ tls:
 acl:
   required: {{ .Values.acl.required }}
 insecure: {{ .Values.insecure }}
-{{- if not (hasKey (get .Values.config "backups" | default dict) "dir") }}
-backups:
-  dir: /var/lib/seatkeeper/data/backups
-  keep: 0
-  max_mib: 2048
-{{- end }}
 log:
   format: json
 {{- with dig "notify" "template" "" .Values.AsMap }}
