@@ -176,7 +176,7 @@ func TestDoctorReportsNoProblemsOnHealthySites(t *testing.T) {
 		{name: "as installed", nodes: 3},
 		{name: "one node", nodes: 1, changes: singleNodeChanges},
 		{name: "plain text", nodes: 3, changes: []string{"tls: {", "insecure: true\n#", "https://", "", "export SEATKEEPER_CACERT", "#"}},
-		{name: "backups and a hook", nodes: 3, changes: []string{"/var/lib/seatkeeper/backups", "/var/cache/seatkeeper", lastLine, lastLine + "\nnotify: {command: [cat]}"}},
+		{name: "backups and a hook", nodes: 3, changes: []string{lastLine, lastLine + "\nbackups: {dir: /var/cache/seatkeeper}\nnotify: {command: [cat]}"}},
 		{name: "grown to five", nodes: 5, past: func(s *site) {
 			s.sh(onMachines(editConfig("s/expect: 3/expect: 5/"), 1))
 			s.addMachineByHand(4)

@@ -257,7 +257,7 @@ func TestProcedureAutomaticBackups(t *testing.T) {
 	p.sh(onMachines("cp -r /var/lib/seatkeeper/backups /mnt/admin/copied", 1) + "\nseatkeeper snapshot inspect copied/*.snap")
 
 	for machine := 1; machine <= 3; machine++ {
-		p.sh(onMachines("install -d -o seatkeeper /var/backups;"+editConfig("s|/var/lib/seatkeeper/backups|/var/backups|")+restartNode, machine))
+		p.sh(onMachines("install -d -o seatkeeper /var/backups;"+editConfig(`s|^data_dir: .*|&\nbackups: {dir: /var/backups}|`)+restartNode, machine))
 		p.waitUntilHealthy(3)
 	}
 	p.makeLeader(2)
