@@ -320,6 +320,11 @@ func (r *transcriber) apply(input string) []string {
 }
 
 func (r *transcriber) write(fields ...any) {
+	for i, field := range fields {
+		if p, ok := field.(lease.Principal); ok { // the recordings have only the exported fields
+			fields[i] = fmt.Sprintf("{%s %s %s %s %s %s}", p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project)
+		}
+	}
 	r.lines = append(r.lines, "= "+strings.TrimSpace(fmt.Sprintln(fields...)))
 }
 

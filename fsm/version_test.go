@@ -52,6 +52,14 @@ func TestCheckoutThatReplacesASessionNeedsLogVersion9(t *testing.T) {
 	}
 }
 
+func TestBorrowOfAVerifiedUserWorksAtEveryServedLogVersion(t *testing.T) {
+	for _, version := range []uint32{8, 9} {
+		if e, err := fsm.EncodeCommand(fsm.AdaptToVersion(lease.Borrow{UserVerified: true}, version)); err != nil || e.Needs() > version || version == 9 && e.Needs() != 9 {
+			t.Errorf("at log version %d, it needs version %d (%v)", version, e.Needs(), err)
+		}
+	}
+}
+
 // Malformed data, or a command without a row in the table in version.go, must never be proposed. Both therefore require a
 // log version that no cluster can have.
 func TestUnknownOrMalformedCommandCanNeverBeProposed(t *testing.T) {

@@ -61,7 +61,7 @@ func otherProducts(names []string, fault string) []Finding {
 }
 
 // floatingHolders has the users who hold floating seats of each vendor's feature.
-type floatingHolders map[vendorFeature][]string
+type floatingHolders map[vendorFeature][]Principal
 
 // floatingHolders leaves out the seats of third-party servers, which no installed license ends.
 func (ld *Ledger) floatingHolders(tenant string) floatingHolders {
@@ -69,7 +69,7 @@ func (ld *Ledger) floatingHolders(tenant string) floatingHolders {
 	add := func(pool poolSlot, slot leaseSlot) {
 		if p := ld.pools.At(pool); p.Tenant == tenant && !p.NamedUsers && !p.mirrored() {
 			key := vendorFeature{tenant, p.Vendor, p.Feature}
-			holders[key] = append(holders[key], ld.holderOf(slot).User)
+			holders[key] = append(holders[key], ld.holderOf(slot))
 		}
 	}
 	ld.eachCharge(func(charge chargeSlot, ch *chargeRow) bool {
@@ -95,12 +95,17 @@ func (holders floatingHolders) findings(period namedPeriod) (list []Finding) {
 			continue
 		}
 		pools := ld.poolIndex.ofFeature(featureKey{p.Tenant, p.Feature})
-		served := func(user string) bool {
+		served := func(who Principal) bool {
 			return slices.ContainsFunc(pools, func(i poolSlot) bool {
-				return ld.pools.At(i).Vendor == p.Vendor && ld.hasSeats(i) && !ld.lacksPlace(i, user)
+				return ld.pools.At(i).Vendor == p.Vendor && ld.hasSeats(i) && !ld.lacksPlace(i, who)
 			})
 		}
-		names := slices.DeleteFunc(slices.Clone(holders[vendorFeature{p.Tenant, p.Vendor, p.Feature}]), served)
+		var names []string
+		for _, who := range holders[vendorFeature{p.Tenant, p.Vendor, p.Feature}] {
+			if !served(who) {
+				names = append(names, who.User)
+			}
+		}
 		names = slices.Compact(slices.Sorted(slices.Values(names)))
 		if len(names) > 0 {
 			p.Variant = "" // the finding concerns all editions
@@ -237,17 +242,17 @@ func (v *View) NamedUserFindings(x *License) []Finding {
 	return whole.narrowedTo(names).after.namedFindings(x.Tenant, v.t.policyOf(x.Tenant), nil)
 }
 
-// Mentions describes the groups and rules that name a user exactly.
+// Mentions describes the groups and rules that name a verified user without a wildcard.
 func (p *Policy) Mentions(user string) string {
 	var list []string
 	for _, g := range p.Groups {
-		same := func(member string) bool { return p.SameUser(g.Vendor, member, user) }
+		same := func(member string) bool { return strings.EqualFold(member, user) }
 		if !g.Hosts && slices.ContainsFunc(g.Members, same) {
 			list = append(list, "the group "+g.Name)
 		}
 	}
 	for i := range p.Rules {
-		if r := &p.Rules[i]; r.Who.Type == SubjectUser && p.SameUser(r.Vendor, r.Who.Name, user) {
+		if r := &p.Rules[i]; r.Who.Type == SubjectUser && strings.EqualFold(r.Who.Name, user) {
 			list = append(list, fmt.Sprintf("the rule %q", r.Explain()))
 		}
 	}

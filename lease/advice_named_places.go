@@ -30,7 +30,7 @@ func (p Places) Users() iter.Seq[string] {
 }
 
 // NameKey returns the spelling under which the list compares a name.
-func (p Places) NameKey(user string) string { return p.list.users.key(user) }
+func (p Places) NameKey(user string) string { return p.list.users.keyOfClient(Principal{User: user}) }
 
 // Unnamed reports whether the list is empty.
 func (p Places) Unnamed() bool {

@@ -154,7 +154,6 @@ type explainer struct {
 	wanted  map[[3]string]int // seats reserved by earlier rules, keyed by feature, selector and vendor
 	above   map[string]int    // number of earlier reservations, by feature
 	reached map[reachKey]reachList
-	holders map[string]string   // the names of the users who hold seats, by their lowercase form
 	held    map[ruleFeature]int // seats held by matching users; for a per-user or per-host rule, the most that one holds
 }
 
@@ -182,12 +181,8 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 		return FindingWarning, "no rule uses this group"
 	}
 	for _, m := range g.Members {
-		holder := e.holders[strings.ToLower(m)]
-		switch {
-		case strings.ContainsAny(m, " ;,"):
+		if strings.ContainsAny(m, " ;,") {
 			return FindingWarning, fmt.Sprintf("%q is one member; if you mean several, separate them with commas", m)
-		case !g.Hosts && holder != "" && e.p.fold(holder) != e.p.fold(m):
-			return FindingWarning, fmt.Sprintf("the member %s does not match the current holder %s, because the letter case differs", m, holder)
 		}
 	}
 	return FindingOK, ""
@@ -197,7 +192,6 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 // each pool.
 func (e *explainer) count(trial *Ledger) {
 	e.held = map[ruleFeature]int{}
-	e.holders = map[string]string{}
 	e.wanted = map[[3]string]int{}
 	e.above = map[string]int{}
 	e.reached = map[reachKey]reachList{}
@@ -209,7 +203,6 @@ func (e *explainer) count(trial *Ledger) {
 			return true
 		}
 		who := e.ld.holderOfCharge(x, slot, matched{})
-		e.holders[strings.ToLower(who.User)] = who.User
 		seats := len(e.ld.seats(slot))
 		for _, kind := range [...]RuleKind{RuleReserve, RuleMax, RuleExclude, RuleExcludeBorrow} {
 			for _, i := range x.rules[kind] {

@@ -118,7 +118,7 @@ func (ld *Ledger) tryWaiter(tenant string, entry *QueueRecord, denied denials) {
 		var refusal *Refusal
 		open := func(pool poolSlot) bool {
 			r := ld.refusalByPolicy(&probe, usage{pool: pool, seats: it.Count})
-			if r == nil && ld.lacksPlace(pool, who.User) {
+			if r == nil && ld.lacksPlace(pool, who) {
 				r = &Refusal{}
 			}
 			if r != nil && (refusal == nil || refusal.Rule == nil) {

@@ -31,7 +31,7 @@ func TestExplainPolicyNamesTheHoldersWhoseCheckoutWouldBeDenied(t *testing.T) {
 		rules   []lease.Rule
 		denied  bool
 	}{
-		"name in another case":      {"lens", []lease.Rule{rule(lease.RuleInclude, "lens", user("Mia"), 0)}, true},
+		"name in another case":      {"lens", []lease.Rule{rule(lease.RuleInclude, "lens", user("Mia"), 0)}, false},
 		"included by a later rule":  {"lens", []lease.Rule{include, rule(lease.RuleInclude, "lens", user("m*"), 0)}, false},
 		"seat is reserved":          {"lens", []lease.Rule{include, rule(lease.RuleReserve, "lens", user("mia"), 2)}, false},
 		"too few reserved seats":    {"lens", []lease.Rule{include, rule(lease.RuleReserve, "lens", user("mia"), 1)}, true},
@@ -75,7 +75,7 @@ func TestExplainPolicyNamesFiveHoldersOfItsOwnTenantAndCountsTheRest(t *testing.
 func TestExplainPolicyWarnsOfMistypedGroupMembers(t *testing.T) {
 	w := newWorld(t, feature("cad", 5))
 	w.must(asUser(checkout(1, "cad", 1), "bob", "ws"))
-	for member, want := range map[string]string{"ann bob": "is one member", "ann;bob": "is one member", "Bob": "letter case", "bob": "", "Ann": ""} {
+	for member, want := range map[string]string{"ann bob": "is one member", "ann;bob": "is one member", "Bob": "", "bob": "", "Ann": ""} {
 		policy := lease.Policy{Tenant: "default", Groups: []lease.PolicyGroup{{Name: "team", Members: []string{member}}},
 			Rules: []lease.Rule{rule(lease.RuleReserve, "cad", lease.Subject{Type: lease.SubjectGroup, Name: "team"}, 2)}}
 		for _, f := range w.ExplainPolicy(policy) {

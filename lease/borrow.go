@@ -29,8 +29,8 @@ type Borrow struct {
 	InstanceID string
 	Item       Item
 	For        time.Duration
-	// Ephemeral has the same meaning as in Checkout.
-	Ephemeral bool
+	// Ephemeral and UserVerified have the same meaning as in Checkout.
+	Ephemeral, UserVerified bool
 }
 
 // RenewBorrow extends a borrowed lease so that it stays valid for at least the requested time (For).
@@ -88,7 +88,7 @@ func (ld *Ledger) borrow(index uint64, c Borrow) Reply {
 	}
 	r := ld.checkout(index, Checkout{
 		Tenant: c.Tenant, Session: c.Session, Principal: c.Principal, InstanceID: c.InstanceID,
-		Items: []Item{c.Item}, Ephemeral: c.Ephemeral, borrow: c.For,
+		Items: []Item{c.Item}, Ephemeral: c.Ephemeral, UserVerified: c.UserVerified, borrow: c.For,
 	})
 	if r.Refusal != nil || len(r.Leases) == 0 {
 		return r

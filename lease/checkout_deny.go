@@ -116,7 +116,7 @@ func (ld *Ledger) usageText(req *request, count int, pools []poolSlot) string {
 	waiting := 0
 	paid := ""
 	for _, i := range pools {
-		if ld.lacksPlace(i, req.who.User) {
+		if ld.lacksPlace(i, req.who.Principal) {
 			continue
 		}
 		p := ld.pools.At(i)

@@ -66,7 +66,7 @@ func (ld *Ledger) coversIdle(pool poolSlot, g seatGroup) bool {
 // who has lost a place.
 func (ld *Ledger) mayBeWanted(pool poolSlot, g seatGroup) bool {
 	return slices.ContainsFunc(ld.leasesOfGroup(g), func(slot leaseSlot) bool {
-		return ld.lingers(slot) && !ld.lacksPlace(pool, ld.holderOf(slot).User)
+		return ld.lingers(slot) && !ld.lacksPlace(pool, ld.holderOf(slot))
 	})
 }
 

@@ -38,6 +38,7 @@ func (e *Entitlement) checkNamedUsers() *Refusal {
 // userNames numbers the users whom a policy names exactly, so that a list of any length is a small bit set.
 type userNames struct {
 	fold       bool
+	spellings  bool // as in matcher
 	number     map[string]int
 	names      []string         // by number, as first written
 	ofSubject  map[uint16][]int // the user or the members of a group, in their order
@@ -49,6 +50,18 @@ func (u *userNames) key(name string) string {
 		return strings.ToLower(name)
 	}
 	return name
+}
+
+// keyOfClient returns the one name whose place a client can use. Its full name comes first, if the policy has it.
+func (u *userNames) keyOfClient(who Principal) string {
+	if !u.spellings {
+		return u.key(who.User)
+	}
+	full, local := who.spellings()
+	if _, known := u.number[full]; known {
+		return full
+	}
+	return local
 }
 
 func (u *userNames) add(subject uint16, name string) {
@@ -67,12 +80,12 @@ func (u *userNames) add(subject uint16, name string) {
 
 func (t *tenantRules) userNames(fold bool) *userNames {
 	p := t.policy
-	u := &userNames{fold: fold, number: map[string]int{}, ofSubject: map[uint16][]int{}, hasPattern: map[uint16]bool{}}
+	u := &userNames{fold: fold, spellings: t.match.spellings, number: map[string]int{}, ofSubject: map[uint16][]int{}, hasPattern: map[uint16]bool{}}
 	for _, g := range p.Groups {
 		if g.Hosts {
 			continue
 		}
-		subject := t.match.number[p.keyOf(Subject{SubjectGroup, g.Name}, g.Vendor)]
+		subject := t.match.number[t.match.keyOf(p, Subject{SubjectGroup, g.Name}, g.Vendor)]
 		for _, name := range g.Members {
 			u.add(subject, name)
 		}
@@ -120,8 +133,8 @@ func (l *namedList) each() iter.Seq[int] {
 }
 
 // hasPlace reports whether a user is among the first names of the list.
-func (l *namedList) hasPlace(user string) bool {
-	n, known := l.users.number[l.users.key(user)]
+func (l *namedList) hasPlace(who Principal) bool {
+	n, known := l.users.number[l.users.keyOfClient(who)]
 	return known && l.placed.has(n)
 }
 
@@ -143,7 +156,7 @@ func (ld *Ledger) namedProducts(tenant string) map[familyKey][]poolSlot {
 func (ld *Ledger) assignPlaces(t *tenantRules) {
 	users := map[bool]*userNames{}
 	for product, pools := range ld.namedProducts(t.policy.Tenant) { // the products are independent, so the map order does not matter
-		fold := t.policy.foldsFor(product.vendor)
+		fold := t.match.spellings || t.policy.foldsFor(product.vendor)
 		if users[fold] == nil {
 			users[fold] = t.userNames(fold)
 		}
@@ -187,8 +200,8 @@ func (x *poolRules) namingRules() []uint16 {
 }
 
 // postNamed counts n more seats of a named pool for their holder.
-func (x *poolRules) postNamed(n int, user string) {
-	key := x.list.users.key(user)
+func (x *poolRules) postNamed(n int, who Principal) {
+	key := x.list.users.keyOfClient(who)
 	x.ofUser[key] += n
 	if x.ofUser[key] == 0 {
 		delete(x.ofUser, key)
@@ -196,9 +209,9 @@ func (x *poolRules) postNamed(n int, user string) {
 }
 
 // lacksPlace reports whether a pool has named seats that a user may not take. Without a policy, no user has a place.
-func (ld *Ledger) lacksPlace(pool poolSlot, user string) bool {
+func (ld *Ledger) lacksPlace(pool poolSlot, who Principal) bool {
 	x := ld.rulesOf(pool)
-	return ld.pools.At(pool).hasNamedSeats() && (x == nil || !x.list.hasPlace(user))
+	return ld.pools.At(pool).hasNamedSeats() && (x == nil || !x.list.hasPlace(who))
 }
 
 func (ld *Ledger) noPlaceText(pool poolSlot, who Principal) string {
@@ -211,14 +224,14 @@ func (ld *Ledger) refuseUnnamed(req *request, u usage) *Refusal {
 	feature := ld.pools.At(u.pool).Feature
 	x := ld.rulesOf(u.pool)
 	switch {
-	case ld.lacksPlace(u.pool, req.who.User):
+	case ld.lacksPlace(u.pool, req.who.Principal):
 		return req.refuse(NotIncluded, func() string { return ld.noPlaceText(u.pool, req.who.Principal) })
 	case u.held:
 	case u.seats+u.reused > 1:
 		r := refuse(MaxReached, "feature %s: a named user can hold only one seat, but the request is for %d", feature, u.seats+u.reused)
 		r.Final = true
 		return r
-	case u.seats > 0 && x.ofUser[x.list.users.key(req.who.User)] > 0:
+	case u.seats > 0 && x.ofUser[x.list.users.keyOfClient(req.who.Principal)] > 0:
 		return req.refuse(MaxReached, func() string {
 			return fmt.Sprintf("feature %s: %s already has a named seat, which this program cannot share; try again when it is released", feature, req.who.User)
 		})
@@ -230,7 +243,7 @@ func (ld *Ledger) refuseUnnamed(req *request, u usage) *Refusal {
 func (x *poolRules) whyNoPlace(who Principal) string {
 	position := 0
 	if x != nil {
-		own, known := x.list.users.number[x.list.users.key(who.User)]
+		own, known := x.list.users.number[x.list.users.keyOfClient(who)]
 		for n := range x.list.each() {
 			position++
 			if known && n == own {

@@ -18,8 +18,9 @@ type Policy struct {
 	Tenant string
 	// Version numbers the tenant's policies, starting at 1. The ledger sets it.
 	Version uint64
-	// FoldCase makes the names of users, hosts, groups and other subjects case-insensitive, like FlexNet's
-	// GROUPCASEINSENSITIVE ON. Feature names are always case-sensitive.
+	// FoldCase makes the names of hosts, groups and other subjects case-insensitive, like FlexNet's GROUPCASEINSENSITIVE ON.
+	// Rules always ignore the case of user names, but listings and reports do so only with FoldCase. Feature names are
+	// always case-sensitive.
 	FoldCase bool
 	// FoldCaseOf lists vendors. Names are case-insensitive in the rules and groups of the listed vendors.
 	FoldCaseOf []string
@@ -493,7 +494,11 @@ func (ld *Ledger) Policy(tenant string) Policy {
 }
 
 // Policies is an immutable set of the policies of all tenants.
-type Policies struct{ byTenant table.Groups[*Policy] }
+type Policies struct {
+	byTenant table.Groups[*Policy]
+	// Spellings is true if user names match in any letter case and without a domain, which depends on the log version.
+	Spellings bool
+}
 
 // Of returns a tenant's policy, or nil if it has none. The caller must not modify the policy.
 func (p Policies) Of(tenant string) *Policy { return onlyPolicy(p.byTenant.Of(tenant)) }
@@ -501,11 +506,13 @@ func (p Policies) Of(tenant string) *Policy { return onlyPolicy(p.byTenant.Of(te
 // Regroups reports whether a client can have other groups, or another spelling of its name, than under the earlier
 // policies. Its cost depends on the number of policies that were applied in between.
 func (p Policies) Regroups(earlier Policies) bool {
-	return p.byTenant.Differs(earlier.byTenant, func(a, b []*Policy) bool { return !sameGroups(onlyPolicy(a), onlyPolicy(b)) })
+	return p.Spellings != earlier.Spellings || p.byTenant.Differs(earlier.byTenant, func(a, b []*Policy) bool { return !sameGroups(onlyPolicy(a), onlyPolicy(b)) })
 }
 
 // AllPolicies returns the current policies in constant time.
-func (ld *Ledger) AllPolicies() Policies { return Policies{ld.policies} }
+func (ld *Ledger) AllPolicies() Policies {
+	return Policies{ld.policies, ld.applies(usersHaveSpellings)}
+}
 
 func sameGroups(a, b *Policy) bool {
 	if a == b {

@@ -283,9 +283,10 @@ func (x *poolRules) capRoom(share capShare) int { return x.capLimit(share.rule) 
 func (x *poolRules) countsUnder(share capShare, who Principal) bool {
 	t := x.tenant
 	// Matching every waiter against the policy is slow, so compare the user names first.
-	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) &&
-		t.policy.foldFor(r.Vendor, r.Who.Name) != t.policy.foldFor(r.Vendor, who.User) {
-		return false
+	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) {
+		if full, local := who.spellings(); !slices.Contains([]string{full, local}, strings.ToLower(r.Who.Name)) {
+			return false
+		}
 	}
 	return t.capShareOf(share.rule, &who) == share && t.match.of(who).has(t.who[share.rule])
 }
@@ -296,7 +297,7 @@ func (x *poolRules) countsUnder(share capShare, who Principal) bool {
 func (ld *Ledger) post(pool poolSlot, n int, who matched, booking bool) {
 	x := ld.rulesOf(pool)
 	if x.list != nil {
-		x.postNamed(n, who.User)
+		x.postNamed(n, who.Principal)
 	}
 	for _, rule := range x.rules[RuleMax] {
 		if who.is.has(x.tenant.who[rule]) && (!booking || x.tenant.capCountsBooking(rule, who)) {

@@ -52,11 +52,13 @@ type capShare struct {
 func (t *tenantRules) capShareOf(rule uint16, who *Principal) capShare {
 	r := &t.policy.Rules[rule]
 	name := who.User
-	switch r.Per {
-	case Everybody:
+	switch {
+	case r.Per == Everybody:
 		return capShare{rule: rule}
-	case SubjectHost:
+	case r.Per == SubjectHost:
 		name = who.Host
+	case t.match.spellings:
+		name = t.match.countedUser(who)
 	}
 	return capShare{rule, t.policy.foldFor(r.Vendor, name)}
 }
@@ -86,7 +88,7 @@ func (ld *Ledger) compileTenant(p *Policy) *tenantRules {
 		t.match = old.match
 		t.who = old.who
 	} else {
-		t.match = newMatcher(p)
+		t.match = newMatcher(p, ld.applies(usersHaveSpellings))
 		for i := range p.Rules {
 			t.who = append(t.who, t.match.subjectOf(p, &p.Rules[i]))
 		}
@@ -98,7 +100,7 @@ func (ld *Ledger) compileTenant(p *Policy) *tenantRules {
 			if g.Hosts {
 				kind = SubjectHostGroup
 			}
-			t.priorities = append(t.priorities, groupPriority{t.match.number[p.keyOf(Subject{kind, g.Name}, g.Vendor)], g.Priority})
+			t.priorities = append(t.priorities, groupPriority{t.match.number[t.match.keyOf(p, Subject{kind, g.Name}, g.Vendor)], g.Priority})
 		}
 	}
 	return t

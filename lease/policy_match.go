@@ -27,6 +27,8 @@ const everybody = 0
 type matcher struct {
 	number  map[subjectKey]uint16
 	indexes []*nameIndex
+	// spellings is true if the rule usersHaveSpellings applies. All user names are then in the case-insensitive index.
+	spellings bool
 }
 
 // nameIndex holds either the case-sensitive or the case-insensitive names of a policy.
@@ -78,15 +80,18 @@ func (p *Policy) foldFor(vendor, name string) string {
 	return name
 }
 
-func (p *Policy) keyOf(s Subject, vendor string) subjectKey {
-	if s.Type == Everybody || s.Type >= SubjectGroup {
+func (m *matcher) keyOf(p *Policy, s Subject, vendor string) subjectKey {
+	switch {
+	case s.Type == Everybody || s.Type >= SubjectGroup:
 		return subjectKey{Subject: Subject{s.Type, p.fold(s.Name)}}
+	case p.foldsFor(vendor) || s.Type == SubjectUser && m.spellings:
+		return subjectKey{Subject{s.Type, strings.ToLower(s.Name)}, true}
 	}
-	return subjectKey{Subject{s.Type, p.foldFor(vendor, s.Name)}, p.foldsFor(vendor)}
+	return subjectKey{Subject: s}
 }
 
-func newMatcher(p *Policy) *matcher {
-	m := &matcher{number: make(map[subjectKey]uint16, len(p.Groups)+len(p.Rules))}
+func newMatcher(p *Policy, spellings bool) *matcher {
+	m := &matcher{number: make(map[subjectKey]uint16, len(p.Groups)+len(p.Rules)), spellings: spellings}
 	m.number[subjectKey{}] = everybody
 	for _, g := range p.Groups {
 		t := SubjectGroup
@@ -95,13 +100,14 @@ func newMatcher(p *Policy) *matcher {
 			t = SubjectHostGroup
 			member = SubjectHost
 		}
-		n := m.numberOf(p.keyOf(Subject{t, g.Name}, g.Vendor))
+		n := m.numberOf(m.keyOf(p, Subject{t, g.Name}, g.Vendor))
 		for _, name := range g.Members {
-			m.index(p.foldsFor(g.Vendor)).addName(member, p.foldFor(g.Vendor, name), n)
+			key := m.keyOf(p, Subject{member, name}, g.Vendor)
+			m.index(key.folded).addName(member, key.Name, n)
 		}
 	}
 	for i := range p.Rules {
-		who := p.keyOf(p.Rules[i].Who, p.Rules[i].Vendor)
+		who := m.keyOf(p, p.Rules[i].Who, p.Rules[i].Vendor)
 		if _, known := m.number[who]; !known {
 			m.index(who.folded).addName(who.Type, who.Name, m.numberOf(who))
 		}
@@ -128,7 +134,7 @@ func (m *matcher) numberOf(s subjectKey) uint16 {
 	return n
 }
 
-func (m *matcher) subjectOf(p *Policy, r *Rule) uint16 { return m.number[p.keyOf(r.Who, r.Vendor)] }
+func (m *matcher) subjectOf(p *Policy, r *Rule) uint16 { return m.number[m.keyOf(p, r.Who, r.Vendor)] }
 
 // addName adds a name or pattern to the index, so that clients with a matching name match the given subject.
 func (m *nameIndex) addName(t SubjectType, name string, subject uint16) {
@@ -187,6 +193,11 @@ func (m *matcher) of(who Principal) *subjects {
 	set.add(everybody)
 	for _, x := range m.indexes {
 		x.collect(&who, &set)
+		if x.fold && m.spellings {
+			if full, local := who.spellings(); local != full {
+				x.collectName(SubjectUser, local, &set)
+			}
+		}
 	}
 	return &set
 }
@@ -203,10 +214,7 @@ func (m *nameIndex) collect(who *Principal, set *subjects) {
 		if m.fold {
 			text[t] = strings.ToLower(text[t])
 		}
-		for _, n := range m.plain[t][text[t]] {
-			set.add(n)
-		}
-		m.compare(SubjectType(t), text[t], set)
+		m.collectName(SubjectType(t), text[t], set)
 	}
 	m.compare(SubjectHost, who.IP, set)
 	if len(m.nets) > 0 {
@@ -223,6 +231,13 @@ func (m *nameIndex) collect(who *Principal, set *subjects) {
 			}
 		}
 	}
+}
+
+func (m *nameIndex) collectName(t SubjectType, name string, set *subjects) {
+	for _, n := range m.plain[t][name] {
+		set.add(n)
+	}
+	m.compare(t, name, set)
 }
 
 // compare tries the wildcard patterns on a text, and adds the subject of each matching pattern to the given set. An
@@ -332,8 +347,7 @@ func (ld *Ledger) match(tenant string, who Principal) matched {
 }
 
 func (ld *Ledger) matchSession(session sessionSlot) matched {
-	own := ld.owner(session)
-	return ld.match(own.tenant(), own.principal())
+	return ld.match(ld.owner(session).tenant(), ld.principalOf(session))
 }
 
 func (ld *Ledger) matchHolder(slot leaseSlot) matched {
@@ -357,7 +371,7 @@ func (ld *Ledger) inGroup(tenant string, who matched, group Subject) bool {
 	if t == nil {
 		return false
 	}
-	number, defined := t.match.number[t.policy.keyOf(group, "")]
+	number, defined := t.match.number[t.match.keyOf(t.policy, group, "")]
 	return defined && who.is.has(number)
 }
 
@@ -390,16 +404,16 @@ func (g *Grouping) Of(who Principal) (groups, hostGroups []string) {
 // IgnoresCase reports whether the policy ignores the case of names for the features of a vendor.
 func (g *Grouping) IgnoresCase(vendor string) bool { return g.policy.foldsFor(vendor) }
 
-// NewGrouping compiles the groups of a policy. The policy may be nil.
-func NewGrouping(p *Policy) *Grouping {
+// NewGrouping compiles the groups of a policy. The policy may be nil. For spellings, see Policies.
+func NewGrouping(p *Policy, spellings bool) *Grouping {
 	p = cmp.Or(p, &Policy{})
-	g := &Grouping{policy: p, match: newMatcher(p)}
+	g := &Grouping{policy: p, match: newMatcher(p, spellings)}
 	for _, x := range p.Groups {
 		kind := SubjectGroup
 		if x.Hosts {
 			kind = SubjectHostGroup
 		}
-		g.number = append(g.number, g.match.number[p.keyOf(Subject{kind, x.Name}, x.Vendor)])
+		g.number = append(g.number, g.match.number[g.match.keyOf(p, Subject{kind, x.Name}, x.Vendor)])
 	}
 	return g
 }

@@ -156,7 +156,7 @@ func TestRuleSubjectsMatchByNameWildcardAndNetwork(t *testing.T) {
 		{"other user", nil, user("anna"), false, false},
 		{"wildcard", nil, user("a*"), false, true},
 		{"one character", nil, user("an?"), false, true},
-		{"case", nil, user("ANN"), false, false},
+		{"case of a user", nil, user("ANN"), false, true},
 		{"case does not matter", nil, user("ANN"), true, true},
 		{"group, wildcard", []lease.PolicyGroup{{Name: "g", Members: []string{"x", "*n"}}}, group("g"), false, true},
 		{"group, case does not matter", []lease.PolicyGroup{{Name: "G", Members: []string{"ANN"}}}, group("g"), true, true},

@@ -335,7 +335,7 @@ func (ld *Ledger) restoreBorrowed(old *Ledger, moved Time, sameIDs bool) {
 		l := old.leases.At(slot)
 		own := old.owner(l.Session)
 		session := SessionRecord{Tenant: own.tenant(), Principal: own.principal(), InstanceID: own.instance(), Incarnation: 1,
-			Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace, Closed: true}
+			Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace, Closed: true, UserVerified: old.principalOf(l.Session).guest}
 		binary.BigEndian.PutUint64(session.ID[:], uint64(l.id(slot)))
 		binary.BigEndian.PutUint64(session.ID[8:], uint64(l.Token))
 		if ld.findSession(session.ID) == 0 {

@@ -47,6 +47,8 @@ type SecretDigest [16]byte
 // these fields. A Principal does not identify a session, because one user can run several sessions on a host.
 type Principal struct {
 	User, Host, IP, Display, VendorDefined, Project string
+	// guest is true if User has a domain and credentials prove it. The ledger derives it from UserVerified.
+	guest bool
 }
 
 // SessionRef identifies a session and proves that the caller may act for it.

@@ -172,16 +172,23 @@ func (ld *Ledger) setLost(slot sessionSlot, list []Lost, told int) {
 	ld.setExtra(slot, extra)
 }
 
-func (t *tables) owner(slot sessionSlot) owner           { return *t.owners.At(slot) }
-func (t *tables) principalOf(slot sessionSlot) Principal { return t.owner(slot).principal() }
-func (t *tables) spanOf(r *sessionRow) (span Profile)    { return *t.spans.At(r.span) }
+func (t *tables) owner(slot sessionSlot) owner        { return *t.owners.At(slot) }
+func (t *tables) spanOf(r *sessionRow) (span Profile) { return *t.spans.At(r.span) }
+
+func (t *tables) principalOf(slot sessionSlot) Principal {
+	who := t.owner(slot).principal()
+	if t.sessions.At(slot).userVerified() {
+		return t.withVerifiedUser(who)
+	}
+	return who
+}
 
 func (t *tables) sessionRecord(slot sessionSlot, r *sessionRow) SessionRecord {
 	own := t.owner(slot).fields()
 	span := t.spanOf(r)
 	extra := t.extra(slot)
 	return SessionRecord{
-		ID: r.ID, Digest: r.Digest, Tenant: own[ownerTenant], Principal: t.principalOf(slot), InstanceID: own[ownerInstance],
+		ID: r.ID, Digest: r.Digest, Tenant: own[ownerTenant], Principal: t.owner(slot).principal(), InstanceID: own[ownerInstance],
 		Incarnation: r.Incarnation, Seq: r.Seq, Last: t.lastResult(slot), Renewed: r.Renewed, Rev: r.Rev,
 		Lifespan: span.Lifespan, Grace: span.Grace, First: uint32(r.First), Tail: uint32(r.Tail), Leases: uint32(r.Leases),
 		Ephemeral: r.ephemeral(), Closed: r.closed(), UserVerified: r.userVerified(), Exempt: r.exempt(), Lost: extra.lost, Told: extra.told,

@@ -242,7 +242,7 @@ func (ld *Ledger) sessionsInOtherPools(pool poolSlot, who Principal) (n int) {
 // sessionsExceeded returns the refusal for a user who already has as many sessions as the license allows. The last
 // argument is the earliest time when one of the user's sessions can be replaced.
 func (ld *Ledger) sessionsExceeded(pool poolSlot, who Principal, n int, stays Time) *Refusal {
-	if ld.lacksPlace(pool, who.User) { // closing a session would not help
+	if ld.lacksPlace(pool, who) { // closing a session would not help
 		return refuse(NotIncluded, "%s", ld.noPlaceText(pool, who))
 	}
 	until := ""

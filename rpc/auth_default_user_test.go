@@ -1,10 +1,17 @@
 package rpc
 
 import (
+	"context"
 	"crypto/tls"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
@@ -65,4 +72,39 @@ func TestLeaderDoesNotReplaceTheUserThatAFollowerHasBound(t *testing.T) {
 	if err := (auth.Caller{User: "bob"}).Bind(rule, req); err == nil {
 		t.Errorf("a certificate and a token of different users were accepted for %s", req.User)
 	}
+}
+
+func TestRuleWithoutADomainAdmitsAReportedLoginButNoGuest(t *testing.T) {
+	const login = "ann@partner.example.com"
+	p := newPKI(t)
+	serve := p.serve(tls.RequireAndVerifyClientCert)
+	node := startBorrowAPI(t).node
+	a := startAPI(t, node, func(c *Config) { serve(c); c.BindUser = true })
+	onlyAnn := lease.Rule{Kind: lease.RuleInclude, Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}}
+	if _, err := node.Propose(t.Context(), lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{onlyAnn}}}); err != nil {
+		t.Fatal(err)
+	}
+	peer := a.dialTLS(t, p.client(p.sign("n2", true))) // is not restricted to a user
+	want := func(ctx context.Context, caller string, conn grpc.ClientConnInterface, admitted bool) {
+		t.Helper()
+		_, checkout := pb.NewSeatsClient(conn).Checkout(ctx, &pb.CheckoutRequest{Feature: "cad", User: login})
+		_, borrow := pb.NewBorrowingClient(conn).Borrow(ctx, &pb.BorrowRequest{Feature: "van", User: login, Host: "ws", TermMs: 3_600_000})
+		for _, err := range []error{checkout, borrow} {
+			if admitted && err != nil || !admitted && !strings.Contains(fmt.Sprint(err), "include") {
+				t.Errorf("%s: %v", caller, err)
+			}
+		}
+	}
+	want(t.Context(), "a reported login", peer, true)
+	want(t.Context(), "a certificate", a.dialTLS(t, p.client(p.sign(login, false))), false)
+
+	followerNode := newFakeNode(t)
+	followerNode.id, followerNode.leading, followerNode.epoch = "n2-00000002", false, node.epoch
+	followerNode.peers = []cluster.Peer{{ID: node.id, Name: "n1", APIAddress: a.addr, Voter: true, Leader: true}, {ID: followerNode.id, Name: "n2", Voter: true}}
+	follower := startAPI(t, followerNode, func(c *Config) { serve(c); c.BindUser = true })
+	forward := metadata.AppendToOutgoingContext(t.Context(), auth.ForwardKey, "1")
+	want(forward, "a certificate at a follower", follower.dialTLS(t, p.client(p.sign(login, false))), false)
+
+	node.createToken(t, access.Token{Role: access.Admin})
+	want(withToken(t.Context(), node.createToken(t, access.Token{Role: access.Client, User: login})), "an access token", peer, false)
 }

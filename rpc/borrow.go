@@ -115,6 +115,7 @@ func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err e
 	}
 	cmd.Principal = lease.Principal{User: r.GetUser(), Host: r.GetHost(), IP: auth.CallerOf(ctx).IP, Display: r.GetDisplay(),
 		VendorDefined: r.GetVendorDefined(), Project: r.GetProject()}
+	cmd.UserVerified = auth.CallerOf(ctx).ProvesUser()
 	cmd.InstanceID = r.GetInstanceId()
 	if cmd.Tenant, err = decode.Tenant(r); err != nil {
 		return cmd, err

@@ -18,8 +18,9 @@ type converter struct {
 }
 
 type compiledPolicy struct {
-	policy   *lease.Policy
-	grouping *lease.Grouping
+	policy    *lease.Policy
+	spellings bool
+	grouping  *lease.Grouping
 }
 
 type poolKey struct {
@@ -58,7 +59,7 @@ func (c *converter) groupingOf(tenant string, policies lease.Policies) *lease.Gr
 		tenant = ""
 	}
 	old, found := c.groupings[tenant]
-	if found && old.policy == policy {
+	if found && old.policy == policy && old.spellings == policies.Spellings {
 		return old.grouping
 	}
 
@@ -73,7 +74,7 @@ func (c *converter) groupingOf(tenant string, policies lease.Policies) *lease.Gr
 		clear(c.holders)
 		c.sweepAt = 2 * len(c.groupings)
 	}
-	c.groupings[tenant] = compiledPolicy{policy, lease.NewGrouping(policy)}
+	c.groupings[tenant] = compiledPolicy{policy, policies.Spellings, lease.NewGrouping(policy, policies.Spellings)}
 	return c.groupings[tenant].grouping
 }
 

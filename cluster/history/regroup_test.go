@@ -51,7 +51,7 @@ func TestChangeOfAGroupCompilesOnlyTheChangedPolicyAndNotForEachLease(t *testing
 	for i := range 4 {
 		changes = append(changes, policyOfStaff("t0", members+i+1))
 	}
-	compilation := testing.AllocsPerRun(1, func() { lease.NewGrouping(&changes[0]) })
+	compilation := testing.AllocsPerRun(1, func() { lease.NewGrouping(&changes[0], true) })
 	next := 0
 	change := testing.AllocsPerRun(len(changes)-1, func() {
 		apply(lease.ApplyPolicy{Policy: changes[next], Expected: lease.AnyVersion})
@@ -68,5 +68,21 @@ func TestChangeOfAGroupCompilesOnlyTheChangedPolicyAndNotForEachLease(t *testing
 	totals := must(n.read(hv1.Part_PART_GROUP)).totals
 	if got := time.Duration(totals["cad staff"].GetCharged()) * time.Millisecond; got.Round(time.Second) != 4*2*time.Hour {
 		t.Errorf("the group is charged for %v, want 8h", got)
+	}
+}
+
+func TestRecordsHaveTheGroupsOfEverySpellingExceptThatOfAGuest(t *testing.T) {
+	site := simulated.NewSite("c", monday)
+	n := open(t, site, history.Config{})
+	installLicense(site)
+	site.Apply(lease.ApplyPolicy{Policy: policyOfStaff(lease.DefaultTenant, 1), Expected: lease.AnyVersion})
+	for login, verified := range map[string]bool{"U0": true, "u0@corp": false, "u0@partner": true} {
+		c := site.Checkout("cad", 1, lease.Principal{User: login})
+		c.UserVerified = verified
+		site.Apply(c)
+		site.ApplyAfter(time.Second, simulated.CheckIn(c))
+	}
+	if totals := must(n.read(hv1.Part_PART_GROUP)).totals; totals["cad staff"].GetCheckouts() != 2 {
+		t.Errorf("the totals by group are %v", totals)
 	}
 }

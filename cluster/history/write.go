@@ -260,7 +260,10 @@ func (u *update) addUsageOf(e *entry, convert *converter) error {
 
 	var after converter // a converter keeps only one compiled policy of each tenant
 	regrouped := func(x *lease.Event) bool {
-		if e.regrouped == nil || x.StartDate >= x.Date || e.regrouped.Of(x.Tenant) == e.policies.Of(x.Tenant) {
+		if e.regrouped == nil || x.StartDate >= x.Date {
+			return false
+		}
+		if e.regrouped.Of(x.Tenant) == e.policies.Of(x.Tenant) && e.regrouped.Spellings == e.policies.Spellings {
 			return false
 		}
 		return !proto.Equal(convert.holderOf(x, e.policies), after.holderOf(x, *e.regrouped))

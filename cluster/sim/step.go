@@ -40,6 +40,8 @@ func useBaseKind(pb *logv1.Command) {
 		pb.Kind = &logv1.Command_Checkout{Checkout: k.CheckoutV9}
 	case *logv1.Command_BorrowV5:
 		pb.Kind = &logv1.Command_Borrow{Borrow: k.BorrowV5}
+	case *logv1.Command_BorrowV9:
+		pb.Kind = &logv1.Command_Borrow{Borrow: k.BorrowV9}
 	case *logv1.Command_ApplyPolicyWithText:
 		pb.Kind = &logv1.Command_ApplyPolicy{ApplyPolicy: k.ApplyPolicyWithText}
 	case *logv1.Command_InstallLicenceV8:

@@ -130,9 +130,12 @@ func (h *namedHistory) namedProducts(tenant string) (list []product) {
 	return list
 }
 
-func (h *namedHistory) sameUser(tenant string) func(x, y string) bool {
-	return func(x, y string) bool { return x == y || h.policies[tenant].FoldCase && strings.EqualFold(x, y) }
+// sameUser compares the names in policies, which have no domain, and the logins that programs report.
+func sameUser(x, y string) bool {
+	return strings.EqualFold(strings.TrimSuffix(x, domain), strings.TrimSuffix(y, domain))
 }
+
+const domain = "@corp.example.com"
 
 // selects reports whether a rule names a pool's product, and its vendor and version if it has any.
 func selects(r lease.Rule, p *pool) bool {
@@ -153,7 +156,7 @@ func (h *namedHistory) listOf(of product) (names []string, places int) {
 		}
 		people := map[lease.SubjectType][]string{lease.SubjectUser: {r.Who.Name}, lease.SubjectGroup: policy.Groups[0].Members}[r.Who.Type]
 		for _, name := range people {
-			if !strings.Contains(name, "*") && !slices.ContainsFunc(names, func(x string) bool { return h.sameUser(of.tenant)(x, name) }) {
+			if !strings.Contains(name, "*") && !slices.ContainsFunc(names, func(x string) bool { return sameUser(x, name) }) {
 				names = append(names, name)
 			}
 		}
@@ -163,7 +166,7 @@ func (h *namedHistory) listOf(of product) (names []string, places int) {
 
 func (h *namedHistory) hasPlace(of product, user string) bool {
 	names, places := h.listOf(of)
-	return slices.ContainsFunc(names[:min(places, len(names))], func(x string) bool { return h.sameUser(of.tenant)(x, user) })
+	return slices.ContainsFunc(names[:min(places, len(names))], func(x string) bool { return sameUser(x, user) })
 }
 
 // requireFinding checks that a finding names the users who have a place, and the number of free places.
@@ -212,7 +215,7 @@ func (h *namedHistory) holdersOf(of product) (users []string) {
 func (h *namedHistory) start() {
 	h.sessions++
 	of := proptest.Pick(h, h.accounts...)
-	who := lease.Principal{User: proptest.Pick(h, namedPeople...), Host: proptest.Pick(h, "desk", "laptop")}
+	who := lease.Principal{User: proptest.Pick(h, append(namedPeople, "Bob"+domain)...), Host: proptest.Pick(h, "desk", "laptop")}
 	item := lease.Item{Feature: proptest.Pick(h, "cad", "cad", "paint", "sculpt"), Count: 1 + h.Weighted([]int{15, 1}), Accept: lease.Accept{Keys: of.vendor}}
 	var cmd lease.Command = lease.Checkout{Tenant: of.tenant, Session: sessionRef(h.sessions), Principal: who, Items: []lease.Item{item}}
 	borrows := h.OneIn(12)
@@ -246,7 +249,7 @@ func (h *namedHistory) checkGrant(l lease.Lease, user string, before []string) {
 	proptest.Require(h.hasPlace(of, user), "%s got a named seat of %s without a place", user, of)
 	proptest.Require(l.Count == 1, "%s got %d named seats of %s", user, l.Count, of)
 	own := func(holders []string) int {
-		return len(without(holders, func(x string) bool { return !h.sameUser(of.tenant)(x, user) }))
+		return len(without(holders, func(x string) bool { return !sameUser(x, user) }))
 	}
 	now := own(h.holdersOf(of))
 	proptest.Require(!h.onePool || now <= max(1, own(before)), "%s has taken seat number %d of %s", user, now, of)
@@ -269,16 +272,15 @@ func (h *namedHistory) checkDenial(of product, user string, refusal *lease.Refus
 	if slices.ContainsFunc(h.policies[of.tenant].Rules, restricts) {
 		return
 	}
-	same := h.sameUser(of.tenant)
 	holders := h.holdersOf(of)
 	own := without(h.leases(), func(l lease.Lease) bool {
 		return productOfLease(l) != of || l.Principal.User != user || l.State == lease.Lingering
 	})
 	sessionLimit := len(own) >= namedShare.max
-	otherSpelling := slices.ContainsFunc(holders, func(x string) bool { return x != user && same(x, user) })
+	otherSpelling := slices.ContainsFunc(holders, func(x string) bool { return x != user && sameUser(x, user) })
 	placed := 0
 	for i, holder := range holders {
-		if h.hasPlace(of, holder) && !slices.ContainsFunc(holders[:i], func(x string) bool { return same(x, holder) }) {
+		if h.hasPlace(of, holder) && !slices.ContainsFunc(holders[:i], func(x string) bool { return sameUser(x, holder) }) {
 			placed++
 		}
 	}

@@ -39,7 +39,9 @@ func newApplicationOf(w *worker, c *client.Client) *application {
 
 // open opens the session. If a state file is named, the session is saved to that file and resumed from it.
 func (a *application) open(ctx context.Context, file string) error {
-	s, err := a.c.OpenSession(ctx, client.SessionConfig{InstanceID: a.w.name, StateFile: file, Principal: principal(a.w.name)})
+	cfg := sessionOf(a.w.name)
+	cfg.StateFile = file
+	s, err := a.c.OpenSession(ctx, cfg)
 	if err != nil {
 		return err
 	}
@@ -50,11 +52,12 @@ func (a *application) open(ctx context.Context, file string) error {
 	return nil
 }
 
-func principal(name string) (p struct {
-	User, Host, IP, Display, VendorDefined, Project string
-}) {
-	p.User, p.Host = name, name+"-host"
-	return p
+// sessionOf returns the identity of a worker's sessions.
+func sessionOf(name string) (cfg client.SessionConfig) {
+	cfg.InstanceID = name
+	cfg.Principal.User = name
+	cfg.Principal.Host = name + "-host"
+	return cfg
 }
 
 // sample records the current state of all leases.
@@ -116,7 +119,7 @@ func (a *application) checkout(ctx context.Context, feature string) (granted boo
 }
 
 func (a *application) checkoutWait(ctx context.Context, wait time.Duration, feature string) (granted bool) {
-	p := principal(a.w.name)
+	p := sessionOf(a.w.name).Principal
 	ask := history.Checkout{Items: []history.Item{{Feature: feature, Count: 1}}, User: p.User, Host: p.Host, WaitMS: wait.Milliseconds()}
 	var got []*client.Lease
 	a.w.recording.do(a.op(history.FCheckout, &ask), func() outcome {

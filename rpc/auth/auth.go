@@ -68,6 +68,8 @@ type Caller struct {
 	// User is set if the caller's access token or certificate is restricted to one user. If User is empty, the caller
 	// may act as any user.
 	User string
+	// boundByFollower is true if the node that forwarded the call has bound it to a user. Only that node saw the certificate.
+	boundByFollower bool
 	// ShowHolders is true if the caller is a client, and the site lets clients see who holds seats.
 	ShowHolders bool
 	// node has the policy by which a client's name is compared with those in a listing.
@@ -82,6 +84,9 @@ func CallerOf(ctx context.Context) Caller {
 	c, _ := ctx.Value(CallerKey{}).(Caller)
 	return c
 }
+
+// ProvesUser reports whether the caller's credentials prove the user for whom it acts.
+func (c Caller) ProvesUser() bool { return c.User != "" || c.boundByFollower }
 
 // Tenant returns the tenant that the caller is scoped to, or "" if the caller may act for any tenant.
 func (c Caller) Tenant() string {
@@ -278,6 +283,7 @@ func (a *Authenticator) CallerAt(ctx context.Context) Caller {
 		if name := metadataOf(ctx, CallerNameKey); name != "" {
 			who.IP = metadataOf(ctx, CallerIPKey)
 			who.Name = name
+			who.boundByFollower = metadataOf(ctx, CallerBoundKey) == "true"
 		}
 	}
 	return who
@@ -442,6 +448,8 @@ const (
 	// These keys carry the original caller's address and name. They are trusted only from cluster nodes.
 	CallerIPKey   = "x-seatkeeper-caller-ip"
 	CallerNameKey = "x-seatkeeper-caller-bin" // the -bin suffix allows non-ASCII names
+	// CallerBoundKey says whether the original caller's certificate proves its user.
+	CallerBoundKey = "x-seatkeeper-caller-bound"
 )
 
 // AsksForward reports whether the caller requested forwarding and the call has not been forwarded already.
@@ -467,7 +475,8 @@ func HopMetadata(ctx context.Context) metadata.MD {
 // OnBehalf is like HopMetadata, but also passes on the caller's address and name.
 func (a *Authenticator) OnBehalf(ctx context.Context) metadata.MD {
 	at := a.CallerAt(ctx)
-	return metadata.Join(HopMetadata(ctx), metadata.Pairs(CallerIPKey, at.IP, CallerNameKey, at.Name))
+	_ = a.HoldToCertificate(ctx, &at) // cannot fail, because the caller has no user yet
+	return metadata.Join(HopMetadata(ctx), metadata.Pairs(CallerIPKey, at.IP, CallerNameKey, at.Name, CallerBoundKey, fmt.Sprint(at.User != "")))
 }
 
 // metadataOf returns the value of a metadata key, or "" unless the key has exactly one value.

@@ -14,7 +14,7 @@ var namedChecks = []mutant{
 	},
 	{
 		name: "named-second-seat", what: "another spelling of a name takes a colleague's seat",
-		edits: []edit{{"lease/policy_admit.go", "x.postNamed(n, who.User)", ""}},
+		edits: []edit{{"lease/policy_admit.go", "x.postNamed(n, who.Principal)", ""}},
 		tests: []test{regression("TestOtherSpellingOfANamedUserTakesNoSecondSeat")},
 	},
 	{

@@ -122,8 +122,8 @@ var single = []mutant{
 		name: "held", what: "returned seats still count against caps and reservations",
 		edits: []edit{{
 			"lease/policy_admit.go",
-			"x.postNamed(n, who.User)\n\t}",
-			"x.postNamed(n, who.User)\n}\nif n < 0 { return }",
+			"x.postNamed(n, who.Principal)\n\t}",
+			"x.postNamed(n, who.Principal)\n}\nif n < 0 { return }",
 		}},
 		tests: []test{policies},
 	},

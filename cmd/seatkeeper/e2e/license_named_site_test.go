@@ -134,6 +134,15 @@ func TestEngineerSeesOwnSeatsUnderAnotherSpellingOnlyIfThePolicyIgnoresCase(t *t
 	}
 }
 
+func TestPolicyCheckWarnsOfTwoNamesOfOneUserWithoutACluster(t *testing.T) {
+	t.Parallel()
+	file := writeTempFile(t, "policy.yaml", "include:\n  - {feature: cad, user: ann}\n  - {feature: cad, user: ann@lab}\n")
+	code, stdout, stderr := run(t, nil, "policy", "check", file, "--offline")
+	if code != 0 || !containsAll(stdout, []string{"warning: the user ann@lab", "ann also matches the login ann@lab"}) || !strings.Contains(stderr, "1 warning") {
+		t.Errorf("exit code %d:\n%s%s", code, stdout, stderr)
+	}
+}
+
 func TestRevokingAUserNamesTheGroupsAndRulesThatRemain(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -17,6 +17,7 @@ func (g *Generator) borrowPeriod() time.Duration {
 func (g *Generator) borrow(t *tenant) lease.Command {
 	c := proptest.Pick(g.r, t.clients...)
 	cmd := lease.Borrow{Tenant: t.name, Session: g.numberedSession(c), Principal: c.who, InstanceID: c.instance, Item: g.item(), For: g.borrowPeriod()}
+	cmd.UserVerified = g.sometimes(AllRules, 4)
 	cmd.Ephemeral = cmd.Session.Seq == 0 && g.sometimes(FaultyClients, 10)
 	return cmd
 }

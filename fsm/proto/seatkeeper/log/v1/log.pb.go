@@ -226,7 +226,6 @@ type Command struct {
 	//	*Command_ReserveForMirror
 	//	*Command_CreateTokenV5
 	//	*Command_CreateTokenV7
-	//	*Command_CreateTokenV9
 	//	*Command_CheckoutV5
 	//	*Command_BorrowV5
 	//	*Command_MakeBookingV5
@@ -235,6 +234,7 @@ type Command struct {
 	//	*Command_JoinNode
 	//	*Command_CheckoutV6
 	//	*Command_CheckoutV9
+	//	*Command_BorrowV9
 	//	*Command_DisputeDate
 	//	*Command_ConfirmDate
 	//	*Command_FenceLostGrants
@@ -708,15 +708,6 @@ func (x *Command) GetCreateTokenV7() *CreateToken {
 	return nil
 }
 
-func (x *Command) GetCreateTokenV9() *CreateToken {
-	if x != nil {
-		if x, ok := x.Kind.(*Command_CreateTokenV9); ok {
-			return x.CreateTokenV9
-		}
-	}
-	return nil
-}
-
 func (x *Command) GetCheckoutV5() *Checkout {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_CheckoutV5); ok {
@@ -784,6 +775,15 @@ func (x *Command) GetCheckoutV9() *Checkout {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_CheckoutV9); ok {
 			return x.CheckoutV9
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetBorrowV9() *Borrow {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_BorrowV9); ok {
+			return x.BorrowV9
 		}
 	}
 	return nil
@@ -1061,11 +1061,6 @@ type Command_CreateTokenV7 struct {
 	CreateTokenV7 *CreateToken `protobuf:"bytes,230,opt,name=create_token_v7,json=createTokenV7,proto3,oneof"`
 }
 
-type Command_CreateTokenV9 struct {
-	// A token with the role metrics. It needs log version 9.
-	CreateTokenV9 *CreateToken `protobuf:"bytes,255,opt,name=create_token_v9,json=createTokenV9,proto3,oneof"`
-}
-
 type Command_CheckoutV5 struct {
 	// These four kinds have an item that limits the pools that it accepts.
 	CheckoutV5 *Checkout `protobuf:"bytes,159,opt,name=checkout_v5,json=checkoutV5,proto3,oneof"`
@@ -1099,6 +1094,11 @@ type Command_CheckoutV6 struct {
 type Command_CheckoutV9 struct {
 	// A checkout that replaces the sessions of crashed programs.
 	CheckoutV9 *Checkout `protobuf:"bytes,250,opt,name=checkout_v9,json=checkoutV9,proto3,oneof"`
+}
+
+type Command_BorrowV9 struct {
+	// A borrow whose user is verified.
+	BorrowV9 *Borrow `protobuf:"bytes,255,opt,name=borrow_v9,json=borrowV9,proto3,oneof"`
 }
 
 type Command_DisputeDate struct {
@@ -1228,8 +1228,6 @@ func (*Command_CreateTokenV5) isCommand_Kind() {}
 
 func (*Command_CreateTokenV7) isCommand_Kind() {}
 
-func (*Command_CreateTokenV9) isCommand_Kind() {}
-
 func (*Command_CheckoutV5) isCommand_Kind() {}
 
 func (*Command_BorrowV5) isCommand_Kind() {}
@@ -1245,6 +1243,8 @@ func (*Command_JoinNode) isCommand_Kind() {}
 func (*Command_CheckoutV6) isCommand_Kind() {}
 
 func (*Command_CheckoutV9) isCommand_Kind() {}
+
+func (*Command_BorrowV9) isCommand_Kind() {}
 
 func (*Command_DisputeDate) isCommand_Kind() {}
 
@@ -2200,8 +2200,10 @@ type Borrow struct {
 	InstanceId string                 `protobuf:"bytes,4,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	Item       *Item                  `protobuf:"bytes,5,opt,name=item,proto3" json:"item,omitempty"`
 	// The borrow period, in nanoseconds.
-	Term          int64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
-	Ephemeral     bool  `protobuf:"varint,7,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	Term      int64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
+	Ephemeral bool  `protobuf:"varint,7,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	// Added in log version 9. Only borrow_v9 carries it.
+	UserVerified  bool `protobuf:"varint,8,opt,name=user_verified,json=userVerified,proto3" json:"user_verified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2281,6 +2283,13 @@ func (x *Borrow) GetTerm() int64 {
 func (x *Borrow) GetEphemeral() bool {
 	if x != nil {
 		return x.Ephemeral
+	}
+	return false
+}
+
+func (x *Borrow) GetUserVerified() bool {
+	if x != nil {
+		return x.UserVerified
 	}
 	return false
 }
@@ -5543,7 +5552,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xd4\"\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xc4\"\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5595,8 +5604,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\rremove_mirror\x18\x9c\x01 \x01(\v2\x1f.seatkeeper.log.v1.RemoveMirrorH\x00R\fremoveMirror\x12T\n" +
 	"\x12reserve_for_mirror\x18\x9d\x01 \x01(\v2#.seatkeeper.log.v1.ReserveForMirrorH\x00R\x10reserveForMirror\x12I\n" +
 	"\x0fcreate_token_v5\x18\x9e\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV5\x12I\n" +
-	"\x0fcreate_token_v7\x18\xe6\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV7\x12I\n" +
-	"\x0fcreate_token_v9\x18\xff\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV9\x12?\n" +
+	"\x0fcreate_token_v7\x18\xe6\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV7\x12?\n" +
 	"\vcheckout_v5\x18\x9f\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
 	"checkoutV5\x129\n" +
 	"\tborrow_v5\x18\xa0\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV5\x12I\n" +
@@ -5607,7 +5615,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\vcheckout_v6\x18\xbe\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
 	"checkoutV6\x12?\n" +
 	"\vcheckout_v9\x18\xfa\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
-	"checkoutV9\x12D\n" +
+	"checkoutV9\x129\n" +
+	"\tborrow_v9\x18\xff\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV9\x12D\n" +
 	"\fdispute_date\x18\xbf\x01 \x01(\v2\x1e.seatkeeper.log.v1.DisputeDateH\x00R\vdisputeDate\x12D\n" +
 	"\fconfirm_date\x18\xc0\x01 \x01(\v2\x1e.seatkeeper.log.v1.ConfirmDateH\x00R\vconfirmDate\x12Q\n" +
 	"\x11fence_lost_grants\x18\xc1\x01 \x01(\v2\".seatkeeper.log.v1.FenceLostGrantsH\x00R\x0ffenceLostGrants\x12A\n" +
@@ -5685,7 +5694,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x03 \x01(\tR\x06vendor\x12\x0e\n" +
-	"\x02by\x18\x04 \x01(\tR\x02by\"\x95\x02\n" +
+	"\x02by\x18\x04 \x01(\tR\x02by\"\xba\x02\n" +
 	"\x06Borrow\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x127\n" +
 	"\asession\x18\x02 \x01(\v2\x1d.seatkeeper.log.v1.SessionRefR\asession\x12:\n" +
@@ -5694,7 +5703,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"instanceId\x12+\n" +
 	"\x04item\x18\x05 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x12\x12\n" +
 	"\x04term\x18\x06 \x01(\x03R\x04term\x12\x1c\n" +
-	"\tephemeral\x18\a \x01(\bR\tephemeral\"K\n" +
+	"\tephemeral\x18\a \x01(\bR\tephemeral\x12#\n" +
+	"\ruser_verified\x18\b \x01(\bR\fuserVerified\"K\n" +
 	"\vRenewBorrow\x12(\n" +
 	"\x03ref\x18\x01 \x01(\v2\x16.seatkeeper.log.v1.RefR\x03ref\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\"7\n" +
@@ -6093,15 +6103,15 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	66,  // 46: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
 	47,  // 47: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
 	47,  // 48: seatkeeper.log.v1.Command.create_token_v7:type_name -> seatkeeper.log.v1.CreateToken
-	47,  // 49: seatkeeper.log.v1.Command.create_token_v9:type_name -> seatkeeper.log.v1.CreateToken
-	7,   // 50: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
-	17,  // 51: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
-	42,  // 52: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
-	44,  // 53: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
-	56,  // 54: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
-	50,  // 55: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
-	7,   // 56: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
-	7,   // 57: seatkeeper.log.v1.Command.checkout_v9:type_name -> seatkeeper.log.v1.Checkout
+	7,   // 49: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
+	17,  // 50: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
+	42,  // 51: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
+	44,  // 52: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
+	56,  // 53: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
+	50,  // 54: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
+	7,   // 55: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
+	7,   // 56: seatkeeper.log.v1.Command.checkout_v9:type_name -> seatkeeper.log.v1.Checkout
+	17,  // 57: seatkeeper.log.v1.Command.borrow_v9:type_name -> seatkeeper.log.v1.Borrow
 	26,  // 58: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
 	28,  // 59: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
 	27,  // 60: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
@@ -6205,7 +6215,6 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_ReserveForMirror)(nil),
 		(*Command_CreateTokenV5)(nil),
 		(*Command_CreateTokenV7)(nil),
-		(*Command_CreateTokenV9)(nil),
 		(*Command_CheckoutV5)(nil),
 		(*Command_BorrowV5)(nil),
 		(*Command_MakeBookingV5)(nil),
@@ -6214,6 +6223,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_JoinNode)(nil),
 		(*Command_CheckoutV6)(nil),
 		(*Command_CheckoutV9)(nil),
+		(*Command_BorrowV9)(nil),
 		(*Command_DisputeDate)(nil),
 		(*Command_ConfirmDate)(nil),
 		(*Command_FenceLostGrants)(nil),

@@ -180,7 +180,7 @@ func (m *Command) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
-	if msg, ok := m.Kind.(*Command_CreateTokenV9); ok {
+	if msg, ok := m.Kind.(*Command_BorrowV9); ok {
 		size, err := msg.MarshalToSizedBufferVTStrict(dAtA[:i])
 		if err != nil {
 			return 0, err
@@ -2272,15 +2272,15 @@ func (m *Command_CheckoutV9) MarshalToSizedBufferVTStrict(dAtA []byte) (int, err
 	}
 	return len(dAtA) - i, nil
 }
-func (m *Command_CreateTokenV9) MarshalToVTStrict(dAtA []byte) (int, error) {
+func (m *Command_BorrowV9) MarshalToVTStrict(dAtA []byte) (int, error) {
 	size := m.SizeVT()
 	return m.MarshalToSizedBufferVTStrict(dAtA[:size])
 }
 
-func (m *Command_CreateTokenV9) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
+func (m *Command_BorrowV9) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 	i := len(dAtA)
-	if m.CreateTokenV9 != nil {
-		size, err := m.CreateTokenV9.MarshalToSizedBufferVTStrict(dAtA[:i])
+	if m.BorrowV9 != nil {
+		size, err := m.BorrowV9.MarshalToSizedBufferVTStrict(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -3210,6 +3210,16 @@ func (m *Borrow) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.UserVerified {
+		i--
+		if m.UserVerified {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x40
 	}
 	if m.Ephemeral {
 		i--
@@ -7402,14 +7412,14 @@ func (m *Command_CheckoutV9) SizeVT() (n int) {
 	}
 	return n
 }
-func (m *Command_CreateTokenV9) SizeVT() (n int) {
+func (m *Command_BorrowV9) SizeVT() (n int) {
 	if m == nil {
 		return 0
 	}
 	var l int
 	_ = l
-	if m.CreateTokenV9 != nil {
-		l = m.CreateTokenV9.SizeVT()
+	if m.BorrowV9 != nil {
+		l = m.BorrowV9.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	} else {
 		n += 3
@@ -7787,6 +7797,9 @@ func (m *Borrow) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Term))
 	}
 	if m.Ephemeral {
+		n += 2
+	}
+	if m.UserVerified {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -11953,7 +11966,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			iNdEx = postIndex
 		case 255:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field CreateTokenV9", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field BorrowV9", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -11980,16 +11993,16 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if oneof, ok := m.Kind.(*Command_CreateTokenV9); ok {
-				if err := oneof.CreateTokenV9.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if oneof, ok := m.Kind.(*Command_BorrowV9); ok {
+				if err := oneof.BorrowV9.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 					return err
 				}
 			} else {
-				v := &CreateToken{}
+				v := &Borrow{}
 				if err := v.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 					return err
 				}
-				m.Kind = &Command_CreateTokenV9{CreateTokenV9: v}
+				m.Kind = &Command_BorrowV9{BorrowV9: v}
 			}
 			iNdEx = postIndex
 		default:
@@ -14490,6 +14503,26 @@ func (m *Borrow) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Ephemeral = bool(v != 0)
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UserVerified", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.UserVerified = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
