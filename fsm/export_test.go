@@ -11,6 +11,7 @@ import (
 
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // KeepEvents is how many recent Dequeued events (a request left the wait queue) a node keeps.
@@ -44,7 +45,7 @@ func Sealed(payload []byte) []byte {
 	return buf
 }
 
-// EveryCommand returns one command of each type with all fields set, so that tests detect a field that is not encoded.
+// EveryCommand returns a command of each kind with all fields set, so that tests detect a field that is not encoded.
 func EveryCommand() []lease.Command {
 	n := 0
 	var out []lease.Command
@@ -64,6 +65,10 @@ func EveryCommand() []lease.Command {
 			raise.Version = FirstVersion // a higher version could stop the node that applies it
 		}
 		out = append(out, v.Interface().(lease.Command))
+		if create, ok := c.(*CreateToken); ok {
+			create.Token.Role = access.Metrics // this role has its own kind
+			out = append(out, *create)
+		}
 	}
 	return out
 }

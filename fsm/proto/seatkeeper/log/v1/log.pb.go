@@ -226,6 +226,7 @@ type Command struct {
 	//	*Command_ReserveForMirror
 	//	*Command_CreateTokenV5
 	//	*Command_CreateTokenV7
+	//	*Command_CreateTokenV9
 	//	*Command_CheckoutV5
 	//	*Command_BorrowV5
 	//	*Command_MakeBookingV5
@@ -708,6 +709,15 @@ func (x *Command) GetCreateTokenV7() *CreateToken {
 	return nil
 }
 
+func (x *Command) GetCreateTokenV9() *CreateToken {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CreateTokenV9); ok {
+			return x.CreateTokenV9
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetCheckoutV5() *Checkout {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_CheckoutV5); ok {
@@ -1061,6 +1071,11 @@ type Command_CreateTokenV7 struct {
 	CreateTokenV7 *CreateToken `protobuf:"bytes,230,opt,name=create_token_v7,json=createTokenV7,proto3,oneof"`
 }
 
+type Command_CreateTokenV9 struct {
+	// A token with the role metrics. It needs log version 9.
+	CreateTokenV9 *CreateToken `protobuf:"bytes,256,opt,name=create_token_v9,json=createTokenV9,proto3,oneof"`
+}
+
 type Command_CheckoutV5 struct {
 	// These four kinds have an item that limits the pools that it accepts.
 	CheckoutV5 *Checkout `protobuf:"bytes,159,opt,name=checkout_v5,json=checkoutV5,proto3,oneof"`
@@ -1227,6 +1242,8 @@ func (*Command_ReserveForMirror) isCommand_Kind() {}
 func (*Command_CreateTokenV5) isCommand_Kind() {}
 
 func (*Command_CreateTokenV7) isCommand_Kind() {}
+
+func (*Command_CreateTokenV9) isCommand_Kind() {}
 
 func (*Command_CheckoutV5) isCommand_Kind() {}
 
@@ -5552,7 +5569,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xc4\"\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\x8f#\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5604,7 +5621,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\rremove_mirror\x18\x9c\x01 \x01(\v2\x1f.seatkeeper.log.v1.RemoveMirrorH\x00R\fremoveMirror\x12T\n" +
 	"\x12reserve_for_mirror\x18\x9d\x01 \x01(\v2#.seatkeeper.log.v1.ReserveForMirrorH\x00R\x10reserveForMirror\x12I\n" +
 	"\x0fcreate_token_v5\x18\x9e\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV5\x12I\n" +
-	"\x0fcreate_token_v7\x18\xe6\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV7\x12?\n" +
+	"\x0fcreate_token_v7\x18\xe6\x01 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV7\x12I\n" +
+	"\x0fcreate_token_v9\x18\x80\x02 \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\rcreateTokenV9\x12?\n" +
 	"\vcheckout_v5\x18\x9f\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
 	"checkoutV5\x129\n" +
 	"\tborrow_v5\x18\xa0\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV5\x12I\n" +
@@ -6103,62 +6121,63 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	66,  // 46: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
 	47,  // 47: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
 	47,  // 48: seatkeeper.log.v1.Command.create_token_v7:type_name -> seatkeeper.log.v1.CreateToken
-	7,   // 49: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
-	17,  // 50: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
-	42,  // 51: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
-	44,  // 52: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
-	56,  // 53: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
-	50,  // 54: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
-	7,   // 55: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
-	7,   // 56: seatkeeper.log.v1.Command.checkout_v9:type_name -> seatkeeper.log.v1.Checkout
-	17,  // 57: seatkeeper.log.v1.Command.borrow_v9:type_name -> seatkeeper.log.v1.Borrow
-	26,  // 58: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
-	28,  // 59: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
-	27,  // 60: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
-	49,  // 61: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
-	57,  // 62: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
-	59,  // 63: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
-	61,  // 64: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
-	36,  // 65: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
-	3,   // 66: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,   // 67: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,   // 68: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,   // 69: seatkeeper.log.v1.Checkout.replaces:type_name -> seatkeeper.log.v1.SessionRef
-	3,   // 70: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,   // 71: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,   // 72: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,   // 73: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,   // 74: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,   // 75: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31,  // 76: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,   // 77: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,   // 78: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,   // 79: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,   // 80: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,   // 81: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32,  // 82: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33,  // 83: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35,  // 84: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34,  // 85: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37,  // 86: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38,  // 87: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39,  // 88: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,   // 89: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,   // 90: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,   // 91: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43,  // 92: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,   // 93: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42,  // 94: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	51,  // 95: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	53,  // 96: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58,  // 97: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
-	60,  // 98: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	62,  // 99: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
-	100, // [100:100] is the sub-list for method output_type
-	100, // [100:100] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	47,  // 49: seatkeeper.log.v1.Command.create_token_v9:type_name -> seatkeeper.log.v1.CreateToken
+	7,   // 50: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
+	17,  // 51: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
+	42,  // 52: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
+	44,  // 53: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
+	56,  // 54: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
+	50,  // 55: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
+	7,   // 56: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
+	7,   // 57: seatkeeper.log.v1.Command.checkout_v9:type_name -> seatkeeper.log.v1.Checkout
+	17,  // 58: seatkeeper.log.v1.Command.borrow_v9:type_name -> seatkeeper.log.v1.Borrow
+	26,  // 59: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
+	28,  // 60: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
+	27,  // 61: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
+	49,  // 62: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
+	57,  // 63: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
+	59,  // 64: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
+	61,  // 65: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
+	36,  // 66: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
+	3,   // 67: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,   // 68: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,   // 69: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,   // 70: seatkeeper.log.v1.Checkout.replaces:type_name -> seatkeeper.log.v1.SessionRef
+	3,   // 71: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,   // 72: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,   // 73: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,   // 74: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,   // 75: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,   // 76: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	31,  // 77: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,   // 78: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,   // 79: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,   // 80: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,   // 81: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,   // 82: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	32,  // 83: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	33,  // 84: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	35,  // 85: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	34,  // 86: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	37,  // 87: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	38,  // 88: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	39,  // 89: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,   // 90: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,   // 91: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,   // 92: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43,  // 93: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,   // 94: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	42,  // 95: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	51,  // 96: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	53,  // 97: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	58,  // 98: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
+	60,  // 99: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	62,  // 100: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	101, // [101:101] is the sub-list for method output_type
+	101, // [101:101] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -6215,6 +6234,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_ReserveForMirror)(nil),
 		(*Command_CreateTokenV5)(nil),
 		(*Command_CreateTokenV7)(nil),
+		(*Command_CreateTokenV9)(nil),
 		(*Command_CheckoutV5)(nil),
 		(*Command_BorrowV5)(nil),
 		(*Command_MakeBookingV5)(nil),
