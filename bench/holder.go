@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/bench/load"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -172,8 +173,9 @@ type sdkClients struct{ list []*client.Client }
 
 func (t *Target) sdkClients(clients, perClient int) (*sdkClients, error) {
 	s := &sdkClients{}
+	addresses := connection.String{Addresses: t.Addresses}.URLs(false)
 	for i := range (clients + perClient - 1) / perClient {
-		c, err := client.New(client.Config{Addresses: t.Addresses, Token: t.Token, Tenant: t.tenant(i, clients), CallTimeout: callBound})
+		c, err := client.New(client.Config{Addresses: addresses, Token: t.Token, Tenant: t.tenant(i, clients), CallTimeout: callBound})
 		if err != nil {
 			return nil, err
 		}

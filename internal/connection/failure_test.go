@@ -38,3 +38,17 @@ func TestAdviceNamesFirewallsAndTLSInspection(t *testing.T) {
 		}
 	}
 }
+
+func TestHandshakeWithAServerWithoutTLSGetsTheAdviceToWriteHTTP(t *testing.T) {
+	for _, cause := range []string{
+		"EOF",
+		"read tcp 192.0.2.1:60674->192.0.2.2:7800: read: connection reset by peer",
+		"read tcp 192.0.2.1:60674->192.0.2.2:7800: wsarecv: An existing connection was forcibly closed by the remote host.",
+		"tls: first record does not look like a TLS handshake",
+	} {
+		got := Classify("authentication handshake failed: " + cause).Describe([]string{"node-1:7800"})
+		if !strings.Contains(got, "does not use TLS") || !strings.Contains(got, "write http://") {
+			t.Errorf("%s: %s", cause, got)
+		}
+	}
+}

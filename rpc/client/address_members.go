@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -25,7 +26,7 @@ const (
 // members are followed. If the address is unknown, follow refreshes the member list first. One call refreshes each
 // cluster's list at most once.
 func (c *Client) follow(ctx context.Context, cluster, leader string, asked *[]string) string {
-	if leader == "" || c.cfg.Forward { // with Forward, the leader's own address may be unreachable
+	if leader == "" || c.cfg.Forward || !c.mayContact(leader) { // with Forward, the leader's own address may be unreachable
 		return ""
 	}
 	e, err := route.ParseAddress(leader)
@@ -40,6 +41,13 @@ func (c *Client) follow(ctx context.Context, cluster, leader string, asked *[]st
 		return ""
 	}
 	return e.HostPort
+}
+
+// mayContact reports whether the client may connect to a member at host:port. A client that omits TLS only because its
+// addresses are on this host keeps its access token there, and lets the local node forward its requests.
+func (c *Client) mayContact(member string) bool {
+	saysHTTP := func(address string) bool { return strings.Contains(address, "://") }
+	return c.tls != nil || slices.ContainsFunc(c.cfg.Addresses, saysHTTP) || !c.cfg.exposesToken(member)
 }
 
 // refreshMembers fetches the member list of a cluster. refreshMembers first asks the nodes that need no new connection,
@@ -81,7 +89,9 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 		var addresses []string
 		leaderless := true
 		for _, p := range answer.Peers {
-			addresses = append(addresses, p.ApiAddress)
+			if c.mayContact(p.ApiAddress) {
+				addresses = append(addresses, p.ApiAddress)
+			}
 			leaderless = leaderless && p.State == "follower"
 		}
 		members := hostPorts(addresses)

@@ -76,8 +76,8 @@ const (
 type Config struct {
 	// Addresses lists the nodes, each as https://host:port, http://host:port, host:port, host or port@host. The default
 	// is DefaultAddress. One address is enough, but with several addresses the client can start even while one node is
-	// down. An address without a scheme uses TLS only if certificates are configured. Otherwise the access token is sent
-	// unencrypted. Every IP address of a host name counts as a node.
+	// down. An address without a scheme uses TLS if certificates are configured, or if Token would otherwise leave this
+	// host unencrypted. To send Token to a cluster without TLS, write http://. Every IP address of a host name counts as a node.
 	//
 	// Addresses may instead hold one connection string, which "seatkeeper connection-string" prints. It supplies the
 	// addresses, replaces CACert, and may supply Token, Tenant and Proxy. Treat it as a secret.
@@ -191,7 +191,7 @@ func (c Config) withoutString() (Config, error) {
 		c.found.token = c.originOfString()
 		c.found.tokenInString = true
 	}
-	c.Addresses = s.Addresses
+	c.Addresses = s.URLs(c.hasCertificates())
 	c.Tenant = cmp.Or(c.Tenant, s.Tenant)
 	c.Proxy = cmp.Or(c.Proxy, s.Proxy)
 	c.trust = s.Trust
@@ -257,26 +257,48 @@ func (c Config) endpoints() ([]route.Endpoint, error) {
 	}
 	var list []route.Endpoint
 	var errs []error
-	hasCertificates := c.CACert != "" || c.ClientCert != "" || c.TLS != nil
+	impliesTLS := c.hasCertificates() || slices.ContainsFunc(addresses, c.exposesToken)
 	for _, a := range addresses {
 		e, err := route.ParseAddress(a)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		e.Secure = e.Secure || hasCertificates && !strings.Contains(a, "://")
+		e.Secure = e.Secure || impliesTLS && !strings.Contains(a, "://")
 		if len(list) > 0 && list[0].Secure != e.Secure {
-			errs = append(errs, fmt.Errorf("address %q: cannot mix https and plain-text addresses; use https:// for all of them or for none", a))
+			errs = append(errs, fmt.Errorf("address %q: cannot mix https and plain-text addresses; write https:// or http:// before all of them", a))
 			continue
 		}
 		if !slices.Contains(list, e) {
 			list = append(list, e)
 		}
 	}
-	if len(list) > 0 && !list[0].Secure && hasCertificates {
+	if len(list) > 0 && !list[0].Secure && c.hasCertificates() {
 		errs = append(errs, fmt.Errorf("certificates are configured, but %s is a plain-text address: replace http:// with https://", list[0].HostPort))
 	}
 	return list, errors.Join(errs...)
+}
+
+// UsesTLS reports whether the addresses are valid, and a client would connect to them with TLS.
+func (c Config) UsesTLS() bool {
+	c, stringErr := c.withoutString()
+	list, err := c.endpoints()
+	return stringErr == nil && err == nil && list[0].Secure
+}
+
+func (c Config) hasCertificates() bool { return c.CACert != "" || c.ClientCert != "" || c.TLS != nil }
+
+// exposesToken reports whether plain text to an address would take the access token off this host, although no scheme
+// asks for that.
+func (c Config) exposesToken(address string) bool {
+	e, err := route.ParseAddress(address)
+	if c.Token == "" || err != nil || strings.Contains(address, "://") {
+		return false
+	}
+
+	host, _, _ := net.SplitHostPort(e.HostPort)
+	server, _ := c.chosenProxy() // Validate reports the error
+	return server != nil || host != "localhost" && !net.ParseIP(host).IsLoopback()
 }
 
 // withDefaults applies the default and minimum values.

@@ -61,7 +61,7 @@ func TestOptionsAndEnvVarsTakePrecedenceOverSavedConnectionFiles(t *testing.T) {
 		if err == nil {
 			cfg, err = cfg.withoutString()
 		}
-		if got := strings.Join(append(cfg.Addresses, cfg.Token, cfg.Tenant), " "); err != nil || got != c.want {
+		if got := strings.Join(append(cfg.Addresses, cfg.Token, cfg.Tenant), " "); err != nil || strings.TrimPrefix(got, "http://") != c.want {
 			t.Errorf("%s: got %q, %v; want %q", name, got, err, c.want)
 		}
 	}

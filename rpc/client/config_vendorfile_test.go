@@ -63,7 +63,8 @@ func TestSavedProxyAppliesOnlyWithTheSavedConnection(t *testing.T) {
 }
 
 func TestMissingFeatureErrorNamesTheClusterAndTheSourceOfItsAddress(t *testing.T) {
-	for addresses, want := range map[string]string{"a:1": "a:1, from SEATKEEPER_ADDR", "a:1,b:1": "a:1, b:1, from SEATKEEPER_ADDR"} {
+	for addresses, want := range map[string]string{"http://a:1": "http://a:1, from SEATKEEPER_ADDR",
+		"http://a:1,http://b:1": "http://a:1, http://b:1, from SEATKEEPER_ADDR"} {
 		bubble(t, func(t *testing.T) {
 			a, _, cfg := twoClusters(t)
 			cfg.Addresses = nil

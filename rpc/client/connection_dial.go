@@ -61,7 +61,7 @@ func (c Config) dialerOver(dial proxy.DialFunc) proxy.DialFunc {
 	}
 	// Fall back to HTTPS_PROXY only if TLS is used. Otherwise a proxy that the user never chose for Seatkeeper could
 	// read the access token.
-	if list, err := c.endpoints(); err != nil || !list[0].Secure {
+	if !c.UsesTLS() {
 		return tcp
 	}
 	return proxy.Fallback(c.found.httpsProxy, c.found.noProxy, tcp, timeout)

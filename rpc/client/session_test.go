@@ -460,7 +460,7 @@ func TestFailedCheckInIsRetriedByTheHeartbeat(t *testing.T) {
 
 func TestCheckoutUsesTheServerAddressFromTheEnvironment(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		t.Setenv(EnvAddr, "a:1")
+		t.Setenv(EnvAddr, "http://a:1")
 		f := newFake(t, "a:1")
 		cfg := f.config()
 		lic, err := Checkout(t.Context(), "cad:2026.1", WithConfig(cfg))

@@ -340,7 +340,7 @@ func TestDoctorDetectsARaftPortOrHTTPSAddressUsedByMistake(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	n := startCluster(t, plain(), withNodes(1)).Nodes[0] // https:// is a mistake only without TLS
-	for address, want := range map[string]string{n.Raft: "is a Raft port", "https://" + n.API: "does not use TLS, but its address has https://"} {
+	for address, want := range map[string]string{n.Raft: "is a Raft port", "https://" + n.API: "does not use TLS"} {
 		eventually(t, want, func() error {
 			if _, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": address}); r.Failed != 1 || !strings.Contains(r.String(), want) {
 				return fmt.Errorf("doctor reports %s", r)

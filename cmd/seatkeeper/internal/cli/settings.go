@@ -65,9 +65,7 @@ func (a *App) LoadClientSettings(file string) (*config.Loaded, error) {
 	if a.administrative {
 		cfg.UseLocalNode(a.findLocal(config.NodeFile))
 	}
-	if c := &cfg.Client; c.CACert != "" || c.ClientCert != "" {
-		c.Addr = config.SecureAddresses(c.Addr)
-	}
+	cfg.Client.SpellOutTLS()
 	return cfg, nil
 }
 

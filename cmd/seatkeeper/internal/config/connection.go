@@ -36,7 +36,7 @@ func (c Client) Addresses() []string {
 // With returns the settings with those of a connection string.
 func (c Client) With(s connection.String) Client {
 	c.From = &s
-	c.Addr = strings.Join(s.Addresses, ",")
+	c.Addr = c.addrOf(s)
 	c.Token = cmp.Or(s.Token, c.Token)
 	c.Tenant = cmp.Or(s.Tenant, c.Tenant)
 	c.Proxy = cmp.Or(c.Proxy, s.Proxy)
@@ -46,15 +46,34 @@ func (c Client) With(s connection.String) Client {
 	return c
 }
 
+func (c Client) addrOf(s connection.String) string {
+	return strings.Join(s.URLs(c.CACert != "" || c.ClientCert != ""), ",")
+}
+
+// UsesTLS reports whether the SDK would use TLS for a list of addresses.
+func (c Client) UsesTLS(list string) bool {
+	return client.Config{Addresses: SplitList(list), Token: c.Token, Proxy: c.Proxy, CACert: c.CACert, ClientCert: c.ClientCert}.UsesTLS()
+}
+
+// SpellOutTLS adds https:// to the addresses if they use TLS, so that an address keeps its meaning apart from the others.
+func (c *Client) SpellOutTLS() {
+	if c.UsesTLS(c.Addr) {
+		c.Addr = SecureAddresses(c.Addr)
+	}
+}
+
 // Uses reports whether the settings have the addresses and the CAs of a connection string, and lack nothing that it supplies.
 func (c Client) Uses(s connection.String) bool {
 	lacks := c.Token == "" && s.Token != "" || c.Tenant == "" && s.Tenant != "" || c.Proxy == "" && s.Proxy != ""
-	return !lacks && c.Addr == strings.Join(s.Addresses, ",") && reflect.DeepEqual(c.Trust(), s.Trust)
+	return !lacks && c.Addr == c.addrOf(s) && reflect.DeepEqual(c.Trust(), s.Trust)
 }
 
 // At returns the settings for other addresses, or for a connection string. The token and the proxy of the current connection
 // string apply to other addresses only if their certificates must prove that they belong to the same cluster.
 func (c Client) At(addr string) (Client, error) {
+	if c.From != nil && addr == strings.Join(c.From.Addresses, ",") {
+		addr = c.addrOf(*c.From)
+	}
 	given := connection.In(addr)
 	elsewhere := c.From != nil && addr != c.Addr && (given || !c.From.Pinned())
 	if elsewhere && c.Token == c.From.Token {
@@ -138,4 +157,12 @@ func SecureAddresses(list string) string {
 		}
 	}
 	return strings.Join(addresses, ",")
+}
+
+// WithScheme gives host:port the scheme that a list of addresses starts with, if any.
+func WithScheme(like, hostPort string) string {
+	if scheme, _, ok := strings.Cut(like, "://"); ok && !strings.Contains(scheme, ",") {
+		return strings.ToLower(strings.TrimSpace(scheme)) + "://" + hostPort
+	}
+	return hostPort
 }

@@ -55,7 +55,9 @@ func (l *Loaded) UseLocalNode(nodeFile string) {
 	}
 	// An admin.yaml need not have members_from. If it names no member, its access token may belong to another cluster.
 	members := node.members()
-	named := func(address string) bool { return slices.Contains(members, strings.TrimPrefix(address, "https://")) }
+	named := func(address string) bool {
+		return slices.ContainsFunc(members, func(member string) bool { return address == WithScheme(address, member) })
+	}
 	if slices.ContainsFunc(SplitList(l.Client.Addr), named) {
 		l.Node = local
 		l.Node.Members = l.Client.addAddresses(members)
@@ -83,6 +85,9 @@ func (l *Loaded) useAddressesOf(node *Loaded) {
 	before := l.Client.Addr
 	if !node.TLS.Enabled() { // with TLS, the address is already the one in the node's certificate
 		l.Client.Addr = node.BoundAPIAddress()
+		if l.Client.Token != "" {
+			l.Client.Addr = "http://" + l.Client.Addr // the node's own file says that the cluster has no TLS
+		}
 	}
 	l.Node.Members = l.Client.addAddresses(node.members())
 	if l.Client.Addr != before {
@@ -112,17 +117,13 @@ func savedMembers(dataDir string) []string {
 	return slices.Sorted(maps.Values(storage.ReadAPIAddresses(dataDir)))
 }
 
-// addAddresses appends the addresses that Addr lacks, and returns them. They use TLS if Addr does.
+// addAddresses appends the addresses that Addr lacks, and returns them. They get the scheme of Addr.
 func (c *Client) addAddresses(addresses []string) (added []string) {
-	var scheme string
-	if strings.Contains(c.Addr, "https://") {
-		scheme = "https://"
-	}
 	list := SplitList(c.Addr)
 	for _, address := range addresses {
-		if address != "" && !slices.Contains(list, scheme+address) {
-			list = append(list, scheme+address)
-			added = append(added, scheme+address)
+		if url := WithScheme(c.Addr, address); address != "" && !slices.Contains(list, url) {
+			list = append(list, url)
+			added = append(added, url)
 		}
 	}
 	c.Addr = strings.Join(list, ",")

@@ -80,12 +80,12 @@ func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, e
 		t.Tenants = []string{a.Cfg.Client.Tenant}
 	}
 	for _, address := range config.SplitList(a.Cfg.Client.Addr) {
-		if rest, ok := strings.CutPrefix(address, "https://"); ok {
+		if a.Cfg.Client.UsesTLS(address) {
 			if !needs.secure {
 				return nil, cli.Usagef("this benchmark does not support TLS (%s); only bench fleet does", address)
 			}
 			c := a.Cfg.Client
-			address, t.TLS = rest, &bench.TLSFiles{CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey, Trust: c.Trust()}
+			address, t.TLS = strings.TrimPrefix(address, "https://"), &bench.TLSFiles{CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey, Trust: c.Trust()}
 		}
 		t.Addresses = append(t.Addresses, strings.TrimPrefix(address, "http://"))
 	}

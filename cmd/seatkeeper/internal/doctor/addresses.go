@@ -24,10 +24,11 @@ func (d *Doctor) addresses() []string {
 	if d.Server.Origin["client.addr"] == "" {
 		list = nil // use the local node's address instead of the default client address
 	}
+	scheme := "http://"
 	if d.Server.TLS.Enabled() {
-		own, bound = "https://"+own, "https://"+bound
+		scheme = "https://"
 	}
-	return append(list, own, bound)
+	return append(list, scheme+own, scheme+bound)
 }
 
 // isLocalNode reports whether an address is that of the node whose config file doctor checks.

@@ -281,7 +281,7 @@ func (d *Doctor) membersFound() (list []string, members map[string]string) {
 	for _, v := range d.visits {
 		for _, m := range v.Who.GetRaftState().GetMembers() {
 			if m.ApiAddress != "" {
-				address := cli.WithScheme(v.given, m.ApiAddress)
+				address := config.WithScheme(v.given, m.ApiAddress)
 				list, members[address] = append(list, address), m.Id
 			}
 		}
@@ -294,7 +294,7 @@ func (d *Doctor) membersFound() (list []string, members map[string]string) {
 func (d *Doctor) visitAll(ctx context.Context, addresses []string, members map[string]string) {
 	var wg sync.WaitGroup
 	for _, a := range addresses {
-		hostPort, secure, err := client.HostPort(a)
+		hostPort, _, err := client.HostPort(a)
 		if err != nil {
 			d.Fail("address", a, err.Error(), "write the address as host:port, https://host:port or port@host")
 			continue
@@ -303,7 +303,7 @@ func (d *Doctor) visitAll(ctx context.Context, addresses []string, members map[s
 		if slices.ContainsFunc(d.visits, seen) || len(d.visits) >= maxVisits {
 			continue
 		}
-		v := &Visit{given: a, address: hostPort, secure: secure, client: d.client, Apart: d.apart, member: members[a]}
+		v := &Visit{given: a, address: hostPort, secure: d.client.UsesTLS(a), client: d.client, Apart: d.apart, member: members[a]}
 		d.visits = append(d.visits, v)
 		wg.Go(func() { v.run(ctx) })
 	}

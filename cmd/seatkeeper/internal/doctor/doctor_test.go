@@ -123,7 +123,7 @@ var plantedFaults = []plantedFault{
 		w.env["SEATKEEPER_ADDR"] = w.nodes[0].address
 	}, level: doctor.LevelFail, check: "tls", what: "requires TLS, but was contacted without it", do: "add https://", code: cli.ExitUnreachable},
 	{name: "TLS to a plain port", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address },
-		level: doctor.LevelFail, check: "tls", what: "does not use TLS", do: "remove https://", code: cli.ExitUnreachable},
+		level: doctor.LevelFail, check: "tls", what: "does not use TLS", do: "write http://", code: cli.ExitUnreachable},
 	{name: "client certificate missing", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "good"}, 9000*time.Hour, time.Now())
 		w.enableTLS(pair)

@@ -103,9 +103,7 @@ func loadAsService(a *cli.App) error {
 		}
 	}
 
-	if c := &cfg.Client; c.CACert != "" || c.ClientCert != "" {
-		c.Addr = config.SecureAddresses(c.Addr)
-	}
+	cfg.Client.SpellOutTLS()
 	return a.Use(cfg)
 }
 

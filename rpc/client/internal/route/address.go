@@ -20,7 +20,7 @@ type Endpoint struct {
 }
 
 // ParseAddress parses https://host:port, http://host:port, host:port, host, or FlexNet's port@host. An
-// address without a scheme does not use TLS, and one without a port uses DefaultPort.
+// address without a port uses DefaultPort.
 func ParseAddress(s string) (Endpoint, error) {
 	s = strings.TrimSpace(s)
 	fail := func(why string) (Endpoint, error) {

@@ -109,7 +109,7 @@ func readKeyrings(ctx context.Context, a *cli.App) (rings []*keyring, err error)
 		if s.ApiAddress == "" {
 			return nil, memberUnreachable(s.Id, "it was not found through gossip")
 		}
-		r := &keyring{Node: s.Id, address: cli.WithScheme(given, s.ApiAddress)}
+		r := &keyring{Node: s.Id, address: config.WithScheme(given, s.ApiAddress)}
 		if err := r.call(ctx, a, &pb.GossipKeysRequest{}); err != nil {
 			return nil, err
 		}
