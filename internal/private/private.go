@@ -38,3 +38,12 @@ func Write(path string, data []byte, access Access) error {
 
 	return atomicfile.Write(path, data, atomicfile.SingleWriter)
 }
+
+// Restrict makes an open file private that somebody else has created, such as a shell. It ignores pipes and devices.
+func Restrict(f *os.File) error {
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	return restrict(f, info)
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"unsafe"
 
 	"golang.org/x/sys/windows"
@@ -43,9 +44,46 @@ func Mkdir(dir string, access Access) error {
 	return nil
 }
 
+// MkdirAll creates a directory for state files, and its parents. It protects a directory in the default location, because
+// the user's profile may be open to others. Any other directory keeps its rights.
+func MkdirAll(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+
+	config, err := os.UserConfigDir()
+	below, _ := filepath.Rel(filepath.Join(config, "seatkeeper"), dir)
+	if err != nil || !filepath.IsLocal(below) {
+		return nil
+	}
+	if group, _ := OpenTo(dir); group != "" {
+		_ = Protect(dir, Access{}) // a file server may refuse, which must not cost the program its seat
+	}
+	return nil
+}
+
+// restrict uses the file's path, because a shell's handle lacks the right to change the access list.
+func restrict(f *os.File, _ fs.FileInfo) error {
+	name := make([]uint16, windows.MAX_LONG_PATH)
+	if _, err := windows.GetFinalPathNameByHandle(windows.Handle(f.Fd()), &name[0], uint32(len(name)), 0); err != nil {
+		return err
+	}
+
+	path := windows.UTF16ToString(name)
+	if group, err := OpenTo(path); err != nil || group == "" {
+		return err
+	}
+	if err := CheckOwner(path); err != nil {
+		return err
+	}
+	return protect(path, Access{}, false)
+}
+
 // Protect replaces the access list of an existing directory, and of the files that inherit it.
-func Protect(dir string, access Access) error {
-	descriptor, err := access.descriptor(true)
+func Protect(dir string, access Access) error { return protect(dir, access, true) }
+
+func protect(path string, access Access, dir bool) error {
+	descriptor, err := access.descriptor(dir)
 	if err != nil {
 		return err
 	}
@@ -56,7 +94,7 @@ func Protect(dir string, access Access) error {
 	if owner != nil {
 		parts |= windows.OWNER_SECURITY_INFORMATION
 	}
-	return windows.SetNamedSecurityInfo(dir, windows.SE_FILE_OBJECT, parts, owner, nil, list, nil)
+	return windows.SetNamedSecurityInfo(path, windows.SE_FILE_OBJECT, parts, owner, nil, list, nil)
 }
 
 var errNoAccessLists = errors.New("its file system has no access lists, so use an NTFS or ReFS volume")

@@ -2,6 +2,8 @@ package private
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"golang.org/x/sys/windows"
@@ -84,6 +86,60 @@ func TestOnlyFilesOfAdministratorsAndOfTheCallerAreTrusted(t *testing.T) {
 		err := checkOwner(parse(t, "O:"+owner))
 		if trusted && err != nil || !trusted && !errors.Is(err, ErrForeign) {
 			t.Errorf("%s: %v", owner, err)
+		}
+	}
+}
+
+// privateDir returns a directory that passes on no rights, because Wine always adds those of the parent to an access list.
+func privateDir(t *testing.T) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "private")
+	if err := Mkdir(dir, Access{}); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func openToAll(t *testing.T, path string) {
+	t.Helper()
+	list, _, _ := parse(t, "D:P(A;OICI;FA;;;WD)").DACL()
+	if err := windows.SetNamedSecurityInfo(path, windows.SE_FILE_OBJECT, windows.DACL_SECURITY_INFORMATION, nil, nil, list, nil); err != nil {
+		t.Fatal(err)
+	}
+	if group, err := OpenTo(path); group == "" {
+		t.Fatalf("%s is still private: %v", path, err)
+	}
+}
+
+func TestRestrictClosesARedirectedFileToOtherUsers(t *testing.T) {
+	f, err := os.Create(filepath.Join(privateDir(t), "admin.token"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	openToAll(t, f.Name())
+
+	if err := Restrict(f); err != nil {
+		t.Fatal(err)
+	}
+	assertPrivate(t, f.Name())
+}
+
+func TestMkdirAllProtectsOnlyTheDefaultDirectories(t *testing.T) {
+	for name, protected := range map[string]bool{"seatkeeper": true, `seatkeeper\agent`: true, "seatkeeper-chosen": false} {
+		profile := privateDir(t)
+		t.Setenv("AppData", profile)
+		dir := filepath.Join(profile, name)
+		if err := errors.Join(Mkdir(filepath.Join(profile, "seatkeeper"), Access{}), os.MkdirAll(dir, 0o777)); err != nil {
+			t.Fatal(err)
+		}
+		openToAll(t, dir)
+
+		if err := MkdirAll(dir); err != nil {
+			t.Fatal(err)
+		}
+		if group, err := OpenTo(dir); err != nil || (group == "") != protected {
+			t.Errorf("%s is open to %q, %v", name, group, err)
 		}
 	}
 }

@@ -24,6 +24,7 @@ var threatTests = []struct{ test, threat string }{
 	{"TestSignedResponsesLetAProgramDetectAClonedCluster", "A data directory is copied or rolled back"},
 
 	{"TestOnePortServesGRPCAndJSONOverTLS", "An attacker reads or modifies network traffic"},
+	{"TestAccessTokenGoesToAPlainTextClusterOnlyIfTheAddressSaysHTTP", "An attacker reads or modifies network traffic"},
 	{"TestNodeWithoutTLSRequiresTheInsecureSetting", "A server is exposed without protection by mistake"},
 	{"TestNodesReplicateOverTLSAndRejectUntrustedPeers", "An attacker poses as a Raft peer"},
 	{"TestNodeWithAnotherClusterNameOrGossipKeyCannotJoin", "An attacker poses as a gossip peer"},
@@ -73,6 +74,8 @@ var threatTests = []struct{ test, threat string }{
 	{"TestSupportBundleRedactsSecrets", "A support bundle leaks secrets"},
 	{"TestErrorsFindingsLogsAndBundlesHideEveryKindOfSecret", "An error quotes a secret that was put in the wrong setting"},
 	{"TestAccessTokenPassedAsANameIsNeverProposed", "A caller passes a secret as a user, project, feature or other name"},
+	{"TestFileBecomesPrivateIfACommandWritesASecretToIt", "A local user reads a secret from a file to which a command's output was redirected"},
+	{"TestMkdirAllProtectsOnlyTheDefaultDirectories", "A local user on Windows reads state files or a saved connection"},
 	{"TestSessionFileIsReadableOnlyByItsOwnerAndSurvivesReopeningTheStore", "A local user reads session secrets from the agent's state directory"},
 	{"TestNoAssetTurnsStringsIntoHTMLOrCode", "A user or host name injects HTML or a spreadsheet formula"},
 	{"TestCSVOutputPreventsSpreadsheetFormulaInjection", "A user or host name injects HTML or a spreadsheet formula"},

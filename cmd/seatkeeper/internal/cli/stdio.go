@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/internal/fileio"
+	"github.com/seatkeeper/seatkeeper/internal/private"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
@@ -97,6 +98,16 @@ func (a *App) removeStdinCopy() {
 // Warnf prints a warning on stderr.
 func (a *App) Warnf(format string, args ...any) {
 	fmt.Fprintln(a.Stderr, "seatkeeper: warning:", connection.Redact(fmt.Sprintf(format, args...)))
+}
+
+// KeepPrivate must be called before a secret is written to an output. If that is a file, other users lose their access to it.
+// A failure is only a warning, because many secrets cannot be shown again.
+func (a *App) KeepPrivate(output io.Writer) {
+	if f, ok := output.(*os.File); ok {
+		if err := private.Restrict(f); err != nil {
+			a.Warnf("the output has a secret, and other users may be able to read its file (%s): restrict access to the file, or replace the secret", files.Message(err))
+		}
+	}
 }
 
 // IsTerminal reports whether a stream is a terminal.

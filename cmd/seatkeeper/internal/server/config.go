@@ -66,6 +66,7 @@ can read it. Use the same gossip key on all nodes.`,
 
 // printConfig writes a config file to stdout. A JSON document is also a valid config file, but has no comments.
 func printConfig(a *cli.App, text []byte) error {
+	a.KeepPrivate(a.Stdout)
 	if a.Flags["client.format"] != "json" {
 		_, err := a.Stdout.Write(text)
 		return err
@@ -89,6 +90,7 @@ func writeConfig(a *cli.App, file, text string, force bool) error {
 	if err != nil {
 		return err
 	}
+	a.KeepPrivate(f) // a file that is overwritten keeps its rights
 	if _, err := f.WriteString(text); err != nil {
 		f.Close()
 		return err

@@ -109,6 +109,9 @@ func (h *host) init(ctx context.Context, clusterName string) error {
 		}
 	}
 	r.AdminConfig, r.JoinToken = h.adminFile(), token
+	if token != "" {
+		h.app.KeepPrivate(h.app.Stdout)
+	}
 	return h.app.Print(r, func(t *cli.Table) { h.printInit(t, r) })
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/private"
 )
 
 // Read returns the content of a regular file. It fails if the file is larger than limit bytes.
@@ -55,7 +56,7 @@ func Remove(path string) error {
 
 // WriteLine atomically replaces a file with one line of text. It creates the directory if needed.
 func WriteLine(path string, line []byte, opts ...atomicfile.Option) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := private.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
 	return atomicfile.Write(path, append(line, '\n'), opts...)

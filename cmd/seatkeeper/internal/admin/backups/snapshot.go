@@ -172,6 +172,7 @@ func streamSnapshot(ctx context.Context, a *cli.App, name string, o saveOptions)
 
 // downloadSnapshot copies a backup from the cluster to w, and verifies it on the way.
 func downloadSnapshot(ctx context.Context, a *cli.App, w io.Writer, o saveOptions) (info SnapshotInfo, err error) {
+	a.KeepPrivate(w)
 	c, err := a.Dial(0)
 	if err != nil {
 		return info, err

@@ -144,5 +144,6 @@ func rotateGossipKey(ctx context.Context, a *cli.App) error {
 	}
 	fmt.Fprintln(a.Stderr, "all members now use the new key: set it as gossip.key in their config files, because a node with an empty data directory needs it to join")
 	text := base64.StdEncoding.EncodeToString(key)
+	a.KeepPrivate(a.Stdout)
 	return a.Print(map[string]string{"key": text, "key_id": fresh[0]}, func(t *cli.Table) { t.Text("%s", text) })
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/internal/private"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -231,6 +232,9 @@ func saveConnection(path string, s connection.String, shared bool) error {
 	dir := filepath.Dir(path)
 	if _, missing := os.Stat(dir); missing != nil {
 		err = cmp.Or(os.MkdirAll(dir, mode), os.Chmod(dir, mode)) // the umask must not lock out other users
+	}
+	if err == nil && !shared {
+		err = private.MkdirAll(dir) // on Windows, the mode protects nothing
 	}
 	text := "# Seatkeeper connection to " + cli.OneLine(strings.Join(s.Addresses, ", ")) + "\n" + s.Encode() + "\n"
 	if err == nil {

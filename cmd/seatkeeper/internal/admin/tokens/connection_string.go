@@ -126,6 +126,9 @@ func printConnectionString(ctx context.Context, a *cli.App, o stringOptions) err
 				return err
 			}
 		}
+		if s.Token != "" {
+			a.KeepPrivate(a.Stdout)
+		}
 		printed := printedString{s.Encode(), s.Addresses, s.Tenant, tokenID}
 		return a.Print(printed, func(t *cli.Table) { t.Text("%s", printed.String) })
 	})
