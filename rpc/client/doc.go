@@ -5,7 +5,8 @@
 //
 // [Checkout] connects to the cluster that SEATKEEPER_ADDR names and renews the seat in the background:
 //
-//	lic, err := client.Checkout(ctx, "cad", client.WithApplication("cad"), client.WithReacquire())
+//	const vendorKey = "YOUR_PUBLIC_KEY" // from "seatkeeper license keygen"
+//	lic, err := client.Checkout(ctx, "cad", client.WithVendorKeys(vendorKey), client.WithApplication("cad"), client.WithReacquire())
 //	if err != nil {
 //		log.Fatal("no license: ", err)
 //	}
@@ -14,8 +15,8 @@
 //		work()
 //	}
 //
-// A program that you sell should also pass [WithVendorKeys] and [WithApplication]. To test your license check
-// without a server, use package clienttest.
+// An in-house program that has no vendor key omits [WithVendorKeys]. To test your license check without a server,
+// use package clienttest.
 //
 // # Clients, sessions and leases
 //

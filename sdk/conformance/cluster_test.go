@@ -65,7 +65,8 @@ func environment(settings ...string) []string {
 func startCluster(t *testing.T) *cluster {
 	c := &cluster{t: t}
 	eventually(t, "dev finds its ports free", func() bool {
-		dev := exec.Command(binary, "dev", "-o", "json", "--port", strconv.Itoa(10000+30*rand.IntN(300)))
+		directory := filepath.Dir(exampleVendor(t).signerFile)
+		dev := exec.Command(binary, "dev", "-o", "json", "--data-dir", directory, "--port", strconv.Itoa(10000+30*rand.IntN(300)))
 		dev.Env, dev.Stderr = environment(), t.Output()
 		out, err := dev.StdoutPipe()
 		must(t, err)

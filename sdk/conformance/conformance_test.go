@@ -53,12 +53,23 @@ func exampleWorks(m *machine) {
 	}
 }
 
+// A customer can create a key with the vendor's name, and sign a license with it.
+func exampleRejectsForgedLicense(m *machine) {
+	forger := m.newVendor("acme")
+	m = m.onNewNode(forger)
+	m.issue(forger, "2020-01-01", entry("cad", "1", 1, "never"))
+	if out, err := m.program("example").CombinedOutput(); err == nil || !strings.Contains(string(out), "no license") {
+		m.t.Fatalf("the example prints %q, %v", out, err)
+	}
+}
+
 // scenarios lists the SDK conformance scenarios, which run in order for each language. Each must release all of its seats.
 var scenarios = []struct {
 	name string
 	run  func(m *machine)
 }{
 	{"the example works", exampleWorks},
+	{"the example rejects a forged license", exampleRejectsForgedLicense},
 	{"the bundled library wins over one on the search path", bundledLibraryWins},
 	{"a noexec cache directory is explained", noexecIsExplained},
 	{"workers release their seats", workersReleaseSeats},

@@ -21,7 +21,7 @@ func TestSDKInstallsWithPipNpmAndPyInstaller(t *testing.T) {
 	must(t, err)
 	install := func(t *testing.T, tool, path string) (directory, output string, err error) {
 		cmd := exec.CommandContext(t.Context(), script, tool, *repository)
-		cmd.Dir, cmd.Env = t.TempDir(), environment("TOOLS_PATH="+path)
+		cmd.Dir, cmd.Env = t.TempDir(), environment("TOOLS_PATH="+path, "VENDOR_KEY="+exampleKey)
 		out, err := cmd.CombinedOutput()
 		return cmd.Dir, string(out), err
 	}

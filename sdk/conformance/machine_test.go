@@ -33,6 +33,7 @@ func install(t *testing.T, l language) (folder string) {
 	defer log.Close()
 	cmd := exec.Command(script, l.name, l.platform)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = folder, log, log
+	cmd.Env = append(os.Environ(), "VENDOR_KEY="+exampleKey)
 	if err := cmd.Run(); err != nil {
 		out, _ := os.ReadFile(log.Name())
 		t.Fatalf("install.sh: %v\n%s", err, out)

@@ -8,10 +8,24 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
 // vendor holds a key pair that signs licenses.
 type vendor struct{ name, signerFile, key string }
+
+// exampleKey is the public key with which the examples are built.
+var exampleSigner, exampleKey, _ = license.GenerateKey("acme")
+
+// exampleVendor saves the examples' keys in a new directory, with the file names that "seatkeeper dev" reads.
+func exampleVendor(t *testing.T) vendor {
+	prefix := filepath.Join(t.TempDir(), "vendor")
+	must(t, os.WriteFile(prefix+".signer.key", []byte(exampleSigner), 0o600))
+	must(t, os.WriteFile(prefix+".verifier.key", []byte(exampleKey), 0o600))
+	return vendor{"acme", prefix + ".signer.key", exampleKey}
+}
 
 func (c *cluster) newVendor(name string) vendor {
 	prefix := filepath.Join(c.t.TempDir(), name)

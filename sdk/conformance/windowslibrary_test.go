@@ -21,7 +21,7 @@ func TestWindowsLibraryKeepsItsHostsSettingsAndCanBeLinked(t *testing.T) {
 	wine.skipUnlessRunnable(t)
 	t.Parallel()
 	m := &machine{language: wine, cluster: &cluster{t: t}}
-	acme := m.newVendor("acme")
+	acme := exampleVendor(t)
 	m = m.onNewNode(acme)
 	m.issue(acme, "2020-01-01", entry("cad", "1", 1, "never"))
 	m.folder = install(t, wine)
@@ -90,7 +90,7 @@ func settersAreNotImported(m *machine) {
 
 // The static library has the same Go runtime as the DLL. Frequent garbage collections give it reasons to preempt goroutines.
 func threadsAreNotSuspended(m *machine) {
-	m.compileForWindows("suspend.exe", "-static", "-Wl,--wrap=SuspendThread", windowsPrograms+"/suspend.c", windowsPrefix+"/example.c",
+	m.compileForWindows("suspend.exe", "-static", "-Wl,--wrap=SuspendThread", windowsPrograms+"/suspend.c", m.folder+"/example.c",
 		windowsPrefix+"/lib/libseatkeeper.a", "-lpthread")
 	example := m.program("start", "GOGC=1")
 	example.Args = append(example.Args, "suspend.exe")
@@ -125,7 +125,7 @@ func definitionFileIsComplete(m *machine) {
 
 // exampleWorksWith links the example with the given arguments, and runs it.
 func (m *machine) exampleWorksWith(args ...string) {
-	m.compileForWindows("linked.exe", append([]string{windowsPrefix + "/example.c"}, args...)...)
+	m.compileForWindows("linked.exe", append([]string{m.folder + "/example.c"}, args...)...)
 	if out := m.run("start", "linked.exe"); strings.Count(out, "working") != 3 {
 		m.t.Errorf("the example prints %q", out)
 	}

@@ -119,7 +119,7 @@ func (c *securedCluster) killLeader() {
 
 // license installs a license of a new vendor, and returns that vendor.
 func (c *securedCluster) license(m *machine, entries ...string) vendor {
-	acme := m.newVendor("acme")
+	acme := exampleVendor(c.t)
 	file := filepath.Join(c.t.TempDir(), "license")
 	header := "seatkeeper-license/1\nlicense: secured\nvendor: acme\ncustomer: " + customer + "\ntenant: default\ncluster: any\nissued: 2020-01-01\n"
 	must(c.t, os.WriteFile(file, []byte(header+strings.Join(entries, "")), 0o600))

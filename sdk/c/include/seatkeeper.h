@@ -3,7 +3,7 @@
  *     libseatkeeper - client library for the Seatkeeper floating license server
  *
  * SYNOPSIS
- *     const char *options[] = {"reacquire=true", NULL};
+ *     const char *options[] = {"vendor_key=" VENDOR_KEY, "reacquire=true", NULL};
  *     seatkeeper_session session = seatkeeper_open(options, NULL);
  *     seatkeeper_seat seat = seatkeeper_checkout(session, "cad", 1, 0, NULL);
  *     while (seatkeeper_wait_valid(seat, -1, NULL))
@@ -138,8 +138,7 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  * connects at its first checkout.
  *
  * options is either NULL or a NULL-terminated array of up to 256 strings of the form "name=value".
- * Boolean options take "true" or "false" and default to false. A program that you sell should set
- * vendor_key and application.
+ * Boolean options take "true" or "false" and default to false.
  *
  * Connection:
  *     servers        Comma-separated node addresses, such as "https://a:7800,https://b:7800",
@@ -147,7 +146,8 @@ SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
  *     connection_file
  *                    Your program's own file with a connection string. If it exists, it takes
  *                    precedence over the connection that "seatkeeper connect" has saved.
- *     token          The access token.
+ *     token          The access token. It leaves this host only over TLS, unless the addresses
+ *                    start with http://.
  *     tenant         The tenant whose licenses are used.
  *     ca_cert        PEM file of the CA that signed the servers' certificates.
  *     client_cert    PEM file of the client certificate, for mutual TLS.

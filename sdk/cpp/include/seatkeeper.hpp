@@ -1,7 +1,7 @@
 // Header-only C++17 interface to libseatkeeper, the client library for the Seatkeeper floating
 // license server.
 //
-//     auto seat = seatkeeper::checkout("cad", {{"reacquire", "true"}});
+//     auto seat = seatkeeper::checkout("cad", {{"vendor_key", VENDOR_KEY}, {"reacquire", "true"}});
 //     while (seat.wait_valid())
 //         work();
 //

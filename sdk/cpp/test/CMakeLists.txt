@@ -7,5 +7,5 @@ add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror)
 
 find_package(Seatkeeper REQUIRED)
 link_libraries(Seatkeeper::seatkeeper)
-add_executable(example ../example.cpp)
+add_executable(example ${CMAKE_BINARY_DIR}/example.cpp) # a copy with the vendor's key
 add_executable(driver driver.cpp)

@@ -115,7 +115,7 @@ export class Session implements Disposable, AsyncDisposable {
  * in use.
  * @example
  * ```ts
- * await using seat = await checkout("cad", { reacquire: true });
+ * await using seat = await checkout("cad", { vendorKeys: [VENDOR_KEY], reacquire: true });
  * while (await seat.waitValid()) await work();
  * ```
  */

@@ -2,7 +2,7 @@
 
 Call `checkout` to get a seat from the cluster that SEATKEEPER_ADDR names:
 
-    with seatkeeper.checkout("cad", reacquire=True) as seat:
+    with seatkeeper.checkout("cad", vendor_keys=[VENDOR_KEY], reacquire=True) as seat:
         while seat.wait_valid():
             work()
 

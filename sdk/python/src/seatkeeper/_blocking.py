@@ -194,7 +194,7 @@ def checkout(
     """Check out seats of a feature in a new session, which is closed together with the seat.
 
     Example:
-        with seatkeeper.checkout("cad", reacquire=True) as seat:
+        with seatkeeper.checkout("cad", vendor_keys=[VENDOR_KEY], reacquire=True) as seat:
             while seat.wait_valid():
                 work()
 

@@ -152,7 +152,7 @@ async def checkout(
     """Check out seats of a feature for the duration of an `async with` block.
 
     Example:
-        async with aio.checkout("cad", reacquire=True) as seat:
+        async with aio.checkout("cad", vendor_keys=[VENDOR_KEY], reacquire=True) as seat:
             while await seat.wait_valid():
                 await work()
 

@@ -5,7 +5,7 @@ package io.github.seatkeeper;
  * {@link Session}.
  *
  * <pre>{@code
- * try (Seat seat = Seatkeeper.checkout("cad", new Options().reacquire(true))) {
+ * try (Seat seat = Seatkeeper.checkout("cad", new Options().vendorKey(KEY).reacquire(true))) {
  *   while (seat.waitValid()) {
  *     work();
  *   }
