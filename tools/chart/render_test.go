@@ -160,7 +160,7 @@ var valueSets = map[string]string{
 	"defaults":                   ``,
 	"five nodes":                 "nodes: 5\nstorage: {size: 20Gi, className: local-ssd}\nresources: {requests: {cpu: 1}, limits: {memory: 2Gi}}",
 	"single node for evaluation": "nodes: 1\ntls: {enabled: false}\nacl: {required: false}\ninsecure: true\nnetworkPolicy: {enabled: false}",
-	"client certificates": "tls: {clientCerts: required, existingSecret: from-cert-manager, peerName: node.example}\nacl: {required: false}\n" +
+	"client certificates": "tls: {clientCerts: required, existingSecret: from-cert-manager, peerName: node.example}\n" +
 		"gossip: {existingSecret: rotated}",
 	"SSO and a webhook": "oidc: {existingSecret: sso}\nnotify: {existingSecret: hook, headersSecret: hook-auth, template: alertmanager}\n" +
 		"config: {oidc: {issuer: 'https://id.example.com', client_id: seats, admins: [it]}}",
@@ -317,6 +317,7 @@ func TestChartRejectsInvalidOrInsecureValues(t *testing.T) {
 		{"image: {tag: latest}", "tag"},
 		{"tls: {enabled: false}", "insecure: true"},
 		{"acl: {required: false}", "acl.required"},
+		{"acl: {required: false}\ntls: {clientCerts: required}", "access.networks"},
 		{"tls: {clientCerts: maybe}", "clientCerts"},
 		{"terminationGracePeriodSeconds: 5", "terminationGracePeriodSeconds"},
 		{"trustedKeys: [nonsense]", "trustedKeys"},

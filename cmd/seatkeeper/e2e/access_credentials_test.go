@@ -222,7 +222,7 @@ func testWrongTenant(t *testing.T, s *testCluster) {
 }
 
 func testWrongRole(t *testing.T, s *testCluster) {
-	ann, viewer, vendor := s.connectWithNewToken(t, "--role", "client"), s.connectWithNewToken(t, "--role", "viewer"), s.connectWithNewToken(t, "--role", "vendor")
+	ann, viewer, vendor := s.connectWithNewToken(t, "--role", "client"), s.connectWithNewToken(t, "--role", "viewer"), s.connectWithNewToken(t, "--role", "vendor", "--all-vendors")
 	_, err := ann.Cluster.Kill(t.Context(), &pb.KillRequest{User: "ann"})
 	wantReason(t, "a client kills", err, lease.Forbidden)
 	_, err = viewer.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad"})

@@ -227,7 +227,7 @@ func TestAccessTokensAreEnforcedAcrossLeaderKill(t *testing.T) {
 		return keep(strings.Join(args, " "), out)
 	}
 	client, viewer := create("--role", "client", "--user", "ann"), create("--role", "viewer")
-	vendor := create("--role", "vendor", "--description", "acme's robot")
+	vendor := create("--role", "vendor", "--all-vendors", "--description", "acme's robot")
 	runExpecting(t, 0, ann(vendor), "license", "apply", s.signLicense(t, sampleFeature("cad", 10, longGraceProfile)))
 
 	// Requests outside a token's role or user are rejected with an explanation.

@@ -66,7 +66,7 @@ func TestDocumentedManagerManagesTheUsersFromDocumentedCommands(t *testing.T) {
 	manager.checkCommand(0, "token revoke --user ann", "!still has")
 	workstation{t, admin}.checkCommand(0, "token list", "! ann ")
 
-	runExpecting(t, 0, admin, "connection-string", "--new-token", "--user", "bob")
+	runExpecting(t, 0, admin, "connection-string", "--new-token", "--user", "bob", "--all-tenants")
 	manager.checkCommand(0, "token revoke --user bob", "bob still has 1 access token", "no tenant", "ask an admin")
 }
 

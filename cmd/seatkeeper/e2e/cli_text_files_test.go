@@ -96,7 +96,7 @@ func textFiles(t *testing.T) ([]textFile, func(f textFile, contents string) (cod
 			command: "usage import FILE --zone UTC --dry-run", shows: "Read 3 lines"},
 		{name: "status report", text: "total cad 5\njörg ws1 cad 1\n", command: "mirror check FILE", shows: "jörg"},
 		{name: "notification template", text: "{\"text\":\n\"Büro: {{.Text}}\"}\n", line: "line 2",
-			command: "config validate " + other("c.yaml", "data_dir: "+dir+"\nnotify: {url: \"http://127.0.0.1:1\", template: "+path+"}\n")},
+			command: "config validate " + other("c.yaml", "insecure: true\ndata_dir: "+dir+"\nnotify: {url: \"http://127.0.0.1:1\", template: "+path+"}\n")},
 		{name: "certificate", text: strings.ReplaceAll(read("n1.pem"), "\n", "\u00a0\n"), command: validateTLS(path, key, ca), line: "line 1"},
 		{name: "certificate's key", text: read("n1-key.pem"), command: validateTLS(cert, path, ca)},
 		{name: "CA certificate", text: "# Büro\n" + read("ca.pem"), command: validateTLS(cert, key, path)},

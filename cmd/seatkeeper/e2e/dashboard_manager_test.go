@@ -101,7 +101,7 @@ func testManagerEntersPrices(t *testing.T, p *page, s *testCluster) {
 }
 
 func testManagerAddsAndRemovesAColleague(t *testing.T, p *page, s *testCluster, manager string) {
-	s.newToken(t, "--role", "client", "--user", "ann") // it has no tenant, so only an admin can revoke it
+	s.newToken(t, "--role", "client", "--user", "ann", "--all-tenants") // it has no tenant, so only an admin can revoke it
 	p.open("tokens")
 	p.press("New token")
 	if roles := eval[string](p, `[...document.getElementById('role').options].map((o) => o.value).join(' ')`); roles != "viewer client scheduler" {
@@ -178,5 +178,5 @@ func TestManagerAddsAndRemovesAColleagueOnTheCommandLine(t *testing.T) {
 
 	admin := s.adminEnv()
 	admin["SEATKEEPER_TENANT"] = "miller"
-	expect(admin, 0, "token create --role admin", "valid for all tenants, although SEATKEEPER_TENANT selects tenant miller")
+	expect(admin, 0, "token create --role admin", "with role admin for tenant miller")
 }

@@ -265,7 +265,7 @@ func testChecksAgreeWithCheckouts(t *testing.T, p *page, s *realisticSite) {
 }
 
 func testManagerAtARealisticSite(t *testing.T, p *page, s *realisticSite) {
-	s.newToken(t, "--role", "client", "--user", "zoe")
+	s.newToken(t, "--role", "client", "--user", "zoe", "--all-tenants")
 	s.newToken(t, "--role", "client", "--user", "otto", "--tenant", "other")
 	p.visit("user")
 	p.waitForCount(`[aria-label=Colleagues] tbody tr`, "", len(realisticUsers))

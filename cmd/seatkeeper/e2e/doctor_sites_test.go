@@ -166,7 +166,6 @@ func (s *site) checkFault(f siteFault) {
 }
 
 func TestDoctorReportsNoProblemsOnHealthySites(t *testing.T) {
-	const lastLine = "acl: {required: true}"
 	sites := []struct {
 		name    string
 		nodes   int
@@ -175,8 +174,9 @@ func TestDoctorReportsNoProblemsOnHealthySites(t *testing.T) {
 	}{
 		{name: "as installed", nodes: 3},
 		{name: "one node", nodes: 1, changes: singleNodeChanges},
-		{name: "plain text", nodes: 3, changes: []string{"tls: {", "insecure: true\n#", "https://", "", "export SEATKEEPER_CACERT", "#"}},
-		{name: "backups and a hook", nodes: 3, changes: []string{lastLine, lastLine + "\nbackups: {dir: /var/cache/seatkeeper}\nnotify: {command: [cat]}"}},
+		{name: "plain text", nodes: 3, changes: []string{"tls: {", "insecure: true\nacl: {required: true}\n#", "https://", "http://", "export SEATKEEPER_CACERT", "#",
+			" --client-cert pki/node-1.pem --client-key pki/node-1-key.pem", ""}},
+		{name: "backups and a hook", nodes: 3, changes: []string{"tls: {", "backups: {dir: /var/cache/seatkeeper}\nnotify: {command: [cat]}\ntls: {"}},
 		{name: "grown to five", nodes: 5, past: func(s *site) {
 			s.sh(onMachines(editConfig("s/expect: 3/expect: 5/"), 1))
 			s.addMachineByHand(4)

@@ -225,6 +225,11 @@ func (s *site) install(changes ...string) {
 	s.t.Helper()
 	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", s.signLicense(sampleFeature("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})))...).Replace
 	blocks := installBlocks(s.t, "Three hosts: Debian, Ubuntu, Red Hat")
+	for i := 0; i < len(changes); i += 2 {
+		if !strings.Contains(strings.Join(blocks, ""), changes[i]) {
+			s.t.Fatalf("the installation's commands no longer have %q", changes[i])
+		}
+	}
 	s.sh(adapt(blocks[0] + blocks[1]))
 	s.waitForCount(onMachines("seatkeeper health --config "+nodeConfig, 1), "\n", 1)
 	s.sh(adapt(blocks[2]) + "\nseatkeeper checkout cad --user ann --host ws1")

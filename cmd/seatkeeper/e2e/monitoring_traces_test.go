@@ -216,7 +216,7 @@ func TestTracingIsOffWithoutEndpointAndRejectsInvalidConfig(t *testing.T) {
 		"{otlp_endpoint: nowhere}": "otlp_endpoint", "{otlp_endpoint: 'https://user:pass@host:4317'}": "otlp_endpoint", "{otlp_endpoint: 'ftp://host'}": "otlp_endpoint",
 		"{otlp_endpoint: 'collector:4317'}": "", "{otlp_endpoint: 'https://collector:4317', sample_ratio: 0.5}": "",
 	} {
-		l, err := config.Load(writeTempFile(t, "c.yaml", "tracing: "+text+"\n"), clitest.NoEnv, nil)
+		l, err := config.Load(writeTempFile(t, "c.yaml", "insecure: true\ntracing: "+text+"\n"), clitest.NoEnv, nil)
 		if err == nil {
 			err = l.Check()
 		}

@@ -96,7 +96,7 @@ func newBalancedSite(t *testing.T) *balancedSite {
 		ips += " --host " + s.ips[name]
 	}
 
-	s.install("--host $node", "--host $node"+hosts, "acl: {", "trusted_proxies: [10.9.1.0/24]\naccess: {networks: ["+officeClient+"=default]}\nacl: {")
+	s.install("--host $node", "--host $node"+hosts, "tls: {", "trusted_proxies: [10.9.1.0/24]\naccess: {networks: ["+officeClient+"=default]}\ntls: {")
 	s.waitUntilHealthy(3)
 	s.applyLicense("L-2", "", unsharedFeature("quick", 100, balancedProfile), unsharedFeature("barred", 100, balancedProfile))
 	s.sh(`echo 'exclude: [{feature: barred, internet: ` + balancedClient + `/32}]' | seatkeeper policy apply -

@@ -132,7 +132,7 @@ func TestSiteServesFromALargeDiskThatIs95PercentFull(t *testing.T) {
 func TestSiteRoutineMaintenanceWorksAsDocumented(t *testing.T) {
 	const auditLog = "/var/log/seatkeeper/audit"
 	s := newSite(t)
-	s.install("acl: {", "audit: {file: "+auditLog+"}\nlog: {format: json}\nacl: {")
+	s.install("tls: {", "audit: {file: "+auditLog+"}\nlog: {format: json}\ntls: {")
 	s.waitUntilHealthy(3)
 	s.waitForCount(onMachines(printJournal, 1), ":{}", 0)
 	s.step("lost tokens", func() {

@@ -238,7 +238,8 @@ func readReleasedFiles(t *testing.T, set string) {
 	if versionOfSet(set) >= 8 {
 		licenses++
 	}
-	code, out, stderr := run(t, nil, "config", "validate", "--config", filepath.Join(set, "seatkeeper.yaml"))
+	withoutTLS := map[string]string{"SEATKEEPER_INSECURE": "true"} // the changelog's step for such a node
+	code, out, stderr := run(t, withoutTLS, "config", "validate", "--config", filepath.Join(set, "seatkeeper.yaml"))
 	if code != cli.ExitOK {
 		t.Errorf("the config: %s%s", out, stderr)
 	}
