@@ -54,6 +54,7 @@ func TestAccessTokenGoesToAPlainTextClusterOnlyIfTheAddressSaysHTTP(t *testing.T
 		runExpecting(t, 0, env, "leases")
 	}
 	runExpecting(t, 0, map[string]string{"SEATKEEPER_ADDR": withoutScheme}, "lmutil", "lmstat", "-c", remote)
+	runExpecting(t, 0, at("http://"+remote), "lmutil", "lmstat", "-c", port+"@0.0.0.0")
 	if !strings.Contains(sent.String(), http2Preface) {
 		t.Error("the relay has recorded no gRPC")
 	}

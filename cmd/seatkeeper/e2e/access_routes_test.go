@@ -78,4 +78,8 @@ func TestNewAccessTokenIsScopedToTheSelectedTenant(t *testing.T) {
 			t.Errorf("%s with the tenant %q: the token is for %q, want %q (%v)", c.command, c.selected, made.Tenant, c.want, err)
 		}
 	}
+
+	manager := s.envWithToken(s.newToken(t, "--role", "manager", "--tenant", "lab"))
+	_, stderr := runExpecting(t, cli.ExitOK, manager, "token", "create", "--role", "client")
+	wantWords(t, "a token from a tenant's manager", stderr, "for tenant lab")
 }

@@ -149,11 +149,14 @@ func (l *Loaded) UseSavedConnection(paths ...string) error {
 }
 
 // SecureAddresses adds https:// to each address in a list that has no scheme.
-func SecureAddresses(list string) string {
+func SecureAddresses(list string) string { return AddScheme("https://", list) }
+
+// AddScheme adds a scheme, such as http://, to each address in a list that has none.
+func AddScheme(scheme, list string) string {
 	addresses := SplitList(list)
 	for i, address := range addresses {
 		if hostPort, _, err := client.HostPort(address); err == nil && !strings.Contains(address, "://") && !connection.In(address) {
-			addresses[i] = "https://" + hostPort
+			addresses[i] = scheme + hostPort
 		}
 	}
 	return strings.Join(addresses, ",")

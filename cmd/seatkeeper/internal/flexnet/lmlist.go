@@ -159,13 +159,16 @@ func ServerLines(file []byte) (list []string) {
 	return list
 }
 
-// lmSecured prefixes each server with https:// if the client settings imply TLS. FlexNet's port@host syntax has no
-// way to request TLS.
+// lmSecured gives each server the scheme that the client settings imply, because FlexNet's port@host syntax and SERVER lines
+// have none.
 func lmSecured(servers string, settings config.Client) string {
-	if settings.CACert == "" && settings.ClientCert == "" && !strings.Contains(strings.ToLower(settings.Addr), "https://") {
-		return servers
+	switch addr := strings.ToLower(settings.Addr); {
+	case settings.CACert != "" || settings.ClientCert != "" || strings.Contains(addr, "https://"):
+		return config.SecureAddresses(servers)
+	case settings.Token != "" && strings.Contains(addr, "http://"):
+		return config.AddScheme("http://", servers)
 	}
-	return config.SecureAddresses(servers)
+	return servers
 }
 
 // lmError is an error with FlexNet's text and code. As in FlexNet, the exit status for an error is 256 minus the
