@@ -112,7 +112,8 @@ func (s *Store) enforceRetention(ctx context.Context) error {
 			break
 		}
 	}
-	if limits := s.limits(m.db.state.Load()); file > min(limits.Usage+limits.Denials, used+used/4+smallBytes) {
+	diskIsShort := s.cfg.Headroom != nil && s.cfg.Headroom() < 0
+	if limits := s.limits(m.db.state.Load()); diskIsShort || file > min(limits.Usage+limits.Denials, used+used/4+smallBytes) {
 		if err := errors.Join(s.maintain((*database).shrink), measure()); err != nil {
 			return err
 		}

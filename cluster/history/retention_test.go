@@ -108,12 +108,16 @@ func TestTenantIsSlowedDownOnlyBeyondItsDailyShare(t *testing.T) {
 		site := simulated.NewSite("c1", monday)
 		n := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1, DenialsMiB: 1}})
 		installLicense(site)
+		stream := history.Usage
+		if feature == "unlicensed" {
+			stream = history.Denials
+		}
 		start := func(most int, pause time.Duration) (started int, err error) {
 			for ; started < most && err == nil; started++ {
 				c := site.Checkout(feature, 1, lease.Principal{User: "ann"})
 				site.ApplyAfter(pause, c)
 				site.Apply(simulated.CheckIn(c))
-				err = n.CheckShare(lease.DefaultTenant)
+				err = n.CheckShare(lease.DefaultTenant, stream)
 			}
 			return started, err
 		}
@@ -129,7 +133,7 @@ func TestTenantIsSlowedDownOnlyBeyondItsDailyShare(t *testing.T) {
 		if started, err := start(600, 0); err == nil || !strings.Contains(err.Error(), setting) || started < 500 {
 			t.Errorf("%s: a loop started %d programs, with the error %v", feature, started, err)
 		}
-		if err := n.CheckShare("paying"); err != nil {
+		if err := n.CheckShare("paying", stream); err != nil {
 			t.Errorf("%s: the other tenant: %v", feature, err)
 		}
 		site.Pass(10 * time.Minute)

@@ -44,16 +44,17 @@ func (s *Store) dailyShare(holder string, stream hv1.Stream) int64 {
 	return records * sharesPerLimit
 }
 
-// chargeShares counts the records that the events of an entry cause. A lease counts when it begins. The caller holds s.mu.
+// chargeShares counts the records that the events of an entry cause. A lease counts when it begins. A queue entry counts like
+// a lease, so that the share of denials never has to refuse a waiter. The caller holds s.mu.
 func (s *Store) chargeShares(events []lease.Event, now lease.Time) {
 	o := &s.observer
 	o.shares.observedAt = time.Now()
 	for i := range events {
 		var stream hv1.Stream
 		switch events[i].Kind {
-		case lease.Granted, lease.BookingChanged, lease.BookingEnded:
+		case lease.Granted, lease.BookingChanged, lease.BookingEnded, lease.Dequeued:
 			stream = Usage
-		case lease.Denied, lease.Dequeued:
+		case lease.Denied:
 			stream = Denials
 		default:
 			continue
@@ -65,17 +66,15 @@ func (s *Store) chargeShares(events []lease.Event, now lease.Time) {
 	}
 }
 
-// CheckShare returns an error while a tenant has used up its daily share of the history.
-func (s *Store) CheckShare(tenant string) error {
+// CheckShare returns an error while a tenant has used up its daily share of a stream.
+func (s *Store) CheckShare(tenant string, stream hv1.Stream) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := &s.observer
 	holder := o.shareholder(tenant)
-	for _, stream := range streams {
-		if ahead := o.shares.paidUntil[holder][stream].Sub(o.now); ahead > sharePeriod && ahead-time.Since(o.shares.observedAt) > sharePeriod {
-			return fmt.Errorf("tenant %s has used up its share of the usage history, which is %d %s a day: stop the program that requests seats in a loop, or raise %s",
-				tenant, s.dailyShare(holder, stream), recordTables[stream], s.budget(stream))
-		}
+	if ahead := o.shares.paidUntil[holder][stream].Sub(o.now); ahead > sharePeriod && ahead-time.Since(o.shares.observedAt) > sharePeriod {
+		return fmt.Errorf("tenant %s has used up its share of the usage history, which is %d %s a day: stop the program that requests seats in a loop, or raise %s",
+			tenant, s.dailyShare(holder, stream), recordTables[stream], s.budget(stream))
 	}
 	return nil
 }

@@ -225,6 +225,25 @@ func TestShortDiskDeletesAndDropsNoRecords(t *testing.T) {
 	}
 }
 
+func TestLoweringASizeLimitFreesSpaceOnAShortDisk(t *testing.T) {
+	site := simulated.NewSite("c1", monday)
+	n := open(t, site, history.Config{})
+	installLicense(site)
+	for range 2 {
+		recordLeases(site, 6000)
+		site.Pass(day)
+		n.Persist()
+	}
+	before := n.maintain().Bytes
+	n.close()
+
+	n = open(t, site, history.Config{Dir: n.dir, Retention: history.Retention{UsageMiB: 1}, Headroom: func() int64 { return -1 << 30 }})
+	site.Pass(time.Second)
+	if after := n.maintain().Bytes; after > before/2 {
+		t.Errorf("the file had %d bytes, and has %d", before, after)
+	}
+}
+
 func TestSizeLimitKeepsADayUntilItHasASummary(t *testing.T) {
 	site := simulated.NewSite("c1", monday)
 	n := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1}})

@@ -144,11 +144,12 @@ func decode(data []byte, codePage encoding.Encoding) (string, error) {
 	if strings.HasPrefix(text, "PK\x03\x04") || strings.HasPrefix(text, "\xd0\xcf\x11\xe0") {
 		return "", errors.New("this is a workbook, not a CSV file: save the sheet as CSV")
 	}
-	if codePage != nil && !utf8.ValidString(text) {
+	isUnicode := utf8.ValidString(text) && !strings.Contains(text, "\x00") // an export can contain U+FFFD as a character
+	if codePage != nil && !isUnicode {
 		text, _ = codePage.NewDecoder().String(text) // Check finds what does not decode
 	}
 	text = plaintext.LineFeeds(text)
-	if err := plaintext.Check(text); err != nil {
+	if err := plaintext.Check(text); err != nil && !isUnicode {
 		return "", fmt.Errorf(`%w ("CSV UTF-8" in Excel), or give its code page with --encoding, such as cp1252 or cp1250`, err)
 	}
 	return plaintext.Spaces(text), nil
