@@ -15,6 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // Every kind of command needs a row in the table in version.go, which gives the first log version that may propose it.
@@ -35,11 +36,13 @@ func TestEveryKindOfCommandDeclaresItsMinimumLogVersion(t *testing.T) {
 	}
 }
 
-// During an upgrade, a cluster serves at the oldest served version. Every command must have a form that works there.
+// During an upgrade, a cluster serves at the oldest served version. Every command must have a form that works there,
+// unless it creates an access token with a role that the old nodes do not know.
 func TestEveryCommandCanBeProposedDuringAnUpgrade(t *testing.T) {
 	for _, cmd := range fsm.EveryCommand() {
 		e, err := fsm.EncodeCommand(fsm.AdaptToVersion(cmd, fsm.ServedVersion))
-		if err != nil || e.Needs() > fsm.ServedVersion {
+		create, _ := cmd.(fsm.CreateToken)
+		if isNew := create.Token.Role == access.Metrics; err != nil || (e.Needs() > fsm.ServedVersion) != isNew {
 			t.Errorf("%T needs log version %d (%v)", cmd, e.Needs(), err)
 		}
 	}

@@ -247,7 +247,18 @@ func testConsoleTokens(p *page) {
 	p.confirmDialog("revoke")
 	p.waitForCount("tbody tr", "by mistake", 0)
 
+	p.press("New token")
+	p.fill("description", "every site")
+	p.fill("role", "vendor")
+	p.waitFor("a required vendor", `document.getElementById('token-vendor').validity.valueMissing`)
+	p.fill("role", "client")
+	p.script(`document.getElementById('token-all-tenants').click()`)
+	p.confirmDialog("create")
+	p.press("Done")
+	p.waitForCell("Access tokens", "every site", "Tenant", "any")
+
 	secret := create("build farm", "client")
+	p.waitForCell("Access tokens", "build farm", "Tenant", "default")
 	p.press("Sign out")
 	p.signIn(secret, "client")
 	p.waitForMenu("Overview")

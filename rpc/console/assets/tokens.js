@@ -55,7 +55,7 @@ function create(app) {
   if (needsTenant) tenant.placeholder = '';
   tenant.id = 'token-tenant';
   const allTenants = h('input', { id: 'token-all-tenants', type: 'checkbox' });
-  const allTenantsField = labelled('Valid for all tenants', allTenants);
+  const allTenantsField = h('label', { class: 'option' }, allTenants, 'Valid for all tenants');
   vendor.id = 'token-vendor';
   vendor.placeholder = '';
   vendor.required = true;

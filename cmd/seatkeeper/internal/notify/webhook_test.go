@@ -28,7 +28,7 @@ func writeFile(t *testing.T, text string) string {
 // load reads and validates a config file whose notify section has the given content.
 func load(t *testing.T, section string) (*config.Loaded, error) {
 	t.Helper()
-	l, err := config.Load(writeFile(t, "notify: {"+section+"}"), os.LookupEnv, nil)
+	l, err := config.Load(writeFile(t, "notify: {"+section+"}\ninsecure: true"), os.LookupEnv, nil)
 	if err != nil {
 		return nil, err
 	}
