@@ -258,7 +258,7 @@ func testConsoleTokens(p *page) {
 	p.waitForCell("Access tokens", "every site", "Tenant", "any")
 
 	secret := create("build farm", "client")
-	p.waitForCell("Access tokens", "build farm", "Tenant", "default")
+	p.waitForCell("Access tokens", "build farm", "Tenant", "lab") // the selected tenant
 	p.press("Sign out")
 	p.signIn(secret, "client")
 	p.waitForMenu("Overview")
