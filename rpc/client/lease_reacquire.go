@@ -46,7 +46,7 @@ func (l *Lease) Retake(ctx context.Context) error {
 	case isRevocation(reason):
 		return &Error{Reason: reason, Message: "the lease for " + item.Feature + " was revoked by an operator or the idle timeout: start a new checkout", Final: true}
 	}
-	return l.replace(ctx, old, item, 0)
+	return s.replace(ctx, 0, lostSeat{l, old, item})
 }
 
 func isRevocation(reason lease.Reason) bool {
@@ -58,19 +58,32 @@ func (h *leaseRecord) item() Item {
 	return Item{Feature: h.feature, Version: h.asked, Count: h.count, Accept: h.accept}
 }
 
-// replace checks out an item and makes it the lease's record in place of old. If the lease was closed or got another
-// record in the meantime, replace releases the new seats.
-func (l *Lease) replace(ctx context.Context, old *leaseRecord, item Item, wait time.Duration) error {
-	s := l.s
-	leases, _, err := s.checkout(ctx, wait, false, []Item{item})
+// lostSeat is a lease, its lost record, and the item that gets the same seats.
+type lostSeat struct {
+	lease *Lease
+	old   *leaseRecord
+	item  Item
+}
+
+// replace checks out all of the lost seats or none, and gives each lease its new record. If a lease was closed or got
+// another record in the meantime, replace releases its new seats.
+func (s *Session) replace(ctx context.Context, wait time.Duration, lost ...lostSeat) error {
+	var items []Item
+	for _, seat := range lost {
+		items = append(items, seat.item)
+	}
+	spares, _, err := s.checkout(ctx, wait, false, items)
 	if err != nil {
 		return err
 	}
-	l.adopt(old, leases[0])
-	if !l.Valid() {
-		return &Error{Reason: cmp.Or(l.Reason(), Closed), Message: "the lease for " + item.Feature + " was lost again immediately after the checkout"}
+
+	for i, seat := range lost {
+		seat.lease.adopt(seat.old, spares[i])
+		if !seat.lease.Valid() {
+			err = &Error{Reason: cmp.Or(seat.lease.Reason(), Closed), Message: "the lease for " + seat.item.Feature + " was lost again immediately after the checkout"}
+		}
 	}
-	return nil
+	return err
 }
 
 // adopt gives the lease the seats of spare, unless it has been closed or no longer has the record old.
@@ -155,12 +168,12 @@ func (l *Lease) reacquire() {
 			s.mu.Unlock()
 			return
 		}
-		if due && attempting == nil && !h.awaitsHeartbeat() {
+		if due && attempting == nil && !h.awaitsHeartbeat() && l.grouped == 0 {
 			ctx, cancel := context.WithCancel(s.ctx)
 			l.cancelAttempt = &cancel
 			attempting = inBackground(func() {
 				defer cancel()
-				l.attempt(ctx, h, item)
+				s.attempt(ctx, lease.MaxWait, lostSeat{l, h, item})
 			})
 		}
 		s.mu.Unlock()
@@ -207,15 +220,16 @@ func (l *Lease) takeLocal(old *leaseRecord, item Item) bool {
 	return spare != nil
 }
 
-// attempt waits in the queue for the seats of a lost record. If that fails, attempt records any final denial, and pauses.
-func (l *Lease) attempt(ctx context.Context, h *leaseRecord, item Item) {
-	s := l.s
+// attempt waits in the queue for lost seats. If that fails, attempt records any final denial, and pauses.
+func (s *Session) attempt(ctx context.Context, wait time.Duration, lost ...lostSeat) {
 	setPosition := func(position int) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		h.position = position
+		for _, seat := range lost {
+			seat.old.position = position
+		}
 	}
-	err := l.replace(context.WithValue(ctx, queueObserver{}, setPosition), h, item, lease.MaxWait)
+	err := s.replace(context.WithValue(ctx, queueObserver{}, setPosition), wait, lost...)
 	setPosition(0)
 	if err == nil || ctx.Err() != nil {
 		return
@@ -223,8 +237,10 @@ func (l *Lease) attempt(ctx context.Context, h *leaseRecord, item Item) {
 	pause := reacquirePause + time.Duration(s.c.jitter()*float64(reacquirePause))
 	if e, ok := errors.AsType[*Error](err); ok && e.Final && e.Reason != lease.SessionUnknown {
 		s.mu.Lock()
-		h.denial = e
-		s.publishState(h, s.c.now())
+		for _, seat := range lost {
+			seat.old.denial = e
+			s.publishState(seat.old, s.c.now())
+		}
 		s.mu.Unlock()
 		pause = time.Duration((1 - s.c.jitter()*jitterShare) * float64(deniedPause))
 	}
