@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
@@ -35,12 +37,19 @@ func TestRunPausesItsCommandWhileItHasNoSeat(t *testing.T) {
 		"interpreter": runCase.pausesAgainAfterAHandledCtrlC,
 		"gone":        runCase.leavesNothingPaused,
 		"idle":        runCase.pausesIdleCommandOnlyAfterADenial,
+		"together":    runCase.waitsForAllSeatsAtOnce,
+		"one-revoked": runCase.releasesOtherSeatsUntilResumedByHand,
+		"raw":         runCase.enablesSignalKeysOfARawTerminal,
+		"quiet":       runCase.doesNotPollWhileItHasItsSeats,
 	}
 	var features []dev.SampleFeature
 	for name := range cases {
 		for _, feature := range []string{name, name + "-inner"} {
 			f := borrowableFeature(feature)
 			f.Count, f.Profile = 2, "lifespan 2s grace 1s\nshare: none\nidle-floor: 2s"
+			if name == "quiet" {
+				f.Profile = "lifespan 5m grace 15s"
+			}
 			features = append(features, f)
 		}
 	}
@@ -356,4 +365,86 @@ func (c runCase) pausesIdleCommandOnlyAfterADenial() {
 	c.cancelBooking()
 	c.await(working, program)
 	c.awaitSeats(1)
+}
+
+func (c runCase) waitsForAllSeatsAtOnce() {
+	other := runCase{c.T, c.cluster, c.feature + "-inner"}
+	p := c.run(other.feature, launcher, unattended)
+	program := c.program(p)
+	c.displace(p)
+	c.await(paused, program)
+	other.book()
+
+	c.cancelBooking()
+	c.wantSteady(paused, program)
+	c.wantSeats(0)
+	c.wantExit(c.run("-n 2 --wait 1m", "true", unattended), 0) // the holder of the other seats may need these to finish
+
+	other.cancelBooking()
+	c.await(working, program)
+	c.wantSteady(working, program)
+	c.wantSeats(1)
+	other.wantSeats(1)
+}
+
+func (c runCase) releasesOtherSeatsUntilResumedByHand() {
+	other := runCase{c.T, c.cluster, c.feature + "-inner"}
+	_, onDesktop := c.onDesktop()
+	p := c.run(other.feature, `echo $$; exec sleep 600`, onDesktop)
+	program := c.program(p)
+	c.revoke(p)
+	p.waitForStderr(pausedMessage)
+	other.awaitSeats(0)
+	c.wantSteady(paused, program)
+	other.wantSeats(0)
+
+	_ = program.Signal(syscall.SIGCONT)
+	other.awaitSeats(1)
+	c.wantSteady(working, program)
+	c.wantSeats(0)
+}
+
+func (c runCase) enablesSignalKeysOfARawTerminal() {
+	keyboard, onTerminal := openTerminal(c.T)
+	awaitSignalKeys := func(want bool) {
+		c.Helper()
+		eventually(c.T, fmt.Sprint("ISIG to be ", want), func() error {
+			mode, err := unix.IoctlGetTermios(int(keyboard.Fd()), unix.TCGETS)
+			if err == nil && (mode.Lflag&unix.ISIG != 0) != want {
+				return errNotYet
+			}
+			return err
+		})
+	}
+	p := c.run("", `stty raw; echo $$; exec sleep 600`, unattended, onTerminal)
+	program := c.program(p)
+	c.displaceSupervisor(c.parent(program))
+	awaitSignalKeys(true)
+	c.cancelBooking()
+	c.await(working, program)
+	awaitSignalKeys(false)
+
+	c.displaceSupervisor(c.parent(program))
+	awaitSignalKeys(true)
+	fmt.Fprint(keyboard, ctrlC)
+	c.wantDeath(p, syscall.SIGINT)
+}
+
+func (c runCase) doesNotPollWhileItHasItsSeats() {
+	supervisor := c.parent(c.program(c.run("", `echo $$; exec sleep 600`, unattended)))
+	contextSwitches := func() (counts string) {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", supervisor.Pid))
+		for _, thread := range threads {
+			counts += regexp.MustCompile(`voluntary_ctxt_switches.*`).FindString(string(readAll(c, thread)))
+		}
+		return counts
+	}
+	eventually(c.T, "the supervisor to sleep", func() error {
+		before := contextSwitches()
+		time.Sleep(750 * time.Millisecond)
+		if contextSwitches() != before {
+			return errNotYet
+		}
+		return nil
+	})
 }

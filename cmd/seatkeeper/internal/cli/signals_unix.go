@@ -26,9 +26,13 @@ var (
 func MayBeFromTerminal(s os.Signal) bool {
 	switch s {
 	case syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH:
-	default:
-		return false
+		return InForeground()
 	}
+	return false
+}
+
+// InForeground reports whether this process is in the foreground of a terminal.
+func InForeground() bool {
 	tty, err := os.Open("/dev/tty")
 	if err != nil {
 		return false

@@ -2,6 +2,7 @@ package seats
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -15,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// This file implements --on-lost=pause. The supervisor polls the leases, because a blocked stderr delays leaseChanged.
+// This file implements --on-lost=pause. The supervisor polls while a seat is lost, because a blocked stderr delays leaseChanged.
 
 const (
 	checkSeatsEvery = 500 * time.Millisecond
@@ -28,8 +29,23 @@ type outage struct {
 	since time.Time
 	// pause is nil while the command runs.
 	pause *child.Pause
+	// endPause undoes what accompanies the pause.
+	endPause func()
+	// suspensions watches for suspensions during the pause.
+	suspensions *suspensionWatch
 	// resumedByUser is true if the user has resumed the command, which then runs for the rest of the outage.
 	resumedByUser bool
+}
+
+// tickWhileLost sends ticks while the lease is lost, and one more when it is valid again.
+func tickWhileLost(l *client.Lease, ticks chan<- struct{}) {
+	for {
+		<-l.Lost()
+		for valid := false; !valid; ticks <- struct{}{} {
+			time.Sleep(checkSeatsEvery)
+			valid = l.Valid()
+		}
+	}
 }
 
 // checkSeats pauses, resumes or terminates the command, as the state of its seats requires.
@@ -53,7 +69,7 @@ func (s *supervisor) checkSeats() {
 		if s.tree.Resumed(o.pause) {
 			s.resume()
 			// A batch scheduler that has suspended the job continues all of its processes, including the paused ones.
-			o.resumedByUser = hasTerminal() || !s.seats.suspensions.justResumed()
+			o.resumedByUser = hasTerminal() || !o.suspensions.justResumed()
 			s.seats.say("the command was resumed and is running without a seat")
 		}
 	case o.resumedByUser, time.Since(s.interruptedAt) < signalTime:
@@ -67,8 +83,19 @@ func (s *supervisor) pause(loss *client.Error) {
 	if pause.PID == 0 {
 		return
 	}
-	s.outage.pause = pause
 	s.link.report(runReport{Pause: pause})
+
+	ctx, cancel := context.WithCancel(context.Background())
+	if leases := s.seats.leases; len(leases) > 1 {
+		go s.seats.session.ReacquireTogether(ctx, leases...)
+	}
+	restoreTerminal := enableSignalKeys(pause)
+	s.outage.pause = pause
+	s.outage.suspensions = watchSuspensions(ctx, client.SystemClock)
+	s.outage.endPause = func() {
+		cancel()
+		restoreTerminal()
+	}
 
 	text := fmt.Sprintf("paused the command %s, because %s. To resume it and save your work, %s", s.spec.Args[0], loss.Message, howToResume(pause.PID))
 	s.seats.say(text)
@@ -82,6 +109,7 @@ func (s *supervisor) resume() bool {
 	if s.outage.pause == nil {
 		return false
 	}
+	s.outage.endPause()
 	s.outage.pause.Resume()
 	s.outage.pause = nil
 	s.link.report(runReport{Pause: &child.Pause{}})
@@ -98,11 +126,16 @@ func (h *heldSeats) missing() (worst *client.Error) {
 		}
 		_, wanted := h.wantedBack.Load(l.ID())
 		idle := string(loss.Reason) == lease.ReleasedTimeout.String() && h.spec.IdleFile != "" && !wanted
-		if !idle && (worst == nil || isPermanent(loss)) {
+		if !idle && (worst == nil || wasReleased(worst) || isPermanent(loss)) {
 			worst = loss
 		}
 	}
 	return worst
+}
+
+// wasReleased reports whether a seat was released during a pause, only because another one was lost.
+func wasReleased(loss *client.Error) bool {
+	return string(loss.Reason) == lease.ReleasedNormal.String()
 }
 
 // isPermanent reports whether a seat will never come back, because an operator revoked it or another run took it over.

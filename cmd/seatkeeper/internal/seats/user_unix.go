@@ -8,8 +8,14 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
+
+	"github.com/charmbracelet/x/term"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
 // notifyTimeout limits the program that shows a notification, because the seats stay checked out while it runs.
@@ -19,6 +25,43 @@ const notifyTimeout = 5 * time.Second
 func hasTerminal() bool {
 	tty, err := os.Open("/dev/tty")
 	return err == nil && tty.Close() == nil
+}
+
+// enableSignalKeys makes Ctrl-C and Ctrl-Z work in a terminal that the paused command has put into raw mode.
+func enableSignalKeys(pause *child.Pause) (restore func()) {
+	var before, during term.State
+	if !changeTerminal(func(mode *term.State) bool {
+		before = *mode
+		mode.Lflag |= syscall.ISIG
+		during = *mode
+		return during != before
+	}) {
+		return func() {}
+	}
+
+	return func() {
+		// After Ctrl-Z and fg, the terminal is in the shell's mode, and the command needs its own again. But a program that
+		// was resumed by hand may already have reset the terminal and exited.
+		exited := slices.ContainsFunc(pause.IDs, func(pid int) bool { return syscall.Kill(pid, 0) != nil })
+		changeTerminal(func(mode *term.State) bool {
+			reset := exited && *mode != during
+			*mode = before
+			return !reset
+		})
+	}
+}
+
+// changeTerminal sets the mode of the job's terminal if change returns true, and reports whether it did. It does nothing
+// in the background, where the terminal belongs to another job and the change would stop this one with SIGTTOU.
+func changeTerminal(change func(*term.State) bool) bool {
+	tty, err := os.Open("/dev/tty")
+	if err != nil {
+		return false
+	}
+	defer tty.Close()
+
+	mode, err := term.GetState(tty.Fd())
+	return err == nil && cli.InForeground() && change(mode) && term.SetState(tty.Fd(), mode) == nil
 }
 
 func hasDesktop() bool {

@@ -6,10 +6,29 @@ import (
 
 	"golang.org/x/sys/windows"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
 func hasTerminal() bool { return cli.IsTerminal(os.Stdin) || cli.IsTerminal(os.Stderr) }
+
+// enableSignalKeys makes Ctrl-C work in a console in which the paused command reads it as a character.
+func enableSignalKeys(*child.Pause) (restore func()) {
+	console := windows.Handle(os.Stdin.Fd())
+	var before uint32
+	if windows.GetConsoleMode(console, &before) != nil || before&windows.ENABLE_PROCESSED_INPUT != 0 {
+		return func() {}
+	}
+	during := before | windows.ENABLE_PROCESSED_INPUT
+	_ = windows.SetConsoleMode(console, during)
+
+	return func() {
+		var mode uint32 // a command that was resumed by hand may already have set another mode
+		if windows.GetConsoleMode(console, &mode) == nil && mode == during {
+			_ = windows.SetConsoleMode(console, before)
+		}
+	}
+}
 
 // hasDesktop reports whether this process is outside session 0, in which services run.
 func hasDesktop() bool {
