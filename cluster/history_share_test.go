@@ -80,6 +80,11 @@ func TestFloodOfDenialsRefusesNoRequestThatWouldBeGrantedOrWait(t *testing.T) {
 	if applied, err := n.Propose(t.Context(), waiter); err != nil || applied.Reply.Place == nil {
 		t.Errorf("a request that waits for the seat: %+v, %v", applied.Reply, err)
 	}
+	waiter.Wait = 0
+	waiter.Session.Seq++
+	if applied, err := n.Propose(t.Context(), waiter); err != nil || applied.Reply.Refusal.Reason != lease.NoSeats {
+		t.Errorf("the last attempt of that request: %+v, %v", applied.Reply, err)
+	}
 }
 
 func TestDiskAlarmsNameTheSizeOfTheHistoryAndItsSetting(t *testing.T) {

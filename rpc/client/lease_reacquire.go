@@ -173,7 +173,7 @@ func (l *Lease) reacquire() {
 			l.cancelAttempt = &cancel
 			attempting = inBackground(func() {
 				defer cancel()
-				s.attempt(ctx, lease.MaxWait, lostSeat{l, h, item})
+				s.attempt(ctx, lostSeat{l, h, item})
 			})
 		}
 		s.mu.Unlock()
@@ -221,7 +221,7 @@ func (l *Lease) takeLocal(old *leaseRecord, item Item) bool {
 }
 
 // attempt waits in the queue for lost seats. If that fails, attempt records any final denial, and pauses.
-func (s *Session) attempt(ctx context.Context, wait time.Duration, lost ...lostSeat) {
+func (s *Session) attempt(ctx context.Context, lost ...lostSeat) {
 	setPosition := func(position int) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -229,7 +229,7 @@ func (s *Session) attempt(ctx context.Context, wait time.Duration, lost ...lostS
 			seat.old.position = position
 		}
 	}
-	err := s.replace(context.WithValue(ctx, queueObserver{}, setPosition), wait, lost...)
+	err := s.replace(context.WithValue(ctx, queueObserver{}, setPosition), lease.MaxWait, lost...)
 	setPosition(0)
 	if err == nil || ctx.Err() != nil {
 		return

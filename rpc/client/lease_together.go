@@ -2,22 +2,17 @@ package client
 
 import (
 	"context"
-	"time"
+	"slices"
 
 	"github.com/seatkeeper/seatkeeper/internal/sleep"
-	"github.com/seatkeeper/seatkeeper/lease"
 )
-
-// firstTurn is how long ReacquireTogether first stays in the queue. The queue holds free seats for a waiting request, and
-// the holder of the missing seat may need those to finish, in another session. The request therefore leaves the queue
-// from time to time. Each turn is as long as the whole wait so far, so that it reaches the front of a long queue too.
-const firstTurn = 10 * time.Second
 
 // ReacquireTogether makes the session get the seats of the given leases back all at once, instead of independently.
 // It blocks until ctx is done or the session is closed, and requires SessionConfig.Reacquire.
 //
-// If one of the leases is lost, the session releases the others, except for borrowed seats and machine licenses. Two
-// programs therefore cannot each hold a seat that the other waits for. Call it only while the program does no work.
+// If one of the leases is lost and can come back, the session releases the others, except for borrowed seats and machine
+// licenses. Two programs therefore cannot each hold a seat that the other waits for.
+// Call it only while the program does no work.
 func (s *Session) ReacquireTogether(ctx context.Context, leases ...*Lease) {
 	group := func(change int) {
 		s.mu.Lock()
@@ -31,9 +26,9 @@ func (s *Session) ReacquireTogether(ctx context.Context, leases ...*Lease) {
 	group(1)
 	defer group(-1)
 
-	for began := time.Now(); ctx.Err() == nil && s.ctx.Err() == nil; sleep.For(ctx, lookEvery) {
+	for ; ctx.Err() == nil && s.ctx.Err() == nil; sleep.For(ctx, lookEvery) {
 		if s.releaseRest(ctx, leases) {
-			s.attemptTogether(ctx, min(max(firstTurn, time.Since(began)), lease.MaxWait), leases)
+			s.attemptTogether(ctx, leases)
 		}
 	}
 }
@@ -53,13 +48,14 @@ func (s *Session) divide(leases []*Lease) (held []*leaseRecord, lost []lostSeat)
 	return held, lost
 }
 
-// releaseRest releases the other leases if one is lost. It reports whether one is lost and the others are released.
+// releaseRest releases the other leases if one is lost and can come back. It reports whether one is lost and the others are released.
 func (s *Session) releaseRest(ctx context.Context, leases []*Lease) bool {
 	s.mu.Lock()
 	held, lost := s.divide(leases)
+	hopeless := slices.ContainsFunc(lost, func(seat lostSeat) bool { return !s.wantsBack(seat.old) })
 	s.mu.Unlock()
 	// A lease that an operator has just revoked must not pass for a released one, which would be checked out again.
-	if len(lost) == 0 || len(held) > 0 && s.Renew(ctx) != nil {
+	if len(lost) == 0 || hopeless || len(held) > 0 && s.Renew(ctx) != nil {
 		return false
 	}
 
@@ -75,7 +71,7 @@ func (s *Session) releaseRest(ctx context.Context, leases []*Lease) bool {
 }
 
 // attemptTogether makes one attempt to get all lost seats, unless one of them will never come back.
-func (s *Session) attemptTogether(ctx context.Context, wait time.Duration, leases []*Lease) {
+func (s *Session) attemptTogether(ctx context.Context, leases []*Lease) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.mu.Lock()
@@ -95,5 +91,5 @@ func (s *Session) attemptTogether(ctx context.Context, wait time.Duration, lease
 	s.releaseOrphans(ctx, nil)
 	s.stopWaiting()
 
-	s.attempt(ctx, wait, lost...)
+	s.attempt(ctx, lost...)
 }

@@ -38,7 +38,7 @@ func TestRunPausesItsCommandWhileItHasNoSeat(t *testing.T) {
 		"gone":        runCase.leavesNothingPaused,
 		"idle":        runCase.pausesIdleCommandOnlyAfterADenial,
 		"together":    runCase.waitsForAllSeatsAtOnce,
-		"one-revoked": runCase.releasesOtherSeatsUntilResumedByHand,
+		"one-revoked": runCase.keepsOtherSeatsAfterARevocation,
 		"raw":         runCase.enablesSignalKeysOfARawTerminal,
 		"quiet":       runCase.doesNotPollWhileItHasItsSeats,
 	}
@@ -378,7 +378,6 @@ func (c runCase) waitsForAllSeatsAtOnce() {
 	c.cancelBooking()
 	c.wantSteady(paused, program)
 	c.wantSeats(0)
-	c.wantExit(c.run("-n 2 --wait 1m", "true", unattended), 0) // the holder of the other seats may need these to finish
 
 	other.cancelBooking()
 	c.await(working, program)
@@ -387,20 +386,19 @@ func (c runCase) waitsForAllSeatsAtOnce() {
 	other.wantSeats(1)
 }
 
-func (c runCase) releasesOtherSeatsUntilResumedByHand() {
+func (c runCase) keepsOtherSeatsAfterARevocation() {
 	other := runCase{c.T, c.cluster, c.feature + "-inner"}
 	_, onDesktop := c.onDesktop()
 	p := c.run(other.feature, `echo $$; exec sleep 600`, onDesktop)
 	program := c.program(p)
 	c.revoke(p)
 	p.waitForStderr(pausedMessage)
-	other.awaitSeats(0)
 	c.wantSteady(paused, program)
-	other.wantSeats(0)
+	other.wantSeats(1)
 
 	_ = program.Signal(syscall.SIGCONT)
-	other.awaitSeats(1)
 	c.wantSteady(working, program)
+	other.wantSeats(1)
 	c.wantSeats(0)
 }
 

@@ -89,7 +89,7 @@ func (s *supervisor) pause(loss *client.Error) {
 	if leases := s.seats.leases; len(leases) > 1 {
 		go s.seats.session.ReacquireTogether(ctx, leases...)
 	}
-	restoreTerminal := enableSignalKeys(pause)
+	restoreTerminal := enableSignalKeys()
 	s.outage.pause = pause
 	s.outage.suspensions = watchSuspensions(ctx, client.SystemClock)
 	s.outage.endPause = func() {

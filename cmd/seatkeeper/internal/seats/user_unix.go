@@ -8,13 +8,11 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"slices"
 	"syscall"
 	"time"
 
 	"github.com/charmbracelet/x/term"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
@@ -28,7 +26,7 @@ func hasTerminal() bool {
 }
 
 // enableSignalKeys makes Ctrl-C and Ctrl-Z work in a terminal that the paused command has put into raw mode.
-func enableSignalKeys(pause *child.Pause) (restore func()) {
+func enableSignalKeys() (restore func()) {
 	var before, during term.State
 	if !changeTerminal(func(mode *term.State) bool {
 		before = *mode
@@ -40,13 +38,10 @@ func enableSignalKeys(pause *child.Pause) (restore func()) {
 	}
 
 	return func() {
-		// After Ctrl-Z and fg, the terminal is in the shell's mode, and the command needs its own again. But a program that
-		// was resumed by hand may already have reset the terminal and exited.
-		exited := slices.ContainsFunc(pause.IDs, func(pid int) bool { return syscall.Kill(pid, 0) != nil })
 		changeTerminal(func(mode *term.State) bool {
-			reset := exited && *mode != during
+			unchanged := *mode == during // a command that was resumed by hand may already have set another mode
 			*mode = before
-			return !reset
+			return unchanged
 		})
 	}
 }

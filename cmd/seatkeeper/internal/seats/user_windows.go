@@ -6,14 +6,13 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
 func hasTerminal() bool { return cli.IsTerminal(os.Stdin) || cli.IsTerminal(os.Stderr) }
 
 // enableSignalKeys makes Ctrl-C work in a console in which the paused command reads it as a character.
-func enableSignalKeys(*child.Pause) (restore func()) {
+func enableSignalKeys() (restore func()) {
 	console := windows.Handle(os.Stdin.Fd())
 	var before uint32
 	if windows.GetConsoleMode(console, &before) != nil || before&windows.ENABLE_PROCESSED_INPUT != 0 {
