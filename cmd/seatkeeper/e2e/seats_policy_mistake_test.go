@@ -17,9 +17,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// In this policy, the group has Mia, but the user's login name is mia.
+// In this policy, the group has mai, but the user's login name is mia.
 const (
-	mistakenPolicy = "groups:\n  - {name: optics, members: [Mia, Otto]}\ninclude:\n  - {feature: lens, group: optics}\n"
+	mistakenPolicy = "groups:\n  - {name: optics, members: [mai, Otto]}\ninclude:\n  - {feature: lens, group: optics}\n"
 	deniesMia      = "would deny the next checkout of 1 current holder (mia@ws1)"
 )
 
@@ -29,14 +29,14 @@ func TestPolicyCommandsShowWhoWouldBeDeniedAndWhatChanged(t *testing.T) {
 	s := startCluster(t, withFeatures(sampleFeature("lens", 3, longTTLProfile)))
 	s.checkout(t, "lens", "mia", "ws1")
 	mistaken := writeTempFile(t, "policy.yaml", mistakenPolicy)
-	s.expect(t, cli.ExitOK, "policy check "+mistaken, deniesMia, "2 warnings")
+	s.expect(t, cli.ExitOK, "policy check "+mistaken, deniesMia, "1 warning")
 	s.expect(t, cli.ExitConfig, "policy check "+writeTempFile(t, "acme.opt", "RESERVE 1 lens USER mia\n"), "--from-options")
 	if piped := s.expect(t, cli.ExitOK, "policy apply "+mistaken, deniesMia); piped != "policy of tenant default applied (version 1): 1 group, 1 rule\n" {
 		t.Errorf("the piped output is %q", piped)
 	}
 
 	manager := s.newToken(t, "--role", "manager", "--tenant", "default")
-	corrected := writeTempFile(t, "policy.yaml", strings.Replace(mistakenPolicy, "Mia", "mia", 1))
+	corrected := writeTempFile(t, "policy.yaml", strings.Replace(mistakenPolicy, "mai", "mia", 1))
 	screen, attach := openTerminal(t)
 	cmd := exec.CommandContext(t.Context(), programUnderTest(t), "policy", "apply", corrected, "--addr", s.url(s.follower(t)))
 	cmd.Env = append(dev.WithoutSettings(os.Environ()), environment(s.envWithToken(manager))...)
@@ -47,7 +47,7 @@ func TestPolicyCommandsShowWhoWouldBeDeniedAndWhatChanged(t *testing.T) {
 	}
 	fmt.Fprint(cmd.Stdout, "\x00") // marks the end of the output
 	shown, _ := bufio.NewReader(screen).ReadString(0)
-	wantWords(t, "the terminal", shown, "-    members: [Mia, Otto]", "+    members: [mia, Otto]", "applied (version 2)")
+	wantWords(t, "the terminal", shown, "-    members: [mai, Otto]", "+    members: [mia, Otto]", "applied (version 2)")
 
 	var logs []byte
 	for _, n := range s.Nodes {
