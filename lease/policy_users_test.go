@@ -114,6 +114,17 @@ func TestGuestWhoseSessionWasNotMarkedStopsCountingAsALocalUser(t *testing.T) {
 	w.equal("free seats after the waiter was served", w.pool("cad").Free, 7)
 }
 
+func TestLingeringSeatIsReusedAfterItsUserHasBeenVerified(t *testing.T) {
+	line := feature("cad", 1)
+	line.MinCheckout = time.Minute
+	w := newWorld(t, line)
+	first := checkoutBy(1, "ann@partner", "cad", 1)
+	w.must(first)
+	w.must(lease.CheckIn{Session: first.Session})
+	w.must(verifiedCheckout(1, "ann@partner"))
+	w.equal("inconsistency", w.Check(), error(nil))
+}
+
 func TestBorrowOfAGuestGetsNoRightsOfALocalUser(t *testing.T) {
 	w := newWorld(t, borrowable("cad", 2, 24))
 	w.must(lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{1}})
