@@ -137,6 +137,17 @@ func (t *tables) serialsLike(x *License) serialIndex {
 	return s
 }
 
+// SerialHolder returns a license of another tenant that has one of a license's serials, or nil.
+func (v *View) SerialHolder(x *License) *License {
+	index := v.t.serialsLike(x)
+	for i := range x.Entitlements {
+		if other := index[vendorSerial{x.Vendor, x.Entitlements[i].Serial}]; other.Tenant != x.Tenant {
+			return other
+		}
+	}
+	return nil
+}
+
 func (s serialIndex) add(x *License) {
 	for i := range x.Entitlements {
 		s[vendorSerial{x.Vendor, x.Entitlements[i].Serial}] = x
@@ -170,9 +181,19 @@ func (ld *Ledger) checkSerials(x *License) *Refusal {
 }
 
 func (ld *Ledger) removeLicense(c RemoveLicense) Reply {
-	var match *License
+	match, refusal := ld.licenseToRemove(c)
+	if refusal == nil {
+		ld.uninstall(match)
+	}
+	return Reply{Refusal: refusal}
+}
+
+// LicenseToRemove returns the license that a command would remove.
+func (v *View) LicenseToRemove(c RemoveLicense) (*License, *Refusal) { return v.t.licenseToRemove(c) }
+
+func (t *tables) licenseToRemove(c RemoveLicense) (match *License, _ *Refusal) {
 	n := 0
-	for _, x := range ld.licensesOf(c.Tenant) {
+	for _, x := range t.licensesOf(c.Tenant) {
 		if x.ID == c.ID && (c.Vendor == "" || x.Vendor == c.Vendor) {
 			match = x
 			n++
@@ -180,14 +201,13 @@ func (ld *Ledger) removeLicense(c RemoveLicense) Reply {
 	}
 	switch {
 	case n == 0 && c.Vendor != "":
-		return Reply{Refusal: refuse(Invalid, "no license %q of vendor %q is installed for tenant %q", c.ID, c.Vendor, c.Tenant)}
+		return nil, refuse(Invalid, "no license %q of vendor %q is installed for tenant %q", c.ID, c.Vendor, c.Tenant)
 	case n == 0:
-		return Reply{Refusal: refuse(Invalid, "no license %q is installed for tenant %q", c.ID, c.Tenant)}
+		return nil, refuse(Invalid, "no license %q is installed for tenant %q", c.ID, c.Tenant)
 	case n > 1:
-		return Reply{Refusal: refuse(Invalid, "%d vendors have a license with the ID %s, so nothing was removed; specify the vendor (--vendor, or vendor in the API)", n, c.ID)}
+		return nil, refuse(Invalid, "%d vendors have a license with the ID %s, so nothing was removed; specify the vendor (--vendor, or vendor in the API)", n, c.ID)
 	}
-	ld.uninstall(match)
-	return Reply{}
+	return match, nil
 }
 
 func (ld *Ledger) uninstall(x *License) {

@@ -175,23 +175,55 @@ func (ld *Ledger) PriceOf(tenant, vendor, feature, version string) (cents int64,
 // all earlier time. A more specific price that was added on a later day applies only from its own date, so that it does
 // not change a closed month.
 func (ld *Ledger) PriceBefore(tenant string, key PriceKey, date Date) (cents int64, ok bool) {
-	var candidates []Timeline
+	return ld.PriceList().PriceBefore(tenant, key, date)
+}
+
+// PriceList is an immutable list of the prices of all tenants.
+type PriceList struct{ prices []*Price }
+
+// PriceList returns the current prices.
+func (ld *Ledger) PriceList() PriceList { return PriceList{ld.prices} }
+
+// TryPrices returns the prices before and after a command. It changes nothing.
+func (v *View) TryPrices(c SetPrices) (before, after PriceList, refusal *Refusal) {
+	ld := v.withoutIndexes()
+	before = ld.PriceList()
+	refusal = ld.setPrices(c).Refusal // this replaces the list of the new Ledger, and not that of the view
+	return before, ld.PriceList(), refusal
+}
+
+// PriceHistory returns the price that is stored under exactly this key, or nil.
+func (l PriceList) PriceHistory(tenant string, key PriceKey) Timeline {
+	if at, found := slices.BinarySearchFunc(l.prices, Price{Tenant: tenant, PriceKey: key}, comparePrices); found {
+		return l.prices[at].History
+	}
+	return nil
+}
+
+// PriceBefore is like [Ledger.PriceBefore].
+func (l PriceList) PriceBefore(tenant string, key PriceKey, date Date) (cents int64, ok bool) {
+	source, ok := l.Source(tenant, key, date)
+	entry, _ := source.History.Before(date)
+	return entry.Value, ok
+}
+
+// Source returns the stored price from which PriceBefore takes its result.
+func (l PriceList) Source(tenant string, key PriceKey, date Date) (source Price, ok bool) {
+	var candidates []Price
 	oldest := lastDate
 	for _, variant := range []string{key.Variant, ""} {
 		for _, version := range []string{key.Version, ""} {
-			wanted := Price{Tenant: tenant, PriceKey: PriceKey{key.Vendor, key.Feature, version, variant}}
-			if at, found := slices.BinarySearchFunc(ld.prices, wanted, comparePrices); found {
-				history := ld.prices[at].History
-				candidates = append(candidates, history)
+			wanted := PriceKey{key.Vendor, key.Feature, version, variant}
+			if history := l.PriceHistory(tenant, wanted); history != nil {
+				candidates = append(candidates, Price{Tenant: tenant, PriceKey: wanted, History: history})
 				oldest = min(oldest, history[0].From)
 			}
 		}
 	}
-	for _, history := range candidates {
-		if start := history[0].From; start < date || sameDay(start, oldest) {
-			entry, _ := history.Before(date)
-			return entry.Value, true
+	for _, p := range candidates {
+		if start := p.History[0].From; start < date || sameDay(start, oldest) {
+			return p, true
 		}
 	}
-	return 0, false
+	return Price{}, false
 }

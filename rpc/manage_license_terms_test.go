@@ -36,5 +36,7 @@ func TestApplyingAFileAgainInstallsTheTermsThatAnOlderLeaderSkipped(t *testing.T
 	if list := a.get(t, "/v1/licenses?id=named"); dig(list.body, "licenses", 0, "features", 0, "named_users") != true {
 		t.Errorf("the license lacks the term: %s", list.text)
 	}
-	wantRefusal(t, a.post(t, "/v1/licenses", request), http.StatusBadRequest, lease.Invalid, "already installed")
+	if got := a.post(t, "/v1/licenses", request); dig(got.body, "preview", "unchanged") != true {
+		t.Errorf("the file changed something again: %s", got.text)
+	}
 }

@@ -31,6 +31,7 @@ var properties = []property{
 	{name: "listings", program: listings, seeds: 40, cases: listingCases, weight: 6},
 	{name: "replicas", program: replicas, seeds: 150, cases: replicaCases, weight: 6},
 	{name: "purchases", program: purchases, seeds: 60, cases: purchaseCases, weight: 6, failsAt: 6},
+	{name: "change-previews", program: changePreviews, seeds: 100, cases: changePreviewCases, weight: 3},
 
 	// These properties generate their own, more limited command sequences, so they can predict the results more precisely.
 	// Most of them license the same seats in several forms: as a plain feature, a package, a suite, or for license tokens.

@@ -103,6 +103,9 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	who := a.CallerAt(ctx)
 	table, today := a.Node.Access()
 	r, known := Rules[method]
+	if dry, ok := req.(interface{ GetDryRun() bool }); ok && dry.GetDryRun() && r.DryRun != nil {
+		r.Roles = r.DryRun
+	}
 	required := table.Enforced() || a.TokensRequired
 	lacksToken := required && !hasAuthorization(ctx)
 	var token *access.Token

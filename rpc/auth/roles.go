@@ -11,6 +11,8 @@ import (
 // Rule defines who may call a method once authentication is enabled.
 type Rule struct {
 	Roles []access.Role
+	// DryRun replaces Roles if the request is a dry run. It lists those who may read what the call changes.
+	DryRun []access.Role
 	// Wide marks a call that affects the whole cluster. An access token that is scoped to a tenant may not make these
 	// calls.
 	Wide bool
@@ -73,13 +75,14 @@ var Rules = map[string]Rule{
 	pb.Cluster_StatusPeers_FullMethodName:        {Roles: allRoles, Vendor: NoVendorData},
 	pb.Cluster_Leases_FullMethodName:             {Roles: stateReaders, Clients: Holders},
 	pb.Cluster_Usage_FullMethodName:              {Roles: reportReaders, Vendor: VendorInRequest, Clients: OwnRecords},
-	pb.Cluster_Kill_FullMethodName:               {Roles: seatAdministrators},
+	pb.Cluster_Kill_FullMethodName:               {Roles: seatAdministrators, DryRun: stateReaders},
 	pb.Cluster_LiftFence_FullMethodName:          {Roles: adminsOnly},
 	pb.Cluster_ConfirmDate_FullMethodName:        {Roles: adminsOnly, Wide: true},
 	pb.Cluster_LicenseApply_FullMethodName:       {Roles: vendors, Vendor: VendorInHandler},
-	pb.Cluster_LicenseCheck_FullMethodName:       {Roles: vendors, Vendor: VendorInHandler},
+	pb.Cluster_LicenseCheck_FullMethodName:       {Roles: reportReaders, Vendor: VendorInHandler},
 	pb.Cluster_LicenseList_FullMethodName:        {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.Cluster_LicenseRemove_FullMethodName:      {Roles: vendors, Vendor: VendorInRequest},
+	pb.Cluster_LicenseRemoveCheck_FullMethodName: {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.Cluster_TransferLeadership_FullMethodName: {Roles: operators, Wide: true},
 	pb.Cluster_RemovePeer_FullMethodName:         {Roles: adminsOnly, Wide: true},
 
@@ -117,15 +120,18 @@ var Rules = map[string]Rule{
 	pb.DebugLogs_DebugLogList_FullMethodName:   {Roles: mirrorReaders},
 	pb.DebugLogs_DebugLogRemove_FullMethodName: {Roles: operators},
 
-	pb.Trust_TrustedKeyList_FullMethodName:   {Roles: clusterReaders, Wide: true}, // the keys name the vendors of all tenants
-	pb.Trust_TrustedKeyAdd_FullMethodName:    {Roles: adminsOnly, Wide: true},
-	pb.Trust_TrustedKeyRemove_FullMethodName: {Roles: adminsOnly, Wide: true},
+	pb.Trust_TrustedKeyList_FullMethodName:        {Roles: clusterReaders, Wide: true}, // the keys name the vendors of all tenants
+	pb.Trust_TrustedKeyAdd_FullMethodName:         {Roles: adminsOnly, DryRun: clusterReaders, Wide: true},
+	pb.Trust_TrustedKeyRemove_FullMethodName:      {Roles: adminsOnly, Wide: true},
+	pb.Trust_TrustedKeyRemoveCheck_FullMethodName: {Roles: clusterReaders, Wide: true},
 
-	pb.Prices_PriceList_FullMethodName:     {Roles: stateReaders},
-	pb.Prices_PriceSet_FullMethodName:      {Roles: seatAdministrators},
-	pb.Prices_ProductList_FullMethodName:   {Roles: stateReaders},
-	pb.Prices_ProductSet_FullMethodName:    {Roles: seatAdministrators},
-	pb.Prices_ProductRemove_FullMethodName: {Roles: seatAdministrators},
+	pb.Prices_PriceList_FullMethodName:          {Roles: stateReaders},
+	pb.Prices_PriceSet_FullMethodName:           {Roles: seatAdministrators},
+	pb.Prices_PriceCheck_FullMethodName:         {Roles: stateReaders},
+	pb.Prices_ProductList_FullMethodName:        {Roles: stateReaders},
+	pb.Prices_ProductSet_FullMethodName:         {Roles: seatAdministrators, DryRun: stateReaders},
+	pb.Prices_ProductRemove_FullMethodName:      {Roles: seatAdministrators},
+	pb.Prices_ProductRemoveCheck_FullMethodName: {Roles: stateReaders},
 
 	pb.SignIn_SignInOptions_FullMethodName: {Open: true},
 	pb.SignIn_SignInStart_FullMethodName:   {Open: true},
@@ -141,11 +147,12 @@ var Rules = map[string]Rule{
 	pb.Queue_BookingFree_FullMethodName:   {Roles: queueReaders},
 	pb.Queue_BookingCancel_FullMethodName: {Roles: schedulers},
 
-	pb.Access_AclBootstrap_FullMethodName: {Open: true}, // refused once an access token exists
-	pb.Access_TokenCreate_FullMethodName:  {Roles: managers, Wide: true, Delegated: true},
-	pb.Access_TokenList_FullMethodName:    {Roles: managers, Wide: true, Delegated: true},
-	pb.Access_TokenRevoke_FullMethodName:  {Roles: managers, Wide: true, Delegated: true},
-	pb.Access_WhoAmI_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
+	pb.Access_AclBootstrap_FullMethodName:     {Open: true}, // refused once an access token exists
+	pb.Access_TokenCreate_FullMethodName:      {Roles: managers, Wide: true, Delegated: true},
+	pb.Access_TokenList_FullMethodName:        {Roles: managers, Wide: true, Delegated: true},
+	pb.Access_TokenRevoke_FullMethodName:      {Roles: managers, Wide: true, Delegated: true},
+	pb.Access_TokenRevokeCheck_FullMethodName: {Roles: managers, Wide: true, Delegated: true},
+	pb.Access_WhoAmI_FullMethodName:           {Roles: allRoles, Vendor: NoVendorData},
 
 	pb.Diagnosis_Examine_FullMethodName:           {Roles: operators, Wide: true},
 	pb.Diagnosis_Clock_FullMethodName:             {Roles: clusterReaders, Wide: true},

@@ -99,7 +99,8 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.KillResponse{CanceledWaits: uint32(len(t.waits))}
+	waits := t.waits
+	answer := &pb.KillResponse{CanceledWaits: uint32(len(waits))}
 	if len(t.waits) > 0 && !r.GetDryRun() {
 		if t.protected != nil { // a refused request must cancel nothing
 			return nil, t.protected
@@ -112,10 +113,12 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 		}
 	}
 	answer.BookingNote = t.bookingNote
+	answer.Preview = compareKilled(t.leases, waits)
 	answer.RaftIndex, answer.Term = t.read.AppliedIndex, t.read.AppliedTerm
 
 	if r.GetDryRun() {
 		answer.Killed = encode.LeaseEntries(t.leases)
+		answer.Preview.Impacts = t.impacts(ctx)
 		for i, d := range t.lingers {
 			if d > 0 {
 				answer.Killed[i].LingerMs = new(encode.Millis(d))
@@ -154,9 +157,37 @@ type targets struct {
 	read        fsm.Status
 	leases      []lease.Lease
 	lingers     []time.Duration // set only in a dry run
-	waits       []lease.Handle
+	waits       []lease.QueueEntry
 	bookingNote *string
-	protected   *lease.Refusal // why the policy protects one of the leases; set only if there are waits
+	protected   *lease.Refusal // why the policy protects one of the leases; set only in a dry run, or if there are waits
+}
+
+func compareKilled(leases []lease.Lease, waits []lease.QueueEntry) *pb.ChangePreview {
+	var ended []string
+	for i := range leases {
+		ended = append(ended, leaseStatement(&leases[i]))
+	}
+	for _, w := range waits {
+		ended = append(ended, w.Principal.User+labeled(" on ", w.Principal.Host)+" waits for "+w.Items[0].Feature)
+	}
+	return compare(ended, nil)
+}
+
+func (t targets) impacts(ctx context.Context) []*pb.Impact {
+	if t.protected != nil {
+		return []*pb.Impact{{Outcome: "protected", Text: t.protected.Message}}
+	}
+	affected := newImpacts(ctx)
+	for _, l := range t.leases {
+		if l.State == lease.Active || l.State == lease.Expiring {
+			affected.add(losesSeat, &lease.Event{Lease: l.Ref, Tenant: l.Tenant, Feature: l.Feature, Count: l.Count, Session: l.Session, Principal: l.Principal})
+		}
+	}
+	for _, w := range t.waits {
+		it := w.Items[0]
+		affected.add(waitEnds, &lease.Event{Tenant: w.Tenant, Feature: it.Feature, Count: it.Count, Session: w.Session, Principal: w.Principal, Booking: w.Books})
+	}
+	return affected.list()
 }
 
 // targetsOf returns an error if Kill cannot revoke everything that the selection covers.
@@ -169,7 +200,7 @@ func (h *clusterService) targetsOf(ctx context.Context, sel selection, dryRun bo
 		t.bookingNote = sel.bookingNote(ld)
 		queueHandle = RejectQueueHandles(ld, sel.filter.Tenant, sel.handles...)
 		t.lingers, t.protected = nil, nil
-		for i := 0; len(t.waits) > 0 && t.protected == nil && i < len(t.leases); i++ {
+		for i := 0; (dryRun || len(t.waits) > 0) && t.protected == nil && i < len(t.leases); i++ {
 			t.protected = ld.KillRefused(t.leases[i].ID)
 		}
 		for i := 0; dryRun && i < len(t.leases); i++ {

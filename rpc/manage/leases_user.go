@@ -19,8 +19,8 @@ const namedBookings = 20
 // byUser reports whether the selection names a user, and no single leases.
 func (s selection) byUser() bool { return s.filter.User != "" && len(s.ids)+len(s.handles) == 0 }
 
-// queueEntries returns the handles of the user's queue entries that match the selection.
-func (s selection) queueEntries(ld *lease.Ledger) (handles []lease.Handle) {
+// queueEntries returns the user's queue entries that match the selection.
+func (s selection) queueEntries(ld *lease.Ledger) (selected []lease.QueueEntry) {
 	if !s.byUser() {
 		return nil
 	}
@@ -28,17 +28,17 @@ func (s selection) queueEntries(ld *lease.Ledger) (handles []lease.Handle) {
 	entries, _ := ld.QueueOfUser(f.Tenant, f.Feature, f.User, lease.Turn{}, math.MaxInt)
 	for _, p := range entries {
 		if p.Principal.User == f.User && (f.Host == "" || f.Host == p.Principal.Host) && (f.Session.IsZero() || f.Session == p.Session) {
-			handles = append(handles, p.Handle)
+			selected = append(selected, p)
 		}
 	}
-	return handles
+	return selected
 }
 
 // cancelWaits cancels queue entries, and returns how many of them were still waiting.
-func (s *Services) cancelWaits(ctx context.Context, tenant string, handles []lease.Handle) (uint32, error) {
+func (s *Services) cancelWaits(ctx context.Context, tenant string, entries []lease.QueueEntry) (uint32, error) {
 	by := auth.CallerOf(ctx).Name
-	canceled, err := removeAll(ctx, s, handles, func(h lease.Handle) lease.Command {
-		return lease.CancelWaiter{Tenant: tenant, Handle: h, By: by}
+	canceled, err := removeAll(ctx, s, entries, func(p lease.QueueEntry) lease.Command {
+		return lease.CancelWaiter{Tenant: tenant, Handle: p.Handle, By: by}
 	})
 	return uint32(len(canceled)), err
 }

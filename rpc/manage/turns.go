@@ -20,3 +20,13 @@ func (s *Services) takeTurn(ctx context.Context) (end func(), err error) {
 	}
 	return sync.OnceFunc(func() { s.parsing.Release(tenant) }), nil
 }
+
+// inTurn runs a function between takeTurn and its end.
+func (s *Services) inTurn(ctx context.Context, work func() error) error {
+	end, err := s.takeTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	return work()
+}

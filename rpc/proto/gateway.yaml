@@ -31,9 +31,11 @@ http:
     - {selector: seatkeeper.v1.DebugLogs.DebugLogRemove, post: /v1/debug-logs/remove, body: "*"}
     - {selector: seatkeeper.v1.Prices.PriceList, get: /v1/prices}
     - {selector: seatkeeper.v1.Prices.PriceSet, post: /v1/prices, body: "*"}
+    - {selector: seatkeeper.v1.Prices.PriceCheck, post: /v1/prices/check, body: "*"}
     - {selector: seatkeeper.v1.Prices.ProductList, get: /v1/products}
     - {selector: seatkeeper.v1.Prices.ProductSet, post: /v1/products, body: "*"}
     - {selector: seatkeeper.v1.Prices.ProductRemove, post: /v1/products/remove, body: "*"}
+    - {selector: seatkeeper.v1.Prices.ProductRemoveCheck, post: /v1/products/remove/check, body: "*"}
     - {selector: seatkeeper.v1.History.Plan, post: /v1/plan, body: "*"}
     - {selector: seatkeeper.v1.SignIn.SignInOptions, get: /v1/signin}
     - {selector: seatkeeper.v1.SignIn.SignInStart, post: /v1/signin/start, body: "*"}
@@ -44,9 +46,11 @@ http:
     - {selector: seatkeeper.v1.Cluster.LicenseCheck, post: /v1/licenses/check, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseList, get: /v1/licenses}
     - {selector: seatkeeper.v1.Cluster.LicenseRemove, post: /v1/licenses/remove, body: "*"}
+    - {selector: seatkeeper.v1.Cluster.LicenseRemoveCheck, post: /v1/licenses/remove/check, body: "*"}
     - {selector: seatkeeper.v1.Trust.TrustedKeyList, get: /v1/trusted-keys}
     - {selector: seatkeeper.v1.Trust.TrustedKeyAdd, post: /v1/trusted-keys, body: "*"}
     - {selector: seatkeeper.v1.Trust.TrustedKeyRemove, post: /v1/trusted-keys/remove, body: "*"}
+    - {selector: seatkeeper.v1.Trust.TrustedKeyRemoveCheck, post: /v1/trusted-keys/remove/check, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LiftFence, post: /v1/operator/lift-fence, body: "*"}
     - {selector: seatkeeper.v1.Cluster.ConfirmDate, post: /v1/operator/confirm-date, body: "*"}
     - {selector: seatkeeper.v1.Cluster.RemovePeer, post: /v1/operator/remove-peer, body: "*"}
@@ -72,6 +76,7 @@ http:
     - {selector: seatkeeper.v1.Access.TokenCreate, post: /v1/tokens, body: "*"}
     - {selector: seatkeeper.v1.Access.TokenList, get: /v1/tokens}
     - {selector: seatkeeper.v1.Access.TokenRevoke, post: /v1/tokens/revoke, body: "*"}
+    - {selector: seatkeeper.v1.Access.TokenRevokeCheck, post: /v1/tokens/revoke/check, body: "*"}
     - {selector: seatkeeper.v1.Access.WhoAmI, get: /v1/whoami}
     - {selector: seatkeeper.v1.Diagnosis.Examine, post: /v1/diagnosis, body: "*"}
     - {selector: seatkeeper.v1.Diagnosis.Clock, get: /v1/diagnosis/clock}

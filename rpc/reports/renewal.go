@@ -63,6 +63,7 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 		if err != nil {
 			return err
 		}
+		report.describePriceScopes(rows)
 		for _, row := range rows {
 			report.describePrice(row)
 			answer.Pools = append(answer.Pools, row.RenewalPool)

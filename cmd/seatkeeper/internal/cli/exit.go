@@ -11,6 +11,7 @@ const (
 	ExitOK          = 0
 	ExitError1      = 1
 	ExitUsage       = 2  // also returned by "status" when the cluster has no leader
+	ExitDiffers     = 3  // only with --exit-code
 	ExitUnreachable = 69 // EX_UNAVAILABLE: no node responds, or there is no leader
 	ExitNoSeat      = 75 // EX_TEMPFAIL: no free seat, try later
 	ExitNotAllowed  = 77 // EX_NOPERM

@@ -57,6 +57,13 @@ func (a *App) Print(v any, draw func(*Table)) error {
 	return err
 }
 
+// BeginDocument must precede each result of a command that prints several.
+func (a *App) BeginDocument() {
+	if a.format() == "yaml" {
+		fmt.Fprintln(a.Stdout, "---")
+	}
+}
+
 func (a *App) format() string {
 	if a.Cfg != nil {
 		return a.Cfg.Client.Format

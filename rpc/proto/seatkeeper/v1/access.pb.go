@@ -760,7 +760,9 @@ type TokenRevokeResponse struct {
 	// With `user`, a sentence about the groups and rules of the policy that still name the user, if there are any.
 	PolicyNote *string `protobuf:"bytes,3,opt,name=policy_note,json=policyNote,proto3,oneof" json:"policy_note,omitempty"`
 	// With `user`, a sentence about what the revocation does not end, if the user had signed in by single sign-on.
-	SignInNote    *string `protobuf:"bytes,4,opt,name=sign_in_note,json=signInNote,proto3,oneof" json:"sign_in_note,omitempty"`
+	SignInNote *string `protobuf:"bytes,4,opt,name=sign_in_note,json=signInNote,proto3,oneof" json:"sign_in_note,omitempty"`
+	// What differs and, in a preview, who is affected.
+	Preview       *ChangePreview `protobuf:"bytes,5,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -821,6 +823,13 @@ func (x *TokenRevokeResponse) GetSignInNote() string {
 		return *x.SignInNote
 	}
 	return ""
+}
+
+func (x *TokenRevokeResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
 }
 
 // WhoAmIRequest is the request for `Access.WhoAmI`.
@@ -1360,7 +1369,7 @@ var File_seatkeeper_v1_access_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/access.proto\x12\rseatkeeper.v1\"\xe5\x01\n" +
+	"\x1aseatkeeper/v1/access.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/effects.proto\"\xe5\x01\n" +
 	"\vAccessToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
@@ -1418,14 +1427,15 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x10\n" +
-	"\x03all\x18\x04 \x01(\bR\x03all\"\xd7\x01\n" +
+	"\x03all\x18\x04 \x01(\bR\x03all\"\x8f\x02\n" +
 	"\x13TokenRevokeResponse\x124\n" +
 	"\arevoked\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\arevoked\x12\x1c\n" +
 	"\tremaining\x18\x02 \x01(\rR\tremaining\x12$\n" +
 	"\vpolicy_note\x18\x03 \x01(\tH\x00R\n" +
 	"policyNote\x88\x01\x01\x12%\n" +
 	"\fsign_in_note\x18\x04 \x01(\tH\x01R\n" +
-	"signInNote\x88\x01\x01B\x0e\n" +
+	"signInNote\x88\x01\x01\x126\n" +
+	"\apreview\x18\x05 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreviewB\x0e\n" +
 	"\f_policy_noteB\x0f\n" +
 	"\r_sign_in_note\"\x0f\n" +
 	"\rWhoAmIRequest\"\x90\x02\n" +
@@ -1456,12 +1466,13 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x14SignInFinishResponse\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\"\x10\n" +
 	"\x0eSignOutRequest\"\x11\n" +
-	"\x0fSignOutResponse2\xa4\x03\n" +
+	"\x0fSignOutResponse2\xff\x03\n" +
 	"\x06Access\x12W\n" +
 	"\fAclBootstrap\x12\".seatkeeper.v1.AclBootstrapRequest\x1a#.seatkeeper.v1.AclBootstrapResponse\x12T\n" +
 	"\vTokenCreate\x12!.seatkeeper.v1.TokenCreateRequest\x1a\".seatkeeper.v1.TokenCreateResponse\x12N\n" +
 	"\tTokenList\x12\x1f.seatkeeper.v1.TokenListRequest\x1a .seatkeeper.v1.TokenListResponse\x12T\n" +
-	"\vTokenRevoke\x12!.seatkeeper.v1.TokenRevokeRequest\x1a\".seatkeeper.v1.TokenRevokeResponse\x12E\n" +
+	"\vTokenRevoke\x12!.seatkeeper.v1.TokenRevokeRequest\x1a\".seatkeeper.v1.TokenRevokeResponse\x12Y\n" +
+	"\x10TokenRevokeCheck\x12!.seatkeeper.v1.TokenRevokeRequest\x1a\".seatkeeper.v1.TokenRevokeResponse\x12E\n" +
 	"\x06WhoAmI\x12\x1c.seatkeeper.v1.WhoAmIRequest\x1a\x1d.seatkeeper.v1.WhoAmIResponse2\xdd\x02\n" +
 	"\x06SignIn\x12Z\n" +
 	"\rSignInOptions\x12#.seatkeeper.v1.SignInOptionsRequest\x1a$.seatkeeper.v1.SignInOptionsResponse\x12T\n" +
@@ -1503,6 +1514,7 @@ var file_seatkeeper_v1_access_proto_goTypes = []any{
 	(*SignInFinishResponse)(nil),  // 17: seatkeeper.v1.SignInFinishResponse
 	(*SignOutRequest)(nil),        // 18: seatkeeper.v1.SignOutRequest
 	(*SignOutResponse)(nil),       // 19: seatkeeper.v1.SignOutResponse
+	(*ChangePreview)(nil),         // 20: seatkeeper.v1.ChangePreview
 }
 var file_seatkeeper_v1_access_proto_depIdxs = []int32{
 	0,  // 0: seatkeeper.v1.AclBootstrapResponse.token:type_name -> seatkeeper.v1.AccessToken
@@ -1510,29 +1522,32 @@ var file_seatkeeper_v1_access_proto_depIdxs = []int32{
 	5,  // 2: seatkeeper.v1.TokenCreateResponse.join:type_name -> seatkeeper.v1.JoinTarget
 	0,  // 3: seatkeeper.v1.TokenListResponse.tokens:type_name -> seatkeeper.v1.AccessToken
 	0,  // 4: seatkeeper.v1.TokenRevokeResponse.revoked:type_name -> seatkeeper.v1.AccessToken
-	1,  // 5: seatkeeper.v1.Access.AclBootstrap:input_type -> seatkeeper.v1.AclBootstrapRequest
-	3,  // 6: seatkeeper.v1.Access.TokenCreate:input_type -> seatkeeper.v1.TokenCreateRequest
-	6,  // 7: seatkeeper.v1.Access.TokenList:input_type -> seatkeeper.v1.TokenListRequest
-	8,  // 8: seatkeeper.v1.Access.TokenRevoke:input_type -> seatkeeper.v1.TokenRevokeRequest
-	10, // 9: seatkeeper.v1.Access.WhoAmI:input_type -> seatkeeper.v1.WhoAmIRequest
-	12, // 10: seatkeeper.v1.SignIn.SignInOptions:input_type -> seatkeeper.v1.SignInOptionsRequest
-	14, // 11: seatkeeper.v1.SignIn.SignInStart:input_type -> seatkeeper.v1.SignInStartRequest
-	16, // 12: seatkeeper.v1.SignIn.SignInFinish:input_type -> seatkeeper.v1.SignInFinishRequest
-	18, // 13: seatkeeper.v1.SignIn.SignOut:input_type -> seatkeeper.v1.SignOutRequest
-	2,  // 14: seatkeeper.v1.Access.AclBootstrap:output_type -> seatkeeper.v1.AclBootstrapResponse
-	4,  // 15: seatkeeper.v1.Access.TokenCreate:output_type -> seatkeeper.v1.TokenCreateResponse
-	7,  // 16: seatkeeper.v1.Access.TokenList:output_type -> seatkeeper.v1.TokenListResponse
-	9,  // 17: seatkeeper.v1.Access.TokenRevoke:output_type -> seatkeeper.v1.TokenRevokeResponse
-	11, // 18: seatkeeper.v1.Access.WhoAmI:output_type -> seatkeeper.v1.WhoAmIResponse
-	13, // 19: seatkeeper.v1.SignIn.SignInOptions:output_type -> seatkeeper.v1.SignInOptionsResponse
-	15, // 20: seatkeeper.v1.SignIn.SignInStart:output_type -> seatkeeper.v1.SignInStartResponse
-	17, // 21: seatkeeper.v1.SignIn.SignInFinish:output_type -> seatkeeper.v1.SignInFinishResponse
-	19, // 22: seatkeeper.v1.SignIn.SignOut:output_type -> seatkeeper.v1.SignOutResponse
-	14, // [14:23] is the sub-list for method output_type
-	5,  // [5:14] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	20, // 5: seatkeeper.v1.TokenRevokeResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	1,  // 6: seatkeeper.v1.Access.AclBootstrap:input_type -> seatkeeper.v1.AclBootstrapRequest
+	3,  // 7: seatkeeper.v1.Access.TokenCreate:input_type -> seatkeeper.v1.TokenCreateRequest
+	6,  // 8: seatkeeper.v1.Access.TokenList:input_type -> seatkeeper.v1.TokenListRequest
+	8,  // 9: seatkeeper.v1.Access.TokenRevoke:input_type -> seatkeeper.v1.TokenRevokeRequest
+	8,  // 10: seatkeeper.v1.Access.TokenRevokeCheck:input_type -> seatkeeper.v1.TokenRevokeRequest
+	10, // 11: seatkeeper.v1.Access.WhoAmI:input_type -> seatkeeper.v1.WhoAmIRequest
+	12, // 12: seatkeeper.v1.SignIn.SignInOptions:input_type -> seatkeeper.v1.SignInOptionsRequest
+	14, // 13: seatkeeper.v1.SignIn.SignInStart:input_type -> seatkeeper.v1.SignInStartRequest
+	16, // 14: seatkeeper.v1.SignIn.SignInFinish:input_type -> seatkeeper.v1.SignInFinishRequest
+	18, // 15: seatkeeper.v1.SignIn.SignOut:input_type -> seatkeeper.v1.SignOutRequest
+	2,  // 16: seatkeeper.v1.Access.AclBootstrap:output_type -> seatkeeper.v1.AclBootstrapResponse
+	4,  // 17: seatkeeper.v1.Access.TokenCreate:output_type -> seatkeeper.v1.TokenCreateResponse
+	7,  // 18: seatkeeper.v1.Access.TokenList:output_type -> seatkeeper.v1.TokenListResponse
+	9,  // 19: seatkeeper.v1.Access.TokenRevoke:output_type -> seatkeeper.v1.TokenRevokeResponse
+	9,  // 20: seatkeeper.v1.Access.TokenRevokeCheck:output_type -> seatkeeper.v1.TokenRevokeResponse
+	11, // 21: seatkeeper.v1.Access.WhoAmI:output_type -> seatkeeper.v1.WhoAmIResponse
+	13, // 22: seatkeeper.v1.SignIn.SignInOptions:output_type -> seatkeeper.v1.SignInOptionsResponse
+	15, // 23: seatkeeper.v1.SignIn.SignInStart:output_type -> seatkeeper.v1.SignInStartResponse
+	17, // 24: seatkeeper.v1.SignIn.SignInFinish:output_type -> seatkeeper.v1.SignInFinishResponse
+	19, // 25: seatkeeper.v1.SignIn.SignOut:output_type -> seatkeeper.v1.SignOutResponse
+	16, // [16:26] is the sub-list for method output_type
+	6,  // [6:16] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_access_proto_init() }
@@ -1540,6 +1555,7 @@ func file_seatkeeper_v1_access_proto_init() {
 	if File_seatkeeper_v1_access_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_effects_proto_init()
 	file_seatkeeper_v1_access_proto_msgTypes[9].OneofWrappers = []any{}
 	file_seatkeeper_v1_access_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}

@@ -19,11 +19,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Access_AclBootstrap_FullMethodName = "/seatkeeper.v1.Access/AclBootstrap"
-	Access_TokenCreate_FullMethodName  = "/seatkeeper.v1.Access/TokenCreate"
-	Access_TokenList_FullMethodName    = "/seatkeeper.v1.Access/TokenList"
-	Access_TokenRevoke_FullMethodName  = "/seatkeeper.v1.Access/TokenRevoke"
-	Access_WhoAmI_FullMethodName       = "/seatkeeper.v1.Access/WhoAmI"
+	Access_AclBootstrap_FullMethodName     = "/seatkeeper.v1.Access/AclBootstrap"
+	Access_TokenCreate_FullMethodName      = "/seatkeeper.v1.Access/TokenCreate"
+	Access_TokenList_FullMethodName        = "/seatkeeper.v1.Access/TokenList"
+	Access_TokenRevoke_FullMethodName      = "/seatkeeper.v1.Access/TokenRevoke"
+	Access_TokenRevokeCheck_FullMethodName = "/seatkeeper.v1.Access/TokenRevokeCheck"
+	Access_WhoAmI_FullMethodName           = "/seatkeeper.v1.Access/WhoAmI"
 )
 
 // AccessClient is the client API for Access service.
@@ -42,6 +43,8 @@ type AccessClient interface {
 	TokenList(ctx context.Context, in *TokenListRequest, opts ...grpc.CallOption) (*TokenListResponse, error)
 	// TokenRevoke revokes an access token. It refuses to revoke the last unscoped admin token that never expires.
 	TokenRevoke(ctx context.Context, in *TokenRevokeRequest, opts ...grpc.CallOption) (*TokenRevokeResponse, error)
+	// TokenRevokeCheck previews `TokenRevoke`, and changes nothing.
+	TokenRevokeCheck(ctx context.Context, in *TokenRevokeRequest, opts ...grpc.CallOption) (*TokenRevokeResponse, error)
 	// WhoAmI returns the caller's identity, role and scope.
 	WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...grpc.CallOption) (*WhoAmIResponse, error)
 }
@@ -94,6 +97,16 @@ func (c *accessClient) TokenRevoke(ctx context.Context, in *TokenRevokeRequest, 
 	return out, nil
 }
 
+func (c *accessClient) TokenRevokeCheck(ctx context.Context, in *TokenRevokeRequest, opts ...grpc.CallOption) (*TokenRevokeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TokenRevokeResponse)
+	err := c.cc.Invoke(ctx, Access_TokenRevokeCheck_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *accessClient) WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...grpc.CallOption) (*WhoAmIResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(WhoAmIResponse)
@@ -120,6 +133,8 @@ type AccessServer interface {
 	TokenList(context.Context, *TokenListRequest) (*TokenListResponse, error)
 	// TokenRevoke revokes an access token. It refuses to revoke the last unscoped admin token that never expires.
 	TokenRevoke(context.Context, *TokenRevokeRequest) (*TokenRevokeResponse, error)
+	// TokenRevokeCheck previews `TokenRevoke`, and changes nothing.
+	TokenRevokeCheck(context.Context, *TokenRevokeRequest) (*TokenRevokeResponse, error)
 	// WhoAmI returns the caller's identity, role and scope.
 	WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error)
 	mustEmbedUnimplementedAccessServer()
@@ -143,6 +158,9 @@ func (UnimplementedAccessServer) TokenList(context.Context, *TokenListRequest) (
 }
 func (UnimplementedAccessServer) TokenRevoke(context.Context, *TokenRevokeRequest) (*TokenRevokeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TokenRevoke not implemented")
+}
+func (UnimplementedAccessServer) TokenRevokeCheck(context.Context, *TokenRevokeRequest) (*TokenRevokeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TokenRevokeCheck not implemented")
 }
 func (UnimplementedAccessServer) WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WhoAmI not implemented")
@@ -240,6 +258,24 @@ func _Access_TokenRevoke_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Access_TokenRevokeCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TokenRevokeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).TokenRevokeCheck(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_TokenRevokeCheck_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).TokenRevokeCheck(ctx, req.(*TokenRevokeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Access_WhoAmI_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(WhoAmIRequest)
 	if err := dec(in); err != nil {
@@ -280,6 +316,10 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TokenRevoke",
 			Handler:    _Access_TokenRevoke_Handler,
+		},
+		{
+			MethodName: "TokenRevokeCheck",
+			Handler:    _Access_TokenRevokeCheck_Handler,
 		},
 		{
 			MethodName: "WhoAmI",

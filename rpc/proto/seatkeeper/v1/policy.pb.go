@@ -539,7 +539,9 @@ type PolicyApplyResponse struct {
 	// Possible mistakes in the policy, such as a rule for a feature that has no license.
 	Warnings []*PolicyFinding `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Why the comments of the text, or of the previous policy, were not kept. Empty if none was lost.
-	CommentsLost  string `protobuf:"bytes,6,opt,name=comments_lost,json=commentsLost,proto3" json:"comments_lost,omitempty"`
+	CommentsLost string `protobuf:"bytes,6,opt,name=comments_lost,json=commentsLost,proto3" json:"comments_lost,omitempty"`
+	// What differs.
+	Preview       *ChangePreview `protobuf:"bytes,7,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -616,10 +618,17 @@ func (x *PolicyApplyResponse) GetCommentsLost() string {
 	return ""
 }
 
+func (x *PolicyApplyResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
 // PolicyCheckRequest is the request for `Policies.PolicyCheck`.
 type PolicyCheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The policy to check. Set either `policy` or `text`.
+	// The policy to check. If `text` is set too, it provides only the comments, as in `PolicyApply`.
 	Policy *Policy `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	// The tenant. Empty means the tenant that the access token is scoped to, or else the policy's `tenant`, or else
 	// "default".
@@ -694,7 +703,9 @@ type PolicyCheckResponse struct {
 	Term uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	// The policy that was parsed from `text`, ready for `PolicyApply`. Omitted if `text` could not be parsed, in which
 	// case one finding explains why.
-	Policy        *Policy `protobuf:"bytes,5,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
+	Policy *Policy `protobuf:"bytes,5,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
+	// What would differ, and who would be affected. Omitted if the policy has errors.
+	Preview       *ChangePreview `protobuf:"bytes,6,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -760,6 +771,13 @@ func (x *PolicyCheckResponse) GetTerm() uint64 {
 func (x *PolicyCheckResponse) GetPolicy() *Policy {
 	if x != nil {
 		return x.Policy
+	}
+	return nil
+}
+
+func (x *PolicyCheckResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
 	}
 	return nil
 }
@@ -942,7 +960,7 @@ var File_seatkeeper_v1_policy_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/policy.proto\x12\rseatkeeper.v1\"\xe6\x01\n" +
+	"\x1aseatkeeper/v1/policy.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/effects.proto\"\xe6\x01\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1f\n" +
@@ -984,7 +1002,7 @@ const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x17\n" +
 	"\x04text\x18\x04 \x01(\tH\x01R\x04text\x88\x01\x01B\x13\n" +
 	"\x11_expected_versionB\a\n" +
-	"\x05_text\"\xdf\x01\n" +
+	"\x05_text\"\x97\x02\n" +
 	"\x13PolicyApplyResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12\x1d\n" +
@@ -992,19 +1010,21 @@ const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x128\n" +
 	"\bwarnings\x18\x05 \x03(\v2\x1c.seatkeeper.v1.PolicyFindingR\bwarnings\x12#\n" +
-	"\rcomments_lost\x18\x06 \x01(\tR\fcommentsLost\"}\n" +
+	"\rcomments_lost\x18\x06 \x01(\tR\fcommentsLost\x126\n" +
+	"\apreview\x18\a \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\"}\n" +
 	"\x12PolicyCheckRequest\x12-\n" +
 	"\x06policy\x18\x01 \x01(\v2\x15.seatkeeper.v1.PolicyR\x06policy\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x17\n" +
 	"\x04text\x18\x03 \x01(\tH\x00R\x04text\x88\x01\x01B\a\n" +
-	"\x05_text\"\xdb\x01\n" +
+	"\x05_text\"\x93\x02\n" +
 	"\x13PolicyCheckResponse\x128\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1c.seatkeeper.v1.PolicyFindingR\bfindings\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x122\n" +
-	"\x06policy\x18\x05 \x01(\v2\x15.seatkeeper.v1.PolicyH\x00R\x06policy\x88\x01\x01B\t\n" +
+	"\x06policy\x18\x05 \x01(\v2\x15.seatkeeper.v1.PolicyH\x00R\x06policy\x88\x01\x01\x126\n" +
+	"\apreview\x18\x06 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreviewB\t\n" +
 	"\a_policy\"\x9f\x01\n" +
 	"\rPolicyFinding\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x12\n" +
@@ -1050,6 +1070,7 @@ var file_seatkeeper_v1_policy_proto_goTypes = []any{
 	(*PolicyCheckResponse)(nil), // 8: seatkeeper.v1.PolicyCheckResponse
 	(*PolicyFinding)(nil),       // 9: seatkeeper.v1.PolicyFinding
 	(*PoolReservation)(nil),     // 10: seatkeeper.v1.PoolReservation
+	(*ChangePreview)(nil),       // 11: seatkeeper.v1.ChangePreview
 }
 var file_seatkeeper_v1_policy_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.v1.Policy.groups:type_name -> seatkeeper.v1.PolicyGroup
@@ -1057,20 +1078,22 @@ var file_seatkeeper_v1_policy_proto_depIdxs = []int32{
 	0,  // 2: seatkeeper.v1.PolicyGetResponse.policy:type_name -> seatkeeper.v1.Policy
 	0,  // 3: seatkeeper.v1.PolicyApplyRequest.policy:type_name -> seatkeeper.v1.Policy
 	9,  // 4: seatkeeper.v1.PolicyApplyResponse.warnings:type_name -> seatkeeper.v1.PolicyFinding
-	0,  // 5: seatkeeper.v1.PolicyCheckRequest.policy:type_name -> seatkeeper.v1.Policy
-	9,  // 6: seatkeeper.v1.PolicyCheckResponse.findings:type_name -> seatkeeper.v1.PolicyFinding
-	0,  // 7: seatkeeper.v1.PolicyCheckResponse.policy:type_name -> seatkeeper.v1.Policy
-	3,  // 8: seatkeeper.v1.Policies.PolicyGet:input_type -> seatkeeper.v1.PolicyGetRequest
-	5,  // 9: seatkeeper.v1.Policies.PolicyApply:input_type -> seatkeeper.v1.PolicyApplyRequest
-	7,  // 10: seatkeeper.v1.Policies.PolicyCheck:input_type -> seatkeeper.v1.PolicyCheckRequest
-	4,  // 11: seatkeeper.v1.Policies.PolicyGet:output_type -> seatkeeper.v1.PolicyGetResponse
-	6,  // 12: seatkeeper.v1.Policies.PolicyApply:output_type -> seatkeeper.v1.PolicyApplyResponse
-	8,  // 13: seatkeeper.v1.Policies.PolicyCheck:output_type -> seatkeeper.v1.PolicyCheckResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	11, // 5: seatkeeper.v1.PolicyApplyResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	0,  // 6: seatkeeper.v1.PolicyCheckRequest.policy:type_name -> seatkeeper.v1.Policy
+	9,  // 7: seatkeeper.v1.PolicyCheckResponse.findings:type_name -> seatkeeper.v1.PolicyFinding
+	0,  // 8: seatkeeper.v1.PolicyCheckResponse.policy:type_name -> seatkeeper.v1.Policy
+	11, // 9: seatkeeper.v1.PolicyCheckResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	3,  // 10: seatkeeper.v1.Policies.PolicyGet:input_type -> seatkeeper.v1.PolicyGetRequest
+	5,  // 11: seatkeeper.v1.Policies.PolicyApply:input_type -> seatkeeper.v1.PolicyApplyRequest
+	7,  // 12: seatkeeper.v1.Policies.PolicyCheck:input_type -> seatkeeper.v1.PolicyCheckRequest
+	4,  // 13: seatkeeper.v1.Policies.PolicyGet:output_type -> seatkeeper.v1.PolicyGetResponse
+	6,  // 14: seatkeeper.v1.Policies.PolicyApply:output_type -> seatkeeper.v1.PolicyApplyResponse
+	8,  // 15: seatkeeper.v1.Policies.PolicyCheck:output_type -> seatkeeper.v1.PolicyCheckResponse
+	13, // [13:16] is the sub-list for method output_type
+	10, // [10:13] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_policy_proto_init() }
@@ -1078,6 +1101,7 @@ func file_seatkeeper_v1_policy_proto_init() {
 	if File_seatkeeper_v1_policy_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_effects_proto_init()
 	file_seatkeeper_v1_policy_proto_msgTypes[4].OneofWrappers = []any{}
 	file_seatkeeper_v1_policy_proto_msgTypes[5].OneofWrappers = []any{}
 	file_seatkeeper_v1_policy_proto_msgTypes[7].OneofWrappers = []any{}

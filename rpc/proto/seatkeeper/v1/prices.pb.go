@@ -287,9 +287,11 @@ type PriceSetRequest struct {
 	Prices []*Price `protobuf:"bytes,2,rep,name=prices,proto3" json:"prices,omitempty"`
 	// The time from which the prices apply, in RFC 3339. They replace all entries from that time on. If it is empty, the
 	// prices take effect now, and future entries remain.
-	From          string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	// If set, the request is refused with "stale_request" if one of the prices has changed since the preview that had this `version`.
+	ExpectedVersion string `protobuf:"bytes,4,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PriceSetRequest) Reset() {
@@ -343,9 +345,20 @@ func (x *PriceSetRequest) GetFrom() string {
 	return ""
 }
 
+func (x *PriceSetRequest) GetExpectedVersion() string {
+	if x != nil {
+		return x.ExpectedVersion
+	}
+	return ""
+}
+
 // PriceSetResponse is the response from `Prices.PriceSet`.
 type PriceSetResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What differs.
+	Preview *ChangePreview `protobuf:"bytes,1,opt,name=preview,proto3" json:"preview,omitempty"`
+	// True if a price was replaced without `from`, so that closed months keep the old one.
+	KeepsOldPrice bool `protobuf:"varint,2,opt,name=keeps_old_price,json=keepsOldPrice,proto3" json:"keeps_old_price,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,6 +391,20 @@ func (x *PriceSetResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use PriceSetResponse.ProtoReflect.Descriptor instead.
 func (*PriceSetResponse) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *PriceSetResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
+func (x *PriceSetResponse) GetKeepsOldPrice() bool {
+	if x != nil {
+		return x.KeepsOldPrice
+	}
+	return false
 }
 
 // Product is something that the customer bought. One seat of a product is one seat of each of its features. The tenant,
@@ -611,10 +638,12 @@ type ProductSetRequest struct {
 	// The time from which the seats and prices apply, in RFC 3339. They replace all entries from that time on. If it is
 	// empty, they take effect now, and future entries remain.
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
-	// Validates the request and returns the changes, but stores nothing.
-	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Validates the request and returns the changes, but stores nothing. A viewer may do that too.
+	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If set, the request is refused with "stale_request" if one of the products has changed since the preview that had this `version`.
+	ExpectedVersion string `protobuf:"bytes,5,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ProductSetRequest) Reset() {
@@ -675,11 +704,22 @@ func (x *ProductSetRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *ProductSetRequest) GetExpectedVersion() string {
+	if x != nil {
+		return x.ExpectedVersion
+	}
+	return ""
+}
+
 // ProductSetResponse is the response from `Prices.ProductSet`.
 type ProductSetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One change for each product, in the order of the request. Several orders of a product have one change.
-	Changes       []*ProductChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	Changes []*ProductChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	// What differs.
+	Preview *ChangePreview `protobuf:"bytes,2,opt,name=preview,proto3" json:"preview,omitempty"`
+	// True if a price or seat count was replaced without `from`, so that closed months keep the old one.
+	KeepsOldPrice bool `protobuf:"varint,3,opt,name=keeps_old_price,json=keepsOldPrice,proto3" json:"keeps_old_price,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -721,13 +761,29 @@ func (x *ProductSetResponse) GetChanges() []*ProductChange {
 	return nil
 }
 
+func (x *ProductSetResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
+func (x *ProductSetResponse) GetKeepsOldPrice() bool {
+	if x != nil {
+		return x.KeepsOldPrice
+	}
+	return false
+}
+
 // ProductChange is the effect of a request on one product.
 type ProductChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The product after the request.
 	Product *Product `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
 	// The product before the request. Absent if the product is new.
-	Previous      *Product `protobuf:"bytes,2,opt,name=previous,proto3,oneof" json:"previous,omitempty"`
+	Previous *Product `protobuf:"bytes,2,opt,name=previous,proto3,oneof" json:"previous,omitempty"`
+	// True if the product is the same as before.
+	Unchanged     bool `protobuf:"varint,3,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -776,6 +832,13 @@ func (x *ProductChange) GetPrevious() *Product {
 	return nil
 }
 
+func (x *ProductChange) GetUnchanged() bool {
+	if x != nil {
+		return x.Unchanged
+	}
+	return false
+}
+
 // ProductRemoveRequest is the request for `Prices.ProductRemove`.
 type ProductRemoveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -786,9 +849,11 @@ type ProductRemoveRequest struct {
 	// The server of the product. Empty selects the product that has no server.
 	Server string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
 	// The name of the product. Required.
-	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// If set, the request is refused with "stale_request" if the product has changed since the preview that had this `version`.
+	ExpectedVersion string `protobuf:"bytes,5,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ProductRemoveRequest) Reset() {
@@ -849,9 +914,18 @@ func (x *ProductRemoveRequest) GetName() string {
 	return ""
 }
 
+func (x *ProductRemoveRequest) GetExpectedVersion() string {
+	if x != nil {
+		return x.ExpectedVersion
+	}
+	return ""
+}
+
 // ProductRemoveResponse is the response from `Prices.ProductRemove`.
 type ProductRemoveResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What differs.
+	Preview       *ChangePreview `protobuf:"bytes,1,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -886,11 +960,18 @@ func (*ProductRemoveResponse) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{13}
 }
 
+func (x *ProductRemoveResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
 var File_seatkeeper_v1_prices_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_prices_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/prices.proto\x12\rseatkeeper.v1\"\xdf\x01\n" +
+	"\x1aseatkeeper/v1/prices.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/effects.proto\"\xdf\x01\n" +
 	"\x05Price\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -908,12 +989,15 @@ const file_seatkeeper_v1_prices_proto_rawDesc = "" +
 	"\x10PriceListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"A\n" +
 	"\x11PriceListResponse\x12,\n" +
-	"\x06prices\x18\x01 \x03(\v2\x14.seatkeeper.v1.PriceR\x06prices\"k\n" +
+	"\x06prices\x18\x01 \x03(\v2\x14.seatkeeper.v1.PriceR\x06prices\"\x96\x01\n" +
 	"\x0fPriceSetRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12,\n" +
 	"\x06prices\x18\x02 \x03(\v2\x14.seatkeeper.v1.PriceR\x06prices\x12\x12\n" +
-	"\x04from\x18\x03 \x01(\tR\x04from\"\x12\n" +
-	"\x10PriceSetResponse\"\xe3\x02\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12)\n" +
+	"\x10expected_version\x18\x04 \x01(\tR\x0fexpectedVersion\"r\n" +
+	"\x10PriceSetResponse\x126\n" +
+	"\apreview\x18\x01 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\x12&\n" +
+	"\x0fkeeps_old_price\x18\x02 \x01(\bR\rkeepsOldPrice\"\xe3\x02\n" +
 	"\aProduct\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -931,31 +1015,40 @@ const file_seatkeeper_v1_prices_proto_rawDesc = "" +
 	"\x12ProductListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"I\n" +
 	"\x13ProductListResponse\x122\n" +
-	"\bproducts\x18\x01 \x03(\v2\x16.seatkeeper.v1.ProductR\bproducts\"\x8c\x01\n" +
+	"\bproducts\x18\x01 \x03(\v2\x16.seatkeeper.v1.ProductR\bproducts\"\xb7\x01\n" +
 	"\x11ProductSetRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x122\n" +
 	"\bproducts\x18\x02 \x03(\v2\x16.seatkeeper.v1.ProductR\bproducts\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"L\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12)\n" +
+	"\x10expected_version\x18\x05 \x01(\tR\x0fexpectedVersion\"\xac\x01\n" +
 	"\x12ProductSetResponse\x126\n" +
-	"\achanges\x18\x01 \x03(\v2\x1c.seatkeeper.v1.ProductChangeR\achanges\"\x87\x01\n" +
+	"\achanges\x18\x01 \x03(\v2\x1c.seatkeeper.v1.ProductChangeR\achanges\x126\n" +
+	"\apreview\x18\x02 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\x12&\n" +
+	"\x0fkeeps_old_price\x18\x03 \x01(\bR\rkeepsOldPrice\"\xa5\x01\n" +
 	"\rProductChange\x120\n" +
 	"\aproduct\x18\x01 \x01(\v2\x16.seatkeeper.v1.ProductR\aproduct\x127\n" +
-	"\bprevious\x18\x02 \x01(\v2\x16.seatkeeper.v1.ProductH\x00R\bprevious\x88\x01\x01B\v\n" +
-	"\t_previous\"r\n" +
+	"\bprevious\x18\x02 \x01(\v2\x16.seatkeeper.v1.ProductH\x00R\bprevious\x88\x01\x01\x12\x1c\n" +
+	"\tunchanged\x18\x03 \x01(\bR\tunchangedB\v\n" +
+	"\t_previous\"\x9d\x01\n" +
 	"\x14ProductRemoveRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
 	"\x06server\x18\x03 \x01(\tR\x06server\x12\x12\n" +
-	"\x04name\x18\x04 \x01(\tR\x04name\"\x17\n" +
-	"\x15ProductRemoveResponse2\xaa\x03\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12)\n" +
+	"\x10expected_version\x18\x05 \x01(\tR\x0fexpectedVersion\"O\n" +
+	"\x15ProductRemoveResponse\x126\n" +
+	"\apreview\x18\x01 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview2\xda\x04\n" +
 	"\x06Prices\x12N\n" +
 	"\tPriceList\x12\x1f.seatkeeper.v1.PriceListRequest\x1a .seatkeeper.v1.PriceListResponse\x12K\n" +
-	"\bPriceSet\x12\x1e.seatkeeper.v1.PriceSetRequest\x1a\x1f.seatkeeper.v1.PriceSetResponse\x12T\n" +
+	"\bPriceSet\x12\x1e.seatkeeper.v1.PriceSetRequest\x1a\x1f.seatkeeper.v1.PriceSetResponse\x12M\n" +
+	"\n" +
+	"PriceCheck\x12\x1e.seatkeeper.v1.PriceSetRequest\x1a\x1f.seatkeeper.v1.PriceSetResponse\x12T\n" +
 	"\vProductList\x12!.seatkeeper.v1.ProductListRequest\x1a\".seatkeeper.v1.ProductListResponse\x12Q\n" +
 	"\n" +
 	"ProductSet\x12 .seatkeeper.v1.ProductSetRequest\x1a!.seatkeeper.v1.ProductSetResponse\x12Z\n" +
-	"\rProductRemove\x12#.seatkeeper.v1.ProductRemoveRequest\x1a$.seatkeeper.v1.ProductRemoveResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\rProductRemove\x12#.seatkeeper.v1.ProductRemoveRequest\x1a$.seatkeeper.v1.ProductRemoveResponse\x12_\n" +
+	"\x12ProductRemoveCheck\x12#.seatkeeper.v1.ProductRemoveRequest\x1a$.seatkeeper.v1.ProductRemoveResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_prices_proto_rawDescOnce sync.Once
@@ -985,33 +1078,41 @@ var file_seatkeeper_v1_prices_proto_goTypes = []any{
 	(*ProductChange)(nil),         // 11: seatkeeper.v1.ProductChange
 	(*ProductRemoveRequest)(nil),  // 12: seatkeeper.v1.ProductRemoveRequest
 	(*ProductRemoveResponse)(nil), // 13: seatkeeper.v1.ProductRemoveResponse
+	(*ChangePreview)(nil),         // 14: seatkeeper.v1.ChangePreview
 }
 var file_seatkeeper_v1_prices_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.v1.Price.history:type_name -> seatkeeper.v1.DatedValue
 	0,  // 1: seatkeeper.v1.PriceListResponse.prices:type_name -> seatkeeper.v1.Price
 	0,  // 2: seatkeeper.v1.PriceSetRequest.prices:type_name -> seatkeeper.v1.Price
-	1,  // 3: seatkeeper.v1.Product.seat_history:type_name -> seatkeeper.v1.DatedValue
-	1,  // 4: seatkeeper.v1.Product.price_history:type_name -> seatkeeper.v1.DatedValue
-	6,  // 5: seatkeeper.v1.ProductListResponse.products:type_name -> seatkeeper.v1.Product
-	6,  // 6: seatkeeper.v1.ProductSetRequest.products:type_name -> seatkeeper.v1.Product
-	11, // 7: seatkeeper.v1.ProductSetResponse.changes:type_name -> seatkeeper.v1.ProductChange
-	6,  // 8: seatkeeper.v1.ProductChange.product:type_name -> seatkeeper.v1.Product
-	6,  // 9: seatkeeper.v1.ProductChange.previous:type_name -> seatkeeper.v1.Product
-	2,  // 10: seatkeeper.v1.Prices.PriceList:input_type -> seatkeeper.v1.PriceListRequest
-	4,  // 11: seatkeeper.v1.Prices.PriceSet:input_type -> seatkeeper.v1.PriceSetRequest
-	7,  // 12: seatkeeper.v1.Prices.ProductList:input_type -> seatkeeper.v1.ProductListRequest
-	9,  // 13: seatkeeper.v1.Prices.ProductSet:input_type -> seatkeeper.v1.ProductSetRequest
-	12, // 14: seatkeeper.v1.Prices.ProductRemove:input_type -> seatkeeper.v1.ProductRemoveRequest
-	3,  // 15: seatkeeper.v1.Prices.PriceList:output_type -> seatkeeper.v1.PriceListResponse
-	5,  // 16: seatkeeper.v1.Prices.PriceSet:output_type -> seatkeeper.v1.PriceSetResponse
-	8,  // 17: seatkeeper.v1.Prices.ProductList:output_type -> seatkeeper.v1.ProductListResponse
-	10, // 18: seatkeeper.v1.Prices.ProductSet:output_type -> seatkeeper.v1.ProductSetResponse
-	13, // 19: seatkeeper.v1.Prices.ProductRemove:output_type -> seatkeeper.v1.ProductRemoveResponse
-	15, // [15:20] is the sub-list for method output_type
-	10, // [10:15] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	14, // 3: seatkeeper.v1.PriceSetResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	1,  // 4: seatkeeper.v1.Product.seat_history:type_name -> seatkeeper.v1.DatedValue
+	1,  // 5: seatkeeper.v1.Product.price_history:type_name -> seatkeeper.v1.DatedValue
+	6,  // 6: seatkeeper.v1.ProductListResponse.products:type_name -> seatkeeper.v1.Product
+	6,  // 7: seatkeeper.v1.ProductSetRequest.products:type_name -> seatkeeper.v1.Product
+	11, // 8: seatkeeper.v1.ProductSetResponse.changes:type_name -> seatkeeper.v1.ProductChange
+	14, // 9: seatkeeper.v1.ProductSetResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	6,  // 10: seatkeeper.v1.ProductChange.product:type_name -> seatkeeper.v1.Product
+	6,  // 11: seatkeeper.v1.ProductChange.previous:type_name -> seatkeeper.v1.Product
+	14, // 12: seatkeeper.v1.ProductRemoveResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	2,  // 13: seatkeeper.v1.Prices.PriceList:input_type -> seatkeeper.v1.PriceListRequest
+	4,  // 14: seatkeeper.v1.Prices.PriceSet:input_type -> seatkeeper.v1.PriceSetRequest
+	4,  // 15: seatkeeper.v1.Prices.PriceCheck:input_type -> seatkeeper.v1.PriceSetRequest
+	7,  // 16: seatkeeper.v1.Prices.ProductList:input_type -> seatkeeper.v1.ProductListRequest
+	9,  // 17: seatkeeper.v1.Prices.ProductSet:input_type -> seatkeeper.v1.ProductSetRequest
+	12, // 18: seatkeeper.v1.Prices.ProductRemove:input_type -> seatkeeper.v1.ProductRemoveRequest
+	12, // 19: seatkeeper.v1.Prices.ProductRemoveCheck:input_type -> seatkeeper.v1.ProductRemoveRequest
+	3,  // 20: seatkeeper.v1.Prices.PriceList:output_type -> seatkeeper.v1.PriceListResponse
+	5,  // 21: seatkeeper.v1.Prices.PriceSet:output_type -> seatkeeper.v1.PriceSetResponse
+	5,  // 22: seatkeeper.v1.Prices.PriceCheck:output_type -> seatkeeper.v1.PriceSetResponse
+	8,  // 23: seatkeeper.v1.Prices.ProductList:output_type -> seatkeeper.v1.ProductListResponse
+	10, // 24: seatkeeper.v1.Prices.ProductSet:output_type -> seatkeeper.v1.ProductSetResponse
+	13, // 25: seatkeeper.v1.Prices.ProductRemove:output_type -> seatkeeper.v1.ProductRemoveResponse
+	13, // 26: seatkeeper.v1.Prices.ProductRemoveCheck:output_type -> seatkeeper.v1.ProductRemoveResponse
+	20, // [20:27] is the sub-list for method output_type
+	13, // [13:20] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_prices_proto_init() }
@@ -1019,6 +1120,7 @@ func file_seatkeeper_v1_prices_proto_init() {
 	if File_seatkeeper_v1_prices_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_effects_proto_init()
 	file_seatkeeper_v1_prices_proto_msgTypes[0].OneofWrappers = []any{}
 	file_seatkeeper_v1_prices_proto_msgTypes[6].OneofWrappers = []any{}
 	file_seatkeeper_v1_prices_proto_msgTypes[11].OneofWrappers = []any{}

@@ -19,11 +19,13 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Prices_PriceList_FullMethodName     = "/seatkeeper.v1.Prices/PriceList"
-	Prices_PriceSet_FullMethodName      = "/seatkeeper.v1.Prices/PriceSet"
-	Prices_ProductList_FullMethodName   = "/seatkeeper.v1.Prices/ProductList"
-	Prices_ProductSet_FullMethodName    = "/seatkeeper.v1.Prices/ProductSet"
-	Prices_ProductRemove_FullMethodName = "/seatkeeper.v1.Prices/ProductRemove"
+	Prices_PriceList_FullMethodName          = "/seatkeeper.v1.Prices/PriceList"
+	Prices_PriceSet_FullMethodName           = "/seatkeeper.v1.Prices/PriceSet"
+	Prices_PriceCheck_FullMethodName         = "/seatkeeper.v1.Prices/PriceCheck"
+	Prices_ProductList_FullMethodName        = "/seatkeeper.v1.Prices/ProductList"
+	Prices_ProductSet_FullMethodName         = "/seatkeeper.v1.Prices/ProductSet"
+	Prices_ProductRemove_FullMethodName      = "/seatkeeper.v1.Prices/ProductRemove"
+	Prices_ProductRemoveCheck_FullMethodName = "/seatkeeper.v1.Prices/ProductRemoveCheck"
 )
 
 // PricesClient is the client API for Prices service.
@@ -36,12 +38,16 @@ type PricesClient interface {
 	PriceList(ctx context.Context, in *PriceListRequest, opts ...grpc.CallOption) (*PriceListResponse, error)
 	// PriceSet sets or removes prices, and leaves all other prices unchanged. Either all changes are made or none is.
 	PriceSet(ctx context.Context, in *PriceSetRequest, opts ...grpc.CallOption) (*PriceSetResponse, error)
+	// PriceCheck previews `PriceSet`, and changes nothing.
+	PriceCheck(ctx context.Context, in *PriceSetRequest, opts ...grpc.CallOption) (*PriceSetResponse, error)
 	// ProductList lists the products.
 	ProductList(ctx context.Context, in *ProductListRequest, opts ...grpc.CallOption) (*ProductListResponse, error)
 	// ProductSet adds or updates products, and leaves all other products unchanged. Either all changes are made or none is.
 	ProductSet(ctx context.Context, in *ProductSetRequest, opts ...grpc.CallOption) (*ProductSetResponse, error)
 	// ProductRemove removes a product with its history. Removing a product that does not exist has no effect.
 	ProductRemove(ctx context.Context, in *ProductRemoveRequest, opts ...grpc.CallOption) (*ProductRemoveResponse, error)
+	// ProductRemoveCheck previews the removal of a product, and changes nothing.
+	ProductRemoveCheck(ctx context.Context, in *ProductRemoveRequest, opts ...grpc.CallOption) (*ProductRemoveResponse, error)
 }
 
 type pricesClient struct {
@@ -66,6 +72,16 @@ func (c *pricesClient) PriceSet(ctx context.Context, in *PriceSetRequest, opts .
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PriceSetResponse)
 	err := c.cc.Invoke(ctx, Prices_PriceSet_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pricesClient) PriceCheck(ctx context.Context, in *PriceSetRequest, opts ...grpc.CallOption) (*PriceSetResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PriceSetResponse)
+	err := c.cc.Invoke(ctx, Prices_PriceCheck_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -102,6 +118,16 @@ func (c *pricesClient) ProductRemove(ctx context.Context, in *ProductRemoveReque
 	return out, nil
 }
 
+func (c *pricesClient) ProductRemoveCheck(ctx context.Context, in *ProductRemoveRequest, opts ...grpc.CallOption) (*ProductRemoveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProductRemoveResponse)
+	err := c.cc.Invoke(ctx, Prices_ProductRemoveCheck_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PricesServer is the server API for Prices service.
 // All implementations must embed UnimplementedPricesServer
 // for forward compatibility.
@@ -112,12 +138,16 @@ type PricesServer interface {
 	PriceList(context.Context, *PriceListRequest) (*PriceListResponse, error)
 	// PriceSet sets or removes prices, and leaves all other prices unchanged. Either all changes are made or none is.
 	PriceSet(context.Context, *PriceSetRequest) (*PriceSetResponse, error)
+	// PriceCheck previews `PriceSet`, and changes nothing.
+	PriceCheck(context.Context, *PriceSetRequest) (*PriceSetResponse, error)
 	// ProductList lists the products.
 	ProductList(context.Context, *ProductListRequest) (*ProductListResponse, error)
 	// ProductSet adds or updates products, and leaves all other products unchanged. Either all changes are made or none is.
 	ProductSet(context.Context, *ProductSetRequest) (*ProductSetResponse, error)
 	// ProductRemove removes a product with its history. Removing a product that does not exist has no effect.
 	ProductRemove(context.Context, *ProductRemoveRequest) (*ProductRemoveResponse, error)
+	// ProductRemoveCheck previews the removal of a product, and changes nothing.
+	ProductRemoveCheck(context.Context, *ProductRemoveRequest) (*ProductRemoveResponse, error)
 	mustEmbedUnimplementedPricesServer()
 }
 
@@ -134,6 +164,9 @@ func (UnimplementedPricesServer) PriceList(context.Context, *PriceListRequest) (
 func (UnimplementedPricesServer) PriceSet(context.Context, *PriceSetRequest) (*PriceSetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PriceSet not implemented")
 }
+func (UnimplementedPricesServer) PriceCheck(context.Context, *PriceSetRequest) (*PriceSetResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PriceCheck not implemented")
+}
 func (UnimplementedPricesServer) ProductList(context.Context, *ProductListRequest) (*ProductListResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProductList not implemented")
 }
@@ -142,6 +175,9 @@ func (UnimplementedPricesServer) ProductSet(context.Context, *ProductSetRequest)
 }
 func (UnimplementedPricesServer) ProductRemove(context.Context, *ProductRemoveRequest) (*ProductRemoveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProductRemove not implemented")
+}
+func (UnimplementedPricesServer) ProductRemoveCheck(context.Context, *ProductRemoveRequest) (*ProductRemoveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProductRemoveCheck not implemented")
 }
 func (UnimplementedPricesServer) mustEmbedUnimplementedPricesServer() {}
 func (UnimplementedPricesServer) testEmbeddedByValue()                {}
@@ -200,6 +236,24 @@ func _Prices_PriceSet_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Prices_PriceCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PriceSetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PricesServer).PriceCheck(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Prices_PriceCheck_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PricesServer).PriceCheck(ctx, req.(*PriceSetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Prices_ProductList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ProductListRequest)
 	if err := dec(in); err != nil {
@@ -254,6 +308,24 @@ func _Prices_ProductRemove_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Prices_ProductRemoveCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProductRemoveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PricesServer).ProductRemoveCheck(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Prices_ProductRemoveCheck_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PricesServer).ProductRemoveCheck(ctx, req.(*ProductRemoveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Prices_ServiceDesc is the grpc.ServiceDesc for Prices service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -270,6 +342,10 @@ var Prices_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Prices_PriceSet_Handler,
 		},
 		{
+			MethodName: "PriceCheck",
+			Handler:    _Prices_PriceCheck_Handler,
+		},
+		{
 			MethodName: "ProductList",
 			Handler:    _Prices_ProductList_Handler,
 		},
@@ -280,6 +356,10 @@ var Prices_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ProductRemove",
 			Handler:    _Prices_ProductRemove_Handler,
+		},
+		{
+			MethodName: "ProductRemoveCheck",
+			Handler:    _Prices_ProductRemoveCheck_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

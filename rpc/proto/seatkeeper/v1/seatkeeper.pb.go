@@ -2793,7 +2793,7 @@ type KillRequest struct {
 	SessionId string `protobuf:"bytes,6,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
 	// Only leases of this feature.
 	Feature string `protobuf:"bytes,7,opt,name=feature,proto3" json:"feature,omitempty"`
-	// If true, lists the selected leases without revoking them.
+	// If true, lists the selected leases without revoking them. A viewer may do that too.
 	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2898,7 +2898,9 @@ type KillResponse struct {
 	CanceledWaits uint32 `protobuf:"varint,4,opt,name=canceled_waits,json=canceledWaits,proto3" json:"canceled_waits,omitempty"`
 	// A message that names the user's bookings, which keep their seats, and says how to cancel them. Absent if there are
 	// none, or if the request does not select by user.
-	BookingNote   *string `protobuf:"bytes,5,opt,name=booking_note,json=bookingNote,proto3,oneof" json:"booking_note,omitempty"`
+	BookingNote *string `protobuf:"bytes,5,opt,name=booking_note,json=bookingNote,proto3,oneof" json:"booking_note,omitempty"`
+	// What differs and, in a preview, who is affected.
+	Preview       *ChangePreview `protobuf:"bytes,6,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2966,6 +2968,13 @@ func (x *KillResponse) GetBookingNote() string {
 		return *x.BookingNote
 	}
 	return ""
+}
+
+func (x *KillResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
 }
 
 // LiftFenceRequest is the request for `Cluster.LiftFence`.
@@ -3215,9 +3224,11 @@ type LicenseApplyRequest struct {
 	// The unmodified signed license file. In JSON, it is base64-encoded. Required.
 	File []byte `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
 	// If true, replaces the installed license with the same vendor and ID.
-	Replace       bool `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Replace bool `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
+	// If set, the request is refused with "stale_request" if the license has changed since the preview that had this `version`.
+	ExpectedVersion string `protobuf:"bytes,3,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LicenseApplyRequest) Reset() {
@@ -3264,6 +3275,13 @@ func (x *LicenseApplyRequest) GetReplace() bool {
 	return false
 }
 
+func (x *LicenseApplyRequest) GetExpectedVersion() string {
+	if x != nil {
+		return x.ExpectedVersion
+	}
+	return ""
+}
+
 // LicenseApplyResponse is the response from `Cluster.LicenseApply`.
 type LicenseApplyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3276,7 +3294,9 @@ type LicenseApplyResponse struct {
 	// The effects of the file that are probably not intended.
 	Warnings []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Who has the places of named users, unless that needs a warning. Only callers who may read the policy get either.
-	Notes         []string `protobuf:"bytes,5,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,5,rep,name=notes,proto3" json:"notes,omitempty"`
+	// What differs.
+	Preview       *ChangePreview `protobuf:"bytes,6,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3346,12 +3366,19 @@ func (x *LicenseApplyResponse) GetNotes() []string {
 	return nil
 }
 
+func (x *LicenseApplyResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
 // LicenseCheckRequest is the request for `Cluster.LicenseCheck`.
 type LicenseCheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The unmodified signed license file. In JSON, it is base64-encoded. Required.
 	File []byte `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
-	// A vendor's public key to trust for this check only. It needs the role admin, without a tenant.
+	// A vendor's public key to trust for this check only. The caller must be allowed to list the trusted keys.
 	TrustKey      string `protobuf:"bytes,2,opt,name=trust_key,json=trustKey,proto3" json:"trust_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3417,7 +3444,11 @@ type LicenseCheckResponse struct {
 	// Who has the places of named users, unless that needs a warning. Only callers who may read the policy get either.
 	Notes []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
 	// The vendor's editions that the file changes, or that it omits from a renewal. Those that lose seats come first.
-	Changes       []*EditionChange `protobuf:"bytes,7,rep,name=changes,proto3" json:"changes,omitempty"`
+	Changes []*EditionChange `protobuf:"bytes,7,rep,name=changes,proto3" json:"changes,omitempty"`
+	// What would differ, and who would be affected.
+	Preview *ChangePreview `protobuf:"bytes,8,opt,name=preview,proto3" json:"preview,omitempty"`
+	// True if installing the file needs `replace`.
+	NeedsReplace  bool `protobuf:"varint,9,opt,name=needs_replace,json=needsReplace,proto3" json:"needs_replace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3499,6 +3530,20 @@ func (x *LicenseCheckResponse) GetChanges() []*EditionChange {
 		return x.Changes
 	}
 	return nil
+}
+
+func (x *LicenseCheckResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
+func (x *LicenseCheckResponse) GetNeedsReplace() bool {
+	if x != nil {
+		return x.NeedsReplace
+	}
+	return false
 }
 
 // EditionChange compares one edition of a feature or suite before and after a license is installed.
@@ -4235,9 +4280,11 @@ type LicenseRemoveRequest struct {
 	// The ID of the license. Required.
 	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// The license's vendor. Needed only if several vendors have a license with this ID.
-	Vendor        string `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Vendor string `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// If set, the request is refused with "stale_request" if the license has changed since the preview that had this `version`.
+	ExpectedVersion string `protobuf:"bytes,4,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LicenseRemoveRequest) Reset() {
@@ -4291,6 +4338,13 @@ func (x *LicenseRemoveRequest) GetVendor() string {
 	return ""
 }
 
+func (x *LicenseRemoveRequest) GetExpectedVersion() string {
+	if x != nil {
+		return x.ExpectedVersion
+	}
+	return ""
+}
+
 // LicenseRemoveResponse is the response from `Cluster.LicenseRemove`.
 type LicenseRemoveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4299,7 +4353,9 @@ type LicenseRemoveResponse struct {
 	// The Raft term of that log entry.
 	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	// Messages about superseded licenses that provide seats again.
-	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// What differs and, in a preview, who is affected.
+	Preview       *ChangePreview `protobuf:"bytes,4,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4351,6 +4407,13 @@ func (x *LicenseRemoveResponse) GetTerm() uint64 {
 func (x *LicenseRemoveResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *LicenseRemoveResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
 	}
 	return nil
 }
@@ -4553,7 +4616,7 @@ var File_seatkeeper_v1_seatkeeper_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
-	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\x1a\x19seatkeeper/v1/usage.proto\"\xcf\x03\n" +
+	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/effects.proto\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\x1a\x19seatkeeper/v1/usage.proto\"\xcf\x03\n" +
 	"\x0ePreviewRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -4850,14 +4913,15 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
 	"session_id\x18\x06 \x01(\tR\tsessionId\x12\x18\n" +
 	"\afeature\x18\a \x01(\tR\afeature\x12\x17\n" +
-	"\adry_run\x18\b \x01(\bR\x06dryRun\"\xd4\x01\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\"\x8c\x02\n" +
 	"\fKillResponse\x121\n" +
 	"\x06killed\x18\x01 \x03(\v2\x19.seatkeeper.v1.LeaseEntryR\x06killed\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12%\n" +
 	"\x0ecanceled_waits\x18\x04 \x01(\rR\rcanceledWaits\x12&\n" +
-	"\fbooking_note\x18\x05 \x01(\tH\x00R\vbookingNote\x88\x01\x01B\x0f\n" +
+	"\fbooking_note\x18\x05 \x01(\tH\x00R\vbookingNote\x88\x01\x01\x126\n" +
+	"\apreview\x18\x06 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreviewB\x0f\n" +
 	"\r_booking_note\"p\n" +
 	"\x10LiftFenceRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
@@ -4874,20 +4938,22 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
-	"\bcalendar\x18\x03 \x01(\tR\bcalendar\"C\n" +
+	"\bcalendar\x18\x03 \x01(\tR\bcalendar\"n\n" +
 	"\x13LicenseApplyRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x18\n" +
-	"\areplace\x18\x02 \x01(\bR\areplace\"\xad\x01\n" +
+	"\areplace\x18\x02 \x01(\bR\areplace\x12)\n" +
+	"\x10expected_version\x18\x03 \x01(\tR\x0fexpectedVersion\"\xe5\x01\n" +
 	"\x14LicenseApplyResponse\x120\n" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1a\n" +
 	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12\x14\n" +
-	"\x05notes\x18\x05 \x03(\tR\x05notes\"F\n" +
+	"\x05notes\x18\x05 \x03(\tR\x05notes\x126\n" +
+	"\apreview\x18\x06 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\"F\n" +
 	"\x13LicenseCheckRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x1b\n" +
-	"\ttrust_key\x18\x02 \x01(\tR\btrustKey\"\xdc\x02\n" +
+	"\ttrust_key\x18\x02 \x01(\tR\btrustKey\"\xb9\x03\n" +
 	"\x14LicenseCheckResponse\x120\n" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x127\n" +
 	"\breplaces\x18\x02 \x01(\v2\x16.seatkeeper.v1.LicenseH\x00R\breplaces\x88\x01\x01\x121\n" +
@@ -4895,7 +4961,9 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x05after\x18\x04 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x05after\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12\x14\n" +
 	"\x05notes\x18\x06 \x03(\tR\x05notes\x126\n" +
-	"\achanges\x18\a \x03(\v2\x1c.seatkeeper.v1.EditionChangeR\achangesB\v\n" +
+	"\achanges\x18\a \x03(\v2\x1c.seatkeeper.v1.EditionChangeR\achanges\x126\n" +
+	"\apreview\x18\b \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\x12#\n" +
+	"\rneeds_replace\x18\t \x01(\bR\fneedsReplaceB\v\n" +
 	"\t_replaces\"\x96\x02\n" +
 	"\rEditionChange\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
@@ -4963,16 +5031,18 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x05stale\x18\x04 \x01(\bR\x05stale\"\x83\x01\n" +
 	"\x13LicenseListResponse\x122\n" +
 	"\blicenses\x18\x01 \x03(\v2\x16.seatkeeper.v1.LicenseR\blicenses\x128\n" +
-	"\vrevocations\x18\x02 \x03(\v2\x16.seatkeeper.v1.LicenseR\vrevocations\"V\n" +
+	"\vrevocations\x18\x02 \x03(\v2\x16.seatkeeper.v1.LicenseR\vrevocations\"\x81\x01\n" +
 	"\x14LicenseRemoveRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
-	"\x06vendor\x18\x03 \x01(\tR\x06vendor\"f\n" +
+	"\x06vendor\x18\x03 \x01(\tR\x06vendor\x12)\n" +
+	"\x10expected_version\x18\x04 \x01(\tR\x0fexpectedVersion\"\x9e\x01\n" +
 	"\x15LicenseRemoveResponse\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"+\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x126\n" +
+	"\apreview\x18\x04 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\"+\n" +
 	"\x19TransferLeadershipRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\"4\n" +
 	"\x1aTransferLeadershipResponse\x12\x16\n" +
@@ -4990,7 +5060,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bPipeline\x12\x1e.seatkeeper.v1.PipelineRequest\x1a\x1f.seatkeeper.v1.PipelineResponse(\x010\x01\x12H\n" +
 	"\aCheckin\x12\x1d.seatkeeper.v1.CheckinRequest\x1a\x1e.seatkeeper.v1.CheckinResponse\x12H\n" +
 	"\aPreview\x12\x1d.seatkeeper.v1.PreviewRequest\x1a\x1e.seatkeeper.v1.PreviewResponse\x12E\n" +
-	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\x93\t\n" +
+	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\xf4\t\n" +
 	"\aCluster\x12E\n" +
 	"\x06Status\x12\x1c.seatkeeper.v1.StatusRequest\x1a\x1d.seatkeeper.v1.StatusResponse\x12W\n" +
 	"\fStatusLeader\x12\".seatkeeper.v1.StatusLeaderRequest\x1a#.seatkeeper.v1.StatusLeaderResponse\x12T\n" +
@@ -5003,7 +5073,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\fLicenseApply\x12\".seatkeeper.v1.LicenseApplyRequest\x1a#.seatkeeper.v1.LicenseApplyResponse\x12W\n" +
 	"\fLicenseCheck\x12\".seatkeeper.v1.LicenseCheckRequest\x1a#.seatkeeper.v1.LicenseCheckResponse\x12T\n" +
 	"\vLicenseList\x12!.seatkeeper.v1.LicenseListRequest\x1a\".seatkeeper.v1.LicenseListResponse\x12Z\n" +
-	"\rLicenseRemove\x12#.seatkeeper.v1.LicenseRemoveRequest\x1a$.seatkeeper.v1.LicenseRemoveResponse\x12i\n" +
+	"\rLicenseRemove\x12#.seatkeeper.v1.LicenseRemoveRequest\x1a$.seatkeeper.v1.LicenseRemoveResponse\x12_\n" +
+	"\x12LicenseRemoveCheck\x12#.seatkeeper.v1.LicenseRemoveRequest\x1a$.seatkeeper.v1.LicenseRemoveResponse\x12i\n" +
 	"\x12TransferLeadership\x12(.seatkeeper.v1.TransferLeadershipRequest\x1a).seatkeeper.v1.TransferLeadershipResponse\x12Q\n" +
 	"\n" +
 	"RemovePeer\x12 .seatkeeper.v1.RemovePeerRequest\x1a!.seatkeeper.v1.RemovePeerResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
@@ -5078,19 +5149,20 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*LeaseDraw)(nil),                  // 53: seatkeeper.v1.LeaseDraw
 	(*ExternalLease)(nil),              // 54: seatkeeper.v1.ExternalLease
 	(*Coverage)(nil),                   // 55: seatkeeper.v1.Coverage
-	(*LicenseTokens)(nil),              // 56: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 57: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 58: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 59: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 60: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 61: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 62: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 63: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 64: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 65: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 66: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 67: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 68: seatkeeper.v1.CheckinResponse
+	(*ChangePreview)(nil),              // 56: seatkeeper.v1.ChangePreview
+	(*LicenseTokens)(nil),              // 57: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 58: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 59: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 60: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 61: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 62: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 63: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 64: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 65: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 66: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 67: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 68: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 69: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	44, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
@@ -5115,68 +5187,74 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	20, // 19: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
 	55, // 20: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
 	16, // 21: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	34, // 22: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	34, // 23: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	34, // 24: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
-	9,  // 25: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
-	9,  // 26: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	32, // 27: seatkeeper.v1.LicenseCheckResponse.changes:type_name -> seatkeeper.v1.EditionChange
-	33, // 28: seatkeeper.v1.EditionChange.before:type_name -> seatkeeper.v1.EditionSeats
-	33, // 29: seatkeeper.v1.EditionChange.after:type_name -> seatkeeper.v1.EditionSeats
-	51, // 30: seatkeeper.v1.EditionSeats.ends:type_name -> seatkeeper.v1.PoolEnd
-	35, // 31: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	56, // 32: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	57, // 33: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	58, // 34: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	34, // 35: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	34, // 36: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
-	59, // 37: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	60, // 38: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	61, // 39: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	62, // 40: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	63, // 41: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 42: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 43: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 44: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	10, // 45: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	12, // 46: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	15, // 47: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	19, // 48: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	22, // 49: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	24, // 50: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	26, // 51: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
-	28, // 52: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	30, // 53: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	36, // 54: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	38, // 55: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	40, // 56: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	42, // 57: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	64, // 58: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	65, // 59: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	66, // 60: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	67, // 61: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	68, // 62: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 63: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 64: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 65: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	11, // 66: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	13, // 67: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	17, // 68: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	21, // 69: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	23, // 70: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	25, // 71: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	27, // 72: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
-	29, // 73: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	31, // 74: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	37, // 75: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	39, // 76: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	41, // 77: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	43, // 78: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	58, // [58:79] is the sub-list for method output_type
-	37, // [37:58] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	56, // 22: seatkeeper.v1.KillResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	34, // 23: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	56, // 24: seatkeeper.v1.LicenseApplyResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	34, // 25: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	34, // 26: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	9,  // 27: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
+	9,  // 28: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
+	32, // 29: seatkeeper.v1.LicenseCheckResponse.changes:type_name -> seatkeeper.v1.EditionChange
+	56, // 30: seatkeeper.v1.LicenseCheckResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	33, // 31: seatkeeper.v1.EditionChange.before:type_name -> seatkeeper.v1.EditionSeats
+	33, // 32: seatkeeper.v1.EditionChange.after:type_name -> seatkeeper.v1.EditionSeats
+	51, // 33: seatkeeper.v1.EditionSeats.ends:type_name -> seatkeeper.v1.PoolEnd
+	35, // 34: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	57, // 35: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	58, // 36: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	59, // 37: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	34, // 38: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	34, // 39: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
+	56, // 40: seatkeeper.v1.LicenseRemoveResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	60, // 41: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	61, // 42: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	62, // 43: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	63, // 44: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	64, // 45: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 46: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 47: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 48: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	10, // 49: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	12, // 50: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	15, // 51: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	19, // 52: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	22, // 53: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	24, // 54: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	26, // 55: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
+	28, // 56: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	30, // 57: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	36, // 58: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	38, // 59: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	38, // 60: seatkeeper.v1.Cluster.LicenseRemoveCheck:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	40, // 61: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	42, // 62: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	65, // 63: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	66, // 64: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	67, // 65: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	68, // 66: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	69, // 67: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 68: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 69: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 70: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	11, // 71: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	13, // 72: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	17, // 73: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	21, // 74: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	23, // 75: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	25, // 76: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	27, // 77: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
+	29, // 78: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	31, // 79: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	37, // 80: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	39, // 81: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	39, // 82: seatkeeper.v1.Cluster.LicenseRemoveCheck:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	41, // 83: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	43, // 84: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	63, // [63:85] is the sub-list for method output_type
+	41, // [41:63] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }
@@ -5184,6 +5262,7 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	if File_seatkeeper_v1_seatkeeper_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_effects_proto_init()
 	file_seatkeeper_v1_diagnosis_proto_init()
 	file_seatkeeper_v1_mirrors_proto_init()
 	file_seatkeeper_v1_policy_proto_init()

@@ -403,6 +403,7 @@ const (
 	Cluster_LicenseCheck_FullMethodName       = "/seatkeeper.v1.Cluster/LicenseCheck"
 	Cluster_LicenseList_FullMethodName        = "/seatkeeper.v1.Cluster/LicenseList"
 	Cluster_LicenseRemove_FullMethodName      = "/seatkeeper.v1.Cluster/LicenseRemove"
+	Cluster_LicenseRemoveCheck_FullMethodName = "/seatkeeper.v1.Cluster/LicenseRemoveCheck"
 	Cluster_TransferLeadership_FullMethodName = "/seatkeeper.v1.Cluster/TransferLeadership"
 	Cluster_RemovePeer_FullMethodName         = "/seatkeeper.v1.Cluster/RemovePeer"
 )
@@ -440,6 +441,8 @@ type ClusterClient interface {
 	LicenseList(ctx context.Context, in *LicenseListRequest, opts ...grpc.CallOption) (*LicenseListResponse, error)
 	// LicenseRemove removes a license. Seats that are in use remain so until they are released.
 	LicenseRemove(ctx context.Context, in *LicenseRemoveRequest, opts ...grpc.CallOption) (*LicenseRemoveResponse, error)
+	// LicenseRemoveCheck previews the removal of a license, and changes nothing.
+	LicenseRemoveCheck(ctx context.Context, in *LicenseRemoveRequest, opts ...grpc.CallOption) (*LicenseRemoveResponse, error)
 	// TransferLeadership makes another voter the leader.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
 	// RemovePeer removes a member that is permanently down from the Raft group. It refuses to remove a live member.
@@ -574,6 +577,16 @@ func (c *clusterClient) LicenseRemove(ctx context.Context, in *LicenseRemoveRequ
 	return out, nil
 }
 
+func (c *clusterClient) LicenseRemoveCheck(ctx context.Context, in *LicenseRemoveRequest, opts ...grpc.CallOption) (*LicenseRemoveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LicenseRemoveResponse)
+	err := c.cc.Invoke(ctx, Cluster_LicenseRemoveCheck_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TransferLeadershipResponse)
@@ -627,6 +640,8 @@ type ClusterServer interface {
 	LicenseList(context.Context, *LicenseListRequest) (*LicenseListResponse, error)
 	// LicenseRemove removes a license. Seats that are in use remain so until they are released.
 	LicenseRemove(context.Context, *LicenseRemoveRequest) (*LicenseRemoveResponse, error)
+	// LicenseRemoveCheck previews the removal of a license, and changes nothing.
+	LicenseRemoveCheck(context.Context, *LicenseRemoveRequest) (*LicenseRemoveResponse, error)
 	// TransferLeadership makes another voter the leader.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
 	// RemovePeer removes a member that is permanently down from the Raft group. It refuses to remove a live member.
@@ -676,6 +691,9 @@ func (UnimplementedClusterServer) LicenseList(context.Context, *LicenseListReque
 }
 func (UnimplementedClusterServer) LicenseRemove(context.Context, *LicenseRemoveRequest) (*LicenseRemoveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LicenseRemove not implemented")
+}
+func (UnimplementedClusterServer) LicenseRemoveCheck(context.Context, *LicenseRemoveRequest) (*LicenseRemoveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LicenseRemoveCheck not implemented")
 }
 func (UnimplementedClusterServer) TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TransferLeadership not implemented")
@@ -920,6 +938,24 @@ func _Cluster_LicenseRemove_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_LicenseRemoveCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LicenseRemoveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).LicenseRemoveCheck(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_LicenseRemoveCheck_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).LicenseRemoveCheck(ctx, req.(*LicenseRemoveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_TransferLeadership_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(TransferLeadershipRequest)
 	if err := dec(in); err != nil {
@@ -1010,6 +1046,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "LicenseRemove",
 			Handler:    _Cluster_LicenseRemove_Handler,
+		},
+		{
+			MethodName: "LicenseRemoveCheck",
+			Handler:    _Cluster_LicenseRemoveCheck_Handler,
 		},
 		{
 			MethodName: "TransferLeadership",

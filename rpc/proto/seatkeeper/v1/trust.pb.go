@@ -191,7 +191,7 @@ type TrustedKeyAddRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The vendor's public key, which is one line of the form VENDOR+HASH+KEY. Required.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// If true, only checks that the key can be added.
+	// If true, only checks that the key can be added. A viewer or operator may do that too.
 	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -247,7 +247,9 @@ type TrustedKeyAddResponse struct {
 	// The key.
 	Key *TrustedKey `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// True if the key was already stored in the cluster.
-	Unchanged     bool `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	Unchanged bool `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	// What differs.
+	Preview       *ChangePreview `protobuf:"bytes,3,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,6 +296,13 @@ func (x *TrustedKeyAddResponse) GetUnchanged() bool {
 		return x.Unchanged
 	}
 	return false
+}
+
+func (x *TrustedKeyAddResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
 }
 
 // TrustedKeyRemoveRequest is the request for `Trust.TrustedKeyRemove`.
@@ -348,7 +357,9 @@ type TrustedKeyRemoveResponse struct {
 	// The key. If its `in_config` field is true, the leader still trusts it.
 	Key *TrustedKey `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// The number of installed licenses, in all tenants, that are signed with the key.
-	Licenses      uint32 `protobuf:"varint,2,opt,name=licenses,proto3" json:"licenses,omitempty"`
+	Licenses uint32 `protobuf:"varint,2,opt,name=licenses,proto3" json:"licenses,omitempty"`
+	// What differs.
+	Preview       *ChangePreview `protobuf:"bytes,3,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -397,11 +408,18 @@ func (x *TrustedKeyRemoveResponse) GetLicenses() uint32 {
 	return 0
 }
 
+func (x *TrustedKeyRemoveResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
 var File_seatkeeper_v1_trust_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_trust_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/trust.proto\x12\rseatkeeper.v1\"\x82\x01\n" +
+	"\x19seatkeeper/v1/trust.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/effects.proto\"\x82\x01\n" +
 	"\n" +
 	"TrustedKey\x12\x16\n" +
 	"\x06vendor\x18\x01 \x01(\tR\x06vendor\x12\x0e\n" +
@@ -415,19 +433,22 @@ const file_seatkeeper_v1_trust_proto_rawDesc = "" +
 	"\x04keys\x18\x01 \x03(\v2\x19.seatkeeper.v1.TrustedKeyR\x04keys\"A\n" +
 	"\x14TrustedKeyAddRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x17\n" +
-	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"b\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"\x9a\x01\n" +
 	"\x15TrustedKeyAddResponse\x12+\n" +
 	"\x03key\x18\x01 \x01(\v2\x19.seatkeeper.v1.TrustedKeyR\x03key\x12\x1c\n" +
-	"\tunchanged\x18\x02 \x01(\bR\tunchanged\"+\n" +
+	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x126\n" +
+	"\apreview\x18\x03 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\"+\n" +
 	"\x17TrustedKeyRemoveRequest\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\"c\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\"\x9b\x01\n" +
 	"\x18TrustedKeyRemoveResponse\x12+\n" +
 	"\x03key\x18\x01 \x01(\v2\x19.seatkeeper.v1.TrustedKeyR\x03key\x12\x1a\n" +
-	"\blicenses\x18\x02 \x01(\rR\blicenses2\xa7\x02\n" +
+	"\blicenses\x18\x02 \x01(\rR\blicenses\x126\n" +
+	"\apreview\x18\x03 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview2\x91\x03\n" +
 	"\x05Trust\x12]\n" +
 	"\x0eTrustedKeyList\x12$.seatkeeper.v1.TrustedKeyListRequest\x1a%.seatkeeper.v1.TrustedKeyListResponse\x12Z\n" +
 	"\rTrustedKeyAdd\x12#.seatkeeper.v1.TrustedKeyAddRequest\x1a$.seatkeeper.v1.TrustedKeyAddResponse\x12c\n" +
-	"\x10TrustedKeyRemove\x12&.seatkeeper.v1.TrustedKeyRemoveRequest\x1a'.seatkeeper.v1.TrustedKeyRemoveResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\x10TrustedKeyRemove\x12&.seatkeeper.v1.TrustedKeyRemoveRequest\x1a'.seatkeeper.v1.TrustedKeyRemoveResponse\x12h\n" +
+	"\x15TrustedKeyRemoveCheck\x12&.seatkeeper.v1.TrustedKeyRemoveRequest\x1a'.seatkeeper.v1.TrustedKeyRemoveResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_trust_proto_rawDescOnce sync.Once
@@ -450,22 +471,27 @@ var file_seatkeeper_v1_trust_proto_goTypes = []any{
 	(*TrustedKeyAddResponse)(nil),    // 4: seatkeeper.v1.TrustedKeyAddResponse
 	(*TrustedKeyRemoveRequest)(nil),  // 5: seatkeeper.v1.TrustedKeyRemoveRequest
 	(*TrustedKeyRemoveResponse)(nil), // 6: seatkeeper.v1.TrustedKeyRemoveResponse
+	(*ChangePreview)(nil),            // 7: seatkeeper.v1.ChangePreview
 }
 var file_seatkeeper_v1_trust_proto_depIdxs = []int32{
 	0, // 0: seatkeeper.v1.TrustedKeyListResponse.keys:type_name -> seatkeeper.v1.TrustedKey
 	0, // 1: seatkeeper.v1.TrustedKeyAddResponse.key:type_name -> seatkeeper.v1.TrustedKey
-	0, // 2: seatkeeper.v1.TrustedKeyRemoveResponse.key:type_name -> seatkeeper.v1.TrustedKey
-	1, // 3: seatkeeper.v1.Trust.TrustedKeyList:input_type -> seatkeeper.v1.TrustedKeyListRequest
-	3, // 4: seatkeeper.v1.Trust.TrustedKeyAdd:input_type -> seatkeeper.v1.TrustedKeyAddRequest
-	5, // 5: seatkeeper.v1.Trust.TrustedKeyRemove:input_type -> seatkeeper.v1.TrustedKeyRemoveRequest
-	2, // 6: seatkeeper.v1.Trust.TrustedKeyList:output_type -> seatkeeper.v1.TrustedKeyListResponse
-	4, // 7: seatkeeper.v1.Trust.TrustedKeyAdd:output_type -> seatkeeper.v1.TrustedKeyAddResponse
-	6, // 8: seatkeeper.v1.Trust.TrustedKeyRemove:output_type -> seatkeeper.v1.TrustedKeyRemoveResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	7, // 2: seatkeeper.v1.TrustedKeyAddResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	0, // 3: seatkeeper.v1.TrustedKeyRemoveResponse.key:type_name -> seatkeeper.v1.TrustedKey
+	7, // 4: seatkeeper.v1.TrustedKeyRemoveResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	1, // 5: seatkeeper.v1.Trust.TrustedKeyList:input_type -> seatkeeper.v1.TrustedKeyListRequest
+	3, // 6: seatkeeper.v1.Trust.TrustedKeyAdd:input_type -> seatkeeper.v1.TrustedKeyAddRequest
+	5, // 7: seatkeeper.v1.Trust.TrustedKeyRemove:input_type -> seatkeeper.v1.TrustedKeyRemoveRequest
+	5, // 8: seatkeeper.v1.Trust.TrustedKeyRemoveCheck:input_type -> seatkeeper.v1.TrustedKeyRemoveRequest
+	2, // 9: seatkeeper.v1.Trust.TrustedKeyList:output_type -> seatkeeper.v1.TrustedKeyListResponse
+	4, // 10: seatkeeper.v1.Trust.TrustedKeyAdd:output_type -> seatkeeper.v1.TrustedKeyAddResponse
+	6, // 11: seatkeeper.v1.Trust.TrustedKeyRemove:output_type -> seatkeeper.v1.TrustedKeyRemoveResponse
+	6, // 12: seatkeeper.v1.Trust.TrustedKeyRemoveCheck:output_type -> seatkeeper.v1.TrustedKeyRemoveResponse
+	9, // [9:13] is the sub-list for method output_type
+	5, // [5:9] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_trust_proto_init() }
@@ -473,6 +499,7 @@ func file_seatkeeper_v1_trust_proto_init() {
 	if File_seatkeeper_v1_trust_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_effects_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

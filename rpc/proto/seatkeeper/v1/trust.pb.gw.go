@@ -136,6 +136,45 @@ func local_request_Trust_TrustedKeyRemove_0(ctx context.Context, marshaler runti
 	return msg, metadata, err
 }
 
+func request_Trust_TrustedKeyRemoveCheck_0(ctx context.Context, marshaler runtime.Marshaler, client TrustClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq TrustedKeyRemoveRequest
+		metadata runtime.ServerMetadata
+	)
+	dec := marshaler.NewDecoder(req.Body)
+	if err := dec.Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if td, ok := dec.(interface{ Token() (json.Token, error) }); ok {
+		if _, err := td.Token(); !errors.Is(err, io.EOF) {
+			return nil, metadata, status.Error(codes.InvalidArgument, "unexpected data after request body")
+		}
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.TrustedKeyRemoveCheck(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_Trust_TrustedKeyRemoveCheck_0(ctx context.Context, marshaler runtime.Marshaler, server TrustServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq TrustedKeyRemoveRequest
+		metadata runtime.ServerMetadata
+	)
+	dec := marshaler.NewDecoder(req.Body)
+	if err := dec.Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if td, ok := dec.(interface{ Token() (json.Token, error) }); ok {
+		if _, err := td.Token(); !errors.Is(err, io.EOF) {
+			return nil, metadata, status.Error(codes.InvalidArgument, "unexpected data after request body")
+		}
+	}
+	msg, err := server.TrustedKeyRemoveCheck(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 // RegisterTrustHandlerServer registers the http handlers for service Trust to "mux".
 // UnaryRPC     :call TrustServer directly.
 // StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
@@ -201,6 +240,26 @@ func RegisterTrustHandlerServer(ctx context.Context, mux *runtime.ServeMux, serv
 			return
 		}
 		forward_Trust_TrustedKeyRemove_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	mux.Handle(http.MethodPost, pattern_Trust_TrustedKeyRemoveCheck_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/seatkeeper.v1.Trust/TrustedKeyRemoveCheck", runtime.WithHTTPPathPattern("/v1/trusted-keys/remove/check"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_Trust_TrustedKeyRemoveCheck_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Trust_TrustedKeyRemoveCheck_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 
 	return nil
@@ -293,17 +352,36 @@ func RegisterTrustHandlerClient(ctx context.Context, mux *runtime.ServeMux, clie
 		}
 		forward_Trust_TrustedKeyRemove_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodPost, pattern_Trust_TrustedKeyRemoveCheck_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/seatkeeper.v1.Trust/TrustedKeyRemoveCheck", runtime.WithHTTPPathPattern("/v1/trusted-keys/remove/check"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_Trust_TrustedKeyRemoveCheck_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Trust_TrustedKeyRemoveCheck_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	return nil
 }
 
 var (
-	pattern_Trust_TrustedKeyList_0   = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1}, []string{"v1", "trusted-keys"}, ""))
-	pattern_Trust_TrustedKeyAdd_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1}, []string{"v1", "trusted-keys"}, ""))
-	pattern_Trust_TrustedKeyRemove_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "trusted-keys", "remove"}, ""))
+	pattern_Trust_TrustedKeyList_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1}, []string{"v1", "trusted-keys"}, ""))
+	pattern_Trust_TrustedKeyAdd_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1}, []string{"v1", "trusted-keys"}, ""))
+	pattern_Trust_TrustedKeyRemove_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2}, []string{"v1", "trusted-keys", "remove"}, ""))
+	pattern_Trust_TrustedKeyRemoveCheck_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3}, []string{"v1", "trusted-keys", "remove", "check"}, ""))
 )
 
 var (
-	forward_Trust_TrustedKeyList_0   = runtime.ForwardResponseMessage
-	forward_Trust_TrustedKeyAdd_0    = runtime.ForwardResponseMessage
-	forward_Trust_TrustedKeyRemove_0 = runtime.ForwardResponseMessage
+	forward_Trust_TrustedKeyList_0        = runtime.ForwardResponseMessage
+	forward_Trust_TrustedKeyAdd_0         = runtime.ForwardResponseMessage
+	forward_Trust_TrustedKeyRemove_0      = runtime.ForwardResponseMessage
+	forward_Trust_TrustedKeyRemoveCheck_0 = runtime.ForwardResponseMessage
 )

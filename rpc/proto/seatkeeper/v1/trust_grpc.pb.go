@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Trust_TrustedKeyList_FullMethodName   = "/seatkeeper.v1.Trust/TrustedKeyList"
-	Trust_TrustedKeyAdd_FullMethodName    = "/seatkeeper.v1.Trust/TrustedKeyAdd"
-	Trust_TrustedKeyRemove_FullMethodName = "/seatkeeper.v1.Trust/TrustedKeyRemove"
+	Trust_TrustedKeyList_FullMethodName        = "/seatkeeper.v1.Trust/TrustedKeyList"
+	Trust_TrustedKeyAdd_FullMethodName         = "/seatkeeper.v1.Trust/TrustedKeyAdd"
+	Trust_TrustedKeyRemove_FullMethodName      = "/seatkeeper.v1.Trust/TrustedKeyRemove"
+	Trust_TrustedKeyRemoveCheck_FullMethodName = "/seatkeeper.v1.Trust/TrustedKeyRemoveCheck"
 )
 
 // TrustClient is the client API for Trust service.
@@ -36,6 +37,8 @@ type TrustClient interface {
 	TrustedKeyAdd(ctx context.Context, in *TrustedKeyAddRequest, opts ...grpc.CallOption) (*TrustedKeyAddResponse, error)
 	// TrustedKeyRemove removes a key that is stored in the cluster. Installed licenses remain in effect.
 	TrustedKeyRemove(ctx context.Context, in *TrustedKeyRemoveRequest, opts ...grpc.CallOption) (*TrustedKeyRemoveResponse, error)
+	// TrustedKeyRemoveCheck previews the removal of a key, and changes nothing.
+	TrustedKeyRemoveCheck(ctx context.Context, in *TrustedKeyRemoveRequest, opts ...grpc.CallOption) (*TrustedKeyRemoveResponse, error)
 }
 
 type trustClient struct {
@@ -76,6 +79,16 @@ func (c *trustClient) TrustedKeyRemove(ctx context.Context, in *TrustedKeyRemove
 	return out, nil
 }
 
+func (c *trustClient) TrustedKeyRemoveCheck(ctx context.Context, in *TrustedKeyRemoveRequest, opts ...grpc.CallOption) (*TrustedKeyRemoveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TrustedKeyRemoveResponse)
+	err := c.cc.Invoke(ctx, Trust_TrustedKeyRemoveCheck_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // TrustServer is the server API for Trust service.
 // All implementations must embed UnimplementedTrustServer
 // for forward compatibility.
@@ -88,6 +101,8 @@ type TrustServer interface {
 	TrustedKeyAdd(context.Context, *TrustedKeyAddRequest) (*TrustedKeyAddResponse, error)
 	// TrustedKeyRemove removes a key that is stored in the cluster. Installed licenses remain in effect.
 	TrustedKeyRemove(context.Context, *TrustedKeyRemoveRequest) (*TrustedKeyRemoveResponse, error)
+	// TrustedKeyRemoveCheck previews the removal of a key, and changes nothing.
+	TrustedKeyRemoveCheck(context.Context, *TrustedKeyRemoveRequest) (*TrustedKeyRemoveResponse, error)
 	mustEmbedUnimplementedTrustServer()
 }
 
@@ -106,6 +121,9 @@ func (UnimplementedTrustServer) TrustedKeyAdd(context.Context, *TrustedKeyAddReq
 }
 func (UnimplementedTrustServer) TrustedKeyRemove(context.Context, *TrustedKeyRemoveRequest) (*TrustedKeyRemoveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TrustedKeyRemove not implemented")
+}
+func (UnimplementedTrustServer) TrustedKeyRemoveCheck(context.Context, *TrustedKeyRemoveRequest) (*TrustedKeyRemoveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TrustedKeyRemoveCheck not implemented")
 }
 func (UnimplementedTrustServer) mustEmbedUnimplementedTrustServer() {}
 func (UnimplementedTrustServer) testEmbeddedByValue()               {}
@@ -182,6 +200,24 @@ func _Trust_TrustedKeyRemove_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Trust_TrustedKeyRemoveCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TrustedKeyRemoveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TrustServer).TrustedKeyRemoveCheck(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Trust_TrustedKeyRemoveCheck_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TrustServer).TrustedKeyRemoveCheck(ctx, req.(*TrustedKeyRemoveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Trust_ServiceDesc is the grpc.ServiceDesc for Trust service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -200,6 +236,10 @@ var Trust_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TrustedKeyRemove",
 			Handler:    _Trust_TrustedKeyRemove_Handler,
+		},
+		{
+			MethodName: "TrustedKeyRemoveCheck",
+			Handler:    _Trust_TrustedKeyRemoveCheck_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -2736,7 +2736,14 @@ type RenewalPool struct {
 	PackagedSeats int32 `protobuf:"varint,34,opt,name=packaged_seats,json=packagedSeats,proto3" json:"packaged_seats,omitempty"`
 	// The users who have a named place and no checkout in the time range, up to 1,000. If names have expired, only the
 	// time from `coverage.names_from` on is certain to have no checkout.
-	IdleUsers     []string `protobuf:"bytes,35,rep,name=idle_users,json=idleUsers,proto3" json:"idle_users,omitempty"`
+	IdleUsers []string `protobuf:"bytes,35,rep,name=idle_users,json=idleUsers,proto3" json:"idle_users,omitempty"`
+	// The product that the row stands for, if any. Change its price with `ProductSet`.
+	Product *Product `protobuf:"bytes,36,opt,name=product,proto3,oneof" json:"product,omitempty"`
+	// Otherwise, the scope in which `PriceSet` changes the price of this row and of no other. It has no price.
+	PriceScope *Price `protobuf:"bytes,37,opt,name=price_scope,json=priceScope,proto3,oneof" json:"price_scope,omitempty"`
+	// The scope of the stored price that the row shows, which other rows may share. Absent if the row has no price, or
+	// that of its product or its parts.
+	PriceSource   *Price `protobuf:"bytes,38,opt,name=price_source,json=priceSource,proto3,oneof" json:"price_source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3016,6 +3023,27 @@ func (x *RenewalPool) GetIdleUsers() []string {
 	return nil
 }
 
+func (x *RenewalPool) GetProduct() *Product {
+	if x != nil {
+		return x.Product
+	}
+	return nil
+}
+
+func (x *RenewalPool) GetPriceScope() *Price {
+	if x != nil {
+		return x.PriceScope
+	}
+	return nil
+}
+
+func (x *RenewalPool) GetPriceSource() *Price {
+	if x != nil {
+		return x.PriceSource
+	}
+	return nil
+}
+
 // RenewalCost is the part of one month's license cost that falls to one group, project or user. Each feature's cost is
 // divided in proportion to the seat time that was used, so the parts add up to the cost of the month.
 type RenewalCost struct {
@@ -3204,7 +3232,7 @@ var File_seatkeeper_v1_usage_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"\xa3\x02\n" +
+	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/prices.proto\x1a\x1aseatkeeper/v1/policy.proto\"\xa3\x02\n" +
 	"\bCoverage\x12-\n" +
 	"\x04gaps\x18\x01 \x03(\v2\x19.seatkeeper.v1.HistoryGapR\x04gaps\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\bR\arounded\x12!\n" +
@@ -3454,7 +3482,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06server\x18\b \x01(\tR\x06server\x12#\n" +
 	"\rexclude_users\x18\t \x03(\tR\fexcludeUsers\x12'\n" +
 	"\x0fexclude_periods\x18\n" +
-	" \x03(\tR\x0eexcludePeriods\"\xc8\t\n" +
+	" \x03(\tR\x0eexcludePeriods\"\xa6\v\n" +
 	"\vRenewalPool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3495,14 +3523,22 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\bfeatures\x18! \x03(\tR\bfeatures\x12%\n" +
 	"\x0epackaged_seats\x18\" \x01(\x05R\rpackagedSeats\x12\x1d\n" +
 	"\n" +
-	"idle_users\x18# \x03(\tR\tidleUsersB\x14\n" +
+	"idle_users\x18# \x03(\tR\tidleUsers\x125\n" +
+	"\aproduct\x18$ \x01(\v2\x16.seatkeeper.v1.ProductH\aR\aproduct\x88\x01\x01\x12:\n" +
+	"\vprice_scope\x18% \x01(\v2\x14.seatkeeper.v1.PriceH\bR\n" +
+	"priceScope\x88\x01\x01\x12<\n" +
+	"\fprice_source\x18& \x01(\v2\x14.seatkeeper.v1.PriceH\tR\vpriceSource\x88\x01\x01B\x14\n" +
 	"\x12_hours_at_capacityB\x0e\n" +
 	"\f_recommendedB\b\n" +
 	"\x06_priceB\x0e\n" +
 	"\f_annual_costB\x10\n" +
 	"\x0e_annual_savingB\x12\n" +
 	"\x10_recommended_lowB\x13\n" +
-	"\x11_recommended_high\"y\n" +
+	"\x11_recommended_highB\n" +
+	"\n" +
+	"\b_productB\x0e\n" +
+	"\f_price_scopeB\x0f\n" +
+	"\r_price_source\"y\n" +
 	"\vRenewalCost\x12\x14\n" +
 	"\x05month\x18\x01 \x01(\tR\x05month\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x10\n" +
@@ -3564,6 +3600,8 @@ var file_seatkeeper_v1_usage_proto_goTypes = []any{
 	(*RenewalCost)(nil),         // 22: seatkeeper.v1.RenewalCost
 	(*RenewalResponse)(nil),     // 23: seatkeeper.v1.RenewalResponse
 	(*Policy)(nil),              // 24: seatkeeper.v1.Policy
+	(*Product)(nil),             // 25: seatkeeper.v1.Product
+	(*Price)(nil),               // 26: seatkeeper.v1.Price
 }
 var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.Coverage.gaps:type_name -> seatkeeper.v1.HistoryGap
@@ -3584,26 +3622,29 @@ var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
 	18, // 15: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
 	18, // 16: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
 	0,  // 17: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	21, // 18: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
-	22, // 19: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
-	0,  // 20: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	3,  // 21: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
-	8,  // 22: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
-	11, // 23: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
-	14, // 24: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
-	17, // 25: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
-	20, // 26: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
-	5,  // 27: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
-	10, // 28: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
-	13, // 29: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
-	16, // 30: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
-	19, // 31: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
-	23, // 32: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
-	27, // [27:33] is the sub-list for method output_type
-	21, // [21:27] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	25, // 18: seatkeeper.v1.RenewalPool.product:type_name -> seatkeeper.v1.Product
+	26, // 19: seatkeeper.v1.RenewalPool.price_scope:type_name -> seatkeeper.v1.Price
+	26, // 20: seatkeeper.v1.RenewalPool.price_source:type_name -> seatkeeper.v1.Price
+	21, // 21: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
+	22, // 22: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
+	0,  // 23: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	3,  // 24: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
+	8,  // 25: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
+	11, // 26: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
+	14, // 27: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
+	17, // 28: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
+	20, // 29: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
+	5,  // 30: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
+	10, // 31: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
+	13, // 32: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
+	16, // 33: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
+	19, // 34: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
+	23, // 35: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
+	30, // [30:36] is the sub-list for method output_type
+	24, // [24:30] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_usage_proto_init() }
@@ -3611,6 +3652,7 @@ func file_seatkeeper_v1_usage_proto_init() {
 	if File_seatkeeper_v1_usage_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_prices_proto_init()
 	file_seatkeeper_v1_policy_proto_init()
 	file_seatkeeper_v1_usage_proto_msgTypes[0].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[4].OneofWrappers = []any{}

@@ -23,6 +23,7 @@ func KillCommand(a *cli.App) *cobra.Command {
 	var ids []string
 	var handles []uint
 	var yes bool
+	var plan cli.Plan
 	cmd := &cobra.Command{
 		Use:   "kill [HANDLE…]",
 		Short: "Revoke leases immediately; holders find out at their next heartbeat",
@@ -54,8 +55,9 @@ that is waiting for seats, use "seatkeeper queue cancel".`,
 				return err
 			}
 			req.Tenant = a.Cfg.Client.Tenant
+			req.DryRun = plan.DryRun
 			return a.WithConn(func(c *cli.Conn) error {
-				return kill(cmd.Context(), a, c, &req, yes)
+				return kill(cmd.Context(), a, c, &req, yes, &plan)
 			})
 		},
 	}
@@ -66,13 +68,13 @@ that is waiting for seats, use "seatkeeper queue cancel".`,
 	f.StringVar(&req.Host, "host", "", "revoke the leases from this host")
 	f.StringVar(&req.SessionId, "session", "", "revoke the leases of this session")
 	f.StringVar(&req.Feature, "feature", "", "revoke the leases of this feature")
-	f.BoolVar(&req.DryRun, "dry-run", false, "list the leases that would be revoked, without revoking them")
+	plan.AddFlags(cmd)
 	f.BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation")
 	return cmd
 }
 
 // kill revokes the selected leases. It looks them up first, to report unknown names and to ask for confirmation.
-func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes bool) error {
+func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes bool, plan *cli.Plan) error {
 	lookup := proto.CloneOf(req)
 	lookup.DryRun = true
 	answer, err := c.Cluster.Kill(ctx, lookup)
@@ -80,6 +82,7 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 		return cli.APIError(err)
 	}
 	found := answer.Killed
+	plan.Note(answer.Preview)
 	if len(found) == 0 {
 		if err := a.UnknownName(ctx, c, req.Feature); err != nil {
 			return err
@@ -119,6 +122,9 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 		summarizeKilled(t, answer.Killed, req.DryRun)
 		if answer.CanceledWaits > 0 {
 			t.Text("%s %s", cli.Plural(answer.CanceledWaits, "waiting request"), map[bool]string{false: "canceled", true: "would be canceled"}[req.DryRun])
+		}
+		for _, impact := range answer.Preview.GetImpacts() {
+			t.Text("%s", cli.Printable(impact.Text))
 		}
 		if answer.BookingNote != nil {
 			t.Text("%s", cli.Printable(*answer.BookingNote))

@@ -1,36 +1,41 @@
 package licenses
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
-	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // applyOptions holds the flags of "license apply".
 type applyOptions struct {
-	replace, dryRun, yes bool
-	trust                string
+	cli.Plan
+	replace, yes bool
+	trust        string
 }
 
 func licenseApplyCommand(a *cli.App) *cobra.Command {
 	var o applyOptions
 	cmd := &cobra.Command{
-		Use:   "apply FILE",
-		Short: "Install a signed license file on the cluster (- for stdin)",
-		Long: `Installs a signed license file for the tenant that it names. Applying a file that
-is already installed changes nothing and succeeds. To install a changed license
-with the same ID, or to apply a revocation, add --replace.
+		Use:   "apply FILE…",
+		Short: "Install signed license files on the cluster (- for stdin)",
+		Long: `Installs each signed license file for the tenant that it names. Applying a file
+that is already installed changes nothing and succeeds, even after the license
+has expired. To install a changed license with the same ID, or to apply a
+revocation, add --replace.
+
+If one file is refused, the others are still applied. JSON and YAML output has
+one document for each file. A dry run compares each file with the cluster as it
+is now, and not with the other files.
 
 If the file is an installed license with a signature by another key, the cluster
 keeps both signatures.
@@ -40,27 +45,48 @@ command then also runs "license trust", but only if that key has signed the file
 and the license can be installed.`,
 		Example: `  seatkeeper license apply acme.lic
   seatkeeper license apply acme.lic --trust acme.verifier.key
-  seatkeeper license apply renewed.lic --replace --dry-run`,
+  seatkeeper license apply licenses/*.lic --replace --dry-run`,
 		Aliases:     []string{"install", "add"},
 		Annotations: cli.Traits(cli.PerTenant),
-		Args:        cobra.ExactArgs(1),
+		Args:        cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			file, err := a.ReadFile(args[0], cli.MaxLicenseInput)
-			if err != nil {
-				return err
+			if o.trust != "" && len(args) > 1 {
+				return cli.Usagef("--trust needs a single file: run `seatkeeper license trust` first")
 			}
-			return applyLicense(cmd.Context(), a, args[0], file, o)
+			return applyLicenses(cmd.Context(), a, args, &o)
 		},
 	}
+	o.AddFlags(cmd)
 	cmd.Flags().BoolVar(&o.replace, "replace", false, "replace the vendor's installed license that has the same ID")
-	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "show how the pools would change, without installing the license")
 	cmd.Flags().StringVar(&o.trust, "trust", "", "also trust the vendor's public key: the key, or a file that contains it (admins only)")
-	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation if a final file causes warnings")
+	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation if programs are affected, or if a final file causes warnings")
 	cli.Stdio.Mark(cmd, "trust")
 	return cmd
 }
 
-func applyLicense(ctx context.Context, a *cli.App, name string, file []byte, o applyOptions) error {
+// applyLicenses applies each file, unless the cluster becomes unreachable.
+func applyLicenses(ctx context.Context, a *cli.App, names []string, o *applyOptions) error {
+	if len(names) == 1 {
+		return applyLicense(ctx, a, names[0], o)
+	}
+	var failures []error
+	for _, name := range names {
+		a.BeginDocument()
+		if err := applyLicense(ctx, a, name, o); err != nil {
+			failures = append(failures, fmt.Errorf("%s was not applied: %w", name, err))
+			if cli.IsUnreachable(err) || ctx.Err() != nil {
+				break
+			}
+		}
+	}
+	return errors.Join(failures...)
+}
+
+func applyLicense(ctx context.Context, a *cli.App, name string, o *applyOptions) error {
+	file, err := a.ReadFile(name, cli.MaxLicenseInput)
+	if err != nil {
+		return err
+	}
 	l, _, err := license.Inspect(file) // the cluster reports the other errors
 	if license.CodeOf(err) == license.TooLarge {
 		return cli.Exitf(cli.ExitError1, "%s: %w", name, err)
@@ -82,44 +108,52 @@ func applyLicense(ctx context.Context, a *cli.App, name string, file []byte, o a
 				return err
 			}
 		}
-		if o.dryRun {
+		if o.DryRun {
 			return previewLicense(ctx, a, c, l, file, o)
 		}
-		var shown []string
-		if l.Final && !o.yes && a.Attended() {
-			if shown, err = confirmFinal(ctx, a, c, file); err != nil {
+		req := &pb.LicenseApplyRequest{File: file, Replace: o.replace}
+		var check *pb.LicenseCheckResponse
+		if !o.yes && a.Attended() {
+			if check, err = confirmLicense(ctx, a, c, l, req); err != nil {
 				return err
 			}
 		}
-		answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: o.replace})
-		if reason := client.ReasonOf(err); reason == lease.Invalid || reason == client.UnknownOutcome {
-			if same := installedCopy(ctx, c, l); same != nil {
-				if reason == lease.Invalid {
-					fmt.Fprintf(a.Stderr, "license %s is already installed; nothing changed\n", l.ID)
-				}
-				answer, err = &pb.LicenseApplyResponse{License: same}, nil
-			}
-		}
+		answer, err := c.Cluster.LicenseApply(ctx, req)
 		if err != nil {
 			return cli.APIError(err)
 		}
-		if len(shown) == 0 {
+
+		if answer.Preview.GetUnchanged() {
+			fmt.Fprintf(a.Stderr, "license %s of tenant %s is already installed; unchanged\n", l.ID, l.Tenant)
+		} else if l.Tenant != cmp.Or(a.Cfg.Client.Tenant, lease.DefaultTenant) {
+			fmt.Fprintf(a.Stderr, "license %s was applied for tenant %s, which the file names\n", l.ID, l.Tenant)
+		}
+		if check == nil {
 			warnAll(a, answer.Warnings)
 		}
 		printNotes(a, answer.Notes)
-		return a.Print(answer, func(t *cli.Table) { view.DrawFeatures(t, []*pb.License{answer.License}) })
+		return o.Print(a, answer, answer.Preview, func(t *cli.Table) { view.DrawFeatures(t, []*pb.License{answer.License}) })
 	})
 }
 
-// confirmFinal asks for confirmation if a final file causes warnings, and returns the warnings that it has shown.
-func confirmFinal(ctx context.Context, a *cli.App, c *cli.Conn, file []byte) ([]string, error) {
-	check, _ := c.Cluster.LicenseCheck(ctx, &pb.LicenseCheckRequest{File: file}) // the installation reports any error
-	if len(check.GetWarnings()) == 0 {
-		return nil, nil
+// confirmLicense asks for confirmation if a file affects programs, or is final and causes warnings. It binds the request to
+// the preview, and returns that if it has shown its warnings.
+func confirmLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.License, req *pb.LicenseApplyRequest) (*pb.LicenseCheckResponse, error) {
+	check, err := c.Cluster.LicenseCheck(ctx, &pb.LicenseCheckRequest{File: req.File})
+	if err != nil || check.Preview.GetUnchanged() || check.NeedsReplace && !req.Replace {
+		return nil, a.ConfirmImpacts(nil, err)
 	}
+	req.ExpectedVersion = check.Preview.GetVersion()
 	warnAll(a, check.Warnings)
+	if !l.Final || len(check.Warnings)+len(check.Preview.GetImpacts()) == 0 {
+		return check, a.ConfirmImpacts(check.Preview, nil)
+	}
+
 	fmt.Fprintln(a.Stderr, "This file is final, so you cannot go back to an earlier one.")
-	return check.Warnings, a.Confirm()
+	if len(check.Preview.GetImpacts()) == 0 {
+		return check, a.Confirm()
+	}
+	return check, a.ConfirmImpacts(check.Preview, nil)
 }
 
 func warnAll(a *cli.App, warnings []string) {
@@ -134,86 +168,45 @@ func printNotes(a *cli.App, notes []string) {
 	}
 }
 
-// addsSignature reports whether a file only adds a signature to the installed license.
-func addsSignature(ctx context.Context, c *cli.Conn, l lease.License) bool {
-	installed, other := installedDocument(ctx, c, l)
-	return installed != nil && !hasSignaturesOf(other, l)
-}
-
-func hasSignaturesOf(installed, l lease.License) bool {
-	keys := strings.Fields(installed.Provenance().Keys)
-	return !slices.ContainsFunc(strings.Fields(l.Provenance().Keys), func(key string) bool { return !slices.Contains(keys, key) })
-}
-
-// installedCopy returns the installed license that has the text and the signatures of l, or nil if there is none.
-func installedCopy(ctx context.Context, c *cli.Conn, l lease.License) *pb.License {
-	if installed, other := installedDocument(ctx, c, l); hasSignaturesOf(other, l) {
-		return installed
-	}
-	return nil
-}
-
-// installedDocument is like installedCopy, but ignores the signatures. It also returns the parsed file.
-func installedDocument(ctx context.Context, c *cli.Conn, l lease.License) (*pb.License, lease.License) {
-	if l.ID == "" {
-		return nil, lease.License{}
-	}
-	list, _ := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: l.Tenant, Vendor: l.Vendor, Id: l.ID})
-	for _, installed := range list.GetLicenses() {
-		if other, _, err := license.Inspect(installed.File); err == nil && other.SameDocument(&l) {
-			installed.File = nil
-			return installed, other
-		}
-	}
-	return nil, lease.License{}
-}
-
 // previewLicense shows the tenant's pools with and without a license. It fails if installing the license would fail.
-func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.License, file []byte, o applyOptions) error {
-	answer, outcome, err := checkLicense(ctx, c, l, file, o)
-	if answer != nil {
-		draw := func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }
-		if len(answer.Changes) > 0 && cli.IsTerminal(a.Stdout) && a.Cfg.Client.Format != "csv" { // scripts read the pools
-			draw = func(t *cli.Table) { view.DrawChanges(t, answer.Changes) }
-		}
-		if err := a.Print(answer, draw); err != nil {
-			return err
-		}
-		warnAll(a, answer.Warnings)
-		printNotes(a, answer.Notes)
-	}
-	if err != nil {
+func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.License, file []byte, o *applyOptions) error {
+	answer, err := checkLicense(ctx, c, l, file, o)
+	if answer == nil {
 		return err
 	}
-	fmt.Fprintf(a.Stderr, "license %s %s; nothing changed\n", l.ID, outcome)
-	return nil
-}
-
-// checkLicense asks the cluster what installing a license would change, and describes the outcome. If only --replace is
-// missing, it returns the response together with the error.
-func checkLicense(ctx context.Context, c *cli.Conn, l lease.License, file []byte, o applyOptions) (answer *pb.LicenseCheckResponse, outcome string, err error) {
-	answer, err = c.Cluster.LicenseCheck(ctx, &pb.LicenseCheckRequest{File: file, TrustKey: o.trust})
-	switch {
-	case err != nil:
-		return nil, "", cli.APIError(err)
-	case l.Revoked && (o.replace || answer.Replaces == nil):
-		return answer, "would be revoked", nil
-	case answer.Replaces == nil:
-		return answer, "would be installed", nil
-	case installedCopy(ctx, c, l) != nil:
-		if !slices.EqualFunc(answer.Replaces.Features, answer.License.GetFeatures(), sameEntry) {
-			return answer, "would get the terms that an older release skipped", nil
-		}
-		return answer, "is already installed", nil
-	case addsSignature(ctx, c, l):
-		return answer, "would get another signature", nil
-	case o.replace:
-		return answer, "would replace the installed one", nil
+	draw := func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }
+	if len(answer.Changes) > 0 && cli.IsTerminal(a.Stdout) && a.Cfg.Client.Format != "csv" { // scripts read the pools
+		draw = func(t *cli.Table) { view.DrawChanges(t, answer.Changes) }
 	}
-	return answer, "", cli.Refusal(lease.Invalid, fmt.Sprintf("a different license with the ID %s is already installed: add --replace to update it", l.ID), true)
+	if err == nil {
+		fmt.Fprintf(a.Stderr, "license %s of tenant %s %s\n", l.ID, l.Tenant, outcomeOf(answer))
+	}
+	warnAll(a, answer.Warnings)
+	printNotes(a, answer.Notes)
+	return errors.Join(o.Print(a, answer, answer.Preview, draw), err)
 }
 
-func sameEntry(a, b *pb.LicenseFeature) bool { return proto.Equal(a, b) }
+func outcomeOf(check *pb.LicenseCheckResponse) string {
+	switch {
+	case check.Preview.GetUnchanged():
+		return "is already installed"
+	case check.License.GetRevoked():
+		return "would be revoked"
+	case check.Replaces == nil:
+		return "would be installed"
+	}
+	return "would replace the installed one"
+}
+
+// checkLicense asks the cluster what installing a license would change. If only --replace is missing, it returns the
+// response together with the error.
+func checkLicense(ctx context.Context, c *cli.Conn, l lease.License, file []byte, o *applyOptions) (*pb.LicenseCheckResponse, error) {
+	answer, err := c.Cluster.LicenseCheck(ctx, &pb.LicenseCheckRequest{File: file, TrustKey: o.trust})
+	if answer.GetNeedsReplace() && !o.replace {
+		return answer, cli.Refusal(lease.Invalid, fmt.Sprintf("a different license with the ID %s is already installed: add --replace to update it", l.ID), true)
+	}
+	return answer, cli.APIError(err)
+}
 
 // drawPoolChanges prints one row for each feature, version, vendor and variant, with its seats and expiry before and
 // after a change. The variant's column is left out if no pool has one.
@@ -255,58 +248,44 @@ func drawPoolChanges(t *cli.Table, before, after []*pb.PoolStatus) {
 }
 
 func licenseRemoveCommand(a *cli.App) *cobra.Command {
+	var plan cli.Plan
 	var vendor string
 	var yes bool
 	cmd := &cobra.Command{
-		Use:         "remove ID",
-		Short:       "Remove a license; seats that are in use remain valid until they are released",
-		Example:     `  seatkeeper license remove acme-1`,
+		Use:   "remove ID",
+		Short: "Remove a license",
+		Long: `Removes a license. Running programs keep their seats, unless the license has the
+term end-at-expiry. On a terminal, the command first says which programs and
+bookings are affected, and asks for confirmation.`,
+		Example:     `  seatkeeper license remove acme-1 --dry-run`,
 		Aliases:     []string{"rm", "delete"},
 		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithConn(func(c *cli.Conn) error {
-				if !yes && a.Attended() {
-					if err := confirmRemoval(cmd.Context(), a, c, args[0], vendor); err != nil {
+				req := &pb.LicenseRemoveRequest{Tenant: a.Cfg.Client.Tenant, Id: args[0], Vendor: vendor}
+				send := c.Cluster.LicenseRemove
+				if plan.DryRun {
+					send = c.Cluster.LicenseRemoveCheck
+				} else if !yes && a.Attended() {
+					check, err := c.Cluster.LicenseRemoveCheck(cmd.Context(), req)
+					if err := a.ConfirmImpacts(check.GetPreview(), err); err != nil {
 						return err
 					}
+					req.ExpectedVersion = check.GetPreview().GetVersion()
 				}
-				answer, err := c.Cluster.LicenseRemove(cmd.Context(), &pb.LicenseRemoveRequest{Tenant: a.Cfg.Client.Tenant, Id: args[0], Vendor: vendor})
+
+				answer, err := send(cmd.Context(), req)
 				if err != nil {
 					return cli.APIError(err)
 				}
 				warnAll(a, answer.Warnings)
-				return a.Print(answer, func(t *cli.Table) { t.Text("license %s removed", args[0]) })
+				return plan.Print(a, answer, answer.Preview, plan.Outcome(answer.Preview, "license "+args[0], "removed"))
 			})
 		},
 	}
+	plan.AddFlags(cmd)
 	cmd.Flags().StringVar(&vendor, "vendor", "", "vendor of the license, if several vendors use the same license ID")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation if the license is in use")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation if programs are affected")
 	return cmd
-}
-
-// confirmRemoval asks for confirmation if seats of the license's features are in use.
-func confirmRemoval(ctx context.Context, a *cli.App, c *cli.Conn, id, vendor string) error {
-	list, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: a.Cfg.Client.Tenant, Id: id, Vendor: vendor})
-	if err != nil || len(list.Licenses) != 1 { // the removal itself reports an unknown or ambiguous ID
-		return cli.APIError(err)
-	}
-	status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant})
-	if err != nil {
-		return cli.APIError(err)
-	}
-	l, inUse := list.Licenses[0], int32(0)
-	for _, p := range status.Pools {
-		provides := func(f *pb.LicenseFeature) bool {
-			return f.Feature == p.Feature || slices.Contains(p.Packages, f.Feature)
-		}
-		if p.Vendor == l.Vendor && slices.ContainsFunc(l.Features, provides) {
-			inUse += p.InUse
-		}
-	}
-	if inUse == 0 {
-		return nil
-	}
-	fmt.Fprintf(a.Stderr, "The features of license %s have %s in use. If you remove it, new checkouts may be denied.\n", id, cli.Plural(inUse, "seat"))
-	return a.Confirm()
 }

@@ -14,7 +14,8 @@ import (
 )
 
 func licenseTrustCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var plan cli.Plan
+	cmd := &cobra.Command{
 		Use:   "trust KEY|FILE",
 		Short: "Make the cluster accept licenses that are signed with a vendor's key",
 		Long: `Stores a vendor's public key in the cluster. The argument is the key itself, or a
@@ -29,14 +30,19 @@ once, so the command needs an admin token that is not scoped to a tenant.`,
 				return err
 			}
 			return a.WithConn(func(c *cli.Conn) error {
-				added, err := addTrustedKey(cmd.Context(), c, key, false)
+				added, err := addTrustedKey(cmd.Context(), c, key, plan.DryRun)
 				if err != nil {
 					return err
 				}
-				return a.Print(added, func(t *cli.Table) { t.Text("%s", trustedText(added)) })
+				if plan.DryRun {
+					return plan.Print(a, added, added.Preview, nil)
+				}
+				return plan.Print(a, added, added.Preview, func(t *cli.Table) { t.Text("%s", trustedText(added)) })
 			})
 		},
 	}
+	plan.AddFlags(cmd)
+	return cmd
 }
 
 func addTrustedKey(ctx context.Context, c *cli.Conn, key string, dryRun bool) (*pb.TrustedKeyAddResponse, error) {
@@ -46,7 +52,7 @@ func addTrustedKey(ctx context.Context, c *cli.Conn, key string, dryRun bool) (*
 
 func trustedText(added *pb.TrustedKeyAddResponse) string {
 	if added.Unchanged {
-		return fmt.Sprintf("key %s is already trusted", added.Key.GetId())
+		return fmt.Sprintf("key %s is already trusted; unchanged", added.Key.GetId())
 	}
 	return fmt.Sprintf("key %s is now trusted", added.Key.GetId())
 }
@@ -71,15 +77,16 @@ func signingKeyOf(a *cli.App, given, name string, file []byte) (string, error) {
 
 // trustForLicense trusts the key of "license apply --trust". It first checks that the license can be installed, so that
 // a refused license does not leave its key trusted.
-func trustForLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.License, file []byte, o applyOptions) error {
+func trustForLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.License, file []byte, o *applyOptions) error {
 	added, err := addTrustedKey(ctx, c, o.trust, true)
 	if err != nil || added.Unchanged {
 		return err
 	}
-	if _, _, err := checkLicense(ctx, c, l, file, o); err != nil {
+	if _, err := checkLicense(ctx, c, l, file, o); err != nil {
 		return err
 	}
-	if o.dryRun {
+	o.Note(added.Preview)
+	if o.DryRun {
 		fmt.Fprintf(a.Stderr, "key %s would be trusted\n", added.Key.GetId())
 		return nil
 	}
@@ -90,7 +97,8 @@ func trustForLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licen
 }
 
 func licenseUntrustCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var plan cli.Plan
+	cmd := &cobra.Command{
 		Use:   "untrust ID|KEY|FILE",
 		Short: "Stop accepting licenses that are signed with a vendor's key",
 		Long: `Removes a vendor's public key from the cluster. The argument is an ID that
@@ -110,15 +118,20 @@ the configuration of every node.`,
 				}
 			}
 			return a.WithConn(func(c *cli.Conn) error {
-				removed, err := pb.NewTrustClient(c.Client).TrustedKeyRemove(cmd.Context(), &pb.TrustedKeyRemoveRequest{Key: ref})
+				trust := pb.NewTrustClient(c.Client)
+				send := trust.TrustedKeyRemove
+				if plan.DryRun {
+					send = trust.TrustedKeyRemoveCheck
+				}
+				removed, err := send(cmd.Context(), &pb.TrustedKeyRemoveRequest{Key: ref})
 				if err != nil {
 					return cli.APIError(err)
 				}
 				if removed.Key.GetInConfig() {
 					a.Warnf("key %s is still trusted because it is also in the configuration: remove it from trusted_keys on every node, and reload the nodes", removed.Key.GetId())
 				}
-				return a.Print(removed, func(t *cli.Table) {
-					t.Text("key %s removed from the cluster", removed.Key.GetId())
+				return plan.Print(a, removed, removed.Preview, func(t *cli.Table) {
+					t.Text("key %s %s from the cluster", removed.Key.GetId(), map[bool]string{false: "removed", true: "would be removed"}[plan.DryRun])
 					if removed.Licenses > 0 {
 						t.Text("it has signed %s, which the cluster continues to serve; to remove a license, run `seatkeeper license remove ID`", cli.Plural(removed.Licenses, "installed license"))
 					}
@@ -126,6 +139,8 @@ the configuration of every node.`,
 			})
 		},
 	}
+	plan.AddFlags(cmd)
+	return cmd
 }
 
 func licenseKeysCommand(a *cli.App) *cobra.Command {

@@ -128,13 +128,13 @@ func identify(p *pb.Product) string {
 }
 
 // removeReplaced runs after the successors have been stored, so that a failure loses nothing.
-func (c *catalog) removeReplaced(ctx context.Context, replaced []*pb.Product, dryRun bool) error {
+func (c *catalog) removeReplaced(ctx context.Context, plan *cli.Plan, replaced []*pb.Product) error {
 	for _, p := range replaced {
-		if !dryRun {
-			if _, err := c.client.ProductRemove(ctx, &pb.ProductRemoveRequest{Tenant: p.Tenant, Vendor: p.Vendor, Server: p.Server, Name: p.Name}); err != nil {
-				return fmt.Errorf("failed to remove the replaced product %s; import the file again: %w", identify(p), cli.APIError(err))
-			}
+		preview, err := c.removeProduct(ctx, plan, p)
+		if err != nil {
+			return fmt.Errorf("failed to remove the replaced product %s; import the file again: %w", identify(p), err)
 		}
+		plan.Note(preview)
 		printNotes(c.a, []string{"the file replaces the product " + identify(p)})
 	}
 	return nil

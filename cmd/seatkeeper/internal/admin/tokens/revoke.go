@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/jointoken"
+	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -18,6 +19,7 @@ import (
 func tokenRevokeCommand(a *cli.App) *cobra.Command {
 	var user string
 	var all bool
+	var plan cli.Plan
 	cmd := &cobra.Command{
 		Use:   "revoke ID",
 		Short: "Revoke an access token immediately, or all access tokens of a user or tenant",
@@ -51,49 +53,86 @@ With --all, it revokes all tokens that are scoped to the tenant in --tenant.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all {
-				return a.WithConn(func(c *cli.Conn) error { return revokeAll(cmd.Context(), a, c, a.TenantFlag()) })
+				return a.WithConn(func(c *cli.Conn) error { return revokeAll(cmd.Context(), a, c, &plan, a.TenantFlag()) })
 			}
 			if user != "" {
-				return a.WithConn(func(c *cli.Conn) error { return revokeUser(cmd.Context(), a, c, user) })
+				return a.WithConn(func(c *cli.Conn) error { return revokeUser(cmd.Context(), a, c, &plan, user) })
 			}
 			if a.TenantFlag() != "" {
 				a.Warnf("--tenant has no effect with an ID, which names one token in any tenant")
 			}
-			_, notJoin := jointoken.Parse(args[0])
-			if _, _, ok := access.Parse(args[0]); ok || notJoin == nil {
-				return cli.Usagef("give the token's ID, not the token itself: other users on this host can see command-line arguments")
+			if id, isSecret := idInSecret(args[0]); isSecret {
+				return cli.Usagef("give the token's ID, not the token itself, because other users on this host can see command-line arguments: run `seatkeeper token revoke %s`", id)
 			}
-			return a.WithConn(func(c *cli.Conn) error { return revokeByID(cmd.Context(), a, c, args[0]) })
+			return a.WithConn(func(c *cli.Conn) error { return revokeByID(cmd.Context(), a, c, &plan, args[0]) })
 		},
 	}
+	plan.AddFlags(cmd)
 	cmd.Flags().StringVar(&user, "user", "", "revoke all access tokens of this user")
 	cmd.Flags().BoolVar(&all, "all", false, "revoke all access tokens of the tenant in --tenant")
 	return cmd
 }
 
-func revokeByID(ctx context.Context, a *cli.App, c *cli.Conn, id string) error {
-	_, err := c.Client.Access().TokenRevoke(ctx, &pb.TokenRevokeRequest{Id: id})
+// idInSecret returns the ID of an access token, or of the one in a join token or a connection string.
+func idInSecret(text string) (id string, isSecret bool) {
+	if join, err := jointoken.Parse(text); err == nil {
+		text = join.Access
+	} else if s, err := connection.Parse(text); err == nil {
+		text = s.Token
+	}
+	id, _, isSecret = access.Parse(text)
+	return id, isSecret
+}
+
+// revoke sends a request or its check, and returns the error unconverted.
+func revoke(ctx context.Context, c *cli.Conn, plan *cli.Plan, req *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
+	send := c.Client.Access().TokenRevoke
+	if plan.DryRun {
+		send = c.Client.Access().TokenRevokeCheck
+	}
+	answer, err := send(ctx, req)
+	plan.Note(answer.GetPreview())
+	return answer, err
+}
+
+func printPreview(a *cli.App, plan *cli.Plan, answer *pb.TokenRevokeResponse) error {
+	if answer.Remaining > 0 {
+		a.Warnf("%s would remain, which you may not revoke", cli.Plural(int(answer.Remaining), "access token"))
+	}
+	printNotes(a, answer)
+	return plan.Print(a, answer, answer.Preview, nil)
+}
+
+func revokeByID(ctx context.Context, a *cli.App, c *cli.Conn, plan *cli.Plan, id string) error {
+	answer, err := revoke(ctx, c, plan, &pb.TokenRevokeRequest{Id: id})
 	if client.ReasonOf(err) == lease.Invalid {
 		return fmt.Errorf("%w; `seatkeeper token list` shows the IDs, and `seatkeeper token revoke --user NAME` revokes the tokens of a user", cli.APIError(err))
 	}
 	if err != nil {
 		return cli.APIError(err)
 	}
+	if plan.DryRun {
+		return printPreview(a, plan, answer)
+	}
 	fmt.Fprintf(a.Stderr, "revoked access token %s\n", id)
 	return a.PrintIfStructured(map[string]string{"revoked": id})
 }
 
-func revokeAll(ctx context.Context, a *cli.App, c *cli.Conn, tenant string) error {
+func revokeAll(ctx context.Context, a *cli.App, c *cli.Conn, plan *cli.Plan, tenant string) error {
 	name := cli.Printable(tenant)
-	if a.Attended() {
-		fmt.Fprintf(a.Stderr, "All programs of tenant %s will lose their seats.\n", name)
+	req := &pb.TokenRevokeRequest{All: true, Tenant: tenant}
+	if a.Attended() && !plan.DryRun {
+		fmt.Fprintf(a.Stderr, "This revokes all access tokens of tenant %s. To see which programs lose their seats, use --dry-run.\n", name)
 		if err := a.Confirm(); err != nil {
 			return err
 		}
 	}
-	answer, err := c.Client.Access().TokenRevoke(ctx, &pb.TokenRevokeRequest{All: true, Tenant: tenant})
+	answer, err := revoke(ctx, c, plan, req)
 	if err != nil {
 		return cli.APIError(err)
+	}
+	if plan.DryRun {
+		return printPreview(a, plan, answer)
 	}
 	if len(answer.Revoked) == 0 && answer.Remaining == 0 {
 		a.Warnf("tenant %s has no access token; if the name is wrong, run `seatkeeper tenant list`", name) // a retry must succeed
@@ -105,9 +144,9 @@ func revokeAll(ctx context.Context, a *cli.App, c *cli.Conn, tenant string) erro
 	return a.PrintIfStructured(answer)
 }
 
-func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, user string) error {
+func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, plan *cli.Plan, user string) error {
 	tenant := a.Cfg.Client.Tenant
-	answer, err := c.Client.Access().TokenRevoke(ctx, &pb.TokenRevokeRequest{User: user, Tenant: tenant})
+	answer, err := revoke(ctx, c, plan, &pb.TokenRevokeRequest{User: user, Tenant: tenant})
 	if err != nil {
 		return cli.APIError(err)
 	}
@@ -115,6 +154,9 @@ func revokeUser(ctx context.Context, a *cli.App, c *cli.Conn, user string) error
 	if len(answer.Revoked) == 0 && answer.Remaining == 0 {
 		printNotes(a, answer)
 		return cli.Exitf(cli.ExitError1, "%s has no access token for tenant %s: run `seatkeeper token list` to see the users, and revoke a shared token by its ID", name, tenant)
+	}
+	if plan.DryRun {
+		return printPreview(a, plan, answer)
 	}
 	fmt.Fprintf(a.Stderr, "revoked %s of %s\n", cli.Plural(len(answer.Revoked), "access token"), name)
 	if answer.Remaining > 0 {

@@ -1,0 +1,161 @@
+package lease
+
+import "slices"
+
+// This file finds out whom a change would affect, by making the change on a copy of the ledger.
+
+// Outcome is what a change means for a lease, a waiting request or a booked item.
+type Outcome uint8
+
+// The outcomes of a change.
+const (
+	// LosesSeat means that a running lease ends at its program's next heartbeat.
+	LosesSeat Outcome = iota
+	// WaitEnds means that a waiting request is refused.
+	WaitEnds
+	// BookingUncovered means that the licenses no longer have the seats of a booked item.
+	BookingUncovered
+	// AboveCount means that a lease keeps seats that the licenses no longer cover.
+	AboveCount
+)
+
+// TryChange applies a command that concerns a tenant, and reports its outcomes. It omits those that were due anyway,
+// unless their feature loses further seats. The index must be higher than that of the last entry. TryChange modifies
+// the ledger, which must therefore be a copy.
+func (ld *Ledger) TryChange(index uint64, tenant string, cmd Command, report func(Outcome, *Event)) *Refusal {
+	index = ld.playOut(index, tenant, func(Outcome, *Event) {})
+	known := map[ID]bool{}
+	ld.eachUncovered(tenant, func(_ Outcome, e *Event) { known[e.Lease.ID] = true })
+	before := ld.seatsByFeature(tenant)
+
+	if refusal := ld.Apply(index, cmd).Refusal; refusal != nil {
+		return refusal
+	}
+	ld.playOut(index+1, tenant, report)
+	after := ld.seatsByFeature(tenant)
+	ld.eachUncovered(tenant, func(o Outcome, e *Event) {
+		if k := (vendorFeature{tenant, e.Vendor, e.Feature}); !known[e.Lease.ID] || after[k] < before[k] {
+			report(o, e)
+		}
+	})
+	return nil
+}
+
+func (ld *Ledger) seatsByFeature(tenant string) map[vendorFeature]int {
+	seats := map[vendorFeature]int{}
+	for _, c := range ld.Capacities(tenant) {
+		if c.Seats == Unlimited {
+			c.Seats = MaxSeats
+		}
+		seats[vendorFeature{tenant, c.Vendor, c.Feature}] += c.Seats
+	}
+	return seats
+}
+
+// playOut does what the next heartbeats and ticks would do to a tenant's programs. It returns the next unused index.
+func (ld *Ledger) playOut(index uint64, tenant string, report func(Outcome, *Event)) uint64 {
+	settle := func() {
+		ld.Apply(index, Tick{})
+		index++
+		for i := range ld.events {
+			switch e := &ld.events[i]; {
+			case e.Tenant != tenant:
+			case e.Kind == Ended && e.Release == ReleasedLicenseExpired:
+				report(LosesSeat, e)
+			case e.Kind == Dequeued && e.Reason != "":
+				report(WaitEnds, e)
+			}
+		}
+		ld.events = ld.events[:0]
+	}
+
+	for again := true; again; {
+		for settle(); ld.HasQueueBacklog(); {
+			settle()
+		}
+		var ending []sessionSlot
+		ld.eachLeaseOfTenant(tenant, func(slot leaseSlot) {
+			if ld.mustEnd(slot) {
+				ending = append(ending, ld.leases.At(slot).Session)
+			}
+		})
+		for _, session := range slices.Backward(ending) { // the list of excess seats is cheapest to shorten at its end
+			ld.endUnlicensed(session)
+			settle()
+		}
+		again = len(ending) > 0
+	}
+	return index
+}
+
+func (ld *Ledger) eachLeaseOfTenant(tenant string, visit func(leaseSlot)) {
+	for slot := range ld.eachLease {
+		if ld.pools.At(ld.poolAt(slot)).Tenant == tenant {
+			visit(slot)
+		}
+	}
+}
+
+// eachUncovered reports the held leases and the booked items of a tenant whose seats the licenses do not cover.
+func (ld *Ledger) eachUncovered(tenant string, report func(Outcome, *Event)) {
+	var e Event
+	borrowed := map[poolSlot]int{} // borrowed seats are never chosen as excess, so those beyond the licenses are counted here
+	ld.eachLeaseOfTenant(tenant, func(slot leaseSlot) {
+		groups := ld.groupsOf(slot)
+		above := ld.isExcess(groups[0].group) || groups[1].pool != 0 && ld.isExcess(groups[1].group)
+		if pool := groups[0].pool; ld.stateOf(slot) == Borrowed {
+			above = borrowed[pool] < -ld.roomOf(pool)
+			borrowed[pool] += int(ld.leases.At(slot).Count)
+		}
+		if above && ld.stillHeld(slot) {
+			e = ld.leaseEvent(Granted, slot)
+			report(AboveCount, &e)
+		}
+	})
+
+	for _, slot := range ld.bookingsOf(tenant) {
+		r := ld.bookingAt(slot)
+		for k, line := range r.Lines {
+			if ld.lostLicense(line) || ld.overbooked(line.pool()) || ld.overbooked(line.payer()) {
+				e = ld.bookingEvent(BookingChanged, r, k)
+				e.Count = line.Item.Count
+				report(BookingUncovered, &e)
+			}
+		}
+	}
+}
+
+// HasWaiters reports whether a request of a tenant is in the wait queue.
+func (v *View) HasWaiters(tenant string) bool {
+	ld := v.withoutIndexes()
+	for _, entry := range ld.eachEntry {
+		if ld.owner(entry.session()).tenant() == tenant {
+			return true
+		}
+	}
+	return false
+}
+
+// HasHolders reports whether seats of a tenant are in use or booked.
+func (v *View) HasHolders(tenant string) bool {
+	for _, r := range v.t.eachBooking {
+		if r.Tenant == tenant {
+			return true
+		}
+	}
+	return slices.ContainsFunc(v.pools.Of(tenant), func(pool poolSlot) bool { return v.t.pools.At(pool).Charged > 0 })
+}
+
+// RunningLeases yields a Granted event for each lease that heartbeats keep alive. Each event is valid only until yield returns.
+func (v *View) RunningLeases(yield func(*Event) bool) {
+	ld := v.withoutIndexes()
+	var e Event
+	for slot := range ld.eachLease {
+		if ld.pinAt(slot) != nil {
+			continue
+		}
+		if e = ld.leaseEvent(Granted, slot); !yield(&e) {
+			return
+		}
+	}
+}
