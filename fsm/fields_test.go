@@ -96,6 +96,9 @@ func TestReleasedKindOfLogEntryNeverGainsAProtobufField(t *testing.T) {
 		if kind.Name() == "commands" && len(path) > 1 {
 			kind, since = path[1], fsm.Since()[path[1].Number()]
 		}
+		if kind.Name() == "change" {
+			continue // it has no effect on the state
+		}
 		if version > since && path.proposedFrom(t) < version {
 			t.Errorf("builds before log version %d would skip %q in %s: encode commands that use it as a new kind of command of that version (fsm/DESIGN.md)", version, path, kind.Name())
 		}

@@ -218,7 +218,7 @@ func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 	case RetireNode:
 		return lease.Reply{Refusal: f.retireNode(c)}
 	case RevokeToken:
-		return f.storeTokens(f.tokens.Load().Revoke(c.ID, f.ledger.Calendar()))
+		return f.revokeToken(c.ID)
 	}
 	if isNext(cmd) {
 		return lease.Reply{}

@@ -126,6 +126,7 @@ func (s *snapshot) write(out io.Writer) error {
 	f := s.view
 	header := headerRecord(s.status, f.Header())
 	header.GetHeader().Spans = toSpans(s.ancestry, s.status.LogVersion)
+	header.GetHeader().RevokedTokens = s.tokens.Revoked()
 	w := newRecordWriter(out)
 	w.write([]byte(snapshotMagic))
 	w.put(header)
@@ -214,6 +215,7 @@ func readSnapshot(in io.Reader, understands uint32) (s loaded, err error) {
 	}
 	var load *lease.Loader
 	var list []access.Token
+	var revoked []uint64
 	for {
 		rec, err := r.next()
 		if err != nil {
@@ -230,6 +232,7 @@ func readSnapshot(in io.Reader, understands uint32) (s loaded, err error) {
 			var h lease.Header
 			s.status, h = fromHeader(k.Header)
 			s.ancestry = fromSpans(k.Header.Spans)
+			revoked = k.Header.RevokedTokens
 			load = lease.NewLoader(h)
 		case *logv1.SnapshotRecord_End:
 			if load == nil || k.End.Records != r.records-1 {
@@ -241,6 +244,7 @@ func readSnapshot(in io.Reader, understands uint32) (s loaded, err error) {
 			if s.tokens, err = loadTokens(list); err != nil {
 				return loaded{}, err
 			}
+			s.tokens = s.tokens.WithRevoked(revoked...)
 			s.ledger, err = load.Finish()
 			return s, err
 		case *logv1.SnapshotRecord_Token:

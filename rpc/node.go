@@ -82,10 +82,10 @@ func alarmSource(cfg Config) alarms.Source {
 	return alarms.Source{Node: node, Backups: cfg.Diagnosis.Backups}
 }
 
-// replicate proposes a command and waits for its result. If the state machine refuses the command, the refusal is
-// returned as the error.
+// replicate proposes a command, with a record if it is an administrative change, and waits for its result.
+// If the state machine refuses the command, the refusal is returned as the error.
 func (s *Server) replicate(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
-	applied, err := s.cfg.Node.Propose(ctx, cmd)
+	applied, err := s.changes.Propose(ctx, cmd)
 	if err != nil {
 		return nothingApplied, err
 	}

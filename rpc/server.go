@@ -21,6 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/changes"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
@@ -69,6 +70,7 @@ type Server struct {
 	operator         *operatorService
 	diagnosis        *diagnosis.Service
 	reports          *reports.Service
+	changes          *changes.Recorder
 	trustedKeys      atomic.Pointer[[]string] // the vendors' public keys
 	signer           *proof.Signer
 
@@ -129,6 +131,7 @@ func New(cfg Config) (*Server, error) {
 		streamedRenewals: semaphore.NewWeighted(maxStreamedRenewals),
 		pipelineTimes:    defaultPipelineTimes,
 		messageTimeout:   gateway.BodyTimeout,
+		changes:          &changes.Recorder{Node: cfg.Node, Logger: cfg.Logger},
 		signer:           proof.NewSigner(),
 		stopping:         make(chan struct{}),
 	}
@@ -195,6 +198,7 @@ func (s *Server) newManagement() *manage.Services {
 		Enrollment:     s.cfg.Enrollment,
 		Logger:         s.cfg.Logger,
 		Replicate:      s.replicate,
+		Record:         s.changes.Note,
 		Read:           s.read,
 		CallLeader:     s.forwardOnce,
 		StatusOfPeers:  s.statusOfPeers,

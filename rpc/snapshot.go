@@ -24,6 +24,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/changes"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -107,6 +108,7 @@ func (o *operatorService) save(ctx context.Context, r *pb.SnapshotSaveRequest, b
 	}
 	who := auth.CallerOf(ctx)
 	o.s.cfg.Logger.Info("sending a backup", "by", who.Name, "from", who.IP, "with_history", !r.GetWithoutHistory())
+	o.s.changes.Note(ctx, changes.Of("backup", "downloaded", "", ""))
 	begin(strconv.FormatUint(b.Header.Index, 10))
 	var store *history.Store
 	if !r.GetWithoutHistory() {
@@ -260,7 +262,11 @@ func (o *operatorService) restore(ctx context.Context, upload io.Reader, options
 	case err != nil:
 		return nil, badIfDamaged(err)
 	case options.GetHistoryOnly():
-		if err := o.importHistory(ctx, file); err != nil {
+		err := o.importHistory(ctx, file)
+		if file.History != nil { // a file can fail after some of its records were imported
+			o.s.changes.Note(ctx, changes.Of("backup", "history restored", "", file.Header.ClusterID))
+		}
+		if err != nil {
 			return nil, badIfDamaged(err)
 		}
 		if file.History == nil {
@@ -271,10 +277,14 @@ func (o *operatorService) restore(ctx context.Context, upload io.Reader, options
 		return nil, fmt.Errorf("%w: it has only usage history", cluster.ErrBadBackup)
 	}
 	var trusted []string
-	o.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { trusted = ld.TrustedKeys() })
+	before := o.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { trusted = ld.TrustedKeys() })
 	how := cluster.RestoreOptions{TakeClusterID: options.GetForceClusterId(), Rehearsal: options.GetRehearsal(), By: auth.CallerOf(ctx).Name}
+	var uncount func()
+	how.Change, uncount = o.s.changes.Encode(ctx, changes.Of("backup", "restored", "", file.Header.ClusterID,
+		"made at "+file.Header.MadeAt.UTC().Format(time.RFC3339), "replaced the state of cluster "+before.ClusterID))
 	r, err := o.s.cfg.Node.Restore(ctx, file.State(), how)
 	if err != nil {
+		uncount()
 		return nil, badIfDamaged(err)
 	}
 	response := &pb.SnapshotRestoreResponse{RaftIndex: r.Index, BackupRaftIndex: r.Backup.Index, ClusterId: r.Backup.ClusterID,

@@ -92,7 +92,7 @@ func (c *Copy) Finish(ctx context.Context, from lease.Date) (coverage Coverage, 
 			err = errors.Join(err, u.run("INSERT INTO external_gaps VALUES (?,?,?,?,?,?,?)", timeText(g.From), timeText(g.To), g.Tenant,
 				g.Vendor, orNull(g.Feature), g.Server, g.Stale))
 		}
-		return errors.Join(err, u.deleteReplaced(handovers), u.run("DROP TABLE summaries"))
+		return errors.Join(err, u.deleteReplaced(handovers), u.run("DROP TABLE summaries; DROP TABLE changes"))
 	}); err != nil {
 		return coverage, err
 	}

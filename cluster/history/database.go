@@ -35,16 +35,21 @@ const schemaVersion = 1
 // walBytes is the usual size of SQLite's write-ahead log.
 const walBytes = 4 << 20
 
-// The two streams of records. Each has its own size limit, so that a flood of denials cannot displace usage records.
+// The streams of records. Each has its own limit, so that a flood in one cannot displace the records of another.
 const (
 	Usage   = hv1.Stream_STREAM_USAGE
 	Denials = hv1.Stream_STREAM_DENIALS
+	Changes = hv1.Stream_STREAM_CHANGES
 )
 
-var streams = [...]hv1.Stream{Usage, Denials}
+// The streams that summaries and imports of debug logs consist of, and all streams.
+var (
+	streams    = [...]hv1.Stream{Usage, Denials}
+	allStreams = [...]hv1.Stream{Usage, Denials, Changes}
+)
 
 // byStream holds one value for each stream.
-type byStream[T any] [Denials + 1]T
+type byStream[T any] [Changes + 1]T
 
 // state describes the contents of a database. It is stored in the same transaction as the records.
 type state struct {
@@ -60,6 +65,8 @@ type state struct {
 	Rewinds uint32
 	// DenialBytes estimates the space that the denials take. SummaryBytes is the size of all summaries.
 	DenialBytes, SummaryBytes int64
+	// ChangeBytes estimates the space that the changes take.
+	ChangeBytes int64 `json:",omitempty"`
 	// Migrated is when the files of an earlier release were imported, and MigratedBytes is their size at that time.
 	Migrated      lease.Date
 	MigratedBytes int64
@@ -155,7 +162,7 @@ func prepare(c *conn) (state, error) {
 			return state{}, err
 		}
 	}
-	if err := c.run(laterColumns); err != nil {
+	if err := c.run(laterColumns + ";" + changesTable); err != nil {
 		return state{}, err
 	}
 	return loadState(c)

@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -35,27 +36,30 @@ func (s *Store) deleteOldest(ctx context.Context, stream hv1.Stream, rows int64,
 		if err != nil || before != limit {
 			return err
 		}
-		return d.update((*update).rewriteHolders)
+		names := byStream[string]{Usage: "holders", Denials: "holders", Changes: "changes"}[stream]
+		return d.update(func(u *update) error { return u.rewrite(names) })
 	})
 }
 
-// maxRewritten limits the holders that rewriteHolders copies, because the records of new log entries wait for it.
+// maxRewritten limits the rows that rewrite copies, because the records of new log entries wait for it.
 const maxRewritten = 200_000
 
-// rewriteHolders moves the holders to new pages. When SQLite rearranges rows it can leave copies in the unused part of a page,
+// rewrite moves a table that has names to new pages. When SQLite rearranges rows it can leave copies in the unused part of a page,
 // which secure_delete overwrites only when the whole page is freed.
-func (u *update) rewriteHolders() error {
-	tooMany, err := u.number("SELECT 1 FROM holders LIMIT 1 OFFSET ?", int64(maxRewritten))
+func (u *update) rewrite(table string) error {
+	tooMany, err := u.number("SELECT 1 FROM "+table+" LIMIT 1 OFFSET ?", int64(maxRewritten))
 	if err != nil || tooMany != 0 {
 		return err
 	}
-	return u.run(`CREATE TABLE kept_holders AS SELECT * FROM holders; DELETE FROM holders;
-		INSERT INTO holders SELECT * FROM kept_holders; DROP TABLE kept_holders`)
+	return u.run(fmt.Sprintf("CREATE TABLE kept AS SELECT * FROM %[1]s; DELETE FROM %[1]s; INSERT INTO %[1]s SELECT * FROM kept; DROP TABLE kept", table))
 }
 
 func (u *update) deleteBefore(stream hv1.Stream, date lease.Date) error {
 	u.Covered[stream] = u.Covered[stream].Within(Range{Before(date), everything.Through})
 	u.Deleted[stream] = max(u.Deleted[stream], date)
+	if stream == Changes {
+		return u.deleteChanges(where{"date < ?", []any{date}})
+	}
 	if err := u.trimLogs(stream, date); err != nil {
 		return err
 	}

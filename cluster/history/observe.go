@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -34,6 +35,8 @@ type observer struct {
 	shares   shares
 	// restate is true if the next entry must record all capacities, because the record at midnight may be missing.
 	restate bool
+	// recording is true if the log version lets entries carry changes.
+	recording bool
 }
 
 // entry is the work that one log entry causes for the writer.
@@ -42,6 +45,9 @@ type entry struct {
 	covers  Range // ends at the entry
 	starts  bool  // the first entry of the cluster
 	events  []lease.Event
+	changes []*Change
+	// recording is true if the range covers the stream of changes too.
+	recording bool
 	// rewind is the ledger's last rewind of the calendar. If rewinds is true, this entry has made it.
 	rewind  lease.Rewind
 	rewinds bool
@@ -68,6 +74,8 @@ type Entry struct {
 	Events  []lease.Event
 	// Recounted lists the tenants whose numbers of seats may have changed.
 	Recounted []string
+	// Changes lists the administrative changes that the entry has made. Their dates and indexes are ignored.
+	Changes []*Change
 }
 
 // Observe records a log entry, given the ledger after it. The caller holds the state machine's write lock, and must not
@@ -84,7 +92,7 @@ func (s *Store) Observe(applied Entry, ld *lease.Ledger) {
 	starts := o.at.Date == 0
 	if cluster != o.cluster || starts {
 		if !starts { // another cluster's backup was restored, and the events end the leases of the replaced cluster
-			s.enqueue(entry{cluster: o.cluster, covers: Range{o.queued, at}, events: events, policies: o.policies})
+			s.enqueue(entry{cluster: o.cluster, covers: Range{o.queued, at}, events: events, changes: applied.Changes, policies: o.policies})
 			events = nil
 		}
 		first := Position{at.Date, at.Index - 1}
@@ -96,7 +104,11 @@ func (s *Store) Observe(applied Entry, ld *lease.Ledger) {
 	if ld.Rewind != o.rewind {
 		events = s.observeRewind(ld, events)
 	}
-	e := entry{cluster: cluster, covers: Range{o.queued, at}, starts: starts, events: events, policies: o.policies}
+	if !o.recording && ld.LogVersion >= fsm.ChangesVersion {
+		s.enqueueProgress()
+		o.recording = true
+	}
+	e := entry{cluster: cluster, covers: Range{o.queued, at}, starts: starts, events: events, changes: applied.Changes, policies: o.policies}
 	if at.Date-o.at.Date >= minOutage || DayOf(at.Date) != DayOf(o.at.Date) {
 		o.passTime(&e, ld.Now().Sub(o.now))
 	}
@@ -116,7 +128,7 @@ func (s *Store) Observe(applied Entry, ld *lease.Ledger) {
 	o.ledger = ld
 	importsChanged := !sameImports(o.imports, ld.LogImports())
 	o.imports = ld.LogImports()
-	if starts || importsChanged || e.live != nil || len(e.capacities)+len(e.outages)+len(e.pollings) > 0 || slices.ContainsFunc(events, isRecorded) {
+	if starts || importsChanged || e.live != nil || len(e.capacities)+len(e.outages)+len(e.pollings)+len(e.changes) > 0 || slices.ContainsFunc(events, isRecorded) {
 		s.enqueue(e)
 	}
 }
@@ -137,6 +149,7 @@ func (s *Store) Restored(cluster string, index uint64, ld *lease.Ledger) {
 func (o *observer) reset(cluster string, at Position, ld *lease.Ledger) {
 	*o = observer{cluster: cluster, at: at, queued: at, now: ld.Now(), settled: ld.SettledDate(), rewind: ld.Rewind, policies: ld.AllPolicies(), ledger: ld, capacity: map[string][]lease.Capacity{}, restate: true,
 		polling: pollingStatesOf(ld, ""), imports: ld.LogImports(), shares: shares{paidUntil: map[string]byStream[lease.Time]{}}}
+	o.recording = ld.LogVersion >= fsm.ChangesVersion
 	if at.Index == lastIndex {
 		o.at.Date++
 	}

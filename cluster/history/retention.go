@@ -22,13 +22,13 @@ const (
 	squeezedFor = 48 * time.Hour
 )
 
-var recordTables = byStream[string]{Usage: "leases", Denials: "denials"}
+var recordTables = byStream[string]{Usage: "leases", Denials: "denials", Changes: "changes"}
 
 // sizes has the bytes of each kind of data. Usage includes Summaries.
 type sizes struct{ Usage, Denials, Summaries int64 }
 
 func (s *state) sizes(used int64) sizes {
-	return sizes{used - s.DenialBytes, s.DenialBytes, s.SummaryBytes}
+	return sizes{used - s.DenialBytes - s.ChangeBytes, s.DenialBytes, s.SummaryBytes}
 }
 
 // limits returns how much space the history may take. Migrated history can be larger than its old files were, because it has
@@ -77,6 +77,7 @@ func (s *Store) floors(st *state) (records byStream[lease.Date], summaries lease
 	for _, stream := range streams {
 		records[stream] = max(aged, s.floor[stream], summaries)
 	}
+	records[Changes] = aged // they are limited as they are written, so that no flood can delete any
 	return records, summaries
 }
 
@@ -149,7 +150,7 @@ func (s *Store) deleteSome(ctx context.Context, used int64) (deleted bool, err e
 		}
 		return everything.Through.Date
 	}
-	for _, stream := range streams {
+	for _, stream := range allStreams {
 		if oldest(stream) < floors[stream] {
 			_, err := s.deleteOldest(ctx, stream, batchRows, floors[stream])
 			return true, err

@@ -47,6 +47,7 @@ func (u *update) moveRecords(e *entry, convert *converter) error {
 		u.run("DELETE FROM pollings WHERE date > ? AND log_index = 0", r.Kept),
 		u.run("UPDATE leases SET date = "+corrected("date")+", start = "+corrected("start")+ownRecords, r.Kept, r.Shift),
 		u.run("UPDATE denials SET date = "+corrected("date")+", queued = "+corrected("queued")+", decided = 0, retry = 0, served = 0"+ownRecords, r.Kept, r.Shift),
+		u.run("UPDATE changes SET date = "+corrected("date")+ownRecords, r.Kept, r.Shift),
 		u.run("UPDATE denial_rules SET date = "+corrected("date")+ownRecords, r.Kept, r.Shift),
 		u.run("UPDATE capacities SET date = "+corrected("date")+ownRecords, r.Kept, r.Shift),
 		u.run("UPDATE pollings SET date = "+corrected("date")+ownRecords, r.Kept, r.Shift))
@@ -57,7 +58,7 @@ func (u *update) moveRecords(e *entry, convert *converter) error {
 		}
 	}
 	u.Started = r.Correct(u.Started)
-	for _, stream := range streams {
+	for _, stream := range allStreams {
 		u.Covered[stream] = u.Covered[stream].corrected(r)
 	}
 	for day := DayOf(max(r.Kept, u.Started)) + Day; day <= e.covers.Through.Date && err == nil; day += Day {
@@ -136,14 +137,14 @@ func (u *update) restate(table, column string, day lease.Date) error {
 // dropWrongDates deletes the records since a jump, if this node has missed the entry that took the calendar back. The node
 // then fetches the corrected records from its peers.
 func (u *update) dropWrongDates(r lease.Rewind) error {
-	err := errors.Join(u.flushLeases(), u.forgetDaysAfter(r))
+	err := errors.Join(u.flushLeases(), u.forgetDaysAfter(r), u.deleteChanges(where{"date >= ?", []any{r.Kept}}))
 	for _, table := range []string{"leases", "booked_leases", "denials", "denial_rules", "capacities", "pollings"} {
 		err = errors.Join(err, u.run("DELETE FROM "+table+" WHERE date >= ? AND log_index >= 0", r.Kept))
 	}
 	if u.Started > r.Kept {
 		u.Started = 0
 	}
-	for _, stream := range streams {
+	for _, stream := range allStreams {
 		u.Covered[stream] = u.Covered[stream].Within(Range{everything.After, Before(r.Kept)})
 	}
 	return err

@@ -25,9 +25,10 @@ type Inventory struct {
 	Started lease.Date `json:"started"`
 	// Rewinds is how often the dates were corrected. Histories that differ in it cannot be compared.
 	Rewinds uint32 `json:"rewinds,omitempty"`
-	// Usage and Denials are the ranges for which the node has the records.
+	// Usage, Denials and Changes are the ranges for which the node has the records.
 	Usage   Ranges `json:"usage"`
 	Denials Ranges `json:"denials"`
+	Changes Ranges `json:"changes,omitempty"`
 	// Summaries lists the days that have a summary, each with its measure of lacking records (lower is better).
 	Summaries map[lease.Date]int64 `json:"summaries"`
 	// Nameless is the date before which the summaries have no names of users or hosts.
@@ -43,10 +44,7 @@ type Inventory struct {
 
 // Of returns the ranges of a stream.
 func (i *Inventory) Of(stream hv1.Stream) Ranges {
-	if stream == Denials {
-		return i.Denials
-	}
-	return i.Usage
+	return byStream[Ranges]{Usage: i.Usage, Denials: i.Denials, Changes: i.Changes}[stream]
 }
 
 // Selection is a part of the history within one day: either a range of one stream, or the day's summary.
@@ -103,7 +101,7 @@ func (i *Inventory) Beyond(other *Inventory, upTo Position) (parts []Selection) 
 		}
 	}
 	summaries := len(parts)
-	for _, stream := range streams {
+	for _, stream := range allStreams {
 		for _, have := range i.Of(stream).Within(Range{Before(max(other.floors[stream], 1)), upTo}) {
 			for _, lacking := range other.Of(stream).Lacking(have) {
 				for _, r := range lacking.byDay() {
@@ -123,7 +121,7 @@ func isOver(day lease.Date, at Position) bool { return day+Day <= at.edge() }
 func (s *scanner) inventory(cluster string) (Inventory, error) {
 	days, err := s.summarized(0)
 	return Inventory{Cluster: cluster, Started: s.Started, Rewinds: s.Rewinds, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days,
-		Nameless: s.Nameless, Logs: s.logs, Removed: s.removed}, err
+		Changes: s.Covered[Changes], Nameless: s.Nameless, Logs: s.logs, Removed: s.removed}, err
 }
 
 // scanNow runs a function in a read transaction that includes all observed entries.
@@ -209,7 +207,7 @@ func (s *scanner) export(cluster string, sel Selection, send func(*Chunk) error)
 		return c.flush()
 	}
 	wholeLog := sel.Log != 0 && sel.Stream == 0
-	if sel.Stream != Usage && sel.Stream != Denials && !wholeLog {
+	if !slices.Contains(allStreams[:], sel.Stream) && !wholeLog {
 		return fmt.Errorf("unknown stream %d", sel.Stream)
 	}
 	if sel.Log != 0 {
@@ -228,6 +226,9 @@ func (s *scanner) export(cluster string, sel Selection, send func(*Chunk) error)
 }
 
 func (s *scanner) exportRange(c *chunker, w where) error {
+	if c.Stream == Changes {
+		return s.changes(w, false, func(x *Change) error { c.Changes = append(c.Changes, x); return c.added() })
+	}
 	if c.Stream == Denials {
 		return s.denials(w, false, func(d *hv1.Denial) error { c.Denials = append(c.Denials, d); return c.added() })
 	}
@@ -345,11 +346,14 @@ func CheckChunk(c *Chunk) error {
 		fitsStream = c.Denials == nil
 	case Denials:
 		fitsStream = len(c.Leases)+len(c.Capacities)+len(c.Outages)+len(c.Pollings) == 0
+	case Changes:
+		fitsStream = c.Log == nil && len(c.Leases)+len(c.Denials)+len(c.Capacities)+len(c.Outages)+len(c.Pollings) == 0
 	case 0:
 		fitsStream = (c.Completes == nil || c.Log != nil) && len(c.Leases)+len(c.Denials) == 0
 	}
 	validDates := validDate(c.Started, c.SampleUntil, c.Migrated, c.Completes.GetAfterDate(), c.Completes.GetThroughDate())
-	ok := validDates && fitsStream && validLog(c) &&
+	ok := validDates && fitsStream && validLog(c) && (c.Stream == Changes || c.Changes == nil) &&
+		!slices.ContainsFunc(c.Changes, func(x *Change) bool { return !validDate(x.Date) }) &&
 		!slices.ContainsFunc(c.Pollings, badPolling) &&
 		!slices.ContainsFunc(c.Leases, badLease) &&
 		!slices.ContainsFunc(c.Denials, badDenial) &&
@@ -403,7 +407,7 @@ func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Date, upTo Positio
 		return nil
 	}
 	have := u.Covered[c.Stream].With(Dates(0, floor)).With(Range{Before(future), everything.Through})
-	if err := errors.Join(addLacking(have, c.Leases, u.addFetchedLease), addLacking(have, c.Denials, u.addDenial),
+	if err := errors.Join(addLacking(have, c.Leases, u.addFetchedLease), addLacking(have, c.Denials, u.addDenial), addLacking(have, c.Changes, u.addChange),
 		addLacking(have, c.Capacities, u.addCapacity), addLacking(have, c.Outages, u.addOutage), addLacking(have, c.Pollings, u.addPolling)); err != nil {
 		return err
 	}

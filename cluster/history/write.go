@@ -35,13 +35,14 @@ func (s *Store) enqueue(e entry) {
 	s.observer.queued = e.covers.Through
 	e.rewind = s.observer.rewind
 	e.imports = s.observer.imports
+	e.recording = s.observer.recording
 	b := &s.next
 	if b.events > maxQueued {
 		b.dropped = true
 		return
 	}
 	b.entries = append(b.entries, e)
-	b.events += len(e.events) + 1
+	b.events += len(e.events) + len(e.changes) + 1
 	switch {
 	case b.events >= writeAt:
 		wake(s.writeDue)
@@ -192,13 +193,18 @@ func (u *update) addEntry(e *entry, convert *converter) error {
 	if e.starts {
 		u.noteStart(e.covers.Through.Date)
 	}
-	for _, stream := range streams {
+	for _, stream := range allStreams {
 		if len(u.Covered[stream].Lacking(e.covers)) == 0 {
 			continue // Raft has replayed the entry, or it was fetched from a peer
 		}
 		add := u.addUsageOf
-		if stream == Denials {
+		switch {
+		case stream == Denials:
 			add = u.addDenialsOf
+		case stream == Changes && e.recording:
+			add = u.addChangesOf
+		case stream == Changes:
+			continue
 		}
 		if err := add(e, convert); err != nil {
 			return err

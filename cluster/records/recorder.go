@@ -58,7 +58,7 @@ func Open(cfg Config) (r *Recorder, err error) {
 // Observe records an applied entry; see fsm.Options.
 func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease.Ledger, events []lease.Event) {
 	if !o.Stale {
-		r.History.Observe(history.Entry{Cluster: fsm.OriginalID(o.ClusterID), Index: l.Index, Events: events, Recounted: ld.TakeRecounted()}, ld)
+		r.History.Observe(history.Entry{Cluster: fsm.OriginalID(o.ClusterID), Index: l.Index, Events: events, Recounted: ld.TakeRecounted(), Changes: changesOf(e, o)}, ld)
 		r.denials.observe(events)
 	}
 	if r.audit != nil {
@@ -67,6 +67,19 @@ func (r *Recorder) Observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, ld *lease
 	if r.debug != nil {
 		r.debug.observe(l.Index, ld.Calendar(), events, ld)
 	}
+}
+
+// changesOf returns the records that the commands of an entry carry, if the commands have taken effect.
+func changesOf(e *logv1.Entry, o fsm.Outcome) (changes []*history.Change) {
+	for i, cmd := range e.Commands {
+		if len(cmd.Change) == 0 || !fsm.Changed(&o.Replies[i]) {
+			continue
+		}
+		if c := (&history.Change{Command: int64(i)}); c.UnmarshalVT(cmd.Change) == nil {
+			changes = append(changes, c)
+		}
+	}
+	return changes
 }
 
 // Restored records that a snapshot has replaced the state.

@@ -14,6 +14,7 @@ type Table struct {
 	byID, byTenant *tree
 	// byExpiry has only the tokens that expire.
 	byExpiry *tree
+	revoked  []uint64 // see Revoked
 }
 
 func compareIDs(a, b *Token) int { return strings.Compare(a.ID, b.ID) }

@@ -215,7 +215,7 @@ func (t *Table) After(backup *Table, same bool) *Table {
 			merged = append(merged, x)
 		}
 	}
-	return tableOf(merged)
+	return tableOf(merged).WithRevoked(slices.Concat(backup.Revoked(), t.Revoked())...)
 }
 
 func refuse(reason lease.Reason, format string, args ...any) *lease.Refusal {

@@ -86,6 +86,8 @@ type Token struct {
 	Created     lease.Date
 	// Expires is when the token expires, or 0 if it never does.
 	Expires lease.Date
+	// Creator is the person who created the token, and CreatorID is the ID of that person's token. Each may be empty.
+	Creator, CreatorID string
 }
 
 // Expired reports whether the token has expired.

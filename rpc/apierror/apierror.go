@@ -103,7 +103,7 @@ var Forms = map[lease.Reason]Form{
 		"The lease is no longer valid, or it belongs to another holder. This reason also occurs if the program was started again and the new process has taken over the session.",
 		"Stop using the seat, and check out a new one."},
 	lease.StaleRequest: {409, codes.Aborted, "the session has already processed a request with a higher seq",
-		"The session has already used this sequence number (`seq`) for a different request, or has used a higher one. An update of the policy fails with this reason if the policy has changed since you read it.",
+		"The session has already used this sequence number (`seq`) for a different request, or has used a higher one. An update of the policy fails with this reason if the policy has changed since you read it. So does a request for an access token that exists with other settings, or was revoked.",
 		"Use a higher `seq`. If you were updating the policy, read it again first."},
 	lease.SessionUnknown: {404, codes.NotFound, "no such session: check out again",
 		"The session has expired, was closed or never existed.",

@@ -85,6 +85,22 @@ func CallerOf(ctx context.Context) Caller {
 	return c
 }
 
+// Person returns the best available name for whoever is behind the caller's credentials.
+func (c Caller) Person() string {
+	if c.Token == nil {
+		return cmp.Or(c.User, c.Name)
+	}
+	return cmp.Or(c.User, c.Token.Description, c.Name)
+}
+
+// TokenID returns the ID of the caller's access token, or "".
+func (c Caller) TokenID() string {
+	if c.Token == nil {
+		return ""
+	}
+	return c.Token.ID
+}
+
 // ProvesUser reports whether the caller's credentials prove the user for whom it acts.
 func (c Caller) ProvesUser() bool { return c.User != "" || c.boundByFollower }
 

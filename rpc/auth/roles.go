@@ -108,6 +108,7 @@ var Rules = map[string]Rule{
 	pb.Mirrors_MirrorRemove_FullMethodName: {Roles: mirrors},
 
 	pb.History_Denials_FullMethodName:     {Roles: reportReaders, Vendor: VendorInRequest, Clients: OwnRecords},
+	pb.History_Changes_FullMethodName:     {Roles: managers}, // like the list of access tokens
 	pb.History_UsageSums_FullMethodName:   {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.History_Concurrency_FullMethodName: {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.History_Heatmap_FullMethodName:     {Roles: reportReaders, Vendor: VendorInRequest},

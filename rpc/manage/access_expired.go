@@ -9,6 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/alarms"
+	"github.com/seatkeeper/seatkeeper/rpc/changes"
 )
 
 // maxDropped limits how many expired access tokens one request revokes. It is more than 1, so that a backlog shrinks.
@@ -35,7 +36,7 @@ func (h *accessService) dropExpired(ctx context.Context, next *access.Token, ove
 	default:
 		ids = firstExpired(table.Expiring(), settled-lease.Date(alarms.ExpiredTokenNotice/time.Millisecond))
 	}
-	_, err = removeAll(ctx, h.s, ids[:min(len(ids), maxDropped)], func(id string) lease.Command { return fsm.RevokeToken{ID: id, By: "expiry"} })
+	_, err = removeAll(ctx, h.s, ids[:min(len(ids), maxDropped)], func(id string) lease.Command { return fsm.RevokeToken{ID: id, By: changes.ByExpiry} })
 	return err
 }
 

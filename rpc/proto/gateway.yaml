@@ -15,6 +15,7 @@ http:
     - {selector: seatkeeper.v1.Cluster.Leases, get: /v1/leases}
     - {selector: seatkeeper.v1.Cluster.Usage, get: /v1/usage}
     - {selector: seatkeeper.v1.History.Denials, get: /v1/denials}
+    - {selector: seatkeeper.v1.History.Changes, get: /v1/changes}
     - {selector: seatkeeper.v1.History.UsageSums, get: /v1/usage/sums}
     - {selector: seatkeeper.v1.History.Concurrency, get: /v1/usage/concurrency}
     - {selector: seatkeeper.v1.History.Heatmap, get: /v1/usage/heatmap}

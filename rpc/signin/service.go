@@ -141,6 +141,7 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 	}
 	secret = auth.Mint(&token)
 	token.Description = access.SignInDescription
+	token.Creator = token.User
 	token.Expires = now + lease.Date(s.provider.ValidFor.Milliseconds())
 	return secret, s.replicate(ctx, fsm.CreateToken{Token: token, By: by})
 }

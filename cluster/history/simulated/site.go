@@ -92,7 +92,10 @@ func (s *Site) CorrectClocks(back time.Duration) *lease.Refusal {
 	return s.entry(-back, 0, lease.ConfirmDate{Date: lease.DateOf(s.Now().Add(-back))}).Refusal
 }
 
-func (s *Site) entry(passed, served time.Duration, cmd lease.Command) lease.Reply {
+// Change lets time pass, and then records an administrative change.
+func (s *Site) Change(d time.Duration, c *history.Change) { s.entry(d, d, lease.Tick{}, c) }
+
+func (s *Site) entry(passed, served time.Duration, cmd lease.Command, changes ...*history.Change) lease.Reply {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.index++
@@ -101,7 +104,7 @@ func (s *Site) entry(passed, served time.Duration, cmd lease.Command) lease.Repl
 	events := s.ledger.TakeEvents()
 	recounted := s.ledger.TakeRecounted()
 	for _, store := range s.stores {
-		store.Observe(history.Entry{Cluster: s.cluster, Index: s.index, Events: events, Recounted: recounted}, s.ledger)
+		store.Observe(history.Entry{Cluster: s.cluster, Index: s.index, Events: events, Recounted: recounted, Changes: changes}, s.ledger)
 	}
 	return reply
 }

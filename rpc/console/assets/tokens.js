@@ -8,6 +8,7 @@ import { Filters, choice, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
 import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
+import { changesOfToken } from './changes.js';
 /** @import { App, View } from './app.js' */
 
 const SHOWN = 200;
@@ -113,6 +114,7 @@ export function tokens(app) {
     { name: 'Tenant', text: (t) => t.tenant || 'any', shown: () => !app.frame.who.tenant },
     { name: 'User', kind: 'name', text: (t) => t.user || 'any', link: (t) => userPage(t) },
     { name: 'Created', text: (t) => when(t.created) },
+    { name: 'Created by', text: (t) => t.created_by || 'unknown', link: (t) => changesOfToken(t.created_by_token_id), hint: (t) => t.created_by_token_id },
     { name: 'Expires', text: (t) => when(t.expires) || 'never', detail: (t) => (t.expired ? 'expired' : '') },
     actionColumn('Revoke…', { shown: () => true, label: (t) => `Revoke token ${t.description || t.id}`, run: (t) => revoke(app, t) }),
   ], { key: (t) => t.id });
@@ -122,7 +124,7 @@ export function tokens(app) {
 
   /** @param {Api.TokenListResponse} answer */
   function draw(answer) {
-    const matching = answer.tokens.filter((t) => matches(search.value, t.description, t.id, t.role, t.tenant, t.user, t.vendor));
+    const matching = answer.tokens.filter((t) => matches(search.value, t.description, t.id, t.role, t.tenant, t.user, t.vendor, t.created_by, t.created_by_token_id));
     table.set(matching.toReversed(), SHOWN);
     const shown = matching.length > SHOWN ? `Showing the newest ${SHOWN}. Use the filter to find others.` : '';
     return `${matching.length ? shown : 'No results.'} ${unlisted(answer)}`.trim();

@@ -73,6 +73,7 @@ var Methods = map[string]Method{
 	pb.Cluster_RemovePeer_FullMethodName:         {Class: Keeping, safety: once},
 
 	pb.History_Denials_FullMethodName:     {Class: Reading, safety: readOnly, Report: true, Dashboard: "GET /v1/denials"},
+	pb.History_Changes_FullMethodName:     {Class: Reading, safety: readOnly, Report: true, Dashboard: "GET /v1/changes"},
 	pb.History_UsageSums_FullMethodName:   {Class: Reading, safety: readOnly, Report: true, Dashboard: "GET /v1/usage/sums"},
 	pb.History_Concurrency_FullMethodName: {Class: Reading, safety: readOnly, Report: true, Dashboard: "GET /v1/usage/concurrency"},
 	pb.History_Heatmap_FullMethodName:     {Class: Reading, safety: readOnly, Report: true, Dashboard: "GET /v1/usage/heatmap"},

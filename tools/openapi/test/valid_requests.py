@@ -175,6 +175,7 @@ def read_everything(node: Node) -> None:
     node.call("GET /v1/usage/concurrency", query={"from": an_hour_ago})
     node.call("GET /v1/leases", query={"totals": True})
     node.call("GET /v1/denials", query={"totals": True})
+    node.call("GET /v1/changes", query={"kind": "token"})
     node.call("GET /v1/policy", query={"with_text": True})
     node.call("GET /v1/sys/health", query={"standbyok": True})
     node.call("GET /debug/pprof/{name}", path_parameters={"name": "profile"}, query={"seconds": 1})

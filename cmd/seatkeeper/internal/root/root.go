@@ -108,7 +108,7 @@ func Command(a *cli.App) *cobra.Command {
 	group("For users:",
 		seats.BorrowCommand(a), tokens.ConnectCommand(a), reports.DenialsCommand(a), seats.PreviewCommand(a), seats.ReturnCommand(a), seats.RunCommand(a))
 	group("For license administrators:",
-		tokens.ConnectionStringCommand(a), leases.KillCommand(a), leases.LeasesCommand(a), mirror.Command(a), reports.PlanCommand(a), policies.PolicyCommand(a),
+		reports.ChangesCommand(a), tokens.ConnectionStringCommand(a), leases.KillCommand(a), leases.LeasesCommand(a), mirror.Command(a), reports.PlanCommand(a), policies.PolicyCommand(a),
 		reports.PriceCommand(a), seats.QueueCommand(a), tenants.TenantCommand(a), tokens.TokenCommand(a), top.TopCommand(a), reports.UsageCommand(a))
 	group("For cluster operators:",
 		tokens.ACLCommand(a), operator.AuditCommand(a), dev.BenchCommand(a), server.ConfigCommand(a), doctor.DebugCommand(a), doctor.DoctorCommand(a),

@@ -61,7 +61,7 @@ func bootstrap(ctx context.Context, c *config.Config) (adminToken string, join j
 
 func mint(t access.Token) (string, access.Token) {
 	text, id, digest := cli.MintToken()
-	t.ID, t.Digest = id, access.Digest(digest)
+	t.ID, t.Digest, t.Creator = id, access.Digest(digest), "init"
 	return text, t
 }
 

@@ -41,9 +41,13 @@ type AccessToken struct {
 	// True if the token has expired.
 	Expired bool `protobuf:"varint,8,opt,name=expired,proto3" json:"expired,omitempty"`
 	// The vendor that the token is bound to. Empty means all vendors.
-	Vendor        string `protobuf:"bytes,9,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Vendor string `protobuf:"bytes,9,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// Who created the token, like `person` in `RecordedChange`. Empty if that is unknown.
+	CreatedBy string `protobuf:"bytes,10,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	// The ID of the access token that created this one, if any.
+	CreatedByTokenId string `protobuf:"bytes,11,opt,name=created_by_token_id,json=createdByTokenId,proto3" json:"created_by_token_id,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AccessToken) Reset() {
@@ -139,14 +143,29 @@ func (x *AccessToken) GetVendor() string {
 	return ""
 }
 
+func (x *AccessToken) GetCreatedBy() string {
+	if x != nil {
+		return x.CreatedBy
+	}
+	return ""
+}
+
+func (x *AccessToken) GetCreatedByTokenId() string {
+	if x != nil {
+		return x.CreatedByTokenId
+	}
+	return ""
+}
+
 // AclBootstrapRequest is the request for `Access.AclBootstrap`.
 type AclBootstrapRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A free-form description of the token, up to 128 bytes.
 	Description string `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
 	// The ID of an access token that the caller has generated (16 hexadecimal digits). A caller that generates the token
-	// keeps its secret private and can safely retry the request. If `token_id` and `token_digest` are both empty, the
-	// cluster generates the token.
+	// keeps its secret private and can safely repeat the request. Repeating it with other settings, or after the token has
+	// expired or was revoked, fails with `stale_request`. If `token_id` and `token_digest` are both empty, the cluster
+	// generates the token.
 	TokenId string `protobuf:"bytes,2,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	// The SHA-256 digest of the generated token's text, "skt_ID_SECRET", where SECRET is 64 hexadecimal digits.
 	TokenDigest []byte `protobuf:"bytes,3,opt,name=token_digest,json=tokenDigest,proto3" json:"token_digest,omitempty"`
@@ -1369,7 +1388,7 @@ var File_seatkeeper_v1_access_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/access.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/effects.proto\"\xe5\x01\n" +
+	"\x1aseatkeeper/v1/access.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/effects.proto\"\xb3\x02\n" +
 	"\vAccessToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
@@ -1379,7 +1398,11 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\acreated\x18\x06 \x01(\tR\acreated\x12\x18\n" +
 	"\aexpires\x18\a \x01(\tR\aexpires\x12\x18\n" +
 	"\aexpired\x18\b \x01(\bR\aexpired\x12\x16\n" +
-	"\x06vendor\x18\t \x01(\tR\x06vendor\"\x97\x01\n" +
+	"\x06vendor\x18\t \x01(\tR\x06vendor\x12\x1d\n" +
+	"\n" +
+	"created_by\x18\n" +
+	" \x01(\tR\tcreatedBy\x12-\n" +
+	"\x13created_by_token_id\x18\v \x01(\tR\x10createdByTokenId\"\x97\x01\n" +
 	"\x13AclBootstrapRequest\x12 \n" +
 	"\vdescription\x18\x01 \x01(\tR\vdescription\x12\x19\n" +
 	"\btoken_id\x18\x02 \x01(\tR\atokenId\x12!\n" +

@@ -21,6 +21,79 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// ChangesResponse is the response from `History.Changes`.
+type ChangesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One page of the matching changes, oldest first. The first page has the newest changes.
+	Changes []*RecordedChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	// True if matching changes were omitted, either because there are more pages or because this node's history is incomplete.
+	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The `page_token` for the next page. Empty if this node has no more.
+	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The periods for which the list has no data.
+	Coverage      *Coverage `protobuf:"bytes,4,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangesResponse) Reset() {
+	*x = ChangesResponse{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangesResponse) ProtoMessage() {}
+
+func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
+func (*ChangesResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ChangesResponse) GetChanges() []*RecordedChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *ChangesResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+func (x *ChangesResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *ChangesResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
+}
+
 // Coverage says how well the history covers the time range of a report.
 type Coverage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -47,7 +120,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[0]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -59,7 +132,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[0]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -72,7 +145,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{0}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Coverage) GetGaps() []*HistoryGap {
@@ -142,7 +215,7 @@ type ExternalGap struct {
 
 func (x *ExternalGap) Reset() {
 	*x = ExternalGap{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -154,7 +227,7 @@ func (x *ExternalGap) String() string {
 func (*ExternalGap) ProtoMessage() {}
 
 func (x *ExternalGap) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[1]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -167,7 +240,7 @@ func (x *ExternalGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExternalGap.ProtoReflect.Descriptor instead.
 func (*ExternalGap) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{1}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ExternalGap) GetFrom() string {
@@ -246,7 +319,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -258,7 +331,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -271,7 +344,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HistoryGap) GetFrom() string {
@@ -343,7 +416,7 @@ type DenialsRequest struct {
 
 func (x *DenialsRequest) Reset() {
 	*x = DenialsRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -355,7 +428,7 @@ func (x *DenialsRequest) String() string {
 func (*DenialsRequest) ProtoMessage() {}
 
 func (x *DenialsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -368,7 +441,7 @@ func (x *DenialsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialsRequest.ProtoReflect.Descriptor instead.
 func (*DenialsRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DenialsRequest) GetTenant() string {
@@ -530,7 +603,7 @@ type Denial struct {
 
 func (x *Denial) Reset() {
 	*x = Denial{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -542,7 +615,7 @@ func (x *Denial) String() string {
 func (*Denial) ProtoMessage() {}
 
 func (x *Denial) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -555,7 +628,7 @@ func (x *Denial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Denial.ProtoReflect.Descriptor instead.
 func (*Denial) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Denial) GetTime() string {
@@ -734,7 +807,7 @@ type DenialsResponse struct {
 
 func (x *DenialsResponse) Reset() {
 	*x = DenialsResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +819,7 @@ func (x *DenialsResponse) String() string {
 func (*DenialsResponse) ProtoMessage() {}
 
 func (x *DenialsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +832,7 @@ func (x *DenialsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialsResponse.ProtoReflect.Descriptor instead.
 func (*DenialsResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DenialsResponse) GetDenials() []*Denial {
@@ -829,7 +902,7 @@ type DenialTotals struct {
 
 func (x *DenialTotals) Reset() {
 	*x = DenialTotals{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +914,7 @@ func (x *DenialTotals) String() string {
 func (*DenialTotals) ProtoMessage() {}
 
 func (x *DenialTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +927,7 @@ func (x *DenialTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialTotals.ProtoReflect.Descriptor instead.
 func (*DenialTotals) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DenialTotals) GetDenials() uint32 {
@@ -934,7 +1007,7 @@ type DenialCount struct {
 
 func (x *DenialCount) Reset() {
 	*x = DenialCount{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1019,7 @@ func (x *DenialCount) String() string {
 func (*DenialCount) ProtoMessage() {}
 
 func (x *DenialCount) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1032,7 @@ func (x *DenialCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenialCount.ProtoReflect.Descriptor instead.
 func (*DenialCount) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DenialCount) GetKey() string {
@@ -1039,7 +1112,7 @@ type UsageSumsRequest struct {
 
 func (x *UsageSumsRequest) Reset() {
 	*x = UsageSumsRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +1124,7 @@ func (x *UsageSumsRequest) String() string {
 func (*UsageSumsRequest) ProtoMessage() {}
 
 func (x *UsageSumsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +1137,7 @@ func (x *UsageSumsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSumsRequest.ProtoReflect.Descriptor instead.
 func (*UsageSumsRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UsageSumsRequest) GetTenant() string {
@@ -1185,7 +1258,7 @@ type UsageSum struct {
 
 func (x *UsageSum) Reset() {
 	*x = UsageSum{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1270,7 @@ func (x *UsageSum) String() string {
 func (*UsageSum) ProtoMessage() {}
 
 func (x *UsageSum) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1283,7 @@ func (x *UsageSum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSum.ProtoReflect.Descriptor instead.
 func (*UsageSum) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UsageSum) GetFeature() string {
@@ -1307,7 +1380,7 @@ type UsageSumsResponse struct {
 
 func (x *UsageSumsResponse) Reset() {
 	*x = UsageSumsResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1319,7 +1392,7 @@ func (x *UsageSumsResponse) String() string {
 func (*UsageSumsResponse) ProtoMessage() {}
 
 func (x *UsageSumsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1332,7 +1405,7 @@ func (x *UsageSumsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSumsResponse.ProtoReflect.Descriptor instead.
 func (*UsageSumsResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UsageSumsResponse) GetSums() []*UsageSum {
@@ -1398,7 +1471,7 @@ type ConcurrencyRequest struct {
 
 func (x *ConcurrencyRequest) Reset() {
 	*x = ConcurrencyRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1483,7 @@ func (x *ConcurrencyRequest) String() string {
 func (*ConcurrencyRequest) ProtoMessage() {}
 
 func (x *ConcurrencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1496,7 @@ func (x *ConcurrencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyRequest.ProtoReflect.Descriptor instead.
 func (*ConcurrencyRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConcurrencyRequest) GetTenant() string {
@@ -1539,7 +1612,7 @@ type ConcurrencyPoint struct {
 
 func (x *ConcurrencyPoint) Reset() {
 	*x = ConcurrencyPoint{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1551,7 +1624,7 @@ func (x *ConcurrencyPoint) String() string {
 func (*ConcurrencyPoint) ProtoMessage() {}
 
 func (x *ConcurrencyPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1564,7 +1637,7 @@ func (x *ConcurrencyPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyPoint.ProtoReflect.Descriptor instead.
 func (*ConcurrencyPoint) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConcurrencyPoint) GetFeature() string {
@@ -1652,7 +1725,7 @@ type ConcurrencyResponse struct {
 
 func (x *ConcurrencyResponse) Reset() {
 	*x = ConcurrencyResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +1737,7 @@ func (x *ConcurrencyResponse) String() string {
 func (*ConcurrencyResponse) ProtoMessage() {}
 
 func (x *ConcurrencyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +1750,7 @@ func (x *ConcurrencyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyResponse.ProtoReflect.Descriptor instead.
 func (*ConcurrencyResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ConcurrencyResponse) GetPoints() []*ConcurrencyPoint {
@@ -1728,7 +1801,7 @@ type HeatmapRequest struct {
 
 func (x *HeatmapRequest) Reset() {
 	*x = HeatmapRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1813,7 @@ func (x *HeatmapRequest) String() string {
 func (*HeatmapRequest) ProtoMessage() {}
 
 func (x *HeatmapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1826,7 @@ func (x *HeatmapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatmapRequest.ProtoReflect.Descriptor instead.
 func (*HeatmapRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeatmapRequest) GetTenant() string {
@@ -1838,7 +1911,7 @@ type HeatmapCell struct {
 
 func (x *HeatmapCell) Reset() {
 	*x = HeatmapCell{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1850,7 +1923,7 @@ func (x *HeatmapCell) String() string {
 func (*HeatmapCell) ProtoMessage() {}
 
 func (x *HeatmapCell) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1863,7 +1936,7 @@ func (x *HeatmapCell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatmapCell.ProtoReflect.Descriptor instead.
 func (*HeatmapCell) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeatmapCell) GetWeekday() uint32 {
@@ -1916,7 +1989,7 @@ type HeatmapResponse struct {
 
 func (x *HeatmapResponse) Reset() {
 	*x = HeatmapResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1928,7 +2001,7 @@ func (x *HeatmapResponse) String() string {
 func (*HeatmapResponse) ProtoMessage() {}
 
 func (x *HeatmapResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1941,7 +2014,7 @@ func (x *HeatmapResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatmapResponse.ProtoReflect.Descriptor instead.
 func (*HeatmapResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HeatmapResponse) GetCells() []*HeatmapCell {
@@ -1998,7 +2071,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2083,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2096,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PlanRequest) GetTenant() string {
@@ -2147,7 +2220,7 @@ type PlanOutcome struct {
 
 func (x *PlanOutcome) Reset() {
 	*x = PlanOutcome{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2159,7 +2232,7 @@ func (x *PlanOutcome) String() string {
 func (*PlanOutcome) ProtoMessage() {}
 
 func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2172,7 +2245,7 @@ func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanOutcome.ProtoReflect.Descriptor instead.
 func (*PlanOutcome) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PlanOutcome) GetSeats() int32 {
@@ -2330,7 +2403,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2415,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2428,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PlanResponse) GetDone() bool {
@@ -2557,7 +2630,7 @@ type RenewalRequest struct {
 
 func (x *RenewalRequest) Reset() {
 	*x = RenewalRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2642,7 @@ func (x *RenewalRequest) String() string {
 func (*RenewalRequest) ProtoMessage() {}
 
 func (x *RenewalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2655,7 @@ func (x *RenewalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalRequest.ProtoReflect.Descriptor instead.
 func (*RenewalRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RenewalRequest) GetTenant() string {
@@ -2750,7 +2823,7 @@ type RenewalPool struct {
 
 func (x *RenewalPool) Reset() {
 	*x = RenewalPool{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2835,7 @@ func (x *RenewalPool) String() string {
 func (*RenewalPool) ProtoMessage() {}
 
 func (x *RenewalPool) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +2848,7 @@ func (x *RenewalPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalPool.ProtoReflect.Descriptor instead.
 func (*RenewalPool) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RenewalPool) GetTenant() string {
@@ -3064,7 +3137,7 @@ type RenewalCost struct {
 
 func (x *RenewalCost) Reset() {
 	*x = RenewalCost{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3076,7 +3149,7 @@ func (x *RenewalCost) String() string {
 func (*RenewalCost) ProtoMessage() {}
 
 func (x *RenewalCost) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3089,7 +3162,7 @@ func (x *RenewalCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalCost.ProtoReflect.Descriptor instead.
 func (*RenewalCost) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewalCost) GetMonth() string {
@@ -3151,7 +3224,7 @@ type RenewalResponse struct {
 
 func (x *RenewalResponse) Reset() {
 	*x = RenewalResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3163,7 +3236,7 @@ func (x *RenewalResponse) String() string {
 func (*RenewalResponse) ProtoMessage() {}
 
 func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3176,7 +3249,7 @@ func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalResponse.ProtoReflect.Descriptor instead.
 func (*RenewalResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RenewalResponse) GetFrom() string {
@@ -3232,7 +3305,12 @@ var File_seatkeeper_v1_usage_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/prices.proto\x1a\x1aseatkeeper/v1/policy.proto\"\xa3\x02\n" +
+	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/prices.proto\x1a\x1bseatkeeper/v1/changes.proto\x1a\x1aseatkeeper/v1/policy.proto\"\xc5\x01\n" +
+	"\x0fChangesResponse\x127\n" +
+	"\achanges\x18\x01 \x03(\v2\x1d.seatkeeper.v1.RecordedChangeR\achanges\x12\x1c\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12&\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x123\n" +
+	"\bcoverage\x18\x04 \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\"\xa3\x02\n" +
 	"\bCoverage\x12-\n" +
 	"\x04gaps\x18\x01 \x03(\v2\x19.seatkeeper.v1.HistoryGapR\x04gaps\x12\x18\n" +
 	"\arounded\x18\x02 \x01(\bR\arounded\x12!\n" +
@@ -3552,14 +3630,15 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x05costs\x18\x04 \x03(\v2\x1a.seatkeeper.v1.RenewalCostR\x05costs\x12\x14\n" +
 	"\x05notes\x18\x05 \x03(\tR\x05notes\x12\x1c\n" +
 	"\ttruncated\x18\x06 \x01(\bR\ttruncated\x123\n" +
-	"\bcoverage\x18\a \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage2\xce\x03\n" +
+	"\bcoverage\x18\a \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage2\x98\x04\n" +
 	"\aHistory\x12H\n" +
 	"\aDenials\x12\x1d.seatkeeper.v1.DenialsRequest\x1a\x1e.seatkeeper.v1.DenialsResponse\x12N\n" +
 	"\tUsageSums\x12\x1f.seatkeeper.v1.UsageSumsRequest\x1a .seatkeeper.v1.UsageSumsResponse\x12T\n" +
 	"\vConcurrency\x12!.seatkeeper.v1.ConcurrencyRequest\x1a\".seatkeeper.v1.ConcurrencyResponse\x12H\n" +
 	"\aHeatmap\x12\x1d.seatkeeper.v1.HeatmapRequest\x1a\x1e.seatkeeper.v1.HeatmapResponse\x12?\n" +
 	"\x04Plan\x12\x1a.seatkeeper.v1.PlanRequest\x1a\x1b.seatkeeper.v1.PlanResponse\x12H\n" +
-	"\aRenewal\x12\x1d.seatkeeper.v1.RenewalRequest\x1a\x1e.seatkeeper.v1.RenewalResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\aRenewal\x12\x1d.seatkeeper.v1.RenewalRequest\x1a\x1e.seatkeeper.v1.RenewalResponse\x12H\n" +
+	"\aChanges\x12\x1d.seatkeeper.v1.ChangesRequest\x1a\x1e.seatkeeper.v1.ChangesResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_usage_proto_rawDescOnce sync.Once
@@ -3573,78 +3652,85 @@ func file_seatkeeper_v1_usage_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_usage_proto_rawDescData
 }
 
-var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_seatkeeper_v1_usage_proto_goTypes = []any{
-	(*Coverage)(nil),            // 0: seatkeeper.v1.Coverage
-	(*ExternalGap)(nil),         // 1: seatkeeper.v1.ExternalGap
-	(*HistoryGap)(nil),          // 2: seatkeeper.v1.HistoryGap
-	(*DenialsRequest)(nil),      // 3: seatkeeper.v1.DenialsRequest
-	(*Denial)(nil),              // 4: seatkeeper.v1.Denial
-	(*DenialsResponse)(nil),     // 5: seatkeeper.v1.DenialsResponse
-	(*DenialTotals)(nil),        // 6: seatkeeper.v1.DenialTotals
-	(*DenialCount)(nil),         // 7: seatkeeper.v1.DenialCount
-	(*UsageSumsRequest)(nil),    // 8: seatkeeper.v1.UsageSumsRequest
-	(*UsageSum)(nil),            // 9: seatkeeper.v1.UsageSum
-	(*UsageSumsResponse)(nil),   // 10: seatkeeper.v1.UsageSumsResponse
-	(*ConcurrencyRequest)(nil),  // 11: seatkeeper.v1.ConcurrencyRequest
-	(*ConcurrencyPoint)(nil),    // 12: seatkeeper.v1.ConcurrencyPoint
-	(*ConcurrencyResponse)(nil), // 13: seatkeeper.v1.ConcurrencyResponse
-	(*HeatmapRequest)(nil),      // 14: seatkeeper.v1.HeatmapRequest
-	(*HeatmapCell)(nil),         // 15: seatkeeper.v1.HeatmapCell
-	(*HeatmapResponse)(nil),     // 16: seatkeeper.v1.HeatmapResponse
-	(*PlanRequest)(nil),         // 17: seatkeeper.v1.PlanRequest
-	(*PlanOutcome)(nil),         // 18: seatkeeper.v1.PlanOutcome
-	(*PlanResponse)(nil),        // 19: seatkeeper.v1.PlanResponse
-	(*RenewalRequest)(nil),      // 20: seatkeeper.v1.RenewalRequest
-	(*RenewalPool)(nil),         // 21: seatkeeper.v1.RenewalPool
-	(*RenewalCost)(nil),         // 22: seatkeeper.v1.RenewalCost
-	(*RenewalResponse)(nil),     // 23: seatkeeper.v1.RenewalResponse
-	(*Policy)(nil),              // 24: seatkeeper.v1.Policy
-	(*Product)(nil),             // 25: seatkeeper.v1.Product
-	(*Price)(nil),               // 26: seatkeeper.v1.Price
+	(*ChangesResponse)(nil),     // 0: seatkeeper.v1.ChangesResponse
+	(*Coverage)(nil),            // 1: seatkeeper.v1.Coverage
+	(*ExternalGap)(nil),         // 2: seatkeeper.v1.ExternalGap
+	(*HistoryGap)(nil),          // 3: seatkeeper.v1.HistoryGap
+	(*DenialsRequest)(nil),      // 4: seatkeeper.v1.DenialsRequest
+	(*Denial)(nil),              // 5: seatkeeper.v1.Denial
+	(*DenialsResponse)(nil),     // 6: seatkeeper.v1.DenialsResponse
+	(*DenialTotals)(nil),        // 7: seatkeeper.v1.DenialTotals
+	(*DenialCount)(nil),         // 8: seatkeeper.v1.DenialCount
+	(*UsageSumsRequest)(nil),    // 9: seatkeeper.v1.UsageSumsRequest
+	(*UsageSum)(nil),            // 10: seatkeeper.v1.UsageSum
+	(*UsageSumsResponse)(nil),   // 11: seatkeeper.v1.UsageSumsResponse
+	(*ConcurrencyRequest)(nil),  // 12: seatkeeper.v1.ConcurrencyRequest
+	(*ConcurrencyPoint)(nil),    // 13: seatkeeper.v1.ConcurrencyPoint
+	(*ConcurrencyResponse)(nil), // 14: seatkeeper.v1.ConcurrencyResponse
+	(*HeatmapRequest)(nil),      // 15: seatkeeper.v1.HeatmapRequest
+	(*HeatmapCell)(nil),         // 16: seatkeeper.v1.HeatmapCell
+	(*HeatmapResponse)(nil),     // 17: seatkeeper.v1.HeatmapResponse
+	(*PlanRequest)(nil),         // 18: seatkeeper.v1.PlanRequest
+	(*PlanOutcome)(nil),         // 19: seatkeeper.v1.PlanOutcome
+	(*PlanResponse)(nil),        // 20: seatkeeper.v1.PlanResponse
+	(*RenewalRequest)(nil),      // 21: seatkeeper.v1.RenewalRequest
+	(*RenewalPool)(nil),         // 22: seatkeeper.v1.RenewalPool
+	(*RenewalCost)(nil),         // 23: seatkeeper.v1.RenewalCost
+	(*RenewalResponse)(nil),     // 24: seatkeeper.v1.RenewalResponse
+	(*RecordedChange)(nil),      // 25: seatkeeper.v1.RecordedChange
+	(*Policy)(nil),              // 26: seatkeeper.v1.Policy
+	(*Product)(nil),             // 27: seatkeeper.v1.Product
+	(*Price)(nil),               // 28: seatkeeper.v1.Price
+	(*ChangesRequest)(nil),      // 29: seatkeeper.v1.ChangesRequest
 }
 var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
-	2,  // 0: seatkeeper.v1.Coverage.gaps:type_name -> seatkeeper.v1.HistoryGap
-	1,  // 1: seatkeeper.v1.Coverage.external_gaps:type_name -> seatkeeper.v1.ExternalGap
-	4,  // 2: seatkeeper.v1.DenialsResponse.denials:type_name -> seatkeeper.v1.Denial
-	6,  // 3: seatkeeper.v1.DenialsResponse.totals:type_name -> seatkeeper.v1.DenialTotals
-	0,  // 4: seatkeeper.v1.DenialsResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	7,  // 5: seatkeeper.v1.DenialTotals.by_feature:type_name -> seatkeeper.v1.DenialCount
-	7,  // 6: seatkeeper.v1.DenialTotals.by_reason:type_name -> seatkeeper.v1.DenialCount
-	7,  // 7: seatkeeper.v1.DenialTotals.by_user:type_name -> seatkeeper.v1.DenialCount
-	9,  // 8: seatkeeper.v1.UsageSumsResponse.sums:type_name -> seatkeeper.v1.UsageSum
-	0,  // 9: seatkeeper.v1.UsageSumsResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	12, // 10: seatkeeper.v1.ConcurrencyResponse.points:type_name -> seatkeeper.v1.ConcurrencyPoint
-	0,  // 11: seatkeeper.v1.ConcurrencyResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	15, // 12: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
-	0,  // 13: seatkeeper.v1.HeatmapResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	24, // 14: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
-	18, // 15: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
-	18, // 16: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
-	0,  // 17: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	25, // 18: seatkeeper.v1.RenewalPool.product:type_name -> seatkeeper.v1.Product
-	26, // 19: seatkeeper.v1.RenewalPool.price_scope:type_name -> seatkeeper.v1.Price
-	26, // 20: seatkeeper.v1.RenewalPool.price_source:type_name -> seatkeeper.v1.Price
-	21, // 21: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
-	22, // 22: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
-	0,  // 23: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	3,  // 24: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
-	8,  // 25: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
-	11, // 26: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
-	14, // 27: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
-	17, // 28: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
-	20, // 29: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
-	5,  // 30: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
-	10, // 31: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
-	13, // 32: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
-	16, // 33: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
-	19, // 34: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
-	23, // 35: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
-	30, // [30:36] is the sub-list for method output_type
-	24, // [24:30] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	25, // 0: seatkeeper.v1.ChangesResponse.changes:type_name -> seatkeeper.v1.RecordedChange
+	1,  // 1: seatkeeper.v1.ChangesResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	3,  // 2: seatkeeper.v1.Coverage.gaps:type_name -> seatkeeper.v1.HistoryGap
+	2,  // 3: seatkeeper.v1.Coverage.external_gaps:type_name -> seatkeeper.v1.ExternalGap
+	5,  // 4: seatkeeper.v1.DenialsResponse.denials:type_name -> seatkeeper.v1.Denial
+	7,  // 5: seatkeeper.v1.DenialsResponse.totals:type_name -> seatkeeper.v1.DenialTotals
+	1,  // 6: seatkeeper.v1.DenialsResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	8,  // 7: seatkeeper.v1.DenialTotals.by_feature:type_name -> seatkeeper.v1.DenialCount
+	8,  // 8: seatkeeper.v1.DenialTotals.by_reason:type_name -> seatkeeper.v1.DenialCount
+	8,  // 9: seatkeeper.v1.DenialTotals.by_user:type_name -> seatkeeper.v1.DenialCount
+	10, // 10: seatkeeper.v1.UsageSumsResponse.sums:type_name -> seatkeeper.v1.UsageSum
+	1,  // 11: seatkeeper.v1.UsageSumsResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	13, // 12: seatkeeper.v1.ConcurrencyResponse.points:type_name -> seatkeeper.v1.ConcurrencyPoint
+	1,  // 13: seatkeeper.v1.ConcurrencyResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	16, // 14: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
+	1,  // 15: seatkeeper.v1.HeatmapResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	26, // 16: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
+	19, // 17: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
+	19, // 18: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
+	1,  // 19: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	27, // 20: seatkeeper.v1.RenewalPool.product:type_name -> seatkeeper.v1.Product
+	28, // 21: seatkeeper.v1.RenewalPool.price_scope:type_name -> seatkeeper.v1.Price
+	28, // 22: seatkeeper.v1.RenewalPool.price_source:type_name -> seatkeeper.v1.Price
+	22, // 23: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
+	23, // 24: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
+	1,  // 25: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	4,  // 26: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
+	9,  // 27: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
+	12, // 28: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
+	15, // 29: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
+	18, // 30: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
+	21, // 31: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
+	29, // 32: seatkeeper.v1.History.Changes:input_type -> seatkeeper.v1.ChangesRequest
+	6,  // 33: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
+	11, // 34: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
+	14, // 35: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
+	17, // 36: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
+	20, // 37: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
+	24, // 38: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
+	0,  // 39: seatkeeper.v1.History.Changes:output_type -> seatkeeper.v1.ChangesResponse
+	33, // [33:40] is the sub-list for method output_type
+	26, // [26:33] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_usage_proto_init() }
@@ -3653,20 +3739,21 @@ func file_seatkeeper_v1_usage_proto_init() {
 		return
 	}
 	file_seatkeeper_v1_prices_proto_init()
+	file_seatkeeper_v1_changes_proto_init()
 	file_seatkeeper_v1_policy_proto_init()
-	file_seatkeeper_v1_usage_proto_msgTypes[0].OneofWrappers = []any{}
-	file_seatkeeper_v1_usage_proto_msgTypes[4].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[1].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[5].OneofWrappers = []any{}
-	file_seatkeeper_v1_usage_proto_msgTypes[10].OneofWrappers = []any{}
-	file_seatkeeper_v1_usage_proto_msgTypes[12].OneofWrappers = []any{}
-	file_seatkeeper_v1_usage_proto_msgTypes[21].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[6].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[11].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[13].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_usage_proto_rawDesc), len(file_seatkeeper_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	History_Heatmap_FullMethodName     = "/seatkeeper.v1.History/Heatmap"
 	History_Plan_FullMethodName        = "/seatkeeper.v1.History/Plan"
 	History_Renewal_FullMethodName     = "/seatkeeper.v1.History/Renewal"
+	History_Changes_FullMethodName     = "/seatkeeper.v1.History/Changes"
 )
 
 // HistoryClient is the client API for History service.
@@ -47,6 +48,8 @@ type HistoryClient interface {
 	Plan(ctx context.Context, in *PlanRequest, opts ...grpc.CallOption) (*PlanResponse, error)
 	// Renewal compares each licensed pool with its use, and recommends a number of seats.
 	Renewal(ctx context.Context, in *RenewalRequest, opts ...grpc.CallOption) (*RenewalResponse, error)
+	// Changes lists the administrative changes, and who made them.
+	Changes(ctx context.Context, in *ChangesRequest, opts ...grpc.CallOption) (*ChangesResponse, error)
 }
 
 type historyClient struct {
@@ -117,6 +120,16 @@ func (c *historyClient) Renewal(ctx context.Context, in *RenewalRequest, opts ..
 	return out, nil
 }
 
+func (c *historyClient) Changes(ctx context.Context, in *ChangesRequest, opts ...grpc.CallOption) (*ChangesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangesResponse)
+	err := c.cc.Invoke(ctx, History_Changes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // HistoryServer is the server API for History service.
 // All implementations must embed UnimplementedHistoryServer
 // for forward compatibility.
@@ -137,6 +150,8 @@ type HistoryServer interface {
 	Plan(context.Context, *PlanRequest) (*PlanResponse, error)
 	// Renewal compares each licensed pool with its use, and recommends a number of seats.
 	Renewal(context.Context, *RenewalRequest) (*RenewalResponse, error)
+	// Changes lists the administrative changes, and who made them.
+	Changes(context.Context, *ChangesRequest) (*ChangesResponse, error)
 	mustEmbedUnimplementedHistoryServer()
 }
 
@@ -164,6 +179,9 @@ func (UnimplementedHistoryServer) Plan(context.Context, *PlanRequest) (*PlanResp
 }
 func (UnimplementedHistoryServer) Renewal(context.Context, *RenewalRequest) (*RenewalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Renewal not implemented")
+}
+func (UnimplementedHistoryServer) Changes(context.Context, *ChangesRequest) (*ChangesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Changes not implemented")
 }
 func (UnimplementedHistoryServer) mustEmbedUnimplementedHistoryServer() {}
 func (UnimplementedHistoryServer) testEmbeddedByValue()                 {}
@@ -294,6 +312,24 @@ func _History_Renewal_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _History_Changes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HistoryServer).Changes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: History_Changes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HistoryServer).Changes(ctx, req.(*ChangesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // History_ServiceDesc is the grpc.ServiceDesc for History service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -324,6 +360,10 @@ var History_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Renewal",
 			Handler:    _History_Renewal_Handler,
+		},
+		{
+			MethodName: "Changes",
+			Handler:    _History_Changes_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -33,7 +33,9 @@ func (r *report) describeCoverage(response covered) (notes coverageNotes) {
 		case "outage":
 			outages = append(outages, gap)
 		case "not_started":
-			if gap.To == apiTime(r.to) {
+			if r.ofChanges {
+				notes.remarks = append(notes.remarks, "No changes were recorded "+r.gapText(&pb.HistoryGap{To: gap.To})+".")
+			} else if gap.To == apiTime(r.to) {
 				notes.remarks = append(notes.remarks, "The cluster did not exist yet in this period.")
 			} else if !r.from.IsZero() {
 				notes.remarks = append(notes.remarks, "The history begins at "+r.gapTime(gap.To)+", with the start of the cluster or of an imported debug log.")

@@ -64,9 +64,9 @@ func TestTokenCreateScopesTheTokenToAVendorOrReportsWhyNot(t *testing.T) {
 		if created := c.listed != ""; (code == 0) != created || (secret != "") != created || !strings.Contains(stderr, c.stderr) {
 			t.Errorf("%s: exit code %d, output %q, message %q", c.flags, code, secret, stderr)
 		}
-		want := "DESCRIPTION VENDOR"
+		want := "DESCRIPTION VENDOR CREATED_BY"
 		if c.listed != "" {
-			want = "- " + c.listed
+			want = "- " + c.listed + " -"
 		}
 		if _, list, _ := clitest.Run(t, env, "token", "list"); !strings.HasSuffix(strings.Join(strings.Fields(list), " "), want) {
 			t.Errorf("%s: token list prints\n%s", c.flags, list)

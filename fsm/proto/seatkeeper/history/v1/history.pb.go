@@ -33,6 +33,8 @@ const (
 	Stream_STREAM_USAGE Stream = 1
 	// Denials and waits in the queue.
 	Stream_STREAM_DENIALS Stream = 2
+	// Administrative changes.
+	Stream_STREAM_CHANGES Stream = 3
 )
 
 // Enum value maps for Stream.
@@ -41,11 +43,13 @@ var (
 		0: "STREAM_UNSPECIFIED",
 		1: "STREAM_USAGE",
 		2: "STREAM_DENIALS",
+		3: "STREAM_CHANGES",
 	}
 	Stream_value = map[string]int32{
 		"STREAM_UNSPECIFIED": 0,
 		"STREAM_USAGE":       1,
 		"STREAM_DENIALS":     2,
+		"STREAM_CHANGES":     3,
 	}
 )
 
@@ -272,7 +276,8 @@ type Chunk struct {
 	DenialsDeleted int64      `protobuf:"varint,13,opt,name=denials_deleted,json=denialsDeleted,proto3" json:"denials_deleted,omitempty"`
 	Pollings       []*Polling `protobuf:"bytes,14,rep,name=pollings,proto3" json:"pollings,omitempty"`
 	// If set, the records come from an imported debug log, and the range is one of that log's.
-	Log           *Log `protobuf:"bytes,15,opt,name=log,proto3" json:"log,omitempty"`
+	Log           *Log      `protobuf:"bytes,15,opt,name=log,proto3" json:"log,omitempty"`
+	Changes       []*Change `protobuf:"bytes,16,rep,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,6 +413,13 @@ func (x *Chunk) GetPollings() []*Polling {
 func (x *Chunk) GetLog() *Log {
 	if x != nil {
 		return x.Log
+	}
+	return nil
+}
+
+func (x *Chunk) GetChanges() []*Change {
+	if x != nil {
+		return x.Changes
 	}
 	return nil
 }
@@ -1236,6 +1248,150 @@ func (x *Denial) GetRule() string {
 	return ""
 }
 
+// Change is an administrative change. RecordedChange in the API describes the fields that it shares.
+type Change struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Date  int64                  `protobuf:"varint,1,opt,name=date,proto3" json:"date,omitempty"`
+	Index int64                  `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// The position of the command within its log entry.
+	Command int64  `protobuf:"varint,3,opt,name=command,proto3" json:"command,omitempty"`
+	Person  string `protobuf:"bytes,4,opt,name=person,proto3" json:"person,omitempty"`
+	TokenId string `protobuf:"bytes,5,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	Address string `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`
+	Tenant  string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Kind    string `protobuf:"bytes,8,opt,name=kind,proto3" json:"kind,omitempty"`
+	Action  string `protobuf:"bytes,9,opt,name=action,proto3" json:"action,omitempty"`
+	Subject string `protobuf:"bytes,10,opt,name=subject,proto3" json:"subject,omitempty"`
+	// The lines, joined by newlines.
+	Details string `protobuf:"bytes,11,opt,name=details,proto3" json:"details,omitempty"`
+	Count   int64  `protobuf:"varint,12,opt,name=count,proto3" json:"count,omitempty"`
+	// If not 0, the record summarizes several changes. It replaces the record with the same number and a lower count.
+	Summary       int64 `protobuf:"varint,13,opt,name=summary,proto3" json:"summary,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Change) Reset() {
+	*x = Change{}
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Change) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Change) ProtoMessage() {}
+
+func (x *Change) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Change.ProtoReflect.Descriptor instead.
+func (*Change) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Change) GetDate() int64 {
+	if x != nil {
+		return x.Date
+	}
+	return 0
+}
+
+func (x *Change) GetIndex() int64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Change) GetCommand() int64 {
+	if x != nil {
+		return x.Command
+	}
+	return 0
+}
+
+func (x *Change) GetPerson() string {
+	if x != nil {
+		return x.Person
+	}
+	return ""
+}
+
+func (x *Change) GetTokenId() string {
+	if x != nil {
+		return x.TokenId
+	}
+	return ""
+}
+
+func (x *Change) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Change) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Change) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Change) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *Change) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Change) GetDetails() string {
+	if x != nil {
+		return x.Details
+	}
+	return ""
+}
+
+func (x *Change) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Change) GetSummary() int64 {
+	if x != nil {
+		return x.Summary
+	}
+	return 0
+}
+
 // Capacity is the number of licensed seats from this date on. Every day begins with a record for each pool.
 type Capacity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1250,7 +1406,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[7]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1418,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[7]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1431,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Capacity) GetDate() int64 {
@@ -1320,7 +1476,7 @@ type Polling struct {
 
 func (x *Polling) Reset() {
 	*x = Polling{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[8]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1488,7 @@ func (x *Polling) String() string {
 func (*Polling) ProtoMessage() {}
 
 func (x *Polling) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[8]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1501,7 @@ func (x *Polling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Polling.ProtoReflect.Descriptor instead.
 func (*Polling) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Polling) GetDate() int64 {
@@ -1389,7 +1545,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[9]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1557,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[9]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1570,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Outage) GetDate() int64 {
@@ -1458,7 +1614,7 @@ type Summary struct {
 
 func (x *Summary) Reset() {
 	*x = Summary{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[10]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1626,7 @@ func (x *Summary) String() string {
 func (*Summary) ProtoMessage() {}
 
 func (x *Summary) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[10]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1639,7 @@ func (x *Summary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Summary.ProtoReflect.Descriptor instead.
 func (*Summary) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Summary) GetDay() int64 {
@@ -1574,7 +1730,7 @@ type PoolUse struct {
 
 func (x *PoolUse) Reset() {
 	*x = PoolUse{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1742,7 @@ func (x *PoolUse) String() string {
 func (*PoolUse) ProtoMessage() {}
 
 func (x *PoolUse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[11]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1755,7 @@ func (x *PoolUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolUse.ProtoReflect.Descriptor instead.
 func (*PoolUse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PoolUse) GetPool() *Pool {
@@ -1706,7 +1862,7 @@ type Needs struct {
 
 func (x *Needs) Reset() {
 	*x = Needs{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1874,7 @@ func (x *Needs) String() string {
 func (*Needs) ProtoMessage() {}
 
 func (x *Needs) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[12]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1887,7 @@ func (x *Needs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Needs.ProtoReflect.Descriptor instead.
 func (*Needs) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Needs) GetSeats() []int64 {
@@ -1768,7 +1924,7 @@ type Gap struct {
 
 func (x *Gap) Reset() {
 	*x = Gap{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1936,7 @@ func (x *Gap) String() string {
 func (*Gap) ProtoMessage() {}
 
 func (x *Gap) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[13]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1949,7 @@ func (x *Gap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gap.ProtoReflect.Descriptor instead.
 func (*Gap) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Gap) GetFrom() int64 {
@@ -1833,7 +1989,7 @@ type Series struct {
 
 func (x *Series) Reset() {
 	*x = Series{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1845,7 +2001,7 @@ func (x *Series) String() string {
 func (*Series) ProtoMessage() {}
 
 func (x *Series) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[14]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1858,7 +2014,7 @@ func (x *Series) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Series.ProtoReflect.Descriptor instead.
 func (*Series) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Series) GetTenant() string {
@@ -1925,7 +2081,7 @@ type Total struct {
 
 func (x *Total) Reset() {
 	*x = Total{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2093,7 @@ func (x *Total) String() string {
 func (*Total) ProtoMessage() {}
 
 func (x *Total) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[15]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2106,7 @@ func (x *Total) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Total.ProtoReflect.Descriptor instead.
 func (*Total) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Total) GetKey() string {
@@ -2049,7 +2205,7 @@ type Timeline struct {
 
 func (x *Timeline) Reset() {
 	*x = Timeline{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[16]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +2217,7 @@ func (x *Timeline) String() string {
 func (*Timeline) ProtoMessage() {}
 
 func (x *Timeline) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[16]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +2230,7 @@ func (x *Timeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timeline.ProtoReflect.Descriptor instead.
 func (*Timeline) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Timeline) GetPeaks() []int64 {
@@ -2186,7 +2342,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[17]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2354,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[17]
+	mi := &file_seatkeeper_history_v1_history_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2367,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_history_v1_history_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Step) GetDate() int64 {
@@ -2232,7 +2388,7 @@ var File_seatkeeper_history_v1_history_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\n" +
-	"#seatkeeper/history/v1/history.proto\x12\x15seatkeeper.history.v1\"\xd1\x05\n" +
+	"#seatkeeper/history/v1/history.proto\x12\x15seatkeeper.history.v1\"\x8a\x06\n" +
 	"\x05Chunk\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x18\n" +
@@ -2252,7 +2408,8 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\rusage_deleted\x18\f \x01(\x03R\fusageDeleted\x12'\n" +
 	"\x0fdenials_deleted\x18\r \x01(\x03R\x0edenialsDeleted\x12:\n" +
 	"\bpollings\x18\x0e \x03(\v2\x1e.seatkeeper.history.v1.PollingR\bpollings\x12,\n" +
-	"\x03log\x18\x0f \x01(\v2\x1a.seatkeeper.history.v1.LogR\x03log\"\xb8\x01\n" +
+	"\x03log\x18\x0f \x01(\v2\x1a.seatkeeper.history.v1.LogR\x03log\x127\n" +
+	"\achanges\x18\x10 \x03(\v2\x1d.seatkeeper.history.v1.ChangeR\achanges\"\xb8\x01\n" +
 	"\x03Log\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x123\n" +
 	"\x06source\x18\x02 \x01(\v2\x1b.seatkeeper.history.v1.PoolR\x06source\x12\x12\n" +
@@ -2340,7 +2497,22 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x06served\x18\x10 \x01(\x03R\x06served\x12\x1c\n" +
 	"\telsewhere\x18\x14 \x01(\bR\telsewhere\x12\x16\n" +
 	"\x06capped\x18\x11 \x01(\bR\x06capped\x12\x12\n" +
-	"\x04rule\x18\x12 \x01(\tR\x04ruleJ\x04\b\x0e\x10\x0f\"{\n" +
+	"\x04rule\x18\x12 \x01(\tR\x04ruleJ\x04\b\x0e\x10\x0f\"\xc1\x02\n" +
+	"\x06Change\x12\x12\n" +
+	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x03R\x05index\x12\x18\n" +
+	"\acommand\x18\x03 \x01(\x03R\acommand\x12\x16\n" +
+	"\x06person\x18\x04 \x01(\tR\x06person\x12\x19\n" +
+	"\btoken_id\x18\x05 \x01(\tR\atokenId\x12\x18\n" +
+	"\aaddress\x18\x06 \x01(\tR\aaddress\x12\x16\n" +
+	"\x06tenant\x18\a \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04kind\x18\b \x01(\tR\x04kind\x12\x16\n" +
+	"\x06action\x18\t \x01(\tR\x06action\x12\x18\n" +
+	"\asubject\x18\n" +
+	" \x01(\tR\asubject\x12\x18\n" +
+	"\adetails\x18\v \x01(\tR\adetails\x12\x14\n" +
+	"\x05count\x18\f \x01(\x03R\x05count\x12\x18\n" +
+	"\asummary\x18\r \x01(\x03R\asummary\"{\n" +
 	"\bCapacity\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x03R\x05index\x12/\n" +
@@ -2424,11 +2596,12 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\fgrant_counts\x18\r \x03(\x03R\vgrantCounts\"0\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04date\x18\x01 \x01(\x03R\x04date\x12\x14\n" +
-	"\x05seats\x18\x02 \x01(\x03R\x05seats*F\n" +
+	"\x05seats\x18\x02 \x01(\x03R\x05seats*Z\n" +
 	"\x06Stream\x12\x16\n" +
 	"\x12STREAM_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSTREAM_USAGE\x10\x01\x12\x12\n" +
-	"\x0eSTREAM_DENIALS\x10\x02*E\n" +
+	"\x0eSTREAM_DENIALS\x10\x02\x12\x12\n" +
+	"\x0eSTREAM_CHANGES\x10\x03*E\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fENDING_MIDNIGHT\x10\x01\x12\x0e\n" +
@@ -2463,7 +2636,7 @@ func file_seatkeeper_history_v1_history_proto_rawDescGZIP() []byte {
 }
 
 var file_seatkeeper_history_v1_history_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_seatkeeper_history_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_seatkeeper_history_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_seatkeeper_history_v1_history_proto_goTypes = []any{
 	(Stream)(0),       // 0: seatkeeper.history.v1.Stream
 	(Ending)(0),       // 1: seatkeeper.history.v1.Ending
@@ -2476,57 +2649,59 @@ var file_seatkeeper_history_v1_history_proto_goTypes = []any{
 	(*Holder)(nil),    // 8: seatkeeper.history.v1.Holder
 	(*Lease)(nil),     // 9: seatkeeper.history.v1.Lease
 	(*Denial)(nil),    // 10: seatkeeper.history.v1.Denial
-	(*Capacity)(nil),  // 11: seatkeeper.history.v1.Capacity
-	(*Polling)(nil),   // 12: seatkeeper.history.v1.Polling
-	(*Outage)(nil),    // 13: seatkeeper.history.v1.Outage
-	(*Summary)(nil),   // 14: seatkeeper.history.v1.Summary
-	(*PoolUse)(nil),   // 15: seatkeeper.history.v1.PoolUse
-	(*Needs)(nil),     // 16: seatkeeper.history.v1.Needs
-	(*Gap)(nil),       // 17: seatkeeper.history.v1.Gap
-	(*Series)(nil),    // 18: seatkeeper.history.v1.Series
-	(*Total)(nil),     // 19: seatkeeper.history.v1.Total
-	(*Timeline)(nil),  // 20: seatkeeper.history.v1.Timeline
-	(*Step)(nil),      // 21: seatkeeper.history.v1.Step
+	(*Change)(nil),    // 11: seatkeeper.history.v1.Change
+	(*Capacity)(nil),  // 12: seatkeeper.history.v1.Capacity
+	(*Polling)(nil),   // 13: seatkeeper.history.v1.Polling
+	(*Outage)(nil),    // 14: seatkeeper.history.v1.Outage
+	(*Summary)(nil),   // 15: seatkeeper.history.v1.Summary
+	(*PoolUse)(nil),   // 16: seatkeeper.history.v1.PoolUse
+	(*Needs)(nil),     // 17: seatkeeper.history.v1.Needs
+	(*Gap)(nil),       // 18: seatkeeper.history.v1.Gap
+	(*Series)(nil),    // 19: seatkeeper.history.v1.Series
+	(*Total)(nil),     // 20: seatkeeper.history.v1.Total
+	(*Timeline)(nil),  // 21: seatkeeper.history.v1.Timeline
+	(*Step)(nil),      // 22: seatkeeper.history.v1.Step
 }
 var file_seatkeeper_history_v1_history_proto_depIdxs = []int32{
 	0,  // 0: seatkeeper.history.v1.Chunk.stream:type_name -> seatkeeper.history.v1.Stream
 	6,  // 1: seatkeeper.history.v1.Chunk.completes:type_name -> seatkeeper.history.v1.Range
 	9,  // 2: seatkeeper.history.v1.Chunk.leases:type_name -> seatkeeper.history.v1.Lease
-	11, // 3: seatkeeper.history.v1.Chunk.capacities:type_name -> seatkeeper.history.v1.Capacity
-	13, // 4: seatkeeper.history.v1.Chunk.outages:type_name -> seatkeeper.history.v1.Outage
+	12, // 3: seatkeeper.history.v1.Chunk.capacities:type_name -> seatkeeper.history.v1.Capacity
+	14, // 4: seatkeeper.history.v1.Chunk.outages:type_name -> seatkeeper.history.v1.Outage
 	10, // 5: seatkeeper.history.v1.Chunk.denials:type_name -> seatkeeper.history.v1.Denial
-	14, // 6: seatkeeper.history.v1.Chunk.summaries:type_name -> seatkeeper.history.v1.Summary
-	12, // 7: seatkeeper.history.v1.Chunk.pollings:type_name -> seatkeeper.history.v1.Polling
+	15, // 6: seatkeeper.history.v1.Chunk.summaries:type_name -> seatkeeper.history.v1.Summary
+	13, // 7: seatkeeper.history.v1.Chunk.pollings:type_name -> seatkeeper.history.v1.Polling
 	5,  // 8: seatkeeper.history.v1.Chunk.log:type_name -> seatkeeper.history.v1.Log
-	7,  // 9: seatkeeper.history.v1.Log.source:type_name -> seatkeeper.history.v1.Pool
-	1,  // 10: seatkeeper.history.v1.Lease.ending:type_name -> seatkeeper.history.v1.Ending
-	7,  // 11: seatkeeper.history.v1.Lease.pool:type_name -> seatkeeper.history.v1.Pool
-	8,  // 12: seatkeeper.history.v1.Lease.holder:type_name -> seatkeeper.history.v1.Holder
-	7,  // 13: seatkeeper.history.v1.Denial.pool:type_name -> seatkeeper.history.v1.Pool
-	8,  // 14: seatkeeper.history.v1.Denial.holder:type_name -> seatkeeper.history.v1.Holder
-	7,  // 15: seatkeeper.history.v1.Capacity.pool:type_name -> seatkeeper.history.v1.Pool
-	7,  // 16: seatkeeper.history.v1.Polling.source:type_name -> seatkeeper.history.v1.Pool
-	2,  // 17: seatkeeper.history.v1.Polling.state:type_name -> seatkeeper.history.v1.PollingState
-	3,  // 18: seatkeeper.history.v1.Summary.part:type_name -> seatkeeper.history.v1.Part
-	17, // 19: seatkeeper.history.v1.Summary.gaps:type_name -> seatkeeper.history.v1.Gap
-	18, // 20: seatkeeper.history.v1.Summary.series:type_name -> seatkeeper.history.v1.Series
-	12, // 21: seatkeeper.history.v1.Summary.pollings:type_name -> seatkeeper.history.v1.Polling
-	15, // 22: seatkeeper.history.v1.Summary.pools:type_name -> seatkeeper.history.v1.PoolUse
-	7,  // 23: seatkeeper.history.v1.PoolUse.pool:type_name -> seatkeeper.history.v1.Pool
-	20, // 24: seatkeeper.history.v1.PoolUse.timeline:type_name -> seatkeeper.history.v1.Timeline
-	19, // 25: seatkeeper.history.v1.PoolUse.total:type_name -> seatkeeper.history.v1.Total
-	19, // 26: seatkeeper.history.v1.PoolUse.shortages:type_name -> seatkeeper.history.v1.Total
-	16, // 27: seatkeeper.history.v1.PoolUse.needs:type_name -> seatkeeper.history.v1.Needs
-	16, // 28: seatkeeper.history.v1.PoolUse.needs_if_shared:type_name -> seatkeeper.history.v1.Needs
-	0,  // 29: seatkeeper.history.v1.Gap.stream:type_name -> seatkeeper.history.v1.Stream
-	19, // 30: seatkeeper.history.v1.Series.totals:type_name -> seatkeeper.history.v1.Total
-	20, // 31: seatkeeper.history.v1.Series.timeline:type_name -> seatkeeper.history.v1.Timeline
-	21, // 32: seatkeeper.history.v1.Timeline.capacity:type_name -> seatkeeper.history.v1.Step
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	11, // 9: seatkeeper.history.v1.Chunk.changes:type_name -> seatkeeper.history.v1.Change
+	7,  // 10: seatkeeper.history.v1.Log.source:type_name -> seatkeeper.history.v1.Pool
+	1,  // 11: seatkeeper.history.v1.Lease.ending:type_name -> seatkeeper.history.v1.Ending
+	7,  // 12: seatkeeper.history.v1.Lease.pool:type_name -> seatkeeper.history.v1.Pool
+	8,  // 13: seatkeeper.history.v1.Lease.holder:type_name -> seatkeeper.history.v1.Holder
+	7,  // 14: seatkeeper.history.v1.Denial.pool:type_name -> seatkeeper.history.v1.Pool
+	8,  // 15: seatkeeper.history.v1.Denial.holder:type_name -> seatkeeper.history.v1.Holder
+	7,  // 16: seatkeeper.history.v1.Capacity.pool:type_name -> seatkeeper.history.v1.Pool
+	7,  // 17: seatkeeper.history.v1.Polling.source:type_name -> seatkeeper.history.v1.Pool
+	2,  // 18: seatkeeper.history.v1.Polling.state:type_name -> seatkeeper.history.v1.PollingState
+	3,  // 19: seatkeeper.history.v1.Summary.part:type_name -> seatkeeper.history.v1.Part
+	18, // 20: seatkeeper.history.v1.Summary.gaps:type_name -> seatkeeper.history.v1.Gap
+	19, // 21: seatkeeper.history.v1.Summary.series:type_name -> seatkeeper.history.v1.Series
+	13, // 22: seatkeeper.history.v1.Summary.pollings:type_name -> seatkeeper.history.v1.Polling
+	16, // 23: seatkeeper.history.v1.Summary.pools:type_name -> seatkeeper.history.v1.PoolUse
+	7,  // 24: seatkeeper.history.v1.PoolUse.pool:type_name -> seatkeeper.history.v1.Pool
+	21, // 25: seatkeeper.history.v1.PoolUse.timeline:type_name -> seatkeeper.history.v1.Timeline
+	20, // 26: seatkeeper.history.v1.PoolUse.total:type_name -> seatkeeper.history.v1.Total
+	20, // 27: seatkeeper.history.v1.PoolUse.shortages:type_name -> seatkeeper.history.v1.Total
+	17, // 28: seatkeeper.history.v1.PoolUse.needs:type_name -> seatkeeper.history.v1.Needs
+	17, // 29: seatkeeper.history.v1.PoolUse.needs_if_shared:type_name -> seatkeeper.history.v1.Needs
+	0,  // 30: seatkeeper.history.v1.Gap.stream:type_name -> seatkeeper.history.v1.Stream
+	20, // 31: seatkeeper.history.v1.Series.totals:type_name -> seatkeeper.history.v1.Total
+	21, // 32: seatkeeper.history.v1.Series.timeline:type_name -> seatkeeper.history.v1.Timeline
+	22, // 33: seatkeeper.history.v1.Timeline.capacity:type_name -> seatkeeper.history.v1.Step
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_history_v1_history_proto_init() }
@@ -2540,7 +2715,7 @@ func file_seatkeeper_history_v1_history_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_history_v1_history_proto_rawDesc), len(file_seatkeeper_history_v1_history_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -244,7 +244,10 @@ type Command struct {
 	//	*Command_SetPricesV6
 	//	*Command_SetProducts
 	//	*Command_ApplyPolicyWithText
-	Kind          isCommand_Kind `protobuf_oneof:"kind"`
+	Kind isCommand_Kind `protobuf_oneof:"kind"`
+	// An encoded seatkeeper.history.v1.Change, which the history keeps if the command takes effect. The state machine
+	// ignores it. Added in log version 9.
+	Change        []byte `protobuf:"bytes,257,opt,name=change,proto3" json:"change,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -871,6 +874,13 @@ func (x *Command) GetApplyPolicyWithText() *ApplyPolicy {
 	return nil
 }
 
+func (x *Command) GetChange() []byte {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1072,7 +1082,7 @@ type Command_CreateTokenV7 struct {
 }
 
 type Command_CreateTokenV9 struct {
-	// A token with the role metrics. It needs log version 9.
+	// A token with the role metrics, or with a creator. It needs log version 9.
 	CreateTokenV9 *CreateToken `protobuf:"bytes,256,opt,name=create_token_v9,json=createTokenV9,proto3,oneof"`
 }
 
@@ -4664,16 +4674,19 @@ func (x *JoinNode) GetFrom() string {
 
 // Token is the stored form of an access token. role is the numeric value of access.Role.
 type Token struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Digest        []byte                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
-	Role          uint32                 `protobuf:"varint,3,opt,name=role,proto3" json:"role,omitempty"`
-	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	User          string                 `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
-	Description   string                 `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
-	Created       int64                  `protobuf:"varint,7,opt,name=created,proto3" json:"created,omitempty"`
-	Expires       int64                  `protobuf:"varint,8,opt,name=expires,proto3" json:"expires,omitempty"`
-	Vendor        string                 `protobuf:"bytes,9,opt,name=vendor,proto3" json:"vendor,omitempty"` // from log version 5
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Digest      []byte                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	Role        uint32                 `protobuf:"varint,3,opt,name=role,proto3" json:"role,omitempty"`
+	Tenant      string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	User        string                 `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
+	Description string                 `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
+	Created     int64                  `protobuf:"varint,7,opt,name=created,proto3" json:"created,omitempty"`
+	Expires     int64                  `protobuf:"varint,8,opt,name=expires,proto3" json:"expires,omitempty"`
+	Vendor      string                 `protobuf:"bytes,9,opt,name=vendor,proto3" json:"vendor,omitempty"` // from log version 5
+	// Added in log version 9. Of the commands, only create_token_v9 carries them.
+	Creator       string `protobuf:"bytes,10,opt,name=creator,proto3" json:"creator,omitempty"`
+	CreatorId     string `protobuf:"bytes,11,opt,name=creator_id,json=creatorId,proto3" json:"creator_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4767,6 +4780,20 @@ func (x *Token) GetExpires() int64 {
 func (x *Token) GetVendor() string {
 	if x != nil {
 		return x.Vendor
+	}
+	return ""
+}
+
+func (x *Token) GetCreator() string {
+	if x != nil {
+		return x.Creator
+	}
+	return ""
+}
+
+func (x *Token) GetCreatorId() string {
+	if x != nil {
+		return x.CreatorId
 	}
 	return ""
 }
@@ -5569,7 +5596,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\x8f#\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xa8#\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5643,7 +5670,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x12record_log_imports\x18\xdc\x01 \x01(\v2#.seatkeeper.log.v1.RecordLogImportsH\x00R\x10recordLogImports\x12C\n" +
 	"\rset_prices_v6\x18\xd2\x01 \x01(\v2\x1c.seatkeeper.log.v1.SetPricesH\x00R\vsetPricesV6\x12D\n" +
 	"\fset_products\x18\xd3\x01 \x01(\v2\x1e.seatkeeper.log.v1.SetProductsH\x00R\vsetProducts\x12V\n" +
-	"\x16apply_policy_with_text\x18\xd4\x01 \x01(\v2\x1e.seatkeeper.log.v1.ApplyPolicyH\x00R\x13applyPolicyWithTextB\x06\n" +
+	"\x16apply_policy_with_text\x18\xd4\x01 \x01(\v2\x1e.seatkeeper.log.v1.ApplyPolicyH\x00R\x13applyPolicyWithText\x12\x17\n" +
+	"\x06change\x18\x81\x02 \x01(\fR\x06changeB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -5917,7 +5945,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\btoken_id\x18\x01 \x01(\tR\atokenId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x12\n" +
-	"\x04from\x18\x04 \x01(\tR\x04from\"\xdd\x01\n" +
+	"\x04from\x18\x04 \x01(\tR\x04from\"\x96\x02\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -5927,7 +5955,11 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\vdescription\x18\x06 \x01(\tR\vdescription\x12\x18\n" +
 	"\acreated\x18\a \x01(\x03R\acreated\x12\x18\n" +
 	"\aexpires\x18\b \x01(\x03R\aexpires\x12\x16\n" +
-	"\x06vendor\x18\t \x01(\tR\x06vendor\"\\\n" +
+	"\x06vendor\x18\t \x01(\tR\x06vendor\x12\x18\n" +
+	"\acreator\x18\n" +
+	" \x01(\tR\acreator\x12\x1d\n" +
+	"\n" +
+	"creator_id\x18\v \x01(\tR\tcreatorId\"\\\n" +
 	"\fRaiseVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
 	"\x04told\x18\x02 \x03(\v2\x1e.seatkeeper.log.v1.ToldVersionR\x04told\"M\n" +

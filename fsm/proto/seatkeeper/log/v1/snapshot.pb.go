@@ -616,7 +616,9 @@ type SnapshotHeader struct {
 	// The ancestry of the log, oldest span first.
 	Spans []*Span `protobuf:"bytes,197,rep,name=spans,proto3" json:"spans,omitempty"`
 	// The server IDs of the retired nodes.
-	Retired       []string `protobuf:"bytes,200,rep,name=retired,proto3" json:"retired,omitempty"`
+	Retired []string `protobuf:"bytes,200,rep,name=retired,proto3" json:"retired,omitempty"`
+	// The first 8 bytes of the digests of revoked access tokens, oldest first. Added in log version 9.
+	RevokedTokens []uint64 `protobuf:"fixed64,257,rep,packed,name=revoked_tokens,json=revokedTokens,proto3" json:"revoked_tokens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -892,6 +894,13 @@ func (x *SnapshotHeader) GetSpans() []*Span {
 func (x *SnapshotHeader) GetRetired() []string {
 	if x != nil {
 		return x.Retired
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetRevokedTokens() []uint64 {
+	if x != nil {
+		return x.RevokedTokens
 	}
 	return nil
 }
@@ -3795,7 +3804,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"log_import\x18\xdc\x01 \x01(\v2\x1c.seatkeeper.log.v1.LogImportH\x00R\tlogImport\x12=\n" +
 	"\aproduct\x18\xd3\x01 \x01(\v2 .seatkeeper.log.v1.ProductRecordH\x00R\aproductB\x06\n" +
-	"\x04kind\"\xed\b\n" +
+	"\x04kind\"\x95\t\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -3844,7 +3853,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"lost_since\x18\xc4\x01 \x01(\x03R\tlostSince\x12.\n" +
 	"\x05spans\x18\xc5\x01 \x03(\v2\x17.seatkeeper.log.v1.SpanR\x05spans\x12\x19\n" +
-	"\aretired\x18\xc8\x01 \x03(\tR\aretired\"\x82\x01\n" +
+	"\aretired\x18\xc8\x01 \x03(\tR\aretired\x12&\n" +
+	"\x0erevoked_tokens\x18\x81\x02 \x03(\x06R\rrevokedTokens\"\x82\x01\n" +
 	"\x04Span\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +

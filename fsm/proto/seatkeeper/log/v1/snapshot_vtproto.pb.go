@@ -1097,6 +1097,17 @@ func (m *SnapshotHeader) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) 
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.RevokedTokens) > 0 {
+		for iNdEx := len(m.RevokedTokens) - 1; iNdEx >= 0; iNdEx-- {
+			i -= 8
+			binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.RevokedTokens[iNdEx]))
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.RevokedTokens)*8))
+		i--
+		dAtA[i] = 0x10
+		i--
+		dAtA[i] = 0x8a
+	}
 	if len(m.Retired) > 0 {
 		for iNdEx := len(m.Retired) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.Retired[iNdEx])
@@ -4644,6 +4655,9 @@ func (m *SnapshotHeader) SizeVT() (n int) {
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if len(m.RevokedTokens) > 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(len(m.RevokedTokens)*8)) + len(m.RevokedTokens)*8
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -7866,6 +7880,58 @@ func (m *SnapshotHeader) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Retired = append(m.Retired, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
+		case 257:
+			if wireType == 1 {
+				var v uint64
+				if (iNdEx + 8) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+				iNdEx += 8
+				m.RevokedTokens = append(m.RevokedTokens, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				elementCount = packedLen / 8
+				if elementCount != 0 && len(m.RevokedTokens) == 0 {
+					m.RevokedTokens = make([]uint64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint64
+					if (iNdEx + 8) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+					iNdEx += 8
+					m.RevokedTokens = append(m.RevokedTokens, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field RevokedTokens", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
