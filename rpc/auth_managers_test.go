@@ -76,7 +76,7 @@ func idOf(token string) string {
 }
 
 // The expected rights follow from the responses to the other roles: those of operator and vendor within one tenant,
-// without mirroring and importing, and with the calls about access tokens.
+// without mirroring and importing, and with the calls about access tokens and the record of changes.
 func TestManagerCanCallWhatATenantsOperatorOrVendorCanExceptForReportingUsage(t *testing.T) {
 	onLeaderAndFollower(t, func(t *testing.T, s *managedSite) {
 		operator := s.token(access.Token{Role: access.Operator, Tenant: "lab"})
@@ -97,7 +97,7 @@ func TestManagerCanCallWhatATenantsOperatorOrVendorCanExceptForReportingUsage(t 
 			}
 			service, method := string(m.Parent().Name()), string(m.Name())
 			reportsUsage := (service == "Mirrors" || service == "DebugLogs") && !strings.HasSuffix(method, "List")
-			want := (allowed(operator) || allowed(vendor)) && !reportsUsage || service == "Access"
+			want := (allowed(operator) || allowed(vendor)) && !reportsUsage || service == "Access" || method == "Changes"
 			for i, manager := range managers {
 				if got := allowed(manager); got != want {
 					t.Errorf("%s as manager %d: allowed is %v, want %v", name, i, got, want)

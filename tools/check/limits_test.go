@@ -18,7 +18,7 @@ import (
 // limitPackages lists the packages whose constants define the limits of a server.
 var limitPackages = []string{"lease", "lease/license", "lease/access", "lease/offline", "lease/proof", "lease/plan", "internal/connection", "rpc/client", "rpc/reports", "rpc/signin",
 	"cmd/seatkeeper/internal/config", "cmd/seatkeeper/internal/productfile", "cmd/seatkeeper/internal/notify", "cmd/seatkeeper/internal/payload",
-	"fsm", "cluster", "cluster/storage", "cluster/records", "cluster/history", "cluster/transport", "rpc", "rpc/manage", "rpc/admission", "rpc/auth", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console", "rpc/console/manual", "rpc/proto/wire", "cmd/seatkeeper/internal/debuglog"}
+	"fsm", "cluster", "cluster/storage", "cluster/records", "cluster/history", "cluster/transport", "rpc", "rpc/manage", "rpc/admission", "rpc/auth", "rpc/changes", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console", "rpc/console/manual", "rpc/proto/wire", "cmd/seatkeeper/internal/debuglog"}
 
 // packageFiles returns the non-test files of the package in dir.
 func packageFiles(t *testing.T, dir string) []*ast.File {

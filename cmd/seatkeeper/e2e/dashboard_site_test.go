@@ -42,7 +42,7 @@ func TestDashboardAtARealisticSite(t *testing.T) {
 	p.run("a check agrees with a real checkout", func(t *testing.T) { testChecksAgreeWithCheckouts(t, p, s) })
 	p.run("a manager's pages are accessible", func(*testing.T) {
 		p.waitForMenu("Overview, Leases, Queue, Denials, Usage, Renewal, Licenses, Users, Policy, Mirrors, Access tokens, Changes, Cluster")
-		p.checkPages("manager", "overview", "leases", "queue", "denials", "usage", "renewal", "licenses", "user", "policy", "mirrors", "tokens", "cluster", "feature?name=cad")
+		p.checkPages("manager", "overview", "leases", "queue", "denials", "usage", "renewal", "licenses", "user", "policy", "mirrors", "tokens", "changes", "cluster", "feature?name=cad")
 	})
 	p.run("a manager looks after users, waiting requests and borrowed seats", func(t *testing.T) { testManagerAtARealisticSite(t, p, s) })
 	p.run("a denied user learns what to do", func(*testing.T) {

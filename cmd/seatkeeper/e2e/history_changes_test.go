@@ -73,18 +73,18 @@ func TestAdministratorFindsAndUndoesWhatALeakedTokenDid(t *testing.T) {
 	child := as(leaked, "token", "create", "--role", "admin", "--description", "backup job")
 	grandchild := as(child, "token", "create", "--role", "viewer")
 	as(leaked, "kill", "--user", "bob", "--yes")
-	as(leaked, "license", "trust", newKeyPair(t, "other").public, "--yes")
+	as(leaked, "license", "trust", newKeyPair(t, "other").public)
 	policy := writeTempFile(t, "policy.yaml", "groups: [{name: design, members: [kim]}]\n")
 	as(leaked, "policy", "apply", policy)
 	as(leaked, "policy", "apply", policy) // changes nothing
 	as(leaked, "price", "set", "cad", "100")
 	as(leaked, "snapshot", "save", filepath.Join(t.TempDir(), "stolen.backup"))
 	as(leaked, "license", "remove", "sample-1", "--yes")
-	runExpecting(t, cli.ExitUsage, s.envWithToken(leaked), "token", "revoke", "0123456789abcdef", "--yes")
+	runExpecting(t, cli.ExitUsage, s.envWithToken(leaked), "token", "revoke", "0123456789abcdef")
 
 	waitForChanges(t, admin, "PERSON TOKEN_ID ACTION SUBJECT", []string{"Eve's laptop " + idOfToken(leaked) + " removed sample-1"},
 		"--since", "7d", "--kind", "license", "--person", "EVE")
-	s.mustSucceed(t, "token", "revoke", idOfToken(leaked), "--yes")
+	s.mustSucceed(t, "token", "revoke", idOfToken(leaked))
 	waitForChanges(t, admin, "PERSON KIND ACTION", []string{"Eve's laptop token created", "Eve's laptop lease revoked", "Eve's laptop key trusted",
 		"Eve's laptop policy applied", "Eve's laptop price changed", "Eve's laptop backup downloaded", "Eve's laptop license removed"}, "--token-id", idOfToken(leaked))
 
@@ -94,7 +94,7 @@ func TestAdministratorFindsAndUndoesWhatALeakedTokenDid(t *testing.T) {
 		if list := s.mustSucceed(t, "token", "list"); !regexp.MustCompile(`(?m)^` + made + `.*\(` + creator + `\)$`).MatchString(list) {
 			t.Errorf("the list does not say that %s created %s:\n%s", creator, made, list)
 		}
-		s.mustSucceed(t, "token", "revoke", made, "--yes")
+		s.mustSucceed(t, "token", "revoke", made)
 		runExpecting(t, cli.ExitNotAllowed, s.envWithToken(pair[1]), "token", "whoami")
 	}
 
@@ -227,7 +227,7 @@ func TestTokenFromAFileCanBeRepeatedUntilItIsRevoked(t *testing.T) {
 	expect(cli.ExitNotAllowed, "already enabled", "acl", "bootstrap")
 	expect(cli.ExitUsage, "does not contain", "token", "create", "--role", "viewer", "--from-file", writeTempFile(t, "short", second[:40]))
 
-	expect(cli.ExitOK, "", "token", "revoke", id, "--yes")
+	expect(cli.ExitOK, "", "token", "revoke", id)
 	stopNode(s.Nodes[0])
 	startNode(t, s.Nodes[0])
 	expect(cli.ExitError1, "was revoked", append(create, "viewer", "--expires-in", "30d", "--timeout", waitTimeout.String())...)

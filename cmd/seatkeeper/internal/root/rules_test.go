@@ -123,7 +123,7 @@ func TestEveryCommandSupportsTheJSONFlagOrWarnsThatItIgnoresIt(t *testing.T) {
 var tenantArgs = map[string]string{
 	"booking cancel": "j", "booking create": "j cad --for 1m", "booking extend": "j --for 1m", "booking list": "",
 	"borrow": "cad --for 1h --folder DIR", "borrow revoke": "101", "checkin": "--session " + someSession, "checkout": "cad",
-	"denials": "", "free": "cad", "kill": "101", "leases": "", "license list": "", "license remove": "x", "license request": "",
+	"changes": "", "denials": "", "free": "cad", "kill": "101", "leases": "", "license list": "", "license remove": "x", "license request": "",
 	"lmutil": "lmstat -a", "mirror list": "", "mirror remove": "old", "operator lift-fence": "--yes", "operator upgrade": "", "plan": "cad",
 	"policy apply": "FILE", "policy check": "FILE", "policy show": "", "preview": "cad", "queue": "", "queue cancel": "101",
 	"renew": "--session " + someSession, "run": "cad --borrow-folder DIR -- hostname", "status": "", "tenant show": "beta",

@@ -40,7 +40,6 @@ PERSON is the user of the caller's access token, or else its description.`,
 	cmd.Flags().StringVar(&req.Kind, "kind", "", "only this kind: "+strings.Join(changes.Kinds, ", "))
 	cmd.Flags().StringVar(&req.TokenId, "token-id", "", "only changes that were made with the access token that has this ID")
 	cmd.Flags().StringVar(&req.Person, "person", "", "only changes whose person contains this text")
-	cli.FreeText.Mark(cmd, "person")
 	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions(changes.Kinds, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
