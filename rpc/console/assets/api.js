@@ -62,7 +62,7 @@ const query = (params) => {
 const TIMEOUT = 12_000;
 
 // A report can take much longer. The server allows it 15 minutes, so REPORT_TIMEOUT only detects a dead connection.
-const REPORT = /^\/v1\/(usage|denials|plan|changes)/;
+export const REPORT = /^\/v1\/(usage|denials|plan|changes)/;
 const REPORT_TIMEOUT = 16 * 60_000;
 
 // A node computes two reports at once. Further ones wait here, so that they do not occupy the browser's few connections.

@@ -1,5 +1,5 @@
 // The Colleagues card lists the users who have access tokens, and adds and removes them.
-import { h, button, card, facts, labelled, report } from './dom.js';
+import { h, setText, button, card, facts, labelled, warning } from './dom.js';
 import { byName, number, plural, when } from './format.js';
 import { post } from './api.js';
 import { urlOf, userColumn } from './pages.js';
@@ -7,7 +7,7 @@ import { grouped, multiTenant } from './pools.js';
 import { Table, actionColumn } from './table.js';
 import { matches } from './filters.js';
 import { reader } from './reader.js';
-import { confirm, modal } from './dialog.js';
+import { afterwards, confirm, modal } from './dialog.js';
 import { revokeAll } from './takeback.js';
 import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
 /** @import { App } from './app.js' */
@@ -16,43 +16,50 @@ import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
 
 const SHOWN = 200;
 
-/** @param {App} app */
-function add(app) {
+/** @param {App} app @param {() => Colleague[]} known */
+function add(app, known) {
+  const tenant = app.oneTenant;
   const name = h('input', { id: 'colleague', required: true, maxlength: 128, autocomplete: 'off', pattern: '[^,;*]*[^,;*\\s][^,;*]*', title: 'One login name, without commas or wildcards' });
   const lifetime = lifetimeField();
+  const exists = warning();
+  const hasAccess = (/** @type {string} */ user) => known().some((c) => c.tenant === tenant && c.user === user && c.tokens.some((t) => !t.expired));
+  name.addEventListener('input', () => {
+    const user = name.value.trim();
+    setText(exists, hasAccess(user) ? `${user} already has access. This creates another access token, and the existing ones stay valid.` : '');
+  });
+
   async function run() {
     const user = name.value.trim();
-    const made = await post('/v1/tokens', { role: 'client', tenant: app.oneTenant, user, description: 'connection string', expires_in_s: lifetime.seconds() });
-    dialog.close();
-    showOnce(made);
-    return `Added ${user}`;
+    const outcome = hasAccess(user) ? `Created another access token for ${user}` : `Added ${user}`;
+    const made = await post('/v1/tokens', { role: 'client', tenant, user, description: 'connection string', expires_in_s: lifetime.seconds() });
+    return { outcome, next: () => showOnce(made) };
   }
-  const dialog = confirm(app, { id: 'add', title: `Add a colleague${multiTenant(app.status, [{ tenant: app.oneTenant }]) ? ` to tenant ${app.oneTenant}` : ''}`, yes: 'Add', run },
-    labelled('Login name on their computer', name), lifetime.el);
+  confirm(app, { id: 'add', title: `Add a colleague${multiTenant(app.status, [{ tenant }]) ? ` to tenant ${tenant}` : ''}`, yes: 'Add', run },
+    labelled('Login name on their computer', name), exists, lifetime.el);
+}
+
+/** showRemains is the last step of a removal, because its link can leave the page. @param {Colleague} colleague @param {Api.TokenRevokeResponse} removal */
+function showRemains({ tenant, user }, { policy_note: named, sign_in_note: signIn }) {
+  if (!named && !signIn) return;
+  const dialog = modal('remains', `What remains of ${user}`,
+    named && h('p', null, `${named} `, h('a', { href: urlOf('policy', { tenant }), text: 'Open the policy' })),
+    signIn && h('p', { text: signIn }),
+    h('div', { class: 'buttons' }, button('Close', () => dialog.close())));
 }
 
 /** @param {App} app @param {Colleague} colleague */
-function remove(app, { tenant, user, tokens }) {
+function remove(app, colleague) {
+  const { tenant, user, tokens } = colleague;
   async function run() {
-    const { revoked, remaining, policy_note: named, sign_in_note: signIn } = await post('/v1/tokens/revoke', { tenant, user });
-    const others = remaining ? `. ${user} still has ${plural(remaining, 'access token')} that only an admin can revoke` : '';
-    const outcome = `Revoked ${plural(revoked.length, 'access token')} of ${user}${others}`;
-    dialog.close();
-    const freeSeats = () => revokeAll(app, { tenant, user }, `${outcome}.`).catch((err) => report(`${outcome}. The seats could not be listed: ${app.explain(err)}`));
-    if (named || signIn) {
-      const remains = modal('remains', `What remains of ${user}`,
-        named && h('p', null, `${named} `, h('a', { href: urlOf('policy', { tenant: multiTenant(app.status, [{ tenant }]) ? tenant : '' }), text: 'Open the policy' })),
-        signIn && h('p', { text: signIn }),
-        h('div', { class: 'buttons' }, button('Continue', () => remains.close())));
-      remains.addEventListener('close', freeSeats);
-    } else {
-      freeSeats();
-    }
-    return outcome;
+    const removal = await post('/v1/tokens/revoke', { tenant, user });
+    const others = removal.remaining ? `. ${user} still has ${plural(removal.remaining, 'access token')} that only an admin can revoke` : '';
+    const outcome = `Revoked ${plural(removal.revoked.length, 'access token')} of ${user}${others}`;
+    return { outcome, next: () => afterwards(revokeAll(app, colleague, `${outcome}.`), () => showRemains(colleague, removal)) };
   }
-  const dialog = confirm(app, { id: 'remove', title: `Remove ${user}?`, yes: 'Remove', danger: true, run },
+  confirm(app, { id: 'remove', title: `Remove ${user}?`, yes: 'Remove', danger: true, run },
     facts({ Tenant: multiTenant(app.status, [{ tenant }]) && tenant, 'Access tokens': tokens.map((t) => `${t.id} (${t.role})`).join(', ') }),
-    h('p', { text: 'These access tokens are revoked, and the programs that use them lose their seats. This cannot be undone. If the user holds seats, you can free them at once in the next step.' }));
+    warning('These access tokens are revoked, and the programs that use them lose their seats. This cannot be undone.'),
+    h('p', { text: 'If the user holds seats, you can free them at once in the next step.' }));
 }
 
 /** expiryOf returns when a colleague's last access token expires. @param {Colleague} c */
@@ -72,12 +79,14 @@ export function colleagues(app, query) {
     { name: 'Access expires', text: expiryOf },
     actionColumn('Remove…', { shown: () => true, label: (c) => `Remove colleague ${c.user}`, run: (c) => remove(app, c) }),
   ], { key: (c) => `${c.tenant}/${c.user}` });
+  /** @type {Colleague[]} */
+  let all = [];
 
   /** @param {Api.TokenListResponse} answer */
   function draw(answer) {
     const { tokens } = answer;
     const tenantOf = (/** @type {Api.AccessToken} */ t) => t.tenant || app.oneTenant;
-    const all = [...grouped(tokens.filter((t) => t.user), (t) => `${tenantOf(t)}/${t.user}`).values()].map((own) => ({ tenant: tenantOf(own[0]), user: own[0].user, tokens: own }));
+    all = [...grouped(tokens.filter((t) => t.user), (t) => `${tenantOf(t)}/${t.user}`).values()].map((own) => ({ tenant: tenantOf(own[0]), user: own[0].user, tokens: own }));
     const matching = all.filter((c) => matches(query(), c.user, c.tenant)).toSorted((a, b) => byName(a.user, b.user));
     table.set(matching, SHOWN);
     const none = all.length || answer.users_without_tenant ? 'No results.' : 'No user has a personal access token yet.';
@@ -85,7 +94,7 @@ export function colleagues(app, query) {
     return `${matching.length ? shown : none} ${unlisted(answer)}`.trim();
   }
   const list = reader(app, { call: 'GET /v1/tokens', ask: (signal) => listTokens(app, signal), draw }, table.el);
-  const el = card('Colleagues', button('Add colleague…', () => add(app), 'main'), list.el);
+  const el = card('Colleagues', button('Add colleague…', () => add(app, () => all), 'main'), list.el);
   el.hidden = !app.frame.who.enforced;
   return { el, load: () => app.frame.who.enforced && list.load() };
 }

@@ -27,6 +27,16 @@ function rowsOf(app, all, by) {
   return [...rows, ...(rest.length ? [{ name: `${number(rest.length)} more in the CSV file`, parts: rest.flatMap((r) => r.parts) }] : []), { name: 'Total', parts: all }];
 }
 
+/** @param {string} by @param {string[]} months @returns {import('./table.js').Column<Row>[]} */
+const columns = (by, months) => [
+  { name: COST_BY[by], text: (r) => r.name, detail: (r) => r.tenant ?? '', link: (r) => r.link ?? '' },
+  ...months.map((month) => ({ name: monthName(month), kind: 'num', text(/** @type {Row} */ r) {
+    const parts = r.parts.filter((c) => c.month === month);
+    return parts.length ? exactMoney(total(parts)) : '';
+  } })),
+  { name: 'Total', kind: 'num strong', text: (r) => exactMoney(total(r.parts)) },
+];
+
 /** @param {App} app */
 export function costs(app) {
   const title = h('h3');
@@ -35,23 +45,22 @@ export function costs(app) {
   let download;
   const el = h('div', { id: 'costs', hidden: true }, h('div', { class: 'head' }, title, button('Download costs as CSV', () => download())), holder);
 
+  /** @type {Table<Row>} */
+  let table;
+  let layout = ''; // the table is kept while its columns stay the same, so that a reload keeps its focus and scroll position
+
   /** @param {Api.RenewalResponse} answer @param {string} by */
   function set(answer, by) {
     el.hidden = !answer.costs.length;
     setText(title, `Cost by month and ${COST_BY[by].toLowerCase()}`);
     const months = [...new Set(answer.costs.map((c) => c.month))];
-    /** @type {Table<Row>} */
-    const table = new Table(title.textContent, [
-      { name: COST_BY[by], text: (r) => r.name, detail: (r) => r.tenant ?? '', link: (r) => r.link ?? '' },
-      ...months.map((month) => ({ name: monthName(month), kind: 'num', text(/** @type {Row} */ r) {
-        const parts = r.parts.filter((c) => c.month === month);
-        return parts.length ? exactMoney(total(parts)) : '';
-      } })),
-      { name: 'Total', kind: 'num strong', text: (r) => exactMoney(total(r.parts)) },
-    ]);
+    if (layout !== [by, ...months].join()) {
+      layout = [by, ...months].join();
+      table = new Table(title.textContent, columns(by, months));
+      table.el.classList.add('dense');
+      holder.replaceChildren(table.el);
+    }
     table.set(rowsOf(app, answer.costs, by));
-    table.el.classList.add('dense');
-    holder.replaceChildren(table.el);
     download = () => save(`cost-by-${by}-${daysOf(answer).join('-to-')}`,
       [['MONTH', 'TENANT', by.toUpperCase(), 'UNUSED', 'COST'], ...answer.costs.map((c) => [c.month, c.tenant, c.key, c.unused ? 'yes' : 'no', c.cost])], answer.coverage);
   }

@@ -54,10 +54,7 @@ export function demand(app) {
     denied.set(count ? `${plural(count, 'true denial')} in the last 24 hours: ${some(byUser.map((c) => c.key || 'unspecified'), users)}` : '');
   }
 
-  function load() {
-    loadQueue();
-    loadDenials();
-  }
+  const load = () => Promise.all([loadQueue(), loadDenials()]);
 
   function update() {
     const before = queued;

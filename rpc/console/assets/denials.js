@@ -73,7 +73,7 @@ export function recentDenials(app, filter, action) {
     return more && `Showing the newest ${FEW} attempts.`;
   }
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: FEW }, signal);
-  return { count, ...reader(app, { call: 'GET /v1/denials', ask, draw }, table.el) };
+  return { count, ...reader(app, { call: 'GET /v1/denials', ask, draw, outside: [count] }, table.el) };
 }
 
 /**
@@ -135,13 +135,13 @@ export function denials(app) {
   let following = '';
   const filter = () => ({ tenant: app.tenant, search: search.value.trim(), feature: feature.value, reason: reason.value, only_true: Boolean(only.value), ...days.range() });
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: PAGE, page_token: pages.at(-1) }, signal);
-  const list = reader(app, { call: 'GET /v1/denials', ask, draw }, rankings, table.el, pager);
   const csv = exportButton(app, {
     name: 'denials',
     fields: ['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served', 'vendor', 'retry', 'rule', 'variant'],
     filter: () => ({ ...filter(), to: filter().to || instant(now() + 1000) }), // a fixed end, so that new denials cannot prolong the export
     page: (asked, token, signal) => get('/v1/denials', { ...asked, oldest_first: true, page_token: token }, signal).then((page) => ({ ...page, items: page.denials })),
   });
+  const list = reader(app, { call: 'GET /v1/denials', ask, draw, outside: [count, csv] }, rankings, table.el, pager);
 
   /** @param {string[]} tokens */
   function goToPage(tokens) {
@@ -171,7 +171,6 @@ export function denials(app) {
   const allowed = app.may('GET /v1/denials');
   return {
     parts: [card('Denials', allowed && [count, csv], allowed && filters.el, list.el)],
-    every: 15_000,
     load: list.load,
     show(params) { filters.restore(params); pages = params.getAll('before'); },
     update() { setOptions(feature, app.status.pools.map((p) => p.feature)); },

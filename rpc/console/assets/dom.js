@@ -134,6 +134,9 @@ export const button = (text, click, kind) => h('button', { type: 'button', class
 /** @param {string} text @param {HTMLElement} control */
 export const labelled = (text, control) => h('label', null, h('span', { text }), control);
 
+/** warning creates the most visible text of a dialog. It is hidden while it is empty. @param {string} [text] */
+export const warning = (text) => h('p', { class: 'warning', role: 'status', text });
+
 /** facts renders labeled values as a definition list and omits the empty ones. @param {Record<string, string | false>} values */
 export const facts = (values) => h('dl', null,
   Object.entries(values).flatMap(([name, text]) => (text ? [h('dt', { text: name }), h('dd', { text })] : [])));

@@ -60,13 +60,10 @@ export function feature(app, params) {
   const [overTime, used, denied] = [peaks(app, filter, days.params), usageFigures(app, filter), recentDenials(app, filter)];
   const [toPlan, toDenials] = ['Plan capacity', 'All denials'].map((text) => h('a', { text }));
 
-  function poll() { held.load(); booked.load(); waiting.load(); }
-
   function load() {
     toPlan.href = urlOf('usage', { feature: name, plan: multiTenant(app.status) ? featureKey(subject) : name, ...days.params() });
     toDenials.href = urlOf('denials', { feature: name, ...days.params() });
-    poll();
-    for (const part of [overTime, used, users, projects, denied]) part.load();
+    for (const part of [held, booked, waiting, overTime, used, users, projects, denied]) part.load();
   }
 
   function update() {
@@ -95,8 +92,6 @@ export function feature(app, params) {
       h('div', { class: 'pair' }, card('Top users', users.tools, users.el), card('Top projects', projects.tools, projects.el)),
       card('Recent denials', [denied.count, toDenials], denied.el, pays),
     ],
-    every: 5000,
-    poll,
     load,
     update,
     show: (query) => filters.restore(query),

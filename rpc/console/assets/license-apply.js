@@ -7,6 +7,7 @@ import { confirm } from './dialog.js';
 /** @import { App } from './app.js' */
 
 const MAX_BYTES = 700 << 10; // the file must fit in a request as base64; the node enforces the exact limit
+const HINT = 'Drop a license file here to preview its changes.';
 
 /** @param {File} file */
 async function encode(file) {
@@ -68,22 +69,32 @@ async function review(app, file) {
 export function dropZone(app) {
   const input = h('input', { type: 'file', id: 'license-file', hidden: true });
   const wrong = h('p', { class: 'error', role: 'alert' });
-  const el = h('div', { class: 'drop' }, h('span', { class: 'muted', text: 'Drop a license file here to preview its changes.' }),
-    button('Choose a file…', () => input.click()), input, wrong);
+  const hint = h('span', { class: 'muted', role: 'status', text: HINT });
+  const el = h('div', { class: 'drop' }, hint, button('Choose a file…', () => input.click()), input, wrong);
+  /** @type {File | undefined} the file that the error is about */
+  let refused;
+  let checking = false;
 
-  /** @param {FileList | null | undefined} files */
+  /** @param {Iterable<File> | null | undefined} files */
   async function take(files) {
     const [file, second] = files ?? [];
+    input.value = ''; // so that the same file can be chosen again
+    refused = undefined;
     setText(wrong, second && 'Drop one file at a time.');
-    if (!file || second || document.querySelector('dialog[open]')) return;
+    if (!file || second || checking || document.querySelector('dialog[open]')) return;
+
+    checking = true;
+    setText(hint, `Checking ${file.name}…`);
     try {
       await review(app, await encode(file));
     } catch (err) {
+      refused = file;
       const why = app.explain(err);
       const trust = app.may('POST /v1/trusted-keys') ? '. You can also click “Trust a key…” above.' : '. An admin can also click “Trust a key…” on this page.';
       setText(wrong, `${file.name} cannot be applied: ${why}${why.includes('seatkeeper license trust') ? trust : ''}`);
     }
-    input.value = ''; // so that the same file can be chosen again
+    checking = false;
+    setText(hint, HINT);
   }
   input.addEventListener('change', () => take(input.files));
   // Accept a drop anywhere in the section. Otherwise, if the user missed the drop zone, the browser would navigate to
@@ -96,5 +107,5 @@ export function dropZone(app) {
       if (type === 'drop') take(e.dataTransfer.files);
     });
   }
-  return el;
+  return { el, retry: () => refused && take([refused]) };
 }

@@ -1,5 +1,5 @@
 // The dialog in which an admin trusts a vendor's public key, so that the cluster accepts the vendor's licenses.
-import { h, button, labelled } from './dom.js';
+import { h, button, labelled, warning } from './dom.js';
 import { Problem, post } from './api.js';
 import { confirm } from './dialog.js';
 /** @import { App } from './app.js' */
@@ -14,8 +14,8 @@ async function readKey(file) {
   return new TextDecoder(encoding).decode(bytes);
 }
 
-/** @param {App} app */
-function trust(app) {
+/** @param {App} app @param {() => unknown} next */
+function trust(app, next) {
   const file = h('input', { type: 'file', id: 'key-file' });
   const pasted = h('input', { id: 'key-text', autocomplete: 'off', spellcheck: 'false', maxlength: MAX_BYTES, placeholder: 'acme+1a2b3c4d+…' });
   // Only the field that was used last holds a key.
@@ -26,12 +26,12 @@ function trust(app) {
     if (!key.trim()) throw new Problem(0, { message: 'there is no key; choose the key file, or paste the key' });
     if (key.includes('PRIVATE+KEY+')) throw new Problem(0, { message: 'this is a private signing key, so it was not sent; use the vendor’s public key, which is in the .verifier.key file' });
     const added = await post('/v1/trusted-keys', { key });
-    return `The key ${added.key?.id} is ${added.unchanged ? 'already' : 'now'} trusted`;
+    return { outcome: `The key ${added.key?.id} is ${added.unchanged ? 'already' : 'now'} trusted`, next };
   }
   confirm(app, { id: 'trust', title: 'Trust a vendor’s key?', yes: 'Trust key', run },
     labelled('Public key file', file), labelled('Or paste the public key', pasted),
-    h('p', { class: 'muted', text: 'The cluster will accept every license that is signed with this key, for all tenants. Make sure that the key came from the vendor.' }));
+    warning('The cluster will accept every license that is signed with this key, for all tenants. Make sure that the key came from the vendor.'));
 }
 
-/** @param {App} app */
-export const trustButton = (app) => button('Trust a key…', () => trust(app));
+/** @param {App} app @param {() => unknown} next is called once a key is trusted */
+export const trustButton = (app, next) => button('Trust a key…', () => trust(app, next));

@@ -1,5 +1,5 @@
 // The Licenses section lists the installed licenses and highlights those that expire soon.
-import { h, setText, card, facts, button, report } from './dom.js';
+import { h, setText, card, facts, button, warning, LOADING } from './dom.js';
 import { byName, dayIn, howSoon, joined, lastDay, number, plural, some, words } from './format.js';
 import { convert, get, post } from './api.js';
 import { saveFile } from './csv.js';
@@ -48,19 +48,15 @@ function remove(app, license) {
       Features: some(names),
       'In use': `${plural(inUse, 'seat')} of these features`,
     }),
-    h('p', { class: 'muted', text: 'All entries of the license are removed, so new checkouts may be denied. To install the license again, you need its file.' }));
+    warning('All entries of the license are removed, so new checkouts may be denied. To install the license again, you need its file.'));
 }
 
 /** saveRequest saves the file with which a vendor binds a license to this cluster. @param {App} app */
 async function saveRequest(app) {
   const { cluster_id: id, cluster_key: key } = app.status;
-  try {
-    const { request } = await convert('license-request', { cluster_id: id, cluster_key: key });
-    saveFile('request.txt', new Blob([request], { type: 'text/plain' }));
-    report('Saved request.txt. It contains nothing secret. Send it to the vendor.');
-  } catch (err) {
-    report(`Request failed: ${app.explain(err)}`);
-  }
+  const { request } = await convert('license-request', { cluster_id: id, cluster_key: key });
+  saveFile('request.txt', new Blob([request], { type: 'text/plain' }));
+  return 'Saved request.txt. It contains nothing secret. Send it to the vendor.';
 }
 
 /** unlimited describes an entry without a count of its own. @param {Line} l */
@@ -88,8 +84,9 @@ export function licenses(app) {
   const search = searchField('filter', 'Filter entries');
   const vendor = choice('vendor', { '': 'All vendors' });
   const filters = new Filters({ 'Filter license entries': search, Vendor: vendor }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/licenses', ask, draw }, table.el);
-  const requestButton = button('Download license request', () => saveRequest(app));
+  const list = reader(app, { call: 'GET /v1/licenses', ask, draw, outside: [count] }, table.el);
+  const zone = dropZone(app);
+  const requestButton = button('Download license request', () => app.attempt(LOADING, () => saveRequest(app)));
   let ends = '';
 
   /** @param {AbortSignal} signal */
@@ -113,9 +110,8 @@ export function licenses(app) {
     return matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '';
   }
   return {
-    parts: [card('Licenses', [count, requestButton, app.may('POST /v1/trusted-keys') && trustButton(app), filters.el],
-      app.may('POST /v1/licenses') && dropZone(app), list.el)],
-    every: 15_000,
+    parts: [card('Licenses', [count, requestButton, app.may('POST /v1/trusted-keys') && trustButton(app, zone.retry), filters.el],
+      app.may('POST /v1/licenses') && zone.el, list.el)],
     load: list.load,
     show: (params) => filters.restore(params),
     update() {

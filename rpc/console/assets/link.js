@@ -25,6 +25,7 @@ export class Link {
   state = 'opening';
   heard = 0; // when the node last sent anything
   leaderless = 0; // when this page first saw the cluster without a leader; 0 if there is one
+  outages = 0; // how often the connection has been lost
 
   constructor() {
     setInterval(() => this.drawAge(), 1000);
@@ -32,6 +33,7 @@ export class Link {
 
   /** @param {State} state @param {Frame | undefined} frame @param {string} [why] the node's error message, if it sent one */
   set(state, frame, why) {
+    if (state === 'lost' && this.state !== 'lost') this.outages++;
     this.state = state;
     if (state === 'live') this.heard = now();
     const leaderless = state === 'live' && Boolean(frame?.stale);

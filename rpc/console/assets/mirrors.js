@@ -97,5 +97,5 @@ function logList(app) {
 /** @param {App} app @returns {View} */
 export function mirrors(app) {
   const [running, logs] = [mirrorList(app), logList(app)];
-  return { parts: [card('Mirrors', null, running.el), card('Debug logs', null, logs.el)], every: 5000, load() { running.load(); logs.load(); } };
+  return { parts: [card('Mirrors', null, running.el), card('Debug logs', null, logs.el)], load() { running.load(); logs.load(); } };
 }

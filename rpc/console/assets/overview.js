@@ -5,6 +5,7 @@ import { counted, editionOf, free, grouped, isRetired, multiTenant, productKey }
 import { featurePage, qualifiers } from './pages.js';
 import { Filters, choice, matches, offerVendors, searchField } from './filters.js';
 import { coverageNotice } from './coverage.js';
+import { REPORTS, followed } from './follow.js';
 import { alarmsCard, isAboutNodes, isProblem } from './alarms.js';
 import { demand } from './demand.js';
 import { fullness, poolTable } from './seats.js';
@@ -120,9 +121,8 @@ export function overview(app) {
 
   return {
     parts: [top.el, look.el, wanted.el, card('Seats', filters.el, table.el, colours, rest), day],
-    every: 30_000,
     show(params) { filters.restore(params); table.restore(params); query = search.value; },
     update() { top.update(); look.update(); wanted.update(); drawPools(); },
-    load() { wanted.load(); app.checkServers(); app.notes.load(); app.past.recall(app); },
+    load: followed(top.el, REPORTS, () => Promise.all([wanted.load(), app.checkServers(), app.notes.load(), app.past.recall(app)])),
   };
 }

@@ -1,5 +1,5 @@
 // Charts of peak concurrent use in a period, with the licensed seats and the true denials.
-import { h, legend } from './dom.js';
+import { h, legend, Rows } from './dom.js';
 import { DAY, QUARTER_HOUR, ZONE, day, hour, joined } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
@@ -10,6 +10,7 @@ import { reader } from './reader.js';
 import { plot, toPoint } from './chart.js';
 /** @import { App } from './app.js' */
 /** @import { Filter } from './filters.js' */
+/** @typedef {Parameters<ReturnType<typeof plot>['update']>[0] & {first: Api.ConcurrencyPoint}} Curve */
 
 const PLOTS = 8;
 
@@ -29,6 +30,10 @@ function resolution(width, points) {
 /** @param {App} app @param {() => Filter} filter @param {() => Record<string, string>} period the period's URL parameters */
 export function peaks(app, filter, period) {
   const plots = h('div', { class: 'plots' });
+  const noteOf = (/** @type {Curve} */ { first }) => joined(rivalVendor(app.status, first), multiTenant(app.status) && first.tenant);
+  const linkOf = (/** @type {Curve} */ { first }) => featurePage(app.status, first, period());
+  /** @type {Rows<Curve>} */
+  const curves = new Rows(plots, (c) => `${productKey(c.first)} ${noteOf(c)} ${linkOf(c)}`, (c) => plot(c.first.feature, noteOf(c), linkOf(c), { live: false }));
   const key = legend({ curve: 'peak seats in use', total: 'seats licensed', denied: 'true denials', blank: 'no data' });
   const range = () => ({ from: Date.parse(filter().from), until: Date.parse(filter().to) || now() });
   /** @param {AbortSignal} signal */
@@ -41,13 +46,7 @@ export function peaks(app, filter, period) {
     const features = [...grouped(answer.points, productKey).values()].toSorted((a, b) => sum(b, (p) => p.mean) - sum(a, (p) => p.mean));
     const { from, until } = range();
     const start = created(answer.coverage);
-    plots.replaceChildren(...features.slice(0, PLOTS).map((points) => {
-      const [first] = points;
-      const note = joined(rivalVendor(app.status, first), multiTenant(app.status) && first.tenant);
-      const curve = plot(first.feature, note, featurePage(app.status, first, period()), { live: false });
-      curve.update({ from: start || from, until, points: points.map(toPoint), blanks: blanks(answer.coverage) });
-      return curve.el;
-    }));
+    curves.set(features.slice(0, PLOTS).map((points) => ({ first: points[0], from: start || from, until, points: points.map(toPoint), blanks: blanks(answer.coverage) })));
     key.hidden = !features.length;
     if (!features.length) return 'No usage was recorded in this period.';
     return [

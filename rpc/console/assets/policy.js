@@ -32,7 +32,8 @@ export function policy(app) {
   groupCard.hidden = true;
   const whose = h('span', { class: 'muted' });
   const editor = new PolicyEditor(app);
-  const list = reader(app, { call: 'GET /v1/policy', ask: (signal) => get('/v1/policy', { tenant: app.oneTenant }, signal), draw }, rules.el);
+  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/policy', { tenant: app.oneTenant }, signal);
+  const list = reader(app, { call: 'GET /v1/policy', ask, draw, outside: [whose, groupCard] }, rules.el);
 
   /** @param {Api.PolicyGetResponse} answer */
   function draw(answer) {
@@ -50,7 +51,6 @@ export function policy(app) {
   }
   return {
     parts: [editor.el, card('Rules', [whose, app.may('POST /v1/policy') && button('Edit…', () => editor.open())], list.el), groupCard],
-    every: 5000,
     load: list.load,
   };
 }

@@ -1,9 +1,10 @@
 // The cell of the renewal report in which a price is entered or removed.
-import { h, setAttr, setText, button, report } from './dom.js';
+import { h, setAttr, setText, button, report, warning } from './dom.js';
 import { joined, money } from './format.js';
 import { convert, get, pause, post, retried } from './api.js';
 import { grouped, multiTenant, productKey } from './pools.js';
 import { confirm } from './dialog.js';
+import { savedField } from './field.js';
 /** @import { App } from './app.js' */
 
 /** @typedef {Api.RenewalPool} Pool */
@@ -53,16 +54,16 @@ export function priceField(app, pools) {
   const remover = button('×', askToRemove, 'quiet');
   /** @type {Pool} */
   let pool;
-  let edited = false; // a reload must not overwrite what the user is typing
+  const saved = savedField(app, field, 'The price', save);
   const name = () => joined(pool.feature, pool.version, pool.variant, pool.vendor, pool.server, multiTenant(app.status) && pool.tenant);
 
   /**
    * awaitPrice reloads the report until it has the price. The serving node computes the report from its own state, which
    * can lag behind the leader for a moment.
-   * @param {number | undefined} price @param {() => boolean} wanted
+   * @param {number | undefined} price
    */
-  async function awaitPrice(price, wanted) {
-    for (let i = 0; i < RELOADS && pool.price !== price && wanted(); i++) {
+  async function awaitPrice(price) {
+    for (let i = 0; i < RELOADS && pool.price !== price; i++) {
       await pause(i * 200);
       if (field.isConnected) await app.refresh();
     }
@@ -71,30 +72,19 @@ export function priceField(app, pools) {
   function askToRemove() {
     async function run() {
       const outcome = await retried(() => setPrice(pool, pools(), undefined));
-      awaitPrice(undefined, () => !edited);
+      awaitPrice(undefined);
       return outcome;
     }
     confirm(app, { id: 'remove', title: `Remove the price of ${name()}?`, yes: 'Remove price', danger: true, run },
-      h('p', { text: 'Its past and future prices are removed too, which changes the costs of closed months. To change the price from now on, type the new one instead.' }));
+      warning('Its past and future prices are removed too, which changes the costs of closed months. To change the price from now on, type the new one instead.'));
   }
 
-  /** save stores the typed price. An empty field changes nothing, and text that is refused stays so that it can be corrected. */
-  async function save() {
-    const entered = field.value;
-    try {
-      if (entered.trim()) {
-        const { price } = await convert('price', { text: entered.trim() });
-        report(await retried(() => setPrice(pool, pools(), price)));
-        await awaitPrice(price, () => field.value === entered);
-      }
-      edited = field.value !== entered;
-      update(pool);
-    } catch (err) {
-      report(`The price was not saved: ${app.explain(err)}`);
-    }
+  /** @param {string} text */
+  async function save(text) {
+    const { price } = await convert('price', { text });
+    report(await retried(() => setPrice(pool, pools(), price)));
+    await awaitPrice(price);
   }
-  field.addEventListener('input', () => { edited = true; });
-  field.addEventListener('change', save);
 
   /** @param {Pool} p */
   function update(p) {
@@ -103,7 +93,7 @@ export function priceField(app, pools) {
     setAttr(remover, 'aria-label', `Remove the price of ${name()}`);
     remover.style.visibility = p.price === undefined ? 'hidden' : '';
     setText(printed, p.price === undefined ? '' : money(p.price));
-    if (!edited) field.value = String(p.price ?? '');
+    saved.set(String(p.price ?? ''));
   }
-  return { el: h('span', { class: 'price-cell' }, field, printed, remover), update };
+  return { el: h('span', { class: 'price-cell' }, field, printed, remover, saved.mark), update };
 }

@@ -1,5 +1,5 @@
 // The Queue section shows the wait queue and the seats booked for jobs.
-import { h, card, facts } from './dom.js';
+import { h, card, facts, warning } from './dom.js';
 import { UNKNOWN, joined, number, span, unlessZero, when } from './format.js';
 import { call, get, post } from './api.js';
 import { multiTenant, serverName, tenantColumn } from './pools.js';
@@ -98,7 +98,7 @@ function cancel(app, b, seats, effect) {
   }
   confirm(app, { id: 'cancel', title: 'Cancel this booking?', yes: 'Cancel booking', no: 'Keep booking', danger: true, run },
     facts({ Job: b.id, Tenant: multiTenant(app.status, [b]) && b.tenant, ...seats, User: b.user }),
-    h('p', { class: 'muted', text: effect }));
+    warning(effect));
 }
 
 /** @param {App} app @param {Api.Booking} b */
@@ -122,7 +122,7 @@ function cancelRequest(app, p) {
   }
   confirm(app, { id: 'cancel', title: 'Cancel this request?', yes: 'Cancel request', no: 'Keep waiting', danger: true, run },
     facts({ 'Waiting for': itemsText(p), Tenant: multiTenant(app.status, [p]) && p.tenant, User: p.user, Host: p.host, Since: when(p.since) }),
-    h('p', { class: 'muted', text: 'The request loses its place in the queue.' }));
+    warning('The request loses its place in the queue.'));
 }
 
 /** @param {App} app @param {{tenant: string, vendor?: string, feature?: string}} subject */
@@ -153,5 +153,5 @@ export function bookings(app, subject) {
 /** @param {App} app @returns {View} */
 export function queue(app) {
   const [waiting, booked] = [waiters(app, app.tenant), bookings(app, { tenant: app.tenant })];
-  return { parts: [card('Queue', null, waiting.el), card('Bookings', null, booked.el)], every: 3000, load() { waiting.load(); booked.load(); } };
+  return { parts: [card('Queue', null, waiting.el), card('Bookings', null, booked.el)], load() { waiting.load(); booked.load(); } };
 }

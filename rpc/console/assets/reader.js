@@ -1,9 +1,11 @@
-// Loads one part of the page from the API, and shows a message if the result is empty, incomplete or stale. If the
-// user may not read that part, its card is hidden.
+// Loads one part of the page from the API and keeps it up to date. It shows a message if the result is empty, incomplete or stale.
+// If the user may not read that part, its card is hidden.
 import { h, setMessage, setAttr, LOADING } from './dom.js';
 import { minute } from './format.js';
+import { REPORT } from './api.js';
 import { now } from './clock.js';
 import { coverageNotice, lacking } from './coverage.js';
+import { LISTS, REPORTS, followed } from './follow.js';
 /** @import { App } from './app.js' */
 
 /**
@@ -11,15 +13,21 @@ import { coverageNotice, lacking } from './coverage.js';
  * renders the response and returns the message to show below it.
  * @template {object} T
  * @param {App} app
- * @param {{call: Api.Call, ask(signal: AbortSignal): Promise<T>, draw(answer: T): string}} source
+ * @param {object} source
+ * @param {Api.Call} source.call
+ * @param {(signal: AbortSignal) => Promise<T>} source.ask
+ * @param {(answer: T) => string} source.draw
+ * @param {HTMLElement[]} [source.outside] the elements elsewhere on the page that show the response, such as a total in a heading
  * @param {HTMLElement[]} parts the elements that draw fills in
  */
-export function reader(app, { call, ask, draw }, ...parts) {
+export function reader(app, { call, ask, draw, outside = [] }, ...parts) {
   const covered = coverageNotice();
   const body = h('div', { hidden: true }, covered.el, parts);
   const note = h('p', { class: 'empty', role: 'status', text: LOADING });
-  let shown = { address: '', at: 0 };
-  /** @type {{address: string, stop: AbortController, signal: AbortSignal, again: boolean} | undefined} */
+  const el = h('div', { 'data-forbidden': !app.may(call) }, body, note);
+  /** @type {{address: string, visit: AbortSignal, at: number} | undefined} */
+  let shown;
+  /** @type {{key: string, stop: AbortController, signal: AbortSignal, again: boolean} | undefined} */
   let running;
 
   /** @param {string} text */
@@ -28,44 +36,53 @@ export function reader(app, { call, ask, draw }, ...parts) {
     note.classList.toggle('error', wrong);
   }
 
-  /** @param {string} address @param {AbortSignal} signal */
+  /** @param {string} address @param {AbortSignal} signal @returns {Promise<boolean>} false if there is no response */
   async function read(address, signal) {
-    const changed = address !== shown.address;
-    setAttr(body, 'aria-busy', changed);
-    if (changed && !note.matches('.error')) remark(LOADING);
+    const previous = shown?.address === address && !shown.visit.aborted ? shown : undefined;
+    if (!previous) {
+      setAttr(body, 'aria-busy', true);
+      for (const part of outside) setAttr(part, 'data-stale', 'other');
+      if (!note.matches('.error')) remark(LOADING);
+    }
+
     let answer;
     try {
       answer = await ask(signal);
     } catch (err) {
-      if (signal.aborted) return;
+      if (signal.aborted) return false;
       setAttr(body, 'aria-busy', false);
-      body.hidden = changed; // do not show the previous search's rows as results of a new search
-      remark(`${changed ? 'Could not load the data' : `Refresh failed (last updated at ${minute(shown.at)})`}: ${app.explain(err)}`, true);
-      return;
+      for (const part of [body, ...outside]) setAttr(part, 'data-stale', previous ? 'old' : 'other');
+      remark(`${previous ? `Refresh failed (last updated at ${minute(previous.at)})` : 'Could not load the data'}: ${app.explain(err)}`, true);
+      return false;
     }
-    if (signal.aborted) return;
-    shown = { address, at: now() };
+    if (signal.aborted) return false;
+
+    shown = { address, visit: app.leaving, at: now() };
     setAttr(body, 'aria-busy', false);
+    for (const part of [body, ...outside]) setAttr(part, 'data-stale', false);
     body.hidden = false;
     const { coverage } = /** @type {{coverage?: Api.Coverage}} */ (answer);
     covered.set(app.isClient && coverage ? { ...coverage, gaps: lacking(coverage), external_gaps: [] } : coverage); // debug logs mean nothing to an end user
     const message = draw(answer);
     if (!signal.aborted) remark(message); // draw may have started to load another page
+    return true;
   }
 
+  /** @returns {Promise<boolean>} */
   async function load() {
-    if (!app.may(call)) return;
-    const address = location.hash;
-    if (running?.address === address && !running.signal.aborted) {
+    if (!app.may(call)) return true;
+    const key = `${app.link.outages} ${location.hash}`; // a request from before an outage may never end
+    if (running?.key === key && !running.signal.aborted) {
       running.again = true;
-      return;
+      return true;
     }
+
     running?.stop.abort();
     const stop = new AbortController();
-    const run = { address, stop, signal: AbortSignal.any([stop.signal, app.leaving]), again: false };
+    const run = { key, stop, signal: AbortSignal.any([stop.signal, app.leaving]), again: false };
     running = run;
-    await read(address, run.signal).finally(() => { if (running === run) running = undefined; });
-    if (run.again && !run.signal.aborted) await load();
+    const loaded = await read(location.hash, run.signal).finally(() => { if (running === run) running = undefined; });
+    return run.again && !run.signal.aborted ? load() : loaded;
   }
-  return { el: h('div', { 'data-forbidden': !app.may(call) }, body, note), load, remark };
+  return { el, load: followed(el, REPORT.test(call.split(' ')[1]) ? REPORTS : LISTS, load), remark };
 }

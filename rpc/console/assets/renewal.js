@@ -173,7 +173,7 @@ export function renewal(app) {
     save(`renewal-${daysOf(shown).join('-to-')}`, lines, shown.coverage);
   });
   const tools = h('span', { class: 'tools', hidden: true }, dates, csv, button('Print', () => print()));
-  const list = reader(app, { call: 'GET /v1/usage/renewal', ask, draw }, summary.el, table.el, notes, divided.el);
+  const list = reader(app, { call: 'GET /v1/usage/renewal', ask, draw, outside: [tools] }, summary.el, table.el, notes, divided.el);
 
   function remember() { app.address({ ...filters.params(), ...table.params() }); }
 

@@ -1,6 +1,7 @@
 // Sign-in with an access token or with single sign-on (OpenID Connect), and sign-out.
 import { h, setText } from './dom.js';
 import { get, post, token } from './api.js';
+import { guard, lock } from './dialog.js';
 
 // PENDING is the sessionStorage key that holds the sign-in state while the user is at the identity provider.
 const PENDING = 'seatkeeper-signin';
@@ -70,7 +71,8 @@ export function signIn(enter) {
     h('p', { class: 'muted', text: 'You will stay signed in on this browser. On a shared computer, sign out when you are done.' }),
     h('div', { class: 'buttons' }, submit));
   const el = h('dialog', { id: 'door', 'aria-labelledby': 'door-title' }, form);
-  el.addEventListener('cancel', (e) => e.preventDefault()); // the page is empty until the user signs in
+  guard(el);
+  lock(el); // the page is empty until the user signs in
   form.addEventListener('submit', (e) => {
     e.preventDefault();
     if (field.value.trim()) enter(field.value.trim());

@@ -71,7 +71,6 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
       ...table.ordered(rows).map((s) => [...keyed(s.key), s.feature, s.tenant, hours(s.charged_seconds), s.peak, s.checkouts, s.denials,
         s.vendor, s.denied_attempts, hours(s.drawn_seconds)])], coverage);
   });
-  csv.hidden = true;
 
   /** @param {Api.UsageSumsResponse} answer */
   function draw(answer) {
@@ -94,11 +93,9 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
   /** @param {AbortSignal} signal */
   function ask(signal) {
     const [key, all] = grouping().split('-');
-    csv.hidden = true;
-    loaded = undefined;
     // Sums across features leave out the time that a token pool paid for, which is wrong if that pool is selected.
     return get('/v1/usage/sums', { ...filter(), by: key, across_features: Boolean(all) && !filter().feature }, signal);
   }
-  const list = reader(app, { call: 'GET /v1/usage/sums', ask, draw }, table.el);
-  return { table, tools: [total, csv], ...list, redraw() { if (loaded) list.remark(draw(loaded)); } };
+  const list = reader(app, { call: 'GET /v1/usage/sums', ask, draw, outside: [total, csv] }, table.el);
+  return { table, tools: [total, csv], ...list, redraw() { if (loaded && !total.dataset.stale) list.remark(draw(loaded)); } };
 }

@@ -1,5 +1,5 @@
 // Dialogs that revoke one lease or all leases of a user, after showing what the effect will be.
-import { h, button, facts, report } from './dom.js';
+import { h, button, facts, warning } from './dom.js';
 import { number, plural, seats, span, when } from './format.js';
 import { post } from './api.js';
 import { editionOf, grouped, multiTenant, serverName, sum, versionKey } from './pools.js';
@@ -74,11 +74,11 @@ export function revokeLease(app, l) {
   const dialog = confirm(app, { id: 'kill', title, yes: `Revoke from ${who}`, no: 'Cancel', danger: true, run },
     facts({ Feature: labelOf(app.status, l), Tenant: multiTenant(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
       User: l.user, Host: l.host, Display: l.display, State: l.state, Since: when(l.since), Handle: String(l.handle) }),
-    h('p', { class: 'muted', text: outcome(app, l) }),
+    warning(outcome(app, l)),
     mayReclaim(app, l) && h('label', { class: 'option' }, early, 'Free the seat now, for example because the computer was lost. If the borrower still uses it, the seat is in use twice.'),
     l.user && button(`Revoke all leases of ${l.user}…`, () => {
       dialog.close();
-      revokeAll(app, l).catch((err) => report(`Request failed: ${app.explain(err)}`));
+      revokeAll(app, l);
     }, 'other'));
 }
 
@@ -114,19 +114,10 @@ function whatRemains({ killed, booking_note: bookings }) {
   return [borrowed, bookings].filter(Boolean).join(' ');
 }
 
-/**
- * revokeAll cancels a user's waiting requests and revokes the user's leases, including any that are granted while the dialog is open.
- * @param {App} app @param {{user: string, tenant: string}} holder
- * @param {string} [removal] the result of removing the user, if that has just happened
- */
-export async function revokeAll(app, { user, tenant }, removal = '') {
-  const preview = await post('/v1/kill', { user, tenant, dry_run: true });
+/** effects describes what revoking all leases of a user would do. @param {App} app @param {Api.KillResponse} preview */
+function effects(app, preview) {
   const { killed: listed, canceled_waits: waits } = preview;
   const remains = whatRemains(preview);
-  if (!listed.length && !waits) {
-    if (!removal || remains) report(`${removal || `${user} no longer holds any leases.`} ${remains}`.trim());
-    return;
-  }
   const rows = charges(listed);
   /** @type {Table<typeof rows[0]>} */
   const table = new Table('Leases to revoke', [
@@ -137,13 +128,28 @@ export async function revokeAll(app, { user, tenant }, removal = '') {
     { name: 'Result', kind: 'text', text: (c) => c.stays || 'freed' },
   ]);
   table.set(rows, LISTED);
+  return [listed.length > 0 && table.el, warning(`${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}`),
+    waits > 0 && h('p', { text: `This also cancels ${plural(waits, 'waiting request')}.` }), remains && h('p', { text: remains })];
+}
+
+/**
+ * revokeAll cancels a user's waiting requests and revokes the user's leases, including any that are granted while the dialog is open.
+ * It returns the dialog.
+ * @param {App} app @param {{user: string, tenant: string}} holder
+ * @param {string} [removal] the result of removing the user, if that has just happened
+ */
+export function revokeAll(app, { user, tenant }, removal = '') {
+  /** @param {AbortSignal} signal */
+  async function load(signal) {
+    const preview = await post('/v1/kill', { user, tenant, dry_run: true }, signal);
+    if (!preview.killed.length && !preview.canceled_waits) return `${removal || `${user} no longer holds any leases.`} ${whatRemains(preview)}`.trim();
+    return { body: [removal && h('p', { text: removal }), ...effects(app, preview)] };
+  }
   async function run() {
     const done = await post('/v1/kill', { user, tenant });
     const canceled = done.canceled_waits ? `, ${plural(done.canceled_waits, 'waiting request')} canceled` : '';
     return `${removal} Revoked from ${user}: ${summary(done.killed)}${canceled}. ${whatRemains(done)}`.trim();
   }
-  const title = `Revoke all leases of ${user}${multiTenant(app.status, listed) ? ` in tenant ${tenant}` : ''}?`;
-  confirm(app, { id: 'kill-all', title, yes: 'Revoke all', no: 'Cancel', danger: true, run },
-    removal && h('p', { text: removal }), listed.length > 0 && table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }),
-    waits > 0 && h('p', { text: `This also cancels ${plural(waits, 'waiting request')}.` }), remains && h('p', { text: remains }));
+  const title = `Revoke all leases of ${user}${multiTenant(app.status, [{ tenant }]) ? ` in tenant ${tenant}` : ''}?`;
+  return confirm(app, { id: 'kill-all', title, yes: 'Revoke all', no: 'Cancel', danger: true, load, run });
 }

@@ -3,7 +3,7 @@ import { h, button, labelled } from './dom.js';
 import { DAY, number, plural } from './format.js';
 import { get } from './api.js';
 import { choice } from './filters.js';
-import { modal } from './dialog.js';
+import { close, lock, modal } from './dialog.js';
 /** @import { App } from './app.js' */
 
 export function lifetimeField() {
@@ -17,7 +17,8 @@ export function showOnce({ secret, connection_string: string, token }) {
   const field = h('textarea', { id: 'secret', readonly: true, rows: string ? 7 : 3, text: string || secret });
   const dialog = modal('made', string ? 'Copy the connection string' : 'Copy your access token', labelled('It will not be shown again', field),
     string && h('p', { text: `Send it only to ${token?.user || 'its user'}, who saves it with: seatkeeper connect STRING. It also signs them in to this dashboard.` }),
-    h('div', { class: 'buttons' }, window.isSecureContext && copy, button('Done', () => dialog.close(), 'main')));
+    h('div', { class: 'buttons' }, window.isSecureContext && copy, button('Done', () => close(dialog), 'main')));
+  lock(dialog);
   field.select();
 }
 

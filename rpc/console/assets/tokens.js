@@ -1,7 +1,7 @@
 // The Access tokens section lists, creates and revokes the tokens that grant access to the API.
-import { h, button, card, facts, labelled } from './dom.js';
+import { h, setText, button, card, facts, labelled, warning } from './dom.js';
 import { when } from './format.js';
-import { post } from './api.js';
+import { get, post } from './api.js';
 import { userPage } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, choice, matches, searchField } from './filters.js';
@@ -45,6 +45,17 @@ async function mint(role) {
   return { secret, proof: { token_id: id, token_digest: btoa(String.fromCharCode(...digest)) } };
 }
 
+/** tenantWarning warns while a field names a tenant that does not exist. @param {App} app @param {HTMLInputElement} field */
+function tenantWarning(app, field) {
+  const el = warning();
+  field.addEventListener('input', async () => {
+    const tenant = field.value.trim();
+    const listed = tenant && app.may('GET /v1/tenants') ? await get('/v1/tenants', { tenant }).catch(() => null) : null;
+    if (tenant === field.value.trim()) setText(el, listed && !listed.tenants[0]?.known ? `There is no tenant “${tenant}” yet. Check the spelling.` : '');
+  });
+  return el;
+}
+
 /** @param {App} app */
 function create(app) {
   const description = h('input', { id: 'description', required: true, maxlength: 120, autocomplete: 'off' });
@@ -81,12 +92,10 @@ function create(app) {
     const own = minted.get(JSON.stringify(asked)) ?? await mint(asked.role);
     minted.set(JSON.stringify(asked), own);
     const made = await post('/v1/tokens', { ...asked, ...own.proof });
-    dialog.close();
-    showOnce({ ...made, secret: own.secret ?? made.secret });
-    return `Created access token ${made.token?.id}`;
+    return { outcome: `Created access token ${made.token?.id}`, next: () => showOnce({ ...made, secret: own.secret ?? made.secret }) };
   }
-  const dialog = confirm(app, { id: 'create', title: 'New access token', yes: 'Create', run }, labelled('Description', description), labelled('Role', role),
-    !who.tenant && labelled('Restrict to tenant', tenant), !who.tenant && allTenantsField, labelled('Restrict to user', user),
+  confirm(app, { id: 'create', title: 'New access token', yes: 'Create', run }, labelled('Description', description), labelled('Role', role),
+    !who.tenant && labelled('Restrict to tenant', tenant), tenantWarning(app, tenant), !who.tenant && allTenantsField, labelled('Restrict to user', user),
     who.managed_roles.includes('vendor') && labelled('Vendor (vendor role only)', vendor), lifetime.el);
 }
 
@@ -98,7 +107,7 @@ function revoke(app, t) {
   }
   confirm(app, { id: 'revoke', title: 'Revoke this access token?', yes: 'Revoke', no: 'Cancel', danger: true, run },
     facts({ Description: t.description, ID: t.id, Role: t.role, Tenant: t.tenant, User: t.user, Vendor: t.vendor }),
-    h('p', { text: `${isOwn(app, t) ? 'You are signed in with this token. ' : ''}All requests that use it will be rejected, including heartbeats. This cannot be undone.` }));
+    warning(`${isOwn(app, t) ? 'You are signed in with this token. ' : ''}All requests that use it will be rejected, including heartbeats. This cannot be undone.`));
 }
 
 /** @param {App} app @returns {View} */
@@ -131,7 +140,6 @@ export function tokens(app) {
   }
   return {
     parts: [card('Access tokens', [filters.el, button('New token…', () => create(app))], list.el)],
-    every: 15_000,
     load: list.load,
     show: (params) => filters.restore(params),
   };

@@ -90,12 +90,9 @@ export function user(app, params) {
   const wait = currentWait(app);
   const toDenials = h('a', { text: 'All denials' });
 
-  function poll() { held.load(); waiting.load(); }
-
   function load() {
     toDenials.href = urlOf('denials', { search: name, ...days.params() });
-    poll();
-    for (const part of [denied, ended, used]) part.load();
+    for (const part of [held, waiting, denied, ended, used]) part.load();
   }
 
   return {
@@ -110,8 +107,6 @@ export function user(app, params) {
       card('Queue', null, waiting.el),
       card('Usage', used.tools, used.el),
     ],
-    every: 5000,
-    poll,
     load,
     update() { check.update(); wait.update(); },
     show: (query) => filters.restore(query),
