@@ -106,6 +106,8 @@ type Source struct {
 	Policy lease.Policy
 	// OfRule and OfGroup hold the position of each rule and group.
 	OfRule, OfGroup []Place
+	// OfTenant is the position of the tenant, if the file names one.
+	OfTenant Place
 	// Text is the file as UTF-8. It is empty if the policy was converted from another format.
 	Text string
 }
@@ -148,6 +150,7 @@ func read(name string, data []byte, decode func([]byte, *policyFile) (ast.Node, 
 		}
 		return Place{Line: tk.Position.Line, Column: tk.Position.Column, token: tk}
 	}
+	s.OfTenant = at("tenant")
 	for _, list := range []struct {
 		key    string
 		groups []policyGroup

@@ -72,7 +72,7 @@ func denialTotals(r reader, l history.Listing, matches func(*hv1.Denial) bool) (
 		if matches(d) {
 			features.add(denialKey{d.Pool.Tenant, d.Pool.Vendor, d.Pool.Feature}, d)
 			reasons.add(denialKey{name: d.Reason}, d)
-			users.add(denialKey{name: history.NameKey(d.Holder, d.Holder.User)}, d)
+			users.add(denialKey{tenant: d.Pool.Tenant, name: history.NameKey(d.Holder, d.Holder.User)}, d)
 		}
 		return nil
 	})
@@ -85,7 +85,7 @@ func denialTotals(r reader, l history.Listing, matches func(*hv1.Denial) bool) (
 	return totals, err
 }
 
-// denialKey identifies a feature, a reason or a user. Only a feature has a tenant and a vendor.
+// denialKey identifies a feature, a reason or a user. A reason has no tenant, and only a feature has a vendor.
 type denialKey struct{ tenant, vendor, name string }
 
 type denialCounts map[denialKey]*pb.DenialCount

@@ -31,7 +31,7 @@ export function incomplete(coverage) {
 }
 
 /** notLogged says which periods before the cluster's start no debug log covers. @param {Api.Coverage | null} [coverage] */
-function notLogged(coverage) {
+export function notLogged(coverage) {
   const gaps = coverage?.gaps.filter((g) => g.reason === 'not_logged') ?? [];
   return gaps.length ? `Not covered by a debug log: ${describeAll(gaps)}.` : '';
 }

@@ -51,7 +51,8 @@ export function demand(app) {
       return;
     }
     const { true_denials: count = 0, by_user: byUser = [], users = 0 } = answer.totals ?? {};
-    denied.set(count ? `${plural(count, 'true denial')} in the last 24 hours: ${some(byUser.map((c) => c.key || 'unspecified'), users)}` : '');
+    const names = byUser.map((c) => (c.key || 'unspecified') + (c.tenant && multiTenant(app.status, byUser) ? ` of tenant ${c.tenant}` : ''));
+    denied.set(count ? `${plural(count, 'true denial')} in the last 24 hours: ${some(names, users)}` : '');
   }
 
   const load = () => Promise.all([loadQueue(), loadDenials()]);

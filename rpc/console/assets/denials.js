@@ -1,12 +1,13 @@
 // The Denials section lists denied checkouts and their reasons, with totals for the selected period.
-import { h, setText, setAttr, button, card, Rows } from './dom.js';
-import { instant, number, plural, when } from './format.js';
+import { h, setText, setAttr, button, card, showTop, Rows } from './dom.js';
+import { instant, joined, number, plural, when } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
 import { multiTenant, tenantColumn } from './pools.js';
 import { featureColumn, featurePage, userColumn, userPage } from './pages.js';
 import { Table } from './table.js';
-import { Filters, choice, setOptions, period, searchField } from './filters.js';
+import { Filters, choice, period, searchField } from './filters.js';
+import { subjectFields } from './subject.js';
 import { reader } from './reader.js';
 import { lowerBound } from './coverage.js';
 import { exportButton } from './export.js';
@@ -61,7 +62,7 @@ export function recentDenials(app, filter, action) {
   /** @type {Table<Api.Denial>} */
   const table = new Table('Denials', action
     ? [...kept.map((c) => (c.name === 'Reason' ? { ...c, detail: undefined } : c)),
-      { name: 'What to do', kind: 'text line', text: (d) => denialAdvice(d.reason) }, action]
+      { name: 'What to do', kind: 'text line', text: (d) => (d.served ? 'Nothing. The request was granted later.' : denialAdvice(d.reason)) }, action]
     : kept);
   const count = h('span', { class: 'muted' });
   /** @param {Api.DenialsResponse} answer */
@@ -78,18 +79,22 @@ export function recentDenials(app, filter, action) {
 
 /**
  * ranking lists the highest denial counts. Clicking a count filters the table by its entry.
- * @param {string} title @param {(key: string) => void} choose
- * @param {{name?: (c: Api.DenialCount) => string, link?: (c: Api.DenialCount) => string | false}} entry
+ * @param {string} title @param {(c: Api.DenialCount) => void} choose
+ * @param {{name: (c: Api.DenialCount) => string, link?: (c: Api.DenialCount) => string}} entry
  */
-function ranking(title, choose, { name = (c) => c.key || 'unspecified', link }) {
+function ranking(title, choose, { name, link }) {
   const list = h('ul');
   let all = 1;
   const rows = new Rows(list, (/** @type {Api.DenialCount} */ c) => `${c.tenant}/${c.vendor}/${c.key}`, (first) => {
-    const count = button('', () => choose(first.key), 'other');
-    const el = h('li', null, h('a', { text: name(first), href: link?.(first) || null }), count);
+    const label = h('a');
+    const count = button('', () => choose(first), 'other');
+    count.disabled = !first.key; // an empty filter would select everything
+    const el = h('li', null, label, count);
     return {
       el,
       update(c) {
+        setText(label, name(c));
+        setAttr(label, 'href', link?.(c) || null);
         setText(count, `${number(c.true_denials)} true, ${plural(c.denials, 'attempt')}`);
         setAttr(count, 'aria-label', `Show only ${name(c)}: ${count.textContent}`);
         el.style.setProperty('--share', String(c.denials / all));
@@ -107,33 +112,35 @@ function ranking(title, choose, { name = (c) => c.key || 'unspecified', link }) 
 /** @param {App} app @returns {View} */
 export function denials(app) {
   const search = searchField('search', 'User, host or feature');
-  const feature = choice('feature', { '': 'All features' });
+  const subject = subjectFields(app);
   const reason = choice('reason', { '': 'All reasons', ...Object.fromEntries(Object.keys(DENIED).map((code) => [code, denialCause(code)])) });
   const only = choice('only', { '': 'All attempts', true: 'True denials' });
   const days = period(7);
-  const filters = new Filters({ Search: search, Feature: feature, Reason: reason, ...(!app.isClient && { Show: only }), ...days.fields }, () => goToPage([]));
-  const narrow = (/** @type {string} */ id) => (/** @type {string} */ key) => {
-    filters.restore(new URLSearchParams({ ...filters.params(), [id]: key }));
-    goToPage([]);
-  };
-  // The totals do not say which tenant a user belongs to, so users have links only if the page shows one tenant.
-  const tenant = () => !multiTenant(app.status) && (app.status.pools[0]?.tenant ?? app.oneTenant);
-  const features = ranking('By feature', narrow('feature'), {
-    name: (c) => (multiTenant(app.status) ? `${c.key} (${c.tenant})` : c.key),
-    link: (c) => featurePage(app.status, { tenant: c.tenant, vendor: c.vendor, feature: c.key }, days.params()),
-  });
-  const reasons = ranking('By reason', narrow('reason'), { name: (c) => denialCause(c.key) });
-  const users = ranking('By user', narrow('search'), { link: (c) => tenant() && userPage({ tenant: String(tenant()), user: c.key }, days.params()) });
+  const filters = new Filters({ Search: search, ...subject.fields, Reason: reason, ...(!app.isClient && { Show: only }), ...days.fields }, () => goToPage([]));
+  /** @type {Api.DenialCount[]} */
+  let byFeature = [];
+  const tenantOf = (/** @type {Api.DenialCount} */ c) => (multiTenant(app.status, byFeature) ? c.tenant : '');
+  const vendorOf = (/** @type {Api.DenialCount} */ c) => (byFeature.some((x) => x.key === c.key && x.tenant === c.tenant && x.vendor !== c.vendor) ? c.vendor : '');
+  /** @param {Api.DenialCount} c */
+  function name(c) {
+    const owners = joined(vendorOf(c), tenantOf(c));
+    return (c.key || 'unspecified') + (owners && ` (${owners})`);
+  }
+  const features = ranking('By feature', (c) => narrow({ feature: c.key, tenant: tenantOf(c), vendor: vendorOf(c) }),
+    { name, link: (c) => featurePage(app.status, { tenant: c.tenant, vendor: c.vendor, feature: c.key }, days.params()) });
+  const reasons = ranking('By reason', (c) => narrow({ reason: c.key }), { name: (c) => denialCause(c.key) });
+  const users = ranking('By user', (c) => narrow({ user: c.key, tenant: tenantOf(c) }),
+    { name, link: (c) => userPage({ tenant: c.tenant, user: c.key }, days.params()) });
   const rankings = h('div', { class: 'rankings' }, features.el, reasons.el, users.el);
   const table = new Table('Denials', columns(app));
   const count = h('span', { class: 'muted' });
-  const newer = button('Newer', () => goToPage(pages.slice(0, -1)));
-  const older = button('Older', () => goToPage([...pages, following]));
+  const newer = button('Newer', () => turnTo(pages.slice(0, -1)));
+  const older = button('Older', () => turnTo([...pages, following]));
   const pager = h('div', { class: 'pager' }, newer, older);
   /** @type {string[]} the page tokens up to the current page */
   let pages = [];
   let following = '';
-  const filter = () => ({ tenant: app.tenant, search: search.value.trim(), feature: feature.value, reason: reason.value, only_true: Boolean(only.value), ...days.range() });
+  const filter = () => ({ ...subject.filter(), search: search.value.trim(), reason: reason.value, only_true: Boolean(only.value), ...days.range() });
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: PAGE, page_token: pages.at(-1) }, signal);
   const csv = exportButton(app, {
     name: 'denials',
@@ -150,8 +157,22 @@ export function denials(app) {
     list.load();
   }
 
+  /** @param {string[]} tokens */
+  function turnTo(tokens) {
+    goToPage(tokens);
+    showTop(table.el);
+  }
+
+  /** narrow adds filters to the current ones. @param {Record<string, string>} params */
+  function narrow(params) {
+    filters.restore(new URLSearchParams([...Object.entries(params).filter(([, value]) => value), ...Object.entries(filters.params())]));
+    subject.update();
+    goToPage([]);
+  }
+
   /** @param {Api.DenialsResponse} answer */
   function draw({ denials: found, totals, coverage, next_page_token: next }) {
+    byFeature = totals?.by_feature ?? [];
     following = next;
     table.set(found.toReversed());
     features.set(totals?.by_feature, totals?.denials);
@@ -165,14 +186,14 @@ export function denials(app) {
     setText(count, totals?.denials ? `${counts(app, totals)}, ${plural(totals.users, 'user')}` : '');
     if (app.isClient) return OWN;
     if (found.length) return 'A true denial is a request that did not get its seats within an hour. Its retries count only as attempts.';
-    return [search, feature, reason, only].some((f) => f.value) ? 'No results.' : none(coverage);
+    return subject.chosen() || [search, reason, only].some((f) => f.value) ? 'No results.' : none(coverage);
   }
 
   const allowed = app.may('GET /v1/denials');
   return {
     parts: [card('Denials', allowed && [count, csv], allowed && filters.el, list.el)],
-    load: list.load,
+    load: () => Promise.all([list.load(), subject.recall()]),
     show(params) { filters.restore(params); pages = params.getAll('before'); },
-    update() { setOptions(feature, app.status.pools.map((p) => p.feature)); },
+    update: subject.update,
   };
 }

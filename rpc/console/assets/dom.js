@@ -131,6 +131,11 @@ export function tile(label, foot) {
 /** @param {string} text @param {() => unknown} click @param {string} [kind] */
 export const button = (text, click, kind) => h('button', { type: 'button', class: kind, text, on: { click } });
 
+/** showTop scrolls back to the start of a list whose page has changed, unless that is in view. @param {Element} el */
+export function showTop(el) {
+  if (el.getBoundingClientRect().top < 0) el.scrollIntoView();
+}
+
 /** @param {string} text @param {HTMLElement} control */
 export const labelled = (text, control) => h('label', null, h('span', { text }), control);
 

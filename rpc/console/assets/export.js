@@ -2,7 +2,7 @@
 import { button, report } from './dom.js';
 import { number } from './format.js';
 import { download } from './csv.js';
-import { incomplete } from './coverage.js';
+import { incomplete, notLogged } from './coverage.js';
 /** @import { App } from './app.js' */
 
 const MAX_ROWS = 500_000; // the browser keeps the whole file in memory
@@ -14,7 +14,7 @@ const MAX_ROWS = 500_000; // the browser keeps the whole file in memory
  * @param {string} name without the extension @param {Lines} lines @param {Api.Coverage | null} [coverage]
  * @param {string} [lack] what the file lacks
  */
-export function save(name, lines, coverage, lack = incomplete(coverage)) {
+export function save(name, lines, coverage, lack = `${incomplete(coverage)} ${notLogged(coverage)}`.trim()) {
   download(`${name}${coverage?.sample_until ? '-sample' : ''}${lack ? '-incomplete' : ''}.csv`, lines);
   report(lack);
 }

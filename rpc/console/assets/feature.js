@@ -2,8 +2,8 @@
 import { h, setText, card, heading } from './dom.js';
 import { joined } from './format.js';
 import { get } from './api.js';
-import { featureKey, multiTenant } from './pools.js';
-import { featurePage, urlOf } from './pages.js';
+import { multiTenant } from './pools.js';
+import { featurePage, subjectParams, urlOf } from './pages.js';
 import { Table } from './table.js';
 import { Filters, period } from './filters.js';
 import { reader } from './reader.js';
@@ -61,8 +61,9 @@ export function feature(app, params) {
   const [toPlan, toDenials] = ['Plan capacity', 'All denials'].map((text) => h('a', { text }));
 
   function load() {
-    toPlan.href = urlOf('usage', { feature: name, plan: multiTenant(app.status) ? featureKey(subject) : name, ...days.params() });
-    toDenials.href = urlOf('denials', { feature: name, ...days.params() });
+    const linked = { ...subjectParams(app.status, subject), ...days.params() };
+    toPlan.href = urlOf('usage', { ...linked, plan: '1' });
+    toDenials.href = urlOf('denials', linked);
     for (const part of [held, booked, waiting, overTime, used, users, projects, denied]) part.load();
   }
 

@@ -130,7 +130,7 @@ export function period(preset) {
       showField(first, dated());
       showField(last, dated());
       const [from, to] = dated() ? [Date.parse(`${first.value || day(now() - preset * DAY)}T00:00`), Date.parse(`${last.value}T24:00`)] : bounds(days.value);
-      return { from: instant(from), to: to < now() ? instant(to) : '' };
+      return { from: instant(from), to: to < now() || to <= from ? instant(to) : '' }; // the server refuses an inverted range
     },
   };
 }

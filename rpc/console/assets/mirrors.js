@@ -89,7 +89,8 @@ function logList(app) {
     const periods = periodsOf(answer.imports);
     table.set(periods, SHOWN);
     if (periods.length > SHOWN) return `${number(periods.length - SHOWN)} more not shown. To see all, run: seatkeeper mirror list`;
-    return periods.length ? '' : 'No debug log has been imported. Only a log shows the denials of a third-party server. To import one, run: seatkeeper usage import FILE';
+    return periods.length ? '' : 'No debug log has been imported. Only a log shows the denials of a third-party server. '
+      + 'To import one, someone with the role operator or admin must run: seatkeeper usage import FILE';
   }
   return reader(app, { call: 'GET /v1/debug-logs', ask: (signal) => get('/v1/debug-logs', { tenant: app.tenant }, signal), draw }, table.el);
 }

@@ -1,6 +1,6 @@
 // Links to the pages of features and users, and the table columns that show them.
 import { joined } from './format.js';
-import { editionOf, featureKey, grouped, poolVersion } from './pools.js';
+import { editionOf, featureKey, grouped, multiTenant, poolVersion } from './pools.js';
 /** @import { Labeled } from './pools.js' */
 
 /** @typedef {{tenant: string, feature: string, vendor?: string}} Feature */
@@ -25,6 +25,13 @@ export function urlOf(section, params) {
   const query = new URLSearchParams(Object.entries(params).filter(([, v]) => v));
   return `#${section}${query.size ? `?${query}` : ''}`;
 }
+
+/**
+ * subjectParams returns the URL parameters that select a subject in the filters of subject.js.
+ * @param {Api.StatusResponse} status @param {{tenant?: string, vendor?: string, feature?: string, user?: string}} subject
+ */
+export const subjectParams = (status, { tenant = '', vendor = '', feature = '', user = '' }) => (
+  { tenant: multiTenant(status, [{ tenant }]) ? tenant : '', vendor, feature, user });
 
 /** @type {(user: string) => boolean} */
 let mayOpenUser = () => true;

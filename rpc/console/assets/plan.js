@@ -2,13 +2,15 @@
 import { h, setText, card, labelled } from './dom.js';
 import { decimal, joined, money, number, percent, plural, signed, stamp } from './format.js';
 import { post } from './api.js';
-import { counted, featureKey, multiTenant } from './pools.js';
+import { counted, featureKey, grouped, multiTenant } from './pools.js';
+import { poolsOf } from './pages.js';
 import { Table } from './table.js';
 import { choice, setOptions } from './filters.js';
 import { coverageNotice } from './coverage.js';
 import { meter } from './chart.js';
 /** @import { App } from './app.js' */
 /** @import { Filter } from './filters.js' */
+/** @import { Product } from './subject.js' */
 
 const TITLE = 'Capacity planning';
 const MAX_COUNTS = 32;
@@ -63,8 +65,26 @@ function result(feature, answer) {
     h('ul', { class: 'notes' }, [basis, ...answer.notes].map((text) => h('li', { text })))];
 }
 
-/** @param {App} app @param {() => Filter} filter */
-export function plan(app, filter) {
+/**
+ * plannable returns the features that can be planned, by their names in the menu. A vendor is given only if it has a rival, because a
+ * mirror may not know the vendor that a debug log names.
+ * @param {App} app @param {Product[]} products @returns {Map<string, Product>}
+ */
+function plannable({ status }, products) {
+  const several = multiTenant(status, products);
+  return new Map([...grouped(products, featureKey)].flatMap(([key, same]) => {
+    const [{ tenant, feature }] = same;
+    const pools = poolsOf(status, same[0]);
+    if (pools.length && !pools.some(counted)) return [];
+
+    const vendors = [...new Set(same.map((p) => p.vendor))].filter((vendor) => vendor && vendor !== 'unknown');
+    return (vendors.length > 1 ? vendors : ['']).map((vendor) => (
+      /** @type {[string, Product]} */ ([(several ? key : feature) + (vendor && ` (${vendor})`), { tenant, vendor, feature }])));
+  }));
+}
+
+/** @param {App} app @param {() => Filter} filter @param {() => Product[]} products */
+export function plan(app, filter, products) {
   if (!app.may('POST /v1/plan')) return { el: h('div', { hidden: true }), update() {}, reset() {} };
   const feature = choice('plan-feature', { '': 'Select a feature' });
   feature.required = true;
@@ -78,16 +98,25 @@ export function plan(app, filter) {
   const shown = h('div', { 'aria-live': 'polite' });
   const covered = coverageNotice();
   const el = card(TITLE, null, form, covered.el, shown, progress);
-  const nameOf = (/** @type {Api.PoolStatus} */ p) => (multiTenant(app.status) ? featureKey(p) : p.feature);
-  const offer = (chosen = feature.value) => setOptions(feature, app.status.pools.filter(counted).map(nameOf), chosen);
+  /** @type {Map<string, Product>} by their names in the menu */
+  let offered = new Map();
+  /** @type {Partial<Product> | undefined} it is selected once the menu has exactly one match, which may come from the history */
+  let wanted;
   let running = new AbortController();
+  feature.addEventListener('change', () => { wanted = offered.get(feature.value); });
+
+  function offer() {
+    offered = plannable(app, products());
+    const { tenant, vendor, feature: name } = wanted ?? {};
+    const matching = [...offered].filter(([, p]) => p.feature === name && (!tenant || p.tenant === tenant) && (!vendor || !p.vendor || p.vendor === vendor));
+    setOptions(feature, [...offered.keys()], matching.length === 1 ? matching[0][0] : '');
+  }
 
   /** @param {AbortSignal} signal */
   async function replay(signal) {
     const name = feature.value;
-    const pool = app.status.pools.find((p) => nameOf(p) === name);
     const { from, to } = filter();
-    const request = { tenant: pool?.tenant, feature: pool?.feature ?? name, from, to, seats: countsOf(seats.value) ?? [], price: Number(price.value), target_percent: Number(target.value) };
+    const request = { ...offered.get(name), from, to, seats: countsOf(seats.value) ?? [], price: Number(price.value), target_percent: Number(target.value) };
     let answer;
     do { // each call waits up to a second; repeating the same request continues the computation
       setText(progress, `Simulating… ${answer ? `${answer.replayed} done` : ''}`);
@@ -98,15 +127,16 @@ export function plan(app, filter) {
     if (answer.requests) shown.append(...result(name, answer));
   }
 
-  /** reset stops the simulation and removes its result, which belongs to another period. @param {string | null} [chosen] the feature to select */
-  function reset(chosen) {
+  /** reset stops the simulation and removes its result, which belongs to another period. @param {boolean} [select] selects the filter's feature */
+  function reset(select) {
     running.abort();
     running = new AbortController();
     shown.replaceChildren();
     covered.set(null);
     setText(progress, 'Replays the checkout requests of the selected period against different seat counts.');
-    if (!chosen) return;
-    offer(chosen);
+    if (!select) return;
+    wanted = filter();
+    offer();
     start.focus();
   }
   form.addEventListener('submit', (e) => {
@@ -115,5 +145,5 @@ export function plan(app, filter) {
     const signal = AbortSignal.any([running.signal, app.leaving]);
     replay(signal).catch((err) => signal.aborted || setText(progress, `Simulation failed: ${app.explain(err)}`));
   });
-  return { el, reset, update: () => offer() };
+  return { el, reset, update: offer };
 }

@@ -1,8 +1,8 @@
 // The Renewal section compares each licensed pool with its use, and shows what the pools cost.
 import { h, setText, setAttr, button, card, tile } from './dom.js';
 import { UNKNOWN, ZONE, day, decimal, instant, joined, lastDay, money, number, plural, signedMoney } from './format.js';
-import { get } from './api.js';
-import { levelOf, multiTenant, sum, versionKey } from './pools.js';
+import { Problem, get } from './api.js';
+import { grouped, levelOf, multiTenant, sum, versionKey } from './pools.js';
 import { featurePage, poolsOf } from './pages.js';
 import { Table } from './table.js';
 import { Filters, choice, daysOf, period, searchField, setOptions, showField } from './filters.js';
@@ -125,24 +125,39 @@ function columns(app, shown, dates, detailed) {
   ];
 }
 
+/** excludes says which pools a total omits. @param {Pool[]} omitted @param {string} otherwise the cause if the seats and the price are known */
+function excludes(omitted, otherwise) {
+  /** @param {Pool} p */
+  function cause(p) {
+    if (p.seats_unknown) return 'whose seat count is unknown';
+    return p.price === undefined ? 'without a price' : otherwise;
+  }
+  const parts = [...grouped(omitted, cause)].map(([why, pools]) => `${plural(pools.length, 'pool')} ${why}`);
+  return parts.length ? `Excludes ${parts.join(' and ')}.` : '';
+}
+
 function totals() {
   const [cost, saving, unused] = [tile('Annual cost'), tile('Annual saving'), tile('Unused pools')];
   /** @param {Api.RenewalResponse} answer */
-  function set(answer) {
-    const licensed = answer.pools.filter((p) => !p.paid_by && (p.seats || p.uncounted));
-    const priced = answer.pools.filter((p) => p.annual_cost !== undefined);
-    const savings = answer.pools.flatMap((p) => p.annual_saving ?? []);
+  function set({ pools }) {
+    const bought = pools.filter((p) => !p.paid_by && (p.seats || p.uncounted || p.seats_unknown));
+    const noPrice = pools.every((p) => p.price === undefined) && 'No pool has a price.';
+
+    const annual = pools.flatMap((p) => p.annual_cost ?? []);
+    const noCost = excludes(bought.filter((p) => p.annual_cost === undefined), 'whose cost is unknown');
+    cost.set(annual.length ? money(sum(annual, Number)) : 'Unknown', false, noPrice || noCost || 'For all licensed seats.');
+
+    const savings = pools.flatMap((p) => p.annual_saving ?? []);
     const [less, more] = [sum(savings, (n) => Math.max(0, n)), sum(savings, (n) => Math.max(0, -n))];
-    const unpriced = licensed.filter((p) => p.annual_cost === undefined).length;
-    if (priced.length) cost.set(money(sum(priced, (p) => p.annual_cost ?? 0)), false, unpriced ? `Excludes ${plural(unpriced, 'pool')} without a price.` : 'For all licensed seats.');
-    else cost.set('Unknown', false, 'No pool has a price.');
-    const unknown = priced.filter((p) => p.seats && p.annual_saving === undefined).length;
-    const basis = `With the recommended seats${more ? `, after ${money(more)} for additional seats` : ''}.`;
-    const excluded = unknown ? ` Excludes ${plural(unknown, 'pool')} whose saving is unknown.` : '';
-    if (savings.length) saving.set(signedMoney(less - more), less > more && 'ok', basis + excluded);
-    else saving.set('Unknown', false, priced.length ? 'No pool has a known saving.' : 'No pool has a price.');
-    const observed = licensed.filter((p) => p.observed_days >= MIN_DAYS);
-    if (observed.length) unused.set(`${number(observed.filter((p) => !p.last_use).length)} of ${number(observed.length)}`, false, 'Nobody used these pools in the period.');
+    const basis = savings.length ? `With the recommended seats${more ? `, after ${money(more)} for additional seats` : ''}.` : 'No pool has a known saving.';
+    const noSaving = excludes(bought.filter((p) => p.annual_saving === undefined && (savings.length || p.seats_unknown)), 'whose saving is unknown');
+    saving.set(savings.length ? signedMoney(less - more) : 'Unknown', less > more && 'ok', noPrice || `${basis} ${noSaving}`.trim());
+
+    const observed = bought.filter((p) => p.observed_days >= MIN_DAYS);
+    const idle = observed.filter((p) => !p.last_use).length;
+    const meaning = idle ? `Nobody used ${idle === 1 ? 'this pool' : 'these pools'} in the period.` : 'No pool went unused in the period.';
+    const unobserved = bought.length > observed.length ? ` Excludes ${plural(bought.length - observed.length, 'pool')} with too little data.` : '';
+    if (observed.length) unused.set(`${number(idle)} of ${number(observed.length)}`, false, meaning + unobserved);
     else unused.set('Unknown', false, 'The period has too little data.');
   }
   return { el: h('div', { class: 'tiles' }, cost.el, saving.el, unused.el), set };
@@ -196,6 +211,7 @@ export function renewal(app) {
     showField(by, whole);
     showField(last, Boolean(first.value));
     for (const field of [first, last]) setAttr(field, 'data-none', !field.value); // an empty field is not printed
+    if (from >= to) throw new Problem(400, { message: 'the excluded days end before they start; correct “Exclude days to”' });
     return get('/v1/usage/renewal', { tenant: app.tenant, vendor: vendor.value, cost_by: whole ? by.value : '', zone: ZONE, ...days.range(), ...excluded }, signal);
   }
 

@@ -53,6 +53,13 @@ const advice = (message, status) => (status === 403
   ? `This access token cannot view the dashboard: ${message}. Ask an administrator for another one. To check a token’s role, run: seatkeeper token whoami.`
   : `The access token was rejected: ${message}. Paste the complete connection string (skc_…) or access token (skt_…), or ask an administrator for a new one.`);
 
+/** ownTenant returns the user's tenant if the URL names another one, and '' otherwise. */
+async function ownTenant() {
+  const named = new URLSearchParams(location.search).get('tenant');
+  const own = named ? await get('/v1/whoami', {}).then((who) => who.tenant, () => '') : '';
+  return own === named ? '' : own;
+}
+
 /**
  * signIn creates the dialog that is shown when the server requires an access token.
  * @param {(token: string) => void} enter
@@ -94,6 +101,8 @@ export function signIn(enter) {
       }
       const refused = provider && status === 401 ? 'Your session has expired or the access token is invalid. Sign in again.' : advice(message, status);
       setText(wrong, failed || (message && refused));
+      const own = status === 403 && await ownTenant();
+      if (own) wrong.replaceChildren('This link is for another tenant. ', h('a', { href: location.pathname, text: `Open the dashboard of your tenant, ${own}` }));
       if (!el.open) el.showModal();
       (provider ? asPerson : field).focus();
     },

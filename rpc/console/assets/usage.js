@@ -1,6 +1,7 @@
 // The Usage section shows totals for any period, charts of peak use, a weekly heatmap and capacity planning.
 import { card } from './dom.js';
-import { Filters, choice, setOptions, period, searchField } from './filters.js';
+import { Filters, choice, period, searchField } from './filters.js';
+import { subjectFields } from './subject.js';
 import { GROUPINGS, sums } from './sums.js';
 import { peaks } from './peaks.js';
 import { heatmap } from './heatmap.js';
@@ -13,14 +14,14 @@ const SHOWN = 100;
 export function usage(app) {
   const grouping = choice('rows', Object.fromEntries(Object.entries(GROUPINGS).flatMap(([key, name]) => (
     ['feature', 'version'].includes(key) ? [[key, name]] : [[`${key}-all`, name], [key, `${name} and feature`]]))));
-  const feature = choice('feature', { '': 'All features' });
-  const [user, project] = [searchField('user', 'Exact name'), searchField('project', 'Exact name')];
+  const subject = subjectFields(app, () => planner.update());
+  const project = searchField('project', 'Exact name');
   const days = period(30);
-  const filters = new Filters({ 'Group by': grouping, ...days.fields, Feature: feature, User: user, Project: project }, () => { remember(); planner.reset(); load(); });
-  const filter = () => ({ tenant: app.tenant, feature: feature.value, user: user.value.trim(), project: project.value.trim(), ...days.range() });
+  const filters = new Filters({ 'Group by': grouping, ...days.fields, ...subject.fields, Project: project }, () => { remember(); planner.reset(); load(); });
+  const filter = () => ({ ...subject.filter(), project: project.value.trim(), ...days.range() });
   const added = sums(app, { filter, grouping: () => grouping.value, period: days.params, most: SHOWN, sorted: remember });
   if (!app.may('GET /v1/usage/sums')) return { parts: [card('Usage', null, added.el)], load: added.load };
-  const [overTime, week, planner] = [peaks(app, filter, days.params), heatmap(app, filter), plan(app, filter)];
+  const [overTime, week, planner] = [peaks(app, filter, days.params), heatmap(app, filter), plan(app, filter, subject.products)];
   let toPlan = false;
 
   function remember() { app.address({ ...filters.params(), ...added.table.params() }); }
@@ -32,14 +33,14 @@ export function usage(app) {
   }
   return {
     parts: [card('Usage', added.tools, filters.el, added.el), card('Peak concurrent use', null, overTime.el), week.el, planner.el],
-    load,
+    load: () => Promise.all([load(), subject.recall()]),
     show(params) {
       filters.restore(params);
       added.table.restore(params);
-      planner.reset(params.get('plan'));
       toPlan = params.has('plan');
+      planner.reset(toPlan);
       if (toPlan) remember(); // the menu's link must not lead to the plan again
     },
-    update() { setOptions(feature, app.status.pools.map((p) => p.feature)); planner.update(); },
+    update: subject.update,
   };
 }

@@ -3,7 +3,7 @@ import { h, card, heading } from './dom.js';
 import { joined, number, span, when } from './format.js';
 import { get } from './api.js';
 import { multiTenant } from './pools.js';
-import { featureColumn, labelOf, urlOf } from './pages.js';
+import { featureColumn, labelOf, subjectParams, urlOf } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, choice, period } from './filters.js';
 import { reader } from './reader.js';
@@ -91,7 +91,7 @@ export function user(app, params) {
   const toDenials = h('a', { text: 'All denials' });
 
   function load() {
-    toDenials.href = urlOf('denials', { search: name, ...days.params() });
+    toDenials.href = urlOf('denials', { ...subjectParams(app.status, subject), ...days.params() });
     for (const part of [held, waiting, denied, ended, used]) part.load();
   }
 
