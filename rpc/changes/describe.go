@@ -30,29 +30,28 @@ func Of(kind, action, tenant, subject string, details ...string) *Description {
 }
 
 // describe returns nil unless a command is an administrative change. It copies fields one by one, because commands contain secrets.
+// The details of a setting come from its preview; see WithDifference.
 func (r *Recorder) describe(cmd lease.Command) *Description {
 	switch c := cmd.(type) {
 	case lease.InstallLicense:
-		return Of("license", "applied", tenantOf(c.License.Tenant), c.License.ID, licenseLines(&c.License)...)
+		return Of("license", either(c.License.Revoked, "revoked", "applied"), tenantOf(c.License.Tenant), c.License.ID)
 	case lease.RemoveLicense:
-		return Of("license", "removed", tenantOf(c.Tenant), c.ID, labeled("vendor", c.Vendor)...)
+		return Of("license", "removed", tenantOf(c.Tenant), c.ID)
 	case lease.TrustKey:
 		id, _ := license.KeyID(c.Key) // the handler has checked the key
-		return Of("key", either(c.Remove, "removed", "trusted"), "", id, c.Key)
+		return Of("key", either(c.Remove, "removed", "trusted"), "", id)
 	case lease.RotateBorrowKey:
 		if !c.IfNone {
 			return Of("key", "rotated", "", c.Kid, "signing key for borrowed seats")
 		}
 	case lease.ApplyPolicy:
-		return Of("policy", "applied", tenantOf(c.Policy.Tenant), "", fmt.Sprintf("rules: %d, groups: %d", len(c.Policy.Rules), len(c.Policy.Groups)))
+		return Of("policy", "applied", tenantOf(c.Policy.Tenant), "")
 	case lease.SetPrices:
-		return ofList("price", c.Tenant, c.Changes, func(x lease.PriceChange) (string, string) {
-			return words(x.Vendor, x.Feature, x.Version, x.Variant), either(x.Remove, "removed", fmt.Sprintf("%d.%02d", x.Cents/100, x.Cents%100))
-		})
+		x := c.Changes[0] // the handler has checked the command
+		return Of("price", "changed", tenantOf(c.Tenant), either(len(c.Changes) == 1, words(x.Vendor, x.Feature, x.Version, x.Variant), ""))
 	case lease.SetProducts:
-		return ofList("product", c.Tenant, c.Changes, func(x lease.ProductChange) (string, string) {
-			return words(x.Vendor, x.Server, x.Name), either(x.Remove, "removed", "set")
-		})
+		x := c.Changes[0]
+		return Of("product", "changed", tenantOf(c.Tenant), either(len(c.Changes) == 1, words(x.Vendor, x.Server, x.Name), ""))
 	case fsm.CreateToken:
 		return ofToken(either(c.Reset, "reset", "created"), &c.Token)
 	case fsm.RevokeToken:
@@ -82,25 +81,6 @@ func (r *Recorder) describe(cmd lease.Command) *Description {
 		return Of("cluster", "date confirmed", "", c.Date.Time().Format(time.RFC3339))
 	}
 	return nil
-}
-
-func licenseLines(l *lease.License) []string {
-	lines := labeled("vendor", l.Vendor)
-	for _, e := range l.Entitlements {
-		lines = append(lines, words(e.Feature, e.Version)+": "+either(e.Count == lease.Unlimited, "uncounted", fmt.Sprint(e.Count)))
-	}
-	return lines
-}
-
-// ofList describes a command that changes several items. A single item is also the subject.
-func ofList[T any](kind, tenant string, items []T, describe func(T) (name, value string)) *Description {
-	d := Of(kind, "changed", tenantOf(tenant), "")
-	for _, item := range items {
-		name, value := describe(item)
-		d.Details = append(d.Details, name+": "+value)
-		d.Subject = either(len(items) == 1, name, "")
-	}
-	return d
 }
 
 func ofToken(action string, t *access.Token) *Description {

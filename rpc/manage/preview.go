@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/changes"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -102,7 +103,7 @@ func (s *Services) commit(ctx context.Context, st state, p *pb.ChangePreview, no
 		return cluster.Applied{}, &lease.Refusal{Reason: lease.StaleRequest, Final: true,
 			Message: "nothing changed, because someone else has changed " + noun + " since your preview; preview your change again"}
 	}
-	return s.cfg.Replicate(ctx, cmd)
+	return s.cfg.Replicate(changes.WithDifference(ctx, p.Differences), cmd)
 }
 
 // outcome describes one kind of pb.Impact. Its sentences follow the number of programs or bookings.

@@ -112,6 +112,8 @@ var limitRows = map[string]string{
 	"changes.PerToken":                "Recorded changes of one kind and action in a day, by one access token",
 	"changes.PerScope":                "Recorded changes of one kind and action in a day, by the access tokens of one tenant",
 	"changes.PerCluster":              "Recorded changes of one kind and action in a day, by all callers",
+	"manage.MaxDifferences":           "Differences in the [preview of a change](../administer/previews.md)",
+	"manage.MaxNamed":                 "Affected programs or bookings that a preview names for one outcome",
 	"changes.MaxDetails":              "Details of a recorded change",
 	"signin.maxSignedIn":              "Access tokens created by SSO sign-ins",
 	"signin.maxSignedInForClients":    "Active SSO sign-ins at which the role `client` can no longer sign in",

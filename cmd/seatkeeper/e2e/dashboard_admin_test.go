@@ -156,7 +156,7 @@ func testConsolePolicy(p *page) {
 	p.press("Apply")
 	p.waitForText("#apply", "Someone else changed the policy")
 	p.waitForText("#apply [data-level=bad]", "user eve")
-	p.waitForText("#apply [data-level=ok]", "ann in group design")
+	p.waitForText("#apply [data-level=ok]", "ann is in group design")
 	p.checkAccessibility("dialog-policy")
 	p.confirmDialog("apply")
 	p.waitForText("tbody tr", "group design")

@@ -61,7 +61,7 @@ func TestManagerDoesTheWeeklyTasksInTheDashboard(t *testing.T) {
 		p.fill("policy-text", "groups: [{name: design, members: [kim]}]\nreserve: [{feature: cad, group: design, seats: 3}]\n")
 		p.waitForText(".checked", "design")
 		p.press("Apply")
-		p.waitForText("#apply", "kim in group design")
+		p.waitForText("#apply", "kim is in group design")
 		p.confirmDialog("apply")
 		if reserved := s.pool(t, "cad").Reserved; reserved != 3 {
 			t.Errorf("%d seats are reserved, want 3", reserved)

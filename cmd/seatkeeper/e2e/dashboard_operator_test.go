@@ -189,7 +189,7 @@ func testConsoleKill(t *testing.T, p *page, s *testCluster) {
 // confirmKill confirms the revoke dialog and waits until it closes.
 func (p *page) confirmKill() {
 	p.t.Helper()
-	p.do(chromedp.Click(chromedp.CSS(`#kill button.danger`)))
+	p.do(chromedp.Click(chromedp.CSS(`#kill button.danger:enabled`)))
 	p.waitForKillDialog()
 }
 

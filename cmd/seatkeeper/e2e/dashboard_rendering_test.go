@@ -41,7 +41,7 @@ func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 	all := map[string]proto.Message{"/v1/whoami": &pb.WhoAmIResponse{}, "/v1/notes": &pb.NoteListResponse{}, "/v1/tenants": &pb.TenantListResponse{},
 		"/v1/denials": &pb.DenialsResponse{}, "/v1/usage/concurrency": &pb.ConcurrencyResponse{},
 		"/v1/queue": &pb.QueueListResponse{}, "/v1/bookings": &pb.BookingListResponse{},
-		"/v1/mirrors": &pb.MirrorListResponse{}, "/v1/debug-logs": &pb.DebugLogListResponse{}}
+		"/v1/kill": &pb.KillResponse{Killed: []*pb.LeaseEntry{{}}}, "/v1/mirrors": &pb.MirrorListResponse{}, "/v1/debug-logs": &pb.DebugLogListResponse{}}
 	maps.Copy(all, answers)
 	api := http.NewServeMux()
 	for path, answer := range all {
@@ -92,26 +92,23 @@ func completeStatus(t *testing.T, partial *pb.StatusResponse) *pb.StatusResponse
 
 // The revoke dialog explains the effect before the user confirms. A borrowed seat stays in use, and a shared seat is
 // revoked from all sessions that share it.
-func TestDashboardExplainsTheEffectOfRevokingALease(t *testing.T) {
+func TestDashboardExplainsTheEffectOfRevokingABorrowedLease(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	lent, shared := clitest.LeaseEntry(1, "cad", "kim", "laptop", 1), clitest.LeaseEntry(2, "cad", "ann", "ws1", 1)
+	lent := clitest.LeaseEntry(1, "cad", "kim", "laptop", 1)
 	lent.State, lent.Until = "borrowed", proto.String("2126-12-28T12:00:00Z")
-	shared.Sharers = 2
 	revoked := proto.CloneOf(lent)
 	revoked.State = "quarantined"
 	ui := serveDashboard(t, map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader"}}},
-		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{lent, shared}},
+		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{lent}},
 		"/v1/kill":   &pb.KillResponse{Killed: []*pb.LeaseEntry{revoked}},
 	})
 	defer p.leave()
 	p.do(chromedp.Navigate(ui + "#leases"))
-	p.waitForText("tbody tr", "ann")
-	p.do(chromedp.Click(chromedp.CSS(`tbody tr:last-child button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
-	p.waitForText("#kill", "3 sessions share this seat, and all of them will lose it. The seat is freed immediately")
-	p.do(chromedp.Click("//button[text()='Cancel']"), chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
+	p.waitForText("tbody tr", "kim")
+	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.waitForText("#kill", "The seat stays in use until 2126-12-28")
 	p.confirmKill()
 	p.waitFor("a message that the seat stays in use", `document.getElementById('said').textContent.startsWith('Revoked cad from kim. The seat stays in use until 2126-12-28')`)

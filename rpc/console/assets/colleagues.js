@@ -8,6 +8,7 @@ import { Table, actionColumn } from './table.js';
 import { matches } from './filters.js';
 import { reader } from './reader.js';
 import { afterwards, confirm, modal } from './dialog.js';
+import { impacts } from './effects.js';
 import { revokeAll } from './takeback.js';
 import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
 /** @import { App } from './app.js' */
@@ -49,15 +50,20 @@ function showRemains({ tenant, user }, { policy_note: named, sign_in_note: signI
 
 /** @param {App} app @param {Colleague} colleague */
 function remove(app, colleague) {
-  const { tenant, user, tokens } = colleague;
+  const { tenant, user } = colleague;
+  /** @param {AbortSignal} signal */
+  async function load(signal) {
+    const { preview, revoked } = await post('/v1/tokens/revoke/check', { tenant, user }, signal);
+    const tokens = revoked.map((t) => `${t.id} (${t.role})`).join(', ') || 'none that you may revoke';
+    return { body: [facts({ Tenant: multiTenant(app.status, [{ tenant }]) && tenant, 'Access tokens': tokens }), ...impacts(preview)] };
+  }
   async function run() {
     const removal = await post('/v1/tokens/revoke', { tenant, user });
     const others = removal.remaining ? `. ${user} still has ${plural(removal.remaining, 'access token')} that only an admin can revoke` : '';
     const outcome = `Revoked ${plural(removal.revoked.length, 'access token')} of ${user}${others}`;
     return { outcome, next: () => afterwards(revokeAll(app, colleague, `${outcome}.`), () => showRemains(colleague, removal)) };
   }
-  confirm(app, { id: 'remove', title: `Remove ${user}?`, yes: 'Remove', danger: true, run },
-    facts({ Tenant: multiTenant(app.status, [{ tenant }]) && tenant, 'Access tokens': tokens.map((t) => `${t.id} (${t.role})`).join(', ') }),
+  confirm(app, { id: 'remove', title: `Remove ${user}?`, yes: 'Remove', danger: true, load, run },
     warning('These access tokens are revoked, and the programs that use them lose their seats. This cannot be undone.'),
     h('p', { text: 'If the user holds seats, you can free them at once in the next step.' }));
 }

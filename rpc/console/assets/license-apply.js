@@ -4,6 +4,7 @@ import { dayIn, lastDay, number, plural } from './format.js';
 import { Problem, post } from './api.js';
 import { Table } from './table.js';
 import { confirm } from './dialog.js';
+import { differences, impacts } from './effects.js';
 /** @import { App } from './app.js' */
 
 const MAX_BYTES = 700 << 10; // the file must fit in a request as base64; the node enforces the exact limit
@@ -38,10 +39,9 @@ const floatingOf = (s) => (s?.seats ?? 0) - (s?.uncounted ? 0 : s?.named ?? 0);
 /** @param {Api.EditionChange} c */
 const loses = (c) => (c.after?.seats ?? 0) < (c.before?.seats ?? 0) || floatingOf(c.after) < floatingOf(c.before);
 
-/** @param {App} app @param {string} file in base64 */
-async function review(app, file) {
-  const check = await post('/v1/licenses/check', { file });
-  const { id, vendor, tenant, customer, issued, features } = /** @type {Api.License} */ (check.license);
+/** describe returns the content of the confirmation. @param {Api.LicenseCheckResponse} check */
+function describe(check) {
+  const { vendor, tenant, customer, issued, features } = /** @type {Api.License} */ (check.license);
   /** @type {Table<Api.EditionChange>} */
   const table = new Table('Changes', [
     { name: 'Feature', text: (c) => c.feature, detail: (c) => [c.variant, c.suite && 'suite'].filter(Boolean).join(', ') },
@@ -53,16 +53,34 @@ async function review(app, file) {
   table.set(check.changes);
   const later = new Set(features.filter((l) => l.state === 'not_started').map((l) => dayIn(Date.parse(l.start), l.lineage?.tz)));
   const replace = Boolean(check.replaces);
-  const danger = check.warnings.length > 0 || check.changes.some(loses);
-  async function run() {
-    await post('/v1/licenses', { file, replace });
-    return `Applied license ${id} from ${vendor} for tenant ${tenant}`;
+  const affected = impacts(check.preview);
+  return {
+    yes: replace ? 'Replace license' : 'Apply',
+    danger: affected.length + check.warnings.length > 0 || check.changes.some(loses),
+    body: [...affected,
+      facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Starts later': [...later].sort().join(', '),
+        Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` }),
+      h('ul', { class: 'notes' }, check.warnings.map((text) => h('li', { 'data-level': 'warn', text: `Warning: ${text}` })), check.notes.map((text) => h('li', { text }))),
+      check.changes.length ? table.el : differences(check.preview)],
+  };
+}
+
+/** review fails without a dialog if the file is refused. @param {App} app @param {string} file in base64 */
+async function review(app, file) {
+  let check = await post('/v1/licenses/check', { file });
+  const { id, vendor, tenant } = /** @type {Api.License} */ (check.license);
+  const name = `license ${id} from ${vendor} for tenant ${tenant}`;
+  let loads = 0;
+  /** @param {AbortSignal} signal */
+  async function load(signal) {
+    if (loads++) check = await post('/v1/licenses/check', { file }, signal);
+    return check.preview?.unchanged ? `The ${name} is already installed, so nothing changed` : describe(check);
   }
-  confirm(app, { id: 'apply', title: `Apply license ${id}?`, yes: replace ? 'Replace license' : 'Apply', danger, run },
-    facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Starts later': [...later].sort().join(', '),
-      Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` }),
-    h('ul', { class: 'notes' }, check.warnings.map((text) => h('li', { 'data-level': 'warn', text: `Warning: ${text}` })), check.notes.map((text) => h('li', { text }))),
-    table.el, !check.changes.length && h('p', { text: 'The seat counts, versions and expiry dates do not change.' }));
+  async function run() {
+    await post('/v1/licenses', { file, replace: Boolean(check.replaces), expected_version: check.preview?.version });
+    return `Applied ${name}`;
+  }
+  confirm(app, { id: 'apply', title: `Apply license ${id}?`, yes: 'Apply', load, run });
 }
 
 /** @param {App} app */

@@ -1,14 +1,15 @@
 // The Licenses section lists the installed licenses and highlights those that expire soon.
 import { h, setText, card, facts, button, warning, LOADING } from './dom.js';
-import { byName, dayIn, howSoon, joined, lastDay, number, plural, some, words } from './format.js';
+import { byName, dayIn, howSoon, joined, lastDay, number, plural, sentence, words } from './format.js';
 import { convert, get, post } from './api.js';
 import { saveFile } from './csv.js';
-import { editionOf, ending, multiTenant, sum, tenantColumn, today } from './pools.js';
+import { editionOf, ending, multiTenant, tenantColumn, today } from './pools.js';
 import { featureColumn } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { Filters, choice, matches, offerVendors, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
+import { differences, impacts } from './effects.js';
 import { dropZone } from './license-apply.js';
 import { trustButton } from './license-trust.js';
 /** @import { App, View } from './app.js' */
@@ -33,21 +34,22 @@ function levelOf(status, { tenant, vendor }, line) {
 
 /** @param {App} app @param {Api.License} license */
 function remove(app, license) {
-  const { id, vendor, tenant, features } = license;
-  const provides = (/** @type {Api.PoolStatus} */ p) => features.some((l) => l.feature === p.feature || p.packages.includes(l.feature));
-  const inUse = sum(app.status.pools.filter((p) => p.tenant === tenant && p.vendor === vendor && provides(p)), (p) => p.in_use);
-  const names = [...new Set(features.map((l) => l.feature))];
+  const { id, vendor, tenant } = license;
+  const request = { tenant, id, vendor, expected_version: '' };
+  /** @param {AbortSignal} signal */
+  async function load(signal) {
+    const { preview, warnings } = await post('/v1/licenses/remove/check', request, signal);
+    request.expected_version = preview?.version ?? '';
+    const affected = impacts(preview);
+    return { body: [...affected, ...warnings.map((text) => warning(sentence(text))),
+      !affected.length && h('p', { text: 'No running or waiting program is affected.' }), differences(preview)] };
+  }
   async function run() {
-    const { warnings } = await post('/v1/licenses/remove', { tenant, id, vendor });
+    const { warnings } = await post('/v1/licenses/remove', request);
     return [`Removed license ${id} from ${vendor}`, ...warnings].join('; ');
   }
-  confirm(app, { id: 'remove', title: `Remove license ${id}?`, yes: 'Remove license', danger: true, run },
-    facts({
-      Vendor: vendor,
-      Tenant: multiTenant(app.status, [license]) && tenant,
-      Features: some(names),
-      'In use': `${plural(inUse, 'seat')} of these features`,
-    }),
+  confirm(app, { id: 'remove', title: `Remove license ${id}?`, yes: 'Remove license', danger: true, load, run },
+    facts({ Vendor: vendor, Tenant: multiTenant(app.status, [license]) && tenant }),
     warning('All entries of the license are removed, so new checkouts may be denied. To install the license again, you need its file.'));
 }
 

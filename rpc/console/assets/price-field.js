@@ -1,9 +1,10 @@
 // The cell of the renewal report in which a price is entered or removed.
 import { h, setAttr, setText, button, report, warning } from './dom.js';
 import { joined, money } from './format.js';
-import { convert, get, pause, post, retried } from './api.js';
-import { grouped, multiTenant, productKey } from './pools.js';
+import { Problem, convert, pause, post, retried } from './api.js';
+import { multiTenant } from './pools.js';
 import { confirm } from './dialog.js';
+import { differences } from './effects.js';
 import { savedField } from './field.js';
 /** @import { App } from './app.js' */
 
@@ -11,44 +12,31 @@ import { savedField } from './field.js';
 
 const RELOADS = 5;
 
-/** productOf returns the product that a row stands for, if any. @param {Pool} pool */
-async function productOf({ tenant, vendor, feature, features, server }) {
-  if (!features.length) return undefined;
-  const named = (await get('/v1/products', { tenant })).products.filter((p) => p.vendor === vendor && p.name === feature);
-  return named.find((p) => p.server && server.includes(p.server)) ?? named.find((p) => !p.server) ?? named[0];
+/** setProductPrice keeps the product's other fields as they are stored now. @param {Api.Product} product @param {number} price */
+async function setProductPrice(product, price) {
+  const { tenant } = product;
+  const { changes: [{ previous }], preview } = await post('/v1/products', { tenant, products: [product], dry_run: true });
+  if (!previous) throw new Problem(0, { message: 'someone else has removed the product' });
+  return post('/v1/products', { tenant, products: [{ ...product, features: previous.features, price }], expected_version: preview?.version });
 }
 
-/**
- * setPrice stores the price of a row, or removes it. If a feature has only one licensed version or edition, the price is
- * stored for all of them, so that it still applies after an upgrade.
- * @param {Pool} pool @param {Pool[]} pools @param {number | undefined} price
- */
-async function setPrice(pool, pools, price) {
-  const { tenant, vendor, feature } = pool;
-  const product = await productOf(pool);
-  if (product?.price !== undefined && price === undefined) return `The price of ${feature} stays. To remove it, remove the product and import it again.`;
-  if (product && price !== undefined) {
-    await post('/v1/products', { tenant, products: [{ ...product, seats: undefined, price, seat_history: [], price_history: [] }] });
-    return `Set the price of ${feature} to ${money(price)}`;
-  }
-  const own = (await get('/v1/prices', { tenant })).prices.filter((p) => productKey(p) === productKey(pool));
-  const rows = grouped(pools, productKey).get(productKey(pool)) ?? [];
-  const specific = (/** @type {'version' | 'variant'} */ field) => {
-    const several = rows.some((p) => p[field] !== pool[field]);
-    return own.some((p) => p[field] === pool[field]) || (several && price !== undefined) ? pool[field] : '';
-  };
-  const [version, variant] = [specific('version'), specific('variant')];
-  await post('/v1/prices', { tenant, prices: [{ tenant: '', vendor, feature, version, variant, price, history: [] }] });
-  const name = [feature, version, variant].filter(Boolean).join(' ');
-  if (price === undefined) return `Removed the price of ${name}`;
-  const stored = (await get('/v1/prices', { tenant })).prices.find((p) => productKey(p) === productKey(pool) && p.version === version && p.variant === variant);
-  const corrected = own.some((p) => p.version === version && p.variant === variant) && stored?.history[0]?.current;
-  const closedMonths = pool.price === undefined || corrected ? '' : '. Closed months keep the old price. To correct them too, remove the price first.';
-  return `Set the price of ${name} to ${money(price)}${closedMonths}`;
+/** @param {Api.Price} scope @param {number} price */
+async function setScopePrice(scope, price) {
+  const request = { tenant: scope.tenant, prices: [{ ...scope, price }] };
+  const { preview } = await post('/v1/prices/check', request);
+  return post('/v1/prices', { ...request, expected_version: preview?.version });
 }
 
-/** @param {App} app @param {() => Pool[]} pools */
-export function priceField(app, pools) {
+/** setPrice stores a price where the report says that it belongs. @param {Pool} pool @param {number} price */
+async function setPrice({ feature, product, price_scope: scope }, price) {
+  const stored = await (product ? setProductPrice(product, price) : setScopePrice(/** @type {Api.Price} */ (scope), price));
+  const name = [feature, scope?.version, scope?.variant].filter(Boolean).join(' ');
+  const correction = product ? '' : ' To correct them too, remove the price first.';
+  return `Set the price of ${name} to ${money(price)}${stored.keeps_old_price ? `. Closed months keep the old price.${correction}` : ''}`;
+}
+
+/** @param {App} app */
+export function priceField(app) {
   const field = h('input', { class: 'price', type: 'text', inputmode: 'decimal', autocomplete: 'off', maxlength: 80 });
   const printed = h('span', { class: 'printed' });
   const remover = button('×', askToRemove, 'quiet');
@@ -70,19 +58,28 @@ export function priceField(app, pools) {
   }
 
   function askToRemove() {
-    async function run() {
-      const outcome = await retried(() => setPrice(pool, pools(), undefined));
-      awaitPrice(undefined);
-      return outcome;
+    const source = /** @type {Api.Price} */ (pool.price_source);
+    const request = { tenant: source.tenant, prices: [source], expected_version: '' };
+    const removed = [source.feature, source.version, source.variant].filter(Boolean).join(' ');
+    /** @param {AbortSignal} signal */
+    async function load(signal) {
+      const { preview } = await post('/v1/prices/check', request, signal);
+      request.expected_version = preview?.version ?? '';
+      return preview?.unchanged ? `The price of ${removed} has already been removed` : { body: [differences(preview)] };
     }
-    confirm(app, { id: 'remove', title: `Remove the price of ${name()}?`, yes: 'Remove price', danger: true, run },
+    async function run() {
+      await retried(() => post('/v1/prices', request));
+      awaitPrice(undefined);
+      return `Removed the price of ${removed}`;
+    }
+    confirm(app, { id: 'remove', title: `Remove the price of ${removed} from ${source.vendor}?`, yes: 'Remove price', danger: true, load, run },
       warning('Its past and future prices are removed too, which changes the costs of closed months. To change the price from now on, type the new one instead.'));
   }
 
   /** @param {string} text */
   async function save(text) {
     const { price } = await convert('price', { text });
-    report(await retried(() => setPrice(pool, pools(), price)));
+    report(await retried(() => setPrice(pool, price)));
     await awaitPrice(price);
   }
 
@@ -91,7 +88,7 @@ export function priceField(app, pools) {
     pool = p;
     setAttr(field, 'aria-label', `Annual price per seat of ${name()}`);
     setAttr(remover, 'aria-label', `Remove the price of ${name()}`);
-    remover.style.visibility = p.price === undefined ? 'hidden' : '';
+    remover.style.visibility = p.price !== undefined && p.price_source ? '' : 'hidden';
     setText(printed, p.price === undefined ? '' : money(p.price));
     saved.set(String(p.price ?? ''));
   }

@@ -117,7 +117,7 @@ function columns(app, shown, dates, detailed) {
       detail: (p) => (p.warnings.length && !p.paid_by ? 'see the warning' : ''), level: (p) => p.warnings.length > 0 && !p.paid_by && 'warn',
       hint: (p) => doubtOf(p) },
     { name: 'Price per seat', kind: 'num', by: 'price', value: (p) => p.price ?? -1,
-      ...(app.may('POST /v1/prices') ? { make: () => priceField(app, () => shown().pools) } : { text: (p) => (p.price === undefined ? '' : money(p.price)) }) },
+      ...(app.may('POST /v1/prices') ? { make: () => priceField(app) } : { text: (p) => (p.price === undefined ? '' : money(p.price)) }) },
     { name: 'Annual cost', kind: 'num', by: 'cost', value: (p) => p.annual_cost ?? -1, text: (p) => (p.annual_cost === undefined ? '' : money(p.annual_cost)) },
     { name: 'Annual saving', kind: 'num strong', by: 'saving', value: (p) => p.annual_saving ?? 0, shown: (pools) => pools.some((p) => p.recommended !== undefined),
       text: (p) => (p.annual_saving === undefined ? '' : signedMoney(p.annual_saving)), level: (p) => Number(p.annual_saving) > 0 && 'ok' },

@@ -6,9 +6,14 @@ import { editionOf, grouped, multiTenant, serverName, sum, versionKey } from './
 import { featureColumn, labelOf } from './pages.js';
 import { Table } from './table.js';
 import { confirm, modal } from './dialog.js';
+import { impacts } from './effects.js';
 /** @import { App } from './app.js' */
 
 const LISTED = 200;
+const GONE = 'The lease had already expired or been released';
+
+/** isProtected reports whether the policy would refuse a revocation. @param {Api.ChangePreview | null | undefined} preview */
+const isProtected = (preview) => preview?.impacts.some((impact) => impact.outcome === 'protected');
 
 /**
  * The seats of a borrowed lease stay in use until the borrow period expires, even if the lease is revoked.
@@ -25,24 +30,14 @@ const lingers = (l) => `in use for another ${span(l.linger_ms ?? 0)}, as its lic
 /** termsOf returns the terms of the pools that a lease may belong to. @param {App} app @param {Api.LeaseEntry} l */
 const termsOf = (app, l) => app.status.pools.filter((p) => versionKey(p) === versionKey(l) && editionOf(p) === editionOf(l)).map((p) => p.terms);
 
-/** mayLinger reports whether a lease's license can keep its seats in use after the lease is revoked. @param {App} app @param {Api.LeaseEntry} l */
-const mayLinger = (app, l) => termsOf(app, l).some((terms) => terms?.linger_ms || terms?.min_checkout_ms);
-
 /** mayReclaim reports whether the user can free a borrowed seat early. @param {App} app @param {Api.LeaseEntry} l */
 const mayReclaim = (app, l) => isBorrowed(l) && app.may('POST /v1/borrow/revoke') && !termsOf(app, l).some((terms) => terms?.no_borrow_reclaim);
 
-/**
- * outcome describes the effect of revoking a lease by its handle, which also revokes every lease that shares its
- * seats.
- * @param {App} app @param {Api.LeaseEntry} l
- */
-function outcome(app, l) {
+/** outcome says when the seats of a lease become free. @param {Api.LeaseEntry} l the lease as a dry run lists it */
+function outcome(l) {
   if (isBorrowed(l)) return `The seat ${staysInUse(l)}.`;
-  const soon = mayLinger(app, l) ? 'when the linger and minimum checkout times of the license have passed' : 'immediately';
-  const free = `${l.count === 1 ? 'The seat is' : 'The seats are'} freed ${soon}.`;
-  if (!l.sharers) return `${free} The application keeps running until its next heartbeat, when it is notified.`;
-  const shared = l.count === 1 ? 'this seat, and all of them will lose it' : 'these seats, and all of them will lose them';
-  return `${number(l.sharers + 1)} sessions share ${shared}. ${free} Each application keeps running until its next heartbeat, when it is notified.`;
+  if (l.linger_ms) return `The seat stays ${lingers(l)}.`;
+  return `${l.count === 1 ? 'The seat is' : 'The seats are'} freed immediately.`;
 }
 
 /** explainExternal says where to remove a checkout that only a third-party server can end. @param {Api.LeaseEntry} l */
@@ -60,21 +55,26 @@ export function revokeLease(app, l) {
   }
   const who = l.user || 'the holder';
   const early = h('input', { type: 'checkbox', id: 'early' });
+  const request = { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant }; // the handle adds the leases that share the seats
+  /** @param {AbortSignal} signal */
+  async function load(signal) {
+    const { killed: [listed], preview } = await post('/v1/kill', { ...request, dry_run: true }, signal);
+    return listed ? { body: [...impacts(preview), !isProtected(preview) && warning(outcome(listed))] } : GONE;
+  }
   async function run() {
     if (early.checked) {
       const { lingering } = await post('/v1/borrow/revoke', { lease_id: l.id, tenant: l.tenant, now: true });
       return `Revoked ${l.feature} from ${who}. The seat ${lingering ? `stays ${lingers(lingering)}` : 'is free'}`;
     }
-    const { killed: [killed] } = await post('/v1/kill', { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant });
-    if (!killed) return 'The lease had already expired or been released';
+    const { killed: [killed] } = await post('/v1/kill', request);
+    if (!killed) return GONE;
     if (killed.linger_ms) return `Revoked ${l.feature} from ${who}. The seat stays ${lingers(killed)}`;
     return isBorrowed(killed) ? `Revoked ${l.feature} from ${who}. The seat ${staysInUse(killed)}` : `Revoked ${l.feature} from ${who}`;
   }
   const title = `Revoke this lease${l.count === 1 ? '' : ` of ${number(l.count)} seats`}?`;
-  const dialog = confirm(app, { id: 'kill', title, yes: `Revoke from ${who}`, no: 'Cancel', danger: true, run },
+  const dialog = confirm(app, { id: 'kill', title, yes: `Revoke from ${who}`, no: 'Cancel', danger: true, load, run },
     facts({ Feature: labelOf(app.status, l), Tenant: multiTenant(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
       User: l.user, Host: l.host, Display: l.display, State: l.state, Since: when(l.since), Handle: String(l.handle) }),
-    warning(outcome(app, l)),
     mayReclaim(app, l) && h('label', { class: 'option' }, early, 'Free the seat now, for example because the computer was lost. If the borrower still uses it, the seat is in use twice.'),
     l.user && button(`Revoke all leases of ${l.user}…`, () => {
       dialog.close();
@@ -143,7 +143,7 @@ export function revokeAll(app, { user, tenant }, removal = '') {
   async function load(signal) {
     const preview = await post('/v1/kill', { user, tenant, dry_run: true }, signal);
     if (!preview.killed.length && !preview.canceled_waits) return `${removal || `${user} no longer holds any leases.`} ${whatRemains(preview)}`.trim();
-    return { body: [removal && h('p', { text: removal }), ...effects(app, preview)] };
+    return { body: [removal && h('p', { text: removal }), ...(isProtected(preview.preview) ? impacts(preview.preview) : effects(app, preview))] };
   }
   async function run() {
     const done = await post('/v1/kill', { user, tenant });

@@ -7,6 +7,7 @@ import { Table, actionColumn } from './table.js';
 import { Filters, choice, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
+import { impacts } from './effects.js';
 import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
 import { changesOfToken } from './changes.js';
 /** @import { App, View } from './app.js' */
@@ -101,11 +102,12 @@ function create(app) {
 
 /** @param {App} app @param {Api.AccessToken} t */
 function revoke(app, t) {
+  const load = async (/** @type {AbortSignal} */ signal) => ({ body: impacts((await post('/v1/tokens/revoke/check', { id: t.id }, signal)).preview) });
   async function run() {
     await post('/v1/tokens/revoke', { id: t.id });
     return `Revoked access token ${t.id}`;
   }
-  confirm(app, { id: 'revoke', title: 'Revoke this access token?', yes: 'Revoke', no: 'Cancel', danger: true, run },
+  confirm(app, { id: 'revoke', title: 'Revoke this access token?', yes: 'Revoke', no: 'Cancel', danger: true, load, run },
     facts({ Description: t.description, ID: t.id, Role: t.role, Tenant: t.tenant, User: t.user, Vendor: t.vendor }),
     warning(`${isOwn(app, t) ? 'You are signed in with this token. ' : ''}All requests that use it will be rejected, including heartbeats. This cannot be undone.`));
 }

@@ -1,12 +1,11 @@
 package tokens
 
 import (
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
+	"github.com/seatkeeper/seatkeeper/internal/plaintext"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
@@ -31,7 +30,7 @@ func newSecret(a *cli.App, file string) (text, id string, digest []byte, err err
 	if err != nil {
 		return "", "", nil, err
 	}
-	given := strings.TrimSpace(string(data))
+	given := plaintext.Value(data)
 	if !tokenText().MatchString(given) {
 		return "", "", nil, cli.Usagef("the file of --from-file does not contain an access token: write skt_ID_SECRET into it, " +
 			"where ID is 16 and SECRET is 64 random hexadecimal digits in lower case")
