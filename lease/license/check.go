@@ -34,19 +34,19 @@ func checkDates(l lease.License, now lease.Date) error {
 	for _, e := range l.Entitlements {
 		switch e.StandingAt(now) {
 		case lease.Expired:
-			last = max(last, e.GraceEnd())
+			last = max(last, zoned(e.GraceEnd(), -e.Zone))
 		case lease.NotYet:
-			if first == 0 || e.Start < first {
-				first = e.Start
+			if start := zoned(e.Start, -e.Zone); first == 0 || start < first {
+				first = start
 			}
 		default:
 			return nil
 		}
 	}
 	if first != 0 {
-		return failf(NotStarted, "license %s starts on %s (UTC): wait until then, or ask %s for an earlier start date", l.ID, formatDay(first), l.Vendor)
+		return failf(NotStarted, "license %s starts on %s: wait until then, or ask %s for an earlier start date", l.ID, formatDay(first), l.Vendor)
 	}
-	return failf(Expired, "license %s expired after %s (UTC): ask %s for a new one", l.ID, formatLastDay(last), l.Vendor)
+	return failf(Expired, "license %s expired after %s: ask %s for a new one", l.ID, formatLastDay(last), l.Vendor)
 }
 
 // CheckInstall reports whether a license may be installed. Unlike Check, it accepts a license that has not started

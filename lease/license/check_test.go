@@ -1,6 +1,7 @@
 package license
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -46,10 +47,22 @@ func TestCheckErrorStatesTheStartOrExpiryDate(t *testing.T) {
 		{Start: day(2026, 3, 1), Expiry: day(2027, 1, 1)},
 		{Start: day(2026, 2, 10), Expiry: day(2028, 1, 1)},
 	}}
-	if got, want := Check(l, "c1", day(2026, 1, 1)).Error(), "license L1 starts on 2026-02-10 (UTC): wait until then, or ask acme for an earlier start date"; got != want {
+	if got, want := Check(l, "c1", day(2026, 1, 1)).Error(), "license L1 starts on 2026-02-10: wait until then, or ask acme for an earlier start date"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if got, want := Check(l, "c1", day(2030, 1, 1)).Error(), "license L1 expired after 2027-12-31 (UTC): ask acme for a new one"; got != want {
+	if got, want := Check(l, "c1", day(2030, 1, 1)).Error(), "license L1 expired after 2027-12-31: ask acme for a new one"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestCheckErrorStatesTheDatesOfTheLicensesTimeZone(t *testing.T) {
+	const hour = 60 * 60 * 1000
+	l := lease.License{ID: "L1", Vendor: "acme", Entitlements: []lease.Entitlement{
+		{Start: day(2025, 3, 1) - hour, Expiry: day(2026, 1, 1) - hour, Zone: 60},
+	}}
+	for now, want := range map[lease.Date]string{day(2025, 1, 1): "starts on 2025-03-01:", day(2030, 1, 1): "expired after 2025-12-31:"} {
+		if got := Check(l, "c1", now).Error(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
