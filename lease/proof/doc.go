@@ -16,5 +16,5 @@
 // clusters, the program remembers the cluster's last known log position in a Mark.
 //
 // License dates are checked against the cluster's date. Expiry is also checked against the caller's clock, with a
-// tolerance of ClockLeeway.
+// tolerance of ClockLeeway. docs/reference/proof-format.md lists every check for programs in other languages.
 package proof
