@@ -54,3 +54,17 @@ func TestUsageCommandTotalsAllTenants(t *testing.T) {
 		}
 	}
 }
+
+func TestListOfAPeriodSaysHowToSeeWhoHeldASeat(t *testing.T) {
+	h := &historyServer{coverage: &pb.Coverage{}}
+	for line, advises := range map[string]bool{
+		"usage --since 2h --until 1h":        true,
+		"usage --since 2h":                   true,
+		"usage --since 2h --until 1h -o csv": false,
+		"usage":                              false,
+	} {
+		if code, _, stderr := h.run(t, line); code != 0 || strings.Contains(stderr, "add --by user") != advises {
+			t.Errorf("%s: exit code %d: %s", line, code, stderr)
+		}
+	}
+}
