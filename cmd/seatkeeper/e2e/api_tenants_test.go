@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin/tenants"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -86,7 +85,7 @@ func TestFiftyClientsOfOneTenantAreNeverThrottled(t *testing.T) {
 		t.Errorf("%d checkouts were served", served.Load())
 	}
 	// The SDK hides overload errors by retrying, but other clients do not, so check the server's counters too.
-	tenants, err := tenants.Tenants(t.Context(), s.conn, "")
+	tenants, err := s.conn.Tenants(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}

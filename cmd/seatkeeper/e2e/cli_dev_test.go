@@ -542,6 +542,8 @@ func testCompletion(t *testing.T, ready dev.Ready) {
 		"checkout cad m":    "mesh :4",
 		"preview c":         "cad :4",
 		"leases --feature ": "cad mesh solver :4",
+		"leases --tenant ":  "default :4",
+		"usage --by ":       "user host feature version project group host_group :4",
 	} {
 		out := runAt(ready, t, cli.ExitOK, append([]string{"__complete"}, strings.Split(typed, " ")...)...)
 		if got := strings.Join(strings.Fields(out), " "); got != want {

@@ -86,3 +86,16 @@ func AllBookings(ctx context.Context, c *Conn, tenant string) (*pb.BookingListRe
 	}
 	return all, nil
 }
+
+// Tenants fetches all pages of the tenant list. If a name is given, the list contains only the tenant with that name.
+func (c *Conn) Tenants(ctx context.Context, name string) (*pb.TenantListResponse, error) {
+	req := &pb.TenantListRequest{Tenant: name}
+	all, err := c.Client.Tenants().TenantList(ctx, req)
+	for page := all; err == nil && page.GetNext() != ""; {
+		req.After = page.GetNext()
+		if page, err = c.Client.Tenants().TenantList(ctx, req); err == nil {
+			all.Tenants, all.Next = append(all.Tenants, page.GetTenants()...), page.GetNext()
+		}
+	}
+	return all, err
+}

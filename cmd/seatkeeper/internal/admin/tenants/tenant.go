@@ -47,7 +47,7 @@ token. The last three columns count each tenant's requests on the leader:
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithConn(func(c *cli.Conn) error {
-				all, err := Tenants(cmd.Context(), c, "")
+				all, err := c.Tenants(cmd.Context(), "")
 				if err != nil {
 					return cli.APIError(err)
 				}
@@ -55,19 +55,6 @@ token. The last three columns count each tenant's requests on the leader:
 			})
 		},
 	}
-}
-
-// Tenants fetches all pages of the tenant list. If a name is given, the list contains only the tenant with that name.
-func Tenants(ctx context.Context, c *cli.Conn, name string) (*pb.TenantListResponse, error) {
-	req := &pb.TenantListRequest{Tenant: name}
-	all, err := c.Client.Tenants().TenantList(ctx, req)
-	for page := all; err == nil && page.GetNext() != ""; {
-		req.After = page.GetNext()
-		if page, err = c.Client.Tenants().TenantList(ctx, req); err == nil {
-			all.Tenants, all.Next = append(all.Tenants, page.GetTenants()...), page.GetNext()
-		}
-	}
-	return all, err
 }
 
 func drawTenants(t *cli.Table, all *pb.TenantListResponse) {
@@ -169,14 +156,17 @@ func tenantShowCommand(a *cli.App) *cobra.Command {
 				return a.Print(v, func(t *cli.Table) { drawTenant(t, v) })
 			})
 		},
-		ValidArgsFunction: func(cmd *cobra.Command, args []string, x2 string) ([]string, cobra.ShellCompDirective) {
-			return completeTenants(a, cmd, args, x2)
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveNoFileComp
+			}
+			return a.CompleteTenants(cmd, args, typed)
 		},
 	}
 }
 
 func tenant(ctx context.Context, c *cli.Conn, name string) (v tenantView, err error) {
-	all, err := Tenants(ctx, c, name)
+	all, err := c.Tenants(ctx, name)
 	if err != nil {
 		return v, err
 	}
@@ -211,24 +201,4 @@ func drawTenant(t *cli.Table, v tenantView) {
 	view.DrawPools(t, v.pools)
 	t.Text("")
 	view.DrawFeatures(t, v.licenses)
-}
-
-func completeTenants(a *cli.App, cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 || a.Prepare(cmd) != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	c, err := cli.DialCluster(a.Cfg.Client, cli.CompletionTimeout)
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	defer c.Close()
-	all, err := Tenants(cmd.Context(), c, "")
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	var names []string
-	for _, x := range all.GetTenants() {
-		names = append(names, x.GetName())
-	}
-	return names, cobra.ShellCompDirectiveNoFileComp
 }
