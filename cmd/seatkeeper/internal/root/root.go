@@ -38,6 +38,10 @@ import (
 // empty in a development build.
 func Main(version string) int {
 	cli.BuiltAs = version
+	if len(os.Args) > 1 { // on Windows, cobra would take a shortcut or a file association for a double click, and exit
+		cobra.MousetrapHelpText = ""
+	}
+
 	reloads := cli.ReloadsFromTheStart(os.Args[1:])
 	a := &cli.App{Reloads: reloads, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LookupEnv: os.LookupEnv}
 	return winservice.Run(a, flexnet.LmArgs(os.Args), func(ctx context.Context, args []string) int {

@@ -77,3 +77,20 @@ func TestRunCommandBehavesTheSameWhetherOrNotOtherCommandsAreRegistered(t *testi
 		}
 	}
 }
+
+// On Windows, cobra exits if Explorer has started the program, unless its MousetrapHelpText is empty.
+func TestShortcutWithArgumentsIsNotTakenForADoubleClick(t *testing.T) {
+	if os.Getenv("AS_SHORTCUT") != "" {
+		os.Args = []string{"seatkeeper", "run", "--help"}
+		if code := root.Main(""); code != 0 || cobra.MousetrapHelpText != "" {
+			t.Errorf("exit code %d, and Explorer would get %q", code, cobra.MousetrapHelpText)
+		}
+		return
+	}
+
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), "AS_SHORTCUT=1")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}

@@ -5,22 +5,15 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// lookupTimeout limits the lookup of this host's full name, which is optional.
-const lookupTimeout = 2 * time.Second
-
 // ownNames returns the names of this host, so that clients can use them although the node advertises an IP address.
 func ownNames(ctx context.Context) []string {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
 	name := strings.ToLower(config.OSHost())
-	full, _ := net.DefaultResolver.LookupCNAME(ctx, name)
-	return slices.DeleteFunc([]string{name, strings.ToLower(strings.TrimSuffix(full, "."))}, func(name string) bool { return !config.IsDNSName(name) })
+	return slices.DeleteFunc([]string{name, strings.ToLower(fullName(ctx, name))}, func(name string) bool { return !config.IsDNSName(name) })
 }
 
 // ownAddress returns the source address of this host's default route, or else its only address. An IP address is a safer

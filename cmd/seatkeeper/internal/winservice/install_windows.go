@@ -22,6 +22,9 @@ import (
 // restartDelay is how long the service manager waits before it restarts a service that has failed.
 const restartDelay = 5 * time.Second
 
+// upgradingSuffix names an empty file beside the program, which exists while the service may still run a replaced program.
+const upgradingSuffix = ".upgrading"
+
 // Install registers the service with a copy of this program, and starts it. A running service is restarted only if
 // restart is true or its program differs. An existing registration keeps the changes that an administrator has made.
 func (s Service) Install(ctx context.Context, a *cli.App, restart bool) error {
@@ -36,7 +39,7 @@ func (s Service) Install(ctx context.Context, a *cli.App, restart bool) error {
 	}
 	defer service.Close()
 
-	replaced, err := s.copyProgram()
+	replaced, err := copyProgram(s.Program())
 	if err != nil {
 		return fmt.Errorf("cannot install %s: %w", s.Program(), err)
 	}
@@ -48,6 +51,7 @@ func (s Service) Install(ctx context.Context, a *cli.App, restart bool) error {
 			return fmt.Errorf("cannot stop the service %s (%w): restart it yourself", s.Name, err)
 		}
 	}
+	_ = os.Remove(s.Program() + upgradingSuffix) // at worst, the next installation restarts the service again
 	s.removeOldPrograms()
 
 	if err := service.Start(); err != nil && !errors.Is(err, windows.ERROR_SERVICE_ALREADY_RUNNING) {
@@ -66,6 +70,10 @@ func (s Service) register(manager *mgr.Mgr) (*mgr.Service, error) {
 		return nil, err
 	}
 
+	if actions, _ := service.RecoveryActions(); len(actions) > 0 { // an administrator may have chosen them
+		return service, nil
+	}
+
 	// The service manager repeats the last action without limit. It takes none if the service reports that it has stopped.
 	actions := []mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: restartDelay}}
 	if err := service.SetRecoveryActions(actions, windows.INFINITE); err != nil {
@@ -74,8 +82,9 @@ func (s Service) register(manager *mgr.Mgr) (*mgr.Service, error) {
 	return service, nil
 }
 
-// copyProgram installs this program, and reports whether it has replaced a different one.
-func (s Service) copyProgram() (replaced bool, err error) {
+// copyProgram installs this program at path. It reports whether it has replaced a different one, or an interrupted
+// installation has.
+func copyProgram(path string) (replaced bool, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return false, err
@@ -84,23 +93,29 @@ func (s Service) copyProgram() (replaced bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	installed, err := os.ReadFile(s.Program())
+
+	_, err = os.Stat(path + upgradingSuffix)
+	interrupted := err == nil
+	installed, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) || bytes.Equal(installed, program) {
-		return false, err
+		return interrupted, err
 	}
 	replaced = err == nil
 
-	next := s.Program() + ".new"
+	next := path + ".new"
 	if err := errors.Join(os.MkdirAll(filepath.Dir(next), 0o755), atomicfile.Write(next, program, atomicfile.SingleWriter)); err != nil {
 		return false, err
 	}
 	if replaced { // Windows can rename a running program, but cannot overwrite it
-		aside := fmt.Sprintf("%s.%d.old", s.Program(), time.Now().UnixNano())
-		if err := atomicfile.Rename(s.Program(), aside); err != nil {
+		if err := os.WriteFile(path+upgradingSuffix, nil, 0o644); err != nil {
+			return false, err
+		}
+		aside := fmt.Sprintf("%s.%d.old", path, time.Now().UnixNano())
+		if err := atomicfile.Rename(path, aside); err != nil {
 			return false, err
 		}
 	}
-	return replaced, atomicfile.Rename(next, s.Program())
+	return replaced || interrupted, atomicfile.Rename(next, path)
 }
 
 // removeOldPrograms leaves a program that is still running to a later installation.

@@ -82,3 +82,27 @@ func TestLogIsRotatedAndLosesNoLineWhileAViewerHasItOpen(t *testing.T) {
 	want(log.path+".1", "three", "four", "five")
 	want(log.path, "six")
 }
+
+func TestInterruptedUpgradeStillRestartsTheService(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "seatkeeper.exe")
+	want := func(when string, restart bool) {
+		t.Helper()
+		if got, err := copyProgram(path); got != restart || err != nil {
+			t.Fatalf("%s: restart is %t (%v)", when, got, err)
+		}
+	}
+
+	want("first installation", false)
+	want("same program", false)
+
+	if err := os.WriteFile(path, []byte("an older release"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	want("upgrade", true)
+	want("interrupted before the service has stopped", true)
+
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	want("interrupted between the two renames", true)
+}
