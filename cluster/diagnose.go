@@ -75,6 +75,28 @@ func (n *Node) Facts() Facts {
 	return f
 }
 
+// LostDataError describes a node that has restarted with an empty data directory, and so with a new server ID.
+type LostDataError struct{ Name, OldID, NewID, APIAddress string }
+
+func (e *LostDataError) Error() string {
+	return fmt.Sprintf("node %s has lost its data, but the other nodes may still be serving; to repair it, an administrator must run "+
+		"`seatkeeper operator raft replace-peer %s %s` with --addr and the address of another node", e.Name, e.OldID, e.NewID)
+}
+
+// LostData returns nil, unless this node belongs to no cluster, and a peer has expected a server with the same name at its
+// address. Without that evidence, the node may just be new.
+func (n *Node) LostData() *LostDataError {
+	if n.locator == nil {
+		return nil
+	}
+
+	old := n.locator.ExpectedInstead()
+	if name, _, ok := storage.SplitID(old); !ok || name != n.cfg.Name || len(n.configuration().Servers) > 0 {
+		return nil
+	}
+	return &LostDataError{Name: n.cfg.Name, OldID: old, NewID: n.id, APIAddress: n.cfg.APIAddress}
+}
+
 // RaftStats returns the Raft library's statistics.
 func (n *Node) RaftStats() map[string]string { return n.raft.Stats() }
 

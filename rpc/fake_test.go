@@ -246,6 +246,8 @@ func (n *fakeNode) Leader() (fsm.Epoch, bool) {
 	return n.epoch, n.known
 }
 
+func (n *fakeNode) LostData() *cluster.LostDataError { return nil }
+
 func (n *fakeNode) EntryTime() time.Duration { return time.Millisecond }
 
 func (n *fakeNode) Date() time.Time { return time.Now() }

@@ -35,6 +35,9 @@ func (s *Server) notReady() error {
 		return errors.New("the node is stopping")
 	default:
 	}
+	if lost := s.cfg.Node.LostData(); lost != nil {
+		return lost
+	}
 	if _, ok := s.cfg.Node.Leader(); !ok {
 		return errors.New("no leader is known")
 	}

@@ -40,6 +40,8 @@ type Node interface {
 	// Leader returns the ID, API address and term of the most recent leader. It returns false if no live leader is
 	// known.
 	Leader() (fsm.Epoch, bool)
+	// LostData returns nil, unless this node has lost its data and must replace its former self.
+	LostData() *cluster.LostDataError
 	// Leading reports whether this node is the leader and is ready to serve.
 	Leading() bool
 	// EntryTime returns the shortest commit time among recent log entries. The result is 0 on a follower or if the time

@@ -148,7 +148,8 @@ type stream struct {
 	responder     atomic.Pointer[Responder] // nil until the node can respond to queries
 	historyServer atomic.Pointer[func(net.Conn)]
 	lockedOut     atomic.Pointer[func(id string) bool]
-	acks          atomic.Pointer[Acks] // see ReportTransfers
+	acks          atomic.Pointer[Acks]   // see ReportTransfers
+	expected      atomic.Pointer[string] // see ExpectedInstead
 	metrics       *Metrics
 	rate          rateLimit
 	queries       queryPool

@@ -108,9 +108,19 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 	return &greeted{Conn: conn, r: r, gone: func() { s.dropGreeted(raw) }}, conn.SetDeadline(time.Time{})
 }
 
-// warnOfWrongID logs that a peer expected a different server at this address. Each wrong server ID is logged only once.
+// ExpectedInstead returns the ID of the other server that a peer has last expected at this address, or "".
+func (r *Raft) ExpectedInstead() string {
+	if id := r.stream.expected.Load(); id != nil {
+		return *id
+	}
+	return ""
+}
+
+// warnOfWrongID records and logs that a peer expected a different server at this address. Each wrong server ID is logged only once.
 func (s *stream) warnOfWrongID(id string) {
 	const most = 100 // maximum number of IDs to remember; more than any cluster has
+	s.expected.Store(&id)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.warned[id] || len(s.warned) >= most {

@@ -22,6 +22,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // Refusal reasons that come from the API layer instead of the state machine.
@@ -272,6 +273,12 @@ func redirect(self string, leader func() (fsm.Epoch, bool)) *status.Status {
 	}
 	return Refused(&lease.Refusal{Reason: NotLeader, Message: "not the leader: send the request to " + epoch.Node + " at " + epoch.APIAddress},
 		&pb.NotLeader{LeaderAddress: epoch.APIAddress, Epoch: epoch.Index, Leader: epoch.Node})
+}
+
+// LostData is the response of a node that has lost its data. It is not final, because clients must try the other nodes.
+func LostData(e *cluster.LostDataError) *status.Status {
+	return Refused(&lease.Refusal{Reason: NotLeader, Detail: wire.DetailDataLost, Message: e.Error(), RetryAfter: retryNoLeader},
+		&pb.NotLeader{LostAddress: e.APIAddress})
 }
 
 // Details extracts the typed details of a status. Either result may be nil.

@@ -26,6 +26,8 @@ type policy struct {
 	returnBusy bool
 	// retryTLS keeps retrying after certificate errors, so that a lease survives a certificate rotation.
 	retryTLS bool
+	// impatient gives up after startupTimeout if the only known node has lost its data, instead of waiting for its repair.
+	impatient bool
 	// bounded is true if the context already has a deadline and is canceled when the client closes.
 	bounded bool
 	// tryOtherClusters moves on to the next cluster if one does not have the requested license or session. It
@@ -62,6 +64,7 @@ func methodPolicy(row wire.Method, safety wire.Safety) policy {
 		read:             safety == wire.ReadOnly,
 		tryOtherClusters: row.AnyCluster,
 		urgent:           !row.RequestsSeats,
+		impatient:        !row.RequestsSeats,
 		lengthens:        !row.RequestsSeats && !row.AnyCluster,
 	}
 }
@@ -198,5 +201,5 @@ func (c *Client) methodPlan(ctx context.Context, row wire.Method, safety wire.Sa
 // would be retried until transferLimit.
 func transferPlan(method string) plan {
 	read := wire.Methods[method].Safety(nil) == wire.ReadOnly
-	return plan{policy: policy{once: true, read: read, returnBusy: true}, attempt: transferLimit}
+	return plan{policy: policy{once: true, read: read, returnBusy: true, impatient: true}, attempt: transferLimit}
 }

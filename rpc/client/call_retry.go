@@ -123,7 +123,9 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 		return false, context.DeadlineExceeded
 	case !p.retryTLS && s.tries > 0 && s.misconfigured == s.tries:
 		return false, nil // retrying cannot help until someone changes the setup
-	case p.starting && maxLaps == 0 && !s.mayRecover:
+	case p.starting && maxLaps == 0 && !s.mayRecover,
+		// Any address but the node's own may be a load balancer, which also leads to healthy nodes.
+		(p.starting || p.impatient) && s.c.routes.KnowsOnly(s.last.lostAddress):
 		if time.Since(s.firstLap) >= startupTimeout {
 			return false, nil
 		}
@@ -190,7 +192,7 @@ func (s *search) giveUp(ctx context.Context, cause error) (answer, error) {
 	case last.Reason == lease.Overloaded:
 		e.Reason = lease.Overloaded
 	case s.last.noLeader:
-		e.Detail = DetailNoLeader
+		e.Detail = cmp.Or(last.Detail, DetailNoLeader)
 	case s.failure.CannotConnect():
 		e.Detail = DetailCannotConnect
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 func TestCheckoutRetriedAfterALostResponseReusesItsSequenceNumber(t *testing.T) {
@@ -650,6 +651,42 @@ func TestLongAdministrativeRequestSucceedsWithinTheCallTimeout(t *testing.T) {
 				}
 				if err != nil {
 					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
+// The node at a:1 has lost its data, and is repaired after a while.
+func TestCallGivesUpEarlyOnlyIfItsOnlyNodeHasLostItsData(t *testing.T) {
+	for name, c := range map[string]struct {
+		addresses []string
+		own       string // the node's own address
+		givesUp   bool
+	}{
+		"its own address":          {[]string{"a:1"}, "a:1", true},
+		"behind a load balancer":   {[]string{"a:1"}, "node:1", false},
+		"with a node that is down": {[]string{"a:1", "down:1"}, "a:1", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				lost, _ := status.New(codes.Unavailable, "lost").WithDetails(
+					&pb.Problem{Reason: string(NotLeader), Detail: new(wire.DetailDataLost)}, &pb.NotLeader{LostAddress: c.own})
+				f := newFake(t, "a:1")
+				repaired := time.Now().Add(time.Minute)
+				f.before = func(string, any) error {
+					if time.Now().Before(repaired) {
+						return lost.Err()
+					}
+					return nil
+				}
+				client, _ := f.open(t, f.config(c.addresses...), SessionConfig{})
+				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+				defer cancel()
+
+				_, err := client.Cluster().Leases(ctx, &pb.LeasesRequest{})
+				if e, failed := errors.AsType[*Error](err); failed != c.givesUp || failed && e.Detail != wire.DetailDataLost {
+					t.Errorf("got %v", err)
 				}
 			})
 		})

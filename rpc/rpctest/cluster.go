@@ -141,6 +141,7 @@ func (n *node) Read(_ context.Context, fn func(*lease.Ledger)) (fsm.Status, erro
 func (*node) Access() (*access.Table, lease.Date) { return nil, 0 }
 func (*node) Leader() (fsm.Epoch, bool)           { return fsm.Epoch{Index: 1, Term: 1, Node: "n1"}, true }
 func (*node) Leading() bool                       { return true }
+func (*node) LostData() *cluster.LostDataError    { return nil }
 func (*node) EntryTime() time.Duration            { return 0 }
 func (*node) Date() time.Time                     { return time.Now() }
 func (*node) Peers() []cluster.Peer               { return nil }

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -99,6 +100,20 @@ func TestProcedureReplaceNodeOnSameMachine(t *testing.T) {
 	p.waitUntilFailed(1)
 	p.join(1, "")
 	p.sh(p.command("seatkeeper operator raft remove-peer", "OLD-ID", old))
+	p.checkServing(3)
+}
+
+func TestProcedureRebuildTheFirstHost(t *testing.T) {
+	p := startProcedure(t, "If the first host was rebuilt")
+	const startOver = powerCut + "; rm -r /var/lib/seatkeeper/* /etc/seatkeeper/*"
+	wrongToken := joinTokenText.FindString(p.sh(onMachines(startOver+"; seatkeeper init", 1)))
+	p.fails(onMachines("seatkeeper join "+wrongToken, 2), "membership.md#if-the-first-host-was-rebuilt")
+
+	p.sh(onMachines(startOver, 1))
+	p.waitUntilFailed(1)
+	token := joinTokenText.FindString(p.sh(withToken("admin", p.command("seatkeeper token create"), 2)))
+	joined := p.sh(onMachines(p.command("seatkeeper join", "TOKEN", token), 1))
+	p.sh(withToken("admin", regexp.MustCompile("seatkeeper operator raft replace-peer .*").FindString(joined), 2))
 	p.checkServing(3)
 }
 

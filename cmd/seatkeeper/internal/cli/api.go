@@ -178,6 +178,9 @@ func refusal(e *client.Error, message string) error {
 // remedy returns advice for command-line users to append to the server's error message. The advice is empty for most
 // errors, and names only commands that every role may run.
 func remedy(e *client.Error) string {
+	if e.Detail == wire.DetailDataLost {
+		return "" // the message has the command
+	}
 	if e.Detail == client.DetailNoLeader {
 		return "; run `seatkeeper status` to see which nodes are down"
 	}
@@ -229,6 +232,12 @@ func WithRule(message, rule string) string {
 		return message
 	}
 	return message + " (rule: " + rule + ")"
+}
+
+// IsDataLost reports whether err comes from a node that has lost its data, which says nothing about the rest of the cluster.
+func IsDataLost(err error) bool {
+	r, ok := errors.AsType[*Refused](err)
+	return ok && r.Detail == wire.DetailDataLost
 }
 
 // IsUnreachable reports whether err means that no leader could be reached.

@@ -64,6 +64,7 @@ func (n node) Propose(_ context.Context, cmd lease.Command) (cluster.Applied, er
 func (node) Access() (*access.Table, lease.Date) { return nil, 0 }
 func (node) Leader() (fsm.Epoch, bool)           { return fsm.Epoch{Node: "n"}, true }
 func (node) Leading() bool                       { return true }
+func (node) LostData() *cluster.LostDataError    { return nil }
 func (node) EntryTime() time.Duration            { return 0 }
 func (node) Date() time.Time                     { return time.Now() }
 func (node) Peers() []cluster.Peer               { return []cluster.Peer{{ID: "n"}} }

@@ -34,6 +34,7 @@ type host struct {
 
 	chosenFile string // the config file that chooseFiles has selected instead of config.NodeFile
 	waiting    string // why the node that was just enrolled will not become a voter by itself
+	created    bool   // this run has made the host a node
 }
 
 func (h *host) addFlags(cmd *cobra.Command, advertiseDefault string) {

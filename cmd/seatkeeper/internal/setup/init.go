@@ -31,6 +31,7 @@ type result struct {
 	Config      string `json:"config"`
 	CA          string `json:"ca"`
 	Backups     string `json:"backups,omitempty"`
+	Created     bool   `json:"created"` // false if the host was already a node
 	Running     bool   `json:"running"`
 	AdminConfig string `json:"admin_config,omitempty"`
 	JoinToken   string `json:"join_token,omitempty"`
@@ -39,7 +40,7 @@ type result struct {
 }
 
 func (h *host) result(c *config.Config) result {
-	return result{Name: c.Name, Address: "https://" + config.Advertised(c.API.Bind, c.API.Advertise), Config: h.configFile(), CA: c.TLS.CA, Backups: c.BackupDir()}
+	return result{Created: h.created, Name: c.Name, Address: "https://" + config.Advertised(c.API.Bind, c.API.Advertise), Config: h.configFile(), CA: c.TLS.CA, Backups: c.BackupDir()}
 }
 
 // InitCommand returns "seatkeeper init".
@@ -85,7 +86,7 @@ func (h *host) init(ctx context.Context, clusterName string) error {
 	case h.cmd.Flags().Changed("cluster-name") && clusterName != c.ClusterName:
 		return cli.Usagef("this host is already a node of the cluster %s, which cannot be renamed by init", c.ClusterName)
 	case !hasNodeData(c.DataDir):
-		return fmt.Errorf("this host is set up as a node, but %s has no data: if other nodes of its cluster exist, start the node and replace the old member with it; to create a new cluster, move %s away and run init again", c.DataDir, h.configFile())
+		return fmt.Errorf("this host is set up as a node, but %s has no data: if other nodes of its cluster exist, start the node and follow docs/operate/membership.md#replace-a-node-on-the-same-machine; otherwise, to create a new cluster, move %s away and run init again", c.DataDir, h.configFile())
 	case !exists(h.adminFile()) && h.chosenFile != "":
 		return h.startJoined(ctx, c)
 	case !exists(h.adminFile()):

@@ -27,6 +27,7 @@ func (h *host) complete(c *config.Config) error {
 	if err := atomicfile.Rename(h.pendingFile(), h.configFile()); err != nil {
 		return err
 	}
+	h.created = true
 	return atomicfile.SyncDir(filepath.Dir(h.configFile()))
 }
 

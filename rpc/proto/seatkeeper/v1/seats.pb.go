@@ -2266,7 +2266,9 @@ type NotLeader struct {
 	// The index of the log entry with which the leader took office. It increases with every leader change.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The server ID of the leader. Empty if no leader is known.
-	Leader        string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
+	Leader string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
+	// The API address of the node that responds. Set only if that node has lost its data.
+	LostAddress   string `protobuf:"bytes,4,opt,name=lost_address,json=lostAddress,proto3" json:"lost_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2318,6 +2320,13 @@ func (x *NotLeader) GetEpoch() uint64 {
 func (x *NotLeader) GetLeader() string {
 	if x != nil {
 		return x.Leader
+	}
+	return ""
+}
+
+func (x *NotLeader) GetLostAddress() string {
+	if x != nil {
+		return x.LostAddress
 	}
 	return ""
 }
@@ -2634,11 +2643,12 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\x12\x18\n" +
 	"\afeature\x18\x03 \x01(\tR\afeature\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x05R\x05count\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"`\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x83\x01\n" +
 	"\tNotLeader\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
-	"\x06leader\x18\x03 \x01(\tR\x06leader\"\xa7\x02\n" +
+	"\x06leader\x18\x03 \x01(\tR\x06leader\x12!\n" +
+	"\flost_address\x18\x04 \x01(\tR\vlostAddress\"\xa7\x02\n" +
 	"\aProblem\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05final\x18\x02 \x01(\bR\x05final\x12$\n" +
