@@ -73,7 +73,7 @@ func TestAPIGuideExamplesMatchRealResponses(t *testing.T) {
 var variableFields = strings.Fields(`id session_id secret cluster_id cluster_key token jwks leader address role state_hash
 	raft_index term epoch applied_index fencing_token ticket log_version
 	since until created issued calendar cluster_time_ms remaining_ms renew_after_ms seat_seconds charged_seconds alarms active_alarms raised signed_by
-	connection_string`)
+	connection_string created_by created_by_token_id`)
 
 // differences compares a response with the one that the API guide shows. The guide can shorten a list by ending it with "…".
 func differences(path, field string, shown, got any) (found []string) {

@@ -16,12 +16,14 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/seatkeeper/seatkeeper/cluster/backupfile"
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func idOfToken(text string) string {
@@ -196,6 +198,34 @@ func TestChangesSurviveFailoverReplacementAndRestores(t *testing.T) {
 	s.mustSucceed(t, "snapshot", "restore", newer, "--yes", "--force-cluster-id")
 	check()
 	waitForChanges(t, s.adminEnv(), "ACTION", []string{"downloaded", "restored", "restored"}, "--kind", "backup")
+}
+
+func TestFloodOfChangesSucceedsAndIsSummarized(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startCluster(t, withNodes(1))
+	conn := s.dial(t, s.newToken(t, "--role", "admin", "--description", "Eve"))
+	defer conn.Close()
+	began := time.Now().UTC()
+	var group errgroup.Group
+	group.SetLimit(4)
+	for range 1200 {
+		group.Go(func() error {
+			_, err := conn.Client.Access().TokenCreate(t.Context(), &pb.TokenCreateRequest{Role: "viewer"})
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	if time.Now().UTC().Day() != began.Day() {
+		t.Skip("the daily limit was reset during the test")
+	}
+
+	rows := listChanges(t, s.adminEnv(), "DETAILS", "--person", "Eve")
+	if len(rows) != 1001 || !slices.Contains(rows, "summary of 200 beyond the daily limit of 1000") {
+		t.Errorf("got %d rows, which end with %q", len(rows), rows[len(rows)-1])
+	}
 }
 
 func TestTokenFromAFileCanBeRepeatedUntilItIsRevoked(t *testing.T) {

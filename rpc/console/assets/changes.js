@@ -22,15 +22,15 @@ export const changesOfToken = (id) => id && urlOf('changes', { token_id: id, day
 
 /** @param {App} app @returns {View} */
 export function changes(app) {
-  const person = searchField('person', 'Name or description');
-  const token = searchField('token_id', 'ID of an access token');
+  const person = searchField('person', 'Name');
+  const token = searchField('token_id', 'Token ID');
   const kind = choice('kind', KINDS);
   const days = period(30);
   const filters = new Filters({ Person: person, Token: token, Kind: kind, ...days.fields }, () => goToPage([]));
   /** @type {Table<Api.RecordedChange>} */
   const table = new Table('Changes', [
-    { name: 'Time', text: (c) => when(c.time) },
     { name: 'Change', text: (c) => `${c.kind} ${c.action}`, detail: (c) => c.subject },
+    { name: 'Time', text: (c) => when(c.time) },
     { name: 'Tenant', text: (c) => c.tenant, optional: true, shown: () => !app.frame.who.tenant },
     { name: 'Person', text: (c) => c.person },
     { name: 'Token', kind: 'mono', text: (c) => c.token_id, link: (c) => changesOfToken(c.token_id) },
