@@ -174,7 +174,6 @@ func testConsoleTrust(t *testing.T, p *page, s *testCluster) {
 	if keys := s.mustSucceed(t, "license", "keys"); !strings.Contains(keys, "zeta") {
 		t.Errorf("the trusted keys are %s", keys)
 	}
-	p.dropFile(string(file))
 	p.waitForText("#apply", "zeta")
 	p.confirmDialog("apply")
 	p.waitForText("tbody tr", "zeta")

@@ -39,7 +39,7 @@ func serveDashboard(t *testing.T, answers map[string]proto.Message) string {
 func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 	t.Helper()
 	all := map[string]proto.Message{"/v1/whoami": &pb.WhoAmIResponse{}, "/v1/notes": &pb.NoteListResponse{}, "/v1/tenants": &pb.TenantListResponse{},
-		"/v1/denials": &pb.DenialsResponse{}, "/v1/usage/concurrency": &pb.ConcurrencyResponse{},
+		"/v1/denials": &pb.DenialsResponse{}, "/v1/usage/concurrency": &pb.ConcurrencyResponse{}, "/v1/usage/sums": &pb.UsageSumsResponse{},
 		"/v1/queue": &pb.QueueListResponse{}, "/v1/bookings": &pb.BookingListResponse{},
 		"/v1/kill": &pb.KillResponse{Killed: []*pb.LeaseEntry{{}}}, "/v1/mirrors": &pb.MirrorListResponse{}, "/v1/debug-logs": &pb.DebugLogListResponse{}}
 	maps.Copy(all, answers)

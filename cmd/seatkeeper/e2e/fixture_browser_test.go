@@ -139,7 +139,8 @@ func (p *page) leave() {
 	p.mu.Lock()
 	p.left = true
 	p.mu.Unlock()
-	_ = chromedp.Do(p.ctx, chromedp.Navigate("about:blank"))
+	const withoutAsking = `void (BeforeUnloadEvent.prototype.preventDefault = () => {})` // a failed test may leave unsaved input
+	_ = chromedp.Do(p.ctx, chromedp.Evaluate[chromedp.Void](withoutAsking), chromedp.Navigate("about:blank"))
 }
 
 // do runs browser actions, and fails the test if they fail or time out.
