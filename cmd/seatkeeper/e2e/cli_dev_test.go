@@ -543,6 +543,7 @@ func testCompletion(t *testing.T, ready dev.Ready) {
 		"preview c":         "cad :4",
 		"leases --feature ": "cad mesh solver :4",
 		"leases --tenant ":  "default :4",
+		"license remove ":   "sample-1 :4",
 		"usage --by ":       "user host feature version project group host_group :4",
 	} {
 		out := runAt(ready, t, cli.ExitOK, append([]string{"__complete"}, strings.Split(typed, " ")...)...)

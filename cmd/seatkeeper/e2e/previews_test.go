@@ -64,16 +64,15 @@ func TestManualsScriptPlansAndAppliesADirectory(t *testing.T) {
 	run("viewer", plan, cli.ExitDiffers)
 	run("manager", apply, cli.ExitOK)
 	run("viewer", plan, cli.ExitOK)
-	if out := run("manager", apply, cli.ExitOK); strings.Count(out, "unchanged") != 4 {
-		t.Errorf("the second run does not call all four files unchanged:\n%s", out)
-	}
+	wantWords(t, "the second run", run("manager", apply+" --exit-code", cli.ExitOK),
+		"license b of tenant default is already installed; unchanged", "(version 1); unchanged", "1 unchanged")
 	waitForChanges(t, s.adminEnv(), "SUBJECT", []string{"sample-1", "a", "b"}, "--kind", "license")
 
 	write("policy.yaml", []byte("# ask Kim\nreserve: [{feature: cad, user: ann, seats: 1}]\n"))
 	wantWords(t, "the plan", run("viewer", plan, cli.ExitDiffers), "the comments or the layout differ")
 	write("licenses/a.lic", []byte("damaged"))
 	write("licenses/c.lic", readAll(t, s.signFeatures(t, "c", entry("render", "1", 2))))
-	wantWords(t, "a damaged file", run("manager", apply, cli.ExitUsage), "licenses/a.lic was not applied")
+	wantWords(t, "a damaged file", run("manager", apply, cli.ExitNotAllowed), "licenses/a.lic was not applied")
 	s.expect(t, cli.ExitOK, "license list", "render")
 }
 

@@ -46,7 +46,6 @@ export function changes(app) {
 
   const filter = () => ({ tenant: app.tenant, person: person.value.trim(), token_id: token.value.trim(), kind: kind.value, ...days.range() });
   const ask = (/** @type {AbortSignal} */ signal) => get('/v1/changes', { ...filter(), page_size: PAGE, page_token: pages.at(-1) }, signal);
-  const list = reader(app, { call: 'GET /v1/changes', ask, draw }, table.el, pager);
   const csv = exportButton(app, {
     name: 'changes',
     fields: ['time', 'person', 'token_id', 'address', 'tenant', 'kind', 'action', 'subject', 'details'],
@@ -54,6 +53,7 @@ export function changes(app) {
     page: (asked, next, signal) => get('/v1/changes', { ...asked, oldest_first: true, page_token: next }, signal)
       .then((page) => ({ ...page, items: page.changes.map((c) => ({ ...c, details: c.details.join('; ') })) })),
   });
+  const list = reader(app, { call: 'GET /v1/changes', ask, draw, outside: [csv] }, table.el, pager);
 
   /** @param {string[]} tokens */
   function goToPage(tokens) {

@@ -356,9 +356,10 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 		Example: `  seatkeeper license list
   seatkeeper license list --all-tenants -o csv
   seatkeeper license list acme-1 --text > acme.lic`,
-		Aliases:     []string{"ls", "show"},
-		Annotations: cli.Traits(cli.PerTenant, cli.Query),
-		Args:        cobra.MaximumNArgs(1),
+		Aliases:           []string{"ls", "show"},
+		Annotations:       cli.Traits(cli.PerTenant, cli.Query),
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: a.CompleteLicenses,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &pb.LicenseListRequest{Tenant: a.Cfg.Client.Tenant, Vendor: vendor}
 			draw := view.DrawFeatures

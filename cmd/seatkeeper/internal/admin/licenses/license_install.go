@@ -257,10 +257,11 @@ func licenseRemoveCommand(a *cli.App) *cobra.Command {
 		Long: `Removes a license. Running programs keep their seats, unless the license has the
 term end-at-expiry. On a terminal, the command first says which programs and
 bookings are affected, and asks for confirmation.`,
-		Example:     `  seatkeeper license remove acme-1 --dry-run`,
-		Aliases:     []string{"rm", "delete"},
-		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
-		Args:        cobra.ExactArgs(1),
+		Example:           `  seatkeeper license remove acme-1 --dry-run`,
+		Aliases:           []string{"rm", "delete"},
+		Annotations:       cli.Traits(cli.PerTenant, cli.HighImpact),
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: a.CompleteLicenses,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithConn(func(c *cli.Conn) error {
 				req := &pb.LicenseRemoveRequest{Tenant: a.Cfg.Client.Tenant, Id: args[0], Vendor: vendor}

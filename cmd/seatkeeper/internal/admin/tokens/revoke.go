@@ -33,8 +33,9 @@ With --all, it revokes all tokens that are scoped to the tenant in --tenant.`,
 		Example: `  seatkeeper token revoke 5f2c81d09ab34e67
   seatkeeper token revoke --user ann
   seatkeeper token revoke --all --tenant miller`,
-		Aliases:     []string{"rm", "delete"},
-		Annotations: cli.Traits(cli.PerTenant),
+		Aliases:           []string{"rm", "delete"},
+		Annotations:       cli.Traits(cli.PerTenant),
+		ValidArgsFunction: a.CompleteTokens,
 		Args: func(cmd *cobra.Command, args []string) error {
 			// This check must precede RunE, because empty global flags have been discarded by then.
 			if (all || user != "") && cmd.Flags().Changed("tenant") && strings.TrimSpace(a.TenantFlag()) == "" {
