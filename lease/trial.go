@@ -20,36 +20,34 @@ const (
 )
 
 // TryChange applies a command that concerns a tenant, and reports its outcomes. It omits those that were due anyway,
-// unless their feature loses further seats. The index must be higher than that of the last entry. TryChange modifies
+// unless the licenses of their feature change. The index must be higher than that of the last entry. TryChange modifies
 // the ledger, which must therefore be a copy.
 func (ld *Ledger) TryChange(index uint64, tenant string, cmd Command, report func(Outcome, *Event)) *Refusal {
 	index = ld.playOut(index, tenant, func(Outcome, *Event) {})
 	known := map[ID]bool{}
 	ld.eachUncovered(tenant, func(_ Outcome, e *Event) { known[e.Lease.ID] = true })
-	before := ld.seatsByFeature(tenant)
+	before := ld.capacitiesByFeature(tenant)
 
 	if refusal := ld.Apply(index, cmd).Refusal; refusal != nil {
 		return refusal
 	}
 	ld.playOut(index+1, tenant, report)
-	after := ld.seatsByFeature(tenant)
+	after := ld.capacitiesByFeature(tenant)
 	ld.eachUncovered(tenant, func(o Outcome, e *Event) {
-		if k := (vendorFeature{tenant, e.Vendor, e.Feature}); !known[e.Lease.ID] || after[k] < before[k] {
+		if k := (vendorFeature{tenant, e.Vendor, e.Feature}); !known[e.Lease.ID] || !slices.Equal(after[k], before[k]) {
 			report(o, e)
 		}
 	})
 	return nil
 }
 
-func (ld *Ledger) seatsByFeature(tenant string) map[vendorFeature]int {
-	seats := map[vendorFeature]int{}
+func (ld *Ledger) capacitiesByFeature(tenant string) map[vendorFeature][]Capacity {
+	all := map[vendorFeature][]Capacity{}
 	for _, c := range ld.Capacities(tenant) {
-		if c.Seats == Unlimited {
-			c.Seats = MaxSeats
-		}
-		seats[vendorFeature{tenant, c.Vendor, c.Feature}] += c.Seats
+		k := vendorFeature{tenant, c.Vendor, c.Feature}
+		all[k] = append(all[k], c)
 	}
-	return seats
+	return all
 }
 
 // playOut does what the next heartbeats and ticks would do to a tenant's programs. It returns the next unused index.
@@ -99,15 +97,25 @@ func (ld *Ledger) eachLeaseOfTenant(tenant string, visit func(leaseSlot)) {
 // eachUncovered reports the held leases and the booked items of a tenant whose seats the licenses do not cover.
 func (ld *Ledger) eachUncovered(tenant string, report func(Outcome, *Event)) {
 	var e Event
-	borrowed := map[poolSlot]int{} // borrowed seats are never chosen as excess, so those beyond the licenses are counted here
+	lacking := map[poolSlot]int{} // borrowed seats are never chosen as excess, so those beyond the licenses are counted off here
+	for _, pool := range ld.poolsOf(tenant) {
+		if p := ld.pools.At(pool); p.ReplacedBy != nil {
+			lacking[pool] = int(p.Charged)
+		} else if p.Charged > 0 && ld.choosesExcess(pool) {
+			lacking[pool] = -ld.roomOf(pool)
+		}
+	}
+	lent := map[seatGroup]bool{}
+	uncovered := func(x groupInPool) bool {
+		if lacking[x.pool] > 0 && !lent[x.group] && ld.rankOf(x.group) == rankKept {
+			lacking[x.pool] -= len(ld.seatsAt(x.group))
+			lent[x.group] = true
+		}
+		return x.pool != 0 && (lent[x.group] || ld.isExcess(x.group))
+	}
 	ld.eachLeaseOfTenant(tenant, func(slot leaseSlot) {
 		groups := ld.groupsOf(slot)
-		above := ld.isExcess(groups[0].group) || groups[1].pool != 0 && ld.isExcess(groups[1].group)
-		if pool := groups[0].pool; ld.stateOf(slot) == Borrowed {
-			above = borrowed[pool] < -ld.roomOf(pool)
-			borrowed[pool] += int(ld.leases.At(slot).Count)
-		}
-		if above && ld.stillHeld(slot) {
+		if seat, payment := uncovered(groups[0]), uncovered(groups[1]); (seat || payment) && ld.stillHeld(slot) {
 			e = ld.leaseEvent(Granted, slot)
 			report(AboveCount, &e)
 		}

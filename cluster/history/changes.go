@@ -10,11 +10,12 @@ import (
 // Change is the record of an administrative change.
 type Change = hv1.Change
 
-// changesTable has the columns of a Change, and the record's share of state.ChangeBytes.
+// changesTable has the columns of a Change, and the record's share of state.ChangeBytes. It has row IDs, because a long
+// row would otherwise take several times its size.
 const changesTable = `CREATE TABLE IF NOT EXISTS changes (
   date INTEGER, log_index INTEGER, command INTEGER, person TEXT, token_id TEXT, address TEXT, tenant TEXT, kind TEXT, action TEXT,
-  subject TEXT, details TEXT, count INTEGER, summary INTEGER, size INTEGER, PRIMARY KEY (date, log_index, command)
-) WITHOUT ROWID;
+  subject TEXT, details TEXT, count INTEGER, summary INTEGER, size INTEGER, UNIQUE (date, log_index, command)
+);
 CREATE INDEX IF NOT EXISTS summarized_changes ON changes (summary) WHERE summary != 0`
 
 // addChange stores a record. Of the records of one summary it keeps the fullest, so the order in which they arrive does not matter.
@@ -108,7 +109,7 @@ func (r *Reader) ChangeCoverage(from, to lease.Date) (c Coverage, err error) {
 	to = r.end(to)
 	// Usage records from just before the first change show that the cluster ran with an earlier log version until then.
 	began := r.oldestRecord(Changes)
-	if r.Deleted[Changes] != 0 || began > r.Started && !r.Covered[Usage].contains(Before(began)) {
+	if r.Deleted[Changes] != 0 || began > r.Started && !r.Covered[Usage].contains(Position{Date: began - 1}) {
 		began = r.Started
 	}
 	if from < began {

@@ -111,6 +111,7 @@ func TestNamesInChangesExpireAndDoNotComeBack(t *testing.T) {
 	site := recordingSite()
 	n := open(t, site, history.Config{Retention: history.Retention{NameDays: 2}})
 	keeper := open(t, site, history.Config{})
+	site.Pass(0)
 	for i := range 500 {
 		site.Change(time.Second, &history.Change{Person: fmt.Sprint("gone", i, "-"), Details: "user gone-", Subject: "old"})
 	}

@@ -127,7 +127,7 @@ func (c previewingCluster) overuse(tenant string) map[string]bool {
 			}
 		}
 		for _, p := range ld.Capacities(tenant) {
-			if p.Seats != 0 {
+			if p.Seats != 0 || p.PaidBy != "" { // a seat keeps its old price, even if the new one is unaffordable
 				delete(over, p.Vendor+" "+p.Feature)
 			}
 		}

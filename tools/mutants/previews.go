@@ -14,7 +14,7 @@ var previewChecks = []mutant{
 	},
 	{
 		name: "preview-known-excess", what: "a preview omits a program that was above the count, and now loses the rest of its license",
-		edits: []edit{{"lease/trial.go", " || after[k] < before[k]", " || after[k] < before[k] && false"}},
+		edits: []edit{{"lease/trial.go", "!slices.Equal(after[k], before[k])", "!slices.Equal(after[k], before[k]) && false"}},
 		tests: []test{invariant("change-previews")},
 	},
 	{

@@ -64,7 +64,7 @@ var Methods = map[string]Method{
 	pb.Cluster_Kill_FullMethodName:               {Class: Keeping, safety: killSafety, Dashboard: "POST /v1/kill"},
 	pb.Cluster_LiftFence_FullMethodName:          {Class: Keeping, safety: once},
 	pb.Cluster_ConfirmDate_FullMethodName:        {Class: Keeping, safety: idempotent},
-	pb.Cluster_LicenseApply_FullMethodName:       {Class: Keeping, safety: idempotent, Dashboard: "POST /v1/licenses"},
+	pb.Cluster_LicenseApply_FullMethodName:       {Class: Keeping, safety: refusedIfRepeated, Dashboard: "POST /v1/licenses"},
 	pb.Cluster_LicenseCheck_FullMethodName:       {Class: Reading, safety: readOnly},
 	pb.Cluster_LicenseList_FullMethodName:        {Class: Reading, safety: readOnly, Dashboard: "GET /v1/licenses"},
 	pb.Cluster_LicenseRemove_FullMethodName:      {Class: Keeping, safety: once, Dashboard: "POST /v1/licenses/remove"},

@@ -122,6 +122,7 @@ func TestRemovedImportStaysRemovedOnEveryNodeAndAfterARestore(t *testing.T) {
 	var backup []*history.Chunk
 	s.backUp(func(c *history.Chunk) error { backup = append(backup, proto.CloneOf(c)); return nil })
 	before := must(leader.Inventory(t.Context()))
+	before.Changes = nil // a copy of the history omits them
 
 	s.remove("", s.imports("")[1].Id)
 	s.want("kim", s.usersInSQLCopy())

@@ -19,7 +19,7 @@ import (
 )
 
 // electingCluster is a mock cluster that loses its leader during the first write. Like a real cluster, it refuses a write that it
-// has already applied.
+// has already applied, except for a license.
 type electingCluster struct {
 	pb.UnimplementedClusterServer
 	pb.UnimplementedPoliciesServer
@@ -30,7 +30,6 @@ type electingCluster struct {
 	mu      sync.Mutex
 	writes  int
 	applied bool
-	file    []byte
 }
 
 // start serves the mock cluster on a loopback port, and returns the environment variables that point CLI commands to it.
@@ -56,14 +55,14 @@ func (c *electingCluster) isApplied() bool {
 	return c.applied
 }
 
-func (c *electingCluster) write(file []byte) error {
+func (c *electingCluster) write() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.applied {
 		return clitest.ProblemError(codes.InvalidArgument, "invalid", "nothing changed")
 	}
 	if c.writes++; c.writes > 1 || c.commitsFirstWrite {
-		c.applied, c.file = true, file
+		c.applied = true
 	}
 	if c.writes == 1 {
 		return clitest.ProblemError(codes.Unknown, "unknown_outcome", "leadership lost")
@@ -71,22 +70,19 @@ func (c *electingCluster) write(file []byte) error {
 	return nil
 }
 
-func (c *electingCluster) LicenseApply(_ context.Context, r *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
-	return &pb.LicenseApplyResponse{License: &pb.License{}}, c.write(r.File)
-}
-
-func (c *electingCluster) LicenseList(context.Context, *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return &pb.LicenseListResponse{Licenses: []*pb.License{{File: c.file}}}, nil
+func (c *electingCluster) LicenseApply(_ context.Context, _ *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
+	if c.isApplied() {
+		return &pb.LicenseApplyResponse{License: &pb.License{}, Preview: &pb.ChangePreview{Unchanged: true}}, nil
+	}
+	return &pb.LicenseApplyResponse{License: &pb.License{}}, c.write()
 }
 
 func (c *electingCluster) PolicyApply(context.Context, *pb.PolicyApplyRequest) (*pb.PolicyApplyResponse, error) {
-	return &pb.PolicyApplyResponse{}, c.write(nil)
+	return &pb.PolicyApplyResponse{}, c.write()
 }
 
 func (c *electingCluster) TokenRevoke(context.Context, *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
-	return &pb.TokenRevokeResponse{}, c.write(nil)
+	return &pb.TokenRevokeResponse{}, c.write()
 }
 
 func (c *electingCluster) Kill(_ context.Context, r *pb.KillRequest) (*pb.KillResponse, error) {
@@ -97,7 +93,7 @@ func (c *electingCluster) Kill(_ context.Context, r *pb.KillRequest) (*pb.KillRe
 	if r.DryRun {
 		return response, nil
 	}
-	return response, c.write(nil)
+	return response, c.write()
 }
 
 var errSessionClosed = clitest.ProblemError(codes.NotFound, "session_unknown", "the session is closed")
@@ -113,7 +109,7 @@ func (c *electingCluster) Checkin(context.Context, *pb.CheckinRequest) (*pb.Chec
 	if c.isApplied() {
 		return nil, errSessionClosed
 	}
-	return &pb.CheckinResponse{}, c.write(nil)
+	return &pb.CheckinResponse{}, c.write()
 }
 
 func TestRetriedCheckinSucceedsIfItsFirstAttemptAlreadyClosedTheSession(t *testing.T) {
