@@ -413,7 +413,7 @@ func TestDashboardShowsTheDataBehindEachLicenseRenewalRecommendation(t *testing.
 	p.fill("show", "features")
 	p.waitForCell("Pools", "SIM_BASE", "Recommended", "see sim")
 	p.waitForText("[aria-label='Annual saving'] .value", "500")
-	p.waitForText("[aria-label='Annual saving']", "Excludes 1 pool whose saving is unknown.")
+	p.waitForText("[aria-label='Annual saving']", "Excludes 1 pool without a price and 1 pool whose saving is unknown.")
 	p.waitFor("the vendor of the log", `Boolean(document.querySelector('#vendor option[value=omega]'))`)
 	p.waitFor("the whole column Total", `document.querySelector('#costs th:last-child').getBoundingClientRect().right <= innerWidth`)
 	p.checkLightAndDark("renewal-evidence")

@@ -351,6 +351,7 @@ func testDialogsOfAction(p *page, n *browserNetwork, text string) {
 			p.waitForCount("dialog[open] :enabled:not([hidden])", "", 0)
 		}, func() {
 			p.waitForText("#"+id+"[open] .error", "Request failed")
+			p.screenshotOfWindow("failed-" + id)
 		})
 		p.confirmDialog(id)
 	}
@@ -362,7 +363,10 @@ func testFieldInTable(p *page, s *testCluster, n *browserNetwork) {
 	p.do(typeInto("typed", value))
 	enter := func() { p.do(chromedp.KeyEvent(kb.Enter)) }
 	p.waitForText(cell, "Press Enter to save")
-	n.failChange(p.t, enter, func() { p.waitForText(cell, "Saving…") }, func() { p.waitForText(cell, "Not saved") })
+	n.failChange(p.t, enter, func() { p.waitForText(cell, "Saving…") }, func() {
+		p.waitForText(cell, "Not saved")
+		p.screenshotOfWindow("failed-field")
+	})
 
 	enter()
 	p.waitFor("the saved value", fmt.Sprintf(`[...document.querySelectorAll('main td input')].some((f) => f.value === %q && !/sav/i.test(f.closest('td').innerText))`, value))
