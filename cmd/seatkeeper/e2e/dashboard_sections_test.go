@@ -364,7 +364,7 @@ func testFieldInTable(p *page, s *testCluster, n *browserNetwork) {
 	enter := func() { p.do(chromedp.KeyEvent(kb.Enter)) }
 	p.waitForText(cell, "Press Enter to save")
 	n.failChange(p.t, enter, func() { p.waitForText(cell, "Saving…") }, func() {
-		p.waitForText(cell, "Not saved")
+		p.waitForText(cell, "Saving failed")
 		p.screenshotOfWindow("failed-field")
 	})
 

@@ -1,8 +1,9 @@
 // A text field that is saved in place, without a dialog. It says so whenever its text is not the stored value.
 import { h, setText, setAttr, report } from './dom.js';
+import { Problem } from './api.js';
 /** @import { App } from './app.js' */
 
-const STATES = { '': '', unsaved: 'Press Enter to save', saving: 'Saving…', failed: 'Not saved' };
+const STATES = { '': '', unsaved: 'Press Enter to save', saving: 'Saving…', failed: 'Saving failed' };
 
 /**
  * savedField saves a field on Enter, or when the user leaves it. Text that could not be saved stays, so that it can be corrected or
@@ -34,7 +35,8 @@ export function savedField(app, input, what, save) {
       if (current()) enter('');
     } catch (err) {
       if (current()) enter('failed');
-      report(`${what} was not saved: ${app.explain(err)}`);
+      const unanswered = err instanceof Problem && (!err.status || err.reason === 'unknown_outcome');
+      report(`${what} ${unanswered ? 'may not have been' : 'was not'} saved: ${app.explain(err)}`);
     }
   }
 
