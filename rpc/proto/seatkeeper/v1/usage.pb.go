@@ -997,7 +997,7 @@ type DenialCount struct {
 	TrueDenials uint32 `protobuf:"varint,3,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
 	// The number of denied attempts that repeat an earlier attempt of the same request.
 	Retries uint32 `protobuf:"varint,4,opt,name=retries,proto3" json:"retries,omitempty"`
-	// The tenant of the feature. Empty for a reason or a user.
+	// The tenant of the feature or user. Empty for a reason.
 	Tenant string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The vendor of the feature. Empty for a reason, a user or a feature that has no license.
 	Vendor        string `protobuf:"bytes,6,opt,name=vendor,proto3" json:"vendor,omitempty"`
