@@ -69,6 +69,8 @@ func (g *Generator) changeAccess() {
 		token.User = "ann"
 	case access.Vendor:
 		token.Vendor = "acme"
+	case access.Metrics:
+		token.Creator, token.CreatorID = "root", fmt.Sprintf("%016x", 0)
 	}
 	create := fsm.CreateToken{Token: token, Reset: token.Role == access.Admin && g.r.OneIn(4), By: "root"}
 	join := fsm.JoinNode{TokenID: token.ID, Name: "n2", Address: "10.0.0.2", From: "10.0.0.2"}
