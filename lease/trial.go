@@ -154,8 +154,9 @@ func (v *View) HasHolders(tenant string) bool {
 	return slices.ContainsFunc(v.pools.Of(tenant), func(pool poolSlot) bool { return v.t.pools.At(pool).Charged > 0 })
 }
 
-// RunningLeases yields a Granted event for each lease that heartbeats keep alive. Each event is valid only until yield returns.
-func (v *View) RunningLeases(yield func(*Event) bool) {
+// Programs yields a Granted event for each lease that heartbeats keep alive, and a Queued event for each waiting checkout.
+// Each event is valid only until yield returns.
+func (v *View) Programs(yield func(*Event) bool) {
 	ld := v.withoutIndexes()
 	var e Event
 	for slot := range ld.eachLease {
@@ -163,6 +164,13 @@ func (v *View) RunningLeases(yield func(*Event) bool) {
 			continue
 		}
 		if e = ld.leaseEvent(Granted, slot); !yield(&e) {
+			return
+		}
+	}
+	for _, entry := range ld.eachEntry {
+		session, it := entry.session(), entry.Items[0]
+		e = Event{Kind: Queued, Tenant: ld.owner(session).tenant(), Feature: it.Feature, Count: it.Count, Session: ld.sessions.At(session).ID, Principal: ld.principalOf(session)}
+		if !entry.Cancelled && entry.Books == "" && !yield(&e) {
 			return
 		}
 	}

@@ -145,7 +145,8 @@ func dialForwarding(t *testing.T, a *api) *grpc.ClientConn {
 var boundMayCall = map[string]bool{
 	"Status": true, "Verify": true, "LicenseCheck": true, "LicenseList": true, "Usage": true, "Denials": true, "UsageSums": true, "Concurrency": true,
 	"Heatmap": false, "LicenseApply": false, "LicenseRemove": false, // separate subtests check these methods' results and effects
-	"StatusLeader": false, "StatusPeers": false, "BorrowKeys": false, "WhoAmI": false, "SignOut": false,
+	"LicenseRemoveCheck": false, // TestPreviewNamesOnlyWhatItsCallerMayList checks its result
+	"StatusLeader":       false, "StatusPeers": false, "BorrowKeys": false, "WhoAmI": false, "SignOut": false,
 }
 
 func TestVendorScopedTokenCannotReadOrChangeDataOfAnotherVendor(t *testing.T) {

@@ -232,7 +232,9 @@ func TestChangeIsRefusedIfItsSubjectChangedAfterThePreview(t *testing.T) {
 	product := func(n int) string {
 		return fmt.Sprintf(`"products":[{"vendor":"acme","name":"Suite","features":["cad"],"price":%d}]`, n)
 	}
-	policy := func(n int) string { return fmt.Sprintf(`"policy":{"rules":[{"kind":"soft_limit","feature":"cad","seats":%d}]}`, n) }
+	policy := func(n int) string {
+		return fmt.Sprintf(`"policy":{"rules":[{"kind":"soft_limit","feature":"cad","seats":%d}]}`, n)
+	}
 	file := func(n int) string { return s.file("default", n, "") }
 	for _, c := range []struct{ path, check, checkOnly, changeOnly, mine, rivalPath, rival string }{
 		{"/v1/licenses", "/v1/licenses/check", "", `,"replace":true`, file(1), "/v1/licenses", file(2)},
@@ -269,6 +271,13 @@ func TestPreviewOfAPolicyCountsRepeatedRulesAndNoticesTheirOrder(t *testing.T) {
 		t.Errorf("another order gives %+v", p)
 	}
 
+	const linger = `{"kind":"linger","feature":"cad","who_type":"%s","who":"a","time_ms":60000}`
+	ofUser, ofHost := fmt.Sprintf(linger, "user"), fmt.Sprintf(linger, "host")
+	s.send("/v1/policy", policy(ofUser, ofHost, limit))
+	if p := s.look("/v1/policy/check", policy(ofHost, reserve, ofUser)); len(p.Differences) != 3 || !strings.Contains(p.Differences[0], `host a" now comes before`) {
+		t.Errorf("another order beside other changes gives %q", p.Differences)
+	}
+
 	s.start(time.Hour, "ann", "gus", "hal")
 	excluded := s.look("/v1/policy/check", policy(`{"kind":"exclude","who_type":"user","who":"gus"}`))
 	wantText(t, "an excluded waiter", excluded.affected(), "wait_ends 1 [gus]")
@@ -301,9 +310,11 @@ func TestPreviewOfARevocationNamesThePrograms(t *testing.T) {
 
 	first := s.node.createToken(t, access.Token{Role: access.Admin})
 	admin := []string{"Authorization", "Bearer " + first}
+	s.start(time.Hour, "gus") // enabling authentication has emptied the queue
 	for token, want := range map[access.Token]string{
 		{Role: access.Client, Tenant: "default", User: "bob"}: "may_lose_seat 1 [bob]",
-		{Role: access.Client, Tenant: "default"}:              "may_lose_seat 2 [ann bob]",
+		{Role: access.Client, Tenant: "default"}:              "may_lose_seat 3 [ann bob gus]",
+		{Role: access.Operator, User: "gus"}:                  "may_lose_seat 1 [gus]",
 		{Role: access.Client, Tenant: "lab"}:                  "",
 		{Role: access.Viewer}:                                 "",
 	} {

@@ -50,18 +50,18 @@ func (h *accessService) TokenRevokeCheck(ctx context.Context, r *pb.TokenRevokeR
 			return nil, refusal
 		}
 		answer.Revoked = append(answer.Revoked, tokenPB(*x, today))
-		if x.Role == access.Client && !x.Expired(today) {
+		if auth.Rules[pb.Seats_Renew_FullMethodName].Allows(x.Role) && !x.Expired(today) {
 			scopes[[2]string{x.Tenant, x.User}] = true
 		}
 	}
 	h.noteWhatRemains(r, answer)
 
-	// A session does not record its access token, so the preview lists all programs that could be using a client's token.
+	// A session does not record its access token, so the preview lists all programs that could be using one of these.
 	var view *lease.View
 	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { view = fsm.Freeze(ld) })
 	affected := newImpacts(ctx)
 	if len(scopes) > 0 {
-		for e := range view.RunningLeases {
+		for e := range view.Programs {
 			user := e.Principal.User
 			if scopes[[2]string{e.Tenant, user}] || scopes[[2]string{e.Tenant, ""}] || scopes[[2]string{"", user}] || scopes[[2]string{}] {
 				affected.add(mayLose, e)

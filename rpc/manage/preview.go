@@ -114,7 +114,7 @@ type outcome struct {
 
 var (
 	losesSeat = outcome{0, "loses_seat", "running program loses its seat at its next heartbeat", "running programs lose their seats at their next heartbeat"}
-	mayLose   = outcome{1, "may_lose_seat", "running program loses its seat if it uses a revoked token", "running programs lose their seats if they use a revoked token"}
+	mayLose   = outcome{1, "may_lose_seat", "program loses its seat or its queue entry if it uses a revoked token", "programs lose their seats or queue entries if they use a revoked token"}
 	waitEnds  = outcome{2, "wait_ends", "waiting program is refused", "waiting programs are refused"}
 	uncovered = outcome{3, "booking_uncovered", "booking no longer has its seats", "bookings no longer have their seats"}
 	above     = outcome{4, "above_count", "running program keeps its seat above the licensed count; no such seat is granted until the use is below that count",

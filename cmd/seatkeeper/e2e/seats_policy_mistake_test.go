@@ -14,7 +14,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // In this policy, the group has mai, but the user's login name is mia.
@@ -47,14 +46,14 @@ func TestPolicyCommandsShowWhoWouldBeDeniedAndWhatChanged(t *testing.T) {
 	}
 	fmt.Fprint(cmd.Stdout, "\x00") // marks the end of the output
 	shown, _ := bufio.NewReader(screen).ReadString(0)
-	wantWords(t, "the terminal", shown, "-    members: [mai, Otto]", "+    members: [mia, Otto]", "applied (version 2)")
+	wantWords(t, "the terminal", shown, "- mai is in group", "+ mia is in group", "applied (version 2)")
 
-	var logs []byte
-	for _, n := range s.Nodes {
-		logs = append(logs, readAll(t, n.LogPath())...)
-	}
-	id, _, _ := access.Parse(manager)
-	wantWords(t, "the logs", string(logs), "applied a policy: tenant=default version=2 by=token:"+id)
+	eventually(t, "the record of the change", func() error {
+		if rows := listChanges(t, s.adminEnv(), "DETAILS", "--token-id", idOfToken(manager)); len(rows) == 0 || !strings.Contains(rows[len(rows)-1], "+ mia is in group") {
+			return fmt.Errorf("the manager's changes are %q", rows)
+		}
+		return nil
+	})
 }
 
 func TestDashboardShowsWhoWouldBeDeniedBeforeAPolicyIsApplied(t *testing.T) {

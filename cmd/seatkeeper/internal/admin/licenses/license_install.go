@@ -33,9 +33,10 @@ that is already installed changes nothing and succeeds, even after the license
 has expired. To install a changed license with the same ID, or to apply a
 revocation, add --replace.
 
-If one file is refused, the others are still applied. JSON and YAML output has
-one document for each file. A dry run compares each file with the cluster as it
-is now, and not with the other files.
+Of several files with the same license ID, only the newest is applied. If one
+file is refused, the others are still applied. JSON and YAML output has one
+document for each file. A dry run compares each file with the cluster as it is
+now, and not with the other files.
 
 If the file is an installed license with a signature by another key, the cluster
 keeps both signatures.
@@ -64,29 +65,7 @@ and the license can be installed.`,
 	return cmd
 }
 
-// applyLicenses applies each file, unless the cluster becomes unreachable.
-func applyLicenses(ctx context.Context, a *cli.App, names []string, o *applyOptions) error {
-	if len(names) == 1 {
-		return applyLicense(ctx, a, names[0], o)
-	}
-	var failures []error
-	for _, name := range names {
-		a.BeginDocument()
-		if err := applyLicense(ctx, a, name, o); err != nil {
-			failures = append(failures, fmt.Errorf("%s was not applied: %w", name, err))
-			if cli.IsUnreachable(err) || ctx.Err() != nil {
-				break
-			}
-		}
-	}
-	return errors.Join(failures...)
-}
-
-func applyLicense(ctx context.Context, a *cli.App, name string, o *applyOptions) error {
-	file, err := a.ReadFile(name, cli.MaxLicenseInput)
-	if err != nil {
-		return err
-	}
+func applyLicense(ctx context.Context, a *cli.App, name string, file []byte, o *applyOptions) error {
 	l, _, err := license.Inspect(file) // the cluster reports the other errors
 	if license.CodeOf(err) == license.TooLarge {
 		return cli.Exitf(cli.ExitError1, "%s: %w", name, err)
@@ -173,6 +152,9 @@ func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licens
 	answer, err := checkLicense(ctx, c, l, file, o)
 	if answer == nil {
 		return err
+	}
+	if answer.Preview == nil {
+		return cli.ErrNoPreview
 	}
 	draw := func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }
 	if len(answer.Changes) > 0 && cli.IsTerminal(a.Stdout) && a.Cfg.Client.Format != "csv" { // scripts read the pools
