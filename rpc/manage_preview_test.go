@@ -274,7 +274,7 @@ func TestPreviewOfAPolicyCountsRepeatedRulesAndNoticesTheirOrder(t *testing.T) {
 	const linger = `{"kind":"linger","feature":"cad","who_type":"%s","who":"a","time_ms":60000}`
 	ofUser, ofHost := fmt.Sprintf(linger, "user"), fmt.Sprintf(linger, "host")
 	s.send("/v1/policy", policy(ofUser, ofHost, limit))
-	if p := s.look("/v1/policy/check", policy(ofHost, reserve, ofUser)); len(p.Differences) != 3 || !strings.Contains(p.Differences[0], `host a" now comes before`) {
+	if p := s.look("/v1/policy/check", policy(ofHost, reserve, strings.Replace(ofUser, "60000", "120000", 1))); len(p.Differences) != 5 || !strings.Contains(p.Differences[0], `host a" now comes before`) {
 		t.Errorf("another order beside other changes gives %q", p.Differences)
 	}
 
@@ -339,7 +339,8 @@ func TestRefusalNamesTheTenantThatHasASerialOnlyToThoseWhoMayListIt(t *testing.T
 	}
 }
 
-// BenchmarkPreviewOfARemoval measures the costliest preview, in which all 100,000 programs lose their seats.
+// BenchmarkPreviewOfARemoval measures the costliest preview, in which all 100,000 programs lose their seats, and that of a
+// tenant with one program beside them.
 func BenchmarkPreviewOfARemoval(b *testing.B) {
 	const leases = 100_000
 	node := newFakeNode(b)
@@ -353,12 +354,21 @@ func BenchmarkPreviewOfARemoval(b *testing.B) {
 			Items: []lease.Item{{Feature: "cad", Count: 1}}})
 		node.ledger.TakeEvents()
 	}
-	node.index = leases + 3
+	small := testLicense()
+	small.Tenant, small.Vendor = "lab", "other"
+	node.ledger.Apply(leases+3, lease.InstallLicense{License: small})
+	node.ledger.Apply(leases+4, lease.Checkout{Tenant: "lab", Session: lease.SessionRef{ID: lease.SessionID{0xff}, Digest: lease.SecretDigest{1}, Incarnation: 1},
+		Items: []lease.Item{{Feature: "cad", Count: 1}}})
+	node.index = leases + 4
 	cluster := pb.NewClusterClient(startAPI(b, node, nil).dial(b))
-	for b.Loop() {
-		got, err := cluster.LicenseRemoveCheck(b.Context(), &pb.LicenseRemoveRequest{Id: l.ID})
-		if err != nil || got.Preview.Impacts[0].Count != leases {
-			b.Fatal(got, err)
-		}
+	for tenant, want := range map[string]uint32{"default": leases, "lab": 1} {
+		b.Run(tenant, func(b *testing.B) {
+			for b.Loop() {
+				got, err := cluster.LicenseRemoveCheck(b.Context(), &pb.LicenseRemoveRequest{Tenant: tenant, Id: l.ID})
+				if err != nil || got.Preview.Impacts[0].Count != want {
+					b.Fatal(got, err)
+				}
+			}
+		})
 	}
 }

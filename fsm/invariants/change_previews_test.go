@@ -15,7 +15,7 @@ var changePreviewCases = []string{"refused", "a program loses its seat", "a wait
 // changePreviews previews each change of a license or policy, makes it, and compares the preview with what programs then see.
 func changePreviews(r *run) {
 	c := previewingCluster{r.newClusterWith(0)}
-	scope := generator.ChangingTerms | generator.AllRules | generator.Editions | generator.Lifecycle | generator.NamedUsers
+	scope := generator.ChangingTerms | generator.AllRules | generator.Editions | generator.Lifecycle | generator.NamedUsers | generator.Mirrors
 	g := generator.New(r.Run, c, scope, generator.Tenants...)
 	for range r.Steps(150) {
 		g.Step()
@@ -46,7 +46,7 @@ func (c previewingCluster) previewAndApply(tenant string, cmd lease.Command) lea
 	overBefore := c.overuse(tenant)
 
 	predicted := map[lease.Outcome][]lease.Event{}
-	copied, err := fsm.CopyLedger(c.view())
+	copied, err := fsm.CopyLedger(c.view().SeatsOf(tenant))
 	check(err)
 	refusal := copied.TryChange(c.index+1, tenant, cmd, func(o lease.Outcome, e *lease.Event) { predicted[o] = append(predicted[o], *e) })
 
@@ -122,7 +122,7 @@ func (c previewingCluster) overuse(tenant string) map[string]bool {
 	c.fsm.Read(func(ld *lease.Ledger) {
 		leases, _ := ld.Leases(lease.Filter{Tenant: tenant}, 0, math.MaxInt)
 		for _, l := range leases {
-			if l.State == lease.Active || l.State == lease.Expiring || l.State == lease.Borrowed {
+			if held := l.State == lease.Active || l.State == lease.Expiring || l.State == lease.Borrowed; held && l.External == nil {
 				over[l.Vendor+" "+l.Feature] = true
 			}
 		}

@@ -6,8 +6,8 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"slices"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -40,17 +40,22 @@ func (s *Services) freeze(ctx context.Context) (st state, err error) {
 	return st, err
 }
 
-// lockSettings keeps others from changing a tenant's licenses, policy, prices or products until the caller has committed its own
-// change. Only the leader accepts changes, so a preview that is made under this lock is still true at the commit.
-func (s *Services) lockSettings(ctx context.Context, tenant string) (unlock func(), err error) {
-	lock := s.settingLocks[byte(crc32.ChecksumIEEE([]byte(tenant)))]
-	select {
-	case lock <- struct{}{}:
-		return func() { <-lock }, nil
-	case <-ctx.Done():
-	case <-time.After(s.cfg.AdmitWait): // a client that waits longer concludes that the node is down
+// maxWriters is the weight of a lock in Services.settingLocks.
+const maxWriters = math.MaxInt32
+
+// lockSettings must be held from the preview of a change to a tenant's licenses, prices or products until its commit. A change that expects a
+// version excludes all others. Only the leader accepts changes, so that version is then still current at the commit.
+func (s *Services) lockSettings(ctx context.Context, tenant string, expectsVersion bool) (unlock func(), err error) {
+	lock, weight := s.settingLocks[byte(crc32.ChecksumIEEE([]byte(tenant)))], int64(1)
+	if expectsVersion {
+		weight = maxWriters
 	}
-	return nil, apierror.Overloaded("this node is busy with other changes; try again")
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.AdmitWait) // a client that waits longer concludes that the node is down
+	defer cancel()
+	if lock.Acquire(ctx, weight) != nil {
+		return nil, apierror.Overloaded("this node is busy with other changes; try again")
+	}
+	return func() { lock.Release(weight) }, nil
 }
 
 // compare returns the preview of a change, given the statements that are true before and after it. A statement that
@@ -178,12 +183,19 @@ func (x *impacts) list() (list []*pb.Impact) {
 	return list
 }
 
-// try adds those whom a command would affect to its preview. The caller must have a turn, because this copies the ledger.
-func (st state) try(ctx context.Context, p *pb.ChangePreview, tenant string, cmd lease.Command) error {
+// try adds those whom a command would affect to its preview. That takes a copy of the tenant's state, so a node does it for
+// one call at a time. The caller must have ended its turn of takeTurn, so that no change waits for a copy.
+func (s *Services) try(ctx context.Context, st state, p *pb.ChangePreview, tenant string, cmd lease.Command) error {
 	if p.Unchanged || !st.HasHolders(tenant) && !st.HasWaiters(tenant) {
 		return nil
 	}
-	ld, err := fsm.CopyLedger(st.View)
+	endTurn, err := s.turnOf(ctx, &s.trying, "other previews")
+	if err != nil {
+		return err
+	}
+	defer endTurn()
+
+	ld, err := fsm.CopyLedger(st.SeatsOf(tenant))
 	if err != nil {
 		return fmt.Errorf("failed to copy the state for a preview: %w", err)
 	}

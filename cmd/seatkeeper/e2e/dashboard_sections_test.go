@@ -33,6 +33,7 @@ type browserNetwork struct {
 
 	mu     sync.Mutex
 	down   bool
+	broken string        // requests for this path fail
 	stall  chan struct{} // if not nil, a change waits until this is closed, and then fails
 	reads  map[string]bool
 	writes int // how many requests other than GET have arrived
@@ -56,7 +57,7 @@ func (p *page) openThroughNetwork(s *testCluster) *browserNetwork {
 
 func (n *browserNetwork) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.mu.Lock()
-	down, stall := n.down, n.stall
+	down, stall := n.down || r.URL.Path == n.broken, n.stall
 	if r.Method != http.MethodGet {
 		n.writes++
 	} else if strings.HasPrefix(r.URL.Path, "/v1/") {
@@ -371,4 +372,36 @@ func testFieldInTable(p *page, s *testCluster, n *browserNetwork) {
 	enter()
 	p.waitFor("the saved value", fmt.Sprintf(`[...document.querySelectorAll('main td input')].some((f) => f.value === %q && !/sav/i.test(f.closest('td').innerText))`, value))
 	wantWords(p.t, "the API's responses", n.responses(p.t, s), value)
+}
+
+func TestFailedRequestKeepsThePlaceOnThePageAndClaimsNoChange(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startCluster(t, withNodes(1), withFeatures(sampleFeature("cad", 1, longTTLProfile)))
+	var entries []string
+	for i := range 80 {
+		entries = append(entries, entry(fmt.Sprint("feature", i), "1", 1))
+	}
+	s.applyLicense(t, "long", strings.Join(entries, "\n"))
+	n := p.openThroughNetwork(s)
+	defer p.leave()
+	breakPath := func(path string) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.broken = path
+	}
+
+	p.open("licenses")
+	p.script(`window.chosen = document.querySelectorAll('main tbody button')[50]; chosen.focus(); window.place = scrollY`)
+	p.waitFor("the page to scroll", `place > 0`)
+	breakPath("/v1/licenses")
+	p.waitFor("an error in view instead of the list", `((e) => e && e.getBoundingClientRect().bottom <= innerHeight + 1)(document.querySelector('main .empty.error')) &&
+		!document.querySelector('main').innerText.includes('feature50') && document.activeElement !== chosen`)
+	breakPath("/v1/licenses/remove/check")
+	p.waitFor("the same place and focus", `scrollY === place && document.activeElement === chosen`)
+
+	p.script(`chosen.click()`)
+	p.waitForText("#remove .error", "is unreachable")
+	p.waitForCount("#remove .error", "may have been applied", 0)
 }

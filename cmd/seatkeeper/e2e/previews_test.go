@@ -16,7 +16,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // entry returns the entry of a license.
@@ -46,12 +45,6 @@ func TestManualsScriptPlansAndAppliesADirectory(t *testing.T) {
 	write("licenses/b.lic", readAll(t, s.signFeatures(t, "b", entry("solver", "1", 2))))
 	write("policy.yaml", []byte("# ask Mia\nreserve: [{feature: cad, user: ann, seats: 1}]\n"))
 	write("products.csv", []byte("product,features,seats,price,vendor\nDesign,solver,2,4000,"+s.Vendor.Name+"\n"))
-	older := filepath.Join(t.TempDir(), "older.txt")
-	unsigned, _, _ := strings.Cut(string(readAll(t, s.signFeatures(t, "a", entry("mesh", "1", 1)))), "\n\n"+lease.SignatureMark)
-	if err := os.WriteFile(older, []byte(strings.Replace(unsigned, "issued: 2026", "issued: 2025", 1)+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	write("licenses/z-older-a.lic", readAll(t, s.signDocument(t, older)))
 
 	run := func(role, command string, want int) string {
 		t.Helper()
@@ -78,7 +71,7 @@ func TestManualsScriptPlansAndAppliesADirectory(t *testing.T) {
 	write("policy.yaml", []byte("# ask Kim\nreserve: [{feature: cad, user: ann, seats: 1}]\n"))
 	wantWords(t, "the plan", run("viewer", plan, cli.ExitDiffers), "the comments or the layout differ")
 	write("licenses/d.lic", readAll(t, s.signFeatures(t, "b", entry("solver", "1", 1))))
-	wantWords(t, "two files of one day", run("manager", apply, cli.ExitUsage), "licenses/b.lic and licenses/d.lic are different files")
+	wantWords(t, "two files of one license", run("manager", apply, cli.ExitUsage), "licenses/b.lic and licenses/d.lic are different files")
 	write("licenses/d.lic", []byte("damaged"))
 	write("licenses/e.lic", readAll(t, s.signFeatures(t, "c", entry("render", "1", 2))))
 	wantWords(t, "a damaged file", run("manager", apply, cli.ExitNotAllowed), "licenses/d.lic was not applied")

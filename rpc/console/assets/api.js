@@ -89,7 +89,8 @@ async function request(method, path, params, body, signal) {
     });
     if (status(resp) < 400) return await resp.json();
   } catch { // browsers word network errors differently, and none of them is helpful
-    throw new Problem(0, { message: `${location.host} is unreachable${method !== 'GET' ? '; the change may have been applied, so check before you retry' : ''}` });
+    const changes = method !== 'GET' && !/\/(check|preview|plan)$/.test(path) && !(body && 'dry_run' in body);
+    throw new Problem(0, { message: `${location.host} is unreachable${changes ? '; the change may have been applied, so check before you retry' : ''}` });
   }
   throw await toProblem(resp);
 }

@@ -60,7 +60,8 @@ function remove(app, colleague) {
   async function run() {
     const removal = await post('/v1/tokens/revoke', { tenant, user });
     const others = removal.remaining ? `. ${user} still has ${plural(removal.remaining, 'access token')} that only an admin can revoke` : '';
-    const outcome = `Revoked ${plural(removal.revoked.length, 'access token')} of ${user}${others}`;
+    const done = removal.revoked.length ? `Revoked ${plural(removal.revoked.length, 'access token')} of ${user}` : `No access token of ${user} was left to revoke`;
+    const outcome = done + others;
     return { outcome, next: () => afterwards(revokeAll(app, colleague, `${outcome}.`), () => showRemains(colleague, removal)) };
   }
   confirm(app, { id: 'remove', title: `Remove ${user}?`, yes: 'Remove', danger: true, load, run },

@@ -5,7 +5,7 @@ import { byId } from './dom.js';
 export const LISTS = 5000;
 export const REPORTS = 15_000;
 
-const REST = 10; // a part pauses for this many times as long as it took to load, so that a slow report does not occupy a node
+const REST = 10; // a report pauses for this many times as long as it takes to load, so that it does not occupy a node
 
 /** @type {WeakMap<Element, () => void>} */
 const parts = new WeakMap();
@@ -18,13 +18,16 @@ const parts = new WeakMap();
 export function followed(el, pause, load) {
   let due = Infinity;
   let running = 0;
+  let took = 0; // the previous load
 
   async function timed() {
     const start = performance.now();
     running++;
     const result = await load().finally(() => { running--; });
     const end = performance.now();
-    due = end + (result === false ? LISTS : Math.max(pause, REST * (end - start)));
+    const usual = pause > LISTS ? Math.min(took, end - start) : 0; // one slow response says nothing about the report
+    took = end - start;
+    due = end + (result === false ? LISTS : Math.max(pause, REST * usual));
   }
 
   el.setAttribute('data-followed', '');

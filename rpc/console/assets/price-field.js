@@ -72,7 +72,7 @@ export function priceField(app) {
       awaitPrice(undefined);
       return `Removed the price of ${removed}`;
     }
-    confirm(app, { id: 'remove', title: `Remove the price of ${removed} from ${source.vendor}?`, yes: 'Remove price', danger: true, load, run },
+    confirm(app, { id: 'remove', title: `Remove the price of ${removed} from ${source.vendor}${multiTenant(app.status, [source]) ? ` in tenant ${source.tenant}` : ''}?`, yes: 'Remove price', danger: true, load, run },
       warning('Its past and future prices are removed too, which changes the costs of closed months. To change the price from now on, type the new one instead.'));
   }
 

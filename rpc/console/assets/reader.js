@@ -29,6 +29,8 @@ export function reader(app, { call, ask, draw, outside = [] }, ...parts) {
   let shown;
   /** @type {{key: string, stop: AbortController, signal: AbortSignal, again: boolean} | undefined} */
   let running;
+  /** @type {Element | null | undefined} the element that had the focus when an error hid it */
+  let focused;
 
   /** @param {string} text */
   function remark(text, wrong = false) {
@@ -50,6 +52,7 @@ export function reader(app, { call, ask, draw, outside = [] }, ...parts) {
       answer = await ask(signal);
     } catch (err) {
       if (signal.aborted) return false;
+      if (body.contains(document.activeElement)) focused = document.activeElement;
       setAttr(body, 'aria-busy', false);
       for (const part of [body, ...outside]) setAttr(part, 'data-stale', previous ? 'old' : 'other');
       remark(`${previous ? `Refresh failed (last updated at ${minute(previous.at)})` : 'Could not load the data'}: ${app.explain(err)}`, true);
@@ -61,6 +64,8 @@ export function reader(app, { call, ask, draw, outside = [] }, ...parts) {
     setAttr(body, 'aria-busy', false);
     for (const part of [body, ...outside]) setAttr(part, 'data-stale', false);
     body.hidden = false;
+    if (focused instanceof HTMLElement && document.activeElement === document.body) focused.focus({ preventScroll: true });
+    focused = undefined;
     const { coverage } = /** @type {{coverage?: Api.Coverage}} */ (answer);
     covered.set(app.isClient && coverage ? { ...coverage, gaps: lacking(coverage), external_gaps: [] } : coverage); // debug logs mean nothing to an end user
     const message = draw(answer);

@@ -33,10 +33,9 @@ that is already installed changes nothing and succeeds, even after the license
 has expired. To install a changed license with the same ID, or to apply a
 revocation, add --replace.
 
-Of several files with the same license ID, only the newest is applied. If one
-file is refused, the others are still applied. JSON and YAML output has one
-document for each file. A dry run compares each file with the cluster as it is
-now, and not with the other files.
+Give only one file for each license ID. If a file is refused, the others are
+still applied. JSON and YAML output has one document for each file. A dry run
+compares each file with the cluster as it is now, and not with the other files.
 
 If the file is an installed license with a signature by another key, the cluster
 keeps both signatures.
