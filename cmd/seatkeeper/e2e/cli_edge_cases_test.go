@@ -44,7 +44,7 @@ var commandCases = []struct {
 	{"new tenant resembles another", `echo {} | seatkeeper policy apply - --tenant Beta`, 0, []string{`"Beta" is new: did you mean beta\?`}},
 	{"repeated selector", `seatkeeper kill --user ann --user bob --dry-run`, 2, []string{"--user was given twice"}},
 	{"bulk revocation asks", `echo no | script -qec 'seatkeeper kill --feature cad' /dev/null`, 1, []string{"revokes 3 leases", "nothing was changed"}},
-	{"removal of a used license asks", `echo no | script -qec 'seatkeeper license remove sample-1' /dev/null`, 1, []string{"seats in use", "nothing was changed"}},
+	{"removal of a used license asks", `echo no | script -qec 'seatkeeper license remove sample-1' /dev/null`, 1, []string{"running programs keep their seats above the licensed count", "nothing was changed"}},
 
 	{"piped backup", `seatkeeper snapshot save - | gzip >b.gz; gunzip <b.gz | seatkeeper snapshot inspect - && test ! -e ./-`,
 		0, []string{"err: saved -", `^sessions +\d`}},

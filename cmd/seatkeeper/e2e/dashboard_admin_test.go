@@ -122,9 +122,9 @@ func testConsoleLicense(t *testing.T, p *page, s *testCluster) {
 	}
 	p.waitForText(".head", "1 entry to renew")
 	p.dropFile(file)
-	p.waitForText("#apply button", "Replace license")
-	p.press("Cancel")
+	p.waitForText("body", "is already installed, so nothing changed")
 	p.dropFile(s.cadLicense(t, "short", "default", "expiry: never\nvariant: pro"))
+	p.waitForText("#apply button", "Replace license")
 	p.waitForText("#apply .notes", "reduces cad from 20 to 10 seats")
 	p.checkAccessibility("dialog-licence-warnings")
 	p.press("Cancel")

@@ -5,7 +5,6 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,17 +74,19 @@ var variableFields = strings.Fields(`id session_id secret cluster_id cluster_key
 	since until created issued calendar cluster_time_ms remaining_ms renew_after_ms seat_seconds charged_seconds alarms active_alarms raised signed_by
 	connection_string created_by created_by_token_id`)
 
-// differences compares a response with the one that the API guide shows. The guide can shorten a list by ending it with "…".
+// differences compares a response with the one that the API guide shows. The guide can leave out fields, and can
+// shorten a list by ending it with "…".
 func differences(path, field string, shown, got any) (found []string) {
 	if reflect.TypeOf(shown) != reflect.TypeOf(got) {
 		return []string{fmt.Sprintf("%s: the page shows %#v, but the response has %#v", path, shown, got)}
 	}
 	if object, ok := shown.(map[string]any); ok {
 		got := got.(map[string]any)
-		if a, b := slices.Sorted(maps.Keys(object)), slices.Sorted(maps.Keys(got)); !slices.Equal(a, b) {
-			return []string{fmt.Sprintf("%s: the page shows the fields %v, but the response has %v", path, a, b)}
-		}
 		for name := range object {
+			if _, has := got[name]; !has {
+				found = append(found, fmt.Sprintf("%s: the page shows the field %s, but the response lacks it", path, name))
+				continue
+			}
 			found = append(found, differences(path+"."+name, name, object[name], got[name])...)
 		}
 		return found

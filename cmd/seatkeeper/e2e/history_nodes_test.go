@@ -68,8 +68,11 @@ func (h *historyTest) missManyEntries(t *testing.T) {
 	for i := range names {
 		group.Members = append(group.Members, fmt.Sprintf("%0*d", nameBytes, i))
 	}
+	padded := 0
 	pad := func(entries int) {
 		for range entries {
+			group.Members[0] = fmt.Sprint("user-", padded) // an unchanged policy is not written
+			padded++
 			_, _ = pb.NewPoliciesClient(h.conn.Client).PolicyApply(t.Context(), &pb.PolicyApplyRequest{Tenant: "padding", Policy: &pb.Policy{Groups: []*pb.PolicyGroup{group}}})
 		}
 	}

@@ -173,6 +173,8 @@ func TestProgramsObeyEachLicenseChangeFromTrialToRevocation(t *testing.T) {
 	}
 	c.wantReleasedCheckout("order", acme)
 	c.apply(cli.ExitNotAllowed, renewal, "final")
+	c.apply(0, addition, "unchanged") // it is still installed, and stays superseded
+	runExpecting(t, 0, c.adminEnv(), "license", "remove", "addition")
 	c.apply(cli.ExitNotAllowed, addition, "final")
 
 	// The vendor rotates its key and signs the license with both keys. The customer's configuration needs no change, and the

@@ -177,7 +177,7 @@ func TestLicenseApplyThroughAFollowerSurvivesALostResponse(t *testing.T) {
 		return nil
 	})
 	(<-muted).Close()
-	if code := apply.exitCode(); code != 0 || apply.stderr.String() != "" {
+	if code := apply.exitCode(); code != 0 || apply.stderr.String() != "license zeta-1 of tenant lab is already installed; unchanged\n" {
 		t.Errorf("exit code %d: %s", code, apply.stderr.String())
 	}
 }
