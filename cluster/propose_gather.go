@@ -13,6 +13,8 @@ const (
 	// heartbeatTick is the shortest time between two log entries that are written only for heartbeats. The delay is
 	// safe because a client measures its lease from when it sent the heartbeat.
 	heartbeatTick = 100 * time.Millisecond
+	// backgroundTick replaces heartbeatTick while nobody waits for any of the queued heartbeats.
+	backgroundTick = 500 * time.Millisecond
 	// maxDeferred heartbeats do not wait for the tick. A pipeline has no more calls in flight than that, so waiting
 	// heartbeats cannot keep its checkouts out.
 	maxDeferred = 256

@@ -37,7 +37,7 @@ func assumeConcurrency(p *proposer, concurrency int) {
 	p.queue.mu.Lock()
 	defer p.queue.mu.Unlock()
 	now := time.Now()
-	p.queue.nextTick = now.Add(heartbeatTick)
+	p.queue.lastTick = now
 	p.queue.batching.recordConcurrency(now, concurrency)
 }
 
@@ -66,6 +66,43 @@ func TestHeartbeatsShareRaftEntriesAtLowAndHighRates(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestBackgroundHeartbeatsShareFewEntriesAndDelayNobodyElse(t *testing.T) {
+	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		r.latency = 2 * time.Millisecond
+		expiring := lease.Renew{Session: lease.SessionRef{Incarnation: 7}}
+		p.renewsWithin = func(cmd lease.Command, _ time.Duration) bool { return cmd.(lease.Renew).Session == expiring.Session }
+		background := InBackground(t.Context())
+		wantWithin := func(ctx context.Context, cmd lease.Command, limit time.Duration) {
+			began := time.Now()
+			if _, err := p.submit(ctx, cmd); err != nil || time.Since(began) > limit+r.latency {
+				t.Errorf("%+v took %v, want at most %v; error: %v", cmd, time.Since(began), limit+r.latency, err)
+			}
+		}
+		var fleet sync.WaitGroup
+		defer fleet.Wait()
+		fleet.Go(func() {
+			for range 2000 {
+				time.Sleep(7 * time.Millisecond)
+				fleet.Go(func() { wantWithin(background, lease.Renew{}, backgroundTick) })
+			}
+		})
+
+		time.Sleep(5 * time.Second)
+		if entries := len(r.sent()); entries > 11 {
+			t.Errorf("%d entries in 5 s", entries)
+		}
+		for i := range 8 {
+			pause := time.Duration(i) * backgroundTick / 8
+			time.Sleep(pause)
+			wantWithin(t.Context(), lease.Renew{}, heartbeatTick)
+			time.Sleep(pause)
+			wantWithin(background, expiring, r.latency)
+			time.Sleep(pause)
+			wantWithin(t.Context(), lease.Checkout{}, r.latency)
+		}
+	})
 }
 
 func TestInfrequentHeartbeatsAreProposedWithoutABatchingDelay(t *testing.T) {

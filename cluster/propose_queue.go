@@ -16,8 +16,9 @@ type queue struct {
 	calls      []*call
 	live       int       // queued calls that are not withdrawn
 	urgent     int       // live calls that are not deferrable
+	background int       // live calls that nobody waits for
 	bytes      int       // total size of the live calls
-	nextTick   time.Time // when an entry may be built only for deferrable calls
+	lastTick   time.Time // when the last entry with deferrable calls was built
 	batching   batching
 	inFlight   int // urgent calls in entries that have not completed
 	unanswered int // urgent in-flight calls whose outcome has not been delivered
@@ -52,6 +53,9 @@ func (q *queue) push(w *submission) error {
 			}
 			q.urgent++
 		}
+		if w.background {
+			q.background++
+		}
 		q.live++
 		q.bytes += c.size
 	}
@@ -75,8 +79,10 @@ func (q *queue) delay(now time.Time) time.Duration {
 		return -1
 	case q.bytes >= maxGatheredBytes || q.live-q.urgent >= maxDeferred:
 		return 0
+	case q.urgent == 0 && q.background == q.live:
+		return max(0, q.lastTick.Add(backgroundTick).Sub(now))
 	case q.urgent == 0:
-		return max(0, q.nextTick.Sub(now))
+		return max(0, q.lastTick.Add(heartbeatTick).Sub(now))
 	}
 	return q.batching.wait(now, q.urgent, q.inFlight)
 }
@@ -84,6 +90,9 @@ func (q *queue) delay(now time.Time) time.Duration {
 func (q *queue) uncount(c *call) {
 	q.live--
 	q.bytes -= c.size
+	if c.submission.background {
+		q.background--
+	}
 	if !c.deferrable {
 		q.urgent--
 	}
@@ -191,7 +200,7 @@ func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	}
 	urgent := countUrgent(batch)
 	if urgent < len(batch) {
-		q.nextTick = now.Add(heartbeatTick)
+		q.lastTick = now
 	}
 	q.inFlight += urgent
 	q.unanswered += urgent
@@ -229,5 +238,6 @@ func (q *queue) close(err error) {
 	q.calls = nil
 	q.live = 0
 	q.urgent = 0
+	q.background = 0
 	q.bytes = 0
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
@@ -56,8 +57,7 @@ func countFrames(all []byte) (messages, pings int) {
 	return messages, pings
 }
 
-// With dynamic flow-control windows, gRPC would send a ping for each request and each response. The SDK's keepalive is a
-// separate matter: it sends one ping with the first request after ten quiet seconds.
+// With dynamic flow-control windows, gRPC would send a ping for each request and each response.
 func TestFlowControlCausesNoHTTP2Pings(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	var tap *recordingConn
@@ -94,6 +94,38 @@ func TestFlowControlCausesNoHTTP2Pings(t *testing.T) {
 		if messages <= heartbeats || pings > 0 || i == 1 && pingsOut > 0 {
 			t.Errorf("client %d: the server sent %d responses and %d pings, and the client sent %d pings", i, messages, pings, pingsOut)
 		}
+	}
+}
+
+// Each call has a different grpc-timeout header, which a header table would keep for as long as the connection is open.
+func TestServerKeepsNoHeaderTable(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	tap := &recordingConn{}
+	c, err := sdk.New(sdk.Config{Addresses: []string{a.addr}, Dial: func(ctx context.Context, addr string) (_ net.Conn, err error) {
+		tap.Conn, err = (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+		return tap, err
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close(t.Context())
+	if _, err := c.Seats().Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "ann", Host: "h"}); err != nil {
+		t.Fatal(err)
+	}
+
+	tap.mu.Lock()
+	defer tap.mu.Unlock()
+	size := uint32(4096) // the protocol's default
+	frames := http2.NewFramer(nil, &tap.in)
+	for frame, err := frames.ReadFrame(); err == nil; frame, err = frames.ReadFrame() {
+		if settings, ok := frame.(*http2.SettingsFrame); ok {
+			if announced, set := settings.Value(http2.SettingHeaderTableSize); set {
+				size = announced
+			}
+		}
+	}
+	if size != 0 {
+		t.Errorf("the header table has %d bytes", size)
 	}
 }
 

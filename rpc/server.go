@@ -256,6 +256,7 @@ func (s *Server) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 		grpc.StreamInterceptor(s.interceptStream),
 		grpc.UnknownServiceHandler(s.unknownMethod),
 		grpc.MaxHeaderListSize(MaxHeader),
+		grpc.HeaderTableSize(0), // each call has a different grpc-timeout, so a connection's table would grow with its age
 		grpc.MaxConcurrentStreams(uint32(s.streams)),
 		grpc.ConnectionTimeout(listener.HandshakeTimeout),
 		grpc.ReadBufferSize(s.readBuffer()),

@@ -35,6 +35,8 @@ type policy struct {
 	tryOtherClusters bool
 	// urgent marks a request whose connection a busy node should accept first.
 	urgent bool
+	// awaited marks a short request to the leader that a program waits for; see untilReplaced.
+	awaited bool
 }
 
 // rounds says how often a call tries all nodes.
@@ -48,12 +50,12 @@ const (
 
 // The policies of a session's requests.
 var (
-	checkoutPolicy  = policy{tryOtherClusters: true, bounded: true, returnBusy: true}
+	checkoutPolicy  = policy{tryOtherClusters: true, awaited: true, bounded: true, returnBusy: true}
 	pollPolicy      = policy{tryOtherClusters: true, bounded: true, returnBusy: true, rounds: oneRound}
-	checkinPolicy   = policy{tryOtherClusters: true, bounded: true}
+	checkinPolicy   = policy{tryOtherClusters: true, awaited: true, bounded: true}
 	leavePolicy     = policy{tryOtherClusters: true, urgent: true, rounds: oneRound}
-	closePolicy     = policy{tryOtherClusters: true, urgent: true}
-	heartbeatPolicy = policy{tryOtherClusters: true, retryTLS: true, urgent: true, rounds: untilDone}
+	closePolicy     = policy{tryOtherClusters: true, awaited: true, urgent: true}
+	heartbeatPolicy = policy{tryOtherClusters: true, awaited: true, retryTLS: true, urgent: true, rounds: untilDone}
 	batchPolicy     = policy{tryOtherClusters: true, rounds: untilDone}
 )
 
@@ -93,6 +95,8 @@ type plan struct {
 	untimed bool
 	// forward asks each node to forward the request, until one responds without serving it.
 	forward bool
+	// waits is true if long requests may follow this one.
+	waits bool
 }
 
 // maxLaps returns the number of rounds after which a call gives up, or 0 if only its context limits it.
@@ -125,6 +129,7 @@ func (s *Session) checkoutPlan(w *pendingCheckout, left time.Duration) plan {
 	p.untimed = w.untimed
 	p.patience = w.patience(left)
 	p.passed = w.passed
+	p.waits = left > pingAfter
 	return p
 }
 
@@ -151,8 +156,11 @@ func (s *Session) leavingPlan(kind policy) plan {
 }
 
 // heartbeatPlan treats the heartbeat that resumes a session as a part of the program's start.
-func (s *Session) heartbeatPlan(isScheduled bool) plan {
+func (s *Session) heartbeatPlan(isScheduled, background bool) plan {
 	p := s.plan(heartbeatPolicy)
+	if background {
+		p.attempt += backgroundDelay
+	}
 	switch {
 	case s.resuming:
 		p.forward = s.c.mayForward()

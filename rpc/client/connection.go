@@ -32,8 +32,8 @@ const (
 	// reconnectMax caps gRPC's backoff between connection attempts, so that the client notices a restarted
 	// node well within one heartbeat interval.
 	reconnectMax = time.Second
-	// pingAfter and pingTimeout configure keepalive pings, which detect a silently dropped connection while a
-	// response is pending. gRPC does not allow an interval below 10 s.
+	// pingAfter and pingTimeout configure keepalive pings, which detect a dead node during a long request. gRPC does
+	// not allow an interval below 10 s.
 	pingAfter   = 10 * time.Second
 	pingTimeout = 5 * time.Second
 	// maxRequest is the largest request that a node accepts. The client enforces it, because gRPC rejects a
@@ -96,6 +96,7 @@ type links struct {
 	byAddr   map[string]*link
 	silences map[string]int // by address: the connections that were retired for silence since the last response
 	closed   bool
+	pinging  bool          // see startPinging
 	changed  chan struct{} // closed and replaced whenever a watched connection attempt succeeds or fails
 }
 
@@ -110,7 +111,6 @@ func newLinks(first *access, dial func(context.Context, string) (net.Conn, error
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil)), grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: handshakeTimeout,
 			Backoff: backoff.Config{BaseDelay: initialBackoff, Multiplier: 1.6, Jitter: 0.2, MaxDelay: reconnectMax}}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}),
 	}}
 	l.access.Store(first)
 	return l
@@ -136,6 +136,21 @@ func (l *links) open(endpoint string, a *access) (*grpc.ClientConn, error) {
 		return conn, err
 	})
 	return grpc.NewClient(passthrough+addr, append(slices.Clip(l.options), dialer, grpc.WithTransportCredentials(a.transport))...)
+}
+
+// startPinging replaces the connections with ones that send keepalive pings. A client does that only before its first long
+// request, because gRPC also sends a ping with every heartbeat, whose own timeout detects a dead node sooner.
+func (l *links) startPinging() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.pinging {
+		return
+	}
+	l.pinging = true
+	l.options = append(l.options, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}))
+	for addr, k := range l.byAddr {
+		l.retire(addr, k)
+	}
 }
 
 // take returns the connection to addr for one request. The caller must release it with put.
@@ -215,6 +230,13 @@ func (l *links) inUse(addr string) bool {
 	defer l.mu.Unlock()
 	k := l.byAddr[addr]
 	return k != nil && k.heard != never && k.cc.GetState() == connectivity.Ready
+}
+
+// heardSince reports whether a response has arrived on a connection since the given time.
+func (l *links) heardSince(k *link, since Instant) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return k.heard > since
 }
 
 // retireSilent handles a request that timed out. It retires k if k has received no response since the request

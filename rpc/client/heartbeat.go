@@ -27,6 +27,9 @@ const (
 	// A heartbeat is sent early by a random fraction of its interval, up to jitterShare. The randomness spreads out the
 	// heartbeats of clients that started together. Jitter never delays a heartbeat.
 	jitterShare = 0.2
+	// The leader may delay a scheduled heartbeat by backgroundDelay if no lease reaches a deadline within backgroundMargin.
+	backgroundDelay  = 500 * time.Millisecond
+	backgroundMargin = 30 * time.Second
 )
 
 // wakeHeartbeat wakes the heartbeat goroutine, so that it reevaluates the session's state.
@@ -202,7 +205,9 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	req.KnownLicenses = challenge.Known
 	adopting := s.resuming
 	overtakes := s.mayOvertakeOpening()
-	p := s.heartbeatPlan(ctx.Value(scheduled{}) != nil)
+	isScheduled := ctx.Value(scheduled{}) != nil
+	req.Background = isScheduled && s.hasTimeToSpare()
+	p := s.heartbeatPlan(isScheduled, req.Background)
 	s.idleReported = time.Duration(req.GetIdleMs()) * time.Millisecond
 	s.mu.Unlock()
 	var resp *pb.RenewResponse
@@ -235,6 +240,17 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	s.applyRenewal(a.sent, req.Held, resp, ev, adopting, quiet)
 	s.paceByProofs(a.sent)
 	return resp, nil
+}
+
+// hasTimeToSpare reports whether the next heartbeat is routine, and far from every deadline. The caller must hold mu.
+func (s *Session) hasTimeToSpare() bool {
+	now := s.c.now()
+	for _, h := range s.held {
+		if at, _ := h.belief.NextChange(now); h.belief.State(now) != lease.Active || at.Sub(now) < backgroundMargin {
+			return false
+		}
+	}
+	return len(s.held) > 0 && !s.fullBeat
 }
 
 // idle returns the application's idle time in milliseconds, or nil if the application does not report it.

@@ -1269,6 +1269,9 @@ type RenewRequest struct {
 	Nonce string `protobuf:"bytes,6,opt,name=nonce,proto3" json:"nonce,omitempty"`
 	// The hashes of up to 256 license files that the client already has. The proof omits those files.
 	KnownLicenses []string `protobuf:"bytes,7,rep,name=known_licenses,json=knownLicenses,proto3" json:"known_licenses,omitempty"`
+	// True if nobody waits for this heartbeat and its leases have plenty of time left. The leader may then delay it by up
+	// to 500 ms, instead of 100 ms, to write fewer log entries.
+	Background    bool `protobuf:"varint,8,opt,name=background,proto3" json:"background,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1357,6 +1360,13 @@ func (x *RenewRequest) GetKnownLicenses() []string {
 		return x.KnownLicenses
 	}
 	return nil
+}
+
+func (x *RenewRequest) GetBackground() bool {
+	if x != nil {
+		return x.Background
+	}
+	return false
 }
 
 // RenewResponse is the response from `Seats.Renew`.
@@ -2565,7 +2575,7 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x05_rule\"?\n" +
 	"\bLeaseRef\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
-	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\"\xa2\x02\n" +
+	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\"\xc2\x02\n" +
 	"\fRenewRequest\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\x12%\n" +
@@ -2575,7 +2585,10 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x1c\n" +
 	"\aidle_ms\x182 \x01(\x04H\x00R\x06idleMs\x88\x01\x01\x12\x14\n" +
 	"\x05nonce\x18\x06 \x01(\tR\x05nonce\x12%\n" +
-	"\x0eknown_licenses\x18\a \x03(\tR\rknownLicensesB\n" +
+	"\x0eknown_licenses\x18\a \x03(\tR\rknownLicenses\x12\x1e\n" +
+	"\n" +
+	"background\x18\b \x01(\bR\n" +
+	"backgroundB\n" +
 	"\n" +
 	"\b_idle_ms\"\x8b\x02\n" +
 	"\rRenewResponse\x120\n" +

@@ -1049,6 +1049,16 @@ func (m *RenewRequest) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x90
 	}
+	if m.Background {
+		i--
+		if m.Background {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x40
+	}
 	if len(m.KnownLicenses) > 0 {
 		for iNdEx := len(m.KnownLicenses) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.KnownLicenses[iNdEx])
@@ -3108,6 +3118,9 @@ func (m *RenewRequest) SizeVT() (n int) {
 			l = len(s)
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
+	}
+	if m.Background {
+		n += 2
 	}
 	if m.IdleMs != nil {
 		n += 2 + protohelpers.SizeOfVarint(uint64(*m.IdleMs))
@@ -6721,6 +6734,26 @@ func (m *RenewRequest) UnmarshalVT(dAtA []byte) error {
 			}
 			m.KnownLicenses = append(m.KnownLicenses, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Background", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Background = bool(v != 0)
 		case 50:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field IdleMs", wireType)
