@@ -123,7 +123,6 @@ func (n *Node) Answer(q transport.Question) transport.Answer {
 	a.NameDays = new(n.cfg.History.NameDays)
 	a.Certificates = n.faults.ownCertificates()
 	a.Condition = n.degradation.condition()
-	a.Contacts = n.contacts.report()
 	a.AskerUnresponsive = n.degradation.accuses(q.From)
 	a.Orphan = n.elections.orphan.Load()
 	if store := n.History(); store != nil {
@@ -135,6 +134,8 @@ func (n *Node) Answer(q transport.Question) transport.Answer {
 		a.Hash = d.Hash[:]
 		a.Landmark = n.forks.ancestry().At(q.UpTo)
 		n.forks.describe(&a, raft.ServerID(q.From))
+	} else {
+		a.Contacts = n.contacts.report()
 	}
 	return a
 }

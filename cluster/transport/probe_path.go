@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -20,6 +19,7 @@ const (
 	pathProbeResponse = "seatkeeper raft\n"
 	// maxProbePadding is enough padding to make a probe fill a whole packet, even with jumbo frames.
 	maxProbePadding = 10 << 10
+	ethernetMTU     = 1500
 	// largeWait is how much longer a large probe may take than a small one. The wait is long enough for TCP to
 	// retransmit a lost packet twice. The wait must be shorter than raftIOTimeout, because the other node closes the
 	// connection after that timeout.
@@ -56,14 +56,14 @@ func sendSmallProbe(ctx context.Context, address string) (answer string, arrived
 
 // probePadding returns how much padding a probe needs to fill one packet on any network interface that could lead to a
 // peer. Nodes probe each other regularly, so a larger probe would only add traffic.
-func probePadding(interfaces []net.Interface, loopback bool) int {
+func probePadding(interfaces []net.Interface) int {
 	mtu := 0
 	for _, i := range interfaces {
-		if i.Flags&net.FlagUp != 0 && (i.Flags&net.FlagLoopback != 0) == loopback {
+		if i.Flags&net.FlagUp != 0 && i.Flags&net.FlagLoopback == 0 {
 			mtu = max(mtu, i.MTU)
 		}
 	}
-	return cmp.Or(min(mtu, maxProbePadding), maxProbePadding)
+	return min(max(mtu, ethernetMTU), maxProbePadding)
 }
 
 // DropsLargePackets reports whether the network path to a Raft port loses large packets. It sends a full-size packet
@@ -78,8 +78,8 @@ func DropsLargePackets(ctx context.Context, address string) bool {
 	}
 	defer large.Close()
 	_ = large.SetDeadline(time.Now().Add(reachTimeout))
-	interfaces, _ := net.Interfaces() // without the list, the probe gets the maximum size
-	padding := probePadding(interfaces, addrOf(large.RemoteAddr()).IsLoopback())
+	interfaces, _ := net.Interfaces() // without the list, the probe gets the usual size
+	padding := probePadding(interfaces)
 	if _, err := large.Write(append([]byte(pathProbe), make([]byte, padding)...)); err != nil {
 		return false
 	}

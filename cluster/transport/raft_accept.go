@@ -87,8 +87,9 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 		return nil, io.EOF
 	}
 	if first := string(line); strings.HasPrefix(first, questionGreeting) {
-		if s.serveQuestion(conn, first) && s.promote(raw, linkOf(conn, "")) {
-			s.serveMoreQuestions(conn, r, accept)
+		var last lastAnswer
+		if s.serveQuestion(conn, first, &last) && s.promote(raw, linkOf(conn, "")) {
+			s.serveMoreQuestions(conn, r, accept, &last)
 			s.dropGreeted(raw)
 		}
 		return nil, errAsked
