@@ -5,7 +5,6 @@ import (
 	"hash/fnv"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -35,7 +34,7 @@ type Rules struct {
 // policy, and of reservations, whose idle seats leave no record.
 func (r *Rules) ChangeNeed(feature string) bool {
 	reserves := func(rule lease.Rule) bool {
-		name, _, _ := strings.Cut(rule.Feature, ":")
+		name, _, _, _ := lease.SplitSelector(rule.Feature)
 		return rule.Kind == lease.RuleReserve && name == feature
 	}
 	if r.Trial == nil && !slices.ContainsFunc(r.Policy.Rules, reserves) {

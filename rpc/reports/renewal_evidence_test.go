@@ -406,23 +406,28 @@ func TestSeatsSetAsideForAJobCountAsUsageInTheRenewalReport(t *testing.T) {
 }
 
 func TestRecommendedSeatCountIncludesIdleReservedSeats(t *testing.T) {
-	s := newEmptySite(t)
-	s.license("a", "acme", "cad", "1.0", 20)
-	s.Apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{
-		{Kind: lease.RuleReserve, Feature: "cad", Who: lease.Subject{Type: lease.SubjectUser, Name: "boss"}, Seats: 4}}}})
-	var releases []func()
-	for _, user := range []string{"boss", "ann", "bob", "eve"} {
-		s.Pass(time.Minute)
-		releases = append(releases, s.hold("cad", user, ""))
+	for _, feature := range []string{"cad", "cad:pro"} {
+		t.Run(feature, func(t *testing.T) {
+			s := newEmptySite(t)
+			s.license("a", "acme", feature, "1.0", 20)
+			s.Apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{
+				{Kind: lease.RuleReserve, Feature: feature, Who: lease.Subject{Type: lease.SubjectUser, Name: "boss"}, Seats: 4},
+				{Kind: lease.RuleReserve, Feature: "cad:lite", Who: lease.Subject{Type: lease.SubjectUser, Name: "boss"}, Seats: 9}}}})
+			var releases []func()
+			for _, user := range []string{"boss", "ann", "bob", "eve"} {
+				s.Pass(time.Minute)
+				releases = append(releases, s.hold(feature, user, ""))
+			}
+			s.Pass(time.Hour)
+			for _, release := range releases {
+				release()
+			}
+			s.Pass(fourWeeks)
+			s.eachSource(func() {
+				s.want("7 7", s.row(&pb.RenewalRequest{}).GetRecommended(), s.plan(&pb.PlanRequest{Feature: feature}).Recommended)
+			})
+		})
 	}
-	s.Pass(time.Hour)
-	for _, release := range releases {
-		release()
-	}
-	s.Pass(fourWeeks)
-	s.eachSource(func() {
-		s.want("7 7", s.row(&pb.RenewalRequest{}).GetRecommended(), s.plan(&pb.PlanRequest{Feature: "cad"}).Recommended)
-	})
 }
 
 func (s *site) costs(r *pb.RenewalRequest) (list []string) {

@@ -4,17 +4,12 @@ import (
 	"cmp"
 	"math/big"
 	"slices"
-	"strings"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
-	"github.com/seatkeeper/seatkeeper/internal/strictyaml"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 )
-
-// Two names that differ by at most maxTypos letters may be meant to be the same.
-const maxTypos = 2
 
 // combine fills in the figures of a bundle. Its seats must be enough for each part, so it has those of its busiest part.
 func (s *survey) combine(x *row) {
@@ -156,7 +151,7 @@ func (s *survey) describeProduct(x, busiest *row) {
 // checkSpelling warns if a product lacks a feature that is in no product and is spelled almost like one of its own. A
 // feature without records is not enough for a warning, because a product may list features that are never used. But
 // a product is not called unused without a warning if one of its features may be on a server that has no data.
-func (s *survey) checkSpelling(x *row, all []*row) {
+func (s *survey) checkSpelling(x *row, unbundled []spelling) {
 	for _, name := range x.Features {
 		if len(s.features[tenantFeature{x.Tenant, name}]) > 0 {
 			continue
@@ -164,15 +159,15 @@ func (s *survey) checkSpelling(x *row, all []*row) {
 		if x.LastUse == "" && len(x.Warnings) == 0 {
 			x.warn("No license, mirror or debug log has its feature %q, so that feature may be in use on another server.", name)
 		}
-		for _, other := range all {
-			candidate := other.feature != nil && other.PaidBy == "" && other.Tenant == x.Tenant && other.Vendor == x.Vendor
-			if candidate && strictyaml.EditDistance(strings.ToLower(name), strings.ToLower(other.Feature)) <= maxTypos {
-				x.warn("Its feature %q has no license and no use, but %q has. Check the spelling.", name, other.Feature)
+		own := spellingOf(name)
+		for i := range unbundled {
+			if other := &unbundled[i]; own.resembles(other) {
+				x.warn("Its feature %q has no license and no use, but %q has. Check the spelling.", name, other.name)
 			}
 		}
 	}
 }
 
 func (s *survey) hasSeats(p *lease.Product) bool {
-	return slices.ContainsFunc(s.products, func(entered lease.Product) bool { return entered.Compare(p) == 0 && len(entered.Seats) > 0 })
+	return slices.ContainsFunc(s.termsOf(p.Tenant, p.Features[0]).products, func(entered *lease.Product) bool { return entered.Compare(p) == 0 && len(entered.Seats) > 0 })
 }

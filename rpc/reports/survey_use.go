@@ -45,9 +45,9 @@ func newFeatureUse(source *hv1.Pool) *featureUse {
 	return &featureUse{source: source, editions: map[string]*poolUse{}, pools: map[poolName]*poolUse{}}
 }
 
-func entry[K comparable](m map[K]*poolUse, key K) *poolUse {
+func entry[K comparable, V any](m map[K]*V, key K) *V {
 	if m[key] == nil {
-		m[key] = &poolUse{}
+		m[key] = new(V)
 	}
 	return m[key]
 }
