@@ -320,7 +320,7 @@ func (s *siteTenant) heartbeat(ctx context.Context, i int) error {
 	call, cancel := s.wire.target.call(ctx)
 	defer cancel()
 	response, err := pb.NewSeatsClient(cc).Renew(call, &pb.RenewRequest{SessionId: h.id, SessionSecret: h.secret,
-		Incarnation: h.incarnation, Tenant: h.tenant, Held: h.held})
+		Incarnation: h.incarnation, Tenant: h.tenant, Held: h.held, Background: true})
 	if err != nil {
 		refusal := reasonOf(err)
 		if refusal.Reason == notLeader && s.finding.CompareAndSwap(false, true) {

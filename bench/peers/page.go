@@ -72,7 +72,7 @@ The comparison uses the faster result.`)
 ## Heartbeats
 
 In this benchmark, each client sends its next heartbeat as soon as it gets a response (closed loop). No real program does that, so a high rate in this
-benchmark is not a design goal. The leader holds a heartbeat for up to 100 ms to batch it with others in one log entry, unless several hundred heartbeats are queued. A client with one message in flight
+benchmark is not a design goal. The leader holds such a heartbeat for up to 100 ms to batch it with others in one log entry, unless several hundred heartbeats are queued. A client with one message in flight
 therefore sends about ten heartbeats per second, however little CPU the leader uses. For the capacity of a cluster, see [A large site](#a-large-site).
 
 The table is for 64 clients. Each ratio is Seatkeeper's rate divided by the rate of etcd's unary KeepAlive call. In the rows with streams, each gRPC stream has up to 64 messages in flight.`)

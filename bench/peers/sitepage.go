@@ -82,7 +82,7 @@ token. The calls arrive at random times, do not wait for each other (open loop) 
 A second tenant sends the heartbeats of 1,000 programs, and checks a seat out and in twice a second.
 
 The three nodes use default settings. Relays between the nodes delay Raft messages to simulate a round-trip time of %s. The benchmark turns the delay off while it opens the sessions.
-In the middle of the run, a follower is frozen with SIGSTOP for %s. A heartbeat's latency includes a wait of up to 100 ms, during which the leader batches heartbeats into one log entry.`,
+In the middle of the run, a follower is frozen with SIGSTOP for %s. The calls are marked as routine, like the scheduled heartbeats of the SDKs. A heartbeat's latency therefore includes a wait of up to 500 ms, during which the leader batches heartbeats into one log entry.`,
 		set["sessions"], set["rate"], set["duration"], set["round-trip"], set["freeze"])
 	value := func(name string) spread { return r.single(runSite, name, 1) }
 	row := func(name string, f field, unit float64) spread { return r.singleRow(runSite, name, f, unit) }
