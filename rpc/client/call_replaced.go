@@ -21,11 +21,16 @@ const (
 	// suspectPoll is the pause between two questions, and suspectPatience is the time after which the next member is asked.
 	suspectPoll     = 40 * time.Millisecond
 	suspectPatience = 200 * time.Millisecond
+	// slowMemory is how long the client asks nobody about a leader that was merely slow, because asking needs a new connection.
+	slowMemory = time.Minute
 )
 
 // untilReplaced returns a context that is canceled if the connection k to the leader at addr is silent, and another member
 // names a different leader. The caller must call stop.
 func (c *Client) untilReplaced(ctx context.Context, addr string, k *link) (_ context.Context, stop func()) {
+	if c.links.slowSince(k, c.now().Add(-slowMemory)) {
+		return ctx, func() {}
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	timer := time.AfterFunc(suspectAfter, func() {
 		if leader := c.awaitSuccessor(ctx, addr, k); leader != "" {
@@ -34,7 +39,9 @@ func (c *Client) untilReplaced(ctx context.Context, addr string, k *link) (_ con
 		}
 	})
 	return ctx, func() {
-		timer.Stop()
+		if suspected := !timer.Stop(); suspected && ctx.Err() == nil {
+			c.links.noteSlow(k, c.now())
+		}
 		cancel()
 	}
 }
@@ -71,4 +78,17 @@ func (c *Client) leaderNamedBy(ctx context.Context, member, cluster string) (lea
 	}
 	leader, _, _ = HostPort(answer.Address)
 	return leader, true
+}
+
+// noteSlow records that the node on a connection has responded, although the client had begun to suspect it.
+func (l *links) noteSlow(k *link, now Instant) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	k.slow = now
+}
+
+func (l *links) slowSince(k *link, since Instant) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return k.slow > since
 }

@@ -101,3 +101,32 @@ func TestClientThatStillHearsFromItsLeaderAsksNoOtherMember(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowLeaderCostsOneConnectionInsteadOfOneForEachRequest(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1", "b:1", "c:1")
+		var links watchedLinks
+		_, s := f.open(t, links.config(f, "a:1"), SessionConfig{})
+		mustCheckout(t, s, "cad")
+		time.Sleep(45 * time.Second)
+		f.delayCheckouts(DefaultAttemptTimeout - 100*time.Millisecond)
+		before := links.opened.Load()
+		for range 10 {
+			if err := mustCheckout(t, s, "mesh").CheckIn(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if opened := links.opened.Load() - before; opened > 1 {
+			t.Errorf("ten slow checkouts opened %d connections", opened)
+		}
+
+		time.Sleep(slowMemory)
+		f.delayCheckouts(time.Hour)
+		time.AfterFunc(time.Second, func() { f.set(func() { f.leader = "c:1" }) })
+		began := time.Now()
+		mustCheckout(t, s, "mesh")
+		if took := time.Since(began); took > time.Second+suspectPoll {
+			t.Errorf("a later freeze took %v", took)
+		}
+	})
+}

@@ -68,7 +68,9 @@ type link struct {
 	silentSince Instant
 	// leaderlessSince is when the node began to respond that it has no leader, or never.
 	leaderlessSince Instant
-	dropPlanned     bool // see dropIfUnused
+	dropPlanned     bool    // see dropIfUnused
+	slow            Instant // see noteSlow
+	pings           bool    // see startPinging
 	// pipeline is the stream that sessions share, or nil if none is open.
 	pipeline *Pipeline
 	// called is the time of the last session request, and calls counts those requests. Until the time
@@ -138,18 +140,19 @@ func (l *links) open(endpoint string, a *access) (*grpc.ClientConn, error) {
 	return grpc.NewClient(passthrough+addr, append(slices.Clip(l.options), dialer, grpc.WithTransportCredentials(a.transport))...)
 }
 
-// startPinging replaces the connections with ones that send keepalive pings. A client does that only before its first long
-// request, because gRPC also sends a ping with every heartbeat, whose own timeout detects a dead node sooner.
-func (l *links) startPinging() {
+// startPinging makes new connections send keepalive pings, and replaces the open ones if now is true. A client does that
+// only for a long request, because gRPC also sends a ping with every heartbeat, whose own timeout detects a dead node sooner.
+func (l *links) startPinging(now bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pinging {
-		return
+	if !l.pinging {
+		l.pinging = true
+		l.options = append(l.options, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}))
 	}
-	l.pinging = true
-	l.options = append(l.options, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}))
 	for addr, k := range l.byAddr {
-		l.retire(addr, k)
+		if now && !k.pings {
+			l.retire(addr, k)
+		}
 	}
 }
 
@@ -167,7 +170,7 @@ func (l *links) take(addr string) (*link, error) {
 		if err != nil {
 			return nil, err
 		}
-		k = &link{cc: cc, access: a, heard: never, silentSince: never, leaderlessSince: never, unaryUntil: never}
+		k = &link{cc: cc, access: a, pings: l.pinging, heard: never, slow: never, silentSince: never, leaderlessSince: never, unaryUntil: never}
 		l.byAddr[addr] = k
 	}
 	k.users++
@@ -255,6 +258,22 @@ func (l *links) retireSilent(addr string, k *link, sent, now Instant) {
 	}
 	if n := l.silences[addr]; n == 0 || now.Sub(k.silentSince) >= min(now.Sub(sent), DefaultAttemptTimeout)<<n {
 		l.silences[addr] = min(n+1, maxDoublings)
+		l.retire(addr, k)
+	}
+}
+
+// retireAbandoned handles a request whose caller gave up first. If such requests get no response for pingAfter, it
+// retires k, as a keepalive ping would.
+func (l *links) retireAbandoned(addr string, k *link, sent, now Instant) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if k.heard >= sent || k.pings {
+		return
+	}
+	if k.silentSince == never {
+		k.silentSince = sent
+	}
+	if now.Sub(k.silentSince) >= pingAfter {
 		l.retire(addr, k)
 	}
 }

@@ -108,3 +108,41 @@ func TestOnlyRoutineHeartbeatsOfLongLeasesMayBeDelayed(t *testing.T) {
 		})
 	}
 }
+
+func TestCallsWithShortDeadlinesLeaveADeadConnection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1", "b:1")
+		var links watchedLinks
+		c, _ := f.open(t, links.config(f, "a:1", "b:1"), SessionConfig{})
+		const deadline = time.Second
+		call := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), deadline)
+			defer cancel()
+			_, err := c.Cluster().StatusPeers(ctx, &pb.StatusPeersRequest{})
+			return err
+		}
+		if err := call(); err != nil {
+			t.Fatal(err)
+		}
+
+		time.Sleep(time.Minute)
+		links.cut.Store(links.opened.Load())
+		for began := time.Now(); call() != nil; {
+			if time.Since(began) > pingAfter+deadline {
+				t.Fatal("the client still uses the dead connection")
+			}
+		}
+	})
+}
+
+func TestRequestThatNeedNotWaitKeepsTheConnection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1")
+		var links watchedLinks
+		_, s := f.open(t, links.config(f, "a:1"), SessionConfig{})
+		mustCheckout(t, s, "cad")
+		if _, err := s.CheckoutWait(t.Context(), time.Minute, Item{Feature: "mesh"}); err != nil || links.opened.Load() != 1 {
+			t.Errorf("%d connections; error: %v", links.opened.Load(), err)
+		}
+	})
+}
