@@ -71,6 +71,7 @@ type link struct {
 	dropPlanned     bool    // see dropIfUnused
 	slow            Instant // see noteSlow
 	pings           bool    // see startPinging
+	doubted         bool    // see retireAbandoned
 	// pipeline is the stream that sessions share, or nil if none is open.
 	pipeline *Pipeline
 	// called is the time of the last session request, and calls counts those requests. Until the time
@@ -262,20 +263,23 @@ func (l *links) retireSilent(addr string, k *link, sent, now Instant) {
 	}
 }
 
-// retireAbandoned handles a request whose caller gave up first. If such requests get no response for pingAfter, it
+// retireAbandoned handles a request whose caller gave up first. If k is open and has still had no response after pingAfter, it
 // retires k, as a keepalive ping would.
-func (l *links) retireAbandoned(addr string, k *link, sent, now Instant) {
+func (l *links) retireAbandoned(addr string, k *link, sent Instant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if k.heard >= sent || k.pings {
+	if k.heard >= sent || k.pings || k.doubted {
 		return
 	}
-	if k.silentSince == never {
-		k.silentSince = sent
-	}
-	if now.Sub(k.silentSince) >= pingAfter {
-		l.retire(addr, k)
-	}
+	k.doubted = true
+	time.AfterFunc(pingAfter, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		k.doubted = false
+		if k.heard < sent && k.cc.GetState() == connectivity.Ready {
+			l.retire(addr, k)
+		}
+	})
 }
 
 // keepOnly retires the connections to all addresses for which known returns false.

@@ -128,9 +128,19 @@ func TestCallsWithShortDeadlinesLeaveADeadConnection(t *testing.T) {
 		time.Sleep(time.Minute)
 		links.cut.Store(links.opened.Load())
 		for began := time.Now(); call() != nil; {
-			if time.Since(began) > pingAfter+deadline {
+			if time.Since(began) > pingAfter+2*deadline {
 				t.Fatal("the client still uses the dead connection")
 			}
+		}
+
+		time.Sleep(time.Minute)
+		links.cut.Store(links.opened.Load())
+		if call() == nil {
+			t.Fatal("the second connection was not cut")
+		}
+		time.Sleep(time.Minute)
+		if err := call(); err != nil {
+			t.Errorf("a rare caller failed twice: %v", err)
 		}
 	})
 }
