@@ -25,16 +25,18 @@ const (
 	slowMemory = time.Minute
 )
 
-// untilReplaced returns a context that is canceled if the connection k to the leader at addr is silent, and another member
+// untilReplaced returns a context that is canceled if the leader is still silent after the given time, and another member
 // names a different leader. The caller must call stop.
-func (c *Client) untilReplaced(ctx context.Context, addr string, k *link) (_ context.Context, stop func()) {
+func (t *oneTry) untilReplaced(ctx context.Context, after time.Duration) (_ context.Context, stop func()) {
+	c, k := t.c, t.link
 	if c.links.slowSince(k, c.now().Add(-slowMemory)) {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	timer := time.AfterFunc(suspectAfter, func() {
-		if leader := c.awaitSuccessor(ctx, addr, k); leader != "" {
+	timer := time.AfterFunc(after, func() {
+		if leader := c.awaitSuccessor(ctx, t.addr, k); leader != "" {
 			c.routes.Answered(leader)
+			t.replaced.Store(true)
 			cancel()
 		}
 	})

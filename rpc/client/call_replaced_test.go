@@ -130,3 +130,24 @@ func TestSlowLeaderCostsOneConnectionInsteadOfOneForEachRequest(t *testing.T) {
 		}
 	})
 }
+
+func TestCallOnAStreamLeavesAFrozenLeaderOnceItIsReplaced(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1", "b:1", "c:1")
+		f.streams.offered = true
+		_, s := f.connectedSession(t, "a:1")
+		if err := mustCheckout(t, s, "mesh").CheckIn(t.Context()); err != nil { // two calls in a row open the stream
+			t.Fatal(err)
+		}
+		f.delayCheckouts(time.Hour)
+		time.AfterFunc(time.Second, func() { f.set(func() { f.leader = "c:1" }) })
+
+		began := time.Now()
+		mustCheckout(t, s, "mesh")
+		var streamed int
+		f.set(func() { streamed = f.streams.carried })
+		if took := time.Since(began); took > time.Second+suspectPoll || streamed < 2 {
+			t.Errorf("took %v, with %d calls on a stream", took, streamed)
+		}
+	})
+}

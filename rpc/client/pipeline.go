@@ -243,9 +243,9 @@ func unanswered(err error) error {
 	return status.Errorf(codes.Unknown, "the stream closed before the response arrived: %s", status.Convert(err).Message())
 }
 
-// do sends one call and waits for its response. A limit of 0 means no timeout. sent reports whether the call may have
+// do sends one call and waits for its response. If one is not nil, it limits the wait. sent reports whether the call may have
 // left this process.
-func (p *Pipeline) do(ctx context.Context, call *pb.PipelineCall, limit time.Duration) (a *pb.PipelineAnswer, sent bool, err error) {
+func (p *Pipeline) do(ctx context.Context, call *pb.PipelineCall, one *oneTry) (a *pb.PipelineAnswer, sent bool, err error) {
 	size := wire.Size(call)
 	if size > maxRequest-16 {
 		return nil, false, status.Errorf(codes.InvalidArgument, "the request is too large: it has %d bytes, and the limit is %d", size, maxRequest-16)
@@ -258,7 +258,7 @@ func (p *Pipeline) do(ctx context.Context, call *pb.PipelineCall, limit time.Dur
 	case p.wake <- struct{}{}:
 	default:
 	}
-	if over := x.await(ctx, limit); over != nil {
+	if over := one.await(ctx, x); over != nil {
 		if p.forget(x) {
 			return nil, x.sent, status.FromContextError(over).Err()
 		}
@@ -373,24 +373,24 @@ func answerError(a *pb.PipelineAnswer) error {
 // Checkout sends a Seats.Checkout request over the stream. The node rejects requests that set wait_ms or
 // queue_ms.
 func (p *Pipeline) Checkout(ctx context.Context, r *pb.CheckoutRequest, _ ...grpc.CallOption) (*pb.CheckoutResponse, error) {
-	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Checkout{Checkout: r}}, 0)
+	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Checkout{Checkout: r}}, nil)
 	return a.GetCheckout(), err
 }
 
 // Checkin sends a Seats.Checkin request over the stream.
 func (p *Pipeline) Checkin(ctx context.Context, r *pb.CheckinRequest, _ ...grpc.CallOption) (*pb.CheckinResponse, error) {
-	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Checkin{Checkin: r}}, 0)
+	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Checkin{Checkin: r}}, nil)
 	return a.GetCheckin(), err
 }
 
 // Renew sends a Seats.Renew request over the stream.
 func (p *Pipeline) Renew(ctx context.Context, r *pb.RenewRequest, _ ...grpc.CallOption) (*pb.RenewResponse, error) {
-	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Renew{Renew: r}}, 0)
+	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Renew{Renew: r}}, nil)
 	return a.GetRenewed(), err
 }
 
 // RenewBatch sends a Seats.RenewBatch request over the stream.
 func (p *Pipeline) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest, _ ...grpc.CallOption) (*pb.RenewBatchResponse, error) {
-	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Batch{Batch: r}}, 0)
+	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Batch{Batch: r}}, nil)
 	return a.GetBatch(), err
 }

@@ -81,7 +81,7 @@ func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc
 	if p == nil {
 		return nil, nil, false
 	}
-	a, sent, err := p.do(ctx, call, s.one.limit)
+	a, sent, err := p.do(ctx, call, s.one)
 	if a != nil {
 		s.one.cluster = p.cluster
 	}
@@ -100,6 +100,23 @@ func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc
 		return nil, nil, false
 	}
 	return nil, err, true
+}
+
+// await waits for a call on a stream, without a limit if t is nil. It sets up untilReplaced only once the call is late,
+// because that would add a tenth to the CPU time of every call.
+func (t *oneTry) await(ctx context.Context, x *pipelined) error {
+	switch {
+	case t == nil:
+		return x.await(ctx, 0)
+	case !t.awaited || t.limit <= suspectAfter:
+		return x.await(ctx, t.limit)
+	}
+	if err := x.await(ctx, suspectAfter); err == nil || ctx.Err() != nil {
+		return err
+	}
+	ctx, stop := t.untilReplaced(ctx, 0)
+	defer stop()
+	return x.await(ctx, t.limit-suspectAfter)
 }
 
 func (c *Client) hasSeveralSessions() bool {
