@@ -21,7 +21,7 @@ const (
 	// suspectPoll is the pause between two questions, and suspectPatience is the time after which the next member is asked.
 	suspectPoll     = 40 * time.Millisecond
 	suspectPatience = 200 * time.Millisecond
-	// slowMemory is how long the client asks nobody about a leader that was merely slow, because asking needs a new connection.
+	// After a leader was merely slow, the client does not ask other members for slowMemory, because asking needs a new connection.
 	slowMemory = time.Minute
 )
 
