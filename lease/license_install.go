@@ -166,14 +166,14 @@ func (ld *Ledger) checkSerials(x *License) *Refusal {
 	seen := map[string]bool{}
 	for i := range x.Entitlements {
 		e := &x.Entitlements[i]
-		where := ""
+		where, advice := "", "ask the vendor for a new file"
 		if other := ld.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicenses(other, x) != 0 {
-			where = "license " + other.ID
+			where, advice = "license "+other.ID, "remove that license, or "+advice
 		} else if seen[e.Serial] {
 			where = "the same file"
 		}
 		if where != "" {
-			return refuse(Invalid, "serial %s of feature %s is already used in %s; nothing changed", e.Serial, e.Feature, where)
+			return refuse(Invalid, "serial %s of feature %s is already used in %s; nothing changed: %s", e.Serial, e.Feature, where, advice)
 		}
 		seen[e.Serial] = true
 	}

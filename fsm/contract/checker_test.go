@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A rule is a statement of the manual that the checker enforces.
+// A rule is a statement of RULES.md or counting.md that the checker enforces.
 type rule string
 
 const (
@@ -70,7 +70,7 @@ type program struct {
 	traded       bool  // the last change moved it to another product
 	overdraft    bool  // it was granted as overdraft
 	anyVersion   bool  // its product has lost seats that could serve it
-	// After its edition is traded for another, a program counts against that product. The manual does not always
+	// After its edition is traded for another, a program counts against that product. The rules do not always
 	// say which product that is, or for how long.
 	mustCountIn product
 	mayCountIn  []product

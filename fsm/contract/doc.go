@@ -1,7 +1,7 @@
 // Package contract tests that the ledger grants what the license documents sell, no more and no less.
 //
-// The checker is written from the manual, mainly docs/reference/counting.md, and shares no code with the ledger.
-// It sees only the documents, the responses and the list of leases. When a rule changes, change the manual first
+// The checker is written from RULES.md, which completes docs/reference/counting.md, and shares no code with the ledger.
+// It sees only the documents, the responses and the list of leases. When a rule changes, change RULES.md first
 // and then write the check from that text. A checker that copies the ledger also copies its mistakes.
 //
 // The checker enforces two invariants on random purchase histories:
@@ -11,7 +11,7 @@
 //     holders without a seat are counted.
 //
 // It also checks overdraft, end-at-expiry, seat sharing and the moves of seats after a change. The pool that a
-// lease lists is a claim, which the checker verifies at the grant and at every move. Where the manual leaves the
+// lease lists is a claim, which the checker verifies at the grant and at every move. Where the rules leave the
 // ledger a choice, such as which seats are in excess, every choice passes. Each history ends with all users restarting
 // their programs, which shows whether the ledger has chosen more lingering seats than are in excess.
 //

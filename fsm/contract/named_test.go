@@ -11,7 +11,7 @@ import (
 )
 
 // A namedHistory is a random sequence of licenses for named users, policies and requests. It checks the section "Named
-// users" of counting.md, and leaves the counting of seats to the other histories.
+// users" of RULES.md and counting.md, and leaves the counting of seats to the other histories.
 type namedHistory struct {
 	*proptest.Run
 	contract

@@ -243,7 +243,7 @@ func (l *line) begins() day {
 	return l.entry.start
 }
 
-// canRenew has one case for each condition in the manual.
+// canRenew has one case for each condition under "Renewals" in RULES.md and counting.md.
 func (l *line) canRenew(old *line) bool {
 	e, o := l.entry, old.entry
 	switch {

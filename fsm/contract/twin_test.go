@@ -14,7 +14,7 @@ import (
 // Twins are two ledgers that get the same history. Each renewal keeps the version in the first, and raises it in the
 // second. A renewal of all seats changes no answer, so the test needs no model.
 //
-// The manual allows these differences, which the twins therefore avoid or ignore:
+// The rules allow these differences, which the twins therefore avoid or ignore:
 //
 //   - "The lease shows the new version and seat numbers." The twins compare neither, and request no version. The numbers
 //     also decide which of a user's shared seats the next session joins, so a history ends once a user has two.

@@ -191,7 +191,7 @@ var (
 	statedLoss      = regexp.MustCompile(`leaves no seats of (.+);`)
 )
 
-// soldOn returns the seats of the products that the warnings call by a name, according to the manual.
+// soldOn returns the seats of the products that the warnings call by a name, according to the rules.
 func (c *change) soldOn(docs []*document, date day, name string) int {
 	return c.seatsOf(sell(docs, date), name)
 }

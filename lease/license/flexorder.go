@@ -36,6 +36,8 @@ func compareRanks(a, b *flexFeature) int {
 }
 
 // compareLines orders lines of the same name. A sort= value turns off FlexNet's automatic order.
+// In that order, FEATURE comes before INCREMENT, and uncounted lines come before counted ones. Then lower versions come
+// first, and then later issue dates.
 func compareLines(a, b *flexFeature) int {
 	if c := cmp.Or(compareRanks(a, b), trueFirst(a.ranked, b.ranked)); c != 0 || a.ranked {
 		return c

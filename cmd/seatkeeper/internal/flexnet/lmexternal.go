@@ -11,6 +11,12 @@ import (
 
 // This file converts mirrored pools into the data that lmstat prints. lmstat's format has no word for an unknown
 // expiry, and exporters read any such word as "never", so an unknown expiry is left out.
+//
+//   - Pools with the same vendor, feature and version on several servers are shown as one. The expiry is left out if
+//     theirs differ.
+//   - A borrowed or lingering checkout ends in "(linger: 0 / 0)", because its times are not mirrored.
+//   - If the report has no start time for a checkout, the line shows when the mirror first saw it.
+//   - The handles of requests in the server's own queue can change from one run to the next.
 
 // externalQueueHandles is the offset of the handles that lmstat shows for the queues of third-party servers. They are
 // above the handles of leases, even with drawnHandles added.

@@ -37,6 +37,12 @@ Give only one file for each license ID. If a file is refused, the others are
 still applied. JSON and YAML output has one document for each file. A dry run
 compares each file with the cluster as it is now, and not with the other files.
 
+On a terminal, a dry run prints a table of the changes. If the output is
+redirected or there are no changes, it prints a table that compares today's
+seats with and without the file. That second table does not show a renewal that
+starts later. To see such a renewal, run the command in a terminal, or read
+"changes" in the output of -o json.
+
 If the file is an installed license with a signature by another key, the cluster
 keeps both signatures.
 
