@@ -20,7 +20,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The tests in this file measure the limits that docs/reference/node-faults.md states for slow nodes. They depend on real time.
+// The tests in this file measure the limits that docs/reference/benchmarks.md states for slow nodes. They depend on real time.
 var sweep = flag.Bool("sweep", false, "measure how a cluster serves with slow disks and degraded nodes; needs root and a quiet machine")
 
 const (

@@ -117,18 +117,19 @@ func TestProcedureRebuildTheFirstHost(t *testing.T) {
 	p.checkServing(3)
 }
 
+// The test follows both remedies that the refusal of "retire-peer" names.
 func TestProcedureReplaceNodeThatHasTheOnlyCopyOfUsageHistory(t *testing.T) {
-	p := startProcedure(t, "If the old node has the last copy of some history")
+	p := startProcedure(t, "Replace a node")
 	const (
 		usage  = "seatkeeper usage --from 5d"
 		retire = "seatkeeper operator raft retire-peer "
 	)
 	backup := pastDaysBackup(t, strings.TrimSpace(p.sh("seatkeeper status -o json | jq -r .cluster_id")), time.Now().Truncate(time.Second), 2)
-	restore := p.command("seatkeeper snapshot restore", "FILE", backup)
+	restore := "seatkeeper snapshot restore " + backup + " --history-only"
 	complete := func() {
 		t.Helper()
 		p.waitForCount(usage, "ann-ws", 2)
-		p.waitForOutput(p.command("seatkeeper doctor"), nothingFound)
+		p.waitForOutput("seatkeeper doctor", nothingFound)
 	}
 	loseHistory := func(machines ...int) {
 		t.Helper()
@@ -150,7 +151,7 @@ func TestProcedureReplaceNodeThatHasTheOnlyCopyOfUsageHistory(t *testing.T) {
 	p.join(4, "")
 	p.waitForOutput(retire+"node-3", "it has the last copy of usage history")
 	p.sh(onMachines("systemctl start seatkeeper", 3))
-	p.waitForCount(p.command("seatkeeper doctor")+" || true", "WARN  history", 0)
+	p.waitForCount("seatkeeper doctor || true", "WARN  history", 0)
 	p.waitForCount(usage, "ann-ws", 2)
 	p.sh(retire + "node-3")
 	p.sh(onMachines("systemctl stop seatkeeper", 3))
@@ -159,7 +160,7 @@ func TestProcedureReplaceNodeThatHasTheOnlyCopyOfUsageHistory(t *testing.T) {
 
 	leaveLastCopyOn(4, 1, 2)
 	p.join(5, "")
-	p.waitForOutput(retire+"node-4", "it has the last copy of usage history")
+	p.waitForOutput(retire+"node-4", "it has the last copy of usage history", "--discard-history")
 	p.sh(retire + "node-4 --discard-history")
 	p.waitForCount(usage, "ann-ws", 0)
 	p.sh(restore)

@@ -137,10 +137,10 @@ func TestProcedureRestoreIntoNewCluster(t *testing.T) {
 	p.sh(onMachines("mv "+nodeConfig+" /var/lib/seatkeeper /root", 1, 2))
 	token := joinTokenText.FindString(p.sh(onMachines("seatkeeper init", 1)))
 	p.sh(onMachines("seatkeeper join "+token, 2, 4))
-	restored := p.sh(onMachines("cd /mnt/admin;"+p.command("export SEATKEEPER_CONFIG")+";"+withConfirmation(p.command("seatkeeper snapshot restore")), 1))
+	restored := p.sh(onMachines("cd /mnt/admin; export SEATKEEPER_CONFIG="+adminConfig+";"+withConfirmation(p.command("seatkeeper snapshot restore")), 1))
 	keyID := regexp.MustCompile(`acme\+[0-9a-f]{8}`).FindString(restored)
-	if keyID == "" || strings.Contains(restored, "another CA") {
-		t.Fatalf("want the vendor's key and no warning about the CA, got:\n%s", restored)
+	if keyID == "" || !strings.Contains(restored, "seatkeeper license untrust ID") || strings.Contains(restored, "another CA") {
+		t.Fatalf("want the vendor's key, the command that removes it, and no warning about the CA, got:\n%s", restored)
 	}
 	p.sh("SEATKEEPER_ADDR=https://10.9.0.1:7800,https://10.9.0.2:7800,https://10.9.0.4:7800")
 	p.succeeds(clusterID, lostID)
@@ -154,7 +154,7 @@ func TestProcedureRestoreIntoNewCluster(t *testing.T) {
 	p.sh(onMachines(boot, 3))
 	p.waitForPermanentExit(3, "the cluster was recovered without this node")
 	p.waitUntilHealthy(3)
-	p.sh(withConfirmation(p.command("seatkeeper license untrust", "ID", keyID)))
+	p.sh(withConfirmation("seatkeeper license untrust " + keyID))
 	p.fails("seatkeeper license apply floating.lic --replace", "trust")
 }
 

@@ -38,7 +38,14 @@ func TestProcedureRetireUntrustedHost(t *testing.T) {
 	p := startProcedure(t, "Retire a host that you no longer trust")
 	p.join(4, "")
 	steps := p.sh(p.command("seatkeeper operator raft retire-peer", "node-3", "node-1"))
-	p.sh(p.command("seatkeeper token create") + ` >admin.token
+	printed := func(command string) string {
+		t.Helper()
+		if !strings.Contains(steps, command) {
+			t.Fatalf("the printed steps lack %q:\n%s", command, steps)
+		}
+		return command
+	}
+	p.sh(printed("seatkeeper token create --role admin") + ` >admin.token
 		unset SEATKEEPER_CONFIG
 		export SEATKEEPER_TOKEN_FILE=/mnt/admin/admin.token SEATKEEPER_ADDR=https://10.9.0.2:7800,https://10.9.0.3:7800,https://10.9.0.4:7800`)
 	p.sh(strings.Join(regexp.MustCompile(`seatkeeper token revoke \w+`).FindAllString(steps, -1), "\n"))
@@ -56,8 +63,8 @@ func TestProcedureRetireUntrustedHost(t *testing.T) {
 	install("next/ca-key.pem", "ca-key.pem")
 	install("next/ca.pem", "ca.pem")
 	p.sh("cp next/ca.pem ca.pem")
-	p.sh(p.command("seatkeeper borrow rotate"))
-	p.waitForCount(p.command("seatkeeper token list"), "first admin token", 0)
+	p.sh(printed("seatkeeper borrow rotate"))
+	p.waitForCount(printed("seatkeeper token list"), "first admin token", 0)
 
 	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 	p.sh(onMachines(powerCut+"; rm /var/log/journal;"+boot, 1))

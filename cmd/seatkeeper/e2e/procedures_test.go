@@ -29,8 +29,7 @@ var sectionsWithoutSteps = map[string]string{
 var commandsNotRun = map[string]string{
 	"seatkeeper init": "it is only mentioned, and creates the cluster of every test",
 	"seatkeeper join": "it is only mentioned; the tests run it as in \"Set up a new machine\"",
-	"export SEATKEEPER_TOKEN=$(seatkeeper acl bootstrap)": "it is not for a cluster from init; the tests of the installation by hand run it",
-	"dmesg": "the machines have no kernel of their own",
+	"dmesg":           "the machines have no kernel of their own",
 }
 
 var (

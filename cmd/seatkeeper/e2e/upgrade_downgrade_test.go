@@ -54,7 +54,7 @@ func TestDowngradeAfterTheLogVersionWasRaised(t *testing.T) {
 	token := joinTokenText.FindString(s.sh(onMachines("seatkeeper init", 1)))
 	s.waitForCount(onMachines("seatkeeper join "+token, 2, 3), "has joined the cluster", 2)
 	restore := p.command("seatkeeper snapshot restore", "FILE", "/mnt/admin/before-upgrade.snap")
-	if out := s.sh(onMachines(p.command("export SEATKEEPER_CONFIG")+";"+withConfirmation(restore), 1)); strings.Contains(out, "another CA") {
+	if out := s.sh(onMachines("export SEATKEEPER_CONFIG="+adminConfig+";"+withConfirmation(restore), 1)); strings.Contains(out, "another CA") {
 		t.Errorf("the new cluster does not use the old CA:\n%s", out)
 	}
 

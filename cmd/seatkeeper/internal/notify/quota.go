@@ -81,7 +81,8 @@ func urgentOf(active []alarms.Alarm) []bool {
 	return urgent
 }
 
-// countKey returns the key of the notification that counts the unsent alarms of a kind.
+// countKey returns the key of the notification that counts the unsent alarms of a kind. If that number or the affected tenants
+// change, the notification is sent again, at most once a day.
 func countKey(kind string) string { return notePrefix + "more/" + kind }
 
 // countText describes the unsent alarms of one kind.

@@ -13,7 +13,8 @@ import (
 const sentPrefix = "notified/"
 
 // A sentSet remembers the alarms that have had a one-time notification, so that no leader sends it again. It has the text of
-// up to 256 notes by their keys. A text lists short digests of alarms, each followed by a space.
+// up to 256 notes by their keys. A text lists short digests of alarms, each followed by a space. That is room for about
+// 40,000 alarms. Beyond that number, even critical alarms appear only in a summary.
 type sentSet map[string]string
 
 // sentEntry returns the note and the digest that stand for the notification with the given key.
