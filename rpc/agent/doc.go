@@ -17,6 +17,24 @@
 // restart, the agent resumes the sessions of callers that still exist, with the same leases and fencing tokens. The
 // agent releases the seats of callers that are gone.
 //
+// After a restart, each session with a TTL gets its full TTL again. A process keeps its session even if it changes its
+// user ID.
+//
+// The agent locks its state directory, so a second agent refuses to start. If hosts share the directory and its lock does
+// not work across hosts, several agents can start. Each agent then resumes a session only if it was saved under the same
+// host name, or on the same machine since the last boot.
+//
+// The agent handles local failures as follows:
+//
+//   - If the disk of the state directory is full, the agent refuses new sessions. If the agent restarts while the disk is
+//     full, it keeps trying to resume its sessions, and responds with the status 503 in the meantime.
+//   - If a state file is corrupt, the agent adds ".damaged" to the file's name and logs the problem. The seats of the
+//     session that was saved in the file expire.
+//   - If the directory service does not respond, a new session gets the user name that the agent last found for the
+//     caller's user ID. If the agent has no name for the user and the lookup times out, it responds with the status 503.
+//   - If the directory service does not know the group in --socket-group, the agent's process exits with code 1, so that
+//     systemd starts it again.
+//
 // The agent asks the SDK for the current state of a lease each time it responds. The field "valid" therefore becomes
 // false before the cluster can grant the seat to another client. The agent reports no leases for a session that is
 // still being resumed.

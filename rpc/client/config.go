@@ -73,6 +73,16 @@ const (
 
 // Config configures a [Client]. The zero value connects to a node on this machine without TLS. [New] does not read
 // environment variables. To fill in empty fields from the environment, call [Config.WithEnv] first.
+//
+// If the cluster is unreachable, the SDK retries as follows:
+//
+//   - If every address refuses the connection, the first checkout of a session fails within 2 seconds. This limit does
+//     not apply if the program has asked to wait for a free seat, or has set RetryCount.
+//   - If no node accepts a connection for another reason, such as a firewall that drops packets, the first checkout
+//     fails 10 seconds after the host names were resolved. This limit does not apply if the program has asked to wait
+//     for a free seat, or has set a deadline, a timeout or RetryCount.
+//   - The SDK never stops retrying a heartbeat.
+//   - The SDK retries any other request for CallTimeout, which is 30 seconds by default.
 type Config struct {
 	// Addresses lists the nodes, each as https://host:port, http://host:port, host:port, host or port@host. The default
 	// is DefaultAddress. One address is enough, but with several addresses the client can start even while one node is
@@ -129,6 +139,9 @@ type Config struct {
 	// LicensePath is a machine license, or a directory of such files with the extension ".lic". A checkout tries them before
 	// borrowed seats and the cluster, and uses no network if one fits. LicensePath requires VendorKeys. If it is set,
 	// Addresses has no default. The latest time at which a license was used is recorded in the directory of MarkFile.
+	//
+	// With LicensePath, the SDK reports invalid connection settings, and resumes a session from a state file, only once a
+	// checkout needs the cluster. [Client.Features] and [Client.Preview] ask only the cluster, and ignore machine licenses.
 	LicensePath string
 
 	// Forward makes the client use only the configured addresses, and ask followers to forward its requests to the

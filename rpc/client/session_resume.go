@@ -22,7 +22,7 @@ var ErrStateInUse = statefile.ErrInUse
 
 // StatePath returns the path of the state file for an application name. The file is in seatkeeper/sessions/host-HOST in
 // the user's configuration directory ([os.UserConfigDir]), so hosts that share a home directory never share the file. The name
-// must be a valid file name.
+// must be a valid file name. The SDK may remove another host's files if they have not changed for 30 days.
 func StatePath(application string) (string, error) {
 	reserved := application == "" || application == "." || application == ".."
 	if reserved || len(application) > lease.MaxNameLen || strings.ContainsAny(application, `/\:*?"<>|`+"\x00") {

@@ -56,10 +56,10 @@ func TestCommandsInTheGuideForVendorsWorkAsDocumented(t *testing.T) {
 		})
 	}
 	succeeds("cd " + strconv.Quote(dir))
-	needs := map[string]string{"python3": "python3 -c 'import cryptography'", "node": "node -v"}
+	needs := map[string]string{"python3": "python3 -c 'import cryptography'"}
 	blocks := regexp.MustCompile("(?s)(?:Write `([^`]+)`[^\n]*\n\n)?```\\w+\n(.*?)\n```").FindAllStringSubmatch(string(page), -1)
-	if len(blocks) != 12 {
-		t.Fatalf("%d blocks, want 12", len(blocks))
+	if len(blocks) != 11 {
+		t.Fatalf("%d blocks, want 11", len(blocks))
 	}
 	for _, block := range blocks {
 		if name := block[1]; name != "" {

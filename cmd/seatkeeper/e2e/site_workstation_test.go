@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The tests in this file follow docs/use/workstations.md. The machines node-4 and node-5 are workstations.
+// The tests in this file follow docs/use/workstations.md and docs/deploy/rollout.md. The machines node-4 and node-5 are workstations.
 
 // withoutSettings makes a script that runs seatkeeper on a machine, with an empty environment.
 func withoutSettings(arguments string, machine int) string {
