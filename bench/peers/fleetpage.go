@@ -52,7 +52,7 @@ func (m *markdown) fleet(r *results, plots string) {
 
 At a real site, each seat belongs to a separate program with its own connection. In this benchmark, each program has its own Go SDK client,
 uses TLS and sends an access token. For comparison, the same number of programs use etcd. Each has its own client and TLS connection, and keeps alive an etcd lease with one key.
-Both clusters have three nodes that use TLS between them, and both use a TTL of 120 s. Each node has its own loopback address and certificate.
+Both clusters have three nodes that use TLS between them, and both use a TTL of 120 s.
 
 A *start* creates the client, connects and gets a seat. The first row of the table shows the maximum start rate, with %s programs starting at a time. Each of them then releases its
 seat and disconnects. For the other rows, %s programs start at %s per second and hold their seats. The memory or CPU time per program is the increase
@@ -63,11 +63,7 @@ over that of an idle cluster, divided by the number of programs. A higher ratio 
 
 In both systems, the programs' first connections are spread evenly over the nodes. A Seatkeeper program moves to the leader at its first heartbeat, while an etcd
 program stays with its node. The "all nodes" rows are the fair comparison, because etcd's leader holds only a third of the connections. etcd runs
-without authentication, which favors it.
-
-Moving to the leader costs a second full TLS handshake, both in this benchmark and at any site whose nodes have different host names. The start rate does not include
-that handshake, because the programs in that measurement exit before their first heartbeat. The handshake's cost appears in the row for the CPU time just after
-the starts. The other costs are measured later, when every program has sent a heartbeat.`, plots)
+without authentication, which favors it.`, plots)
 	m.idle(r, plots)
 	m.storm(r)
 }

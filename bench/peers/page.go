@@ -63,8 +63,7 @@ The benchmarks from here through [Many leases](#many-leases) run many sessions o
 each have their own connection, see [Separate programs](#separate-programs).
 
 A *cycle* is one checkout followed by one check-in. Each client waits for the response, which the cluster sends after the write is on
-disk on two of its three nodes. Go SDK sessions share a gRPC stream, while *unary* clients make one gRPC call per request. The benchmark runs etcd in two ways, with one etcd lease per checkout and with one per session.
-The comparison uses the faster result.`)
+disk on two of its three nodes. Go SDK sessions share a gRPC stream, while *unary* clients make one gRPC call per request.`)
 	m.rates("Cycles per second", r.cycleRows())
 	m.figures(r.latencyFigures())
 	m.line("\n![Cycles per second](%[1]s/cycles.svg)\n\n![p99 cycle latency](%[1]s/latency.svg)", plots)

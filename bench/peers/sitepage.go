@@ -78,10 +78,10 @@ func (m *markdown) openLoop(r *results) {
 ### Heartbeats with distant nodes
 
 One tenant holds %s sessions and sends %s heartbeats per second for %s. Each heartbeat is a separate gRPC call with TLS and an access
-token. The calls arrive at random times, do not wait for each other (open loop) and are not retried. They share 400 connections.
+token.
 A second tenant sends the heartbeats of 1,000 programs, and checks a seat out and in twice a second.
 
-The three nodes use default settings. Relays between the nodes delay Raft messages to simulate a round-trip time of %s. The benchmark turns the delay off while it opens the sessions.
+The three nodes use default settings. Relays between the nodes delay Raft messages to simulate a round-trip time of %s.
 In the middle of the run, a follower is frozen with SIGSTOP for %s. The calls are marked as routine, like the scheduled heartbeats of the SDKs. A heartbeat's latency therefore includes a wait of up to 500 ms, during which the leader batches heartbeats into one log entry.`,
 		set["sessions"], set["rate"], set["duration"], set["round-trip"], set["freeze"])
 	value := func(name string) spread { return r.single(runSite, name, 1) }
@@ -110,10 +110,7 @@ func (m *markdown) largeFleet(r *results) {
 
 %.0f [separate programs](#separate-programs) start at %.0f per second and hold their seats. Each has its own Go SDK client and TLS connection, and
 the nodes use default settings. The leader is then killed. A program reconnects only when its next heartbeat is due, so it takes
-at least one heartbeat interval until all programs have renewed their leases. The *delay* of a heartbeat is the time between its due time and the successful response.
-
-Real programs run on their own machines, and take no CPU time from the nodes. To imitate that, the simulated programs run at idle CPU priority, and take turns to connect while the CPUs are busy.
-The delay of a heartbeat includes the program's wait for its turn.`,
+at least one heartbeat interval until all programs have renewed their leases. The *delay* of a heartbeat is the time between its due time and the successful response.`,
 		r.setting(runLargeFleet, "programs"), r.setting(runLargeFleet, "rate"))
 	value := func(name string) spread { return r.single(runLargeFleet, name, 1) }
 	m.results(
@@ -168,7 +165,7 @@ program starts and failovers. Also check that the number of programs is at most 
 	m.line(`
 The first row comes from the largest run with separate programs. The other memory figures are extrapolated from that run. *Measured at this rate*
 means that the [heartbeat benchmark](#heartbeats-with-distant-nodes) sent that many heartbeats per second over 400 connections. Extrapolated CPU figures are scaled from that benchmark's run at %.0f
-heartbeats per second. The CPU figures include the leader's idle load and the cost of writing log entries. At a low rate, fewer heartbeats share those costs, so the CPU time per heartbeat is higher.`, r.setting(runSite, "rate"))
+heartbeats per second. The CPU figures include the leader's idle load and the cost of writing log entries.`, r.setting(runSite, "rate"))
 }
 
 // coresAt returns the leader's CPU use at a heartbeat rate, and says whether that rate was measured.
