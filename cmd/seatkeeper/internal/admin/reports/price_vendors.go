@@ -66,6 +66,10 @@ func (c *catalog) resolveCompanies(file *productfile.File, products []*pb.Produc
 
 // replacedBy returns the stored products that an earlier import put under a wrong vendor, or stored without their servers.
 // Their successors inherit what the file leaves empty. It warns of other stored products that the file seems to repeat.
+//
+// A vendor is wrong if no license, mirror or usage record has it. A row with the right vendor, the same name and server, and a
+// common feature replaces such a product, together with its history. If the wrong vendor is a single lowercase word, the seats
+// must be the same too.
 func (c *catalog) replacedBy(products []*pb.Product) (replaced []*pb.Product) {
 	for _, old := range c.products {
 		sameName := func(p *pb.Product) bool { return p.Name == old.Name && p.Server == old.Server }
