@@ -6,7 +6,10 @@ import (
 	"testing"
 )
 
-// threatTests pairs each threat in docs/reference/security.md with a test that fails without the defense.
+// threatPages have the tables of threats. The manual has only the table on license enforcement.
+var threatPages = []string{"contributing/threats.md", "docs/reference/security.md"}
+
+// threatTests pairs each threat in threatPages with a test that fails without the defense.
 var threatTests = []struct{ test, threat string }{
 	{"TestSignedResponsesLetAProgramDetectAForgedLicense", "A customer signs their own license, possibly to add seats to a genuine pool"},
 	{"TestReleaseWithAWrongSecretRevealsNothingAndProposesNoCommand", "A caller without a valid access token releases the seats of others"},
@@ -92,22 +95,26 @@ func TestEveryDocumentedThreatHasATest(t *testing.T) {
 			}
 		}
 	}
-	tested := map[string]bool{}
-	for _, m := range regexp.MustCompile(`(?m)^\| ([^|]+) \|`).FindAllStringSubmatch(documents(t)["docs/reference/security.md"], -1) {
-		tested[m[1]] = m[1] == "Threat" // the table header needs no test
+	pages := documents(t)
+	pageOf := map[string]string{}
+	for _, page := range threatPages {
+		for _, m := range regexp.MustCompile(`(?m)^\| ([^|]+) \|`).FindAllStringSubmatch(pages[page], -1) {
+			pageOf[m[1]] = page
+		}
 	}
+	tested := map[string]bool{"Threat": true} // the table header needs no test
 	for _, x := range threatTests {
 		if !exists[x.test] {
 			t.Errorf("threatTests names %s, which does not exist", x.test)
 		}
-		if _, listed := tested[x.threat]; !listed {
-			t.Errorf("docs/reference/security.md has no row %q: update threatTests", x.threat)
+		if pageOf[x.threat] == "" {
+			t.Errorf("none of %v has a row %q: update threatTests", threatPages, x.threat)
 		}
 		tested[x.threat] = true
 	}
-	for threat, ok := range tested {
-		if !ok {
-			t.Errorf("docs/reference/security.md lists %q without a test: add one to threatTests", threat)
+	for threat, page := range pageOf {
+		if !tested[threat] {
+			t.Errorf("%s lists %q without a test: add one to threatTests", page, threat)
 		}
 	}
 }
