@@ -46,6 +46,12 @@ const maxRewritten = 200_000
 
 // rewrite moves a table that has names to new pages. When SQLite rearranges rows it can leave copies in the unused part of a page,
 // which secure_delete overwrites only when the whole page is freed.
+//
+// A deleted name can still remain in the node's files in these cases:
+//   - The daily totals are not rewritten, and neither is a table with more than maxRewritten rows.
+//   - The write-ahead log has copies of recent changes until the node reuses that space or is stopped normally. A running report
+//     delays the overwriting, so names that are deleted during a report also stay in the main database file for a while.
+//   - If an earlier release wrote to the database, fragments of the data that it moved or deleted can remain.
 func (u *update) rewrite(table string) error {
 	tooMany, err := u.number("SELECT 1 FROM "+table+" LIMIT 1 OFFSET ?", int64(maxRewritten))
 	if err != nil || tooMany != 0 {
