@@ -55,7 +55,7 @@ With --token-file, it includes an existing one. It never includes your own.
 With --tenant, it selects that tenant. A new token is scoped to the selected
 tenant, or to the tenant default, unless you give --all-tenants.
 
-See docs/use/workstations.md.`,
+See docs/deploy/rollout.md.`,
 		Example: `  seatkeeper connection-string --new-token --description workstations
   seatkeeper connection-string --new-token --tenant lab --user ann
   seatkeeper connection-string --address licenses.example.com`,
