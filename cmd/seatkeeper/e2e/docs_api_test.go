@@ -5,18 +5,14 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -35,19 +31,8 @@ func TestAPIGuideExamplesMatchRealResponses(t *testing.T) {
 	// The examples use neither TLS nor access tokens.
 	s := startCluster(t, plain(), withFeatures( // these features match the license that "seatkeeper dev" installs
 		dev.SampleFeature{Name: "cad", Version: "2026.0", Count: 10, Profile: "default", Borrow: "168h"},
-		dev.SampleFeature{Name: "solver", Version: "2026.0", Count: 5, Profile: "default"},
 		dev.SampleFeature{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"}))
-	render := []dev.SampleFeature{{Name: "render", Version: "1.0", Count: 4, Profile: "default"}}
-	signed, err := license.Sign(dev.SampleLicense("L-2", s.Vendor.Name, render, time.Now().AddDate(0, 0, -1)), string(readAll(t, s.Vendor.SignerFile)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "render.lic")
-	if err := os.WriteFile(file, signed, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	// The examples go to the leader, because a follower's usage history can lag.
-	ours := strings.NewReplacer(client.DefaultAddress, s.leader(t).API, "render.lic", file)
+	ours := strings.NewReplacer(client.DefaultAddress, s.leader(t).API)
 	sh := startShell(t, "no_proxy=*")
 	for _, example := range examples {
 		command := example[1]
@@ -69,13 +54,9 @@ func TestAPIGuideExamplesMatchRealResponses(t *testing.T) {
 }
 
 // variableFields are the fields whose values differ between runs, so that only their types are compared.
-var variableFields = strings.Fields(`id session_id secret cluster_id cluster_key token jwks leader address role state_hash
-	raft_index term epoch applied_index fencing_token ticket log_version
-	since until created issued calendar cluster_time_ms remaining_ms renew_after_ms seat_seconds charged_seconds alarms active_alarms raised signed_by
-	connection_string created_by created_by_token_id`)
+var variableFields = strings.Fields(`id secret fencing_token ticket remaining_ms`)
 
-// differences compares a response with the one that the API guide shows. The guide can leave out fields, and can
-// shorten a list by ending it with "…".
+// differences compares a response with the one that the API guide shows. The guide can leave out fields.
 func differences(path, field string, shown, got any) (found []string) {
 	if reflect.TypeOf(shown) != reflect.TypeOf(got) {
 		return []string{fmt.Sprintf("%s: the page shows %#v, but the response has %#v", path, shown, got)}
@@ -91,14 +72,11 @@ func differences(path, field string, shown, got any) (found []string) {
 		}
 		return found
 	}
-	if slices.Contains(variableFields, field) || path == ".nodes[0].version" {
+	if slices.Contains(variableFields, field) {
 		return nil
 	}
 	if list, ok := shown.([]any); ok {
 		got := got.([]any)
-		if last := len(list) - 1; last > 0 && list[last] == "…" && len(got) > last {
-			list, got = list[:last], got[:last]
-		}
 		if len(list) != len(got) {
 			return []string{fmt.Sprintf("%s: the page shows %d elements, but the response has %d", path, len(list), len(got))}
 		}
