@@ -44,6 +44,7 @@ func generateLog(dir string, from, to time.Time, perDay int) (paths []string, fe
 	var out *bufio.Writer
 	closeFile := func() {}
 	due, busy := map[int64][]*request{}, map[[2]int]bool{}
+	lastDenial := map[int]int64{} // by user
 	for now := from; now.Before(to); now = now.Add(time.Second) {
 		elapsed, unix := int(now.Sub(from).Seconds()), now.Unix()
 		write := func(daemon, format string, args ...any) {
@@ -97,6 +98,8 @@ func generateLog(dir string, from, to time.Time, perDay int) (paths []string, fe
 				f.inUse, r.holds, r.tries, wait = f.inUse-r.count, false, 0, 1
 			case r.tries == 0:
 				delete(busy, [2]int{r.feature, r.user})
+			case unix-lastDenial[r.user] < 5:
+				wait = 5 // a grant right after a denial would look like a program that falls back to another feature
 			case f.inUse+r.count <= f.seats:
 				write("acme", "OUT: %s", who)
 				f.inUse, f.checkouts, r.holds, wait = f.inUse+r.count, f.checkouts+1, true, 1+int64(random.ExpFloat64()*2*3600)
@@ -105,6 +108,7 @@ func generateLog(dir string, from, to time.Time, perDay int) (paths []string, fe
 				}
 			default:
 				write("acme", "DENIED: %s(Licensed number of users already reached. (-4,342))", who)
+				lastDenial[r.user] = unix
 				if f.attempts, r.tries, wait = f.attempts+1, r.tries-1, 30; r.tries == 0 {
 					f.trueDenials, wait = f.trueDenials+1, 2*3600
 				}
