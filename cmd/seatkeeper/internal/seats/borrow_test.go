@@ -1,6 +1,7 @@
 package seats
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/view"
@@ -22,5 +23,15 @@ func TestFeatureNameFormattedAsACLIArgumentParsesBackUnchanged(t *testing.T) {
 		if items, err := ParseItems([]string{view.ItemWord(feature, "")}, 1); err != nil || items[0].Feature != feature || items[0].Version != "" {
 			t.Errorf("%s is read back as %v, %v", feature, items, err)
 		}
+	}
+}
+
+func TestRefusalOfALongFeatureNameStatesTheLimit(t *testing.T) {
+	if _, err := ParseItems([]string{strings.Repeat("x", 128)}, 1); err != nil {
+		t.Errorf("a name at the limit is refused: %v", err)
+	}
+	_, err := ParseItems([]string{strings.Repeat("x", 129)}, 1)
+	if err == nil || !strings.Contains(err.Error(), "129 bytes long, but the limit is 128") {
+		t.Errorf("got %v, want the length and the limit", err)
 	}
 }
