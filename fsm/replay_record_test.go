@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ import (
 )
 
 // lastRecordedVersion is the latest released log version.
-const lastRecordedVersion = 8
+const lastRecordedVersion = 9
 
 var recordSeeds = flag.Int("record", 0, "record this many mixed logs of the latest released log version; existing files are kept")
 
@@ -55,15 +56,59 @@ func TestRecordLogs(t *testing.T) {
 	record := func(name string, scope generator.Scope, logs, steps int) {
 		for seed := range logs {
 			file := filepath.Join(*recordings, fmt.Sprintf("v%d-%s%d.gz", lastRecordedVersion, name, seed))
-			if _, err := os.Stat(file); err != nil {
+			if !exists(file) {
 				writeRecording(t, file, recordedInputs(t, scope, uint64(seed), steps))
 			}
 		}
+	}
+	if file := filepath.Join(*recordings, fmt.Sprintf("v%d-idle-crowd.gz", lastRecordedVersion)); !exists(file) {
+		writeRecording(t, file, idleSeatAndCrowd())
 	}
 	record("", anySubject, *recordSeeds, 700)
 	for name, scope := range subjects {
 		record(name+"-", scope, logsPerSubject, 400)
 	}
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
+}
+
+// idleSeatAndCrowd returns a log with two cases that random programs do not reach. A seat is reclaimed as idle, and more
+// requests join a long queue in one entry than its limit on work allows.
+func idleSeatAndCrowd() []string {
+	const crowd = 450
+	c := &recorder{state: fsm.New(fsm.Options{})}
+	c.Elect()
+	c.Propose(fsm.RaiseVersion{Version: lastRecordedVersion})
+
+	sold := lease.License{ID: "L-1", Vendor: "acme", Tenant: lease.DefaultTenant}
+	var items []lease.Item
+	for i, feature := range []string{"cad", "mesh"} {
+		seats := []int{5000, 1}[i] // each waiter claims a seat of cad while it waits for mesh
+		sold.Entitlements = append(sold.Entitlements, lease.Entitlement{
+			Feature: feature, Version: "1", Count: seats, Serial: feature, Share: lease.ShareRule{MaxSessions: 1},
+			Profile: lease.Profile{Lifespan: time.Minute, Grace: time.Minute},
+		})
+		items = append(items, lease.Item{Feature: feature, Count: 1})
+	}
+	policy := lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{{Kind: lease.RuleIdleTimeout, Time: time.Hour}}}
+	c.Propose(lease.InstallLicense{License: sold}, lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion})
+
+	session := func(n int) lease.SessionRef { return lease.SessionRef{ID: lease.SessionID{1, byte(n), byte(n >> 8)}} }
+	var requests []lease.Command
+	for n := range 1 + 2*crowd {
+		who := lease.Principal{User: fmt.Sprint("user-", n), Host: "h1"}
+		requests = append(requests, lease.Checkout{Tenant: lease.DefaultTenant, Session: session(n), Principal: who, Items: items, Wait: time.Minute})
+	}
+	for entry := range slices.Chunk(requests, crowd) {
+		c.Propose(entry...)
+	}
+
+	c.Propose(lease.Renew{Session: session(0), Idle: 2 * time.Hour})
+	c.Propose(lease.CheckIn{Session: session(0)})
+	return c.inputs
 }
 
 // The log of a new log version is recorded only once, so this test keeps the recording code working between releases.

@@ -44,11 +44,18 @@ func TestLogsRecordedByEarlierReleasesReplayWithTheSameResults(t *testing.T) {
 	}
 }
 
+// replacedKinds are the kinds of commands that builds after log version 8 only read, because they write a later kind instead.
+var replacedKinds = strings.Fields(`checkout checkout_v5 borrow make_booking hold_booking create_token create_token_v5 set_prices
+	apply_policy apply_policy_by install_licence install_licence_v2 install_licence_v3 install_licence_v5 install_licence_by remove_licence`)
+
 func TestRecordedLogsContainEveryKindOfCommand(t *testing.T) {
 	kinds := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0)
 	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
 		files, _ := filepath.Glob(filepath.Join(*recordings, fmt.Sprintf("v%d-*.gz", version)))
 		seen := map[string]bool{}
+		for _, kind := range replacedKinds {
+			seen[kind] = version > 8
+		}
 		for _, file := range files {
 			for _, line := range readRecording(t, file) {
 				if !strings.HasPrefix(line, "entry ") {
@@ -83,6 +90,8 @@ func TestRecordedLogsCoverTheFeaturesOfEachLogVersion(t *testing.T) {
 		"verified user": 6, "policy text": 6, "price of a variant": 6, "product": 6, "log import": 6, "disputed date": 6, "confirmed date": 6,
 		"manager token": 7,
 		"named users":   8,
+
+		"replaced session": 9, "verified borrower": 9, "metrics token": 9, "creator of a token": 9,
 	}
 	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
 		seen := recordedSubjects(t, version)
@@ -137,10 +146,13 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 		}
 	case lease.Checkout:
 		add("verified user", c.UserVerified)
+		add("replaced session", len(c.Replaces) > 0)
 		for _, item := range c.Items {
 			add("accepted keys", strings.Contains(item.Accept.Keys, "+"))
 			add("accepted variant", item.Accept.Variant != "")
 		}
+	case lease.Borrow:
+		add("verified borrower", c.UserVerified)
 	case lease.ApplyPolicy:
 		_, _, hidden := lease.SplitHiddenRules(c.Policy)
 		add("hidden rules", hidden)
@@ -161,6 +173,8 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 		}
 	case fsm.CreateToken:
 		add("manager token", c.Token.Role == access.Manager)
+		add("metrics token", c.Token.Role == access.Metrics)
+		add("creator of a token", c.Token.Creator != "")
 	case lease.SetProducts:
 		add("product", true)
 	case lease.RecordLogImports:

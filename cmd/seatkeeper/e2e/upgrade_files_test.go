@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +27,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/internal/filelock"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
@@ -38,7 +40,7 @@ import (
 const (
 	releasedDir = "testdata/released"
 	// releasedSet is the subdirectory of testdata/released to which the flag -released writes this release's files.
-	releasedSet = "v8"
+	releasedSet = "v9"
 )
 
 var writeReleased = flag.Bool("released", false, "write the set of files of this release (see testdata/released); never over an existing one")
@@ -133,6 +135,9 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 	if versionOfSet(set) >= 8 {
 		s.readVersion8(t)
 	}
+	if versionOfSet(set) >= 9 {
+		s.readVersion9(t)
+	}
 	states := map[string]int{}
 	for _, l := range s.leases(t, "cad") {
 		states[l.State]++
@@ -171,6 +176,9 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 
 	// Clients must be able to resume their sessions from the state files that the earlier release wrote.
 	state := filepath.Join(dir, "sdk.json")
+	if versionOfSet(set) >= 9 {
+		makeOriginal(t, state)
+	}
 	c, err := client.New(client.Config{Addresses: []string{s.Address()}})
 	if err != nil {
 		t.Fatal(err)
@@ -192,6 +200,26 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 	s.checkout(t, "mesh", "con-eve", "ws-9")
 	if code, _, stderr := s.cli(t, "snapshot", "restore", "--yes", filepath.Join(set, "backup.snap"), "--force-cluster-id"); code != cli.ExitOK {
 		t.Errorf("the backup cannot be restored: %s", stderr)
+	}
+}
+
+// makeOriginal gives an unpacked state file a lock file, and records that file's identity in it. An archive cannot keep an
+// inode, and the SDK does not resume the session of a copy.
+func makeOriginal(t *testing.T, state string) {
+	t.Helper()
+	lock, err := os.Create(state + ".lock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	identity, err := json.Marshal(filelock.Identify(lock))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	recorded := regexp.MustCompile(`"lock":\{[^}]*\}`)
+	if err := os.WriteFile(state, recorded.ReplaceAll(readAll(t, state), append([]byte(`"lock":`), identity...)), 0o600); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -346,6 +374,7 @@ func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 	s.writeVersion6(t)
 	s.writeVersion7(t)
 	s.writeVersion8(t)
+	s.writeVersion9(t)
 	s.forceSnapshot(t)
 	s.mustSucceed(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
 	s.mustSucceed(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))

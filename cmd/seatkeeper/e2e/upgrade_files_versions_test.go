@@ -244,3 +244,19 @@ func (s *testCluster) readVersion8(t *testing.T) {
 	s.expect(t, cli.ExitNotAllowed, "run sketch --user abe -- true", string(lease.NotIncluded), "named")
 	s.expect(t, cli.ExitOK, "run sketch --user val -- true")
 }
+
+// writeVersion9 revokes a seat. That and the commands of the earlier versions fill the record of changes, which
+// readVersion9 checks.
+func (s *testCluster) writeVersion9(t *testing.T) {
+	s.mustSucceed(t, "checkout", "mesh", "--user", "zoe", "--host", "ws-11")
+	s.mustSucceed(t, "kill", "--user", "zoe", "--yes")
+}
+
+func (s *testCluster) readVersion9(t *testing.T) {
+	s.checkJSONContains(t, map[string][]string{
+		"changes --since 2026-01-01 --kind license": {`"Z-1"`, `"U-1"`},
+		"changes --since 2026-01-01 --kind policy":  {"sketch"},
+		"changes --since 2026-01-01 --kind product": {"Flow Basic"},
+		"changes --since 2026-01-01 --kind lease":   {"zoe"},
+	})
+}
