@@ -67,18 +67,14 @@ func TestPreviewOfARenewalShowsWhatItLacks(t *testing.T) {
 	c.testCluster.checkout(t, "tool-38", "ann", "ws1")
 	file := c.sign("renewal", 2, renewal, acme)
 	fewer := "3 seats, version 26, until " + inDays(387)
-	row := fmt.Sprintf("tool-38 5 seats, version 25, until %s %s %s 1", inDays(22), fewer, inDays(23))
 
 	t.Run("on a terminal", func(t *testing.T) {
-		wantWords(t, "the dry run", c.previewOnTerminal(file), row,
+		wantWords(t, "the dry run", c.previewOnTerminal(file),
+			fmt.Sprintf("tool-38 5 seats, version 25, until %s %s %s 1", inDays(22), fewer, inDays(23)),
 			"not renewed: no seats", "does not renew the seats of tool-39", "only 3 of the 5 seats of tool-38")
 	})
 	t.Run("in a pipe", func(t *testing.T) {
-		printed := c.mustSucceed(t, "license", "apply", "--dry-run", file)
-		wantWords(t, "the dry run", strings.Join(strings.Fields(printed), " "), row, "not renewed: no seats")
-	})
-	t.Run("as CSV", func(t *testing.T) {
-		wantWords(t, "the dry run", c.mustSucceed(t, "license", "apply", "--dry-run", "-o", "csv", file), "SEATS NOW", "EXPIRY AFTER")
+		wantWords(t, "the dry run", c.mustSucceed(t, "license", "apply", "--dry-run", file), "SEATS NOW", "EXPIRY AFTER")
 	})
 	t.Run("in the dashboard", func(t *testing.T) {
 		p := openBrowser(t)

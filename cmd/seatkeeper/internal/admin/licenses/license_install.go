@@ -37,9 +37,11 @@ Give only one file for each license ID. If a file is refused, the others are
 still applied. JSON and YAML output has one document for each file. A dry run
 compares each file with the cluster as it is now, and not with the other files.
 
-A dry run prints a table of the changes, including those that start later. With
--o csv, or if there are no changes, it prints today's seats with and without the
-file instead.
+On a terminal, a dry run prints a table of the changes. If the output is
+redirected or there are no changes, it prints a table that compares today's
+seats with and without the file. That second table does not show a renewal that
+starts later. To see such a renewal, run the command in a terminal, or read
+"changes" in the output of -o json.
 
 If the file is an installed license with a signature by another key, the cluster
 keeps both signatures.
@@ -160,7 +162,7 @@ func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licens
 		return cli.ErrNoPreview
 	}
 	draw := func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }
-	if len(answer.Changes) > 0 && a.Cfg.Client.Format != "csv" { // scripts read the pools
+	if len(answer.Changes) > 0 && cli.IsTerminal(a.Stdout) && a.Cfg.Client.Format != "csv" { // scripts read the pools
 		draw = func(t *cli.Table) { view.DrawChanges(t, answer.Changes) }
 	}
 	if err == nil {
