@@ -166,14 +166,14 @@ func (ld *Ledger) checkSerials(x *License) *Refusal {
 	seen := map[string]bool{}
 	for i := range x.Entitlements {
 		e := &x.Entitlements[i]
-		where, advice := "", "ask the vendor for a new file"
+		where := ""
 		if other := ld.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicenses(other, x) != 0 {
-			where, advice = "license "+other.ID, "remove that license, or "+advice
+			where = "license " + other.ID
 		} else if seen[e.Serial] {
 			where = "the same file"
 		}
 		if where != "" {
-			return refuse(Invalid, "serial %s of feature %s is already used in %s; nothing changed: %s", e.Serial, e.Feature, where, advice)
+			return refuse(Invalid, "serial %s of feature %s is already used in %s; nothing changed: ask the vendor for a new file", e.Serial, e.Feature, where)
 		}
 		seen[e.Serial] = true
 	}

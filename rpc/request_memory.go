@@ -24,7 +24,7 @@ const (
 	smallResponse = 256 << 10
 )
 
-var errTooManyItems = apierror.Invalid("the lists in this request have more items than any valid request; check the limits in docs/reference/limits.md")
+var errTooManyItems = apierror.Invalid("the lists in this request have more items than any valid request; send fewer items in each request")
 
 // ReservedMemory returns the bytes that large requests, large responses and stalled calls have reserved. A large response
 // counts three times, because its messages and a first copy of its text become garbage.
