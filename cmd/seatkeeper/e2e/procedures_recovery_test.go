@@ -125,6 +125,9 @@ func TestProcedureRestoreBackup(t *testing.T) {
 	p.checkSeatKept()
 }
 
+// tokenDescriptions makes "token list" print only the descriptions. Its table also names the token that created each token.
+const tokenDescriptions = " -o json | jq -r .tokens[].description"
+
 func TestProcedureRestoreIntoNewCluster(t *testing.T) {
 	p := startProcedure(t, "Restore into a new cluster")
 	const clusterID = "seatkeeper status -o json | jq -r .cluster_id"
@@ -144,7 +147,7 @@ func TestProcedureRestoreIntoNewCluster(t *testing.T) {
 	}
 	p.sh("SEATKEEPER_ADDR=https://10.9.0.1:7800,https://10.9.0.2:7800,https://10.9.0.4:7800")
 	p.succeeds(clusterID, lostID)
-	p.waitForCount(onMachines("export SEATKEEPER_CONFIG="+adminConfig+";"+p.command("seatkeeper token list"), 1), "first admin token", 2)
+	p.waitForCount(onMachines("export SEATKEEPER_CONFIG="+adminConfig+";"+p.command("seatkeeper token list")+tokenDescriptions, 1), "first admin token", 2)
 	p.sh(p.command("seatkeeper token revoke", "ID", "$(jq -r .id unwanted.json)"))
 	p.fails("SEATKEEPER_TOKEN=$(jq -r .token unwanted.json) seatkeeper leases", "unauthenticated")
 	p.wantFenced("cad")

@@ -64,7 +64,7 @@ func TestProcedureRetireUntrustedHost(t *testing.T) {
 	install("next/ca.pem", "ca.pem")
 	p.sh("cp next/ca.pem ca.pem")
 	p.sh(printed("seatkeeper borrow rotate"))
-	p.waitForCount(printed("seatkeeper token list"), "first admin token", 0)
+	p.waitForCount(printed("seatkeeper token list")+tokenDescriptions, "first admin token", 0)
 
 	p.waitForOutput("seatkeeper doctor -q", nothingFound)
 	p.sh(onMachines(powerCut+"; rm /var/log/journal;"+boot, 1))
