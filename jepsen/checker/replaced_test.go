@@ -28,6 +28,9 @@ func TestRuleCheckersJudgeReplacements(t *testing.T) {
 	annResumes := history.Command{Kind: history.KindRenew, Session: "ann", Incarnation: 2}
 	excluded := cid
 	excluded.Result = history.CommandResult{Reason: "excluded", Final: true}
+	retriesAfter, retriesBefore := cid, cid
+	retriesAfter.Result = history.CommandResult{Reason: "overloaded", Replaced: true}
+	retriesBefore.Result = history.CommandResult{Reason: "overloaded"}
 	afterDan, afterAnnLeft := cidWaits, cidWaits
 	afterDan.Events = append(queueGrantEvents(4, 1, "dan", 1, 2), cidWaits.Events...)
 	afterAnnLeft.Events = append([]history.AuditEvent{{Kind: history.EventDequeued, Ticket: 1, Reason: "left"}}, cidWaits.Events...)
@@ -50,6 +53,9 @@ func TestRuleCheckersJudgeReplacements(t *testing.T) {
 		{"the new job evades its cap", []any{policy(rule("max", "cid", 1)), ann, replacingAnn(cid, 1)}, "R5"},
 		{"a hopeless checkout leaves the session alone", []any{ann, replacingAnn(excluded)}, ""},
 		{"a hopeless checkout ends the session", []any{ann, replacingAnn(excluded, 1)}, "R7"},
+		{"a checkout must retry after it has ended the session", []any{ann, replacingAnn(retriesAfter, 1)}, ""},
+		{"a checkout that must retry ends the session without saying so", []any{ann, replacingAnn(retriesBefore, 1)}, "R7"},
+		{"a checkout that must retry ends another session too", []any{ann, bob, replacingAnn(retriesAfter, 1, 2)}, "R7"},
 		{"a resumed session is skipped", []any{ann, annResumes, replacingAnn(cidWaits)}, ""},
 		{"a resumed session ends", []any{ann, annResumes, replacingAnn(cid, 1)}, "R7"},
 		{"a borrowed seat stays", []any{borrowCmd(1, "ann", 99*sec, 3), replacingAnn(cid)}, ""},

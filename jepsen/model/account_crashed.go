@@ -13,6 +13,9 @@ var seatsWouldHelp = []string{"no_seats", string(history.Queued), "reserved_for_
 // a later run has resumed that session, or if more free seats would not help the checkout.
 func (acc *Account) Replaces(c *history.Command, session string) bool {
 	hopeless := c.Result.Reason != "" && (c.Result.Final || !slices.Contains(seatsWouldHelp, c.Result.Reason))
+	if c.Result.Reason == "overloaded" { // a checkout can be told to retry before or after it has ended the sessions
+		hopeless = !c.Result.Replaced
+	}
 	if hopeless || c.Result.Replayed || session == c.Session {
 		return false
 	}
