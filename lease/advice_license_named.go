@@ -6,7 +6,8 @@ import (
 )
 
 // kindWarnings describes the products whose floating or named seats become fewer while they have, or get, the other kind.
-// It also compares each date with today, because the ledger counts one kind as the renewal of the other.
+// It also compares each date with today and with the moment before it, because the ledger counts one kind as the renewal
+// of the other.
 func (p *preview) kindWarnings(moments []moment) (list []string) {
 	tenant := p.license.Tenant
 	if date := p.takeoverDate(); date > moments[len(moments)-1].after.Calendar() && len(p.license.Entitlements) > 0 {
@@ -18,11 +19,18 @@ func (p *preview) kindWarnings(moments []moment) (list []string) {
 	for _, m := range moments {
 		otherwise, _ := m.before.productsOf(tenant)
 		after, order := m.after.productsOf(tenant)
+		previous := today
+		if m.prefix != "" {
+			previous, _ = p.count(&p.before, m.after.Calendar()-1).productsOf(tenant)
+		}
 		for _, k := range order {
 			was, now := otherwise[k], after[k]
 			changed := now.signed != was.signed || now.named != was.named
 			if !now.losesAKindOf(was) {
 				was = today[k]
+			}
+			if !now.losesAKindOf(was) {
+				was = previous[k]
 			}
 			if changed && now.losesAKindOf(was) && !k.paidBySuite && reported[k] != now.kindsText() {
 				reported[k] = now.kindsText()

@@ -326,3 +326,18 @@ func TestPreviewKeepsFloatingAndNamedSeatsApart(t *testing.T) {
 		t.Errorf("the rows are %+v", rows)
 	}
 }
+
+func TestPreviewComparesARenewalWithSeatsThatHaveNotStarted(t *testing.T) {
+	const day = lease.Date(24 * 60 * 60 * 1000)
+	w := newWorld(t)
+	floating, named := feature("cad", 2), namedFeature("cad", 2)
+	floating.Start = w.Calendar() + day
+	floating.Expiry = floating.Start + 365*day
+	named.Start = floating.Expiry
+	w.must(lease.InstallLicense{License: license("order", floating)})
+	renewal := license("renewal", named)
+	got := strings.Join(w.Freeze().InstallWarnings(&renewal), "\n")
+	if want := "leaves cad with 0 floating and 2 named seats instead of 2 floating and 0 named seats"; !strings.Contains(got, want) {
+		t.Errorf("the warnings lack %q:\n%s", want, got)
+	}
+}
