@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -23,8 +24,6 @@ const (
 	// smallResponse is the largest response that is never refused. It counts only as a waiting call.
 	smallResponse = 256 << 10
 )
-
-var errTooManyItems = apierror.Invalid("the lists in this request have more items than any valid request; send fewer items in each request")
 
 // ReservedMemory returns the bytes that large requests, large responses and stalled calls have reserved. A large response
 // counts three times, because its messages and a first copy of its text become garbage.
@@ -114,8 +113,8 @@ func (c *claim) reserve() error {
 			c.limit, c.owner = c.s.unverifiedMemory, who.IP
 		}
 	}
-	if c.bytes > c.s.requestMemory.share() {
-		return errTooManyItems
+	if most := c.s.requestMemory.share(); c.bytes > most {
+		return apierror.Invalid(fmt.Sprintf("this request needs more than the limit of %d MiB of memory; send fewer items in each request", most>>20))
 	}
 	if !c.limit.add(c.owner, c.bytes-c.reserved) {
 		return apierror.Overloaded("this node is processing too many large requests; try again")

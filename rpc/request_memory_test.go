@@ -212,6 +212,14 @@ func TestLargeRequestWithoutAValidTokenIsRefusedAsUnauthenticated(t *testing.T) 
 	}
 }
 
+func TestRequestWithTooManyItemsIsToldTheLimit(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	err := sendEncoded(t.Context(), a.dial(t), pb.Seats_Checkout_FullMethodName, checkoutItems().protobuf(gateway.MaxBody))
+	if st := status.Convert(err); st.Code() != codes.InvalidArgument || !strings.Contains(st.Message(), "the limit of 36 MiB") {
+		t.Errorf("the refusal is %v", err)
+	}
+}
+
 // openGRPCStreams starts calls that send the given bytes and then nothing more. It returns their results, and a function
 // that cancels them. The calls go through net/http, which can send a part of a message.
 func openGRPCStreams(t *testing.T, a *api, calls int, token string, begin []byte) (results <-chan string, cancel func()) {
