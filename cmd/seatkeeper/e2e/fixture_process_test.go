@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
@@ -63,6 +64,24 @@ func environment(settings map[string]string) (env []string) {
 		env = append(env, k+"="+v)
 	}
 	return env
+}
+
+// run runs a command to its end, and returns its exit code and output. It does so within this process, except for "init" and
+// "join". Those close a port and bind it again, which fails if a parallel test has forked in between, because the child has a
+// copy of the socket until it calls exec.
+func run(t testing.TB, env map[string]string, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	if len(args) == 0 || args[0] != "init" && args[0] != "join" {
+		return clitest.Run(t, env, args...)
+	}
+	var out, errOut strings.Builder
+	cmd := exec.CommandContext(t.Context(), programUnderTest(t), args...)
+	cmd.Env = append(dev.WithoutSettings(os.Environ()), environment(env)...)
+	cmd.Stdout, cmd.Stderr = &out, &errOut
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return cmd.ProcessState.ExitCode(), out.String(), errOut.String()
 }
 
 // start starts seatkeeper as a child process.

@@ -43,7 +43,6 @@ func (m withOwnCache) Run() int {
 const waitTimeout = clitest.Timeout
 
 var (
-	run           = clitest.Run
 	writeTempFile = clitest.WriteFile
 
 	errNotYet = errors.New("not yet")
