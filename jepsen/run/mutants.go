@@ -52,9 +52,10 @@ var (
 		Faults: []string{"partition-leader", "partition-leader", "partition-leader", "partition-leader"}, Last: 3 * time.Second}
 	// lateBeats is a scenario in which most clients let their leases expire.
 	lateBeats = &Scene{Name: "late-beats", Crew: workload.Crew{GRPC: 3, Late: 8}, Rate: 4, Warm: 12 * time.Second, Term: 3 * time.Second}
-	// restarted restarts all nodes from snapshots while clients retry their requests.
-	restarted = &Scene{Name: "restarted", Crew: workload.Crew{GRPC: 6, HTTP: 3, Reconnect: 3, Readers: 2}, Rate: 10, Warm: 3 * time.Second, Term: 3 * time.Second, After: 5 * time.Second,
-		Faults: []string{"answers-lost-restart"}, SnapshotEntries: 8}
+	// restarted restarts all nodes from snapshots while clients retry their requests. The sessions must outlive the
+	// fault, and the snapshots must include the unanswered requests, because replaying the log would restore their responses.
+	restarted = &Scene{Name: "restarted", Crew: workload.Crew{GRPC: 6, HTTP: 3, Reconnect: 3, Readers: 2}, Rate: 10, Warm: 3 * time.Second, Term: 30 * time.Second, Plenty: true,
+		After: 5 * time.Second, Faults: []string{"answers-lost-restart"}, SnapshotEntries: 1}
 	// asksAgain delivers requests but drops their responses. The scenario uses long TTLs and large pools, so that a
 	// retry could get a second seat while the first attempt still holds one.
 	asksAgain = &Scene{Name: "asks-again", Crew: workload.Crew{GRPC: 6, HTTP: 3, Reconnect: 3}, Rate: 8, Warm: 2 * time.Second, Term: 12 * time.Second, Plenty: true,
