@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"container/heap"
 	"hash/fnv"
 	"math"
@@ -31,32 +30,14 @@ type Rules struct {
 	Trial *lease.Policy
 }
 
-// Names returns the names under which rules select the seats of a feature: its own, and those of its packages.
-func (r *Rules) Names(feature string) []string {
-	names := []string{feature}
-	for i := range r.Pools {
-		if p := &r.Pools[i]; p.Feature == feature {
-			names = append(names, packagesOf(p)...)
-		}
-	}
-	return slices.Compact(slices.Sorted(slices.Values(names)))
-}
-
-// Reservations returns the reserve rules of the simulated policy that name a feature or one of its packages.
-func (r *Rules) Reservations(feature string) (list []lease.Rule) {
-	names := r.Names(feature)
-	for _, rule := range cmp.Or(r.Trial, &r.Policy).Rules {
-		if rule.Kind == lease.RuleReserve && slices.Contains(names, nameIn(rule)) {
-			list = append(list, rule)
-		}
-	}
-	return list
-}
-
 // ChangeNeed reports whether the rules make a feature need other seats than its records show. That is true of a trial
 // policy, and of reservations, whose idle seats leave no record.
 func (r *Rules) ChangeNeed(feature string) bool {
-	if r.Trial == nil && len(r.Reservations(feature)) == 0 {
+	reserves := func(rule lease.Rule) bool {
+		name, _, _, _ := lease.SplitSelector(rule.Feature)
+		return rule.Kind == lease.RuleReserve && name == feature
+	}
+	if r.Trial == nil && !slices.ContainsFunc(r.Policy.Rules, reserves) {
 		return false
 	}
 	_, err := stockOf(feature, r.Pools)

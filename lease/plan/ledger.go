@@ -76,17 +76,14 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Ledger, error) {
 			continue
 		}
 		id := strconv.Itoa(i)
-		packages := slices.DeleteFunc(packagesOf(&p), func(name string) bool {
-			return !slices.ContainsFunc(policy.Rules, func(r lease.Rule) bool { return nameIn(r) == name })
-		})
 		p.Terms.Uncounted = false
 		p.NamedUsers = false // a replay measures concurrent use, and today's list says nothing about the past
 		p.Draw = lease.Draw{}
-		lines := withPackages(packages, lease.Entitlement{
-			Feature: p.Feature, Version: p.Version, Count: count, Serial: id, Share: p.Share, Terms: p.Terms,
-			Overdraft: min(p.LicensedOverdraft, count), Profile: lease.Profile{Lifespan: lease.MaxTTL, Grace: lease.MaxGrace},
-		})
-		setup = append(setup, lease.InstallLicense{License: lease.License{ID: id, Vendor: p.Vendor, Tenant: lease.DefaultTenant, Entitlements: lines}})
+		setup = append(setup, lease.InstallLicense{License: lease.License{ID: id, Vendor: p.Vendor, Tenant: lease.DefaultTenant,
+			Entitlements: []lease.Entitlement{{
+				Feature: p.Feature, Version: p.Version, Count: count, Serial: id, Share: p.Share, Terms: p.Terms,
+				Overdraft: min(p.LicensedOverdraft, count), Profile: lease.Profile{Lifespan: lease.MaxTTL, Grace: lease.MaxGrace},
+			}}}})
 	}
 	// Drop the policy rules that set TTLs or restrict killing leases, because the records already say when each lease
 	// ended.
@@ -102,34 +99,6 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Ledger, error) {
 		}
 	}
 	return b, nil
-}
-
-// withPackages divides the seats of an entitlement among packages, so that the rules for each of them apply to its pool.
-func withPackages(names []string, e lease.Entitlement) []lease.Entitlement {
-	lines := []lease.Entitlement{e}
-	for n, name := range names[:min(len(names), e.Count)] {
-		if n > 0 {
-			lines[0].Count--
-			lines = append(lines, e)
-			lines[n].Count, lines[n].Overdraft, lines[n].Serial = 1, 0, e.Serial+"-"+strconv.Itoa(n)
-		}
-		lines[n].Feature = name
-		lines[n].Package.Components = []lease.Component{{Feature: e.Feature, Count: 1}}
-	}
-	return lines
-}
-
-// packagesOf returns a new list of the packages that provide a pool's seats. A replay has no suites.
-func packagesOf(p *lease.PoolStatus) []string {
-	if p.Draw.Suite {
-		return nil
-	}
-	return slices.Clone(p.Packages)
-}
-
-func nameIn(r lease.Rule) string {
-	name, _, _, _ := lease.SplitSelector(r.Feature)
-	return name
 }
 
 func withRules(p lease.Policy, keep func(lease.RuleKind) bool) lease.Policy {

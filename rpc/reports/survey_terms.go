@@ -44,8 +44,8 @@ func (s *survey) indexTerms(pools map[string][]lease.PoolStatus, reserved []leas
 	}
 }
 
-// policyOf returns a tenant's policy with only the rules that have one of the names or apply to all features.
-func (s *survey) policyOf(tenant string, names ...string) lease.Policy {
+// policyOf returns a tenant's policy with only the rules that name a feature or apply to all features.
+func (s *survey) policyOf(tenant, feature string) lease.Policy {
 	whole := s.policies.Of(tenant)
 	if whole == nil {
 		return lease.Policy{Tenant: tenant}
@@ -58,10 +58,7 @@ func (s *survey) policyOf(tenant string, names ...string) lease.Policy {
 			t.rules = append(t.rules, i)
 		}
 	}
-	positions := slices.Clone(s.termsOf(tenant, "").rules)
-	for _, name := range names {
-		positions = append(positions, s.termsOf(tenant, name).rules...)
-	}
+	positions := slices.Concat(s.termsOf(tenant, "").rules, s.termsOf(tenant, feature).rules)
 	slices.Sort(positions)
 	policy := *whole
 	policy.Rules = nil
