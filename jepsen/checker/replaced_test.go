@@ -31,6 +31,8 @@ func TestRuleCheckersJudgeReplacements(t *testing.T) {
 	retriesAfter, retriesBefore := cid, cid
 	retriesAfter.Result = history.CommandResult{Reason: "overloaded", Replaced: true}
 	retriesBefore.Result = history.CommandResult{Reason: "overloaded"}
+	neverRetries := cid
+	neverRetries.Result = history.CommandResult{Reason: "overloaded", Final: true, Replaced: true}
 	afterDan, afterAnnLeft := cidWaits, cidWaits
 	afterDan.Events = append(queueGrantEvents(4, 1, "dan", 1, 2), cidWaits.Events...)
 	afterAnnLeft.Events = append([]history.AuditEvent{{Kind: history.EventDequeued, Ticket: 1, Reason: "left"}}, cidWaits.Events...)
@@ -56,6 +58,7 @@ func TestRuleCheckersJudgeReplacements(t *testing.T) {
 		{"a checkout must retry after it has ended the session", []any{ann, replacingAnn(retriesAfter, 1)}, ""},
 		{"a checkout that must retry ends the session without saying so", []any{ann, replacingAnn(retriesBefore, 1)}, "R7"},
 		{"a checkout that must retry ends another session too", []any{ann, bob, replacingAnn(retriesAfter, 1, 2)}, "R7"},
+		{"a checkout that must not retry ends the session", []any{ann, replacingAnn(neverRetries, 1)}, "R7"},
 		{"a resumed session is skipped", []any{ann, annResumes, replacingAnn(cidWaits)}, ""},
 		{"a resumed session ends", []any{ann, annResumes, replacingAnn(cid, 1)}, "R7"},
 		{"a borrowed seat stays", []any{borrowCmd(1, "ann", 99*sec, 3), replacingAnn(cid)}, ""},

@@ -14,7 +14,7 @@ var seatsWouldHelp = []string{"no_seats", string(history.Queued), "reserved_for_
 func (acc *Account) Replaces(c *history.Command, session string) bool {
 	hopeless := c.Result.Reason != "" && (c.Result.Final || !slices.Contains(seatsWouldHelp, c.Result.Reason))
 	if c.Result.Reason == "overloaded" { // a checkout can be told to retry before or after it has ended the sessions
-		hopeless = !c.Result.Replaced
+		hopeless = c.Result.Final || !c.Result.Replaced
 	}
 	if hopeless || c.Result.Replayed || session == c.Session {
 		return false
