@@ -20,7 +20,8 @@ func FreeCommand(a *cli.App) *cobra.Command {
 		Long: `Prints the number of seats that are not in use, reserved, booked or claimed by
 waiters in the queue. The output is a single number in every output format. If
 the feature has several pools, such as two versions, it prints the largest
-number, because each request is served from one pool.
+number, because each request is served from one pool. It prints 0 while the
+feature is fenced after a restore or recovery.
 
 The command frees nothing. To revoke a seat, use "seatkeeper kill".
 
