@@ -12,7 +12,9 @@ type terms struct {
 	pools    []lease.PoolStatus // includes the pools that draw on the feature
 	reserved []lease.ExternalPoolRecord
 	products []*lease.Product
-	rules    []int // positions in the tenant's policy; the rules for all features are under the empty name
+	// reserveRules has one rule for each pool that has any.
+	reserveRules []lease.PoolReserveRule
+	rules        []int // positions in the tenant's policy; the rules for all features are under the empty name
 }
 
 // termsOf returns the terms of a feature, and adds them if they are new.
