@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/fsmtest"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -17,7 +18,7 @@ import (
 func corrupt(t *testing.T, n *Node) {
 	t.Helper()
 	st := n.FSM().Status()
-	data, err := fsm.EncodeBatch(st.Epoch.Index, st.Now, st.Calendar, []lease.Command{lease.Tick{}})
+	data, err := fsmtest.Batch(st.Epoch.Index, st.Now, st.Calendar, []lease.Command{lease.Tick{}})
 	if err != nil {
 		t.Fatal(err)
 	}

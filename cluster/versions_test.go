@@ -51,7 +51,7 @@ func atVersion(v uint32, nodes ...*Node) func() bool {
 // During a rolling upgrade, the log version is raised only when every member supports it, including members that are down and
 // non-voters. After that, a build that does not support the version cannot start, keep running or join.
 func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
-	const served, next = 8, 9
+	const served, next = 9, 10
 	onFakeNetwork(t, func(t *testing.T) {
 		dir, ended := t.TempDir(), &exitReasons{}
 		at := map[string][2]string{} // Raft and gossip addresses, kept across restarts
@@ -71,7 +71,7 @@ func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
 		leaderOf(t, a, b, c)
 		for _, n := range []*Node{a, b} {
 			eventually(t, "an alarm names the member with the old build", func() bool {
-				return anyContains(n.Alarms(), old, "version old, supports log version 8", "stays at log version 8")
+				return anyContains(n.Alarms(), old, "version old, supports log version 9", "stays at log version 9")
 			})
 		}
 		crash(t, c)
@@ -87,31 +87,31 @@ func TestLogVersionRisesOnlyWhenAllMembersSupportIt(t *testing.T) {
 		if !atVersion(served, a, b)() {
 			t.Fatal("the version was raised although a member does not support it")
 		}
-		if v, err := os.ReadFile(filepath.Join(dir, "a", "log-version")); string(v) != "8\n" {
-			t.Errorf("the log-version file has %q (%v), want 8", v, err)
+		if v, err := os.ReadFile(filepath.Join(dir, "a", "log-version")); string(v) != "9\n" {
+			t.Errorf("the log-version file has %q (%v), want 9", v, err)
 		}
 
 		c = start(t, config("c", next, gossipAddr(a)))
 		eventually(t, "the version to rise on all", atVersion(next, a, b, c))
 		eventually(t, "no alarm to be left", func() bool { return len(a.upgrades.alarms())+len(b.upgrades.alarms()) == 0 })
 		mark := filepath.Join(dir, "c", "log-version")
-		eventually(t, "the log-version file is written", func() bool { v, _ := os.ReadFile(mark); return string(v) == "9\n" })
+		eventually(t, "the log-version file is written", func() bool { v, _ := os.ReadFile(mark); return string(v) == "10\n" })
 		stop(t, c)
 
 		_, err := Start(config("c", served, gossipAddr(a)))
-		if err == nil || !strings.Contains(err.Error(), "uses log version 9, but this build supports only up to 8") || strings.Contains(err.Error(), "\n") {
+		if err == nil || !strings.Contains(err.Error(), "uses log version 10, but this build supports only up to 9") || strings.Contains(err.Error(), "\n") {
 			t.Fatalf("an old build on an upgraded data directory: %v", err)
 		}
 		leader := leaderOf(t, a, b)
 		d := start(t, config("d", served, gossipAddr(leader)))
 		eventually(t, "an alarm names the new node", func() bool {
-			return anyContains(leaderOf(t, a, b).Alarms(), d.ID(), "cannot join", "supports log version 8, but the cluster is at version 9")
+			return anyContains(leaderOf(t, a, b).Alarms(), d.ID(), "cannot join", "supports log version 9, but the cluster is at version 10")
 		})
 		if leader.isMember(d.ID()) {
 			t.Error("the node with the old build joined")
 		}
 		eventually(t, "the new node exits", func() bool {
-			return ended.anyMentions("the cluster needs log version 9, but this build supports only up to 8")
+			return ended.anyMentions("the cluster needs log version 10, but this build supports only up to 9")
 		})
 	})
 }

@@ -82,7 +82,7 @@ func (p tile) color(value float64) string {
 func nodeSeries(cluster string, later map[string]string) string {
 	var series strings.Builder
 	for node := range 3 {
-		healthy := map[string]string{"up": "1", "seatkeeper_cluster_is_leader": "0", "seatkeeper_alarms": "0", "seatkeeper_alarms_active": "_",
+		healthy := map[string]string{"up": "1", "seatkeeper_cluster_is_leader": "0", "seatkeeper_alarms_active": "_",
 			"seatkeeper_leases": "500", "seatkeeper_sessions": "400", "seatkeeper_pool_expiry_timestamp_seconds": "9000720"}
 		if node == 0 {
 			healthy["seatkeeper_cluster_is_leader"] = "1"

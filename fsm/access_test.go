@@ -189,18 +189,18 @@ func TestAccessTokenStaysBoundToItsVendorInEveryStoredForm(t *testing.T) {
 	wantBound("the saved tokens", known.Tokens)
 }
 
-func TestRevokedTokensAndCreatorsAreRememberedFromLogVersion9(t *testing.T) {
+func TestCreatorsAreRememberedAndRevokedTokensFromLogVersion9(t *testing.T) {
 	for version, remembered := range map[uint32]bool{8: false, 9: true} {
 		admin := access.Token{ID: "0000000000000001", Digest: access.Digest{1}, Role: access.Admin, Creator: "Mia", CreatorID: "0000000000000009"}
 		viewer := access.Token{ID: "0000000000000002", Digest: access.Digest{2}, Role: access.Viewer}
 		n := newTokenLog(t, "c")
 		n.add(fsm.RaiseVersion{Version: version})
 		for _, cmd := range []lease.Command{fsm.CreateToken{Token: admin, First: true}, fsm.CreateToken{Token: viewer}, fsm.RevokeToken{ID: viewer.ID}} {
-			n.add(fsm.AdaptToVersion(cmd, version))
+			n.add(cmd)
 		}
 
 		table, _ := restore(t, snapshotBytes(t, n.FSM)).Access()
-		if table.WasRevoked(viewer.Digest) != remembered || table.WasRevoked(admin.Digest) || (table.Find(admin.ID).Creator == "Mia") != remembered {
+		if table.WasRevoked(viewer.Digest) != remembered || table.WasRevoked(admin.Digest) || table.Find(admin.ID).Creator != "Mia" {
 			t.Errorf("log version %d: revoked %v, tokens %v", version, table.Revoked(), table.List())
 		}
 	}

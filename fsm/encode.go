@@ -37,7 +37,7 @@ func appendMessage(buf []byte, m message, size int) ([]byte, error) {
 // encoded by the protobuf library, which rejects invalid UTF-8.
 func frequent(pb *logv1.Command) bool {
 	switch pb.Kind.(type) {
-	case *logv1.Command_CheckoutV6, *logv1.Command_CheckoutV9, *logv1.Command_Renew, *logv1.Command_RenewMany,
+	case *logv1.Command_CheckoutV9, *logv1.Command_Renew, *logv1.Command_RenewMany,
 		*logv1.Command_RenewAt, *logv1.Command_CheckIn, *logv1.Command_Expire, *logv1.Command_ExpireSession:
 		return true
 	}
@@ -64,8 +64,9 @@ func EncodeCommand(cmd lease.Command) (Encoded, error) {
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(buf, pb)
 }
 
-// JoinBatch builds one log entry from up to MaxBatch encoded commands. The result is identical to the output of
-// EncodeBatch for the same commands.
+// JoinBatch builds one log entry from up to MaxBatch encoded commands, together with the cluster time and the leader's
+// wall-clock time. The epoch argument identifies the current period of leadership. If that period ends before the
+// entry is applied, the entry is ignored.
 func JoinBatch(epoch uint64, stamp lease.Time, cal lease.Date, cmds []Encoded) ([]byte, error) {
 	if len(cmds) > MaxBatch {
 		return nil, fmt.Errorf("%d commands exceed the limit of %d per log entry", len(cmds), MaxBatch)

@@ -17,6 +17,22 @@ import (
 // KeepEvents is how many recent Dequeued events (a request left the wait queue) a node keeps.
 const KeepEvents = keepEvents
 
+// EncodeBatch is like JoinBatch, but uses the protobuf library, so that tests can compare the two.
+func EncodeBatch(epoch uint64, stamp lease.Time, cal lease.Date, cmds []lease.Command) ([]byte, error) {
+	if len(cmds) > MaxBatch {
+		return nil, fmt.Errorf("%d commands exceed the limit of %d per log entry", len(cmds), MaxBatch)
+	}
+	e := &logv1.Entry{Epoch: epoch, Stamp: int64(stamp), Calendar: int64(cal), Commands: make([]*logv1.Command, len(cmds))}
+	for i, c := range cmds {
+		pb, err := toCommand(c)
+		if err != nil {
+			return nil, err
+		}
+		e.Commands[i] = pb
+	}
+	return seal(e)
+}
+
 // FromCommand decodes one command of an entry.
 func FromCommand(pb *logv1.Command) lease.Command { return fromCommand(pb) }
 

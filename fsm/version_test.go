@@ -15,7 +15,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
 // Every kind of command needs a row in the table in version.go, which gives the first log version that may propose it.
@@ -36,29 +35,11 @@ func TestEveryKindOfCommandDeclaresItsMinimumLogVersion(t *testing.T) {
 	}
 }
 
-// During an upgrade, a cluster serves at the oldest served version. Every command must have a form that works there,
-// unless it creates an access token with a role that the old nodes do not know.
+// During an upgrade, a cluster serves at the oldest served version. Every command must have a form that works there.
 func TestEveryCommandCanBeProposedDuringAnUpgrade(t *testing.T) {
 	for _, cmd := range fsm.EveryCommand() {
-		e, err := fsm.EncodeCommand(fsm.AdaptToVersion(cmd, fsm.ServedVersion))
-		create, _ := cmd.(fsm.CreateToken)
-		if isNew := create.Token.Role == access.Metrics; err != nil || (e.Needs() > fsm.ServedVersion) != isNew {
+		if e, err := fsm.EncodeCommand(cmd); err != nil || e.Needs() > fsm.ServedVersion {
 			t.Errorf("%T needs log version %d (%v)", cmd, e.Needs(), err)
-		}
-	}
-}
-
-func TestCheckoutThatReplacesASessionNeedsLogVersion9(t *testing.T) {
-	cmd := lease.Checkout{Replaces: []lease.SessionRef{{ID: lease.SessionID{1}}}}
-	if e, err := fsm.EncodeCommand(fsm.AdaptToVersion(cmd, 9)); err != nil || e.Needs() != 9 {
-		t.Errorf("it needs log version %d (%v)", e.Needs(), err)
-	}
-}
-
-func TestBorrowOfAVerifiedUserWorksAtEveryServedLogVersion(t *testing.T) {
-	for _, version := range []uint32{8, 9} {
-		if e, err := fsm.EncodeCommand(fsm.AdaptToVersion(lease.Borrow{UserVerified: true}, version)); err != nil || e.Needs() > version || version == 9 && e.Needs() != 9 {
-			t.Errorf("at log version %d, it needs version %d (%v)", version, e.Needs(), err)
 		}
 	}
 }

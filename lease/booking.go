@@ -437,9 +437,6 @@ func (ld *Ledger) bookingsOf(tenant string) []bookingSlot {
 	})
 }
 
-// BookingCounts returns the number of bookings.
-func (ld *Ledger) BookingCounts() int { return len(ld.booking.byID) }
-
 // shrinkBooking lowers the counts of a booking to those of the items, so that a job can return the seats that it no
 // longer needs without losing the others. A count never grows, and never drops below the seats that are checked out.
 func (ld *Ledger) shrinkBooking(slot bookingSlot, items []Item) *Refusal {

@@ -164,12 +164,6 @@ func (p Price) on(date Date) *Price {
 	return &p
 }
 
-// PriceOf returns the current price of one seat for one year. If the version has no price of its own, PriceOf returns the
-// feature's price without a version.
-func (ld *Ledger) PriceOf(tenant, vendor, feature, version string) (cents int64, ok bool) {
-	return ld.PriceBefore(tenant, PriceKey{Vendor: vendor, Feature: feature, Version: version}, ld.Calendar()+1)
-}
-
 // PriceBefore returns the yearly price of a seat that was in force just before a date. The most specific price wins:
 // that for the version and variant, then the variant, then the version, then neither. The oldest price also applies to
 // all earlier time. A more specific price that was added on a later day applies only from its own date, so that it does

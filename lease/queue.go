@@ -508,9 +508,6 @@ func compareEntries(p, q *QueueRecord) int {
 	return cmp.Or(cmp.Compare(q.Priority, p.Priority), cmp.Compare(p.Ticket, q.Ticket))
 }
 
-// QueueCounts returns the number of waiting requests.
-func (ld *Ledger) QueueCounts() int { return ld.queue.n - ld.queue.cancelled }
-
 // Left is the reason in a Dequeued event if the client left the queue or its session ended.
 const Left Reason = "left"
 

@@ -257,7 +257,7 @@ func TestVendorScopedTokenCannotReadOrChangeDataOfAnotherVendor(t *testing.T) {
 
 	t.Run("own licenses", func(t *testing.T) {
 		v.mustCall(bound, "POST", "/v1/licenses", fmt.Sprintf(`{"file":%q,"replace":true}`, v.file("acme", "default", "main", entry("cad", "1.0", 1))))
-		if got := v.mustCall(bound, "GET", "/v1/status", "").body["alarms"]; fmt.Sprint(got) != "[feature cad: 1 seat is in use beyond the licensed count]" {
+		if got := dig(v.mustCall(bound, "GET", "/v1/status", "").body, "active_alarms", 0, "text"); got != "feature cad: 1 seat is in use beyond the licensed count" {
 			t.Errorf("the alarms after a downgrade are %v", got)
 		}
 		remove := func(body string) httpResponse {

@@ -143,7 +143,7 @@ func TestRevokingABorrowedSeatFreesItEarlyOnlyIfForced(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/borrow/revoke", `{"handle":`+handle+`,"now":true}`), 400, lease.Invalid)
 	wantRefusal(t, a.post(t, "/v1/borrow/revoke", `{}`), 400, lease.Invalid, "exactly one of lease_id and handle")
 	got = a.get(t, "/v1/status")
-	if !strings.Contains(fmt.Sprint(dig(got.body, "alarms")), "was reclaimed early") {
+	if !strings.Contains(fmt.Sprint(dig(got.body, "active_alarms")), "was reclaimed early") {
 		t.Error("no alarm in", got.text)
 	}
 }

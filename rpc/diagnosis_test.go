@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -126,7 +128,14 @@ func TestSlowLogReaderIsDisconnectedAndToldHowManyLinesItMissed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the reader is registered", func() bool { return logs.Watchers() == 1 })
+	watchers := func() float64 {
+		var m dto.Metric
+		if err := logs.Metrics()[0].(prometheus.Gauge).Write(&m); err != nil {
+			t.Fatal(err)
+		}
+		return m.GetGauge().GetValue()
+	}
+	eventually(t, "the reader is registered", func() bool { return watchers() == 1 })
 	start, lines := time.Now(), 20*logbuffer.Backlog
 	for i := range lines {
 		log.Info("line", "n", i, "pad", strings.Repeat("x", 1000))
@@ -158,7 +167,7 @@ func TestSlowLogReaderIsDisconnectedAndToldHowManyLinesItMissed(t *testing.T) {
 	if said == 0 || got+int(said) != lines {
 		t.Errorf("%d lines arrived and %d were reported as dropped, of %d", got, said, lines)
 	}
-	eventually(t, "the reader is unregistered", func() bool { return logs.Watchers() == 0 })
+	eventually(t, "the reader is unregistered", func() bool { return watchers() == 0 })
 }
 
 func TestDiagnosticDataCollectionSendsProfilesAndRefusesInvalidRequests(t *testing.T) {

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"math"
 	"net/http"
 	"strings"
 	"testing"
@@ -254,7 +255,7 @@ func TestShutdownTellsWaitingClientsWhetherTheyAreStillQueued(t *testing.T) {
 				t.Errorf("%v, %v", err, p)
 			}
 			a.node.ReadStale(func(ld *lease.Ledger) {
-				if got := ld.QueueCounts(); got != tt.places {
+				if got := len(ld.Queue("", "", math.MaxInt)); got != tt.places {
 					t.Errorf("%d entries are left in the queue, want %d", got, tt.places)
 				}
 			})
@@ -300,7 +301,7 @@ func TestDisconnectedCallerWithoutASessionLosesItsQueueEntry(t *testing.T) {
 	eventually(t, "one request waits", func() bool { return hasWaiters(a) })
 	cancel()
 	eventually(t, "the queue entry is removed", func() (free bool) {
-		a.node.ReadStale(func(ld *lease.Ledger) { free = ld.QueueCounts() == 0 })
+		a.node.ReadStale(func(ld *lease.Ledger) { free = len(ld.Queue("", "", math.MaxInt)) == 0 })
 		return free
 	})
 	eventually(t, "the queue watcher has stopped", func() bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/fsmtest"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -73,7 +74,7 @@ func (j *monitoredLog) entry(cmds ...lease.Command) {
 			cmds[i] = c
 		}
 	}
-	data, err := fsm.EncodeBatch(1, lease.Time(j.w.real()), 1, cmds)
+	data, err := fsmtest.Batch(1, lease.Time(j.w.real()), 1, cmds)
 	for i, r := range j.apply(data, err).Replies {
 		if r.Refusal != nil && r.Refusal.Reason != lease.InQueue {
 			j.t.Fatalf("%T: %v", cmds[i], r.Refusal)

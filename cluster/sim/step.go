@@ -34,12 +34,8 @@ func newStep(pb *logv1.Command, r lease.Reply, ld *lease.Ledger, events []lease.
 // useBaseKind replaces a kind that only adds fields to an older one, so that the monitor sees one kind for each command.
 func useBaseKind(pb *logv1.Command) {
 	switch k := pb.Kind.(type) {
-	case *logv1.Command_CheckoutV6:
-		pb.Kind = &logv1.Command_Checkout{Checkout: k.CheckoutV6}
 	case *logv1.Command_CheckoutV9:
 		pb.Kind = &logv1.Command_Checkout{Checkout: k.CheckoutV9}
-	case *logv1.Command_BorrowV5:
-		pb.Kind = &logv1.Command_Borrow{Borrow: k.BorrowV5}
 	case *logv1.Command_BorrowV9:
 		pb.Kind = &logv1.Command_Borrow{Borrow: k.BorrowV9}
 	case *logv1.Command_ApplyPolicyWithText:

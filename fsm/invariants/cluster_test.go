@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/fsmtest"
 	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -130,7 +131,7 @@ func (c *cluster) Elect() {
 }
 
 func (c *cluster) Propose(cmds ...lease.Command) []lease.Reply {
-	data, err := fsm.EncodeBatch(c.fsm.Status().Epoch.Index, c.clock.Now, c.clock.Date(), cmds)
+	data, err := fsmtest.Batch(c.fsm.Status().Epoch.Index, c.clock.Now, c.clock.Date(), cmds)
 	check(err)
 	if c.listings != nil {
 		c.fsm.Read(func(ledger *lease.Ledger) { c.listings.beforeEntry(ledger, c.clock.Now, cmds) })

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/fsmtest"
 	"github.com/seatkeeper/seatkeeper/fsm/internal/generator"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -98,7 +99,7 @@ func (c coverage) add(s result) {
 	if !s.ok() {
 		return
 	}
-	data, err := fsm.EncodeBatch(0, 0, 0, []lease.Command{s.cmd})
+	data, err := fsmtest.Batch(0, 0, 0, []lease.Command{s.cmd})
 	check(err)
 	entry, err := fsm.Decode(data)
 	check(err)

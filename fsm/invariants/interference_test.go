@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/fsmtest"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -37,7 +38,7 @@ func (x *interference) applyUnbatched(c *cluster, entry *raft.Log) {
 		x.unbatched.Apply(entry)
 	}
 	for _, s := range c.results {
-		data, err := fsm.EncodeBatch(x.unbatched.Status().Epoch.Index, c.clock.Now, c.clock.Date(), []lease.Command{s.cmd})
+		data, err := fsmtest.Batch(x.unbatched.Status().Epoch.Index, c.clock.Now, c.clock.Date(), []lease.Command{s.cmd})
 		check(err)
 		outcome := x.unbatched.Apply(&raft.Log{Index: entry.Index, Term: entry.Term, Data: data}).(fsm.Outcome)
 		requireEqual("the response to a command in an entry of its own", outcome.Replies[0], s.Reply)

@@ -129,7 +129,10 @@ func (d *datedTenant) waitForDate(ctx context.Context, dateError time.Duration, 
 			return err
 		}
 		date, err := time.Parse(time.RFC3339, status.Calendar)
-		alarms := strings.Join(status.Alarms, "; ")
+		alarms := ""
+		for _, a := range status.ActiveAlarms {
+			alarms += a.Text + "; "
+		}
 		alarmed := strings.Contains(alarms, "confirm-date")
 		if (time.Until(date)-dateError).Abs() > time.Hour || !strings.Contains(alarms, alarm) || alarmed != (alarm != "") {
 			return errors.Join(err, fmt.Errorf("the cluster's date is %s, with the alarms %q; want an error of %v and the alarm %q", status.Calendar, alarms, dateError, alarm))

@@ -140,11 +140,11 @@ func (l *forkedLog) awaitAlarms(ctx context.Context) error {
 		defer cancel()
 		status, err := c.Cluster().Status(ctx, &pb.StatusRequest{})
 		for _, x := range l.returning {
-			reports := func(alarm string) bool {
-				return strings.HasPrefix(alarm, "node "+x.Name+"-") && strings.Contains(alarm, "stays out")
+			reports := func(alarm *pb.Alarm) bool {
+				return strings.HasPrefix(alarm.Text, "node "+x.Name+"-") && strings.Contains(alarm.Text, "stays out")
 			}
-			if !slices.ContainsFunc(status.GetAlarms(), reports) {
-				return errors.Join(err, fmt.Errorf("no alarm says that %s stays out: %q", x.Name, status.GetAlarms()))
+			if !slices.ContainsFunc(status.GetActiveAlarms(), reports) {
+				return errors.Join(err, fmt.Errorf("no alarm says that %s stays out: %q", x.Name, status.GetActiveAlarms()))
 			}
 		}
 		return nil

@@ -65,7 +65,7 @@ func TestSigningRefusesEveryMistypedMachineCode(t *testing.T) {
 		if code == someMachine {
 			continue
 		}
-		if _, err := SignFor([]byte(order), []byte(code), signer); CodeOf(err) != BadSyntax {
+		if _, err := signFor([]byte(order), []byte(code), signer); CodeOf(err) != BadSyntax {
 			t.Errorf("request %s: %v", code, err)
 		}
 		if _, err := Sign([]byte(machineOrder(code)), signer); CodeOf(err) != BadSyntax {
@@ -121,14 +121,14 @@ func TestSigningFindsMachineCodesInRequestsEmailsAndErrors(t *testing.T) {
 	want := signed(t, machineOrder(someMachine), signer)
 	for how, form := range forms {
 		for _, document := range []string{order, machineOrder(someMachine)} {
-			if got, err := SignFor([]byte(document), []byte(form), signer); !bytes.Equal(got, want) {
+			if got, err := signFor([]byte(document), []byte(form), signer); !bytes.Equal(got, want) {
 				t.Errorf("%s: %v\n%s", how, err, got)
 			}
 		}
 	}
 
 	cluster := string(Request(oneKey, "c1"))
-	if _, err := SignFor([]byte(order), []byte("Sent from machine-Learning-01\n"+cluster), signer); err != nil {
+	if _, err := signFor([]byte(order), []byte("Sent from machine-Learning-01\n"+cluster), signer); err != nil {
 		t.Errorf("a cluster's request that mentions a host: %v", err)
 	}
 	for want, c := range map[string]struct{ document, request string }{
@@ -139,7 +139,7 @@ func TestSigningFindsMachineCodesInRequestsEmailsAndErrors(t *testing.T) {
 		"is from a machine":            {strings.Replace(order, "any", "c1", 1), request},
 		"line 14, column 1":            {order + "borrow: 1h\n", request},
 	} {
-		if _, err := SignFor([]byte(c.document), []byte(c.request), signer); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := signFor([]byte(c.document), []byte(c.request), signer); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -106,16 +106,6 @@ func ParseRequest(request []byte) (keyName string, err error) {
 	return keyName, nil
 }
 
-// SignFor binds a document to the cluster or the machines in one license request, and signs it. The cluster's key
-// replaces "any" in the "cluster" line. SignFor returns the errors of Binding.Add and Binding.Sign.
-func SignFor(document, request []byte, signerKey string) ([]byte, error) {
-	var b Binding
-	if err := b.Add(request); err != nil {
-		return nil, err
-	}
-	return b.Sign(document, signerKey)
-}
-
 // checkClusterKey rejects a damaged cluster key, because no cluster could use the signed license.
 func checkClusterKey(l *lease.License) error {
 	if _, ok := ParseKeyName(l.Cluster); !ok && strings.HasPrefix(l.Cluster, keyPrefix) {

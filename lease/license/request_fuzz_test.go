@@ -20,7 +20,7 @@ func FuzzRequest(f *testing.F) {
 	}
 	signer, trusted := keyPair(f, "acme")
 	f.Fuzz(func(t *testing.T, request []byte) {
-		file, err := SignFor([]byte(order), request, signer)
+		file, err := signFor([]byte(order), request, signer)
 		if err != nil {
 			if CodeOf(err) == "" || strings.ContainsAny(err.Error(), "\r\n\x1b\x00") {
 				t.Errorf("%q is not one line with a code", err)

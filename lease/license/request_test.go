@@ -47,14 +47,23 @@ func TestSigningBindsALicenseToTheClusterThatRequestedIt(t *testing.T) {
 	}
 	request := Request(oneKey, "c1")
 	for _, cluster := range []string{"any", "  any\r", oneKey} {
-		if file, err := SignFor(document(cluster), request, signerKey); err != nil || !bytes.HasPrefix(file, document(oneKey)) {
+		if file, err := signFor(document(cluster), request, signerKey); err != nil || !bytes.HasPrefix(file, document(oneKey)) {
 			t.Errorf("%q: %v\n%s", cluster, err, file)
 		}
 	}
-	if _, err := SignFor(document(otherKey), request, signerKey); CodeOf(err) != WrongCluster {
+	if _, err := signFor(document(otherKey), request, signerKey); CodeOf(err) != WrongCluster {
 		t.Errorf("a document for another cluster: %v", err)
 	}
 	if _, err := Sign(document(oneKey[:40]), signerKey); CodeOf(err) != BadSyntax {
 		t.Errorf("a key that is cut off: %v", err)
 	}
+}
+
+// signFor binds a document to the cluster or the machines in one license request, and signs it.
+func signFor(document, request []byte, signerKey string) ([]byte, error) {
+	var b Binding
+	if err := b.Add(request); err != nil {
+		return nil, err
+	}
+	return b.Sign(document, signerKey)
 }

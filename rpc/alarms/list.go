@@ -158,15 +158,3 @@ func Messages(list []Alarm) (messages []*pb.Alarm) {
 	}
 	return messages
 }
-
-// LegacyMessages returns the values of the API fields "alarms" and "raised".
-func LegacyMessages(raised []lease.Alarm) (texts []string, messages []*pb.Alarm) {
-	for _, a := range Legacy(raised) {
-		if cluster.IsFault(a.Kind) || a.Kind == cluster.AlarmSettings || a.Kind == cluster.AlarmTrustedKeys {
-			a.Text += "; see seatkeeper doctor" // these fields have no advice
-		}
-		texts = append(texts, a.Text)
-		messages = append(messages, &pb.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text})
-	}
-	return texts, messages
-}

@@ -82,9 +82,6 @@ func (r *Recorder) proposeWith(ctx context.Context, cmd lease.Command, d *Descri
 	applied, err := r.Node.Propose(cluster.WithChange(ctx, record), cmd)
 	if err == nil && !fsm.Changed(applied.Reply) || err != nil && !errors.Is(err, cluster.ErrUnknown) {
 		uncount()
-	} else if r.Node.ReadStale(func(*lease.Ledger) {}).LogVersion < fsm.ChangesVersion {
-		who := auth.CallerOf(ctx)
-		r.Logger.Info("made a change that cannot be recorded until all nodes are upgraded", "kind", d.Kind, "action", d.Action, "tenant", d.Tenant, "subject", d.Subject, "by", who.Name, "from", who.IP)
 	}
 	return applied, err
 }

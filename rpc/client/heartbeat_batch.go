@@ -17,9 +17,6 @@ const (
 	// the heartbeat interval. With a value of 0.5, sessions that started at different times end up in one batch after
 	// two intervals.
 	batchShare = 0.5
-	// unbatchedFor is how long the client sends heartbeats individually after a node has rejected a batch or sent an
-	// incomplete response.
-	unbatchedFor = 5 * time.Minute
 	// listEvery is the longest time between two individual heartbeats of a session. Only they show a renewed license.
 	listEvery = time.Hour
 )
@@ -29,8 +26,6 @@ type batcher struct {
 	// turn is a semaphore that allows one batch at a time. A session that waits for the semaphore usually finds that
 	// the previous batch has already renewed it.
 	turn chan struct{}
-	// unbatchedUntil is when batching resumes. The turn semaphore guards this field.
-	unbatchedUntil Instant
 }
 
 // member is one session in a heartbeat batch. The gen field detects whether the session got a new ID while the batch
@@ -66,9 +61,6 @@ func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err err
 	if !s.beatDue() {
 		return true, nil // another session's batch has renewed this one
 	}
-	if s.c.now() < t.unbatchedUntil {
-		return false, nil
-	}
 	s.mu.Lock()
 	p := s.plan(batchPolicy)
 	s.mu.Unlock()
@@ -82,10 +74,7 @@ func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err err
 		return err
 	})
 	n := len(members)
-	unsupported := reasonIs(err, lease.Invalid) || reasonIs(err, NotUpgraded)
-	malformed := err == nil && (len(resp.Results) != n || len(resp.RemainingMs) != n || len(resp.GraceMs) != n || len(resp.HeldSums) != n)
-	if unsupported || malformed {
-		t.unbatchedUntil = s.c.now().Add(unbatchedFor)
+	if err == nil && (len(resp.Results) != n || len(resp.RemainingMs) != n || len(resp.GraceMs) != n || len(resp.HeldSums) != n) {
 		return false, nil
 	}
 	early := s.c.jitter() * jitterShare

@@ -9,8 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -136,35 +134,18 @@ func TestBatchedHeartbeatDoesNotRenewALeaseIfTheResponseHasAWrongChecksum(t *tes
 	})
 }
 
-func TestHeartbeatsAreSentSinglyIfNodesLackBatchSupport(t *testing.T) {
-	for name, old := range map[string]func(f *fakeCluster){
-		"RenewBatch is unimplemented": func(f *fakeCluster) {
-			f.before = func(method string, _ any) error {
-				if method == "batch" {
-					return problem(codes.Unimplemented, lease.Invalid, true, 0)
-				}
-				return nil
+func TestHeartbeatsAreSentSinglyIfABatchResponseIsIncomplete(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1")
+		f.set(func() { f.omitBatchChecksums = true })
+		leases := f.openMany(t, 3)
+		for range 50 {
+			time.Sleep(5 * time.Second)
+			for _, l := range leases {
+				wantState(t, l, Active)
 			}
-		},
-		"responses have no checksums": func(f *fakeCluster) { f.omitBatchChecksums = true },
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				f := newFake(t, "a:1")
-				f.set(func() { old(f) })
-				leases := f.openMany(t, 3)
-				for range 50 {
-					time.Sleep(5 * time.Second)
-					for _, l := range leases {
-						wantState(t, l, Active)
-					}
-				}
-				if n := f.count("batch"); n > 1 {
-					t.Errorf("%d batches were tried in 250 s, want one", n)
-				}
-			})
-		})
-	}
+		}
+	})
 }
 
 func TestSessionsWithBatchedHeartbeatsSurviveAnOutageWithinTheGracePeriod(t *testing.T) {

@@ -35,7 +35,7 @@ func (s *Session) forgetCrashed() {
 }
 
 // releaseCrashed follows a checkout whose response did not confirm the replacement. The ledger replaces no session of another
-// tenant, and none before log version 9. The result is true if this or an earlier call has released anything.
+// tenant. The result is true if this or an earlier call has released anything.
 func (s *Session) releaseCrashed(ctx context.Context) bool {
 	s.releasingCrashed.Lock()
 	defer s.releasingCrashed.Unlock()

@@ -38,10 +38,10 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.URL.Path == "/v1/status" && f.omitted && r.URL.Query().Get("brief") == "true":
 		f.statusReads++
-		fmt.Fprint(w, `{"lists_alarms":true,"omitted":{"tenants":500}}`)
+		fmt.Fprint(w, `{"leader":"n1","omitted":{"tenants":500}}`)
 	case r.URL.Path == "/v1/status":
 		f.statusReads++
-		fmt.Fprintf(w, `{"raft_index":"%d","lists_alarms":true}`+"\n", f.index)
+		fmt.Fprintf(w, `{"raft_index":"%d","leader":"n1"}`+"\n", f.index)
 	case r.URL.Path == "/v1/status/peers":
 		fmt.Fprint(w, `{"peers":[]}`)
 	case r.URL.Path == "/v1/sys/health":
@@ -138,7 +138,7 @@ func TestEventStreamSendsChangesAtMostOncePerSecond(t *testing.T) {
 			t.Errorf("Content-Type %q", got)
 		}
 		first, _ := p.next(t)
-		if string(first.Status) != `{"raft_index":"1","lists_alarms":true}` || first.Stale || !slices.Contains(first.Calls, "GET /v1/tokens") || string(first.Self) != `{"node":"n1"}` {
+		if string(first.Status) != `{"raft_index":"1","leader":"n1"}` || first.Stale || !slices.Contains(first.Calls, "GET /v1/tokens") || string(first.Self) != `{"node":"n1"}` {
 			t.Errorf("first frame %+v: %s %s", first, first.Status, first.Self)
 		}
 		begun := time.Now()
@@ -176,7 +176,7 @@ func TestEventStreamShowsStaleLocalStateWithoutALeader(t *testing.T) {
 		for _, leader := range []bool{true, false, true} {
 			api.set(func() { api.leader = leader; api.index++ })
 			f, _ := p.next(t)
-			if leader && string(f.Status) == `{"raft_index":"1","lists_alarms":true}` {
+			if leader && string(f.Status) == `{"raft_index":"1","leader":"n1"}` {
 				f, _ = p.next(t) // skips the initial update, which was sent before the status first changed
 			}
 			if f.Stale == leader {

@@ -80,11 +80,10 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 		},
 		Limits: processLimits(d.api.Connections), Certificates: certificatesPB(d.process.Certificates),
 		GossipKeyId: f.GossipKeyID, GossipMembers: f.GossipMembers, HistoryTrouble: f.HistoryTrouble,
-		ActiveAlarms: alarms.Messages(facts.List()), ListsAlarms: true, Faults: f.Faults, TrustedKeys: d.api.TrustedKeys(),
+		ActiveAlarms: alarms.Messages(facts.List()), Faults: f.Faults, TrustedKeys: d.api.TrustedKeys(),
 		UptimeMs: uint64(mono.Milliseconds()), Tls: d.api.TLS, TokensRequired: d.api.TokensRequired,
 		LogVersion: st.LogVersion, LogVersionUnderstood: node.Understands(), TokensEnding: expiringTokens(facts),
 	}
-	answer.Alarms, answer.Raised = alarms.LegacyMessages(facts.Raised)
 	answer.WantedVoters = uint32(f.WantedVoters)
 	if d.process.Backups != nil {
 		answer.Backups = d.process.Backups()

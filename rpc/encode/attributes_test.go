@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/fsm/fsmtest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -139,7 +140,7 @@ func licenseWith(lines ...lease.Entitlement) lease.License {
 // ledgerWith returns a ledger in which a license was installed through an encoded Raft log entry.
 func ledgerWith(t *testing.T, lines ...lease.Entitlement) (ledger *lease.Ledger) {
 	t.Helper()
-	data, err := fsm.EncodeBatch(0, 0, someDay, []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{License: licenseWith(lines...)}})
+	data, err := fsmtest.Batch(0, 0, someDay, []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicense{License: licenseWith(lines...)}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -174,10 +174,3 @@ func (b *Buffer) Leave(w *Watcher) uint64 {
 func (b *Buffer) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{b.reading, b.dropped}
 }
-
-// Watchers returns the number of readers that follow the log.
-func (b *Buffer) Watchers() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.watchers)
-}

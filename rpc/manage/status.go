@@ -57,7 +57,6 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		ClusterTimeMs: uint64(max(int64(st.Now)/1e6, 0)),
 		Calendar:      encode.Date(st.Calendar),
 		ActiveAlarms:  alarms.Messages(facts.List()),
-		ListsAlarms:   true,
 		WantedVoters:  uint32(facts.WantedVoters),
 		RaftIndex:     st.AppliedIndex,
 		Term:          st.AppliedTerm,
@@ -66,7 +65,6 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		LogVersion:    st.LogVersion,
 		Vendor:        vendor,
 	}
-	answer.Alarms, answer.Raised = alarms.LegacyMessages(facts.Raised)
 	if epoch, ok := h.s.cfg.Node.Leader(); ok {
 		answer.Leader = epoch.Node
 		answer.Epoch = max(answer.Epoch, epoch.Index) // 0 until the leader's first entry is applied

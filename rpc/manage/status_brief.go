@@ -29,7 +29,7 @@ func shorten(st *pb.StatusResponse) {
 		return
 	}
 	st.Omitted = &pb.StatusOmitted{Tenants: uint32(len(tenants))}
-	st.Pools, st.Alarms, st.Raised = nil, nil, nil
+	st.Pools = nil
 	seen := map[string]int{}
 	st.ActiveAlarms = slices.DeleteFunc(st.ActiveAlarms, func(a *pb.Alarm) bool {
 		seen[a.Kind]++

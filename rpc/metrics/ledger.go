@@ -30,8 +30,8 @@ type poolMetrics struct {
 	source                                 alarms.Source
 	total, inUse, reserved, booked, queued *prometheus.Desc
 	expiring, expiry, ending               *prometheus.Desc
-	sessions, leases, alarms, unlisted     *prometheus.Desc
-	unleased, applied, raised, info        *prometheus.Desc
+	sessions, leases, unlisted             *prometheus.Desc
+	unleased, applied, info                *prometheus.Desc
 	active                                 *prometheus.Desc
 }
 
@@ -56,9 +56,7 @@ func NewLedger(read func(func(*lease.Ledger)) fsm.Status, source alarms.Source) 
 		sessions: whole("sessions", "Open sessions."),
 		unleased: whole("sessions_unleased", "Sessions that have never had a lease, because their requests were denied or are still queued, including recently closed ones. All tenants without a license share one limit on such sessions."),
 		leases:   whole("leases", "Current leases."),
-		alarms:   whole("alarms", "Active alarms that have a legacy kind."),
 		unlisted: whole("pools_unlisted", "Pools that have no series because the limit of 1,000 pools, or of 10,000 mirrored pools, was reached."),
-		raised:   prometheus.NewDesc("seatkeeper_alarms_raised", "Active alarms that have a legacy kind, by kind.", []string{"kind"}, nil),
 		active: prometheus.NewDesc("seatkeeper_alarms_active", "1 for each active alarm of any kind, up to the 1,000 most urgent ones of each kind. Only the leader knows all alarms.",
 			[]string{"kind", "severity", "subject", "tenant", "feature"}, nil),
 		info:    prometheus.NewDesc("seatkeeper_cluster_info", "Always 1. The label gives the ID of this node's cluster.", []string{"cluster_id"}, nil),
@@ -69,7 +67,7 @@ func NewLedger(read func(func(*lease.Ledger)) fsm.Status, source alarms.Source) 
 // Describe implements prometheus.Collector.
 func (m *poolMetrics) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{m.total, m.inUse, m.reserved, m.booked, m.queued, m.expiring, m.expiry, m.ending,
-		m.raised, m.active, m.info, m.sessions, m.unleased, m.leases, m.alarms, m.unlisted, m.applied} {
+		m.active, m.info, m.sessions, m.unleased, m.leases, m.unlisted, m.applied} {
 		to <- d
 	}
 }
@@ -135,15 +133,6 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 }
 
 func (m *poolMetrics) collectAlarms(facts *alarms.Facts, gauge func(*prometheus.Desc, float64, ...string)) {
-	legacy := alarms.Legacy(facts.Raised)
-	gauge(m.alarms, float64(len(legacy)))
-	byKind := map[string]float64{}
-	for _, a := range legacy {
-		byKind[a.Kind]++
-	}
-	for kind, n := range byKind {
-		gauge(m.raised, n, kind)
-	}
 	series := map[string]int{}
 	for _, a := range facts.List() {
 		series[a.Kind]++

@@ -130,7 +130,7 @@ func (n *node) Propose(_ context.Context, cmd lease.Command) (applied cluster.Ap
 		return applied, err
 	}
 	n.logged.Add(int64(len(encoded)))
-	n.ReadStale(func(ld *lease.Ledger) { applied = n.apply(fsm.AdaptToVersion(cmd, ld.LogVersion)) })
+	n.ReadStale(func(*lease.Ledger) { applied = n.apply(cmd) })
 	return applied, nil
 }
 

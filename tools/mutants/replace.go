@@ -46,11 +46,6 @@ var replaceChecks = []mutant{
 		tests: []test{regression("TestWaitersGetTheSeatsOfAReplacedSessionFirst")},
 	},
 	{
-		name: "replace-version", what: "a cluster at log version 8 refuses the start after a crash",
-		edits: []edit{{"fsm/version.go", "version < replacesVersion", "false"}},
-		tests: []test{{pkg: "fsm", run: "^TestEveryCommandCanBeProposedDuringAnUpgrade$"}},
-	},
-	{
 		name: "state-copy", what: "a copy of a state file takes the seat of the original",
 		edits: []edit{{"rpc/client/internal/statefile/statefile.go", "!f.lockID.Wrote(s.Lock)", "false"}},
 		tests: []test{{pkg: "rpc/rpctest", run: "^TestCopyOfAStateFileStartsItsOwnSession$"}},

@@ -303,7 +303,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "quota-bookings", what: "all tenants share one quota of bookings",
-		edits: []edit{{"lease/booking.go", "len(ld.booking.ofTenant[tenant])+ld.queue.waitingBookingsOf(tenant)", "ld.BookingCounts()"}},
+		edits: []edit{{"lease/booking.go", "len(ld.booking.ofTenant[tenant])+ld.queue.waitingBookingsOf(tenant)", "len(ld.booking.byID)"}},
 		tests: []test{quotas},
 	},
 

@@ -45,7 +45,7 @@ func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 	maps.Copy(all, answers)
 	api := http.NewServeMux()
 	for path, answer := range all {
-		if status, ok := answer.(*pb.StatusResponse); ok && !status.ListsAlarms {
+		if status, ok := answer.(*pb.StatusResponse); ok {
 			answer = completeStatus(t, status)
 		}
 		data, err := cli.APIJSON.Marshal(answer)
@@ -58,9 +58,13 @@ func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
 	return api
 }
 
-// completeStatus adds what a server derives from the other fields of a status: the free seats and the list of alarms. The field
-// Raised stands for the alarms that the ledger and the nodes have raised.
+// completeStatus adds what a server derives from the other fields of a status: the free seats and the list of alarms. Alarms
+// without a severity stand for those that the ledger and the nodes have raised. A list with severities is already complete.
 func completeStatus(t *testing.T, partial *pb.StatusResponse) *pb.StatusResponse {
+	if len(partial.ActiveAlarms) > 0 && partial.ActiveAlarms[0].Severity != "" {
+		return partial
+	}
+
 	st := proto.CloneOf(partial)
 	facts := alarms.Facts{Today: time.Now(), Pools: st.Pools, Leaderless: st.Leader == ""}
 	if st.Calendar != "" {
@@ -69,7 +73,7 @@ func completeStatus(t *testing.T, partial *pb.StatusResponse) *pb.StatusResponse
 			t.Fatal(err)
 		}
 	}
-	for _, a := range st.Raised {
+	for _, a := range st.ActiveAlarms {
 		facts.Raised = append(facts.Raised, lease.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text, Tenant: a.Tenant, Feature: a.Feature})
 	}
 
@@ -86,7 +90,7 @@ func completeStatus(t *testing.T, partial *pb.StatusResponse) *pb.StatusResponse
 		}
 	}
 
-	st.ListsAlarms, st.ActiveAlarms = true, alarms.Messages(facts.List())
+	st.ActiveAlarms = alarms.Messages(facts.List())
 	return st
 }
 
@@ -175,11 +179,11 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 	with("the server decides how severe an unreachable node is", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
 			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}},
-			ListsAlarms: true, ActiveAlarms: []*pb.Alarm{{Kind: "node_lost", Subject: "n4", Severity: "warning", Summary: "node n4 is unreachable"}}},
+			ActiveAlarms: []*pb.Alarm{{Kind: "node_lost", Subject: "n4", Severity: "warning", Summary: "node n4 is unreachable"}}},
 	}, func() { p.waitForText(".findings [data-level=warn]", "Node n4 is unreachable") })
 
 	with("a retired node says so instead of reporting a lost quorum", map[string]proto.Message{
-		"/v1/status": &pb.StatusResponse{Raised: []*pb.Alarm{{Kind: "retired", Subject: "n3", Text: "node n3: an administrator has retired it"}}},
+		"/v1/status": &pb.StatusResponse{ActiveAlarms: []*pb.Alarm{{Kind: "retired", Subject: "n3", Text: "node n3: an administrator has retired it"}}},
 	}, func() {
 		p.waitForText(".findings [data-level=bad]", "an administrator has retired it")
 		p.waitForCount(".findings li", "find a leader", 0)
@@ -190,7 +194,7 @@ func TestDashboardShowsTheRightWarningsForUnusualClusterStates(t *testing.T) {
 	const over = "feature cad/pro: 1 seat in use beyond what is licensed now"
 	with("alarms are not hidden by another tenant or a shorter feature name", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1",
-			Raised: []*pb.Alarm{
+			ActiveAlarms: []*pb.Alarm{
 				{Kind: "over_use", Subject: "a/cad/pro", Text: over, Tenant: "a", Feature: "cad"},
 				{Kind: "over_use", Subject: "b/cad/pro", Text: over, Tenant: "b", Feature: "cad"}},
 			Pools: []*pb.PoolStatus{{Tenant: "a", Feature: "cad", Total: 1, InUse: 1}, {Tenant: "b", Feature: "cad", Total: 1}}},
@@ -230,8 +234,8 @@ func officeResponses() map[string]proto.Message {
 	raised := []*pb.Alarm{
 		{Kind: lease.AlarmGrace, Subject: "default/mesh", Text: "feature mesh is in grace", Tenant: "default", Feature: "mesh"}}
 	status := &pb.StatusResponse{ClusterId: "office", Leader: "node-1", Calendar: "2026-12-21T19:09:00Z", ClusterTimeMs: 1e10, Leases: 50,
-		Raised: raised,
-		Nodes:  []*pb.NodeStatus{{Id: "node-1", Role: "leader"}, {Id: "node-2", Role: "follower", Address: "127.0.0.1:1"}, {Id: "node-3", Role: "unreachable"}},
+		ActiveAlarms: raised,
+		Nodes:        []*pb.NodeStatus{{Id: "node-1", Role: "leader"}, {Id: "node-2", Role: "follower", Address: "127.0.0.1:1"}, {Id: "node-3", Role: "unreachable"}},
 		Pools: []*pb.PoolStatus{
 			{Feature: "Schematic_Editor_for_Mixed_Signal_XL", Version: "6.1", Total: 4, InUse: 1, Ends: ends(4, "2026-12-22")},
 			{Feature: "cad", Version: "1.0", Total: 1, InUse: 1},

@@ -296,7 +296,7 @@ func TestDashboardShowsWhatNeedsAttentionAmongTwoThousandFeatures(t *testing.T) 
 	skipIfShort(t)
 	t.Parallel()
 	p := openBrowser(t)
-	status := &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-01T12:00:00Z", ListsAlarms: true}
+	status := &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-01T12:00:00Z"}
 	alarm := func(kind, subject, severity, text string) {
 		status.ActiveAlarms = append(status.ActiveAlarms, &pb.Alarm{Kind: kind, Subject: "default/" + subject, Severity: severity, Tenant: "default", Summary: text})
 	}

@@ -218,7 +218,7 @@ func TestDashboardOrdersAndWordsItsFindingsTruthfully(t *testing.T) {
 	p := openBrowser(t)
 	responses := officeResponses()
 	status := responses["/v1/status"].(*pb.StatusResponse)
-	status.ListsAlarms, status.ActiveAlarms = true, []*pb.Alarm{
+	status.ActiveAlarms = []*pb.Alarm{
 		{Kind: "licence_ends", Severity: "warning", Tenant: "default", Subject: "a", Summary: "a license expires"},
 		{Kind: "over_count", Severity: "critical", Tenant: "default", Subject: "b", Summary: "too many seats are in use"},
 	}

@@ -13,8 +13,8 @@ import (
 // The last release is the only one whose programs and nodes must work with this build. It is named by commit, because a clone may
 // lack the tags. The Makefile and sdk/conformance read the commit from this file.
 const (
-	lastRelease           = "6398c01fe65fb48867075e8c6c8458807da713ca"
-	lastReleaseLogVersion = 8
+	lastRelease           = "f9a868b58da0d2be4973e6287a2b57b7629329ec"
+	lastReleaseLogVersion = 9
 )
 
 // releasedSource unpacks the source of the last release from the history of this repository. If the

@@ -42,7 +42,7 @@ func (f lmstatFile) awaitInUse(s *testCluster, want int32) {
 	f.t.Helper()
 	eventually(f.t, "the mirror's leases", func() error {
 		if st := s.status(f.t); inUse(st, "flow") != want {
-			return fmt.Errorf("%d in use, want %d; alarms %q", inUse(st, "flow"), want, st.Alarms)
+			return fmt.Errorf("%d in use, want %d; alarms %q", inUse(st, "flow"), want, st.ActiveAlarms)
 		}
 		return nil
 	})

@@ -379,8 +379,8 @@ func (h *historyTest) awaitHistoryAlarm(t *testing.T, n *dev.Node, raised bool) 
 	t.Helper()
 	eventually(t, fmt.Sprintf("the history alarm of %s (raised: %t)", n.Name, raised), func() error {
 		st, err := h.StatusNow(t.Context(), h.conn)
-		if err == nil && raised != slices.ContainsFunc(st.Raised, func(a *pb.Alarm) bool { return a.Kind == "history" && h.Node(a.Subject) == n }) {
-			err = fmt.Errorf("alarms: %v", st.Raised)
+		if err == nil && raised != slices.ContainsFunc(st.ActiveAlarms, func(a *pb.Alarm) bool { return a.Kind == "history" && h.Node(a.Subject) == n }) {
+			err = fmt.Errorf("alarms: %v", st.ActiveAlarms)
 		}
 		return err
 	})

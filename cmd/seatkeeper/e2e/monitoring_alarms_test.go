@@ -288,8 +288,8 @@ func (s *alarmSurfaces) expect(t *testing.T, p *page, kinds []string) {
 		if len(found) != 1 || found[0].Level == doctor.LevelOK || found[0].Alarm != kind || !strings.Contains(found[0].Do, "(see docs/") {
 			t.Errorf("%s: doctor reports %+v", kind, found)
 		}
-		if !s.exported(t, "seatkeeper_alarms_active", kind) || s.exported(t, "seatkeeper_alarms_raised", kind) != alarms.KindOf(kind).Legacy {
-			t.Errorf("%s: the kind is missing from the metrics, or is in the wrong one", kind)
+		if !s.exported(t, "seatkeeper_alarms_active", kind) {
+			t.Errorf("%s: the kind is missing from the metrics", kind)
 		}
 		words = strings.TrimPrefix(words, "full 1 of tenant default") // the dashboard names the pool in a link
 		p.waitFor("the dashboard to show "+kind, fmt.Sprintf(`[...document.querySelectorAll('.findings li')].filter((e) => e.textContent.toLowerCase().includes(%q)).length === 1`, strings.ToLower(words)))

@@ -125,13 +125,10 @@ var alertAlarms = map[string]string{
 
 // withAlarm returns the series of a scrape that are about alarms, with the kind of each alarm replaced.
 func (all scrapedSeries) withAlarm(kind string) scrapedSeries {
-	changed := scrapedSeries{}
-	for _, name := range []string{"seatkeeper_alarms_active", "seatkeeper_alarms_raised"} {
-		labels := maps.Clone(all[name][0].labels)
-		labels["kind"] = kind
-		changed[name] = []sample{{labels, 1}}
-	}
-	return changed
+	const name = "seatkeeper_alarms_active"
+	labels := maps.Clone(all[name][0].labels)
+	labels["kind"] = kind
+	return scrapedSeries{name: {{labels, 1}}}
 }
 
 func overrideMetric(name, values string) func(string, sample) string {
@@ -186,9 +183,10 @@ func TestPrometheusAlertsFireOnMetricsOfARealCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	var ill scrapedSeries
+	aboutCertificate := func(x sample) bool { return x.labels["kind"] == cluster.FaultCertificate }
 	eventually(t, "the metrics to show the faults", func() error {
 		if ill = s.scrape(); !ill.hasValue("seatkeeper_pool_queued", 1) || ill.hasValue("seatkeeper_cluster_failure_tolerance", 1) || ill.hasValue("seatkeeper_cluster_healthy", 1) ||
-			!ill.hasValue("seatkeeper_cluster_is_leader", 1) || !ill.hasValue("up", 0) || !ill.hasValue("seatkeeper_alarms_raised", 1) {
+			!ill.hasValue("seatkeeper_cluster_is_leader", 1) || !ill.hasValue("up", 0) || !slices.ContainsFunc(ill["seatkeeper_alarms_active"], aboutCertificate) {
 			return errors.New("not yet")
 		}
 		return nil

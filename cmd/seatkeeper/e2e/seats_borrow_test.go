@@ -147,7 +147,7 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	}
 	v.mustRun(t, nil, "borrow", "revoke", "--lease", fmt.Sprint(other.Id), "--now")
 	v.waitInUse(t, "van", 0)
-	if a := v.status(t).Alarms; len(a) != 1 || !strings.Contains(a[0], "van") {
+	if a := v.status(t).ActiveAlarms; len(a) != 1 || !strings.Contains(a[0].Text, "van") {
 		t.Errorf("want one alarm about the overdraft: %q", a)
 	}
 	if err := old.Start(); err != nil {

@@ -224,7 +224,7 @@ func makeOriginal(t *testing.T, state string) {
 }
 
 // oldestServedLogVersion is the oldest version whose rules may decide a request. Older rules are only for replaying the log.
-const oldestServedLogVersion = 8
+const oldestServedLogVersion = 9
 
 // firstStatus returns the first status that the only node serves. It polls without the SDK, whose pauses between attempts could
 // hide that response.
@@ -359,7 +359,9 @@ func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 	l, _, err := license.Inspect(readAll(t, path))
 	must(err)
 	l.Customer = "Miller & Sons"
-	bound, err := license.SignFor(license.Format(l), []byte(request), string(readAll(t, s.Vendor.SignerFile)))
+	var binding license.Binding
+	must(binding.Add([]byte(request)))
+	bound, err := binding.Sign(license.Format(l), string(readAll(t, s.Vendor.SignerFile)))
 	must(err)
 	must(os.WriteFile(path, bound, 0o600))
 	s.mustSucceed(t, "license", "apply", "--replace", path)

@@ -5,10 +5,12 @@ package e2e
 import (
 	"fmt"
 	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // A mirror process copies a third-party license server's seats. The mirror process of the last release must keep working while
@@ -24,12 +26,13 @@ func TestThirdPartyLicenseServerStaysMirroredDuringAClusterUpgrade(t *testing.T)
 		fmt.Sprintf("mirror: {name: old, command: [cat, %q], every: 1s, headroom_percent: 20}", server.name))}
 	env := environment(s.envWithRole(t, "mirror"))
 	released := startProcess(t, env, exec.Command(s.Nodes[0].Binary, args...))
+	aboutMirror := func(a *pb.Alarm) bool { return a.Kind == "mirror" }
 	await := func(what string, inUse, free int32) {
 		t.Helper()
 		eventually(t, what, func() error {
 			st, err := s.StatusNow(t.Context(), s.conn)
-			if err != nil || len(st.Pools) != 1 || st.Pools[0].InUse != inUse || st.Pools[0].GetFree() != free || len(st.Alarms) > 0 {
-				return fmt.Errorf("pools %v, alarms %q, error %v", st.GetPools(), st.GetAlarms(), err)
+			if err != nil || len(st.Pools) != 1 || st.Pools[0].InUse != inUse || st.Pools[0].GetFree() != free || slices.ContainsFunc(st.ActiveAlarms, aboutMirror) {
+				return fmt.Errorf("pools %v, alarms %q, error %v", st.GetPools(), st.GetActiveAlarms(), err)
 			}
 			return nil
 		})

@@ -208,7 +208,6 @@ func (g *Generator) propose(cmds ...lease.Command) []lease.Reply {
 		if g.sometimes(Malformed, 25) {
 			cmd = g.corrupt(cmd)
 		}
-		cmd = fsm.AdaptToVersion(cmd, version)
 		if encoded, err := fsm.EncodeCommand(cmd); err == nil && encoded.Needs() <= version {
 			entry = append(entry, cmd)
 		}

@@ -41,7 +41,6 @@ func command(args []string, stdout, stderr io.Writer) int {
 	f.StringVar(&s.binary, "binary", "bin/seatkeeper", "server binary, built without cgo")
 	f.StringVar(&s.store, "store", "bin/jepsen", "directory in which runs are stored")
 	f.StringVar(&s.families, "faults", "", "comma-separated faults to inject (default: all)")
-	f.String("log-store", "bolt", "ignored")
 	f.IntVar(&s.nodes, "nodes", 3, "number of nodes")
 	f.IntVar(&s.atOnce, "at-once", 2, "maximum number of overlapping faults in a long run")
 	f.Uint64Var(&s.seed, "seed", uint64(time.Now().UnixNano()), "seed that determines the fault schedule")

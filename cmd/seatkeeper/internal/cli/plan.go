@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -19,11 +18,7 @@ type Plan struct {
 	DryRun   bool
 	exitCode bool
 	differs  bool
-	unknown  bool // a response had no preview
 }
-
-// ErrNoPreview keeps a command from presenting a missing preview as a difference.
-var ErrNoPreview = errors.New("the cluster did not say what differs, because its leader runs an older release: finish the upgrade first")
 
 // AddFlags adds --dry-run and --exit-code to a command, whose RunE must be set.
 func (p *Plan) AddFlags(cmd *cobra.Command) {
@@ -31,31 +26,23 @@ func (p *Plan) AddFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&p.exitCode, "exit-code", false, fmt.Sprintf("exit with %d if anything differs", ExitDiffers))
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		switch err := run(cmd, args); {
-		case err != nil || !p.exitCode:
-			return err
-		case p.unknown:
-			return ErrNoPreview
-		case p.differs:
+		err := run(cmd, args)
+		if err == nil && p.exitCode && p.differs {
 			return &ExitError{Code: ExitDiffers}
 		}
-		return nil
+		return err
 	}
 }
 
 // Note records a change for --exit-code. Print calls it.
 func (p *Plan) Note(preview *pb.ChangePreview) {
 	p.differs = p.differs || !preview.GetUnchanged()
-	p.unknown = p.unknown || preview == nil
 }
 
 // Print is like App.Print, and adds the preview to the result. In a dry run, the preview is the whole output if draw is nil.
 // Otherwise it goes to stderr, so that scripts can still read the table.
 func (p *Plan) Print(a *App, result any, preview *pb.ChangePreview, draw func(*Table)) error {
 	p.Note(preview)
-	if p.DryRun && preview == nil {
-		return ErrNoPreview
-	}
 	if !a.Tabular() {
 		return a.printWithPreview(result, preview)
 	}

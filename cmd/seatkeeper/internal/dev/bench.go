@@ -40,7 +40,6 @@ func (f *benchFlags) addOwn(cmd *cobra.Command) {
 	p.IntVar(&f.nodes, "nodes", 3, "number of servers to start if --addr is not given")
 	p.IntVar(&f.port, "port", 0, "API port of the first server (default: any free port)")
 	p.StringVar(&f.dir, "data-dir", "", "directory for the servers' data (default: a temporary directory on disk, removed on exit)")
-	p.String("log-store", "bolt", "has no effect, because there is only one log store")
 	p.IntSliceVar(&f.serverCPUs, "server-cpus", nil, "CPUs to pin the servers to, for example 0 (Linux only)")
 	p.IntSliceVar(&f.myCPUs, "client-cpus", nil, "CPUs to pin the clients to, for example 1 (Linux only)")
 }
@@ -341,7 +340,7 @@ func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b b
 func benchSettings(cmd *cobra.Command, t *bench.Target) map[string]string {
 	s := map[string]string{"nodes": strconv.Itoa(len(t.Addresses)), "tenants": strconv.Itoa(len(t.Tenants))}
 	for _, name := range []string{"clients", "duration", "warmup", "rate", "via", "fresh", "form", "sessions", "per-message", "window", "kills", "quiet", "quiet-rate",
-		"aggressive", "leases", "few", "per-session", "expiring", "lifespan", "log-store", "server-cpus", "client-cpus",
+		"aggressive", "leases", "few", "per-session", "expiring", "lifespan", "server-cpus", "client-cpus",
 		"phases", "programs", "idle", "hold", "storm-holders", "storm-callers", "storm-duration", "connections", "profile", "server-binary",
 		"raft-timeout", "round-trip", "freeze", "steps", "step-duration", "starts", "waiters", "wait-features"} {
 		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Value.String() != "[]" && flag.Value.String() != "" {

@@ -27,6 +27,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
 	"github.com/seatkeeper/seatkeeper/internal/porttest"
 	"github.com/seatkeeper/seatkeeper/internal/private"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -337,7 +338,7 @@ var plantedFaults = []plantedFault{
 		w.nodes[1].response.Disk.FreeBytes, w.nodes[1].response.Disk.NearlyFull = 7<<30, proto.Bool(false)
 		filling := w.nodes[1].response
 		filling.Faults = map[string]string{"disk_filling": "/d has 7168 MiB free of 102400 MiB"}
-		filling.Raised = []*pb.Alarm{{Kind: "disk_filling", Subject: filling.Id, Text: "its disk is filling up"}}
+		w.nodes[1].raised = []lease.Alarm{{Kind: "disk_filling", Subject: filling.Id, Text: "its disk is filling up"}}
 	}, level: doctor.LevelWarn, check: "disk/space", what: "7168 MiB free of 102400 MiB", do: "free space"},
 	{name: "disk that hangs", plant: func(w *doctorWorld) {
 		w.nodes[1].response.Disk.Error = "the disk did not respond within 3s and may be hung"
@@ -351,7 +352,7 @@ var plantedFaults = []plantedFault{
 		},
 		level: doctor.LevelWarn, check: "limits", what: "limits it to 524 connections", do: "LimitNOFILE"},
 	{name: "alarm", plant: func(w *doctorWorld) {
-		w.nodes[1].response.Raised = []*pb.Alarm{{Kind: "of_a_later_release", Text: "the calendar jumped"}}
+		w.nodes[1].raised = []lease.Alarm{{Kind: "of_a_later_release", Text: "the calendar jumped"}}
 	},
 		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "docs/reference/alarms.md"},
 	{name: "history with a gap", plant: func(w *doctorWorld) { w.nodes[1].response.HistoryTrouble = "it has a gap" },
@@ -371,7 +372,7 @@ var plantedFaults = []plantedFault{
 	}, level: doctor.LevelWarn, check: "licence", what: "expires within 5 days", do: "--replace"},
 	{name: "license in its grace period", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z", GraceEnd: "2090-01-02T00:00:00Z"}}
-		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "grace", Subject: "default/cad", Tenant: "default", Feature: "cad", Text: "its grace days last until 2090-01-02"}}
+		w.nodes[0].raised = []lease.Alarm{{Kind: "grace", Subject: "default/cad", Tenant: "default", Feature: "cad", Text: "its grace days last until 2090-01-02"}}
 	}, level: doctor.LevelWarn, check: "licence", what: "grace days last until 2090-01-02", do: "--replace"},
 	{name: "license that is not valid yet", plant: func(w *doctorWorld) {
 		w.licenses[0].Features[0].State, w.licenses[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
@@ -405,7 +406,7 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelWarn, check: "pool", what: "has no free seat: 5 of 5 in use, 0 reserved, 2 waiting", do: "seatkeeper leases --feature cad"},
 
 	{name: "more seats in use than licensed", plant: func(w *doctorWorld) {
-		w.nodes[0].response.Raised = []*pb.Alarm{{Kind: "over_use", Subject: "default/cad", Tenant: "default", Feature: "cad", Text: "2 seats in use beyond what is licensed"}}
+		w.nodes[0].raised = []lease.Alarm{{Kind: "over_use", Subject: "default/cad", Tenant: "default", Feature: "cad", Text: "2 seats in use beyond what is licensed"}}
 	}, level: doctor.LevelWarn, check: "pool", what: "2 seats in use beyond", do: "revoke their leases"},
 
 	// Faults in the config and files of the host on which doctor runs.

@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
+	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -55,7 +56,7 @@ func TestDoctorReportsNoUnfinishedUpgradeWithoutALeader(t *testing.T) {
 		for _, n := range w.nodes {
 			n.response.RaftState.State, n.response.RaftState.Leader = "candidate", ""
 			n.response.LogVersion, n.response.LogVersionUnderstood = 1, 6
-			n.response.Raised = []*pb.Alarm{{Kind: "version", Text: "the cluster stays at log version 1"}}
+			n.raised = []lease.Alarm{{Kind: "version", Text: "the cluster stays at log version 1"}}
 		}
 	})
 	if !clitest.HasFinding(r, doctor.LevelFail, "quorum", "no leader", "") || strings.Contains(r.String(), "version 1") {

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func TestDoctorListsOnlyTheFirstAlarmsOfOtherTenants(t *testing.T) {
@@ -13,7 +12,7 @@ func TestDoctorListsOnlyTheFirstAlarmsOfOtherTenants(t *testing.T) {
 	_, r := newDoctorWorld(t).examine(func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			for i := range 50 {
-				n.response.Raised = append(n.response.Raised, &pb.Alarm{Kind: lease.AlarmGrace, Subject: fmt.Sprintf("t%d/cad", i), Tenant: fmt.Sprint("t", i), Feature: "cad",
+				n.raised = append(n.raised, lease.Alarm{Kind: lease.AlarmGrace, Subject: fmt.Sprintf("t%d/cad", i), Tenant: fmt.Sprint("t", i), Feature: "cad",
 					Text: fmt.Sprint("grace period ", i)})
 			}
 		}

@@ -16,9 +16,7 @@ import (
 func (n *doctorNode) alarms(pools []*pb.PoolStatus) []*pb.Alarm {
 	who := n.response
 	facts := alarms.Facts{Today: time.Now(), Now: time.Now(), Node: who.Id, Leaderless: who.RaftState.GetLeader() == "", Pools: pools}
-	for _, a := range who.Raised {
-		facts.Raised = append(facts.Raised, lease.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text, Tenant: a.Tenant, Feature: a.Feature})
-	}
+	facts.Raised = slices.Clone(n.raised)
 	if facts.Leaderless {
 		facts.Raised = slices.DeleteFunc(facts.Raised, func(a lease.Alarm) bool { return a.Kind == cluster.AlarmVersion })
 	}

@@ -42,6 +42,7 @@ type doctorNode struct {
 
 	w            *doctorWorld
 	response     *pb.ExamineResponse
+	raised       []lease.Alarm // the faults that the ledger and the node have detected
 	clockOffset  time.Duration // how far the wall clock is ahead
 	clockRate    float64       // the rate of the monotonic clock, which times leases; 1 is correct
 	examineErr   error         // the error that Examine returns, if any

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"regexp"
@@ -193,7 +194,9 @@ func (w *world) ungated() (names []string) {
 func (w *world) want(ungated string, bookings, places int) {
 	w.t.Helper()
 	got, booked, queued := strings.Join(w.ungated(), " "), 0, 0
-	w.Read(func(ld *lease.Ledger) { booked, queued = ld.BookingCounts(), ld.QueueCounts() })
+	w.Read(func(ld *lease.Ledger) {
+		booked, queued = len(ld.ListBookings("", math.MaxInt)), len(ld.Queue("", "", math.MaxInt))
+	})
 	if got != ungated || booked != bookings || queued != places {
 		w.t.Errorf("admitted pods [%s], %d bookings, %d queue entries; want [%s], %d, %d", got, booked, queued, ungated, bookings, places)
 	}

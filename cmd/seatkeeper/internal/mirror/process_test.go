@@ -146,7 +146,7 @@ func TestUnreachableThirdPartyServerBlocksNewGrantsButJobsKeepTheirSeats(t *test
 		if !s.book("runs", "ann") || s.book("new", "ann") {
 			t.Error("want the running job booked, and the new one waiting")
 		}
-		if age := s.gauge("seatkeeper_mirror_report_age_seconds"); age != 781 || s.gauge("seatkeeper_alarms") != 1 {
+		if age := s.gauge("seatkeeper_mirror_report_age_seconds"); age != 781 || s.gauge("seatkeeper_alarms_active") != 1 {
 			t.Errorf("age %v, want 781 s and an alarm", age)
 		}
 		s.setTotal(5)

@@ -205,8 +205,14 @@ func (s *site) want(users string, free int, alarms ...string) {
 	for _, p := range status.Pools {
 		left += int(p.GetFree())
 	}
-	if strings.Join(names, " ") != users || left != free || !slices.EqualFunc(status.Alarms, alarms, strings.Contains) {
-		s.t.Fatalf("leases of %v, %d free, alarms %q; want [%s], %d, %q", names, left, status.Alarms, users, free, alarms)
+	var active []string
+	for _, a := range status.ActiveAlarms {
+		if a.Kind != "pool_full" && a.Kind != "licence_ends" { // these follow from the sample reports, and are no faults
+			active = append(active, a.Text)
+		}
+	}
+	if strings.Join(names, " ") != users || left != free || !slices.EqualFunc(active, alarms, strings.Contains) {
+		s.t.Fatalf("leases of %v, %d free, alarms %q; want [%s], %d, %q", names, left, active, users, free, alarms)
 	}
 }
 

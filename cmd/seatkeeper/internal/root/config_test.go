@@ -63,8 +63,6 @@ func TestConfigInitTemplateMatchesTheDefaults(t *testing.T) {
 		case "client.token", "client.cacert", "client.client_cert", "client.client_key", "client.proxy", "client.format":
 			// The template omits these settings, because they are normally set with flags or environment variables.
 			continue
-		case "log_store":
-			continue // log_store is still accepted, but has no effect
 		}
 		if !strings.Contains(text, key+":") {
 			t.Errorf("the written file does not mention %s", f.Key)

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -50,16 +49,10 @@ var configTables = map[string]string{
 	"mirror":         "mirror",
 }
 
-// deprecatedKeys are config keys that are still accepted, but that neither "config init" nor the configuration reference lists.
-var deprecatedKeys = []string{"log_store", "mirror.key"}
-
 func TestTheConfigReferenceIsCurrent(t *testing.T) {
 	descriptions := keyDescriptions()
 	rows := map[string][][]string{}
 	for i, f := range (&config.Loaded{Config: config.Default()}).Fields() {
-		if slices.Contains(deprecatedKeys, f.Key) {
-			continue
-		}
 		if descriptions[f.Key] == "" {
 			t.Errorf("config.yaml.tmpl does not describe %s", f.Key)
 		}

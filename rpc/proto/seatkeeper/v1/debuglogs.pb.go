@@ -443,8 +443,6 @@ type DebugLogStateResponse struct {
 	Open []*DebugLogCheckout `protobuf:"bytes,7,rep,name=open,proto3" json:"open,omitempty"`
 	// The import that ends at `resume_ms`, if it can be continued. Otherwise 0.
 	ImportId int64 `protobuf:"varint,8,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
-	// True if the cluster stores the `shared_seat` of a checkout.
-	StoresSharedSeats bool `protobuf:"varint,9,opt,name=stores_shared_seats,json=storesSharedSeats,proto3" json:"stores_shared_seats,omitempty"`
 	// True if the tenant's policy defines no groups of users, so that the imported records will have none.
 	NoGroups      bool `protobuf:"varint,10,opt,name=no_groups,json=noGroups,proto3" json:"no_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -535,13 +533,6 @@ func (x *DebugLogStateResponse) GetImportId() int64 {
 		return x.ImportId
 	}
 	return 0
-}
-
-func (x *DebugLogStateResponse) GetStoresSharedSeats() bool {
-	if x != nil {
-		return x.StoresSharedSeats
-	}
-	return false
 }
 
 func (x *DebugLogStateResponse) GetNoGroups() bool {
@@ -1158,7 +1149,7 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"\x14DebugLogStateRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x125\n" +
 	"\x06source\x18\x02 \x01(\v2\x1d.seatkeeper.v1.DebugLogSourceR\x06source\x12\x1b\n" +
-	"\tresume_ms\x18\x03 \x01(\x03R\bresumeMs\"\x9b\x03\n" +
+	"\tresume_ms\x18\x03 \x01(\x03R\bresumeMs\"\xf1\x02\n" +
 	"\x15DebugLogStateResponse\x125\n" +
 	"\x06source\x18\x01 \x01(\v2\x1d.seatkeeper.v1.DebugLogSourceR\x06source\x129\n" +
 	"\bimported\x18\x02 \x03(\v2\x1d.seatkeeper.v1.DebugLogPeriodR\bimported\x12\x1f\n" +
@@ -1169,10 +1160,10 @@ const file_seatkeeper_v1_debuglogs_proto_rawDesc = "" +
 	"started_ms\x18\x05 \x01(\x03R\tstartedMs\x12\x1a\n" +
 	"\blicensed\x18\x06 \x01(\bR\blicensed\x123\n" +
 	"\x04open\x18\a \x03(\v2\x1f.seatkeeper.v1.DebugLogCheckoutR\x04open\x12\x1b\n" +
-	"\timport_id\x18\b \x01(\x03R\bimportId\x12.\n" +
-	"\x13stores_shared_seats\x18\t \x01(\bR\x11storesSharedSeats\x12\x1b\n" +
+	"\timport_id\x18\b \x01(\x03R\bimportId\x12\x1b\n" +
 	"\tno_groups\x18\n" +
-	" \x01(\bR\bnoGroups\"\xc5\x02\n" +
+	" \x01(\bR\bnoGroupsJ\x04\b\t\x10\n" +
+	"\"\xc5\x02\n" +
 	"\x15DebugLogAppendRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x125\n" +
 	"\x06source\x18\x02 \x01(\v2\x1d.seatkeeper.v1.DebugLogSourceR\x06source\x12\x1b\n" +

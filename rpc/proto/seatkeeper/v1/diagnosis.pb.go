@@ -101,8 +101,6 @@ type ExamineResponse struct {
 	GossipKeyId string `protobuf:"bytes,14,opt,name=gossip_key_id,json=gossipKeyId,proto3" json:"gossip_key_id,omitempty"`
 	// The members that this node knows through gossip.
 	GossipMembers []string `protobuf:"bytes,15,rep,name=gossip_members,json=gossipMembers,proto3" json:"gossip_members,omitempty"`
-	// The messages of the active alarms that have a legacy kind. See `active_alarms`.
-	Alarms []string `protobuf:"bytes,16,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// A description of any gap or damage in the node's usage history. Empty if there is none.
 	HistoryTrouble string `protobuf:"bytes,17,opt,name=history_trouble,json=historyTrouble,proto3" json:"history_trouble,omitempty"`
 	// The time since the node started, in milliseconds.
@@ -117,8 +115,6 @@ type ExamineResponse struct {
 	LogVersionUnderstood uint32 `protobuf:"varint,151,opt,name=log_version_understood,json=logVersionUnderstood,proto3" json:"log_version_understood,omitempty"`
 	// Up to 20 of the access tokens that raise the alarm `token_ends`, earliest first.
 	TokensEnding []*TokenEnd `protobuf:"bytes,152,rep,name=tokens_ending,json=tokensEnding,proto3" json:"tokens_ending,omitempty"`
-	// The same alarms as in `alarms`, with their kinds and subjects.
-	Raised []*Alarm `protobuf:"bytes,21,rep,name=raised,proto3" json:"raised,omitempty"`
 	// The underlying error of each alarm that this node raised about itself, keyed by alarm kind.
 	Faults map[string]string `protobuf:"bytes,22,rep,name=faults,proto3" json:"faults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The vendors' public keys in the node's `trusted_keys` setting.
@@ -131,9 +127,7 @@ type ExamineResponse struct {
 	WantedVoters uint32 `protobuf:"varint,41,opt,name=wanted_voters,json=wantedVoters,proto3" json:"wanted_voters,omitempty"`
 	// The active alarms as this node sees them, the most urgent first. The alarms that follow from a tenant's pools and
 	// products are only in the response from `Cluster.Status`.
-	ActiveAlarms []*Alarm `protobuf:"bytes,42,rep,name=active_alarms,json=activeAlarms,proto3" json:"active_alarms,omitempty"`
-	// True if the server sends `active_alarms`.
-	ListsAlarms   bool `protobuf:"varint,43,opt,name=lists_alarms,json=listsAlarms,proto3" json:"lists_alarms,omitempty"`
+	ActiveAlarms  []*Alarm `protobuf:"bytes,42,rep,name=active_alarms,json=activeAlarms,proto3" json:"active_alarms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -273,13 +267,6 @@ func (x *ExamineResponse) GetGossipMembers() []string {
 	return nil
 }
 
-func (x *ExamineResponse) GetAlarms() []string {
-	if x != nil {
-		return x.Alarms
-	}
-	return nil
-}
-
 func (x *ExamineResponse) GetHistoryTrouble() string {
 	if x != nil {
 		return x.HistoryTrouble
@@ -329,13 +316,6 @@ func (x *ExamineResponse) GetTokensEnding() []*TokenEnd {
 	return nil
 }
 
-func (x *ExamineResponse) GetRaised() []*Alarm {
-	if x != nil {
-		return x.Raised
-	}
-	return nil
-}
-
 func (x *ExamineResponse) GetFaults() map[string]string {
 	if x != nil {
 		return x.Faults
@@ -376,13 +356,6 @@ func (x *ExamineResponse) GetActiveAlarms() []*Alarm {
 		return x.ActiveAlarms
 	}
 	return nil
-}
-
-func (x *ExamineResponse) GetListsAlarms() bool {
-	if x != nil {
-		return x.ListsAlarms
-	}
-	return false
 }
 
 // BackupStatus describes the automatic backups of one node.
@@ -540,7 +513,7 @@ type Alarm struct {
 	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
 	// A message for people. Its wording may change.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	// "critical", "warning" or "info". This field and the following ones are set only in `active_alarms`.
+	// "critical", "warning" or "info".
 	Severity string `protobuf:"bytes,4,opt,name=severity,proto3" json:"severity,omitempty"`
 	// What to do. Empty for a caller with the role `client`.
 	Advice string `protobuf:"bytes,5,opt,name=advice,proto3" json:"advice,omitempty"`
@@ -1814,7 +1787,8 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\n" +
 	"\x1dseatkeeper/v1/diagnosis.proto\x12\rseatkeeper.v1\"&\n" +
 	"\x0eExamineRequest\x12\x14\n" +
-	"\x05probe\x18\x01 \x01(\bR\x05probe\"\x86\v\n" +
+	"\x05probe\x18\x01 \x01(\bR\x05probe\"\xaf\n" +
+	"\n" +
 	"\x0fExamineResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1833,8 +1807,7 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\x06limits\x18\f \x01(\v2\x1c.seatkeeper.v1.ProcessLimitsR\x06limits\x12>\n" +
 	"\fcertificates\x18\r \x03(\v2\x1a.seatkeeper.v1.CertificateR\fcertificates\x12\"\n" +
 	"\rgossip_key_id\x18\x0e \x01(\tR\vgossipKeyId\x12%\n" +
-	"\x0egossip_members\x18\x0f \x03(\tR\rgossipMembers\x12\x16\n" +
-	"\x06alarms\x18\x10 \x03(\tR\x06alarms\x12'\n" +
+	"\x0egossip_members\x18\x0f \x03(\tR\rgossipMembers\x12'\n" +
 	"\x0fhistory_trouble\x18\x11 \x01(\tR\x0ehistoryTrouble\x12\x1b\n" +
 	"\tuptime_ms\x18\x12 \x01(\x04R\buptimeMs\x12\x10\n" +
 	"\x03tls\x18\x13 \x01(\bR\x03tls\x12'\n" +
@@ -1842,18 +1815,16 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\vlog_version\x18\x96\x01 \x01(\rR\n" +
 	"logVersion\x125\n" +
 	"\x16log_version_understood\x18\x97\x01 \x01(\rR\x14logVersionUnderstood\x12=\n" +
-	"\rtokens_ending\x18\x98\x01 \x03(\v2\x17.seatkeeper.v1.TokenEndR\ftokensEnding\x12,\n" +
-	"\x06raised\x18\x15 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\x12B\n" +
+	"\rtokens_ending\x18\x98\x01 \x03(\v2\x17.seatkeeper.v1.TokenEndR\ftokensEnding\x12B\n" +
 	"\x06faults\x18\x16 \x03(\v2*.seatkeeper.v1.ExamineResponse.FaultsEntryR\x06faults\x12!\n" +
 	"\ftrusted_keys\x18\x17 \x03(\tR\vtrustedKeys\x12I\n" +
 	"\x11identity_provider\x18\x18 \x01(\v2\x1c.seatkeeper.v1.ProviderProbeR\x10identityProvider\x125\n" +
 	"\abackups\x18( \x01(\v2\x1b.seatkeeper.v1.BackupStatusR\abackups\x12#\n" +
 	"\rwanted_voters\x18) \x01(\rR\fwantedVoters\x129\n" +
-	"\ractive_alarms\x18* \x03(\v2\x14.seatkeeper.v1.AlarmR\factiveAlarms\x12!\n" +
-	"\flists_alarms\x18+ \x01(\bR\vlistsAlarms\x1a9\n" +
+	"\ractive_alarms\x18* \x03(\v2\x14.seatkeeper.v1.AlarmR\factiveAlarms\x1a9\n" +
 	"\vFaultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x10\x10\x11J\x04\b\x15\x10\x16J\x04\b+\x10,\"v\n" +
 	"\fBackupStatus\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x19\n" +
 	"\bevery_ms\x18\x02 \x01(\x04R\aeveryMs\x12'\n" +
@@ -2028,25 +1999,24 @@ var file_seatkeeper_v1_diagnosis_proto_depIdxs = []int32{
 	11, // 6: seatkeeper.v1.ExamineResponse.limits:type_name -> seatkeeper.v1.ProcessLimits
 	12, // 7: seatkeeper.v1.ExamineResponse.certificates:type_name -> seatkeeper.v1.Certificate
 	5,  // 8: seatkeeper.v1.ExamineResponse.tokens_ending:type_name -> seatkeeper.v1.TokenEnd
-	4,  // 9: seatkeeper.v1.ExamineResponse.raised:type_name -> seatkeeper.v1.Alarm
-	19, // 10: seatkeeper.v1.ExamineResponse.faults:type_name -> seatkeeper.v1.ExamineResponse.FaultsEntry
-	3,  // 11: seatkeeper.v1.ExamineResponse.identity_provider:type_name -> seatkeeper.v1.ProviderProbe
-	2,  // 12: seatkeeper.v1.ExamineResponse.backups:type_name -> seatkeeper.v1.BackupStatus
-	4,  // 13: seatkeeper.v1.ExamineResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
-	8,  // 14: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
-	0,  // 15: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
-	13, // 16: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
-	15, // 17: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
-	17, // 18: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
-	1,  // 19: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
-	14, // 20: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
-	16, // 21: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
-	18, // 22: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
-	19, // [19:23] is the sub-list for method output_type
-	15, // [15:19] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	19, // 9: seatkeeper.v1.ExamineResponse.faults:type_name -> seatkeeper.v1.ExamineResponse.FaultsEntry
+	3,  // 10: seatkeeper.v1.ExamineResponse.identity_provider:type_name -> seatkeeper.v1.ProviderProbe
+	2,  // 11: seatkeeper.v1.ExamineResponse.backups:type_name -> seatkeeper.v1.BackupStatus
+	4,  // 12: seatkeeper.v1.ExamineResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
+	8,  // 13: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
+	0,  // 14: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
+	13, // 15: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
+	15, // 16: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
+	17, // 17: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
+	1,  // 18: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
+	14, // 19: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
+	16, // 20: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
+	18, // 21: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
+	18, // [18:22] is the sub-list for method output_type
+	14, // [14:18] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_diagnosis_proto_init() }

@@ -561,7 +561,7 @@ type StatusRequest struct {
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// If true, the node responds from its local state without contacting the leader. The result may be out of date.
 	Stale bool `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
-	// If true, a response that covers more than 100 tenants is shortened. It then has no `pools`, `alarms` or `raised`, and
+	// If true, a response that covers more than 100 tenants is shortened. It then has no `pools`, and
 	// only the 100 most urgent `active_alarms` of each kind. The field `omitted` says whether that happened.
 	Brief         bool `protobuf:"varint,3,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -636,8 +636,6 @@ type StatusResponse struct {
 	ClusterTimeMs uint64 `protobuf:"varint,6,opt,name=cluster_time_ms,json=clusterTimeMs,proto3" json:"cluster_time_ms,omitempty"`
 	// The date and time that the cluster checks license dates against (RFC 3339).
 	Calendar string `protobuf:"bytes,7,opt,name=calendar,proto3" json:"calendar,omitempty"`
-	// The messages of the active alarms that have a legacy kind. See `active_alarms`.
-	Alarms []string `protobuf:"bytes,8,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// The index of the Raft log entry that this response reflects.
 	RaftIndex uint64 `protobuf:"varint,9,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	// The Raft term of that log entry.
@@ -653,14 +651,10 @@ type StatusResponse struct {
 	LogVersion uint32 `protobuf:"varint,130,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// The cluster's public key, which a license can be bound to.
 	ClusterKey string `protobuf:"bytes,13,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
-	// The same alarms as in `alarms`, with their kinds and subjects.
-	Raised []*Alarm `protobuf:"bytes,190,rep,name=raised,proto3" json:"raised,omitempty"`
 	// The number of voters that the cluster should have.
 	WantedVoters uint32 `protobuf:"varint,40,opt,name=wanted_voters,json=wantedVoters,proto3" json:"wanted_voters,omitempty"`
 	// All active alarms that the caller may see, the most urgent first.
 	ActiveAlarms []*Alarm `protobuf:"bytes,41,rep,name=active_alarms,json=activeAlarms,proto3" json:"active_alarms,omitempty"`
-	// True if the server sends `active_alarms`.
-	ListsAlarms bool `protobuf:"varint,42,opt,name=lists_alarms,json=listsAlarms,proto3" json:"lists_alarms,omitempty"`
 	// Set only if the response was shortened because of `brief`.
 	Omitted       *StatusOmitted `protobuf:"bytes,43,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -746,13 +740,6 @@ func (x *StatusResponse) GetCalendar() string {
 	return ""
 }
 
-func (x *StatusResponse) GetAlarms() []string {
-	if x != nil {
-		return x.Alarms
-	}
-	return nil
-}
-
 func (x *StatusResponse) GetRaftIndex() uint64 {
 	if x != nil {
 		return x.RaftIndex
@@ -802,13 +789,6 @@ func (x *StatusResponse) GetClusterKey() string {
 	return ""
 }
 
-func (x *StatusResponse) GetRaised() []*Alarm {
-	if x != nil {
-		return x.Raised
-	}
-	return nil
-}
-
 func (x *StatusResponse) GetWantedVoters() uint32 {
 	if x != nil {
 		return x.WantedVoters
@@ -821,13 +801,6 @@ func (x *StatusResponse) GetActiveAlarms() []*Alarm {
 		return x.ActiveAlarms
 	}
 	return nil
-}
-
-func (x *StatusResponse) GetListsAlarms() bool {
-	if x != nil {
-		return x.ListsAlarms
-	}
-	return false
 }
 
 func (x *StatusResponse) GetOmitted() *StatusOmitted {
@@ -4675,7 +4648,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\rStatusRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05stale\x18\x02 \x01(\bR\x05stale\x12\x14\n" +
-	"\x05brief\x18\x03 \x01(\bR\x05brief\"\xc7\x05\n" +
+	"\x05brief\x18\x03 \x01(\bR\x05brief\"\xf1\x04\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -4684,8 +4657,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\v2\x19.seatkeeper.v1.NodeStatusR\x05nodes\x12/\n" +
 	"\x05pools\x18\x05 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x05pools\x12&\n" +
 	"\x0fcluster_time_ms\x18\x06 \x01(\x04R\rclusterTimeMs\x12\x1a\n" +
-	"\bcalendar\x18\a \x01(\tR\bcalendar\x12\x16\n" +
-	"\x06alarms\x18\b \x03(\tR\x06alarms\x12\x1d\n" +
+	"\bcalendar\x18\a \x01(\tR\bcalendar\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\t \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\n" +
@@ -4696,12 +4668,10 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\vlog_version\x18\x82\x01 \x01(\rR\n" +
 	"logVersion\x12\x1f\n" +
 	"\vcluster_key\x18\r \x01(\tR\n" +
-	"clusterKey\x12-\n" +
-	"\x06raised\x18\xbe\x01 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\x12#\n" +
+	"clusterKey\x12#\n" +
 	"\rwanted_voters\x18( \x01(\rR\fwantedVoters\x129\n" +
-	"\ractive_alarms\x18) \x03(\v2\x14.seatkeeper.v1.AlarmR\factiveAlarms\x12!\n" +
-	"\flists_alarms\x18* \x01(\bR\vlistsAlarms\x126\n" +
-	"\aomitted\x18+ \x01(\v2\x1c.seatkeeper.v1.StatusOmittedR\aomitted\"y\n" +
+	"\ractive_alarms\x18) \x03(\v2\x14.seatkeeper.v1.AlarmR\factiveAlarms\x126\n" +
+	"\aomitted\x18+ \x01(\v2\x1c.seatkeeper.v1.StatusOmittedR\aomittedJ\x04\b\b\x10\tJ\x04\b*\x10+J\x06\b\xbe\x01\x10\xbf\x01\"y\n" +
 	"\rStatusOmitted\x12\x18\n" +
 	"\atenants\x18\x01 \x01(\rR\atenants\x12\x16\n" +
 	"\x06alarms\x18\x02 \x01(\rR\x06alarms\x12\x1a\n" +
@@ -5171,90 +5141,89 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	46, // 3: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
 	8,  // 4: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
 	9,  // 5: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
-	47, // 6: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
-	47, // 7: seatkeeper.v1.StatusResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
-	7,  // 8: seatkeeper.v1.StatusResponse.omitted:type_name -> seatkeeper.v1.StatusOmitted
-	48, // 9: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	49, // 10: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	50, // 11: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	51, // 12: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
-	52, // 13: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
-	14, // 14: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	53, // 15: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
-	54, // 16: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
-	16, // 17: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
-	18, // 18: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
-	20, // 19: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	55, // 20: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	16, // 21: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	56, // 22: seatkeeper.v1.KillResponse.preview:type_name -> seatkeeper.v1.ChangePreview
-	34, // 23: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	56, // 24: seatkeeper.v1.LicenseApplyResponse.preview:type_name -> seatkeeper.v1.ChangePreview
-	34, // 25: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	34, // 26: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
-	9,  // 27: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
-	9,  // 28: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	32, // 29: seatkeeper.v1.LicenseCheckResponse.changes:type_name -> seatkeeper.v1.EditionChange
-	56, // 30: seatkeeper.v1.LicenseCheckResponse.preview:type_name -> seatkeeper.v1.ChangePreview
-	33, // 31: seatkeeper.v1.EditionChange.before:type_name -> seatkeeper.v1.EditionSeats
-	33, // 32: seatkeeper.v1.EditionChange.after:type_name -> seatkeeper.v1.EditionSeats
-	51, // 33: seatkeeper.v1.EditionSeats.ends:type_name -> seatkeeper.v1.PoolEnd
-	35, // 34: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	57, // 35: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	58, // 36: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	59, // 37: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	34, // 38: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	34, // 39: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
-	56, // 40: seatkeeper.v1.LicenseRemoveResponse.preview:type_name -> seatkeeper.v1.ChangePreview
-	60, // 41: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	61, // 42: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	62, // 43: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	63, // 44: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	64, // 45: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 46: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 47: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 48: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	10, // 49: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	12, // 50: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	15, // 51: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	19, // 52: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	22, // 53: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	24, // 54: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	26, // 55: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
-	28, // 56: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	30, // 57: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	36, // 58: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	38, // 59: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	38, // 60: seatkeeper.v1.Cluster.LicenseRemoveCheck:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	40, // 61: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	42, // 62: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	65, // 63: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	66, // 64: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	67, // 65: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	68, // 66: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	69, // 67: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 68: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 69: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 70: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	11, // 71: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	13, // 72: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	17, // 73: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	21, // 74: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	23, // 75: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	25, // 76: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	27, // 77: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
-	29, // 78: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	31, // 79: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	37, // 80: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	39, // 81: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	39, // 82: seatkeeper.v1.Cluster.LicenseRemoveCheck:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	41, // 83: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	43, // 84: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	63, // [63:85] is the sub-list for method output_type
-	41, // [41:63] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	47, // 6: seatkeeper.v1.StatusResponse.active_alarms:type_name -> seatkeeper.v1.Alarm
+	7,  // 7: seatkeeper.v1.StatusResponse.omitted:type_name -> seatkeeper.v1.StatusOmitted
+	48, // 8: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	49, // 9: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	50, // 10: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	51, // 11: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	52, // 12: seatkeeper.v1.PoolStatus.external:type_name -> seatkeeper.v1.ExternalPool
+	14, // 13: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
+	53, // 14: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
+	54, // 15: seatkeeper.v1.LeaseEntry.external:type_name -> seatkeeper.v1.ExternalLease
+	16, // 16: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
+	18, // 17: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
+	20, // 18: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
+	55, // 19: seatkeeper.v1.UsageResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	16, // 20: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
+	56, // 21: seatkeeper.v1.KillResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	34, // 22: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	56, // 23: seatkeeper.v1.LicenseApplyResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	34, // 24: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	34, // 25: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	9,  // 26: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
+	9,  // 27: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
+	32, // 28: seatkeeper.v1.LicenseCheckResponse.changes:type_name -> seatkeeper.v1.EditionChange
+	56, // 29: seatkeeper.v1.LicenseCheckResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	33, // 30: seatkeeper.v1.EditionChange.before:type_name -> seatkeeper.v1.EditionSeats
+	33, // 31: seatkeeper.v1.EditionChange.after:type_name -> seatkeeper.v1.EditionSeats
+	51, // 32: seatkeeper.v1.EditionSeats.ends:type_name -> seatkeeper.v1.PoolEnd
+	35, // 33: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	57, // 34: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	58, // 35: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	59, // 36: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	34, // 37: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	34, // 38: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
+	56, // 39: seatkeeper.v1.LicenseRemoveResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	60, // 40: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	61, // 41: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	62, // 42: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	63, // 43: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	64, // 44: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 45: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 46: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 47: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	10, // 48: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	12, // 49: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	15, // 50: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	19, // 51: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	22, // 52: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	24, // 53: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	26, // 54: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
+	28, // 55: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	30, // 56: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	36, // 57: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	38, // 58: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	38, // 59: seatkeeper.v1.Cluster.LicenseRemoveCheck:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	40, // 60: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	42, // 61: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	65, // 62: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	66, // 63: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	67, // 64: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	68, // 65: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	69, // 66: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 67: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 68: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 69: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	11, // 70: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	13, // 71: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	17, // 72: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	21, // 73: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	23, // 74: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	25, // 75: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	27, // 76: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
+	29, // 77: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	31, // 78: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	37, // 79: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	39, // 80: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	39, // 81: seatkeeper.v1.Cluster.LicenseRemoveCheck:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	41, // 82: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	43, // 83: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	62, // [62:84] is the sub-list for method output_type
+	40, // [40:62] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }

@@ -984,7 +984,7 @@ type CheckoutResponse struct {
 	// For a retry over gRPC, the leases that the first attempt was granted but that have been lost since. Over HTTP, such
 	// a retry is refused with "fenced" instead.
 	Lost []*LostLease `protobuf:"bytes,7,rep,name=lost,proto3" json:"lost,omitempty"`
-	// True if all sessions in `replaces` have ended. It is omitted before log version 9, or if one belongs to another tenant.
+	// True if all sessions in `replaces` have ended. It is omitted if one belongs to another tenant.
 	Replaced      *bool `protobuf:"varint,8,opt,name=replaced,proto3,oneof" json:"replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

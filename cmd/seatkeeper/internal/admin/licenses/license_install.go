@@ -158,9 +158,6 @@ func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licens
 	if answer == nil {
 		return err
 	}
-	if answer.Preview == nil {
-		return cli.ErrNoPreview
-	}
 	draw := func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }
 	if len(answer.Changes) > 0 && cli.IsTerminal(a.Stdout) && a.Cfg.Client.Format != "csv" { // scripts read the pools
 		draw = func(t *cli.Table) { view.DrawChanges(t, answer.Changes) }
