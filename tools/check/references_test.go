@@ -70,9 +70,9 @@ func TestLinksBetweenDocumentsAreNotBroken(t *testing.T) {
 
 // Messages, help texts, alert rules, systemd units and scripts refer to pages of the manual, and those pages must exist. Test
 // data from released versions is exempt, because it keeps its old references. So are the tests that bring sample pages of their
-// own, and pointers to a page of another commit, as in "git show COMMIT:PATH".
+// own, and pointers to a page of another commit, as in "git show HASH:PATH".
 func TestEveryReferenceToTheManualPointsToAnExistingPageAndHeading(t *testing.T) {
-	found, err := exec.Command("git", "grep", "--untracked", "-I", "-o", "-E", `([0-9a-f]{8}:)?(docs|/usr/share/doc/seatkeeper)/[A-Za-z/-]+\.md(#[a-z0-9_-]+)?`,
+	found, err := exec.Command("git", "grep", "--untracked", "-I", "-o", "-E", `([0-9a-f]{8}:|HASH:)?(docs|/usr/share/doc/seatkeeper)/[A-Za-z/-]+\.md(#[a-z0-9_-]+)?`,
 		"--", ":!*/testdata/released/*", ":!deploy/*_test.go", ":!rpc/console/manual/*_test.go").Output()
 	if err != nil {
 		t.Fatal(err)
