@@ -43,10 +43,30 @@ func TestChangelogNamesWhatWasRemovedSinceTheLastRelease(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	listed := listedSurface(t)
+	unreleased := unreleasedSection(string(readAll(t, "../../../CHANGELOG.md")))
 	removed := missingFrom(listed, documentedSurface(t, releasedSource(t), releasedBuild(t)))
 	for _, item := range removed {
-		if name := changelogName(item, listed); !namesInCode(string(readAll(t, "../../../CHANGELOG.md")), name) {
-			t.Errorf("the last release has %q, and this build does not; add an upgrade step that names `%s` to CHANGELOG.md", item, name)
+		if name := changelogName(item, listed); !namesInCode(unreleased, name) {
+			t.Errorf("the last release has %q, and this build does not; add an upgrade step that names `%s` under \"## Unreleased\" in CHANGELOG.md", item, name)
+		}
+	}
+}
+
+func TestOnlyTheUnreleasedSectionCanNameARemovedItem(t *testing.T) {
+	t.Parallel()
+	const (
+		top      = "# Changelog\n\nRun `intro`.\n\n"
+		released = "## 2027-01-08 (f9a868b5, log version 9)\n\n### Before you upgrade\n\nRemove `old`.\n"
+	)
+	for changelog, want := range map[string][]string{
+		top + "## Unreleased\n\n### Before you upgrade\n\nRemove `first`.\n\n### New\n\nUse `last`.\n\n" + released: {"first", "last"},
+		top + "## Unreleased\n" + released: nil,
+		top + released:                     nil,
+	} {
+		section := unreleasedSection(changelog)
+		named := slices.DeleteFunc([]string{"intro", "first", "last", "old"}, func(name string) bool { return !namesInCode(section, name) })
+		if !slices.Equal(named, want) {
+			t.Errorf("found %q, want %q, in:\n%s", named, want, changelog)
 		}
 	}
 }
@@ -96,6 +116,13 @@ func missingFrom(list, items []string) []string {
 		_, found := slices.BinarySearch(sorted, item)
 		return found
 	})
+}
+
+// unreleasedSection returns the changes since the last release. The older sections name many items that still exist.
+func unreleasedSection(changelog string) string {
+	_, rest, _ := strings.Cut(changelog, "\n## Unreleased")
+	section, _, _ := strings.Cut(rest, "\n## ")
+	return section
 }
 
 // changelogName returns the name for which the user of a removed item would search the changelog. If a whole type or
