@@ -68,6 +68,7 @@ func (h *Handler) awaitSite(ctx context.Context) (*site, error) {
 // site is the rendered manual.
 type site struct {
 	pages  map[string]*page
+	words  vocabulary
 	menu   []menuGroup
 	layout *template.Template
 	// html has the complete pages by name. All readers share them.
@@ -103,6 +104,7 @@ func loadSite(files fs.FS, changelog string) (*site, error) {
 	if s.pages[changelogPage], err = renderPage(changelogPage, []byte(changelog)); err != nil {
 		return nil, err
 	}
+	s.words = newVocabulary(s.pages)
 	index, ok := s.pages[indexPage]
 	if !ok {
 		return nil, fmt.Errorf("%s is missing", indexPage)

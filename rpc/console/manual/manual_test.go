@@ -197,6 +197,51 @@ func TestManualSearchFindsTheSectionsThatMatchBest(t *testing.T) {
 	}
 }
 
+func TestManualSearchFindsACompoundInEverySpelling(t *testing.T) {
+	h := manual.New(filesOf(map[string]string{
+		"README.md": "# Manual\n",
+		"a/one.md": "# One\n\n## A\n\nKeep backups.\n\n## B\n\nBack up the CA.\n\n## C\n\nGo back. Up to ten.\n\n" +
+			"## D\n\nA sign-in expires.\n\n## E\n\nYou are signed in.\n\n## F\n\nSign invoices with a signing key.\n\n" +
+			"## G\n\nUse a load balancer.\n\n## H\n\nAdd `--load-balancer`, or send an email.\n",
+	}), "")
+	for want, queries := range map[string][]string{
+		"a/one.md#a a/one.md#b": {"backup", "back-up", "back up", "Back-ups", "backing up"},
+		"a/one.md#d a/one.md#e": {"signin", "sign-in", "How do I sign in?"},
+		"a/one.md#g a/one.md#h": {"load-balancer", "load balancer"},
+		"a/one.md#h":            {"e-mail", "--load-balancer"},
+	} {
+		for _, query := range queries {
+			if _, _, links := search(h, query); strings.Join(links, " ") != want {
+				t.Errorf("%q found %q, want %q", query, links, want)
+			}
+		}
+	}
+
+	if _, body, _ := search(h, "back-up"); !strings.Contains(body, "<mark>Back up</mark> the CA") || !strings.Contains(body, "<mark>backups</mark>") {
+		t.Errorf("the excerpts do not mark each spelling:\n%s", body)
+	}
+}
+
+func TestManualSearchRanksAnUpgradeStepFirstOnlyForARemovedName(t *testing.T) {
+	h := manual.New(filesOf(map[string]string{
+		"README.md": "# Manual\n",
+		"a/one.md":  "# One\n\n## Keys\n\nEnable tokens with `new_key`. Read the changelog.\n",
+	}), "# Changelog\n\n## 2027-01-08\n\n### Enable tokens\n\nReplace the key `old_key` with `new_key`. Only `new_key` enables tokens. `OldCall` is gone.\n")
+	const guide, step = "a/one.md#keys", "CHANGELOG.md#enable-tokens"
+	for query, want := range map[string]string{
+		"enable tokens":   guide,
+		"new_key":         guide,
+		"old_key":         step,
+		"the key old_key": step,
+		"OldCall":         step,
+		"changelog":       "CHANGELOG.md#changelog",
+	} {
+		if _, _, links := search(h, query); len(links) == 0 || links[0] != want {
+			t.Errorf("%q found %q, want %s first", query, links, want)
+		}
+	}
+}
+
 func TestManualSearchAnswersCommonQuestionsNearTheTop(t *testing.T) {
 	const top = 3
 	h := manual.New(docs.Files, seatkeeper.Changelog)
@@ -204,6 +249,7 @@ func TestManualSearchAnswersCommonQuestionsNearTheTop(t *testing.T) {
 		"Why was I denied?":                "use/denied.md#why-was-i-denied",
 		"how many licenses should I renew": "reports/renewal.md#how-many-seats-should-i-renew",
 		"system time is wrong":             "operate/troubleshooting.md#a-clock-is-wrong",
+		"back-up":                          "operate/backups.md#back-up-the-cluster",
 		"hardware requirements":            "deploy/install.md#how-large-a-server-do-i-need",
 		"forgot admin token":               "deploy/authentication.md#recover-from-lost-admin-tokens",
 		"decommission a host":              "operate/membership.md#retire-a-host",
@@ -219,18 +265,19 @@ func TestManualSearchAnswersCommonQuestionsNearTheTop(t *testing.T) {
 func TestManualSearchFindsTheWeeklyTasksFirst(t *testing.T) {
 	h := manual.New(docs.Files, seatkeeper.Changelog)
 	for query, want := range map[string]string{
-		"free a seat":              "administer/dashboard.md#free-a-seat",
-		"who is using a license":   "administer/dashboard.md#who-is-using-a-license",
-		"add user":                 "administer/dashboard.md#add-a-user",
-		"remove user":              "administer/dashboard.md#remove-a-user",
-		"install renewed license":  "administer/dashboard.md#install-a-renewed-license",
-		"reserve seats for a team": "administer/dashboard.md#reserve-seats-for-a-team",
-		"enter a price":            "administer/dashboard.md#enter-a-price",
-		"what expires soon":        "administer/dashboard.md#what-expires-soon",
-		"certificate warning":      "deploy/install.md#the-browsers-certificate-warning",
-		"email alert":              "start/faq.md#can-i-get-an-email-alert",
-		"LDAP":                     "start/faq.md#can-i-use-ldap-or-active-directory",
-		"host id":                  "start/faq.md#which-host-id-do-i-send-to-my-vendor",
+		"free a seat":                  "administer/dashboard.md#free-a-seat",
+		"who is using a license":       "administer/dashboard.md#who-is-using-a-license",
+		"take a seat away from a user": "administer/dashboard.md#free-a-seat",
+		"add user":                     "administer/dashboard.md#add-a-user",
+		"remove user":                  "administer/dashboard.md#remove-a-user",
+		"install renewed license":      "administer/dashboard.md#install-a-renewed-license",
+		"reserve seats for a team":     "administer/dashboard.md#reserve-seats-for-a-team",
+		"enter a price":                "administer/dashboard.md#enter-a-price",
+		"what expires soon":            "administer/dashboard.md#what-expires-soon",
+		"certificate warning":          "deploy/install.md#the-browsers-certificate-warning",
+		"email alert":                  "start/faq.md#can-i-get-an-email-alert",
+		"LDAP":                         "start/faq.md#can-i-use-ldap-or-active-directory",
+		"host id":                      "start/faq.md#which-host-id-do-i-send-to-my-vendor",
 	} {
 		if _, _, links := search(h, query); len(links) == 0 || links[0] != want {
 			t.Errorf("%q found %q, want %s first", query, links[:min(3, len(links))], want)

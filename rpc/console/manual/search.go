@@ -18,6 +18,8 @@ const (
 	shownResults = 30
 	// maxCounted is the number of matches in a section beyond which more do not raise its rank.
 	maxCounted = 10
+	// changelogWeight lowers the rank of a release's notes. They touch every subject, but a guide explains it better.
+	changelogWeight = 0.1
 	// excerptBefore and excerptLength say which bytes around the first match a result shows.
 	excerptBefore, excerptLength = 60, 240
 )
@@ -45,7 +47,7 @@ func (s *site) answer(v *view, query string) int {
 		return http.StatusBadRequest
 	}
 	v.Query = strings.ToValidUTF8(query, "")
-	terms := termsOf(v.Query)
+	terms := s.words.termsOf(v.Query)
 	results, complete := s.search(terms)
 	v.Results = results[:min(len(results), shownResults)]
 	for i := range v.Results {
@@ -64,74 +66,26 @@ func (s *site) answer(v *view, query string) int {
 	return http.StatusOK
 }
 
-// fold converts ASCII letters to lower case. It keeps the length, so a position is valid in both texts.
-func fold(text string) string {
-	folded := []byte(text)
-	for i, c := range folded {
-		if 'A' <= c && c <= 'Z' {
-			folded[i] = c + 'a' - 'A'
-		}
-	}
-	return string(folded)
-}
-
-// termsOf returns the distinct terms of a query. People type questions, so it omits the words that say nothing about
-// the subject, unless there are no others.
-func termsOf(query string) []string {
-	const common = " a an and are can do does for how i in is it my of on or should the to was what when where why "
-	var words []string
-	for word := range strings.FieldsSeq(fold(query)) {
-		word = strings.TrimRight(strings.Trim(word, "?!,;:()\"'`"), ".")
-		if word != "" && !slices.Contains(words, word) {
-			words = append(words, word)
-		}
-	}
-	terms := slices.DeleteFunc(slices.Clone(words), func(word string) bool { return strings.Contains(common, " "+word+" ") })
-	if len(terms) == 0 {
-		terms = words
-	}
-	for i, term := range terms {
-		terms[i] = stem(term)
-	}
-	return terms
-}
-
-// isName reports whether a term is a flag, a key, an error reason or a path instead of a plain word.
-func isName(term string) bool { return strings.ContainsAny(term, "_.-/") }
-
-// stem removes the ending of a plain word. A term matches every word that begins with it, so it then finds all forms.
-func stem(term string) string {
-	const shortest = 4
-	if isName(term) {
-		return term
-	}
-	term = strings.Replace(term, "licenc", "licens", 1)
-	for _, ending := range []string{"ing", "ed", "s"} {
-		if rest, ok := strings.CutSuffix(term, ending); ok && len(rest) >= shortest {
-			return rest
-		}
-	}
-	return term
-}
-
 // search returns the sections that contain any term, best first. A section may lack some terms, because people use
 // words that the manual does not, and a pasted error message also has names and numbers. The second result reports
 // whether any section has all terms.
-func (s *site) search(terms []string) (results []result, complete bool) {
+func (s *site) search(terms []term) (results []result, complete bool) {
 	if len(terms) == 0 {
 		return nil, false
 	}
 	sections := 0
 	containing := make([]int, len(terms))
+	current := make([]bool, len(terms)) // whether a page other than the changelog has the term
 	for _, p := range s.pages {
 		for i := range p.Sections {
 			sections++
 			r := result{Page: p, Section: &p.Sections[i]}
-			for n, term := range terms {
-				points := p.rate(r.Section, term)
+			for n, t := range terms {
+				points := p.rate(r.Section, t)
 				r.points = append(r.points, points)
 				if points > 0 {
 					containing[n]++
+					current[n] = current[n] || p.Path != changelogPage
 				}
 			}
 			results = append(results, r)
@@ -141,16 +95,20 @@ func (s *site) search(terms []string) (results []result, complete bool) {
 	complete = slices.ContainsFunc(results, func(r result) bool { return !lacksTerm(r) })
 	for i := range results {
 		r := &results[i]
-		found := 0
+		found, hasRemovedName := 0, false
 		for n, points := range r.points {
 			rarity := math.Log1p(float64(sections) / float64(max(containing[n], 1)))
 			r.score += points * rarity
 			if points > 0 {
 				found++
+				hasRemovedName = hasRemovedName || !current[n]
 			}
 		}
 		r.score *= math.Pow(float64(found)/float64(len(terms)), 3) // each missing term lowers the rank steeply
-		if slices.Equal(termsOf(r.Section.Title), terms) {
+		switch {
+		case r.Page.Path == changelogPage && r.Section.Level > 1 && !hasRemovedName:
+			r.score *= changelogWeight
+		case slices.EqualFunc(s.words.termsOf(r.Section.Title), terms, term.equal):
 			r.score *= 2
 		}
 	}
@@ -163,60 +121,48 @@ func (s *site) search(terms []string) (results []result, complete bool) {
 
 // rate says how well a section matches a term, or returns 0. A match in a heading counts most. A guide explains a plain
 // word better than a reference page does.
-func (p *page) rate(s *section, term string) float64 {
+func (p *page) rate(s *section, t term) float64 {
 	matches := 0
 	for rest := s.folded; matches < maxCounted; matches++ {
-		at := indexWord(rest, term)
-		if at < 0 {
+		at, length := t.find(rest)
+		if length == 0 {
 			break
 		}
-		rest = rest[at+len(term):]
+		rest = rest[at+length:]
 	}
 	points := math.Log1p(float64(matches))
-	if indexWord(fold(s.Title), term) >= 0 {
+	if t.isIn(s.Title) {
 		points += 4
+		if !t.isTypedAsIn(s.Title) {
+			points-- // "check out" is a task, and "checkout" is a thing
+		}
 	}
-	if indexWord(fold(p.Title), term) >= 0 {
+	if t.isIn(p.Title) {
 		points += 1.5
 	}
-	if pointer := "docs/" + p.Path; term == pointer+"#"+s.Anchor || term == pointer && s.Level == 1 {
+	if pointer := "docs/" + p.Path; t.stem == pointer+"#"+s.Anchor || t.stem == pointer && s.Level == 1 {
 		points += 10
 	}
 	isGuide := !strings.HasPrefix(p.Path, "reference/") && p.Path != indexPage
-	if !isGuide && !isName(term) {
+	if !isGuide && !isName(t.stem) {
 		points /= 2
 	}
 	return points
 }
 
-// indexWord returns the position of the first word of a folded text that begins with a term, or -1.
-func indexWord(folded, term string) int {
-	for from := 0; ; {
-		i := strings.Index(folded[from:], term)
-		if i < 0 {
-			return -1
-		}
-		at := from + i
-		if before, _ := utf8.DecodeLastRuneInString(folded[:at]); !unicode.IsLetter(before) && !unicode.IsDigit(before) {
-			return at
-		}
-		from = at + len(term)
-	}
-}
-
 // nextMatch returns the position and length of the first term in a folded text. The length is 0 if there is none.
-func nextMatch(folded string, terms []string) (at, length int) {
-	for _, term := range terms {
-		i := indexWord(folded, term)
-		if i >= 0 && (length == 0 || i < at) {
-			at, length = i, len(term)
+func nextMatch(folded string, terms []term) (at, length int) {
+	for _, t := range terms {
+		i, n := t.find(folded)
+		if n > 0 && (length == 0 || i < at) {
+			at, length = i, n
 		}
 	}
 	return at, length
 }
 
 // excerpt returns the whole words around the first match, with the matches marked.
-func (s *section) excerpt(terms []string) (spans []span) {
+func (s *section) excerpt(terms []term) (spans []span) {
 	first, _ := nextMatch(s.folded, terms)
 	from := strings.LastIndexByte(s.text[:max(first-excerptBefore, 0)], ' ') + 1
 	to := min(from+excerptLength, len(s.text))
