@@ -66,7 +66,8 @@ func TestDebianPackageLifecyclePreservesConfigAndData(t *testing.T) {
 	}
 
 	config := m.read("etc/seatkeeper/seatkeeper.yaml")
-	if again := m.install(withHigherVersion(t, deb)); nextSteps.MatchString(again) {
+	later := strings.TrimSpace(string(member(t, deb, ""))) + "+later"
+	if again := m.install(withVersion(t, deb, later)); nextSteps.MatchString(again) {
 		t.Errorf("an upgrade prints the setup steps although a configuration exists:\n%s", again)
 	}
 	m.checkInstalled(t)

@@ -155,8 +155,8 @@ func (m *machine) install(deb string) string {
 	return m.run("dpkg", "--install", "/tmp/seatkeeper.deb")
 }
 
-// withHigherVersion builds a copy of a package with a higher version, and returns its path.
-func withHigherVersion(t *testing.T, deb string) string {
+// withVersion builds a copy of a package with another version, and returns its path.
+func withVersion(t *testing.T, deb, version string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "files")
 	if out, err := exec.Command("dpkg-deb", "-R", deb, dir).CombinedOutput(); err != nil {
@@ -165,12 +165,12 @@ func withHigherVersion(t *testing.T, deb string) string {
 	control := filepath.Join(dir, "DEBIAN/control")
 	text, err := os.ReadFile(control)
 	if err == nil {
-		err = os.WriteFile(control, regexp.MustCompile(`(?m)^Version: .*$`).ReplaceAll(text, []byte("$0+later")), 0o644)
+		err = os.WriteFile(control, regexp.MustCompile(`(?m)^Version: .*$`).ReplaceAllLiteral(text, []byte("Version: "+version)), 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := filepath.Join(t.TempDir(), "later.deb")
+	out := filepath.Join(t.TempDir(), "copy.deb")
 	if text, err := exec.Command("dpkg-deb", "-Znone", "-b", dir, out).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}

@@ -66,6 +66,9 @@ func TestDebianPackageContainsTheDocumentedFiles(t *testing.T) {
 	if err != nil || !strings.HasPrefix(string(out), "seatkeeper ") {
 		t.Errorf("the unit's program says %q (%v)", out, err)
 	}
+	if day, err := exec.Command("./version.sh", "date").Output(); err != nil || !bytes.Contains(out, bytes.TrimSpace(day)) {
+		t.Errorf("the program says %q, without the commit's date %q (%v)", out, day, err)
+	}
 	for _, script := range []string{"preinst", "postinst", "prerm", "postrm"} {
 		if out, err := exec.Command("sh", "-n", filepath.Join(root, "DEBIAN", script)).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v %s", script, err, out)

@@ -47,8 +47,7 @@ release: pinned-go release-requirements $(SYFT) ## build everything that a vendo
 
 # A release must not lack a platform or a notice only because the build machine does.
 release-requirements:
-	@[[ '$(VERSION)' =~ ^(v[0-9]+\.[0-9]+\.[0-9]+|[0-9a-f]{7,})(-[0-9A-Za-z]+([.-][0-9A-Za-z]+)*)?$$ ]] || \
-	  { echo 'VERSION is "$(VERSION)", which cannot be the version of a package: set VERSION to one like v1.2.3' >&2; exit 1; }
+	@echo 'building $(VERSION), whose packages have the version $(PACKAGE_VERSION)'
 	@for program in $(foreach p,$(RELEASE_CLIENT_PLATFORMS),$(cross.$p)gcc) python3 npm mvn micromamba; do command -v $$program >/dev/null || \
 	  { echo "$$program is missing: install the packages that contributing/development.md lists for a release" >&2; exit 1; }; done
 	@$(if $(filter windows-%,$(RELEASE_CLIENT_PLATFORMS)),$(if $(MINGW_NOTICE),, \
@@ -60,7 +59,8 @@ release-check: release $(ROOT:0=bin/pythonroot.tar) ## check that the release is
 	@umask 027 && TZ=Pacific/Auckland $(MAKE) --no-print-directory release >/dev/null
 	@diff bin/release.sha256 $(RELEASE)/SHA256SUMS && echo "the release is reproducible"
 	@$(if $(ROOT),,echo 'SKIPPING the installation test, because it needs root';) \
-	SEATKEEPER_CLEAN_ROOT=$(ROOT:0=$(CURDIR)/bin/pythonroot.tar) CGO_ENABLED=0 go test -vet=off -count=1 -timeout 10m -v -run '^TestRelease' ./deploy -release '$(VERSION)'
+	SEATKEEPER_CLEAN_ROOT=$(ROOT:0=$(CURDIR)/bin/pythonroot.tar) CGO_ENABLED=0 go test -vet=off -count=1 -timeout 10m -v -run '^TestRelease' ./deploy -release '$(VERSION)' \
+	  -release-packages '$(PACKAGE_VERSION)' -release-python '$(PYTHON_VERSION)'
 
 bin/pythonroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@ python3,python3-venv

@@ -21,7 +21,11 @@ import (
 	"time"
 )
 
-var releaseVersion = flag.String("release", "", "version of the release in bin/release; make release-check sets it")
+var (
+	releaseVersion  = flag.String("release", "", "version of the release in bin/release; make release-check sets it")
+	releasePackages = flag.String("release-packages", "", "PACKAGE_VERSION of that release")
+	releasePython   = flag.String("release-python", "", "PYTHON_VERSION of that release")
+)
 
 const releaseDir = "../bin/release"
 
@@ -103,8 +107,12 @@ func TestReleaseHasExactlyTheDocumentedFilesWithOneVersion(t *testing.T) {
 		versioned["libseatkeeper-*-linux-"+arch+".tar.gz"] = "*/lib/libseatkeeper.so.1"
 		versioned["seatkeeper-*-manylinux_2_28_"+machine+".whl"] = "*.dist-info/METADATA"
 	}
-	// Each package format has its own separators.
-	version := regexp.MustCompile(regexp.MustCompile(`\W`).ReplaceAllString(strings.TrimPrefix(*releaseVersion, "v"), `[-+.~_]`))
+	// Debian and RPM have their own separator before a prerelease.
+	version := regexp.MustCompile(strings.Join([]string{
+		regexp.QuoteMeta(*releaseVersion),
+		strings.Replace(regexp.QuoteMeta(*releasePackages), "-", "[-~]", 1),
+		regexp.QuoteMeta(*releasePython),
+	}, "|"))
 	var want []string
 	for pattern, inside := range versioned {
 		file := releaseFile(t, pattern)

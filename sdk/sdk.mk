@@ -13,11 +13,6 @@ names.windows-amd64 := win_amd64 win32-x64 win32-x86-64 win-x64
 names.darwin-amd64 := macosx_12_0_x86_64 darwin-x64 darwin-x86-64 osx-x64
 names.darwin-arm64 := macosx_12_0_arm64 darwin-arm64 darwin-aarch64 osx-arm64
 
-# Prefix the commit hash with "g", because an all-digit hash with a leading 0 is not valid in a semantic version.
-# Python writes the version 1.2.3-x as 1.2.3+x.
-CLIENT_VERSION = $(subst -git.,-g,$(PACKAGE_VERSION))
-PYTHON_VERSION = $(shell echo $(CLIENT_VERSION) | sed 's/-/+/; s/-/./g')
-
 include sdk/c/library.mk
 
 PYTHON_TOOLS := $(CURDIR)/$(TOOLS)/python/bin

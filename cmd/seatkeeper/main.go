@@ -7,14 +7,16 @@ package main
 import (
 	"os"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 )
 
-// In release builds, the linker sets the version with a flag such as -X main.version=v1.2.3.
-var version = ""
+// The Makefile has the linker set these values, with flags such as -X main.version=v1.2.3.
+var version, commitDate string
 
 func main() {
 	seats.SuperviseIfAsked()
+	cli.CommittedOn = commitDate
 	os.Exit(root.Main(version))
 }

@@ -52,9 +52,6 @@ c_sources = $(addprefix $(CURDIR)/sdk/c/src/,seatkeeper.c $(sources.$(call os,$1
 C_FLAGS = -std=gnu11 -D_GNU_SOURCE -O2 -fPIC -Wall -Wextra -DSEATKEEPER_VERSION='"$(VERSION)"'
 API_FUNCTIONS = $(shell grep ^SEATKEEPER_API sdk/c/include/seatkeeper.h | grep -o 'seatkeeper_[a-z_]*[^a-z_ ]' | tr -cd 'a-z_\n')
 
-# A version resource has room only for numbers, such as 1,2,3 for the version 1.2.3-rc.1.
-VERSION_NUMBERS = $(shell echo $(firstword $(subst -, ,$(subst +, ,$(PACKAGE_VERSION)))).0.0 | cut -d. -f1-3 | tr . ,)
-
 # $(call objects,PLATFORM,FLAGS) compiles the C part in the current directory. On Linux, it combines the result and the Go
 # part into one object in which only the API is global. A plug-in therefore neither exports the Go runtime nor calls the
 # runtime of another library, whatever flags it is linked with.

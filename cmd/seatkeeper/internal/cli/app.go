@@ -22,6 +22,9 @@ import (
 // BuiltAs is the release version of this binary. BuiltAs is empty if the build did not set a version.
 var BuiltAs = ""
 
+// CommittedOn is the day of this binary's commit in UTC, such as 2027-01-08. It is empty if the build did not set it.
+var CommittedOn = ""
+
 // App holds the input, output and settings of one run of the program.
 type App struct {
 	Stdin          io.Reader
@@ -168,9 +171,31 @@ func BuildVersion() string {
 	return "devel"
 }
 
+// commitDate returns the day of this binary's commit, by which users find their section of the changelog. It returns "" if
+// the day is unknown.
+func commitDate() string {
+	if CommittedOn != "" {
+		return CommittedOn
+	}
+
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, setting := range info.Settings {
+			if setting.Key == "vcs.time" {
+				day, _, _ := strings.Cut(setting.Value, "T")
+				return day
+			}
+		}
+	}
+	return ""
+}
+
 // VersionLine returns the text that "version" and --version print after the program name.
 func VersionLine() string {
-	return fmt.Sprintf("%s (%s, %s/%s)", BuildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	details := fmt.Sprintf("%s, %s/%s", runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	if day := commitDate(); day != "" {
+		details += ", committed " + day
+	}
+	return fmt.Sprintf("%s (%s)", BuildVersion(), details)
 }
 
 func (a *App) VersionCommand() *cobra.Command {
@@ -182,11 +207,12 @@ func (a *App) VersionCommand() *cobra.Command {
 		Args:        cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			v := struct {
-				Version string `json:"version"`
-				Go      string `json:"go"`
-				OS      string `json:"os"`
-				Arch    string `json:"arch"`
-			}{BuildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
+				Version    string `json:"version"`
+				Go         string `json:"go"`
+				OS         string `json:"os"`
+				Arch       string `json:"arch"`
+				CommitDate string `json:"commit_date,omitempty"`
+			}{BuildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH, commitDate()}
 			return a.Print(v, func(t *Table) {
 				t.Text("seatkeeper %s", VersionLine())
 			})
