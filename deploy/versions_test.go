@@ -100,7 +100,7 @@ func (s source) archive() source {
 	other.commit("2020-01-01 00:00:00")
 	other.run("git", "tag", "v77.0.0")
 
-	s.run("sh", "-c", `git archive --prefix=seatkeeper/ HEAD | tar -x -C "$1"`, "sh", other.dir)
+	s.run("sh", "-c", `git archive --prefix=seatkeeper/ HEAD | tar -x --touch -C "$1"`, "sh", other.dir)
 	return source{s.t, filepath.Join(other.dir, "seatkeeper")}
 }
 
