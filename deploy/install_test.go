@@ -22,7 +22,8 @@ import (
 var nextSteps = regexp.MustCompile(`To create a cluster, run: ([^\r\n]+)`)
 
 // manualConfigCommand writes the configuration of a node without TLS.
-const manualConfigCommand = "seatkeeper config init /etc/seatkeeper/seatkeeper.yaml && chown seatkeeper: /etc/seatkeeper/seatkeeper.yaml"
+const manualConfigCommand = `cd /etc/seatkeeper && seatkeeper config init seatkeeper.yaml &&
+	sed -i 's/^insecure: false/insecure: true/' seatkeeper.yaml && chown seatkeeper: seatkeeper.yaml`
 
 func TestPackagePrintsAWorkingSetupCommandAfterInstallation(t *testing.T) {
 	m := newMachine(t)
