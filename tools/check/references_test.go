@@ -165,6 +165,7 @@ func TestEveryMakeTargetCitedInTheDocumentationExists(t *testing.T) {
 func TestEveryMetricCitedInTheDocumentationExists(t *testing.T) {
 	pages := documents(t)
 	delete(pages, "docs/integrate/sdks.md") // the C API's names have the same prefix as the metrics
+	delete(pages, "CHANGELOG.md")           // it names the metrics that were removed
 	for page, text := range pages {
 		text = regexp.MustCompile("(?s)```c\n.*?```").ReplaceAllString(text, "")
 		for _, name := range regexp.MustCompile(`\bseatkeeper_[a-z_]+[a-z]\b`).FindAllString(text, -1) {
