@@ -105,6 +105,12 @@ func loadSite(files fs.FS, changelog string) (*site, error) {
 		return nil, err
 	}
 	s.words = newVocabulary(s.pages)
+	for _, p := range s.pages {
+		for i := range p.Sections {
+			p.Sections[i].titleTerms = s.words.termsOf(p.Sections[i].Title)
+		}
+	}
+
 	index, ok := s.pages[indexPage]
 	if !ok {
 		return nil, fmt.Errorf("%s is missing", indexPage)

@@ -207,8 +207,8 @@ func TestManualSearchFindsACompoundInEverySpelling(t *testing.T) {
 	for want, queries := range map[string][]string{
 		"a/one.md#a a/one.md#b": {"backup", "back-up", "back up", "Back-ups", "backing up"},
 		"a/one.md#d a/one.md#e": {"signin", "sign-in", "How do I sign in?"},
-		"a/one.md#g a/one.md#h": {"load-balancer", "load balancer"},
-		"a/one.md#h":            {"e-mail", "--load-balancer"},
+		"a/one.md#g a/one.md#h": {"load balancer"},
+		"a/one.md#h":            {"e-mail", "--load-balancer", "load-balancer"},
 	} {
 		for _, query := range queries {
 			if _, _, links := search(h, query); strings.Join(links, " ") != want {
@@ -219,6 +219,16 @@ func TestManualSearchFindsACompoundInEverySpelling(t *testing.T) {
 
 	if _, body, _ := search(h, "back-up"); !strings.Contains(body, "<mark>Back up</mark> the CA") || !strings.Contains(body, "<mark>backups</mark>") {
 		t.Errorf("the excerpts do not mark each spelling:\n%s", body)
+	}
+}
+
+func TestManualSearchFindsAFlagThatIsTypedWithoutItsDashes(t *testing.T) {
+	h := manual.New(filesOf(map[string]string{
+		"README.md": "# Manual\n",
+		"a/one.md":  "# One\n\n## Kill a lease after a crash\n\nKill it after a minute.\n\n## Flags\n\nUse `--kill-after`.\n",
+	}), "")
+	if _, _, links := search(h, "kill-after"); len(links) == 0 || links[0] != "a/one.md#flags" {
+		t.Errorf("found %q, want the section with the flag first", links)
 	}
 }
 

@@ -28,6 +28,7 @@ type section struct {
 	Title, Anchor string
 	// text is the content without markup, and folded is the same text in lower case.
 	text, folded string
+	titleTerms   []term
 	// listed are the targets of the links with which the section's list items begin.
 	listed []string
 }

@@ -108,7 +108,7 @@ func (s *site) search(terms []term) (results []result, complete bool) {
 		switch {
 		case r.Page.Path == changelogPage && r.Section.Level > 1 && !hasRemovedName:
 			r.score *= changelogWeight
-		case slices.EqualFunc(s.words.termsOf(r.Section.Title), terms, term.equal):
+		case slices.EqualFunc(r.Section.titleTerms, terms, term.equal):
 			r.score *= 2
 		}
 	}

@@ -19,22 +19,27 @@ type term struct {
 	typed string
 }
 
-// vocabulary has the manual's spellings of each word, by the word's key.
-type vocabulary map[string][]string
+// vocabulary has the manual's words.
+type vocabulary struct {
+	// spellings has the forms of each plain word, by the word's key.
+	spellings map[string][]string
+	// names is a text with all other words, such as flags and paths.
+	names string
+}
 
 // plainWord matches a word with at most one hyphen. Flags, keys and paths have only one spelling.
 var plainWord = regexp.MustCompile(`^[a-z]+(-[a-z]+)?$`)
 
 // newVocabulary collects the words of the pages. Two words in a row count as a compound if the manual also writes them as one.
 func newVocabulary(pages map[string]*page) vocabulary {
-	v := vocabulary{}
+	v := vocabulary{spellings: map[string][]string{}}
 	add := func(key, spelling string) {
-		if !slices.Contains(v[key], spelling) {
-			v[key] = append(v[key], spelling)
+		if !slices.Contains(v.spellings[key], spelling) {
+			v.spellings[key] = append(v.spellings[key], spelling)
 		}
 	}
 
-	var words []string
+	var words, names []string
 	for _, p := range pages {
 		for _, s := range p.Sections {
 			words = append(words, wordsOf(s.Title+" "+s.text)...)
@@ -43,8 +48,11 @@ func newVocabulary(pages map[string]*page) vocabulary {
 	for _, word := range words {
 		if plainWord.MatchString(word) {
 			add(keyOf(word), word)
+		} else {
+			names = append(names, word)
 		}
 	}
+	v.names = strings.Join(names, " ")
 
 	for i := 1; i < len(words); i++ {
 		if key, ok := v.joins(words[i-1], words[i]); ok {
@@ -66,7 +74,7 @@ func keyOf(word string) string {
 func (v vocabulary) joins(first, second string) (key string, ok bool) {
 	word := first + "-" + second
 	key = keyOf(word)
-	return key, v[key] != nil && plainWord.MatchString(word)
+	return key, v.spellings[key] != nil && plainWord.MatchString(word) && first != "a" // "a way" is not "away"
 }
 
 // termsOf returns the distinct terms of a query. People type questions, so it omits the words that say nothing about
@@ -95,7 +103,7 @@ func (v vocabulary) termsOf(query string) []term {
 func (v vocabulary) firstTerms(words []string) (terms []term, length int) {
 	if len(words) > 1 {
 		if key, ok := v.joins(words[0], words[1]); ok {
-			return []term{{stem: key, spellings: v[key], typed: words[0] + " " + words[1]}}, 2
+			return []term{{stem: key, spellings: v.spellings[key], typed: words[0] + " " + words[1]}}, 2
 		}
 	}
 
@@ -106,14 +114,19 @@ func (v vocabulary) firstTerms(words []string) (terms []term, length int) {
 
 	key := keyOf(word)
 	first, second, hyphenated := strings.Cut(word, "-")
-	hasParts := slices.ContainsFunc(v[key], func(spelling string) bool { return strings.ContainsAny(spelling, " -") })
+	spellings := v.spellings[key]
+	hasParts := slices.ContainsFunc(spellings, func(spelling string) bool { return strings.ContainsAny(spelling, " -") })
+	if hyphenated && indexWord(v.names, word, true) >= 0 {
+		terms = []term{{stem: word}}
+	}
+
 	switch {
-	case hyphenated && slices.Equal(v[key], []string{word}):
-		return []term{{stem: word}}, 1 // a name, such as a field of a license
-	case hyphenated && v[key] == nil:
-		return []term{{stem: stem(first)}, {stem: stem(second)}}, 1
+	case hyphenated && (slices.Equal(spellings, []string{word}) || spellings == nil && strings.Contains(v.names, "--"+word)):
+		return []term{{stem: word}}, 1 // a name, such as a field of a license or a flag without its dashes
+	case hyphenated && spellings == nil:
+		return append(terms, term{stem: stem(first)}, term{stem: stem(second)}), 1
 	case hyphenated || hasParts:
-		return []term{{stem: key, spellings: v[key], typed: word}}, 1
+		return append(terms, term{stem: key, spellings: spellings, typed: word}), 1
 	}
 	return []term{{stem: key}}, 1
 }
