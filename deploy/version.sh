@@ -26,11 +26,13 @@ in_archive() { [[ $archived_time =~ ^[0-9]+$ ]]; }
 utc() { date -u -d "@$1" "+$2" 2>/dev/null || date -u -r "$1" "+$2"; }
 
 name() {
-  local highest
+  local highest other
   if in_git; then
     # The nearest tag can be a lower one: a candidate on the commit of its release, or a merged fix of an older release.
     highest=$(git -c versionsort.suffix=- tag --no-column --merged HEAD --sort=version:refname | { grep -Ex "$tag" || true; } | tail -n 1)
-    git describe --tags --always --dirty --abbrev=8 --match "${highest:-no tag}"
+    # A newer tag of another form names the build too, so that the packages refuse it instead of getting a lower version.
+    other=$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null | grep -Evx "$tag" || true)
+    git describe --tags --always --dirty --abbrev=8 --match "${other:-${highest:-no tag}}"
   elif [[ $archived_name == v* ]]; then
     echo "$archived_name"
   elif in_archive; then

@@ -292,6 +292,14 @@ func TestVersionThatCannotBeOrderedIsRefusedOnlyForPackages(t *testing.T) {
 		}
 	}
 
+	s.commit("2027-01-08 17:39:28")
+	s.run("git", "tag", "v1.2.3")
+	s.commit("2027-01-09 17:39:28")
+	s.run("git", "tag", "v1.3.0-acme.1")
+	if out, err := s.command("make", printVersions, "versions").CombinedOutput(); err == nil || !strings.Contains(string(out), `"v1.3.0-acme.1"`) {
+		t.Errorf("with a tag of another form: %v\n%s", err, out)
+	}
+
 	if commands := s.run("make", "--dry-run", "build", "VERSION=next"); !strings.Contains(commands, "main.version=next") {
 		t.Errorf("make build runs %s", commands)
 	}
