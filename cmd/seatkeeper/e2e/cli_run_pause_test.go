@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,6 +42,18 @@ func TestRunPausesItsCommandWhileItHasNoSeat(t *testing.T) {
 		"one-revoked": runCase.keepsOtherSeatsAfterARevocation,
 		"raw":         runCase.enablesSignalKeysOfARawTerminal,
 		"quiet":       runCase.doesNotPollWhileItHasItsSeats,
+		"debugger":    runCase.letsATestUnderADebuggerFinish,
+		"step":        runCase.resumesTheStepOfAScriptWithJobControl,
+		"other-user":  runCase.doesNotClaimToPauseAnotherUsersProcess,
+		"left-tty":    runCase.tellsTheTerminalOfALaunchedProgram,
+		"left-log":    runCase.tellsTheLogOfALaunchedProgram,
+		"left-eof":    runCase.closesTheTerminalWhenItsSessionEnds,
+		"redirected":  runCase.tellsTerminalDesktopAndLog,
+		"inherited":   runCase.terminatesBatchJobThatInheritedADisplay,
+		"checkpoint":  runCase.reportsABatchJobThatSurvivesSIGTERM,
+		"survivor":    runCase.pausesAJobThatSurvivedAnEarlierSIGTERM,
+		"wakes":       runCase.wakesACommandOnADesktop,
+		"queue":       runCase.saysWhenAWaitIsOver,
 	}
 	var features []dev.SampleFeature
 	for name := range cases {
@@ -71,14 +84,29 @@ func unattended(cmd *exec.Cmd) {
 
 // onDesktop starts a command without a terminal, on a mock desktop that writes its notifications to the returned file.
 func (c runCase) onDesktop() (notifications string, prepare func(*exec.Cmd)) {
-	dir := c.TempDir()
+	dir, err := os.MkdirTemp("", "desktop") // the path of a socket must be short
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.Cleanup(func() { os.RemoveAll(dir) })
 	notifications = filepath.Join(dir, "notifications")
 	if err := os.WriteFile(filepath.Join(dir, "notify-send"), []byte("#!/bin/sh\necho \"$@\" >>"+notifications+"\n"), 0o755); err != nil {
 		c.Fatal(err)
 	}
+	display, err := net.Listen("unix", filepath.Join(dir, "display"))
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.Cleanup(func() { display.Close() })
+	go func() {
+		for conn, err := display.Accept(); err == nil; conn, err = display.Accept() {
+			conn.Close()
+		}
+	}()
+
 	return notifications, func(cmd *exec.Cmd) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		cmd.Args[2] = "export WAYLAND_DISPLAY=mock PATH=" + dir + ":$PATH; " + cmd.Args[2]
+		cmd.Args[2] = "unset DISPLAY; export WAYLAND_DISPLAY=" + display.Addr().String() + " PATH=" + dir + ":$PATH; " + cmd.Args[2]
 	}
 }
 
@@ -126,6 +154,34 @@ func (c runCase) wantSteady(states string, programs ...*os.Process) {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
+}
+
+// wantHeld checks that processes stay paused on a desktop, which wakes them briefly.
+func (c runCase) wantHeld(programs ...*os.Process) {
+	c.Helper()
+	for range 10 {
+		c.await(paused, programs...)
+		time.Sleep(300 * time.Millisecond)
+	}
+}
+
+// followAdvice runs the first command that a message about a pause advises.
+func (c runCase) followAdvice(said func() string) {
+	c.Helper()
+	advice := c.awaitMatch(said, pausedMessage+".*?`(.*?)`")[1]
+	mustExec(c.T, "sh", "-c", advice)
+}
+
+func (c runCase) awaitMatch(said func() string, pattern string) (match []string) {
+	c.Helper()
+	eventually(c.T, pattern, func() error {
+		text := said()
+		if match = regexp.MustCompile(pattern).FindStringSubmatch(text); match == nil {
+			return fmt.Errorf("got %q", text)
+		}
+		return nil
+	})
+	return match
 }
 
 // book takes both seats of the feature as soon as they are free.
@@ -196,10 +252,13 @@ func (c runCase) pausesAgainAfterASchedulerResumesTheJob() {
 	program := c.program(p)
 	c.displace(p)
 	p.waitForStderr(pausedMessage)
-	p.signalJob(syscall.SIGSTOP)
-	time.Sleep(2 * time.Second) // "run" does not notice a shorter suspension
-	p.signalJob(syscall.SIGCONT)
-	c.await(paused, program)
+	for _, suspension := range []time.Duration{10 * time.Millisecond, 2 * time.Second} {
+		p.signalJob(syscall.SIGSTOP)
+		time.Sleep(suspension)
+		p.signalJob(syscall.SIGCONT)
+		c.await(paused, program)
+		c.wantSteady(paused, program)
+	}
 }
 
 func (c runCase) staysPausedUntilBothRunsHaveSeats() {
@@ -244,8 +303,7 @@ func (c runCase) doesNotReplaceARevokedBorrowedSeat() {
 	p := c.run("--borrow-folder "+folder, launcher, onDesktop)
 	program := c.program(p)
 	c.cluster.mustSucceed(c.T, "borrow", "revoke", "--now", fmt.Sprint(c.cluster.leases(c.T, c.feature)[0].Handle))
-	c.await(paused, program)
-	c.wantSteady(paused, program)
+	c.wantHeld(program)
 	c.wantSeats(0)
 }
 
@@ -264,8 +322,9 @@ func (c runCase) notifiesDesktopAndRespectsResume() {
 		}
 		return nil
 	})
-	c.wantSteady(paused, first, second)
+	c.wantHeld(first, second)
 	mustExec(c.T, "sh", "-c", advice[1])
+	c.awaitMatch(fileText(notifications), "resumed the command without a seat")
 	c.await(working, first, second)
 	c.wantSteady(working, first, second)
 	c.wantSeats(0)
@@ -372,8 +431,9 @@ func (c runCase) waitsForAllSeatsAtOnce() {
 	p := c.run(other.feature, launcher, unattended)
 	program := c.program(p)
 	c.displace(p)
+	p.waitForStderr("checked out a seat of " + other.feature + " again")
+	other.book() // waits for the pause, and is ahead of the request that follows it
 	c.await(paused, program)
-	other.book()
 
 	c.cancelBooking()
 	c.wantSteady(paused, program)
@@ -393,10 +453,11 @@ func (c runCase) keepsOtherSeatsAfterARevocation() {
 	program := c.program(p)
 	c.revoke(p)
 	p.waitForStderr(pausedMessage)
-	c.wantSteady(paused, program)
+	c.wantHeld(program)
 	other.wantSeats(1)
 
-	_ = program.Signal(syscall.SIGCONT)
+	c.followAdvice(p.stderr.String)
+	p.waitForStderr("resumed the command")
 	c.wantSteady(working, program)
 	other.wantSeats(1)
 	c.wantSeats(0)

@@ -40,7 +40,7 @@ func PassedFile(fd uintptr) *os.File {
 
 // Detach disconnects this process from its caller, so that it can keep running in the background. The process leaves
 // the caller's terminal and process group. All descriptors that it has inherited are redirected to /dev/null, so that a
-// reader of the caller's pipes sees their end.
+// reader of the caller's pipes sees their end. Only a log file stays open as stderr, because nobody waits for its end.
 func Detach() {
 	_, _ = unix.Setsid()
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
@@ -51,7 +51,10 @@ func Detach() {
 		return
 	}
 	defer null.Close()
-	inherited := []int{0, 1, 2}
+	inherited := []int{0, 1}
+	if info, err := os.Stderr.Stat(); err != nil || !info.Mode().IsRegular() {
+		inherited = append(inherited, 2)
+	}
 	entries, _ := os.ReadDir("/dev/fd")
 	for _, e := range entries {
 		if fd, _ := strconv.Atoi(e.Name()); fd > 2 {

@@ -6,16 +6,22 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // stopWait limits how long Pause waits for processes to stop. One that is blocked on a file server stops only later.
 const stopWait = time.Second
 
-// Pause stops all processes. It leaves out those that are already stopped, so that Resume does not undo the pause of a
-// nested tree. A process stops only after its parent has, because a shell with job control takes the terminal away
-// from a child that stops.
-func (t *Tree) Pause() *Pause {
-	pause := &Pause{stopped: map[int]bool{}}
+// Pause stops all processes, and adds them to a pause. It leaves out those that are already stopped, so that Resume does not
+// undo the pause of a nested tree. A process stops only after its parent has, because a shell with job control takes the
+// terminal away from a child that stops. For the same reason, the children of a parent that refuses the signal keep running.
+//
+// A traced process keeps running too, because its debugger would take SIGSTOP for a crash.
+func (t *Tree) Pause(pause *Pause) {
+	if pause.stopped == nil {
+		pause.stopped = map[int]bool{}
+	}
 	signaled := map[int]bool{}
 	deadline := time.Now().Add(stopWait)
 
@@ -23,25 +29,37 @@ func (t *Tree) Pause() *Pause {
 	for quiet, late := 0, false; quiet < 2 && !late; time.Sleep(time.Millisecond) {
 		quiet++
 		late = time.Now().After(deadline)
-		running := map[int]bool{}
-		for _, p := range t.list() {
+		stopping, refusing := map[int]bool{}, map[int]bool{}
+		pause.Running = nil
+
+		for _, p := range t.orCommand(t.system.walk()) {
+			pause.HasJobs = pause.HasJobs || p.group != ownGroup() && inOwnSession(p.PID)
 			switch {
 			case p.stopped && signaled[p.PID]:
 				pause.stopped[p.PID] = true
 			case p.stopped, p.zombie && signaled[p.PID]: // a zombie may still have threads
-			case signaled[p.PID], running[p.parent] && !late:
-				running[p.PID], quiet = true, 0
-			case syscall.Kill(p.PID, syscall.SIGSTOP) == nil:
-				running[p.PID], signaled[p.PID], quiet = true, true, 0
-				pause.IDs = append(pause.IDs, p.PID)
+			case signaled[p.PID], stopping[p.parent] && !late:
+				stopping[p.PID], quiet = true, 0
+			case isTraced(p):
+				pause.Running = append(pause.Running, p)
+			case !refusing[p.parent] && syscall.Kill(p.PID, syscall.SIGSTOP) == nil:
+				stopping[p.PID], signaled[p.PID], quiet = true, true, 0
+				if _, listed := pause.stopped[p.PID]; !listed {
+					pause.IDs = append(pause.IDs, p.PID)
+				}
+				pause.stopped[p.PID] = false
+			case !p.zombie:
+				refusing[p.PID] = true
+				pause.Running = append(pause.Running, p)
 			}
 		}
 	}
+}
 
-	if first := slices.IndexFunc(pause.IDs, func(pid int) bool { return pause.stopped[pid] }); len(pause.IDs) > 0 {
-		pause.PID = pause.IDs[max(first, 0)]
-	}
-	return pause
+func inOwnSession(pid int) bool {
+	own, _ := unix.Getsid(0)
+	session, err := unix.Getsid(pid)
+	return err == nil && session == own
 }
 
 // Resume continues the processes, children before their parents.

@@ -13,10 +13,9 @@ var (
 	resumeThread  = windows.NewLazySystemDLL("kernel32.dll").NewProc("ResumeThread")
 )
 
-// Pause suspends all threads of all processes. Windows counts the suspensions of a thread, so Resume does not undo the
-// pause of a nested tree.
-func (t *Tree) Pause() *Pause {
-	pause := &Pause{}
+// Pause suspends all threads of all processes, and adds them to a pause. Windows counts the suspensions of a thread, so
+// Resume does not undo the pause of a nested tree.
+func (t *Tree) Pause(pause *Pause) {
 	for before := -1; before < len(pause.IDs); { // a thread may start another one before it is suspended
 		before = len(pause.IDs)
 		for _, p := range threadsOf(t.list()) {
@@ -26,7 +25,6 @@ func (t *Tree) Pause() *Pause {
 			}
 		}
 	}
-	return pause
 }
 
 // Resume resumes the threads.

@@ -15,6 +15,7 @@ type Process struct {
 	Supervisor bool
 
 	parent, group   int
+	state           string // as ps prints it
 	zombie, stopped bool
 }
 
@@ -108,10 +109,11 @@ func (t *Tree) Kill() {
 	}
 }
 
-// list returns the processes of the tree, with parents before their children. If the operating system cannot list
-// processes, the result has only the command.
-func (t *Tree) list() []Process {
-	all := t.system.descendants()
+// list returns the processes of the tree, with parents before their children.
+func (t *Tree) list() []Process { return t.orCommand(t.system.descendants()) }
+
+// orCommand returns a listing, or only the command if the operating system cannot list processes.
+func (t *Tree) orCommand(all []Process) []Process {
 	select {
 	case <-t.Exited:
 	default:

@@ -50,6 +50,10 @@ func (t *Tree) start(cmd *exec.Cmd) error {
 	return nil
 }
 
+func isTraced(p Process) bool { return strings.Contains(p.state, "X") }
+
+func (s *treeSystem) walk() []Process { return s.descendants() }
+
 // lookUp returns all descendants, because asking ps for fewer processes is no faster.
 func (s *treeSystem) lookUp([]int) []Process { return s.descendants() }
 
@@ -65,7 +69,7 @@ func (s *treeSystem) descendants() []Process {
 		if len(f) < 5 {
 			continue
 		}
-		p := Process{Name: filepath.Base(strings.Join(f[4:], " ")), zombie: f[3][0] == 'Z', stopped: f[3][0] == 'T'}
+		p := Process{Name: filepath.Base(strings.Join(f[4:], " ")), state: f[3], zombie: f[3][0] == 'Z', stopped: f[3][0] == 'T'}
 		p.PID, _ = strconv.Atoi(f[0])
 		p.parent, _ = strconv.Atoi(f[1])
 		p.group, _ = strconv.Atoi(f[2])

@@ -55,9 +55,52 @@ func (t *Tree) reap(command int) {
 	}
 }
 
+// hasOwnProc reports whether /proc is mounted. The numbers in that of another PID namespace would name the wrong processes.
+func hasOwnProc() bool {
+	self, _ := os.Readlink("/proc/self")
+	return self == strconv.Itoa(os.Getpid())
+}
+
+// Descendants lists the members of this process's Tree. Any goroutine may call it.
+func Descendants() []Process { return new(treeSystem).walk() }
+
+// walk is like descendants, but its cost does not depend on the host's other processes, so it can run many times a second.
+// It can miss the child of a running process, but not that of a stopped one.
+func (s *treeSystem) walk() []Process {
+	self := os.Getpid()
+	if _, err := os.Stat(fmt.Sprintf("/proc/self/task/%d/children", self)); err != nil || !hasOwnProc() {
+		return s.descendants() // that file is an option of the kernel
+	}
+
+	pids := childrenOf(self)
+	for i := 0; i < len(pids); i++ {
+		pids = append(pids, childrenOf(pids[i])...)
+	}
+	return descendantsIn(s.lookUp(pids))
+}
+
+// childrenOf returns the children of all threads of a process.
+func childrenOf(pid int) (children []int) {
+	dir := fmt.Sprintf("/proc/%d/task/", pid)
+	threads, _ := os.ReadDir(dir)
+	for _, thread := range threads {
+		list, _ := os.ReadFile(dir + thread.Name() + "/children")
+		for field := range strings.FieldsSeq(string(list)) {
+			child, _ := strconv.Atoi(field)
+			children = append(children, child)
+		}
+	}
+	return children
+}
+
+func isTraced(p Process) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID))
+	_, tracer, found := strings.Cut(string(status), "\nTracerPid:\t")
+	return found && !strings.HasPrefix(tracer, "0")
+}
+
 func (s *treeSystem) descendants() []Process {
-	// The numbers in a /proc of another PID namespace would name the wrong processes.
-	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
+	if !hasOwnProc() {
 		return nil
 	}
 	entries, _ := os.ReadDir("/proc")
@@ -89,11 +132,10 @@ func readProcess(pid int) (p Process, ok bool) {
 	if left < 0 || right < left {
 		return p, false // the process has exited
 	}
-	var state string
-	_, err := fmt.Sscan(stat[right+1:], &state, &p.parent, &p.group)
+	_, err := fmt.Sscan(stat[right+1:], &p.state, &p.parent, &p.group)
 	p.PID = pid
 	p.Name = stat[left+1 : right]
-	p.zombie, p.stopped = state == "Z", state == "T"
+	p.zombie, p.stopped = p.state == "Z", p.state == "T"
 	p.Supervisor = p.Name == supervisorName
 	return p, err == nil
 }

@@ -27,7 +27,9 @@ func statusOf(w syscall.WaitStatus) Status {
 func descendantsIn(table []Process) []Process {
 	children := map[int][]Process{}
 	for _, p := range table {
-		children[p.parent] = append(children[p.parent], p)
+		if !isOutsider(p.PID) {
+			children[p.parent] = append(children[p.parent], p)
+		}
 	}
 	found := []Process{{PID: os.Getpid()}}
 	for i := 0; i < len(found); i++ {

@@ -44,8 +44,9 @@ type runOptions struct {
 // runSpec is a validated command line of "seatkeeper run". It is all that the supervisor process knows about the flags
 // and settings. Only exported fields reach the supervisor, also within Client.
 type runSpec struct {
-	Client      config.Client
-	CallTimeout time.Duration
+	Client       config.Client
+	CallTimeout  time.Duration
+	TimeoutGiven bool
 
 	Items           []client.Item
 	Principal       lease.Principal
@@ -100,9 +101,10 @@ revoked the lease. "run" then waits to check out the seat again, unless an
 operator revoked it. After the idle timeout, it first waits for the user to be
 active.
 
-By default, "run" pauses CMD and its descendants until the seat is back, and says
-how to resume them in order to save your work. If an operator revoked the seat
-and CMD has neither a terminal nor a desktop, "run" sends SIGTERM instead.
+By default, "run" warns when the grace period begins, and then pauses CMD and its
+descendants until the seat is back. It says how to resume them for five minutes
+in order to save your work. If an operator revoked the seat and CMD has neither a
+terminal nor a desktop, "run" sends SIGTERM instead.
 With --on-lost=warn, "run" only prints a warning, and CMD runs without a seat.
 
 With --on-lost=term, any lost seat makes "run" send SIGTERM to CMD and its
@@ -207,7 +209,7 @@ func (o runOptions) spec(a *cli.App, features, command []string) (*runSpec, erro
 	folder, _ := cli.BorrowFolder(a, o.folder) // if there is no borrow directory, there are no borrowed seats
 	f := o.seats
 	return &runSpec{
-		Client: a.Cfg.Client, CallTimeout: a.RequestTimeout(),
+		Client: a.Cfg.Client, CallTimeout: a.RequestTimeout(), TimeoutGiven: a.Timeout != 0,
 		Items:      items,
 		Principal:  lease.Principal{User: f.user, Host: f.host, Display: f.display, VendorDefined: f.vendorDefined, Project: f.project},
 		InstanceID: f.instanceID, Booking: f.booking, BookingOptional: f.bookingOptional,

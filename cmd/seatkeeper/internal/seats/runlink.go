@@ -67,8 +67,11 @@ type runReport struct {
 	Detached bool
 }
 
-// pong is the response to a ping. It is not the number of any signal.
-const pong = syscall.Signal(-1)
+// These messages from "run" are not the numbers of any signal.
+const (
+	pong         = syscall.Signal(-1) // the response to a ping
+	runContinued = syscall.Signal(-2) // "run" has received SIGCONT
+)
 
 func errorReport(err error) runReport {
 	r := runReport{Code: cli.ExitError1, Message: cli.Message(err)}
@@ -100,6 +103,9 @@ func (r runReport) err() error {
 func runSupervised(ctx context.Context, a *cli.App, spec *runSpec) error {
 	caught := catchSignals()
 	defer signal.Stop(caught)
+	continued := make(chan os.Signal, 1)
+	notifyContinued(continued)
+	defer signal.Stop(continued)
 	supervisor, to, from, err := startSupervisor(a)
 	if err != nil {
 		return cli.Exitf(cli.ExitError1, "cannot start the process that holds the seats: %w", err)
@@ -121,6 +127,8 @@ func runSupervised(ctx context.Context, a *cli.App, spec *runSpec) error {
 				received = append(received, s)
 			}
 			_ = send.Encode(s.(syscall.Signal))
+		case <-continued:
+			_ = send.Encode(runContinued)
 		case <-canceled:
 			canceled = nil
 			_ = send.Encode(syscall.SIGTERM)
@@ -229,6 +237,9 @@ func decodeAll[T any](d *gob.Decoder) <-chan T {
 type runLink struct {
 	// signals receives the signals that were sent to "run", to the supervisor or to both.
 	signals chan jobSignal
+	// continued receives the SIGCONT of the supervisor, and runContinued a value for that of "run".
+	continued    chan os.Signal
+	runContinued chan struct{}
 	// closed is closed when "run" has exited or was killed.
 	closed  chan struct{}
 	pongs   chan struct{}
@@ -256,7 +267,9 @@ func acceptLink(in, out *os.File) (*runLink, *runSpec, error) {
 	if err := d.Decode(spec); err != nil {
 		return nil, nil, err
 	}
-	l := &runLink{signals: make(chan jobSignal, 64), closed: make(chan struct{}), pongs: make(chan struct{}, 1), reports: gob.NewEncoder(out)}
+	l := &runLink{signals: make(chan jobSignal, 64), closed: make(chan struct{}), pongs: make(chan struct{}, 1), reports: gob.NewEncoder(out),
+		continued: make(chan os.Signal, 1), runContinued: make(chan struct{}, 1)}
+	notifyContinued(l.continued)
 	go l.receive(caught, decodeAll[syscall.Signal](d))
 	return l, spec, nil
 }
@@ -302,6 +315,11 @@ func (l *runLink) receive(caught <-chan os.Signal, forwarded <-chan syscall.Sign
 				close(l.closed)
 			case s == pong:
 				l.pongs <- struct{}{}
+			case s == runContinued:
+				select {
+				case l.runContinued <- struct{}{}:
+				default:
+				}
 			case cli.MayBeFromTerminal(s):
 				time.AfterFunc(signalSpread, func() { held <- s })
 			default:

@@ -6,13 +6,40 @@ import (
 
 	"golang.org/x/sys/windows"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-func hasTerminal() bool { return cli.IsTerminal(os.Stdin) || cli.IsTerminal(os.Stderr) }
+// leftBehind is empty, because a supervisor that has detached reaches only the desktop.
+type leftBehind struct{}
+
+func leaveBehind() leftBehind { return leftBehind{} }
+
+func (leftBehind) log(string) {}
+
+// withTerminal calls use with the console from which the command was started. It returns false if there is none.
+func (*user) withTerminal(use func(*os.File)) bool {
+	if !cli.IsTerminal(os.Stdin) && !cli.IsTerminal(os.Stderr) {
+		return false // a service may have a console that nobody sees
+	}
+	if console, err := os.OpenFile("CONOUT$", os.O_RDWR, 0); err == nil {
+		defer console.Close()
+		use(console)
+	}
+	return true
+}
+
+func writeToTerminal(console *os.File, text string) { fmt.Fprint(console, text) }
+
+// resumesByHand is true, because Windows has no signal with which the user could ask the supervisor.
+const resumesByHand = true
+
+func notifyContinued(chan<- os.Signal) {}
+
+func (*user) inShellForeground() bool { return false }
 
 // enableSignalKeys makes Ctrl-C work in a console in which the paused command reads it as a character.
-func enableSignalKeys() (restore func()) {
+func (*user) enableSignalKeys() (restore func()) {
 	console := windows.Handle(os.Stdin.Fd())
 	var before uint32
 	if windows.GetConsoleMode(console, &before) != nil || before&windows.ENABLE_PROCESSED_INPUT != 0 {
@@ -30,17 +57,24 @@ func enableSignalKeys() (restore func()) {
 }
 
 // hasDesktop reports whether this process is outside session 0, in which services run.
-func hasDesktop() bool {
+func hasDesktop(bool) bool {
 	var session uint32
 	return windows.ProcessIdToSessionId(windows.GetCurrentProcessId(), &session) == nil && session != 0
 }
 
-// notifyDesktop shows a message box, and returns when the user has closed it.
-func notifyDesktop(text string) {
+// notify shows an urgent message in a box, and returns when the user has closed it. A box is too intrusive for other messages.
+func (*user) notify(level urgency, text string) {
+	if level != urgent {
+		return
+	}
 	body, _ := windows.UTF16PtrFromString(text)
 	_, _ = windows.MessageBox(0, body, windows.StringToUTF16Ptr("Seatkeeper"), windows.MB_ICONWARNING|windows.MB_TOPMOST)
 }
 
-func howToResume(pid int) string {
-	return fmt.Sprintf("open Resource Monitor (resmon.exe), right-click the process with PID %d and choose Resume Process", pid)
+// howToResume returns the advice for a pause. Only a paused command can be resumed, so it returns "" without one.
+func (*user) howToResume(pause *child.Pause) string {
+	if pause == nil {
+		return ""
+	}
+	return fmt.Sprintf("open Resource Monitor (resmon.exe), right-click the process with PID %d and choose Resume Process", pause.PID)
 }
