@@ -89,6 +89,23 @@ func (c runCase) resumesTheStepOfAScriptWithJobControl() {
 	}
 }
 
+// The program script stops itself when it learns that its child has stopped.
+func (c runCase) resumesAParentThatStopsWithItsChild() {
+	_, onDesktop := c.onDesktop()
+	for _, where := range []func(*exec.Cmd){unattended, onDesktop} {
+		keyboard, screen, onTerminal := c.watchedTerminal()
+		p := c.shell(`exec 2>&0 3>&1; SHELL=/bin/sh exec $RUN -- script -qec 'echo $$ >&3; read word; echo $word >&3' /dev/null >&2`, where, onTerminal)
+		program := c.program(p)
+		c.revokeUntil(screen, pausedMessage)
+		c.wantHeld(program)
+
+		c.followAdvice(screen)
+		fmt.Fprintln(keyboard, "saved")
+		c.wantLine(p, "saved")
+		c.wantExit(p, 0)
+	}
+}
+
 // Without the capability to signal other users' processes, root is in the position of a user who has started sudo.
 func (c runCase) doesNotClaimToPauseAnotherUsersProcess() {
 	if exec.Command("setpriv", "--bounding-set", "-kill", "setpriv", "--reuid", "65534", "true").Run() != nil {

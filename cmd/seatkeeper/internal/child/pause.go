@@ -14,7 +14,19 @@ type Pause struct {
 
 	// stopped says for each process in IDs whether it is known to have acted on SIGSTOP.
 	stopped map[int]bool
+	// parents has the parents of the processes in IDs. Some programs, such as script, stop themselves when they learn that their
+	// child has stopped. They learn that only after the pause.
+	parents map[int]bool
+	// adopted has the processes that belong to this pause even if they have stopped themselves.
+	adopted map[int]bool
 }
 
-// Resume ends a pause of this tree.
-func (*Tree) Resume(pause *Pause) { pause.Resume() }
+// Wake continues the processes of a pause for a moment. The caller must then pause them again with the result.
+func (*Tree) Wake(pause *Pause) (next *Pause) {
+	pause.Resume()
+	next = &Pause{adopted: map[int]bool{}}
+	for _, id := range pause.IDs {
+		next.adopted[id] = pause.parents[id]
+	}
+	return next
+}

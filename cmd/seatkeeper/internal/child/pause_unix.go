@@ -13,6 +13,9 @@ import (
 // stopWait limits how long Pause waits for processes to stop. One that is blocked on a file server stops only later.
 const stopWait = time.Second
 
+// selfStopWait is how long a parent may take after a pause to stop itself.
+const selfStopWait = 200 * time.Millisecond
+
 // Pause stops all processes, and adds them to a pause. It leaves out those that are already stopped, so that Resume does not
 // undo the pause of a nested tree. A process stops only after its parent has, because a shell with job control takes the
 // terminal away from a child that stops. For the same reason, the children of a parent that refuses the signal keep running.
@@ -20,7 +23,7 @@ const stopWait = time.Second
 // A traced process keeps running too, because its debugger would take SIGSTOP for a crash.
 func (t *Tree) Pause(pause *Pause) {
 	if pause.stopped == nil {
-		pause.stopped = map[int]bool{}
+		pause.stopped, pause.parents = map[int]bool{}, map[int]bool{}
 	}
 	signaled := map[int]bool{}
 	deadline := time.Now().Add(stopWait)
@@ -37,7 +40,7 @@ func (t *Tree) Pause(pause *Pause) {
 			switch {
 			case p.stopped && signaled[p.PID]:
 				pause.stopped[p.PID] = true
-			case p.stopped, p.zombie && signaled[p.PID]: // a zombie may still have threads
+			case p.stopped && !pause.adopted[p.PID], p.zombie && signaled[p.PID]: // a zombie may still have threads
 			case signaled[p.PID], stopping[p.parent] && !late:
 				stopping[p.PID], quiet = true, 0
 			case isTraced(p):
@@ -47,7 +50,7 @@ func (t *Tree) Pause(pause *Pause) {
 				if _, listed := pause.stopped[p.PID]; !listed {
 					pause.IDs = append(pause.IDs, p.PID)
 				}
-				pause.stopped[p.PID] = false
+				pause.stopped[p.PID], pause.parents[p.parent] = false, true
 			case !p.zombie:
 				refusing[p.PID] = true
 				pause.Running = append(pause.Running, p)
@@ -66,6 +69,22 @@ func inOwnSession(pid int) bool {
 func (p *Pause) Resume() {
 	for _, pid := range slices.Backward(p.IDs) {
 		signalProcess(pid, 0)
+	}
+}
+
+// Resume ends a pause of this tree.
+func (t *Tree) Resume(pause *Pause) {
+	pause.Resume()
+
+	parents := slices.DeleteFunc(slices.Clone(pause.IDs), func(pid int) bool { return !pause.parents[pid] })
+	if len(parents) == 0 {
+		return
+	}
+	time.Sleep(selfStopWait)
+	for _, p := range slices.Backward(t.system.lookUp(parents)) {
+		if p.stopped && slices.Contains(parents, p.PID) {
+			signalProcess(p.PID, 0)
+		}
 	}
 }
 

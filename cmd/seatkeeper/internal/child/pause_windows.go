@@ -34,6 +34,9 @@ func (p *Pause) Resume() {
 	}
 }
 
+// Resume ends a pause of this tree.
+func (*Tree) Resume(pause *Pause) { pause.Resume() }
+
 // Resumed reports whether somebody else has resumed one of the threads of a pause.
 func (t *Tree) Resumed(pause *Pause) bool {
 	return slices.ContainsFunc(threadsOf(t.list()), func(th thread) bool {

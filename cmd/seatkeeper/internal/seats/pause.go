@@ -45,6 +45,8 @@ type pauser struct {
 	checkDue, requestDue <-chan time.Time
 	// jobContinuedAt is when a process of the job other than the supervisor was last found to have been continued.
 	jobContinuedAt time.Time
+	// savesUntil is until when the command may be saving its work after SIGTERM. A second SIGTERM could end that.
+	savesUntil time.Time
 	outage
 }
 
@@ -71,6 +73,7 @@ type outage struct {
 // pausableTree is the part of a child.Tree that a pauser uses.
 type pausableTree interface {
 	Pause(*child.Pause)
+	Wake(*child.Pause) (next *child.Pause)
 	Resume(*child.Pause)
 	Resumed(*child.Pause) bool
 }
@@ -150,6 +153,8 @@ func (p *pauser) enforce(loss *client.Error) {
 		p.reportSurvival()
 	case now.Before(p.runsUntil):
 		p.warnOfEnd()
+	case isPermanent(loss) && !p.user.place().attended() && now.Before(p.savesUntil):
+		p.resume()
 	case isPermanent(loss) && !p.user.place().attended():
 		p.terminatedAt = now
 		p.user.tell(urgent, "sending SIGTERM to the command, because "+loss.Message+", and nobody could resume the command after a pause")
@@ -234,9 +239,8 @@ func (p *pauser) keepPaused() {
 
 	if p.wakes() {
 		woken := time.Now()
-		p.tree.Resume(p.pause)
+		p.pause = p.tree.Wake(p.pause)
 		time.Sleep(wakeTime)
-		p.pause = &child.Pause{}
 		p.tree.Pause(p.pause)
 		p.checkDue = time.After(min(max(wakeEvery-wakeTime, restFactor*time.Since(woken)), maxRest))
 	}
@@ -274,6 +278,9 @@ func (p *pauser) letRun(d time.Duration) {
 // signaled lets the command act on a signal that asks it to exit. SIGTERM in an outage gives it as long as a resume does,
 // because a batch job saves its work then.
 func (p *pauser) signaled(s syscall.Signal) {
+	if s == syscall.SIGTERM {
+		p.savesUntil = time.Now().Add(resumeTime)
+	}
 	if feature, _ := p.seats.inGrace(); s == syscall.SIGTERM && (feature != "" || p.seats.missing() != nil) {
 		p.letRun(resumeTime)
 	} else {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -35,13 +36,18 @@ func (j *fakeJob) Pause(p *child.Pause) {
 	j.ran += time.Since(j.runningSince)
 }
 
+func (j *fakeJob) Wake(p *child.Pause) *child.Pause {
+	j.Resume(p)
+	return &child.Pause{}
+}
+
 func (j *fakeJob) Resume(*child.Pause)       { j.stopped, j.runningSince = false, time.Now() }
 func (j *fakeJob) Resumed(*child.Pause) bool { return !j.stopped }
 
 func (j *fakeJob) missing() *client.Error          { return j.loss }
 func (*fakeJob) inGrace() (string, time.Duration)  { return "", 0 }
 func (*fakeJob) reacquireTogether(context.Context) {}
-func (j *fakeJob) giveUp()                         { j.Error("the command was terminated") }
+func (j *fakeJob) giveUp()                         { j.said = append(j.said, "terminated") }
 
 func (j *fakeJob) place() place                  { return j.at }
 func (j *fakeJob) tell(_ urgency, text string)   { j.said = append(j.said, text) }
@@ -131,6 +137,19 @@ func TestSIGTERMInAnOutageLeavesTimeToSaveAndCtrlCOnlyToExit(t *testing.T) {
 		j.pauser.signaled(syscall.SIGTERM)
 		j.after(299*time.Second, false, "will be paused")
 		j.after(2*time.Second, true, "paused the command")
+	})
+}
+
+func TestRevokedJobGetsNoSecondSIGTERMWhileItMayBeSaving(t *testing.T) {
+	withPausedJob(t, place{}, func(j *fakeJob) {
+		j.loss = nil
+		j.after(time.Second, false, "the seat is back")
+		j.pauser.signaled(syscall.SIGTERM)
+
+		j.loss = &client.Error{Reason: lease.Reason(lease.ReleasedByAdmin.String()), Final: true}
+		j.pauser.scheduleCheck()
+		j.after(299*time.Second, false)
+		j.after(2*time.Second, false, "sending SIGTERM", "terminated")
 	})
 }
 
