@@ -10,6 +10,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
+// licenseFile is a file that "license apply" has read. It may have been a pipe, so it cannot be read again.
+type licenseFile struct {
+	name string
+	data []byte
+	// tooLarge replaces the data of a file that cannot be a license, so that only one such file is in memory at a time.
+	tooLarge error
+}
+
+func (f licenseFile) apply(ctx context.Context, a *cli.App, o *applyOptions) error {
+	if f.tooLarge != nil {
+		return cli.Exitf(cli.ExitError1, "%s: %w", f.name, f.tooLarge)
+	}
+	return applyLicense(ctx, a, f.name, f.data, o)
+}
+
 // applyLicenses applies each file, unless the cluster becomes unreachable.
 func applyLicenses(ctx context.Context, a *cli.App, names []string, o *applyOptions) error {
 	files, err := readLicenses(a, names)
@@ -17,14 +32,14 @@ func applyLicenses(ctx context.Context, a *cli.App, names []string, o *applyOpti
 		return err
 	}
 	if len(names) == 1 {
-		return applyLicense(ctx, a, names[0], files[0], o)
+		return files[0].apply(ctx, a, o)
 	}
 
 	var failures []error
-	for i, name := range names {
+	for _, file := range files {
 		a.BeginDocument()
-		if err := applyLicense(ctx, a, name, files[i], o); err != nil {
-			failures = append(failures, fmt.Errorf("%s was not applied: %w", name, err))
+		if err := file.apply(ctx, a, o); err != nil {
+			failures = append(failures, fmt.Errorf("%s was not applied: %w", file.name, err))
 			if cli.IsUnreachable(err) || ctx.Err() != nil {
 				break
 			}
@@ -34,7 +49,7 @@ func applyLicenses(ctx context.Context, a *cli.App, names []string, o *applyOpti
 }
 
 // readLicenses refuses two different files of one license, because the older one could replace its renewal.
-func readLicenses(a *cli.App, names []string) (files [][]byte, err error) {
+func readLicenses(a *cli.App, names []string) (files []licenseFile, err error) {
 	type named struct {
 		name    string
 		license lease.License
@@ -45,9 +60,13 @@ func readLicenses(a *cli.App, names []string) (files [][]byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, file)
 
 		l, _, err := license.Inspect(file)
+		if license.CodeOf(err) == license.TooLarge {
+			files = append(files, licenseFile{name: name, tooLarge: err})
+			continue
+		}
+		files = append(files, licenseFile{name: name, data: file})
 		if err != nil { // applying the file reports the error
 			continue
 		}
