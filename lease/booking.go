@@ -394,6 +394,18 @@ func (ld *Ledger) ListBookings(tenant string, limit int) []Booking {
 	return list
 }
 
+// BookingWithID returns a granted or waiting booking, or the zero Booking.
+func (ld *Ledger) BookingWithID(tenant, id string) Booking {
+	key := bookingKey{tenant, id}
+	if entry := ld.queue.waitingBooking(key); entry != 0 {
+		return ld.showWaitingBooking(entry)
+	}
+	if slot := ld.booking.byID[key]; slot != 0 {
+		return ld.showBooking(slot)
+	}
+	return Booking{}
+}
+
 // BookingsAfter is like ListBookings, but returns only bookings whose number is greater than the given one. The second
 // result is the number to pass for the next page, or 0 on the last page.
 func (ld *Ledger) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {

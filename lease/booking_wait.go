@@ -191,13 +191,18 @@ func (ld *Ledger) endBookingEntry(entry entrySlot, reason Reason) {
 
 // cancelWaitingBooking removes a waiting booking from the queue and returns what it would have booked.
 func (ld *Ledger) cancelWaitingBooking(entry entrySlot) Reply {
+	shown := ld.showWaitingBooking(entry)
+	ld.endBookingEntry(entry, Left)
+	return Reply{Booking: &shown}
+}
+
+func (ld *Ledger) showWaitingBooking(entry entrySlot) Booking {
 	c := ld.bookingAskedBy(entry, 0)
 	shown := Booking{Tenant: c.Tenant, ID: c.ID, Only: c.Only, Job: c.Job, By: c.By, Since: ld.entryAt(entry).JoinedDate}
 	for _, it := range c.Items {
 		shown.Lines = append(shown.Lines, BookedItem{Item: it, RequestedVersion: it.Version})
 	}
-	ld.endBookingEntry(entry, Left)
-	return Reply{Booking: &shown}
+	return shown
 }
 
 func (ld *Ledger) bookingKeyOf(p *QueueRecord) bookingKey {

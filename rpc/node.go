@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/alarms"
+	"github.com/seatkeeper/seatkeeper/rpc/changes"
 	"github.com/seatkeeper/seatkeeper/rpc/manage"
 )
 
@@ -87,7 +88,12 @@ func alarmSource(cfg Config) alarms.Source {
 // replicate proposes a command, with a record if it is an administrative change, and waits for its result.
 // If the state machine refuses the command, the refusal is returned as the error.
 func (s *Server) replicate(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
-	applied, err := s.changes.Propose(ctx, cmd)
+	return s.replicateAs(ctx, cmd, s.changes.Describe(ctx, cmd))
+}
+
+// replicateAs is like replicate, but takes the record from its caller. It may be nil.
+func (s *Server) replicateAs(ctx context.Context, cmd lease.Command, d *changes.Description) (cluster.Applied, error) {
+	applied, err := s.changes.Propose(ctx, cmd, d)
 	if err != nil {
 		return nothingApplied, err
 	}

@@ -198,6 +198,7 @@ func (s *Server) newManagement() *manage.Services {
 		Enrollment:     s.cfg.Enrollment,
 		Logger:         s.cfg.Logger,
 		Replicate:      s.replicate,
+		ReplicateAs:    s.replicateAs,
 		Record:         s.changes.Note,
 		Read:           s.read,
 		CallLeader:     s.forwardOnce,

@@ -2,44 +2,52 @@ package changes
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/timetext"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 )
 
 // Kinds lists the kinds of changes.
-var Kinds = []string{"license", "key", "policy", "price", "product", "token", "lease", "mirror", "member", "backup", "cluster"}
-
-// ByExpiry is the requester of a revocation that only clears away an expired access token.
-const ByExpiry = "expiry"
+var Kinds = []string{"license", "key", "policy", "price", "product", "token", "lease", "booking", "note", "mirror", "member", "backup", "cluster"}
 
 // Description says what a change does.
 type Description struct {
 	Kind, Action, Tenant, Subject string
 	Details                       []string
+	// class separates the daily limits of changes that have the same kind and action.
+	class string
 }
 
 // Of returns a description. The tenant is empty for a change to the cluster.
 func Of(kind, action, tenant, subject string, details ...string) *Description {
-	return &Description{kind, action, tenant, subject, details}
+	return &Description{Kind: kind, Action: action, Tenant: tenant, Subject: subject, Details: details}
 }
 
-// describe returns nil unless a command is an administrative change. It copies fields one by one, because commands contain secrets.
+// Describe returns nil unless a command is an administrative change. It copies fields one by one, because commands contain secrets.
 // The details of a setting come from its preview; see WithDifference.
-func (r *Recorder) describe(cmd lease.Command) *Description {
+func (r *Recorder) Describe(ctx context.Context, cmd lease.Command) *Description {
 	switch c := cmd.(type) {
 	case lease.InstallLicense:
-		return Of("license", either(c.License.Revoked, "revoked", "applied"), tenantOf(c.License.Tenant), c.License.ID)
+		if c.License.Revoked {
+			return Of("license", "revoked", tenantOf(c.License.Tenant), c.License.ID)
+		}
+		return Of("license", "applied", tenantOf(c.License.Tenant), c.License.ID)
 	case lease.RemoveLicense:
 		return Of("license", "removed", tenantOf(c.Tenant), c.ID)
 	case lease.TrustKey:
 		id, _ := license.KeyID(c.Key) // the handler has checked the key
-		return Of("key", either(c.Remove, "removed", "trusted"), "", id)
+		if c.Remove {
+			return Of("key", "removed", "", id)
+		}
+		return Of("key", "trusted", "", id)
 	case lease.RotateBorrowKey:
 		if !c.IfNone {
 			return Of("key", "rotated", "", c.Kid, "signing key for borrowed seats")
@@ -47,24 +55,39 @@ func (r *Recorder) describe(cmd lease.Command) *Description {
 	case lease.ApplyPolicy:
 		return Of("policy", "applied", tenantOf(c.Policy.Tenant), "")
 	case lease.SetPrices:
-		x := c.Changes[0] // the handler has checked the command
-		return Of("price", "changed", tenantOf(c.Tenant), either(len(c.Changes) == 1, words(x.Vendor, x.Feature, x.Version, x.Variant), ""))
-	case lease.SetProducts:
-		x := c.Changes[0]
-		return Of("product", "changed", tenantOf(c.Tenant), either(len(c.Changes) == 1, words(x.Vendor, x.Server, x.Name), ""))
-	case fsm.CreateToken:
-		return ofToken(either(c.Reset, "reset", "created"), &c.Token)
-	case fsm.RevokeToken:
-		if c.By != ByExpiry {
-			table, _ := r.Node.Access()
-			return ofToken("revoked", cmp.Or(table.Find(c.ID), &access.Token{ID: c.ID}))
+		d := Of("price", "changed", tenantOf(c.Tenant), "")
+		if len(c.Changes) == 1 {
+			x := c.Changes[0]
+			d.Subject = words(x.Vendor, x.Feature, x.Version, x.Variant)
 		}
+		return d
+	case lease.SetProducts:
+		d := Of("product", "changed", tenantOf(c.Tenant), "")
+		if len(c.Changes) == 1 {
+			x := c.Changes[0]
+			d.Subject = words(x.Vendor, x.Server, x.Name)
+		}
+		return d
+	case fsm.CreateToken:
+		return ofNewToken(c)
+	case fsm.RevokeToken:
+		table, _ := r.Node.Access()
+		return OfRevokedTokens([]*access.Token{cmp.Or(table.Find(c.ID), &access.Token{ID: c.ID})})
 	case lease.Kill:
 		return r.ofLeases(c.Refs...)
 	case lease.RevokeBorrow:
 		return r.ofLeases(lease.Ref{ID: c.ID})
 	case lease.CancelWaiter:
-		return Of("lease", "dequeued", tenantOf(c.Tenant), fmt.Sprint(c.Handle))
+		return r.ofWait(c)
+	case lease.CancelBooking:
+		if token := auth.CallerOf(ctx).Token; token == nil || token.Role != access.Scheduler { // a scheduler cancels the booking of every job that ends
+			return r.ofBooking(c)
+		}
+	case lease.SetNote:
+		if c.Keep == 0 {
+			return Of("note", "removed", c.Tenant, c.Key)
+		}
+		return Of("note", "set", c.Tenant, c.Key, "for "+timetext.FormatDuration(c.Keep)+Labeled(": ", c.Text))
 	case lease.RemoveMirror:
 		return Of("mirror", "removed", tenantOf(c.Tenant), c.Name)
 	case lease.RecordLogImports:
@@ -74,7 +97,10 @@ func (r *Recorder) describe(cmd lease.Command) *Description {
 	case fsm.JoinNode:
 		return Of("member", "joined", "", c.Name, "received the cluster's keys", "address "+c.Address)
 	case fsm.RetireNode:
-		return Of("member", either(c.Admit, "admitted", "retired"), "", c.ID)
+		if c.Admit {
+			return Of("member", "admitted", "", c.ID)
+		}
+		return Of("member", "retired", "", c.ID)
 	case lease.LiftFence:
 		return Of("cluster", "fence lifted", c.Tenant, c.Feature)
 	case lease.ConfirmDate:
@@ -83,13 +109,59 @@ func (r *Recorder) describe(cmd lease.Command) *Description {
 	return nil
 }
 
-func ofToken(action string, t *access.Token) *Description {
-	expires := either(t.Expires == 0, "", t.Expires.Time().Format(time.RFC3339))
-	return Of("token", action, t.Tenant, t.ID,
-		labeled("role", t.Role.String(), "user", t.User, "vendor", t.Vendor, "description", t.Description, "expires", expires)...)
+// ofNewToken gives the tokens that can change settings limits of their own, so that a flood of other tokens cannot hide one.
+func ofNewToken(c fsm.CreateToken) *Description {
+	d := Of("token", "created", c.Token.Tenant, c.Token.ID, TokenStatement(&c.Token))
+	if c.Reset {
+		d.Action = "reset"
+	}
+	if role := c.Token.Role; role == access.Admin || role == access.Manager {
+		d.class = role.String()
+	}
+	return d
 }
 
-// ofLeases describes the revocation of leases. It has a tenant only if they all belong to the same.
+// OfRevokedTokens describes the revocation of one or more access tokens of one tenant.
+func OfRevokedTokens(tokens []*access.Token) *Description {
+	d := Of("token", "revoked", tokens[0].Tenant, oneOrCount(tokens[0].ID, len(tokens), "tokens"))
+	for _, x := range tokens {
+		d.Details = append(d.Details, TokenStatement(x))
+	}
+	return d
+}
+
+// OfCanceledWaits describes the removal of one or more queue entries of one tenant.
+func OfCanceledWaits(waits []lease.QueueEntry) *Description {
+	d := Of("lease", "dequeued", waits[0].Tenant, oneOrCount(fmt.Sprint(waits[0].Handle), len(waits), "requests"))
+	for i := range waits {
+		d.Details = append(d.Details, WaitStatement(&waits[i]))
+	}
+	return d
+}
+
+// ofWait has no details if the entry is newer than this node's state.
+func (r *Recorder) ofWait(c lease.CancelWaiter) *Description {
+	d := Of("lease", "dequeued", tenantOf(c.Tenant), fmt.Sprint(c.Handle))
+	r.Node.ReadStale(func(ld *lease.Ledger) {
+		if w, found := ld.QueueEntryByHandle(c.Tenant, c.Handle); found {
+			d = OfCanceledWaits([]lease.QueueEntry{w})
+		}
+	})
+	return d
+}
+
+func (r *Recorder) ofBooking(c lease.CancelBooking) *Description {
+	d := Of("booking", "canceled", tenantOf(c.Tenant), c.ID)
+	var b lease.Booking
+	r.Node.ReadStale(func(ld *lease.Ledger) { b = ld.BookingWithID(d.Tenant, c.ID) })
+
+	for _, line := range b.Lines {
+		d.Details = append(d.Details, seatsOf(line.Count, line.Feature)+Labeled(" for ", cmp.Or(b.Job.Identity.User, b.Only.User)))
+	}
+	return d
+}
+
+// ofLeases describes the revocation of leases. Each request selects them within one tenant.
 func (r *Recorder) ofLeases(refs ...lease.Ref) *Description {
 	var found []lease.Lease
 	r.Node.ReadStale(func(ld *lease.Ledger) {
@@ -104,31 +176,21 @@ func (r *Recorder) ofLeases(refs ...lease.Ref) *Description {
 		return nil
 	}
 
-	d := Of("lease", "revoked", found[0].Tenant, either(len(found) == 1, found[0].ID.String(), fmt.Sprint(len(found), " leases")))
-	for _, l := range found {
-		d.Tenant = either(l.Tenant == d.Tenant, d.Tenant, "")
-		d.Details = append(d.Details, fmt.Sprintf("%d %s of %s on %s", l.Count, l.Feature, l.Principal.User, l.Principal.Host))
+	d := Of("lease", "revoked", found[0].Tenant, oneOrCount(found[0].ID.String(), len(found), "leases"))
+	for i := range found {
+		d.Details = append(d.Details, LeaseStatement(&found[i]))
 	}
 	return d
 }
 
-// labeled takes pairs of a label and a value, and returns a line for each value that is not empty.
-func labeled(pairs ...string) (lines []string) {
-	for i := 0; i < len(pairs); i += 2 {
-		if pairs[i+1] != "" {
-			lines = append(lines, pairs[i]+" "+pairs[i+1])
-		}
+// oneOrCount returns the subject of a change that concerns one or more things.
+func oneOrCount(first string, count int, plural string) string {
+	if count == 1 {
+		return first
 	}
-	return lines
+	return fmt.Sprint(count, " ", plural)
 }
 
 func words(list ...string) string { return strings.Join(strings.Fields(strings.Join(list, " ")), " ") }
 
 func tenantOf(name string) string { return cmp.Or(name, lease.DefaultTenant) }
-
-func either(condition bool, yes, no string) string {
-	if condition {
-		return yes
-	}
-	return no
-}

@@ -48,9 +48,8 @@ func WithDifference(ctx context.Context, lines []string) context.Context {
 	return context.WithValue(ctx, differenceKey{}, lines)
 }
 
-// Propose is like Node.Propose, but also records the command if it is an administrative change and takes effect.
-func (r *Recorder) Propose(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
-	d := r.describe(cmd)
+// Propose is like Node.Propose, but also records a change if the command takes effect. The description may be nil.
+func (r *Recorder) Propose(ctx context.Context, cmd lease.Command, d *Description) (cluster.Applied, error) {
 	if d == nil {
 		return r.Node.Propose(ctx, cmd)
 	}
@@ -92,7 +91,7 @@ func (r *Recorder) Encode(ctx context.Context, d *Description) (record []byte, u
 	c := &history.Change{Person: plain(who.Person(), maxName), TokenId: who.TokenID(), Address: who.IP, Tenant: plain(d.Tenant, maxName),
 		Kind: d.Kind, Action: d.Action, Subject: plain(d.Subject, maxName), Details: joinDetails(d.Details), Count: 1}
 	_, today := r.Node.Access()
-	uncount = r.limits.count(c, who.Tenant(), history.DayOf(today))
+	uncount = r.limits.count(c, d.class, who.Tenant(), history.DayOf(today))
 	record, _ = c.MarshalVTStrict() // cannot fail for plain data
 	return record, uncount
 }

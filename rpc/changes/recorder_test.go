@@ -64,8 +64,8 @@ func TestFloodOfOneTokenIsSummarizedAndHidesNoOtherChange(t *testing.T) {
 	if last.Count != 500 || last.TokenId != "a" || last.Person != "owner of a" || last.Tenant != "lab" {
 		t.Errorf("the summary is %v", last)
 	}
-	if mixed := encode(t, caller("a", ""), r, Of("price", "changed", "office", "cad")); mixed.Tenant != "" || mixed.Summary != last.Summary {
-		t.Errorf("a summary for two tenants is %v", mixed)
+	if other := encode(t, caller("a", ""), r, Of("price", "changed", "office", "cad")); other.Tenant != "office" || other.Count != 1 || other.Summary == last.Summary {
+		t.Errorf("the summary for a second tenant is %v", other)
 	}
 
 	otherKind := encode(t, caller("a", ""), r, Of("license", "removed", "lab", "l1"))
@@ -96,10 +96,48 @@ func TestMoreTokensDoNotMultiplyTheDailyLimit(t *testing.T) {
 	}
 }
 
+func TestEveryLimitSummarizesEachTenantApartUpToABound(t *testing.T) {
+	for name, callerOf := range map[string]func(int) context.Context{
+		"one token":   func(int) context.Context { return caller("a", "") },
+		"many tokens": func(i int) context.Context { return caller(fmt.Sprint(i), "") },
+		"many scopes": func(i int) context.Context { return caller(fmt.Sprint(i), fmt.Sprint("t", i)) },
+	} {
+		r := &Recorder{Node: &mockNode{}}
+		tenants := map[int64]string{} // by summary
+		for i := range 30_000 {
+			c := encode(t, callerOf(i), r, Of("token", "created", fmt.Sprint("t", i), "id"))
+			if before, seen := tenants[c.Summary]; c.Summary != 0 && seen && before != c.Tenant {
+				t.Fatalf("%s: a summary of %q has moved to %q", name, before, c.Tenant)
+			}
+			if c.Summary != 0 {
+				tenants[c.Summary] = c.Tenant
+			}
+		}
+		if len(tenants) != 10_000+1 {
+			t.Errorf("%s: got %d summaries, want 10,000 with a tenant and one without", name, len(tenants))
+		}
+	}
+}
+
+func TestFloodOfTokensHidesNoTokenThatCanChangeSettings(t *testing.T) {
+	r := &Recorder{Node: &mockNode{}}
+	create := func(role access.Role) *history.Change {
+		ctx := caller("a", "")
+		return encode(t, ctx, r, r.Describe(ctx, fsm.CreateToken{Token: access.Token{ID: "new", Role: role}}))
+	}
+	for _, role := range []access.Role{access.Client, access.Manager, access.Admin} {
+		for i := range 1100 {
+			if c := create(role); (c.Subject == "new") != (i < 1000) {
+				t.Fatalf("token %d with the role %s: %v", i+1, role, c)
+			}
+		}
+	}
+}
+
 func TestRefusedChangesDoNotCountTowardTheLimit(t *testing.T) {
 	r := &Recorder{Node: &mockNode{reply: lease.Reply{Refusal: &lease.Refusal{}}}}
 	for range 1001 {
-		_, _ = r.Propose(caller("a", ""), lease.RemoveLicense{ID: "l1"})
+		_, _ = r.Propose(caller("a", ""), lease.RemoveLicense{ID: "l1"}, Of("license", "removed", "", "l1"))
 	}
 	if c := encode(t, caller("a", ""), r, Of("license", "removed", "", "l1")); c.Summary != 0 {
 		t.Errorf("summarized: %v", c)
@@ -109,7 +147,7 @@ func TestRefusedChangesDoNotCountTowardTheLimit(t *testing.T) {
 func TestCommandThatIsTooLargeWithItsRecordIsRecordedSeparately(t *testing.T) {
 	node := &mockNode{errs: []error{cluster.ErrTooLarge}}
 	r := &Recorder{Node: node, Logger: hclog.NewNullLogger()}
-	_, err := r.Propose(caller("a", ""), lease.ApplyPolicy{})
+	_, err := r.Propose(caller("a", ""), lease.ApplyPolicy{}, Of("policy", "applied", "", ""))
 	if got := fmt.Sprintf("%T", node.proposed[len(node.proposed)-1]); err != nil || len(node.proposed) != 3 || got != "lease.Tick" {
 		t.Errorf("got %v after %d proposals, the last a %s", err, len(node.proposed), got)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/alarms"
-	"github.com/seatkeeper/seatkeeper/rpc/changes"
 )
 
 // maxDropped limits how many expired access tokens one request revokes. It is more than 1, so that a backlog shrinks.
@@ -36,7 +35,7 @@ func (h *accessService) dropExpired(ctx context.Context, next *access.Token, ove
 	default:
 		ids = firstExpired(table.Expiring(), settled-lease.Date(alarms.ExpiredTokenNotice/time.Millisecond))
 	}
-	_, err = removeAll(ctx, h.s, ids[:min(len(ids), maxDropped)], func(id string) lease.Command { return fsm.RevokeToken{ID: id, By: changes.ByExpiry} })
+	_, err = removeUnrecorded(ctx, h.s, ids[:min(len(ids), maxDropped)], func(id string) lease.Command { return fsm.RevokeToken{ID: id, By: "expiry"} })
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/changes"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -92,7 +93,7 @@ func checkRevocation(r *pb.TokenRevokeRequest) error {
 func compareTokens(revoked []*access.Token) *pb.ChangePreview {
 	var statements []string
 	for _, x := range revoked {
-		statements = append(statements, tokenStatement(x))
+		statements = append(statements, changes.TokenStatement(x))
 	}
 	return compare(statements, nil)
 }
@@ -159,18 +160,21 @@ func (h *accessService) revokeSeveral(ctx context.Context, r *pb.TokenRevokeRequ
 // revokeAll returns the tokens that it has revoked. The cluster keeps its last admin token. That must be the newest, so
 // admin tokens are revoked one at a time.
 func (h *accessService) revokeAll(ctx context.Context, tokens []*access.Token) (all []*access.Token, err error) {
-	batches := [][]*access.Token{nil}
+	batches := [][]*access.Token{nil, nil} // a tenant's manager sees only the record of the first
 	for _, x := range tokens {
-		if x.Role == access.Admin && x.Tenant == "" {
-			batches = append(batches, []*access.Token{x})
-		} else {
+		switch {
+		case x.Tenant != "":
 			batches[0] = append(batches[0], x)
+		case x.Role != access.Admin:
+			batches[1] = append(batches[1], x)
+		default:
+			batches = append(batches, []*access.Token{x})
 		}
 	}
 
 	by := auth.CallerOf(ctx).Name
 	for _, batch := range batches {
-		revoked, err := removeAll(ctx, h.s, batch, func(x *access.Token) lease.Command { return fsm.RevokeToken{ID: x.ID, By: by} })
+		revoked, err := removeAll(ctx, h.s, batch, func(x *access.Token) lease.Command { return fsm.RevokeToken{ID: x.ID, By: by} }, changes.OfRevokedTokens)
 		if err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/changes"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -165,10 +166,10 @@ type targets struct {
 func compareKilled(leases []lease.Lease, waits []lease.QueueEntry) *pb.ChangePreview {
 	var ended []string
 	for i := range leases {
-		ended = append(ended, leaseStatement(&leases[i]))
+		ended = append(ended, changes.LeaseStatement(&leases[i]))
 	}
-	for _, w := range waits {
-		ended = append(ended, w.Principal.User+labeled(" on ", w.Principal.Host)+" waits for "+w.Items[0].Feature)
+	for i := range waits {
+		ended = append(ended, changes.WaitStatement(&waits[i]))
 	}
 	return compare(ended, nil)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/changes"
 )
 
 // This file handles what a user has besides leases when Kill selects by user: queue entries and bookings.
@@ -39,7 +40,7 @@ func (s *Services) cancelWaits(ctx context.Context, tenant string, entries []lea
 	by := auth.CallerOf(ctx).Name
 	canceled, err := removeAll(ctx, s, entries, func(p lease.QueueEntry) lease.Command {
 		return lease.CancelWaiter{Tenant: tenant, Handle: p.Handle, By: by}
-	})
+	}, changes.OfCanceledWaits)
 	return uint32(len(canceled)), err
 }
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/changes"
 )
 
 // This file describes each kind of setting as a list of statements, which compare turns into differences.
@@ -38,7 +38,7 @@ func policyStatements(p *lease.Policy) (list []string) {
 		list = append(list, "names are case-insensitive for vendor "+vendor)
 	}
 	for _, g := range p.Groups {
-		name := "group " + g.Name + labeled(" of vendor ", g.Vendor)
+		name := "group " + g.Name + changes.Labeled(" of vendor ", g.Vendor)
 		if g.Hosts {
 			name = "host " + name
 		}
@@ -54,7 +54,7 @@ func policyStatements(p *lease.Policy) (list []string) {
 }
 
 func priceName(k lease.PriceKey) string {
-	return k.Feature + labeled(" ", k.Version) + labeled(" edition ", k.Variant) + " from " + k.Vendor
+	return k.Feature + changes.Labeled(" ", k.Version) + changes.Labeled(" edition ", k.Variant) + " from " + k.Vendor
 }
 
 func priceStatements(k lease.PriceKey, history lease.Timeline) (list []string) {
@@ -72,7 +72,7 @@ func productStatements(p lease.Product) []string {
 	if p.Name == "" {
 		return nil
 	}
-	name := fmt.Sprintf("product %q from %s%s", p.Name, p.Vendor, labeled(" on ", p.Server))
+	name := fmt.Sprintf("product %q from %s%s", p.Name, p.Vendor, changes.Labeled(" on ", p.Server))
 	list := []string{name + " includes " + strings.Join(p.Features, ", ")}
 	if p.Renewal != 0 {
 		list = append(list, name+" is renewed on "+p.Renewal.Time().Format("2006-01-02"))
@@ -84,23 +84,6 @@ func productStatements(p lease.Product) []string {
 		list = append(list, name+" costs "+money(d.Value)+startOf(d))
 	}
 	return list
-}
-
-func tokenStatement(x *access.Token) string {
-	return fmt.Sprintf("access token %s has the role %s%s%s%s%s", x.ID, x.Role,
-		labeled(", tenant ", x.Tenant), labeled(", vendor ", x.Vendor), labeled(", user ", x.User), labeled(": ", x.Description))
-}
-
-func leaseStatement(l *lease.Lease) string {
-	return fmt.Sprintf("%s%s holds %s of %s (lease %d)", l.Principal.User, labeled(" on ", l.Principal.Host), lease.Plural(l.Count, "seat"), l.Feature, l.ID)
-}
-
-// labeled returns a value with its label, or "" if the value is empty.
-func labeled(label, value string) string {
-	if value == "" {
-		return ""
-	}
-	return label + value
 }
 
 func money(cents int64) string { return fmt.Sprintf("%d.%02d", cents/100, cents%100) }

@@ -130,7 +130,8 @@ func TestChangesHaveTheCallersAddressAndStayWithinTheirTenant(t *testing.T) {
 	}
 	response.Body.Close()
 
-	waitForChanges(t, s.adminEnv(), "ADDRESS DETAILS", []string{"192.0.2.7 role client; user ann"}, "--person", "mia")
+	waitForChanges(t, s.adminEnv(), "ADDRESS", []string{"192.0.2.7"}, "--person", "mia")
+	wantWords(t, "the details", listChanges(t, s.adminEnv(s.leader(t)), "DETAILS", "--person", "mia")[0], "has the role client, tenant lab, user ann")
 	waitForChanges(t, s.envWithToken(lab), "TENANT", []string{"lab", "lab"})
 	runExpecting(t, cli.ExitNotAllowed, s.envWithToken(lab), "changes", "--tenant", "office")
 	if tenants := listChanges(t, s.envWithToken(everywhere), "TENANT"); slices.Contains(tenants, "") || !slices.Contains(tenants, "office") {

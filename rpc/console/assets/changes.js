@@ -14,7 +14,7 @@ const PAGE = 50;
 
 const KINDS = {
   '': 'All kinds', license: 'Licenses', key: 'Keys', policy: 'Policies', price: 'Prices', product: 'Products', token: 'Access tokens',
-  lease: 'Leases', mirror: 'Mirrors', member: 'Members', backup: 'Backups', cluster: 'Cluster',
+  lease: 'Leases', booking: 'Bookings', note: 'Silenced alarms and notes', mirror: 'Mirrors', member: 'Members', backup: 'Backups', cluster: 'Cluster',
 };
 
 /** changesOfToken returns the URL of the changes that were made with an access token. @param {string} id */

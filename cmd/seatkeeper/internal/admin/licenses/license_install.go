@@ -71,7 +71,7 @@ and the license can be installed.`,
 }
 
 func applyLicense(ctx context.Context, a *cli.App, name string, file []byte, o *applyOptions) error {
-	l, _, err := license.Inspect(file) // the cluster reports the errors
+	l, _, err := license.Inspect(file)               // the cluster reports the errors
 	if err := license.CheckFloating(l); err != nil { // the owner of such a file may have no cluster to ask
 		return cli.Refusal(lease.Forbidden, fmt.Sprintf("%s: %v", name, err), true)
 	}
