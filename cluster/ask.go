@@ -118,6 +118,7 @@ func (n *Node) Answer(q transport.Question) transport.Answer {
 	a.Wall = n.clocks.Wall().UnixMilli()
 	a.Stepped = n.dates.stepped()
 	a.Faults = slices.Sorted(maps.Keys(n.faults.ofSelf()))
+	a.DiskUse = n.space.use.Load()
 	a.KeysID, a.UnstoredKeysID = n.faults.keysIDs()
 	a.Settings, a.Proxies = n.faults.sharedSettings()
 	a.NameDays = new(n.cfg.History.NameDays)

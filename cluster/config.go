@@ -124,6 +124,8 @@ type Config struct {
 	// DebugLog is the path of a log in the format of FlexNet's debug log. If the path is empty, no debug log is
 	// written.
 	DebugLog string
+	// BackupDir is the directory of the automatic backups, whose size the disk alarms give. It may be empty.
+	BackupDir string
 	// LowSpace sets how little free space makes the data directory's disk count as nearly full.
 	LowSpace LowSpace
 	// CAs returns the certificates of the cluster's CAs, whose fingerprints a backup records. It may be nil.

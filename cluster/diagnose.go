@@ -118,12 +118,9 @@ type DiskTried struct {
 // If the disk is hung, TryDisk returns an error and only one goroutine stays blocked.
 func (n *Node) TryDisk(ctx context.Context) DiskTried {
 	d := tryDir(ctx, n.cfg, &n.tryingDisk)
-	d.NearlyFull = n.DiskNearlyFull()
+	d.NearlyFull = n.space.own() != hasSpace
 	return d
 }
-
-// DiskNearlyFull reports whether the node treats the disk of its data directory as nearly full; see LowSpace.
-func (n *Node) DiskNearlyFull() bool { return n.space.own() != hasSpace }
 
 // TryDir is like TryDisk, for the data directory of a node that is not running.
 func TryDir(ctx context.Context, dir string) DiskTried {

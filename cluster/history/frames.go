@@ -33,7 +33,7 @@ func NewFrameWriter(w io.Writer) *FrameWriter {
 	return &FrameWriter{w: w, zip: zip}
 }
 
-// Write writes data as one frame.
+// Write writes data as one frame, with one call of the underlying writer.
 func (f *FrameWriter) Write(data []byte) (int, error) {
 	f.zipped.Reset()
 	f.zip.Reset(&f.zipped)

@@ -33,17 +33,13 @@ func defaultBackups(dir string) Backups {
 	if dir == "" || dir == BackupsOff {
 		return Backups{Every: "1h", MaxMiB: 2048}
 	}
-	return Backups{Every: "1h", Keep: 48}
+	return Backups{Every: "1h"}
 }
 
-// completeBackups replaces the defaults that depend on backups.dir.
+// completeBackups replaces the default that depends on backups.dir.
 func (l *Loaded) completeBackups() {
-	defaults := defaultBackups(l.Backups.Dir)
-	if l.Origin["backups.keep"] == "" {
-		l.Backups.Keep = defaults.Keep
-	}
 	if l.Origin["backups.max_mib"] == "" {
-		l.Backups.MaxMiB = defaults.MaxMiB
+		l.Backups.MaxMiB = defaultBackups(l.Backups.Dir).MaxMiB
 	}
 }
 

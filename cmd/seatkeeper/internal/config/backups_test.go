@@ -25,8 +25,8 @@ func TestBackupsAreOnByDefaultAndAnOwnDirectoryHasNoBudget(t *testing.T) {
 		``: {inData, "1h", 0, 2048},
 		`backups: {dir: "", keep: 48, max_mib: 0}`:  {inData, "1h", 48, 0},
 		`backups: {dir: off}`:                       {"", "1h", 0, 2048},
-		`backups: {dir: nas}`:                       {"nas", "1h", 48, 0},
-		`backups: {dir: nas, keep: 0}`:              {"nas", "1h", 0, 0},
+		`backups: {dir: nas}`:                       {"nas", "1h", 0, 0},
+		`backups: {dir: nas, keep: 48}`:             {"nas", "1h", 48, 0},
 		`backups: {dir: nas, keep: 5, max_mib: 10}`: {"nas", "1h", 5, 10},
 	} {
 		l := loadBackups(t, text)
@@ -46,8 +46,8 @@ func TestFingerprintOfBackupsDependsOnlyOnTheirEffect(t *testing.T) {
 	for text, want := range map[string]string{
 		``: "d88d6fb7",
 		`backups: {dir: data/backups, keep: 0, max_mib: 2048}`: "d88d6fb7",
-		`backups: {dir: nas}`: "90eaaa64",
-		`backups: {dir: off}`: "",
+		`backups: {dir: nas, keep: 0}`:                         "d88d6fb7",
+		`backups: {dir: off}`:                                  "",
 	} {
 		if got := loadBackups(t, text).SharedFingerprints()["backups"]; got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)

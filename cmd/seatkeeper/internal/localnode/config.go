@@ -73,7 +73,7 @@ func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer
 		APIAddress: config.Advertised(l.API.Bind, l.API.Advertise),
 		Join:       l.Join, BootstrapExpect: l.BootstrapExpect, Voters: l.Voters, Insecure: l.Insecure,
 		AuditLog: l.Audit.File, DebugLog: debugLogOf(&l.Config), SnapshotThreshold: uint64(l.Snapshots.Entries), SnapshotBytes: int64(l.Snapshots.Bytes),
-		LowSpace: l.Disk.Low(), History: history.Retention(l.History),
+		LowSpace: l.Disk.Low(), BackupDir: l.BackupDir(), History: history.Retention(l.History),
 		Version: cli.BuildVersion(), Logger: log, Metrics: reg, Fatal: fatal,
 	}
 }

@@ -27,6 +27,7 @@ func (k *backupScheduler) writeDays(ctx context.Context, days []backupfile.DayFi
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return config.PlainPath(err)
 		}
+		day.Limit(k.node.RoomIn(k.dir))
 		if err := writeVerified(ctx, name, day.Source); err != nil {
 			return err
 		}

@@ -82,7 +82,7 @@ func originOf(path string) (storage.Origin, error) {
 var thinning = []struct {
 	period time.Duration
 	count  int
-}{{time.Second, 12}, {7 * 24 * time.Hour, 8}, {24 * time.Hour, 35}, {time.Hour, 48}}
+}{{time.Second, 48}, {7 * 24 * time.Hour, 8}, {24 * time.Hour, 35}, {time.Hour, 48}}
 
 // thin returns the backups to keep from a result of list, the most important first. The lengths of period take turns, so that
 // a budget for only a few backups still has both recent and old ones. A budget with room for 20 backups spans a month.
@@ -124,7 +124,7 @@ func (k *backupScheduler) wanted(names []string) []string {
 }
 
 // The prune method deletes the cluster's backups that are not wanted, or that exceed the budget or a limit on their number.
-// That limit keeps the number from growing while the data directory's disk is nearly full.
+// That limit keeps the number from growing while the disk is short of space.
 // The method never deletes the newest backup. It also deletes temporary files that a killed process left behind.
 func (k *backupScheduler) prune(limit int) error {
 	names, err := k.list()

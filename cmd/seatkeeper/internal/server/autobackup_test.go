@@ -27,13 +27,13 @@ type fakeLeader struct {
 	cluster string // the cluster ID
 	mu      sync.Mutex
 	fails   error
-	full    bool
+	store   *history.Store
+	room    func() int64 // nil means plenty
 	faults  chan error
 }
 
 func (l *fakeLeader) SetFault(_ string, err error) { l.faults <- err }
-func (l *fakeLeader) History() *history.Store      { return nil }
-func (l *fakeLeader) DiskNearlyFull() bool         { return l.full }
+func (l *fakeLeader) History() *history.Store      { return l.store }
 func (l *fakeLeader) Leading() bool                { return true }
 func (l *fakeLeader) Backup(context.Context) (*fsm.Backup, error) {
 	l.mu.Lock()
@@ -41,6 +41,13 @@ func (l *fakeLeader) Backup(context.Context) (*fsm.Backup, error) {
 	b := l.machine.Backup("n1-00000000", "test", time.Unix(1, 0))
 	b.Header.ClusterID = l.cluster
 	return b, l.fails
+}
+
+func (l *fakeLeader) RoomIn(string) int64 {
+	if l.room == nil {
+		return 1 << 40
+	}
+	return l.room()
 }
 
 func (l *fakeLeader) Origin() storage.Origin {
@@ -198,13 +205,12 @@ func TestBackupsStayWithinTheirSizeLimit(t *testing.T) {
 	}
 }
 
-func TestNewBackupReplacesTheOldestIfTheDataDiskIsNearlyFull(t *testing.T) {
+func TestNewBackupReplacesTheOldestIfTheDiskIsShortOfSpace(t *testing.T) {
 	dir := t.TempDir()
 	k, leader, now := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 48})
-	k.inDataDir = true
 	backUpAfter(t, k, now, 0)
 	backUpAfter(t, k, now, time.Hour)
-	leader.full = true
+	leader.room = func() int64 { return -1 }
 	backUpAfter(t, k, now, time.Hour)
 	want := []string{"seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T100000Z.snap"}
 	if got := fileNames(t, dir); !slices.Equal(got, want) {
