@@ -140,7 +140,7 @@ func TestEachCommandGetsItsOwnResultWhenABatchTimesOut(t *testing.T) {
 func TestRefusedCommandDoesNotAffectCommandsSubmittedWithIt(t *testing.T) {
 	withProposer(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		full := &fullError{"full"}
-		p.checkRoom = func(string, lease.Command) error { return full }
+		p.checkRoom = func(string) error { return full }
 		got := map[int]Proposed{}
 		told := func(first int, list []Proposed) {
 			for i, a := range list {

@@ -42,13 +42,13 @@ type proposer struct {
 	metrics    *metrics
 	minLatency *minLatency
 	warn       func(msg string, args ...any)
-	handOver   func([]byte) []byte                          // may be nil
-	version    func() uint32                                // returns the current log version
-	located    func(lease.Command) lease.Command            // fsm.FSM.Located; may be nil
-	checkRoom  func(tenant string, cmd lease.Command) error // Node.checkRoom
-	tracer     trace.Tracer                                 // nil if tracing is off
-	applies    *applies                                     // apply times of recent entries, recorded only when tracing is on
-	over       func()                                       // called when an entry starts a new period of leadership in the same term; may be nil
+	handOver   func([]byte) []byte               // may be nil
+	version    func() uint32                     // returns the current log version
+	located    func(lease.Command) lease.Command // fsm.FSM.Located; may be nil
+	checkRoom  func(tenant string) error         // Node.CheckRoom
+	tracer     trace.Tracer                      // nil if tracing is off
+	applies    *applies                          // apply times of recent entries, recorded only when tracing is on
+	over       func()                            // called when an entry starts a new period of leadership in the same term; may be nil
 	// renewsWithin is fsm.FSM.RenewsWithin.
 	renewsWithin func(lease.Command, time.Duration) bool
 

@@ -85,7 +85,7 @@ func withProposer(t *testing.T, maxQueue int, test func(t *testing.T, p *propose
 			clocks:  Clocks{Mono: func() time.Duration { return time.Since(began) }, Wall: time.Now},
 			entries: DefaultEntriesInFlight, waiters: &waiting, version: func() uint32 { return fsm.LatestVersion },
 			renewsWithin: func(lease.Command, time.Duration) bool { return false },
-			progress:     &progress{}, checkRoom: func(string, lease.Command) error { return nil }, metrics: m, minLatency: &minLatency{}, warn: func(msg string, args ...any) { t.Log(append([]any{msg}, args...)...) },
+			progress:     &progress{}, checkRoom: func(string) error { return nil }, metrics: m, minLatency: &minLatency{}, warn: func(msg string, args ...any) { t.Log(append([]any{msg}, args...)...) },
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		tasks.Go(func() { p.run(ctx) })

@@ -154,10 +154,17 @@ type PreviewItem struct {
 // Preview predicts the result of a checkout without changing anything. The second result reports whether all items
 // would be granted together. Expired leases count as in use until they are reclaimed.
 func (ld *Ledger) Preview(c Checkout) (items []PreviewItem, ok bool) {
-	req, invalid := ld.trialRequest(&c)
-	if invalid != nil {
-		return []PreviewItem{{Refusal: invalid}}, false
+	if c.Session.ID.IsZero() {
+		c.Session.ID = SessionID{1} // a placeholder for the session that the checkout would open
 	}
+	if r := normalize(&c); r != nil {
+		return []PreviewItem{{Refusal: r}}, false
+	}
+	slot := ld.findSession(c.Session.ID)
+	if slot != 0 && (ld.sessions.At(slot).closed() || ld.owner(slot).tenant() != c.Tenant) {
+		slot = 0
+	}
+	req := ld.newRequest(&c, slot)
 	ok = true
 	for _, it := range c.Items {
 		p := ld.planItem(&req, it, nil)
@@ -179,35 +186,6 @@ func (ld *Ledger) Preview(c Checkout) (items []PreviewItem, ok bool) {
 		refuseTogether(items, plans, refusal)
 	}
 	return items, ok
-}
-
-// ExpectedDenial predicts the denial that a checkout would add to the usage history. It returns nil if the checkout would be
-// granted or would wait, and also if it has been waiting or may get the seats of a crashed program.
-func (ld *Ledger) ExpectedDenial(c Checkout) *Refusal {
-	req, invalid := ld.trialRequest(&c)
-	if invalid != nil || ld.entryFor(req.slot, &req) != 0 {
-		return nil
-	}
-	_, refusal := ld.planCheckout(&req, nil)
-	if refusal != nil && !refusal.Final && (c.Wait > 0 || c.Tentative || len(c.Replaces) > 0) {
-		return nil
-	}
-	return refusal
-}
-
-// trialRequest returns the request of a checkout that is only predicted.
-func (ld *Ledger) trialRequest(c *Checkout) (request, *Refusal) {
-	if c.Session.ID.IsZero() {
-		c.Session.ID = SessionID{1} // a placeholder for the session that the checkout would open
-	}
-	if r := normalize(c); r != nil {
-		return request{}, r
-	}
-	slot := ld.findSession(c.Session.ID)
-	if slot != 0 && (ld.sessions.At(slot).closed() || ld.owner(slot).tenant() != c.Tenant) {
-		slot = 0
-	}
-	return ld.newRequest(c, slot), nil
 }
 
 // refuseTogether updates a preview whose items cannot all be granted together. The refusal is recorded on the item

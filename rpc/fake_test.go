@@ -297,6 +297,10 @@ func (n *fakeNode) RetirePeer(_ context.Context, r cluster.Retirement) (string, 
 
 func (n *fakeNode) WantedVoters() int { return 3 }
 
+func (n *fakeNode) CheckRoom(string) error { return nil }
+
+func (n *fakeNode) Shares(string) []history.Share { return nil }
+
 func (n *fakeNode) LockedOut(id string) bool { return id == "retired-00000009" }
 
 func (n *fakeNode) ChangeGossipKeys(ids []string, _ []byte) ([]string, error) { return ids, nil }

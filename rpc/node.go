@@ -66,6 +66,8 @@ type Node interface {
 	// returns the position after those events. The boolean result is false if some events were missed. The returned
 	// channel is closed when further events are available.
 	DequeuedSince(m fsm.Mark) (events []lease.Event, to fsm.Mark, whole bool, more <-chan struct{})
+	// CheckRoom returns the error with which Propose would now refuse every request of a tenant for seats, if any.
+	CheckRoom(tenant string) error
 	// History returns this node's usage history, or nil if it keeps none.
 	History() *history.Store
 }

@@ -50,5 +50,6 @@ func (h *seatsService) previewFeatures(ctx context.Context, cmd lease.Checkout, 
 			}
 		})
 	}
+	h.refuseWithoutRoom(cmd.Tenant, items)
 	return &pb.PreviewResponse{Items: encode.Preview(items), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}, nil
 }

@@ -84,6 +84,7 @@ func (c *Copy) Finish(ctx context.Context, from lease.Date) (coverage Coverage, 
 	}); err != nil {
 		return coverage, err
 	}
+	coverage.Gaps = coverage.AllGaps()
 	if err := d.update(func(u *update) (err error) {
 		for _, g := range coverage.Gaps {
 			err = errors.Join(err, u.run("INSERT INTO gaps VALUES (?,?,?,?)", timeText(g.From), timeText(g.To), string(g.Reason), g.DenialsOnly))

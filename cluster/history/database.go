@@ -59,6 +59,8 @@ type state struct {
 	Deleted byStream[lease.Date]
 	// Nameless is the date before which the summaries have no names of users or hosts.
 	Nameless lease.Date `json:",omitempty"`
+	// Counted is the start of the last quarter of an hour that has a count of denials.
+	Counted lease.Date `json:",omitempty"`
 	// Started is when the cluster started, and SampleUntil is when its sample data ends. Both are 0 if unknown.
 	Started, SampleUntil lease.Date
 	// Rewinds is the lease.Rewind.Count for which the records' dates have been corrected.
@@ -162,7 +164,7 @@ func prepare(c *conn) (state, error) {
 			return state{}, err
 		}
 	}
-	if err := c.run(laterColumns + ";" + changesTable); err != nil {
+	if err := c.run(laterColumns + ";" + changesTable + ";" + countsIndex); err != nil {
 		return state{}, err
 	}
 	return loadState(c)
@@ -173,8 +175,9 @@ type update struct {
 	*conn
 	state
 	stored map[int64]lifetime
-	ids    map[any]int64 // the IDs of the pools and holders that this transaction has seen, by pointer
-	leases []any         // the values of the leases that have not been inserted yet
+	ids    map[any]int64   // the IDs of the pools and holders that this transaction has seen, by pointer
+	leases []any           // the values of the leases that have not been inserted yet
+	counts map[count]int64 // the denials that have not been added to their counts yet
 }
 
 // update runs a write transaction. Keep it short, because the records of new log entries wait for it.
@@ -207,11 +210,11 @@ func (d *database) updateLocked(change func(*update) error) (err error) {
 			clear(d.stored)
 		}
 	}()
-	u := &update{conn: d.writer, state: *d.state.Load(), stored: d.stored, ids: map[any]int64{}}
+	u := &update{conn: d.writer, state: *d.state.Load(), stored: d.stored, ids: map[any]int64{}, counts: map[count]int64{}}
 	if err := change(u); err != nil {
 		return err
 	}
-	if err := u.flushLeases(); err != nil {
+	if err := errors.Join(u.flushLeases(), u.flushCounts()); err != nil {
 		return err
 	}
 	text, err := json.Marshal(u.state)

@@ -132,7 +132,7 @@ func (r *Reader) countsLease(l *hv1.Lease) (bool, error) {
 func (r *Reader) countedDenials(w where, newestFirst bool, visit func(*hv1.Denial) error) error {
 	var day lease.Date
 	var m *mask
-	return r.denials(w, newestFirst, func(d *hv1.Denial) (err error) {
+	return r.denials(w.and("reason != ?", NotStored), newestFirst, func(d *hv1.Denial) (err error) {
 		if at := DenialKey(d).Position; d.Index < 0 {
 			if day != DayOf(at.Date) {
 				if m, err = r.maskOf(at.Date); err != nil {

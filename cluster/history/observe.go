@@ -46,6 +46,7 @@ type entry struct {
 	starts  bool  // the first entry of the cluster
 	events  []lease.Event
 	changes []*Change
+	counted map[int]poolKey // see chargeShares
 	// recording is true if the range covers the stream of changes too.
 	recording bool
 	// rewind is the ledger's last rewind of the calendar. If rewinds is true, this entry has made it.
@@ -113,7 +114,7 @@ func (s *Store) Observe(applied Entry, ld *lease.Ledger) {
 		o.passTime(&e, ld.Now().Sub(o.now))
 	}
 	o.noteCapacities(&e, ld, applied.Recounted)
-	s.chargeShares(events, ld.Now())
+	e.counted = s.chargeShares(events, at, ld.Now())
 	policies := ld.AllPolicies()
 	if policies.Regroups(o.policies) {
 		e.regrouped = new(policies)
@@ -148,7 +149,7 @@ func (s *Store) Restored(cluster string, index uint64, ld *lease.Ledger) {
 
 func (o *observer) reset(cluster string, at Position, ld *lease.Ledger) {
 	*o = observer{cluster: cluster, at: at, queued: at, now: ld.Now(), settled: ld.SettledDate(), rewind: ld.Rewind, policies: ld.AllPolicies(), ledger: ld, capacity: map[string][]lease.Capacity{}, restate: true,
-		polling: pollingStatesOf(ld, ""), imports: ld.LogImports(), shares: shares{paidUntil: map[string]byStream[lease.Time]{}}}
+		polling: pollingStatesOf(ld, ""), imports: ld.LogImports(), shares: shares{paidUntil: map[string]byStream[lease.Time]{}, counting: map[poolKey]bool{}}}
 	o.recording = ld.LogVersion >= fsm.ChangesVersion
 	if at.Index == lastIndex {
 		o.at.Date++

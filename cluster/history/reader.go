@@ -124,6 +124,8 @@ type Gap struct {
 type Coverage struct {
 	Gaps     []Gap // sorted
 	External []ExternalGap
+	// Omissions are not among the Gaps, because each concerns only some features of a report.
+	Omissions []Omission
 	// Polled has the external gaps that there would be without any debug log.
 	Polled []ExternalGap
 	// Rounded is true if a whole day had to stand for a part of it.
@@ -138,7 +140,7 @@ type Coverage struct {
 
 // Complete reports whether no records are lacking.
 func (c Coverage) Complete() bool {
-	return !slices.ContainsFunc(c.Gaps, func(g Gap) bool { return g.Reason == Missing || g.Reason == Expired })
+	return len(c.Omissions) == 0 && !slices.ContainsFunc(c.Gaps, func(g Gap) bool { return g.Reason == Missing || g.Reason == Expired })
 }
 
 // Add includes more gaps, and joins those that touch.
@@ -157,7 +159,7 @@ func (c *Coverage) Add(gaps ...Gap) {
 }
 
 // coverage returns the Coverage of a period without the gaps in the cluster's own records.
-func (r *Reader) coverage(f *Filter, from, to lease.Date) (c Coverage, err error) {
+func (r *Reader) coverage(f *Filter, from, to lease.Date, ofDenials bool) (c Coverage, err error) {
 	logged, err := r.loggedFor(f)
 	if err != nil {
 		return c, err
@@ -181,6 +183,12 @@ func (r *Reader) coverage(f *Filter, from, to lease.Date) (c Coverage, err error
 	if from < r.SampleUntil {
 		c.SampleUntil = r.SampleUntil
 	}
+	if ofDenials {
+		omissions, err := r.omissions(from, to)
+		if err := cmp.Or(err, r.addOmissions(&c, f, omissions)); err != nil {
+			return c, err
+		}
+	}
 	err = r.addExternalGaps(&c, f, from, to)
 	return c, err
 }
@@ -191,6 +199,7 @@ func (c *Coverage) Merge(other Coverage) {
 	c.NamesMerged = c.NamesMerged || other.NamesMerged
 	c.NamesFrom = max(c.NamesFrom, other.NamesFrom)
 	c.Gaps = append(c.Gaps, other.Gaps...)
+	c.Omissions = append(c.Omissions, other.Omissions...)
 	c.sortGaps()
 }
 
@@ -205,7 +214,7 @@ func (c *Coverage) sortGaps() {
 // RecordCoverage returns the coverage of the individual records of the given streams.
 func (r *Reader) RecordCoverage(f *Filter, from, to lease.Date, of ...hv1.Stream) (Coverage, error) {
 	to = r.end(to)
-	c, err := r.coverage(f, from, to)
+	c, err := r.coverage(f, from, to, slices.Contains(of, Denials))
 	if err != nil {
 		return c, err
 	}

@@ -34,8 +34,8 @@ func (s *state) sizes(used int64) sizes {
 // limits returns how much space the history may take. Migrated history can be larger than its old files were, because it has
 // summaries. It may keep that size until new records have displaced it, so that an upgrade deletes nothing.
 func (s *Store) limits(st *state) sizes {
-	usage := int64(s.cfg.UsageMiB) << 20
-	l := sizes{usage, int64(s.cfg.DenialsMiB) << 20, usage / 2}
+	usage := s.mib[Usage].Load() << 20
+	l := sizes{usage, s.mib[Denials].Load() << 20, usage / 2}
 	if list, had := st.Covered[Usage], st.AfterMigration; len(list) > 0 && list[0].After.Date < st.Migrated {
 		const slack = 16 // leaves room for the first new records
 		l = sizes{max(l.Usage, had.Usage+had.Usage/slack), max(l.Denials, had.Denials+had.Denials/slack), max(l.Summaries, had.Summaries+had.Summaries/slack)}
@@ -203,9 +203,9 @@ func (b budget) String() string { return fmt.Sprintf("%s (%d)", b.key, b.mib) }
 
 func (s *Store) budget(stream hv1.Stream) budget {
 	if stream == Denials {
-		return budget{"history.denials_mib", s.cfg.DenialsMiB}
+		return budget{"history.denials_mib", int(s.mib[Denials].Load())}
 	}
-	return budget{"history.usage_mib", s.cfg.UsageMiB}
+	return budget{"history.usage_mib", int(s.mib[Usage].Load())}
 }
 
 // squeeze raises the alarm about deleted records, and raises one of the store's floors so that they are not fetched again.

@@ -104,41 +104,45 @@ func TestDeletedTotalsOfAnImportAreReportedAsExpired(t *testing.T) {
 }
 
 func TestTenantIsSlowedDownOnlyBeyondItsDailyShare(t *testing.T) {
-	for feature, setting := range map[string]string{"cad": "history.usage_mib (1)", "unlicensed": "history.denials_mib (1)"} {
-		site := simulated.NewSite("c1", monday)
-		n := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1, DenialsMiB: 1}})
-		installLicense(site)
-		stream := history.Usage
-		if feature == "unlicensed" {
-			stream = history.Denials
+	site := simulated.NewSite("c1", monday)
+	n := open(t, site, history.Config{Retention: history.Retention{UsageMiB: 1}})
+	installLicense(site)
+	start := func(most int, pause time.Duration) (started int, share history.Share) {
+		for ; started < most && !share.UsedUp(); started++ {
+			c := site.Checkout("cad", 1, lease.Principal{User: "ann"})
+			site.ApplyAfter(pause, c)
+			site.Apply(simulated.CheckIn(c))
+			share = n.Share(lease.DefaultTenant)
 		}
-		start := func(most int, pause time.Duration) (started int, err error) {
-			for ; started < most && err == nil; started++ {
-				c := site.Checkout(feature, 1, lease.Principal{User: "ann"})
-				site.ApplyAfter(pause, c)
-				site.Apply(simulated.CheckIn(c))
-				err = n.CheckShare(lease.DefaultTenant, stream)
-			}
-			return started, err
-		}
-		if started, err := start(9000, 0); err == nil || started < 8192 {
-			t.Errorf("%s: the only tenant started %d programs, with the error %v", feature, started, err)
-		}
-
-		site.Install(lease.License{ID: "p", Vendor: "acme", Tenant: "paying", Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Serial: "4", Count: 1}}})
-		site.Pass(day)
-		if started, err := start(1500, day/500); err != nil {
-			t.Errorf("%s: 500 starts a day were refused after %d: %v", feature, started, err)
-		}
-		if started, err := start(600, 0); err == nil || !strings.Contains(err.Error(), setting) || started < 500 {
-			t.Errorf("%s: a loop started %d programs, with the error %v", feature, started, err)
-		}
-		if err := n.CheckShare("paying", stream); err != nil {
-			t.Errorf("%s: the other tenant: %v", feature, err)
-		}
-		site.Pass(10 * time.Minute)
-		if _, err := start(1, 0); err != nil {
-			t.Errorf("%s: after the loop has stopped: %v", feature, err)
-		}
+		return started, share
 	}
+	if started, share := start(9000, 0); !share.UsedUp() || started < 8192 {
+		t.Errorf("the only tenant started %d programs: %+v", started, share)
+	}
+
+	installForSecondTenant(site)
+	site.Pass(day)
+	if started, share := start(1500, day/500); share.Used > 0.1 {
+		t.Errorf("500 starts a day have used %g of the share after %d", share.Used, started)
+	}
+	if started, share := start(600, 0); !share.UsedUp() || !strings.Contains(share.String(), "history.usage_mib (1)") || started < 500 {
+		t.Errorf("a loop started %d programs: %v", started, share)
+	}
+	if used := n.Share("paying").Used; used != 0 {
+		t.Errorf("the other tenant has used %g of its share", used)
+	}
+	site.Pass(10 * time.Minute)
+	if _, share := start(1, 0); share.UsedUp() {
+		t.Errorf("after the loop has stopped: %v", share)
+	}
+
+	n.RaiseLimits(2, 0)
+	n.RaiseLimits(1, 0)
+	if started, share := start(600, 0); started < 500 || !share.UsedUp() || !strings.Contains(share.String(), "history.usage_mib (2)") {
+		t.Errorf("twice the limit allowed %d more starts: %v", started, share)
+	}
+}
+
+func installForSecondTenant(site *simulated.Site) {
+	site.Install(lease.License{ID: "p", Vendor: "acme", Tenant: "paying", Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Serial: "4", Count: 1}}})
 }

@@ -39,7 +39,7 @@ func (u *update) moveRecords(e *entry, convert *converter) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(u.flushLeases(), u.forgetDaysAfter(r),
+	err = errors.Join(u.flushLeases(), u.flushCounts(), u.forgetDaysAfter(r),
 		u.run("DELETE FROM booked_leases WHERE date >= ? AND log_index = ?", r.Kept, int64(lastIndex)),
 		u.run("UPDATE booked_leases SET date = "+corrected("date")+", deducted_until = "+corrected("deducted_until")+ownRecords, r.Kept, r.Shift),
 		u.run("DELETE FROM leases WHERE date >= ? AND ending = ? AND log_index >= 0", r.Kept, int64(midnight)),
@@ -95,6 +95,7 @@ func (u *update) correctedOutages(r lease.Rewind) (outages Ranges, err error) {
 // forgetDaysAfter deletes the outages and summaries since a jump.
 func (u *update) forgetDaysAfter(r lease.Rewind) error {
 	u.Rewinds = r.Count
+	u.Counted = min(u.Counted, r.Kept)
 	return errors.Join(u.run("DELETE FROM outages WHERE date >= ?", r.Kept), u.deleteSummaries(DayOf(r.Kept), everything.Through.Date))
 }
 
@@ -137,7 +138,7 @@ func (u *update) restate(table, column string, day lease.Date) error {
 // dropWrongDates deletes the records since a jump, if this node has missed the entry that took the calendar back. The node
 // then fetches the corrected records from its peers.
 func (u *update) dropWrongDates(r lease.Rewind) error {
-	err := errors.Join(u.flushLeases(), u.forgetDaysAfter(r), u.deleteChanges(where{"date >= ?", []any{r.Kept}}))
+	err := errors.Join(u.flushLeases(), u.flushCounts(), u.forgetDaysAfter(r), u.deleteChanges(where{"date >= ?", []any{r.Kept}}))
 	for _, table := range []string{"leases", "booked_leases", "denials", "denial_rules", "capacities", "pollings"} {
 		err = errors.Join(err, u.run("DELETE FROM "+table+" WHERE date >= ? AND log_index >= 0", r.Kept))
 	}

@@ -105,6 +105,7 @@ type Store struct {
 	maintenanceDue chan struct{}
 	delay          *time.Timer
 	revision       atomic.Uint32
+	mib            byStream[atomic.Int64] // the size limits, which can rise above those in cfg
 
 	// swap is held for reading while db is in use. Only the writer goroutine replaces db.
 	swap sync.RWMutex
@@ -137,6 +138,8 @@ func Open(cfg Config) *Store {
 		cfg.Wall = time.Now
 	}
 	s := &Store{cfg: cfg, done: make(chan struct{}), writeDue: make(chan struct{}, 1), maintenanceDue: make(chan struct{}, 1), delay: time.NewTimer(writeDelay)}
+	s.mib[Usage].Store(int64(r.UsageMiB))
+	s.mib[Denials].Store(int64(r.DenialsMiB))
 	s.revision.Store(rand.Uint32()) // differs from the revision before a restart
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	go func() {

@@ -79,7 +79,7 @@ var ErrTooManySteps = errors.New("too many steps")
 // day's records. Its memory therefore does not depend on the length of the period.
 func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) {
 	to := r.end(q.To)
-	c, err := r.coverage(&q.Filter, q.From, to)
+	c, err := r.coverage(&q.Filter, q.From, to, true)
 	if err != nil {
 		return c, err
 	}
@@ -155,6 +155,13 @@ func (r *Reader) piece(q *Query, from, to lease.Date, c *Coverage) (*Piece, erro
 	head, err := r.summary(day, hv1.Part_PART_UNSPECIFIED)
 	if err != nil {
 		return nil, err
+	}
+	if day < r.oldestRecord(Denials) { // the counts have been deleted
+		for _, s := range head.GetSeries() {
+			if err := r.addOmissions(c, &q.Filter, []Omission{{s.Tenant, s.Vendor, s.Feature, Dates(from, to)}}); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if head == nil || q.selectsHolders() {
 		return r.pieceOfRecords(q, from, to)
@@ -322,7 +329,7 @@ func (r *Reader) pieceOfRecords(q *Query, from, to lease.Date) (*Piece, error) {
 	return p, err
 }
 
-// tallyUsage adds up everything in a period within one day, except the denied attempts.
+// tallyUsage adds up everything in a period within one day, except the stored denials.
 func (r *Reader) tallyUsage(q *Query, from, to lease.Date, scopes []Scope) (*tally, *Piece, error) {
 	gaps, err := r.recordGaps(&q.Filter, from, to, Usage, Denials)
 	if err != nil {
@@ -350,6 +357,9 @@ func (r *Reader) tallyUsage(q *Query, from, to lease.Date, scopes []Scope) (*tal
 		if err := r.countedDenials(waits, false, func(d *hv1.Denial) error { t.addDenial(d); return nil }); err != nil {
 			return nil, nil, err
 		}
+	}
+	if err := r.EachCount(f, from, to, t.addCount); err != nil {
+		return nil, nil, err
 	}
 	return t, p, r.spans(spanQuery{
 		day: day, from: from, to: to, columns: usageColumns, unserved: p.window.unserved,
@@ -414,6 +424,13 @@ func (r *Reader) summarizeDay(d *database, day lease.Date, final bool) error {
 	head := &hv1.Summary{Day: int64(day), Lacking: r.lackingFor(day, r.Now()), HasPools: true}
 	if err := r.pollings(inRange(r.dates(day, day+Day)), func(x *hv1.Polling) error { head.Pollings = append(head.Pollings, x); return nil }); err != nil {
 		return err
+	}
+	omissions, err := r.omissions(day, day+Day)
+	if err != nil {
+		return err
+	}
+	for _, o := range omissions {
+		head.Series = append(head.Series, &hv1.Series{Tenant: o.Tenant, Vendor: o.Vendor, Feature: o.Feature})
 	}
 	for _, g := range p.Gaps {
 		gap := &hv1.Gap{From: int64(g.From), To: int64(g.To), Stream: Usage}

@@ -281,6 +281,15 @@ func (t *tally) addDenial(d *hv1.Denial) {
 	}
 }
 
+// addCount adds denials that were only counted to the denied attempts.
+func (t *tally) addCount(d *hv1.Denial) {
+	for _, c := range t.targets(poolUse{pool: d.Pool, request: true}, d.Holder, false) {
+		if c.line == nil {
+			c.total.Attempts += int64(d.Count)
+		}
+	}
+}
+
 // finish returns the sorted series of each part.
 func (t *tally) finish() map[hv1.Part][]*hv1.Series {
 	t.sweepTo(t.from())

@@ -29,6 +29,8 @@ type Inventory struct {
 	Usage   Ranges `json:"usage"`
 	Denials Ranges `json:"denials"`
 	Changes Ranges `json:"changes,omitempty"`
+	// Counted is the start of the last quarter of an hour that has a count of denials.
+	Counted lease.Date `json:"counted,omitempty"`
 	// Summaries lists the days that have a summary, each with its measure of lacking records (lower is better).
 	Summaries map[lease.Date]int64 `json:"summaries"`
 	// Nameless is the date before which the summaries have no names of users or hosts.
@@ -121,7 +123,7 @@ func isOver(day lease.Date, at Position) bool { return day+Day <= at.edge() }
 func (s *scanner) inventory(cluster string) (Inventory, error) {
 	days, err := s.summarized(0)
 	return Inventory{Cluster: cluster, Started: s.Started, Rewinds: s.Rewinds, Usage: s.Covered[Usage], Denials: s.Covered[Denials], Summaries: days,
-		Changes: s.Covered[Changes], Nameless: s.Nameless, Logs: s.logs, Removed: s.removed}, err
+		Changes: s.Covered[Changes], Counted: s.Counted, Nameless: s.Nameless, Logs: s.logs, Removed: s.removed}, err
 }
 
 // scanNow runs a function in a read transaction that includes all observed entries.
@@ -150,6 +152,9 @@ func (s *Store) Wanted(ctx context.Context, offered Inventory) (wanted []Selecti
 			return err
 		}
 		own.floors, own.summaryFloor = s.floors(&sc.state)
+		if offered.Counted+Quarter > applied.Date { // counts can be compared only once their quarter is over
+			offered.Denials = offered.Denials.Within(Dates(0, quarterOf(applied.Date)))
+		}
 		wanted = offered.Beyond(&own, applied)
 		return nil
 	})
@@ -216,6 +221,11 @@ func (s *scanner) export(cluster string, sel Selection, send func(*Chunk) error)
 	for _, r := range s.Covered[sel.Stream].Within(sel.Range) {
 		if err := s.exportRange(c, inRange(r).and("+log_index >= 0")); err != nil {
 			return err
+		}
+		if sel.Stream == Denials {
+			if err := s.exportTotals(c, r); err != nil {
+				return err
+			}
 		}
 		c.Completes = r.message()
 		if err := c.flush(); err != nil {
@@ -413,6 +423,7 @@ func (u *update) addChunk(c *Chunk, floor, summaryFloor lease.Date, upTo Positio
 	}
 	if c.Completes != nil {
 		u.Covered[c.Stream] = u.Covered[c.Stream].With(rangeOf(c.Completes).within(Range{Before(floor), upTo}))
+		return u.importTotals(c, floor)
 	}
 	return nil
 }

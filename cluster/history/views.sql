@@ -20,7 +20,7 @@ CREATE VIEW denied_attempts AS SELECT
   iif(h.ignore_case, h.user_key, h.user) AS user, iif(h.ignore_case, h.host_key, h.host) AS host,
   iif(h.ignore_case, h.project_key, h.project) AS project, h.groups AS user_groups, d.instance_id, r.rule
 FROM denials d JOIN pools p ON p.id = d.pool JOIN holders h ON h.id = d.holder LEFT JOIN denial_rules r USING (date, log_index, event)
-WHERE d.queued = 0;
+WHERE d.queued = 0 AND d.reason != 'not_stored';
 
 CREATE TABLE daily_usage (
   grouped_by TEXT, day TEXT, tenant TEXT, vendor TEXT, feature TEXT, name TEXT,

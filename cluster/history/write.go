@@ -215,8 +215,13 @@ func (u *update) addEntry(e *entry, convert *converter) error {
 }
 
 func (u *update) addDenialsOf(e *entry, convert *converter) error {
+	if u.Covered[Denials].contains(e.covers.Through) {
+		return nil // only earlier entries are lacking, and a denial must not be counted twice
+	}
 	for i := range e.events {
-		if x := &e.events[i]; x.Kind == lease.Denied || x.Kind == lease.Dequeued {
+		if key, counted := e.counted[i]; counted {
+			u.counts[count{quarterOf(e.covers.Through.Date), convert.pool(key)}]++
+		} else if x := &e.events[i]; x.Kind == lease.Denied || x.Kind == lease.Dequeued {
 			if err := u.addDenial(convert.denial(x, e.covers.Through, i, e.policies)); err != nil {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -104,6 +105,9 @@ func TestRulesRaiseExactlyTheExpectedAlarms(t *testing.T) {
 			[]string{"info pool_full t/bim/1|1 of 1 in use", "info pool_full t/cad/1|2 of 2 in use"}},
 		{"shared tables", Facts{Tables: []lease.TableUse{{Name: "notes", Used: 79, Limit: 100}, {Name: "policies", Used: 80, Limit: 100}, {Name: "prices", Used: 9, Limit: 9}}},
 			[]string{"critical table_filling prices|limit of 9 prices", "warning table_filling policies|80 policies"}},
+
+		{"shares of checkouts", Facts{Shares: []history.Share{{Tenant: "a", Used: 0.79}, {Tenant: "b", Used: 0.8}, {Tenant: "c", Used: 1.01}}},
+			[]string{"critical history_share c|has used all", "warning history_share b|has used nearly all"}},
 
 		{"missing voters", Facts{Peers: voters("a"), WantedVoters: 3}, []string{"warning voters_missing|only 1 of 3 voters has joined"}},
 		{"a non-voter is not counted as a voter", Facts{Peers: append(voters("a"), cluster.Peer{ID: "b"}), WantedVoters: 3},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -39,6 +40,8 @@ type Facts struct {
 	Tokens []access.Token
 	// Tables has the tables that all tenants share.
 	Tables []lease.TableUse
+	// Shares has the shares of the history of the tenants in the scope.
+	Shares []history.Share
 	// SelectsTenant is true if the reader's commands can be about any tenant.
 	SelectsTenant bool
 
@@ -60,7 +63,7 @@ func (f *Facts) List() []Alarm {
 	if at := slices.IndexFunc(f.Raised, func(a lease.Alarm) bool { return a.Kind == cluster.FaultRetired }); at >= 0 {
 		list = described(f.Raised[at : at+1]) // a retired node's view of the cluster is outdated
 	} else {
-		list = ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(), f.fillingTables(),
+		list = ordered(slices.Concat(described(f.Raised), f.noLeader(), f.lostNodes(), f.missingVoters(), f.overdueBackup(), f.fillingTables(), f.fillingShares(),
 			f.expiringCertificates(), f.expiringTokens(), f.expiringSeats(), f.dueRenewals(), f.missingNames(), f.overdrafts(), f.fullPools()))
 	}
 	for _, a := range list {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
@@ -21,6 +22,7 @@ type Node interface {
 	Autopilot() (cluster.Autopilot, error)
 	Raised() []lease.Alarm
 	WantedVoters() int
+	Shares(tenant string) []history.Share
 	CertificateEnds() []cluster.CertificateEnd
 	DeniedRecently(tenant, feature string, today lease.Date) bool
 }
@@ -157,6 +159,11 @@ func (s Source) Facts(r Reading) *Facts {
 	table, _ := n.Access()
 	f.Denied = func(tenant, feature string) bool { return n.DeniedRecently(tenant, feature, r.today) }
 	f.Tokens = r.scope.tokens(table, r.today)
+	if r.scope.wide() {
+		f.Shares = n.Shares(r.scope.Tenant)
+	} else {
+		f.Shares = n.Shares(r.scope.Reader.Tenant)
+	}
 	if r.tables != nil {
 		tokens := lease.TableUse{Name: "access tokens", Used: table.Valid(r.today), Limit: access.MaxTokens}
 		f.Tables = append(slices.Clip(r.tables), tokens)

@@ -155,6 +155,15 @@ func OverloadedFor(message string) *lease.Refusal {
 	return &lease.Refusal{Reason: lease.Overloaded, Message: message, RetryAfter: retryOverload()}
 }
 
+// NoRoom returns the refusal for an error that matches cluster.ErrOverloaded.
+func NoRoom(err error) *lease.Refusal {
+	r := OverloadedFor(err.Error())
+	if errors.Is(err, cluster.ErrDiskFull) {
+		r.Detail = lease.DetailDiskFull
+	}
+	return r
+}
+
 // notUpgraded returns the refusal for a request that the cluster's log version does not support yet. The refusal is
 // final if a node needs an upgrade, because retrying cannot help.
 func notUpgraded(e *cluster.VersionError) *lease.Refusal {
@@ -186,12 +195,8 @@ func StatusOf(err error, self string, leader func() (fsm.Epoch, bool)) *status.S
 		return Refused(notUpgraded(behind))
 	case errors.Is(err, cluster.ErrNotApplied), errors.Is(err, cluster.ErrStopped):
 		return Refused(&lease.Refusal{Reason: NotLeader, Message: err.Error(), RetryAfter: retryNoLeader})
-	case errors.Is(err, cluster.ErrDiskFull):
-		r := OverloadedFor(err.Error())
-		r.Detail = lease.DetailDiskFull
-		return Refused(r)
-	case errors.Is(err, cluster.ErrOverloaded):
-		return Refused(OverloadedFor(err.Error()))
+	case errors.Is(err, cluster.ErrDiskFull), errors.Is(err, cluster.ErrOverloaded):
+		return Refused(NoRoom(err))
 	case errors.Is(err, cluster.ErrTooLarge):
 		return Refused(&lease.Refusal{Reason: lease.Invalid, Message: err.Error(), Final: true})
 	case errors.Is(err, cluster.ErrUnknown):

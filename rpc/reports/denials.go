@@ -76,6 +76,14 @@ func denialTotals(r reader, l history.Listing, matches func(*hv1.Denial) bool) (
 		}
 		return nil
 	})
+	if err == nil {
+		err = r.EachCount(&l.Filter, l.From, l.To, func(d *hv1.Denial) {
+			if matches(d) {
+				features.of(denialKey{d.Pool.Tenant, d.Pool.Vendor, d.Pool.Feature}).Denials += uint32(d.Count)
+				reasons.of(denialKey{name: d.Reason}).Denials += uint32(d.Count)
+			}
+		})
+	}
 	totals := &pb.DenialTotals{Users: uint32(len(users)), ByFeature: features.largest(), ByReason: reasons.largest(), ByUser: users.largest()}
 	for _, c := range reasons {
 		totals.Denials += c.Denials
@@ -90,19 +98,24 @@ type denialKey struct{ tenant, vendor, name string }
 
 type denialCounts map[denialKey]*pb.DenialCount
 
-func (c denialCounts) add(key denialKey, d *hv1.Denial) {
+func (c denialCounts) of(key denialKey) *pb.DenialCount {
 	if c[key] == nil && len(c) >= history.MaxKeys {
 		key = denialKey{name: history.Other}
 	}
 	if c[key] == nil {
 		c[key] = &pb.DenialCount{Key: key.name, Tenant: key.tenant, Vendor: key.vendor}
 	}
-	c[key].Denials++
+	return c[key]
+}
+
+func (c denialCounts) add(key denialKey, d *hv1.Denial) {
+	count := c.of(key)
+	count.Denials++
 	if history.Unmet(d) {
-		c[key].TrueDenials++
+		count.TrueDenials++
 	}
 	if d.Retry {
-		c[key].Retries++
+		count.Retries++
 	}
 }
 

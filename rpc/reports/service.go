@@ -99,6 +99,7 @@ func (s *Service) read(ctx context.Context, slots *admission.Turns, tenant strin
 
 // coverage converts the coverage of a period that ends at the given date, and reports whether records are lacking.
 func (r reader) coverage(c history.Coverage, to lease.Date) (out *pb.Coverage, truncated bool) {
+	c.Gaps = c.AllGaps()
 	if !r.current && (to == 0 || to > r.Now()) {
 		c.Gaps = append(c.Gaps, history.Gap{From: r.Now(), To: to, Reason: history.Missing})
 	}

@@ -105,6 +105,8 @@ func (n *node) apply(cmd lease.Command) cluster.Applied {
 }
 
 // ReadStale advances cluster time and expires the leases that are due, as a leader would. It then runs the callback.
+func (n *node) CheckRoom(string) error { return nil }
+
 func (n *node) ReadStale(fn func(*lease.Ledger)) fsm.Status {
 	n.mu.Lock()
 	defer n.mu.Unlock()

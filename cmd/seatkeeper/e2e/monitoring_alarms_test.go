@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
@@ -52,6 +53,13 @@ type troubledNode struct {
 	moreVoters   int
 	leaderless   bool
 	oldToken     *access.Token
+	shares       []history.Share
+}
+
+func (n *troubledNode) Shares(string) []history.Share {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.shares
 }
 
 func (n *troubledNode) Access() (*access.Table, lease.Date) {
@@ -153,8 +161,9 @@ func alarmCases() map[string]alarmCase {
 		}
 	}
 	cases := map[string]alarmCase{
-		alarms.NoLeader: {words: "cannot find a leader", setter: func(n *troubledNode) { n.leaderless = true }},
-		alarms.NodeLost: {words: "node n3 is unreachable", setter: func(n *troubledNode) { n.lost = []cluster.ServerHealth{{Peer: cluster.Peer{ID: "n3"}}} }},
+		alarms.NoLeader:     {words: "cannot find a leader", setter: func(n *troubledNode) { n.leaderless = true }},
+		alarms.HistoryShare: {words: "of its share of the usage history", setter: func(n *troubledNode) { n.shares = []history.Share{{Tenant: "default", Used: 0.9}} }},
+		alarms.NodeLost:     {words: "node n3 is unreachable", setter: func(n *troubledNode) { n.lost = []cluster.ServerHealth{{Peer: cluster.Peer{ID: "n3"}}} }},
 		alarms.BackupOverdue: {words: "the newest backup is 5h0m0s old", setter: func(n *troubledNode) {
 			n.backups = &pb.BackupStatus{Dir: "/b", EveryMs: 3_600_000, NewestAgeMs: new(uint64(5 * 3_600_000))}
 		}},

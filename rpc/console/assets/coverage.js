@@ -14,7 +14,7 @@ export const lacking = (coverage) => coverage?.gaps.filter((g) => ['missing', 'e
 /** @param {Api.HistoryGap} gap */
 function describe({ from, to, denials_only: denialsOnly }) {
   const until = to ? stamp(to) : 'now';
-  return `no ${denialsOnly ? 'denial ' : ''}data ${from ? `from ${stamp(from)} to ${until}` : `before ${until}`}`;
+  return `${denialsOnly ? 'denials are missing' : 'no data'} ${from ? `from ${stamp(from)} to ${until}` : `before ${until}`}`;
 }
 
 /** @param {Api.HistoryGap[]} gaps */

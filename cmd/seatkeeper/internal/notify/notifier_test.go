@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -62,6 +63,7 @@ func (n node) Raised() []lease.Alarm                 { return n.alarms }
 func (n node) SetFault(_ string, err error)          { n.faults[n.id] = err }
 
 func (n node) Access() (*access.Table, lease.Date)            { return n.tokens, 0 }
+func (node) Shares(string) []history.Share                    { return nil }
 func (node) WantedVoters() int                                { return 0 }
 func (n node) CertificateEnds() []cluster.CertificateEnd      { return n.certificates }
 func (n node) DeniedRecently(string, string, lease.Date) bool { return n.denied }

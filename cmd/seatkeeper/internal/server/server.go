@@ -325,6 +325,9 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	node.SetSharedSettings(next.SharedFingerprints(), next.ProxiesFingerprint())
 	node.SetSettingsInUse(next.SettingsInUse())
 	node.SetLowSpace(next.Disk.Low())
+	if store := node.History(); store != nil {
+		store.RaiseLimits(next.History.UsageMiB, next.History.DenialsMiB)
+	}
 	if err := api.SetLimits(inFlight(&next.Limits)); err != nil {
 		log.Error("failed to reload the limits; keeping the old ones", "error", err)
 	}
@@ -341,6 +344,10 @@ func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) 
 		switch f.Key {
 		case "log.level", "trusted_keys", "trusted_proxies", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
 			continue
+		case "history.usage_mib", "history.denials_mib":
+			if f.Value.Int() > before[i].Value.Int() { // a lower limit deletes records, which a reload must not do
+				continue
+			}
 		case "tls.cert", "tls.key", "tls.ca", "tls.ca_key", "tls.hosts", "tls.cert_lifetime", "tls.api_cert", "tls.api_key":
 			if (l.TLS.CA == "") == (old.TLS.CA == "") { // enabling or disabling TLS on open ports needs a restart
 				continue

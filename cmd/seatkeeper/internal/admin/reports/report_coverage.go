@@ -51,7 +51,11 @@ func (r *report) describeCoverage(response covered) (notes coverageNotes) {
 			}
 		default:
 			explained = true
-			notes.addGap(lack + ", because this node does not have the records.")
+			text := lack + ", because this node does not have the records."
+			if gap.DenialsOnly {
+				text = "denials are missing " + r.gapText(gap) + ", because they were beyond the tenant's share of the history, or this node does not have the records."
+			}
+			notes.addGap(text)
 		}
 	}
 	if response.GetTruncated() && !explained {
