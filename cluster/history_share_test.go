@@ -75,7 +75,7 @@ func TestUsedUpShareOfDenialsChangesNoAnswer(t *testing.T) {
 				answers[string(r.Reason)]++
 				return fmt.Sprint(r.Reason, r.Final, applied.Reply.Place != nil)
 			}
-			return fmt.Sprint(err, len(applied.Reply.Grants), applied.Reply.Place != nil)
+			return fmt.Sprint(err, len(applied.Reply.Leases), len(applied.Reply.Released), applied.Reply.Place != nil)
 		}
 		if got, want := answer(flooded), answer(roomy); got != want {
 			t.Fatalf("%+v: got %s, want %s", cmd, got, want)
@@ -97,12 +97,11 @@ func TestUsedUpShareOfDenialsChangesNoAnswer(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
 	var open []lease.SessionRef
-	var tenants []string
 	for i := range 400 {
 		if at := r.IntN(20); at < len(open) {
 			open[at].Seq++
-			compare(lease.CheckIn{Tenant: tenants[at], Session: open[at], Close: true})
-			open, tenants = slices.Delete(open, at, at+1), slices.Delete(tenants, at, at+1)
+			compare(lease.CheckIn{Session: open[at], Close: true})
+			open = slices.Delete(open, at, at+1)
 			continue
 		}
 		c := request(flood+i, pick(lease.DefaultTenant, lease.DefaultTenant, "other", "unknown"), pick("u0", "u1", "u2"), pick("cad", "cad", "plugin"), 1+r.IntN(4))
@@ -110,7 +109,7 @@ func TestUsedUpShareOfDenialsChangesNoAnswer(t *testing.T) {
 			c.Wait = time.Hour
 		}
 		compare(c)
-		open, tenants = append(open, c.Session), append(tenants, c.Tenant)
+		open = append(open, c.Session)
 	}
 	t.Log(answers)
 

@@ -110,8 +110,10 @@ func (u *update) importTotals(c *Chunk, floor lease.Date) error {
 // EachCount visits the counts of the features of a filter whose quarters begin in a period. A count has no holder, and its
 // field Count is the number of its denials.
 func (r *Reader) EachCount(f *Filter, from, to lease.Date, visit func(*hv1.Denial)) error {
-	return r.counts(from+Quarter-1, r.end(to), func(d *hv1.Denial) error {
-		if p := d.Pool; f.matchesFeature(p.Tenant, p.Vendor, p.Feature) && f.MatchesHolder(d.Holder) {
+	to = r.end(to)
+	return r.counts(from, to, func(d *hv1.Denial) error {
+		begins := max(lease.Date(d.Date), r.Started)
+		if p := d.Pool; from <= begins && begins < to && f.matchesFeature(p.Tenant, p.Vendor, p.Feature) && f.MatchesHolder(d.Holder) {
 			visit(d)
 		}
 		return nil

@@ -16,8 +16,9 @@ import (
 var smallShare = history.Retention{DenialsMiB: 1}
 
 // newSharedSite returns a node with a small share of denials, on which two tenants have 10 seats each of cad and mesh.
+// The cluster starts within a quarter of an hour.
 func newSharedSite(t *testing.T, keep history.Retention) *site {
-	s := (&site{Site: simulated.NewSite("c1", sunday), t: t}).addNode(keep)
+	s := (&site{Site: simulated.NewSite("c1", sunday.Add(7*time.Minute)), t: t}).addNode(keep)
 	for _, tenant := range []string{lease.DefaultTenant, "other"} {
 		l := lease.License{ID: "l", Vendor: "acme", Tenant: tenant}
 		for _, feature := range []string{"cad", "mesh"} {
@@ -52,7 +53,6 @@ func (s *site) deniedAttempts(tenant, feature string) (attempts uint32, incomple
 
 func TestDenialsBeyondAShareAreCountedAndMakeOnlyTheirOwnReportsIncomplete(t *testing.T) {
 	s := newSharedSite(t, history.Retention{DenialsMiB: 1, RecordDays: 30})
-	s.Pass(time.Hour)
 	for i := range 3000 {
 		s.deny(time.Millisecond, lease.DefaultTenant, "cad", fmt.Sprint("u", i))
 		s.deny(0, lease.DefaultTenant, fmt.Sprint("made-up-", i), "ann")
