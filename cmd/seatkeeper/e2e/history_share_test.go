@@ -17,7 +17,7 @@ import (
 
 // startWithSmallShares starts a node on which the tenants "default" and "other" have the smallest shares of the history.
 func startWithSmallShares(t *testing.T) *testCluster {
-	s := startCluster(t, withNodes(1), withConfig(func(c *config.Config) { c.History.UsageMiB, c.History.DenialsMiB = 1, 1 }))
+	s := startCluster(t, withNodes(1), withFeatures(briefSeat), withConfig(func(c *config.Config) { c.History.UsageMiB, c.History.DenialsMiB = 1, 1 }))
 	for _, tenant := range []string{"default", "other"} {
 		head := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: %[1]s\ncluster: any\nissued: 2026-01-01\n\n", tenant, s.Vendor.Name)
 		s.mustSucceed(t, "license", "apply", s.signDocument(t, writeTempFile(t, "license.txt", head+unsharedEntry("sim-"+tenant, 5000))))
