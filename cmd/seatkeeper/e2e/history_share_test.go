@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -65,11 +66,19 @@ func TestShareOfCheckoutsIsAnnouncedAndRaisedByAReload(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startWithSmallShares(t)
-	start := func(programs int) (err error) {
-		for i := 0; i < programs && err == nil; i++ {
-			_, err = s.tryCheckoutAs(t, "sim-default", "loop")
+	node := s.Nodes[0]
+	web := s.httpClient(s.newToken(t, "--role", "client"), nil) // unlike the SDK, it does not retry
+	start := func(programs int) error {
+		for range programs {
+			refused, err := post(t.Context(), web, s.url(node), "/v1/checkout", `{"feature":"sim-default","user":"loop"}`, &pb.CheckoutResponse{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if refused != nil {
+				return errors.New(refused.Message)
+			}
 		}
-		return err
+		return nil
 	}
 	alarmed := func(env map[string]string) bool {
 		_, out, _ := run(t, env, "status", "-o", "json")
@@ -104,7 +113,6 @@ func TestShareOfCheckoutsIsAnnouncedAndRaisedByAReload(t *testing.T) {
 		})
 	}
 
-	node := s.Nodes[0]
 	editNodeConfig(t, node, func(c *config.Config) { c.History.UsageMiB = 4 })
 	node.Signal(syscall.SIGHUP)
 	eventually(t, "the larger share", func() error { return start(10) })
