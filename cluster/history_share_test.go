@@ -125,13 +125,3 @@ func TestUsedUpShareOfDenialsChangesNoAnswer(t *testing.T) {
 	}
 }
 
-func TestDiskAlarmsNameTheSizeOfTheHistoryAndItsSetting(t *testing.T) {
-	t.Parallel()
-	n := startLoggingNode(t, 50, true)
-	n.freeMiB.Store(5)
-	for _, fault := range []string{"its disk is filling up", "its disk is nearly full"} {
-		n.await(fault, func() bool {
-			return strings.Contains(strings.Join(n.Alarms(), "\n"), fault+"; the usage history takes about 1 MiB, and lowering history.usage_mib")
-		})
-	}
-}

@@ -6,7 +6,7 @@ import (
 )
 
 // The audit log and the debug log stop when free space falls to logMargin times the low-space threshold, plus
-// logReserve. The margin exceeds historyMargin, so that one tenant's requests cannot keep the usage history from being fetched.
+// logReserve. The margin exceeds copyMargin, so that one tenant's requests cannot keep the usage history from being fetched.
 // The rest is for the Raft log, which can grow by 512 MiB if its entries are large. That much fits above the threshold
 // on a disk of 8 GB. On a small disk, the reserve lets the Raft log reach its next snapshot.
 const (

@@ -104,9 +104,9 @@ func (n *node) apply(cmd lease.Command) cluster.Applied {
 	return cluster.Applied{Index: n.index, Term: 1, Now: n.ledger.Now(), Reply: &reply}
 }
 
-// ReadStale advances cluster time and expires the leases that are due, as a leader would. It then runs the callback.
 func (n *node) CheckRoom(string) error { return nil }
 
+// ReadStale advances cluster time and expires the leases that are due, as a leader would. It then runs the callback.
 func (n *node) ReadStale(fn func(*lease.Ledger)) fsm.Status {
 	n.mu.Lock()
 	defer n.mu.Unlock()
