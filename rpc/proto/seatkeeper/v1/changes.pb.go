@@ -152,7 +152,8 @@ type RecordedChange struct {
 	Address string `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
 	// The tenant that the change concerns. Empty if it concerns the cluster or several tenants.
 	Tenant string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// What was changed: "license", "key", "policy", "price", "product", "token", "lease", "mirror", "member", "backup" or "cluster".
+	// What was changed: "license", "key", "policy", "price", "product", "token", "lease", "booking", "note",
+	// "mirror", "member", "backup" or "cluster".
 	Kind string `protobuf:"bytes,6,opt,name=kind,proto3" json:"kind,omitempty"`
 	// What was done, such as "applied", "removed" or "restored".
 	Action string `protobuf:"bytes,7,opt,name=action,proto3" json:"action,omitempty"`
