@@ -172,7 +172,7 @@ func (p *Policy) reservesPayment(rule int, vendor string, price Draw) bool {
 	seats := 0
 	for i := range p.Rules {
 		r := &p.Rules[i]
-		if r.Kind == RuleReserve && r.Who == own.Who && cmp.Or(r.Vendor, vendor) == vendor && selectorOf(r.Feature).name == price.Of {
+		if r.Kind == RuleReserve && r.Who.Matches(own.Who) && cmp.Or(r.Vendor, vendor) == vendor && selectorOf(r.Feature).name == price.Of {
 			seats += r.Seats
 		}
 	}

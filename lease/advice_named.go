@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // maxListedUsers limits the names in one list of a finding.
@@ -244,15 +246,15 @@ func (v *View) NamedUserFindings(x *License) []Finding {
 
 // Mentions describes the groups and rules that name a verified user without a wildcard.
 func (p *Policy) Mentions(user string) string {
+	same := func(listed string) bool { return names.User(listed).Matches(names.VerifiedUser(user)) }
 	var list []string
 	for _, g := range p.Groups {
-		same := func(member string) bool { return strings.EqualFold(member, user) }
 		if !g.Hosts && slices.ContainsFunc(g.Members, same) {
 			list = append(list, "the group "+g.Name)
 		}
 	}
 	for i := range p.Rules {
-		if r := &p.Rules[i]; r.Who.Type == SubjectUser && strings.EqualFold(r.Who.Name, user) {
+		if r := &p.Rules[i]; r.Who.Type == SubjectUser && same(r.Who.Name) {
 			list = append(list, fmt.Sprintf("the rule %q", r.Explain()))
 		}
 	}

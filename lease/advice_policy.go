@@ -468,7 +468,7 @@ func (e *explainer) misplacedReservation(rule int, x reach) string {
 	}
 	for _, other := range e.t.named[x.feature] {
 		r := &e.p.Rules[other]
-		sameOwner := e.t.who[other] == e.t.who[rule] || e.t.who[other] == everybody
+		sameOwner := e.t.who[other] == everybody || e.t.match.keyOf(e.p, r.Who, r.Vendor) == e.t.match.keyOf(e.p, e.p.Rules[rule].Who, e.p.Rules[rule].Vendor)
 		if r.Kind != RuleExclude || !sameOwner {
 			continue
 		}

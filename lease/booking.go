@@ -159,7 +159,7 @@ func (ld *Ledger) makeBooking(c MakeBooking) Reply {
 	if c.Tenant == "" {
 		c.Tenant = DefaultTenant
 	}
-	if r := checkBooking(&c); r != nil {
+	if r := ld.checkBooking(&c); r != nil {
 		return Reply{Refusal: r}
 	}
 	if slot := ld.liveBooking(c.key()); slot != 0 {
@@ -257,7 +257,7 @@ func (ld *Ledger) addBooking(c *MakeBooking, lines []BookedLine, wait time.Durat
 	return slot
 }
 
-func checkBooking(c *MakeBooking) *Refusal {
+func (h *Header) checkBooking(c *MakeBooking) *Refusal {
 	for _, n := range []struct {
 		what, s string
 		empty   bool
@@ -282,7 +282,7 @@ func checkBooking(c *MakeBooking) *Refusal {
 			return r
 		}
 	}
-	return c.Job.check(c.Only)
+	return h.checkJob(c.Job, c.Only)
 }
 
 // seatsKeptBy returns how many seats of a pool are booked by one entry of a booking but not yet checked out.
@@ -299,7 +299,7 @@ func (ld *Ledger) seatsKeptBy(l *BookedLine, pool poolSlot) (n int) {
 
 func (ld *Ledger) sameBooking(slot bookingSlot, c *MakeBooking) bool {
 	x := ld.bookingAt(slot)
-	return x.Only == c.Only && slices.Equal(x.items(), c.Items)
+	return ld.sameRestriction(x.Only, c.Only) && slices.Equal(x.items(), c.Items)
 }
 
 func (r *BookingRecord) items() (items []Item) {
@@ -517,7 +517,7 @@ func (ld *Ledger) FreeFor(tenant string, it Item, jobs []Principal) (free int, r
 	for _, job := range jobs {
 		c.Job.Identity = job
 		c.Items[0].Count = 1
-		if r := checkBooking(&c); r != nil {
+		if r := ld.checkBooking(&c); r != nil {
 			return 0, r
 		}
 		req := ld.newBookingRequest(&c)

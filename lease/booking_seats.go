@@ -94,12 +94,16 @@ func (ld *Ledger) bookingOf(req *request) (slot bookingSlot, refusal *Refusal) {
 		return 0, unknownBooking(req.Booking)
 	}
 	only := ld.bookingAt(slot).Only
-	for _, f := range [...]struct{ what, want, have string }{
-		{"user", only.User, req.who.User}, {"host", only.Host, req.who.Host}, {"project", only.Project, req.who.Project},
-	} {
-		if f.want != "" && f.want != f.have {
-			return 0, refuse(Forbidden, "booking %s is for %s %s, not for %q", req.Booking, f.what, f.want, f.have)
-		}
+	otherThan := func(t SubjectType, want, have string) *Refusal {
+		return refuse(Forbidden, "booking %s is for %s %s, not for %q", req.Booking, t, want, have)
+	}
+	switch who := req.who.Principal; {
+	case only.User != "" && !ld.sameUser(only, who):
+		return 0, otherThan(SubjectUser, only.User, who.User)
+	case only.Host != "" && !ld.sameName(SubjectHost, only.Host, who.Host):
+		return 0, otherThan(SubjectHost, only.Host, who.Host)
+	case only.Project != "" && !ld.sameName(SubjectProject, only.Project, who.Project):
+		return 0, otherThan(SubjectProject, only.Project, who.Project)
 	}
 	return slot, nil
 }

@@ -68,7 +68,7 @@ func (ld *Ledger) holdBooking(c HoldBooking) Reply {
 }
 
 func (ld *Ledger) checkHold(c *HoldBooking) *Refusal {
-	if r := checkBooking(&c.MakeBooking); r != nil {
+	if r := ld.checkBooking(&c.MakeBooking); r != nil {
 		return r
 	}
 	if c.Wait < 0 {
@@ -85,7 +85,7 @@ func (ld *Ledger) checkHold(c *HoldBooking) *Refusal {
 func (ld *Ledger) bookOrWait(c *HoldBooking, entry entrySlot) Reply {
 	if entry != 0 {
 		asked := ld.bookingAskedBy(entry, c.For)
-		if asked.Only != c.Only || !slices.Equal(asked.Items, c.Items) {
+		if !ld.sameRestriction(asked.Only, c.Only) || !slices.Equal(asked.Items, c.Items) {
 			return Reply{Refusal: otherBooking(c.ID)}
 		}
 		c.Job = asked.Job

@@ -155,7 +155,7 @@ func (ld *Ledger) shrinkCharge(charge chargeSlot, who Principal, job uint64) {
 		return
 	}
 	if ch.Shared && !ld.sharedByDraw(ch.Pool) {
-		k := shareKeyOf(ch.Pool, ld.pools.At(ch.Pool).Share.By, who)
+		k := ld.shareKeyOf(ch.Pool, ld.pools.At(ch.Pool).Share.By, who)
 		k.job = job
 		ld.unindexGroup(k, seatGroup(charge), first)
 	}

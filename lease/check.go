@@ -143,7 +143,9 @@ func (ld *Ledger) checkCharges() (err error) {
 				break // with only one lease, there are no users or hosts to compare
 			}
 			k := ld.shareKeyOfLease(ch.Pool, m)
-			if n > 0 && k != key {
+			reported := Principal{User: ld.holderOf(m).User}
+			twoDomains := func(other leaseSlot) bool { return !ld.sameUser(Principal{User: ld.holderOf(other).User}, reported) }
+			if n > 0 && k != key || k.user != "" && slices.ContainsFunc(ld.members(i)[:n], twoDomains) {
 				err = fmt.Errorf("seat allocation %d is shared by different users or hosts", i)
 				return false
 			}

@@ -475,7 +475,7 @@ func (ld *Ledger) planReuse(p *plan, req *request, booked bool, earlier []plan) 
 // if none are left. Sessions outside the job cannot share booked seats.
 func (ld *Ledger) planSharing(p *plan, req *request, booked bool) *Refusal {
 	who := req.who.Principal
-	key := shareKeyOf(p.pool, ld.pools.At(p.pool).Share.By, who)
+	key := ld.shareKeyOf(p.pool, ld.pools.At(p.pool).Share.By, who)
 	if slot, _ := ld.bookingOf(req); slot != 0 {
 		key.job = ld.bookingAt(slot).Number
 	}
@@ -496,7 +496,7 @@ func (ld *Ledger) lingeringFor(pool poolSlot, req *request) (found leaseSlot) {
 		return 0
 	}
 	own, _ := ld.bookingOf(req)
-	for _, slot := range ld.lingering.of(pool, req.who.Principal) {
+	for _, slot := range ld.lingeringOf(pool, req.who.Principal) {
 		charge := ld.leases.At(slot).Charge
 		if payer := ld.payerOf(charge); payer != 0 && !ld.poolIndex.valid(payer) {
 			continue
@@ -533,7 +533,7 @@ func (ld *Ledger) planSuiteLingering(p *plan, req *request, earlier []plan) {
 		}
 	}
 	for _, payer := range payers {
-		for _, slot := range ld.lingering.of(payer, req.who.Principal) {
+		for _, slot := range ld.lingeringOf(payer, req.who.Principal) {
 			if draw := ld.drawOf(ld.leases.At(slot).Charge); !slices.ContainsFunc(ld.leasesOn(draw), ld.inUse) && ld.mayReusePayment(draw) {
 				p.draw.takesOver = draw
 				p.draw.freed = ld.lingeringOn(draw, p.pool)

@@ -142,7 +142,7 @@ func (ld *Ledger) holderKeyOf(pool poolSlot, session sessionSlot, who Principal)
 	if !ld.shares(by, who) {
 		return holderKey{shareKey{pool: pool}, session}
 	}
-	return holderKey{share: shareKeyOf(pool, by, who)}
+	return holderKey{share: ld.shareKeyOf(pool, by, who)}
 }
 
 func (ld *Ledger) holderKeyAt(slot drawSlot) holderKey {

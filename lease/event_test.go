@@ -67,7 +67,7 @@ func TestUsageRecordsAddUpToSeatTime(t *testing.T) {
 func TestGroupingFindsAllPolicyGroupsThatAUserOrHostBelongsTo(t *testing.T) {
 	g := lease.NewGrouping(&lease.Policy{Groups: []lease.PolicyGroup{
 		designers, {Name: "leads", Members: []string{"ann"}}, {Name: "lab", Hosts: true, Members: []string{"10.0.0.0/8"}},
-	}}, true)
+	}}, lease.CurrentNameRules)
 	for who, want := range map[lease.Principal]string{
 		{User: "ann"}: "[designers leads] []", {User: "con-7"}: "[designers] []", {User: "zoe", IP: "10.1.2.3"}: "[] [lab]",
 	} {

@@ -75,7 +75,7 @@ func (ld *Ledger) workOfReuse(pool poolSlot, who Principal) (work int) {
 	if ld.lingering.empty() || !ld.applies(coveredIdleSeatsAreReused) {
 		return 0
 	}
-	for _, slot := range ld.lingering.of(pool, who) {
+	for _, slot := range ld.lingeringOf(pool, who) {
 		for _, x := range ld.groupsOf(slot) {
 			if x.pool != 0 && ld.overUse(x.pool) > 0 {
 				work += workOfIdleSeat * int(ld.pools.At(x.pool).Charged)

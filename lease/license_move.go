@@ -226,7 +226,9 @@ func (ld *Ledger) isOneHolder(draw drawSlot, to poolSlot) bool {
 	}
 	leases := ld.leasesOn(draw)
 	key := keyOf(leases[0])
-	if slices.ContainsFunc(leases, func(slot leaseSlot) bool { return keyOf(slot) != key }) {
+	if slices.ContainsFunc(leases, func(slot leaseSlot) bool {
+		return keyOf(slot) != key || !ld.sharesWithAll(to, leases, ld.holderOf(slot))
+	}) {
 		return false
 	}
 	if key.session != 0 {
@@ -263,7 +265,7 @@ func (ld *Ledger) shareGroups(leases []leaseSlot, pool poolSlot) (groups [][]lea
 		at := slices.IndexFunc(groups, func(group []leaseSlot) bool {
 			sessions := slices.DeleteFunc(append(slices.Clone(group), slot), ld.replaced)
 			alike := shares(slot) && shares(group[0]) && ld.shareKeyOfLease(pool, slot) == ld.shareKeyOfLease(pool, group[0])
-			return alike && len(sessions) <= rule.MaxSessions
+			return alike && ld.sharesWithAll(pool, group, ld.holderOf(slot)) && len(sessions) <= rule.MaxSessions
 		})
 		if at < 0 {
 			groups = append(groups, []leaseSlot{slot})

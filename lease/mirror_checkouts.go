@@ -156,7 +156,7 @@ func (ld *Ledger) countCheckouts(index uint64, m *MirrorRecord, checkouts []exte
 		for _, slot := range checkouts {
 			if h := ld.externalCheckoutAt(slot); len(jobs.open) > 0 && h.Host != "" && h.loose() > 0 {
 				for _, who := range h.readings() {
-					name := jobNameOf(who, m.AnyHost)
+					name := ld.jobNameOf(who, m.AnyHost)
 					if !form.user {
 						name.user = ""
 					}

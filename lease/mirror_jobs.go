@@ -2,9 +2,10 @@ package lease
 
 import (
 	"cmp"
-	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // This file decides which job a listed checkout belongs to. A report has the names that the program itself reports.
@@ -29,14 +30,14 @@ func (c *ExternalCheckout) readings() []Principal {
 // jobName is a user and a host without their case and domain, so that the names of both servers can be compared.
 type jobName struct{ user, host string }
 
-func jobNameOf(who Principal, anyHost bool) jobName {
-	host := who.Host
+func (h *Header) jobNameOf(who Principal, anyHost bool) jobName {
 	if anyHost {
-		host = ""
-	} else if _, err := netip.ParseAddr(host); err != nil {
-		host, _, _ = strings.Cut(host, ".")
+		who.Host = ""
 	}
-	return jobName{strings.ToLower(who.User[strings.LastIndex(who.User, `\`)+1:]), strings.ToLower(host)}
+	if !h.applies(namesHaveOneRule) {
+		return jobNameOfV9(who)
+	}
+	return jobName{names.User(who.User).Short, names.Host(who.Host).Short}
 }
 
 // job is a lease or a line of a booking whose seats no report has listed yet.
@@ -52,7 +53,7 @@ type job struct {
 // jobMatcher decides which jobs a listed checkout can belong to.
 type jobMatcher interface {
 	mayHaveMade(ld *Ledger, x *job, h *ExternalCheckoutRecord) bool
-	namesOfJob(r *BookingRecord, anyHost bool) []jobName
+	namesOfJob(ld *Ledger, r *BookingRecord, anyHost bool) []jobName
 	correctJobs(ld *Ledger, m *MirrorRecord, checkouts []externalCheckoutSlot, jobs jobIndex) []externalCheckoutSlot
 }
 
@@ -73,9 +74,9 @@ func (ownerMatcher) mayHaveMade(ld *Ledger, x *job, h *ExternalCheckoutRecord) b
 // namesOfJob returns the names under which a report can list the job of a booking. An empty user or host matches any.
 // The job's owner or host is enough to recognize it, because a container has its own user names, and a job can run on
 // several hosts. The restriction of the booking must always match.
-func (ownerMatcher) namesOfJob(r *BookingRecord, anyHost bool) []jobName {
-	only := jobNameOf(r.Only, anyHost)
-	full := jobNameOf(r.booker(), anyHost)
+func (ownerMatcher) namesOfJob(ld *Ledger, r *BookingRecord, anyHost bool) []jobName {
+	only := ld.jobNameOf(r.Only, anyHost)
+	full := ld.jobNameOf(r.booker(), anyHost)
 	switch {
 	case only != jobName{}:
 		return slices.Compact([]jobName{full, only})
@@ -125,7 +126,7 @@ func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jo
 			for _, lease := range ld.mirrorOrder.leases(ld, ld.leaseIndex.inPool(pool)) {
 				if l := ld.leases.At(lease); int(l.Count) > ld.external.confirmed[lease] {
 					x := &job{lease: lease, pool: pool, left: int(l.Count) - ld.external.confirmed[lease], item: Item{Version: ld.requestedVersion(lease)}}
-					add(x, jobNameOf(ld.principalOf(l.Session), m.AnyHost))
+					add(x, ld.jobNameOf(ld.principalOf(l.Session), m.AnyHost))
 				}
 			}
 		}
@@ -142,7 +143,7 @@ func (ld *Ledger) findJobs(m *MirrorRecord, checkouts []externalCheckoutSlot) jo
 					pool:   line.pool(),
 					left:   line.Item.Count - line.Used,
 					item:   line.Item,
-				}, ld.jobMatcher.namesOfJob(r, m.AnyHost)...)
+				}, ld.jobMatcher.namesOfJob(ld, r, m.AnyHost)...)
 			}
 		}
 	}
@@ -204,7 +205,7 @@ func (ownerMatcher) correctJobs(ld *Ledger, m *MirrorRecord, checkouts []externa
 			searched[g] = true
 			ld.findMisplaced(m, g, elsewhere)
 		}
-		k := jobKey{h.name(m), g}
+		k := jobKey{h.name(ld, m), g}
 		for len(elsewhere[k]) > 0 && ld.externalCheckoutAt(slot).loose() > 0 {
 			x := &elsewhere[k][0]
 			seats := min(x.Seats, ld.externalCheckoutAt(slot).loose())
@@ -236,7 +237,7 @@ func (ld *Ledger) findMisplaced(m *MirrorRecord, g *mirrorGroup, index map[jobKe
 			for _, slot := range ld.mirrorOrder.checkouts(ld, slices.Values(ld.external.checkoutsOf[lease])) {
 				h := ld.externalCheckoutAt(slot)
 				if own := ld.groupOfRecord(h.pool()); own != g && own != nil {
-					k := jobKey{h.name(m), g}
+					k := jobKey{h.name(ld, m), g}
 					index[k] = append(index[k], misplaced{slot, h.Parts[h.partOf(lease)]})
 				}
 			}
@@ -244,6 +245,6 @@ func (ld *Ledger) findMisplaced(m *MirrorRecord, g *mirrorGroup, index map[jobKe
 	}
 }
 
-func (c *ExternalCheckout) name(m *MirrorRecord) jobName {
-	return jobNameOf(Principal{User: c.User, Host: c.Host}, m.AnyHost)
+func (c *ExternalCheckout) name(ld *Ledger, m *MirrorRecord) jobName {
+	return ld.jobNameOf(Principal{User: c.User, Host: c.Host}, m.AnyHost)
 }

@@ -155,16 +155,16 @@ func (ld *Ledger) reservationsOwnedBy(g *mirrorGroup, who Principal) (c class) {
 		var owns bool
 		switch r.For.Type {
 		case SubjectUser:
-			owns = glob(jobNameOf(Principal{User: r.For.Name}, true).user, jobNameOf(who, true).user)
+			owns = glob(ld.jobNameOf(Principal{User: r.For.Name}, true).user, ld.jobNameOf(who, true).user)
 		case SubjectHost:
-			byName := who.Host != "" && glob(jobNameOf(Principal{Host: r.For.Name}, false).host, jobNameOf(who, false).host)
+			byName := who.Host != "" && glob(ld.jobNameOf(Principal{Host: r.For.Name}, false).host, ld.jobNameOf(who, false).host)
 			owns = byName || who.IP != "" && glob(r.For.Name, who.IP)
 		case SubjectDisplay:
 			owns = who.Display == r.For.Name
 		case SubjectInternet:
 			owns = who.IP != "" && glob(r.For.Name, who.IP)
 		case SubjectProject:
-			owns = who.Project == r.For.Name
+			owns = ld.sameName(SubjectProject, who.Project, r.For.Name)
 		case SubjectGroup, SubjectHostGroup:
 			if client.is == nil {
 				client = ld.match(tenant, who)
@@ -248,7 +248,10 @@ func (ld *Ledger) unusedExternal(g *mirrorGroup, pending map[class]int) []int {
 		for n, r := range g.reservations {
 			for i := range kept {
 				own := &kept[i]
-				same := own.For.Type == r.For.Type && strings.EqualFold(own.For.Name, r.For.Name)
+				same := own.For.Matches(r.For)
+				if !ld.applies(namesHaveOneRule) {
+					same = own.For.Type == r.For.Type && strings.EqualFold(own.For.Name, r.For.Name)
+				}
 				if unknown {
 					same = r.For.Type == Everybody
 				}

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // A license with the term NamedUsers sells places for people. The list of a product holds the users whom its INCLUDE rules
@@ -38,30 +40,33 @@ func (e *Entitlement) checkNamedUsers() *Refusal {
 // userNames numbers the users whom a policy names exactly, so that a list of any length is a small bit set.
 type userNames struct {
 	fold       bool
-	spellings  bool // as in matcher
+	rules      NameRules
 	number     map[string]int
-	names      []string         // by number, as first written
-	ofSubject  map[uint16][]int // the user or the members of a group, in their order
-	hasPattern map[uint16]bool  // the subjects that also match users whom they do not name
+	keys       names.Index[string] // the keys in number
+	names      []string            // by number, as first written
+	ofSubject  map[uint16][]int    // the user or the members of a group, in their order
+	hasPattern map[uint16]bool     // the subjects that also match users whom they do not name
 }
 
 func (u *userNames) key(name string) string {
 	if u.fold {
-		return strings.ToLower(name)
+		return names.Fold(name)
 	}
 	return name
 }
 
-// keyOfClient returns the one name whose place a client can use. Its full name comes first, if the policy has it.
+// keyOfClient returns the one name whose place a client can use. Its own spelling comes first, if the policy has it.
 func (u *userNames) keyOfClient(who Principal) string {
-	if !u.spellings {
-		return u.key(who.User)
+	if u.rules != CurrentNameRules {
+		return u.keyOfClientV9(who)
 	}
-	full, local := who.spellings()
-	if _, known := u.number[full]; known {
-		return full
+	switch exact, others := u.keys.Matching(who.UserName()); {
+	case exact != nil:
+		return exact[0]
+	case others != nil:
+		return others[0]
 	}
-	return local
+	return u.key(who.User)
 }
 
 func (u *userNames) add(subject uint16, name string) {
@@ -73,6 +78,7 @@ func (u *userNames) add(subject uint16, name string) {
 	if !known {
 		n = len(u.names)
 		u.number[u.key(name)] = n
+		u.keys.Add(names.User(name), u.key(name))
 		u.names = append(u.names, name)
 	}
 	u.ofSubject[subject] = append(u.ofSubject[subject], n)
@@ -80,7 +86,7 @@ func (u *userNames) add(subject uint16, name string) {
 
 func (t *tenantRules) userNames(fold bool) *userNames {
 	p := t.policy
-	u := &userNames{fold: fold, spellings: t.match.spellings, number: map[string]int{}, ofSubject: map[uint16][]int{}, hasPattern: map[uint16]bool{}}
+	u := &userNames{fold: fold, rules: t.match.rules, number: map[string]int{}, ofSubject: map[uint16][]int{}, hasPattern: map[uint16]bool{}}
 	for _, g := range p.Groups {
 		if g.Hosts {
 			continue
@@ -156,7 +162,7 @@ func (ld *Ledger) namedProducts(tenant string) map[familyKey][]poolSlot {
 func (ld *Ledger) assignPlaces(t *tenantRules) {
 	users := map[bool]*userNames{}
 	for product, pools := range ld.namedProducts(t.policy.Tenant) { // the products are independent, so the map order does not matter
-		fold := t.match.spellings || t.policy.foldsFor(product.vendor)
+		fold := t.match.rules != exactNames || t.policy.foldsFor(product.vendor)
 		if users[fold] == nil {
 			users[fold] = t.userNames(fold)
 		}

@@ -44,11 +44,11 @@ func TestDenialOfANamedSeatSaysWhyTheUserHasNoPlace(t *testing.T) {
 	w.must(checkoutBy(2, "bob", "cad", 1))
 }
 
-func TestOtherSpellingOfANamedUserTakesNoSecondSeat(t *testing.T) {
+func TestOtherSpellingOfANamedUserSharesTheSeat(t *testing.T) {
 	w := newWorld(t, namedFeature("cad", 2))
-	w.must(lease.ApplyPolicy{Policy: lease.Policy{FoldCase: true, Rules: naming("cad", "ann", "bob")}, Expected: lease.AnyVersion})
+	w.policy(naming("cad", "ann", "bob")...)
 	w.must(checkoutBy(1, "ann", "cad", 1))
-	w.mustDeny(lease.MaxReached, "already has a named seat", checkoutBy(2, "ANN", "cad", 1))
+	w.must(checkoutBy(2, "ANN", "cad", 1))
 	w.must(checkoutBy(3, "bob", "cad", 1))
 }
 
@@ -149,7 +149,7 @@ func TestPolicyCheckNamesTheHoldersWithoutAPlaceWhenTheFloatingSeatsEnd(t *testi
 			}
 
 			want := "from " + floating.Expiry.Time().Format(time.DateOnly) + ", cad has no floating seats: these current holders will have no place: ann, bob"
-			w.equal("the warnings", check("ann@example.com", "bob@example.com", "cy", "*"), want)
+			w.equal("the warnings", check("ann.lee", "bob.ray", "cy", "*"), want)
 			w.equal("the warnings for a correct list", check("ann", "bob", "cy", "*"), "")
 
 			lasting := feature("cad", 1)

@@ -385,25 +385,16 @@ type lingerKey struct {
 	who  Principal
 }
 
-// lingerKeyOf ignores whether the client is a guest, because that can change while its lease lingers.
-func lingerKeyOf(pool poolSlot, who Principal) lingerKey {
-	who.guest = false
-	return lingerKey{pool, who}
-}
-
 // lingerIndex lists the lingering leases by the pool and the client that may reuse them.
 type lingerIndex map[lingerKey][]leaseSlot
 
 func (x lingerIndex) empty() bool { return len(x) == 0 }
 
-// of returns the lingering leases that a client may reuse in a pool, oldest first.
-func (x lingerIndex) of(pool poolSlot, who Principal) []leaseSlot { return x[lingerKeyOf(pool, who)] }
-
 // lingerKeysOf returns the index keys of a lingering lease. Every lease has a key for its pool. A lease of a suite
 // component has a second key for the suite's pool.
 func (ld *Ledger) lingerKeysOf(slot leaseSlot) []lingerKey {
 	l := ld.leases.At(slot)
-	keys := []lingerKey{lingerKeyOf(ld.poolAt(slot), ld.holderOf(slot))}
+	keys := []lingerKey{{ld.poolAt(slot), ld.seatKeyOf(ld.holderOf(slot))}}
 	if ld.pools.At(keys[0].pool).Draw.Suite && ld.applies(lingeringPaymentsAreReused) {
 		keys = append(keys, lingerKey{ld.payerOf(l.Charge), keys[0].who})
 	}

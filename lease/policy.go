@@ -496,8 +496,8 @@ func (ld *Ledger) Policy(tenant string) Policy {
 // Policies is an immutable set of the policies of all tenants.
 type Policies struct {
 	byTenant table.Groups[*Policy]
-	// Spellings is true if user names match in any letter case and without a domain, which depends on the log version.
-	Spellings bool
+	// Names says how their rules and groups match a client.
+	Names NameRules
 }
 
 // Of returns a tenant's policy, or nil if it has none. The caller must not modify the policy.
@@ -506,12 +506,12 @@ func (p Policies) Of(tenant string) *Policy { return onlyPolicy(p.byTenant.Of(te
 // Regroups reports whether a client can have other groups, or another spelling of its name, than under the earlier
 // policies. Its cost depends on the number of policies that were applied in between.
 func (p Policies) Regroups(earlier Policies) bool {
-	return p.Spellings != earlier.Spellings || p.byTenant.Differs(earlier.byTenant, func(a, b []*Policy) bool { return !sameGroups(onlyPolicy(a), onlyPolicy(b)) })
+	return p.Names != earlier.Names || p.byTenant.Differs(earlier.byTenant, func(a, b []*Policy) bool { return !sameGroups(onlyPolicy(a), onlyPolicy(b)) })
 }
 
 // AllPolicies returns the current policies in constant time.
 func (ld *Ledger) AllPolicies() Policies {
-	return Policies{ld.policies, ld.applies(usersHaveSpellings)}
+	return Policies{ld.policies, ld.nameRules()}
 }
 
 func sameGroups(a, b *Policy) bool {

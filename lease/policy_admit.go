@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // This file holds the policy's part of admit, and the counters of seats under MAX limits and reservations.
@@ -108,7 +110,7 @@ func (ld *Ledger) admitByCap(req *request, x *poolRules, rule uint16, uses []usa
 		return denial{}
 	}
 	share := t.capShareOf(rule, &req.who.Principal)
-	held := x.underCaps[share]
+	held := x.underCaps.held(share)
 	if held+n > limit {
 		return denial{cap: rule + 1, Refusal: req.refuse(MaxReached, func() string {
 			return fmt.Sprintf("feature %s: the policy limits %s to %s (%d in use or booked); try again when one is released",
@@ -243,7 +245,7 @@ func (t *tenantRules) subjectText(rule int, who Principal) string {
 		return "each " + per.String()
 	}
 	s := t.policy.Rules[rule].Who
-	if s.Type == SubjectUser && s.Name == who.User {
+	if s.Type == SubjectUser && names.User(s.Name).Matches(who.UserName()) {
 		return nameOf(who)
 	}
 	return s.String()
@@ -277,18 +279,18 @@ func (x *poolRules) capShareOf(rule uint16, who *Principal) capShare {
 func (x *poolRules) capLimit(rule uint16) int { return x.tenant.policy.Rules[rule].Seats }
 
 // capRoom returns how many more seats fit under a counter of a MAX rule. The result is negative if the limit is exceeded.
-func (x *poolRules) capRoom(share capShare) int { return x.capLimit(share.rule) - x.underCaps[share] }
+func (x *poolRules) capRoom(share capShare) int {
+	return x.capLimit(share.rule) - x.underCaps.held(share)
+}
 
 // countsUnder reports whether a MAX rule counts a client's seats in the given counter.
 func (x *poolRules) countsUnder(share capShare, who Principal) bool {
 	t := x.tenant
 	// Matching every waiter against the policy is slow, so compare the user names first.
-	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) {
-		if full, local := who.spellings(); !slices.Contains([]string{full, local}, strings.ToLower(r.Who.Name)) {
-			return false
-		}
+	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) && !names.User(r.Who.Name).MatchesInAnyDomain(who.UserName()) {
+		return false
 	}
-	return t.capShareOf(share.rule, &who) == share && t.match.of(who).has(t.who[share.rule])
+	return t.capShareOf(share.rule, &who).overlaps(share) && t.match.of(who).has(t.who[share.rule])
 }
 
 // post counts n more seats of a pool toward the MAX limits and reservations of their holder. A negative n subtracts
@@ -301,11 +303,7 @@ func (ld *Ledger) post(pool poolSlot, n int, who matched, booking bool) {
 	}
 	for _, rule := range x.rules[RuleMax] {
 		if who.is.has(x.tenant.who[rule]) && (!booking || x.tenant.capCountsBooking(rule, who)) {
-			k := x.tenant.capShareOf(rule, &who.Principal)
-			x.underCaps[k] += n
-			if x.underCaps[k] == 0 {
-				delete(x.underCaps, k)
-			}
+			x.underCaps.add(x.tenant.capShareOf(rule, &who.Principal), n)
 		}
 	}
 	if !x.counting {

@@ -36,31 +36,10 @@ type tenantRules struct {
 	packages  map[string]*packageFeatures // the packages that rules name
 	reserves  map[string][]uint16         // RESERVE rules by the features that they may apply to
 	every     []uint16                    // rules that apply to all features
-	underCaps map[string]map[capShare]int // by feature: the seats that count toward each MAX limit
+	underCaps map[string]capCounts        // by feature: the seats that count toward each MAX limit
 	reserved  map[reservedName]*reservations
 	// priorities lists the groups that have a queue priority.
 	priorities []groupPriority
-}
-
-// capShare identifies one counter of a MAX rule. A rule has a single counter, or one for each user or host if
-// Rule.Per is set.
-type capShare struct {
-	rule uint16
-	name string
-}
-
-func (t *tenantRules) capShareOf(rule uint16, who *Principal) capShare {
-	r := &t.policy.Rules[rule]
-	name := who.User
-	switch {
-	case r.Per == Everybody:
-		return capShare{rule: rule}
-	case r.Per == SubjectHost:
-		name = who.Host
-	case t.match.spellings:
-		name = t.match.countedUser(who)
-	}
-	return capShare{rule, t.policy.foldFor(r.Vendor, name)}
 }
 
 type groupPriority struct {
@@ -72,23 +51,23 @@ type groupPriority struct {
 type poolRules struct {
 	tenant    *tenantRules
 	feature   string
-	rules     *ruleLists       // shared by pools to which the same rules apply
-	overdraft int              // seats that may be used beyond the total
-	keeps     class            // the reservations that can get seats from this pool
-	underCaps map[capShare]int // seats counted toward each MAX limit; shared by the feature's pools
-	list      *namedList       // nil unless the pool has named seats
-	ofUser    map[string]int   // the named seats of each user
+	rules     *ruleLists     // shared by pools to which the same rules apply
+	overdraft int            // seats that may be used beyond the total
+	keeps     class          // the reservations that can get seats from this pool
+	underCaps capCounts      // seats counted toward each MAX limit; shared by the feature's pools
+	list      *namedList     // nil unless the pool has named seats
+	ofUser    map[string]int // the named seats of each user
 	*reservations
 }
 
 func (ld *Ledger) compileTenant(p *Policy) *tenantRules {
-	t := &tenantRules{policy: p, named: map[string][]uint16{}, underCaps: map[string]map[capShare]int{},
+	t := &tenantRules{policy: p, named: map[string][]uint16{}, underCaps: map[string]capCounts{},
 		reserved: make(map[reservedName]*reservations, len(ld.poolsOf(p.Tenant)))}
 	if old := ld.compiled.tenants[p.Tenant]; old != nil && old.policy == p { // only licenses have changed
 		t.match = old.match
 		t.who = old.who
 	} else {
-		t.match = newMatcher(p, ld.applies(usersHaveSpellings))
+		t.match = newMatcher(p, ld.nameRules())
 		for i := range p.Rules {
 			t.who = append(t.who, t.match.subjectOf(p, &p.Rules[i]))
 		}
@@ -356,7 +335,7 @@ func (c *poolCompiler) compile(pool poolSlot) *poolRules {
 	}
 	if len(rules[RuleMax]) > 0 {
 		if t.underCaps[p.Feature] == nil {
-			t.underCaps[p.Feature] = map[capShare]int{}
+			t.underCaps[p.Feature] = capCounts{}
 		}
 		x.underCaps = t.underCaps[p.Feature]
 	}

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // maxSubjects limits how many different users, hosts and groups the rules of a policy can refer to. Each rule and each
@@ -27,13 +29,17 @@ const everybody = 0
 type matcher struct {
 	number  map[subjectKey]uint16
 	indexes []*nameIndex
-	// spellings is true if the rule usersHaveSpellings applies. All user names are then in the case-insensitive index.
-	spellings bool
+	rules   NameRules
+	// limits has the subjects of the rules that also apply to a guest with the same short name.
+	limits subjects
 }
 
 // nameIndex holds either the case-sensitive or the case-insensitive names of a policy.
 type nameIndex struct {
-	fold    bool
+	fold bool
+	// parses is true if the names of users, hosts and projects are in spelled instead of plain.
+	parses  bool
+	spelled [lastSubject + 1]names.Index[uint16]
 	plain   [lastSubject + 1]map[string][]uint16 // names without wildcards, by subject type
 	globs   [lastSubject + 1]*globs              // names with wildcards, by subject type
 	nets    map[netip.Prefix][]uint16            // a single address is stored as a full-length prefix
@@ -56,6 +62,21 @@ func isPattern(name string) bool { return strings.ContainsAny(name, "*?/") }
 type subjectKey struct {
 	Subject
 	folded bool
+	// limit is true for the subject of a rule that a guest must not escape. No other rule has that subject's bit.
+	limit bool
+}
+
+// hasSpellings reports whether package names compares the names of a type.
+func (t SubjectType) hasSpellings() bool {
+	return t == SubjectUser || t == SubjectHost || t == SubjectProject
+}
+
+// memberType returns the type of a group's members.
+func (g *PolicyGroup) memberType() SubjectType {
+	if g.Hosts {
+		return SubjectHost
+	}
+	return SubjectUser
 }
 
 // foldsFor reports whether case is ignored in the rules and groups of a vendor.
@@ -63,53 +84,54 @@ func (p *Policy) foldsFor(vendor string) bool {
 	return p.FoldCase || slices.Contains(p.FoldCaseOf, vendor)
 }
 
-// SameUser reports whether the policy takes two names for one user in the rules of a vendor. The receiver may be nil.
-func (p *Policy) SameUser(vendor, x, y string) bool {
-	return x == y || p != nil && p.foldFor(vendor, x) == p.foldFor(vendor, y)
-}
-
-// SameUser runs [Policy.SameUser] on a tenant's policy.
-func (ld *Ledger) SameUser(tenant, vendor, x, y string) bool {
-	return ld.policyOf(tenant).SameUser(vendor, x, y)
-}
-
-func (p *Policy) foldFor(vendor, name string) string {
-	if p.foldsFor(vendor) {
-		return strings.ToLower(name)
-	}
-	return name
-}
-
 func (m *matcher) keyOf(p *Policy, s Subject, vendor string) subjectKey {
 	switch {
 	case s.Type == Everybody || s.Type >= SubjectGroup:
 		return subjectKey{Subject: Subject{s.Type, p.fold(s.Name)}}
-	case p.foldsFor(vendor) || s.Type == SubjectUser && m.spellings:
-		return subjectKey{Subject{s.Type, strings.ToLower(s.Name)}, true}
+	case p.foldsFor(vendor), m.rules == CurrentNameRules && s.Type.hasSpellings(), m.rules == nameRulesV9 && s.Type == SubjectUser:
+		return subjectKey{Subject: Subject{s.Type, names.Fold(s.Name)}, folded: true}
 	}
 	return subjectKey{Subject: s}
 }
 
-func newMatcher(p *Policy, spellings bool) *matcher {
-	m := &matcher{number: make(map[subjectKey]uint16, len(p.Groups)+len(p.Rules)), spellings: spellings}
+func (m *matcher) keyOfRule(p *Policy, r *Rule) subjectKey {
+	key := m.keyOf(p, r.Who, r.Vendor)
+	limits := r.Kind == RuleExclude || r.Kind == RuleExcludeBorrow || r.Kind == RuleMax
+	key.limit = limits && m.rules == CurrentNameRules && (r.Who.Type == SubjectUser || r.Who.Type == SubjectGroup)
+	return key
+}
+
+func newMatcher(p *Policy, rules NameRules) *matcher {
+	m := &matcher{number: make(map[subjectKey]uint16, len(p.Groups)+len(p.Rules)), rules: rules}
 	m.number[subjectKey{}] = everybody
-	for _, g := range p.Groups {
-		t := SubjectGroup
-		member := SubjectUser
-		if g.Hosts {
-			t = SubjectHostGroup
-			member = SubjectHost
-		}
-		n := m.numberOf(m.keyOf(p, Subject{t, g.Name}, g.Vendor))
+	groups := map[Subject][]*PolicyGroup{}
+	addMembers := func(g *PolicyGroup, n uint16) {
 		for _, name := range g.Members {
-			key := m.keyOf(p, Subject{member, name}, g.Vendor)
-			m.index(key.folded).addName(member, key.Name, n)
+			key := m.keyOf(p, Subject{g.memberType(), name}, g.Vendor)
+			m.index(key.folded).addName(key.Type, key.Name, n)
 		}
 	}
+	for i := range p.Groups {
+		g := &p.Groups[i]
+		key := m.keyOf(p, Subject{g.SubjectType(), g.Name}, g.Vendor)
+		groups[key.Subject] = append(groups[key.Subject], g)
+		addMembers(g, m.numberOf(key))
+	}
+
 	for i := range p.Rules {
-		who := m.keyOf(p, p.Rules[i].Who, p.Rules[i].Vendor)
-		if _, known := m.number[who]; !known {
-			m.index(who.folded).addName(who.Type, who.Name, m.numberOf(who))
+		who := m.keyOfRule(p, &p.Rules[i])
+		if _, known := m.number[who]; known {
+			continue
+		}
+		n := m.numberOf(who)
+		if who.limit {
+			m.limits.add(n)
+		}
+		if groups[who.Subject] == nil {
+			m.index(who.folded).addName(who.Type, who.Name, n)
+		}
+		for _, g := range groups[who.Subject] {
+			addMembers(g, n)
 		}
 	}
 	return m
@@ -121,7 +143,7 @@ func (m *matcher) index(fold bool) *nameIndex {
 			return x
 		}
 	}
-	m.indexes = append(m.indexes, &nameIndex{fold: fold})
+	m.indexes = append(m.indexes, &nameIndex{fold: fold, parses: fold && m.rules == CurrentNameRules})
 	return m.indexes[len(m.indexes)-1]
 }
 
@@ -134,7 +156,7 @@ func (m *matcher) numberOf(s subjectKey) uint16 {
 	return n
 }
 
-func (m *matcher) subjectOf(p *Policy, r *Rule) uint16 { return m.number[m.keyOf(p, r.Who, r.Vendor)] }
+func (m *matcher) subjectOf(p *Policy, r *Rule) uint16 { return m.number[m.keyOfRule(p, r)] }
 
 // addName adds a name or pattern to the index, so that clients with a matching name match the given subject.
 func (m *nameIndex) addName(t SubjectType, name string, subject uint16) {
@@ -155,6 +177,10 @@ func (m *nameIndex) addName(t SubjectType, name string, subject uint16) {
 	}
 	if a, err := netip.ParseAddr(name); err == nil && address {
 		m.addNetwork(netip.PrefixFrom(a, a.BitLen()), subject)
+	}
+	if m.parses && t.hasSpellings() {
+		m.spelled[t].Add(nameOfType(t, name), subject)
+		return
 	}
 	if m.plain[t] == nil {
 		m.plain[t] = map[string][]uint16{}
@@ -190,16 +216,35 @@ func (m *nameIndex) addNetwork(network netip.Prefix, subject uint16) {
 // The of method returns the users, hosts and groups in the policy that match a client.
 func (m *matcher) of(who Principal) *subjects {
 	var set subjects
-	set.add(everybody)
-	for _, x := range m.indexes {
-		x.collect(&who, &set)
-		if x.fold && m.spellings {
-			if full, local := who.spellings(); local != full {
-				x.collectName(SubjectUser, local, &set)
-			}
+	m.collect(&who, &set)
+	if who.guest && m.limits != (subjects{}) {
+		var asReported subjects
+		who.guest = false
+		m.collect(&who, &asReported)
+		for i := range set {
+			set[i] |= asReported[i] & m.limits[i]
 		}
 	}
 	return &set
+}
+
+// collect adds the subjects that match a client under its own name.
+func (m *matcher) collect(who *Principal, set *subjects) {
+	set.add(everybody)
+	for _, x := range m.indexes {
+		x.collect(who, set)
+		if x.fold && m.rules == nameRulesV9 {
+			x.collectShortUserV9(who, set)
+		}
+	}
+}
+
+// namesUser reports whether the policy has a user with exactly this name and domain.
+func (m *matcher) namesUser(name string) bool {
+	return slices.ContainsFunc(m.indexes, func(x *nameIndex) bool {
+		exact, _ := x.spelled[SubjectUser].Matching(names.User(name))
+		return exact != nil || x.plain[SubjectUser][name] != nil
+	})
 }
 
 // collect adds the entries of this index that match a client to the given set.
@@ -212,9 +257,14 @@ func (m *nameIndex) collect(who *Principal, set *subjects) {
 	text[SubjectProject] = who.Project
 	for t := range text {
 		if m.fold {
-			text[t] = strings.ToLower(text[t])
+			text[t] = names.Fold(text[t])
 		}
 		m.collectName(SubjectType(t), text[t], set)
+	}
+	if m.parses {
+		m.collectSpellings(SubjectUser, who.UserName(), set)
+		m.collectSpellings(SubjectHost, names.Host(text[SubjectHost]), set)
+		m.collectSpellings(SubjectProject, names.Project(text[SubjectProject]), set)
 	}
 	m.compare(SubjectHost, who.IP, set)
 	if len(m.nets) > 0 {
@@ -238,6 +288,20 @@ func (m *nameIndex) collectName(t SubjectType, name string, set *subjects) {
 		set.add(n)
 	}
 	m.compare(t, name, set)
+}
+
+// collectSpellings adds the subjects whose name matches, or whose pattern matches the name without its domain. A pattern with a domain
+// does not match a name without one, because "*.lab.example.com" would then match every short name.
+func (m *nameIndex) collectSpellings(t SubjectType, name names.Name, set *subjects) {
+	exact, others := m.spelled[t].Matching(name)
+	for _, list := range [...][]uint16{exact, others} {
+		for _, n := range list {
+			set.add(n)
+		}
+	}
+	if name.Domain != "" && !name.Guest {
+		m.compare(t, name.Short, set)
+	}
 }
 
 // compare tries the wildcard patterns on a text, and adds the subject of each matching pattern to the given set. An
@@ -401,19 +465,12 @@ func (g *Grouping) Of(who Principal) (groups, hostGroups []string) {
 	return groups, hostGroups
 }
 
-// IgnoresCase reports whether the policy ignores the case of names for the features of a vendor.
-func (g *Grouping) IgnoresCase(vendor string) bool { return g.policy.foldsFor(vendor) }
-
-// NewGrouping compiles the groups of a policy. The policy may be nil. For spellings, see Policies.
-func NewGrouping(p *Policy, spellings bool) *Grouping {
+// NewGrouping compiles the groups of a policy. The policy may be nil.
+func NewGrouping(p *Policy, rules NameRules) *Grouping {
 	p = cmp.Or(p, &Policy{})
-	g := &Grouping{policy: p, match: newMatcher(p, spellings)}
+	g := &Grouping{policy: p, match: newMatcher(p, rules)}
 	for _, x := range p.Groups {
-		kind := SubjectGroup
-		if x.Hosts {
-			kind = SubjectHostGroup
-		}
-		g.number = append(g.number, g.match.number[g.match.keyOf(p, Subject{kind, x.Name}, x.Vendor)])
+		g.number = append(g.number, g.match.number[g.match.keyOf(p, Subject{x.SubjectType(), x.Name}, x.Vendor)])
 	}
 	return g
 }

@@ -95,7 +95,9 @@ func (ld *Ledger) planLeavingSuiteOverdraft(p *plan, req *request, earlier []pla
 		if draw == 0 {
 			continue
 		}
-		mustStay := func(slot leaseSlot) bool { return ld.inUse(slot) || ld.holderOf(slot) != req.who.Principal }
+		mustStay := func(slot leaseSlot) bool {
+			return ld.inUse(slot) || !ld.sameClient(ld.holderOf(slot), req.who.Principal)
+		}
 		if !ld.suiteIsNeedlessOverdraft(payer, draw) || slices.ContainsFunc(ld.leasesOn(draw), mustStay) {
 			return false
 		}

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // This file lists leases and previews checkouts. None of its functions changes the ledger.
@@ -21,8 +23,14 @@ type Filter struct {
 	Vendor                      string
 	// IncludeDrawn makes Feature also match the leases that its license tokens or suite seats pay for.
 	IncludeDrawn bool
-	// FoldUser makes User ignore letter case wherever the policy does.
-	FoldUser bool
+	// Keep restricts the selection further, unless it is nil. User alone selects all spellings of a name, and guests too.
+	Keep func(Principal) bool
+}
+
+// selectsClient applies the filter's conditions on the user and the host.
+func (f *Filter) selectsClient(who Principal) bool {
+	return (f.User == "" || names.User(f.User).Matches(names.User(who.User))) &&
+		(f.Host == "" || names.Host(f.Host).Matches(names.Host(who.Host))) && (f.Keep == nil || f.Keep(who))
 }
 
 // selects reports whether a filter selects a value. The zero filter selects every value.
@@ -93,14 +101,13 @@ func (ld *Ledger) matches(slot leaseSlot, f Filter) bool {
 		return false
 	case !selects(f.Feature, p.Feature) && !(f.IncludeDrawn && f.Feature == p.Draw.Of):
 		return false
-	case f.User != "" && f.User != ld.holderOf(slot).User && !(f.FoldUser && ld.SameUser(p.Tenant, p.Vendor, f.User, ld.holderOf(slot).User)):
-		return false
-	case f.Host != "" && f.Host != ld.holderOf(slot).Host:
-		return false
 	case f.State != 0 && f.State != ld.stateOf(slot), f.Handle != 0 && f.Handle != ld.handleOf(slot):
 		return false
 	}
-	return f.Search == "" || ld.matchesSearch(slot, f.Search)
+	if f.Search != "" && !ld.matchesSearch(slot, f.Search) {
+		return false
+	}
+	return f.User == "" && f.Host == "" && f.Keep == nil || f.selectsClient(ld.holderOf(slot))
 }
 
 // matchesSearch reports whether text equals the handle of a lease, or occurs in its user, host, display,

@@ -477,21 +477,20 @@ type Turn struct {
 // QueueAfter is like Queue, but returns only the entries that come after the given position. The second result reports
 // whether the limit cut the list short.
 func (ld *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out []QueueEntry, more bool) {
-	return ld.QueueOfUser(tenant, feature, "", after, limit)
+	return ld.QueueMatching(Filter{Tenant: tenant, Feature: feature}, after, limit)
 }
 
-// QueueOfUser is like QueueAfter, but lists only the requests of one user, whose name it compares as the policy does. An empty
-// user selects all requests.
-func (ld *Ledger) QueueOfUser(tenant, feature, user string, after Turn, limit int) (out []QueueEntry, more bool) {
+// QueueMatching is like QueueAfter, but also applies a filter's conditions on the client and the session.
+func (ld *Ledger) QueueMatching(f Filter, after Turn, limit int) (out []QueueEntry, more bool) {
 	var slots []entrySlot
 	last := QueueRecord{Priority: after.Priority, Ticket: after.Ticket}
-	selected := func(it Item) bool { return selects(feature, it.Feature) }
+	selected := func(it Item) bool { return selects(f.Feature, it.Feature) }
 	for slot, p := range ld.eachEntry {
 		follows := after == Turn{} || compareEntries(&last, p) < 0
-		if p.Cancelled || !follows || user != "" && !ld.SameUser(ld.owner(p.session()).tenant(), "", user, ld.principalOf(p.session()).User) {
+		if p.Cancelled || !follows || !selects(f.Tenant, ld.owner(p.session()).tenant()) || !selects(f.Session, ld.sessions.At(p.session()).ID) {
 			continue
 		}
-		if selects(tenant, ld.owner(p.session()).tenant()) && slices.ContainsFunc(p.Items, selected) {
+		if slices.ContainsFunc(p.Items, selected) && f.selectsClient(ld.principalOf(p.session())) {
 			slots = append(slots, slot)
 		}
 	}

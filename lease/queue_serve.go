@@ -92,7 +92,7 @@ func (ld *Ledger) reuses(pool poolSlot, session sessionSlot) bool {
 	if ld.shares(ld.pools.At(pool).Share.By, who) && ld.canShare(pool, session, who) {
 		return true
 	}
-	return len(ld.lingering.of(pool, who)) > 0
+	return len(ld.lingeringOf(pool, who)) > 0
 }
 
 // A lease that is granted from the queue is called an offer, and expires one TTL after the grant. An offer becomes an

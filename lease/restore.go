@@ -427,7 +427,7 @@ func (ld *Ledger) shareOn(pool poolSlot, seat uint32, who Principal) chargeSlot 
 	if g == 0 || g.draw() != 0 {
 		return 0
 	}
-	if !ld.charges.At(g.charge()).Shared || ld.shareKeyAt(g.charge()) != shareKeyOf(pool, ld.pools.At(pool).Share.By, who) {
+	if !ld.charges.At(g.charge()).Shared || ld.shareKeyAt(g.charge()) != ld.shareKeyOf(pool, ld.pools.At(pool).Share.By, who) || !ld.mayJoin(g, who) {
 		return 0
 	}
 	if len(ld.sharers(nil, g)) >= ld.pools.At(pool).Share.MaxSessions {

@@ -189,7 +189,7 @@ type opening struct {
 // sessions as the license allows.
 func (ld *Ledger) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 	if total := ld.pools.At(k.pool).Share.Total; total > 0 {
-		n, x := ld.countSharers(k)
+		n, x := ld.countSharers(k, who)
 		n += ld.sessionsInOtherPools(k.pool, who)
 		if n >= total {
 			if x.stays > ld.Now() {
@@ -198,7 +198,11 @@ func (ld *Ledger) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 			return opening{ld.groupOf(x.lease), x.lease}, nil
 		}
 	}
-	if g := ld.firstOpen(k); g != 0 {
+	g := ld.firstOpen(k)
+	if g != 0 && !ld.mayJoin(g, who) {
+		g = ld.firstOpenTo(k, who)
+	}
+	if g != 0 {
 		if from, replaces := ld.openFrom(k.pool, g); from <= ld.Now() {
 			return opening{g, replaces}, nil
 		}
@@ -206,15 +210,15 @@ func (ld *Ledger) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 	return opening{}, nil
 }
 
-// countSharers counts the sessions that have the given share key, on all seats. It also returns the session that can
+// countSharers counts the sessions of a user that have the given share key, on all seats. It also returns the session that can
 // be replaced first.
-func (ld *Ledger) countSharers(k shareKey) (n int, x sharer) {
+func (ld *Ledger) countSharers(k shareKey, who Principal) (n int, x sharer) {
 	x.stays = Never
 	on := uint32(0)                           // the first seat of x
 	ld.eachOtherJob(k, func(other shareKey) { // other jobs' sessions count, but cannot be replaced
-		ld.eachGroupOf(other, func(g seatGroup) { n += len(ld.sharers(nil, g)) })
+		ld.eachGroupOpenTo(other, who, func(g seatGroup) { n += len(ld.sharers(nil, g)) })
 	})
-	ld.eachGroupOf(k, func(g seatGroup) {
+	ld.eachGroupOpenTo(k, who, func(g seatGroup) {
 		list := ld.sharers(nil, g)
 		n += len(list)
 		if y, seat := firstReplaceable(list), ld.seatsAt(g)[0]; y.stays < x.stays || y.stays == x.stays && seat < on {
@@ -232,7 +236,7 @@ func (ld *Ledger) sessionsInOtherPools(pool poolSlot, who Principal) (n int) {
 	}
 	for _, i := range ld.familyOf(pool) {
 		if by := ld.pools.At(i).Share.By; i != pool && ld.shares(by, who) {
-			more, _ := ld.countSharers(shareKeyOf(i, by, who))
+			more, _ := ld.countSharers(ld.shareKeyOf(i, by, who), who)
 			n += more
 		}
 	}
@@ -307,7 +311,7 @@ func (ld *Ledger) replaced(slot leaseSlot) bool {
 }
 
 // shareKey holds a pool and the client details that decide seat sharing there, such as user and host. Sessions with
-// equal keys can share seats.
+// equal keys can share seats, unless they are namesakes (see mayJoin).
 type shareKey struct {
 	pool                        poolSlot
 	user, host, display, vendor string
@@ -315,7 +319,8 @@ type shareKey struct {
 	job uint64
 }
 
-func shareKeyOf(pool poolSlot, by Mask, p Principal) shareKey {
+func (ld *Ledger) shareKeyOf(pool poolSlot, by Mask, p Principal) shareKey {
+	p = ld.seatKeyOf(p)
 	k := shareKey{pool: pool}
 	if by&MaskUser != 0 {
 		k.user = p.User
@@ -415,7 +420,7 @@ func (ld *Ledger) findDrawFor(pool poolSlot, session sessionSlot, who Principal,
 				return opening{}, nil // the earlier item takes the suite seat
 			}
 		}
-		return ld.findOpening(shareKeyOf(pool, by, who), who)
+		return ld.findOpening(ld.shareKeyOf(pool, by, who), who)
 	}
 	slot := ld.findDraw(ld.holderKeyOf(pool, session, who))
 	if slot == 0 {
@@ -450,7 +455,7 @@ func (ld *Ledger) canShare(pool poolSlot, session sessionSlot, who Principal) bo
 	case p.Draw.Suite:
 		suites = ld.payers(p)
 	case !p.Suite:
-		x, _ := ld.findOpening(shareKeyOf(pool, p.Share.By, who), who)
+		x, _ := ld.findOpening(ld.shareKeyOf(pool, p.Share.By, who), who)
 		return x.group != 0
 	}
 	return slices.ContainsFunc(suites, func(i poolSlot) bool {

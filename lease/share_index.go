@@ -273,7 +273,7 @@ func (ld *Ledger) shareKeyAt(slot chargeSlot) shareKey {
 // shareKeyOfLease returns the share key of a lease in the given pool. For a suite component, the caller may pass the
 // suite's pool instead of the component's pool.
 func (ld *Ledger) shareKeyOfLease(pool poolSlot, lease leaseSlot) shareKey {
-	k := shareKeyOf(pool, ld.pools.At(pool).Share.By, ld.holderOf(lease))
+	k := ld.shareKeyOf(pool, ld.pools.At(pool).Share.By, ld.holderOf(lease))
 	k.job = ld.bookedLease(lease).Number
 	return k
 }

@@ -228,7 +228,7 @@ func (ld *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal 
 		p.charge = ld.leases.At(p.lingers).Charge // the new lease replaces the user's lingering lease
 		return nil
 	}
-	x, refusal := ld.findOpening(shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
+	x, refusal := ld.findOpening(ld.shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
 	p.charge = x.group.charge()
 	p.replaces = x.replaces
 	if p.charge != 0 && (p.replaces == 0 || share.Total == 0) {
@@ -246,7 +246,7 @@ func (ld *Ledger) planSharingV4(p *plan, req *request, earlier []plan) *Refusal 
 // seats can have only one charge between them.
 func (ld *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
 	share := ld.pools.At(p.pool).Share
-	p.charge = ld.findCharge(shareKeyOf(p.pool, share.By, who))
+	p.charge = ld.findCharge(ld.shareKeyOf(p.pool, share.By, who))
 	if p.charge != 0 && len(ld.members(p.charge)) >= share.MaxSessions {
 		p.lingers = ld.lingeringMember(p.charge)
 		if p.lingers == 0 {
@@ -259,7 +259,7 @@ func (ld *Ledger) planSharingV1(p *plan, who Principal) *Refusal {
 // shareRestoredV1 chooses the charge that a borrowed lease joins after a restore, under the rules of log version 1.
 func (ld *Ledger) shareRestoredV1(p *plan, who Principal) {
 	share := ld.pools.At(p.pool).Share
-	p.charge = ld.findCharge(shareKeyOf(p.pool, share.By, who))
+	p.charge = ld.findCharge(ld.shareKeyOf(p.pool, share.By, who))
 	if p.charge != 0 && len(ld.members(p.charge)) >= share.MaxSessions {
 		p.charge = 0
 		p.alone = true // the shared seat is full, so the borrowed lease gets a separate seat
@@ -295,7 +295,7 @@ func (ld *Ledger) lingeringForV4(pool poolSlot, who Principal) leaseSlot {
 	if ld.lingering.empty() || who == (Principal{}) || ld.pools.At(pool).Draw.Of != "" {
 		return 0
 	}
-	if list := ld.lingering.of(pool, who); len(list) > 0 {
+	if list := ld.lingeringOf(pool, who); len(list) > 0 {
 		return list[0]
 	}
 	return 0
@@ -402,7 +402,7 @@ func (ld *Ledger) bookedPayer(x BookedLease) (pool poolSlot, tokens int) {
 func (ld *Ledger) planBookedLingering(p *plan, req *request) {
 	own, _ := ld.bookingOf(req)
 	p.lingers = 0
-	for _, slot := range ld.lingering.of(p.pool, req.who.Principal) {
+	for _, slot := range ld.lingeringOf(p.pool, req.who.Principal) {
 		switch x := ld.bookedPart(slot); x.booking() {
 		case 0:
 			p.lingers = cmp.Or(p.lingers, slot)

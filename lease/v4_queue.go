@@ -112,7 +112,7 @@ func (ld *Ledger) reusesV4(pool poolSlot, session sessionSlot) bool {
 		d := ld.findDraw(ld.holderKeyOf(pool, 0, who))
 		return d != 0 && !ld.drawFullV1(d, 0)
 	default:
-		ch := ld.findCharge(shareKeyOf(pool, p.Share.By, who))
+		ch := ld.findCharge(ld.shareKeyOf(pool, p.Share.By, who))
 		shares = ch != 0 && (len(ld.members(ch)) < p.Share.MaxSessions || ld.lingeringMember(ch) != 0)
 	}
 	return shares || ld.lingeringForV4(pool, who) != 0

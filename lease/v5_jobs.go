@@ -42,8 +42,8 @@ type restrictionMatcherV5 struct{}
 
 func (restrictionMatcherV5) mayHaveMade(*Ledger, *job, *ExternalCheckoutRecord) bool { return true }
 
-func (restrictionMatcherV5) namesOfJob(r *BookingRecord, anyHost bool) []jobName {
-	return []jobName{jobNameOf(r.Only, anyHost)}
+func (restrictionMatcherV5) namesOfJob(ld *Ledger, r *BookingRecord, anyHost bool) []jobName {
+	return []jobName{ld.jobNameOf(r.Only, anyHost)}
 }
 
 func (restrictionMatcherV5) correctJobs(*Ledger, *MirrorRecord, []externalCheckoutSlot, jobIndex) []externalCheckoutSlot {

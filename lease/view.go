@@ -226,7 +226,7 @@ func (v *View) Prices() []*Price {
 func (v *View) Products() []*Product { return v.t.products }
 
 // AllPolicies returns the policies of the view.
-func (v *View) AllPolicies() Policies { return Policies{v.t.policies, v.t.applies(usersHaveSpellings)} }
+func (v *View) AllPolicies() Policies { return Policies{v.t.policies, v.t.nameRules()} }
 
 // QueueEntries calls yield for each queue entry in slot order.
 func (v *View) QueueEntries(yield func(slot uint32, r *QueueRecord) bool) {

@@ -31,6 +31,8 @@ type testOffice struct {
 	// These are access tokens. ann is a client token that is scoped to the user ann, and shared is a client token for any
 	// user.
 	admin, ann, shared string
+	// site writes the history of both nodes.
+	site *simulated.Site
 }
 
 func startOffice(t *testing.T, change func(*Config)) *testOffice {
@@ -50,6 +52,7 @@ func startOffice(t *testing.T, change func(*Config)) *testOffice {
 	site := simulated.NewSite("c", time.Now().Add(-time.Hour))
 	store := site.Open(history.Config{Dir: t.TempDir()})
 	t.Cleanup(func() { site.Close(store) })
+	o.site = site
 	site.Install(testLicense())
 	for _, user := range []string{"zoltan", "ann"} {
 		c := site.Checkout("cad", 1, lease.Principal{User: user})

@@ -40,11 +40,12 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 			return nil, decode.ErrPageToken
 		}
 	}
+	filter := lease.Filter{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Keep: auth.CallerOf(ctx).OnlyOwn(r.GetUser())}
 	var places []lease.QueueEntry
 	var external []lease.ExternalPoolRecord
 	var more bool
 	st, err := h.s.read(ctx, r.GetStale(), func(ld *lease.Ledger) {
-		places, more = ld.QueueOfUser(r.GetTenant(), r.GetFeature(), r.GetUser(), after, pageSizeOf(r.GetLimit()))
+		places, more = ld.QueueMatching(filter, after, pageSizeOf(r.GetLimit()))
 		if r.GetPageToken() == "" && r.GetUser() == "" {
 			external = ld.ExternalQueues(r.GetTenant(), r.GetFeature(), pageSizeOf(r.GetLimit()))
 		}

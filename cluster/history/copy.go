@@ -77,8 +77,15 @@ func (c *Copy) Finish(ctx context.Context, from lease.Date) (coverage Coverage, 
 		if handovers, err = r.handovers(0, r.Now()); err != nil {
 			return err
 		}
+		rows, err := r.readCopyRows(from)
+		if err != nil {
+			return err
+		}
+		if err := d.update(rows.store); err != nil {
+			return err
+		}
 		coverage, err = r.Summarize(Query{From: from, Parts: allParts, Stored: true}, func(p *Piece) error {
-			return d.update(func(u *update) error { return u.expand(p) })
+			return d.update(func(u *update) error { return u.expand(p, rows) })
 		})
 		return err
 	}); err != nil {
@@ -155,15 +162,20 @@ func timeText(date lease.Date) any {
 	return date.Time().Format(time.RFC3339)
 }
 
+// addDailyUsage adds the total of one spelling to its row.
+const addDailyUsage = `INSERT INTO daily_usage VALUES (?,?,?,?,?,?,?,?,?,?,?) ON CONFLICT DO UPDATE SET
+	checkouts = checkouts + excluded.checkouts, seat_hours = seat_hours + excluded.seat_hours, peak = max(peak, excluded.peak),
+	true_denials = true_denials + excluded.true_denials, denied_attempts = denied_attempts + excluded.denied_attempts`
+
 // expand stores the summary of a day as rows.
-func (u *update) expand(p *Piece) error {
+func (u *update) expand(p *Piece, rows copyRows) error {
 	day := p.From().Time().Format(time.DateOnly)
 	hours := func(millis int64) float64 { return float64(millis) / float64(hour) }
 	for _, part := range allParts {
-		groupedBy := strings.ToLower(strings.TrimPrefix(part.String(), "PART_"))
+		groupedBy := partName(part)
 		for _, s := range p.Series[part] {
 			for _, t := range s.Totals {
-				if err := u.run("INSERT INTO daily_usage VALUES (?,?,?,?,?,?,?,?,?,?,?)", groupedBy, day, s.Tenant, s.Vendor, s.Feature, t.Key,
+				if err := u.run(addDailyUsage, groupedBy, day, s.Tenant, s.Vendor, s.Feature, rows[part].Label(s.Tenant, t.Key),
 					t.Checkouts, hours(t.Charged), t.Peak, t.Denials, t.Attempts); err != nil {
 					return err
 				}

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // handover describes the end of a debug log, where the leases of the mirrored pools begin to count again. Polling sees a
@@ -43,11 +43,11 @@ func (r *Reader) handovers(from, to lease.Date) (list []*handover, err error) {
 	return list, nil
 }
 
-// checkoutKey is what a log and a status report both say about a checkout.
+// checkoutKey is what a log and a status report both say about a checkout. Like a mirror, it ignores domains.
 type checkoutKey struct{ feature, user, host string }
 
 func checkoutKeyOf(l *hv1.Lease) checkoutKey {
-	return checkoutKey{l.Pool.Feature, strings.ToLower(l.Holder.User), strings.ToLower(shortHost(l.Holder.Host))}
+	return checkoutKey{l.Pool.Feature, names.User(l.Holder.User).Short, names.Host(l.Holder.Host).Short}
 }
 
 // matchLeases pairs each of the last checkouts of a log with at most one lease.

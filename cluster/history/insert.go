@@ -147,14 +147,8 @@ func (u *update) labels(stream hv1.Stream, date int64, p *hv1.Pool, h *hv1.Holde
 	}
 	holder = u.idOf(stream, h)
 	return pool, holder, u.keepLabel("holders", stream, holder, date, func() []any {
-		key := func(name string) string {
-			if h.GetIgnoreCase() {
-				return strings.ToLower(name)
-			}
-			return ""
-		}
 		return []any{h.GetUser(), h.GetHost(), h.GetProject(), h.GetDisplay(), h.GetIp(), h.GetVendorDefined(), listText(h.GetGroups()),
-			listText(h.GetHostGroups()), h.GetIgnoreCase(), key(h.GetUser()), key(h.GetHost()), key(h.GetProject())}
+			listText(h.GetHostGroups()), false, "", "", ""}
 	})
 }
 

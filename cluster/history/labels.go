@@ -2,7 +2,6 @@ package history
 
 import (
 	"maps"
-	"strings"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -18,9 +17,9 @@ type converter struct {
 }
 
 type compiledPolicy struct {
-	policy    *lease.Policy
-	spellings bool
-	grouping  *lease.Grouping
+	policy   *lease.Policy
+	names    lease.NameRules
+	grouping *lease.Grouping
 }
 
 type poolKey struct {
@@ -30,9 +29,8 @@ type poolKey struct {
 }
 
 type holderKey struct {
-	grouping   *lease.Grouping
-	ignoreCase bool
-	who        lease.Principal
+	grouping *lease.Grouping
+	who      lease.Principal
 }
 
 func (c *converter) pool(k poolKey) *hv1.Pool {
@@ -59,7 +57,7 @@ func (c *converter) groupingOf(tenant string, policies lease.Policies) *lease.Gr
 		tenant = ""
 	}
 	old, found := c.groupings[tenant]
-	if found && old.policy == policy && old.spellings == policies.Spellings {
+	if found && old.policy == policy && old.names == policies.Names {
 		return old.grouping
 	}
 
@@ -74,20 +72,20 @@ func (c *converter) groupingOf(tenant string, policies lease.Policies) *lease.Gr
 		clear(c.holders)
 		c.sweepAt = 2 * len(c.groupings)
 	}
-	c.groupings[tenant] = compiledPolicy{policy, policies.Spellings, lease.NewGrouping(policy, policies.Spellings)}
+	c.groupings[tenant] = compiledPolicy{policy, policies.Names, lease.NewGrouping(policy, policies.Names)}
 	return c.groupings[tenant].grouping
 }
 
 func (c *converter) holderOf(e *lease.Event, policies lease.Policies) *hv1.Holder {
 	g := c.groupingOf(e.Tenant, policies)
-	k := holderKey{g, g.IgnoresCase(e.Vendor), e.Principal}
+	k := holderKey{g, e.Principal}
 	h := c.holders[k]
 	if h == nil {
 		if len(c.holders) >= maxCached {
 			clear(c.holders)
 		}
 		p := &k.who
-		h = &hv1.Holder{User: p.User, Host: p.Host, Project: p.Project, Display: p.Display, Ip: p.IP, VendorDefined: p.VendorDefined, IgnoreCase: k.ignoreCase}
+		h = &hv1.Holder{User: p.User, Host: p.Host, Project: p.Project, Display: p.Display, Ip: p.IP, VendorDefined: p.VendorDefined}
 		h.Groups, h.HostGroups = g.Of(k.who)
 		c.holders[k] = h
 	}
@@ -135,14 +133,6 @@ func (c *converter) denial(e *lease.Event, at Position, event int, policies leas
 		d.Rule = e.Rule.Explain()
 	}
 	return d
-}
-
-// NameKey returns the spelling under which a holder's user, host or project name is counted.
-func NameKey(h *hv1.Holder, name string) string {
-	if h.IgnoreCase {
-		return strings.ToLower(name)
-	}
-	return name
 }
 
 // PrincipalOf returns the client that a holder describes.

@@ -68,6 +68,10 @@ func (r *Reader) Checkouts(l Listing, visit func(*hv1.Lease) bool) error {
 }
 
 func (r *Reader) ended(l Listing, visit func(*hv1.Lease) bool) error {
+	if err := r.findHolders(&l.Filter, l.From); err != nil {
+		return err
+	}
+
 	more := true
 	for _, w := range r.days(&l, Usage, "id") {
 		err := r.leases(leaseColumns, w.and("ending = 0"), !l.OldestFirst, func(x *hv1.Lease) error {
@@ -111,6 +115,10 @@ func (r *Reader) LiveLeases(f Filter, visit func(*hv1.Lease) bool) error {
 // Attempts visits the denied attempts and the waits in the queue of a period, until visit returns false. The attempts
 // may lack their verdicts.
 func (r *Reader) Attempts(l Listing, visit func(*hv1.Denial) bool) error {
+	if err := r.findHolders(&l.Filter, l.From); err != nil {
+		return err
+	}
+
 	more := true
 	for _, w := range r.days(&l, Denials, "event") {
 		err := r.countedDenials(w, !l.OldestFirst, func(x *hv1.Denial) error {
@@ -134,6 +142,10 @@ const (
 
 // Denials visits the denied attempts of a period with their verdicts, until visit returns false.
 func (r *Reader) Denials(l Listing, visit func(*hv1.Denial) bool) error {
+	if err := r.findHolders(&l.Filter, l.From); err != nil {
+		return err
+	}
+
 	for size := firstVerdictBatch; ; size = min(8*size, maxVerdictBatch) {
 		var list []*hv1.Denial
 		err := r.Attempts(l, func(d *hv1.Denial) bool {
@@ -183,6 +195,10 @@ func (r *Reader) addVerdicts(list []*hv1.Denial, f *Filter) error {
 
 // EachDenial is like Denials, but visits all attempts in no particular order, which is faster.
 func (r *Reader) EachDenial(l Listing, visit func(*hv1.Denial) error) error {
+	if err := r.findHolders(&l.Filter, l.From); err != nil {
+		return err
+	}
+
 	to := r.end(l.To)
 	for day := DayOf(max(l.From, r.oldestRecord(Denials))); day < to; day += Day {
 		if err := r.eachDenial(max(day, l.From), min(day+Day, to), &l.Filter, false, visit); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // Source identifies a vendor daemon on a third-party license server. Mirror, Server and Host are empty if unknown.
@@ -47,32 +48,24 @@ func SameServer(a, b string) bool {
 	if a == b || a == "" || b == "" {
 		return a == b && a != ""
 	}
-	split := func(address string) (port, host string) {
+	split := func(address string) (port string, host names.Name) {
 		if i := strings.IndexByte(address, '@'); i >= 0 {
 			port = address[:i]
 			address = address[i+1:]
 		}
-		return port, shortHost(address)
+		return port, names.Host(address)
 	}
 	for x := range strings.SplitSeq(a, ",") {
 		port, host := split(x)
 		for y := range strings.SplitSeq(b, ",") {
 			p, h := split(y)
 			samePort := port == p || port == "" || p == ""
-			if samePort && strings.EqualFold(host, h) {
+			if samePort && host.MatchesInAnyDomain(h) {
 				return true
 			}
 		}
 	}
 	return false
-}
-
-// shortHost returns a host name without its domain.
-func shortHost(name string) string {
-	if strings.Trim(name, "0123456789.") != "" { // not an IP address
-		name, _, _ = strings.Cut(name, ".")
-	}
-	return name
 }
 
 // Log is one import of a vendor daemon's debug log. Its records are stored with the others, and their index is the negated

@@ -215,7 +215,7 @@ func (all *servers) groupsOf(u poolUse) (list []*group) {
 	}
 	for _, k := range s.keys(s.editionOf(u), u.request) {
 		if s.groups[k] == nil {
-			of := func(part hv1.Part) *series { return &series{seriesKey{part: part}, eachPool, map[string]*cell{}} }
+			of := func(part hv1.Part) *series { return newSeries(seriesKey{part: part}, eachPool) }
 			s.groups[k] = &group{line: of(hv1.Part_PART_TIMELINE), users: of(hv1.Part_PART_USER)}
 		}
 		list = append(list, s.groups[k])

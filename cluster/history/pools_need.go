@@ -8,6 +8,7 @@ import (
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/lease/plan"
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
@@ -68,6 +69,7 @@ type needReader struct {
 	// passedOn has the servers that denied a request before another one served it.
 	passedOn  map[servedRequest][]*server
 	overflows map[overflow]bool
+	users     names.Stream
 }
 
 type servedRequest struct {
@@ -125,7 +127,7 @@ func (x *needReader) readAttempts(first, last lease.Date) error {
 	add := func(d *hv1.Denial) error {
 		x.eachInput(x.Locate(d.Index, d.Pool), d.Holder, d.Count, d.Drawn, func(s *server, u poolUse, count int) {
 			in := x.inputs[s]
-			key := servedRequest{s.source.Tenant, s.source.Feature, d.Holder.User, d.Served}
+			key := servedRequest{s.source.Tenant, s.source.Feature, x.users.User(s.source.Tenant, d.Holder.User), d.Served}
 			if d.Elsewhere && x.from <= lease.Date(d.Served) && len(x.passedOn) < maxCached && !slices.Contains(x.passedOn[key], s) {
 				x.passedOn[key] = append(x.passedOn[key], s)
 			}
@@ -224,7 +226,7 @@ func (x *needReader) addLease(l span) {
 		if record.Reason == 0 && (l.Ending == ended || l.until < in.To) {
 			record.Reason = lease.ReleasedNormal
 		}
-		for _, from := range x.passedOn[servedRequest{s.source.Tenant, s.source.Feature, l.Holder.User, l.Start}] {
+		for _, from := range x.passedOn[servedRequest{s.source.Tenant, s.source.Feature, x.users.User(s.source.Tenant, l.Holder.User), l.Start}] {
 			if from != s && lease.Date(l.Start) < x.to {
 				x.overflows[overflow{from, s}] = true
 			}
@@ -299,7 +301,7 @@ func (needs groupNeeds) add(g *group, need plan.Need) {
 func UsageOf(l *hv1.Lease) lease.UsageRecord {
 	p := l.Pool
 	return lease.UsageRecord{Lease: lease.ID(l.Id), Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Variant: p.Variant,
-		Count: int(l.Count), Session: SessionOf(l.Session), Principal: countedAs(l.Holder), StartDate: lease.Date(l.Start), EndDate: lease.Date(l.Date),
+		Count: int(l.Count), Session: SessionOf(l.Session), Principal: PrincipalOf(l.Holder), StartDate: lease.Date(l.Start), EndDate: lease.Date(l.Date),
 		Reason: lease.Release(l.Reason), Charge: l.SharedSeat, InstanceID: l.InstanceId, Wait: time.Duration(l.Wait) * time.Millisecond}
 }
 
@@ -307,15 +309,8 @@ func UsageOf(l *hv1.Lease) lease.UsageRecord {
 func DenialOf(d *hv1.Denial) usage.Denial {
 	p := d.Pool
 	return usage.Denial{Date: lease.Date(d.Date), Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Variant: p.Variant,
-		Count: int(d.Count), Session: SessionOf(d.Session), Principal: countedAs(d.Holder), Reason: lease.Reason(d.Reason), Final: d.Final,
+		Count: int(d.Count), Session: SessionOf(d.Session), Principal: PrincipalOf(d.Holder), Reason: lease.Reason(d.Reason), Final: d.Final,
 		Retry: d.Retry, Served: lease.Date(d.Served), Queued: lease.Date(d.Queued), InstanceID: d.InstanceId, Wait: time.Duration(d.Wait) * time.Millisecond}
-}
-
-// countedAs returns a client with its user and host spelled as the reports count them.
-func countedAs(h *hv1.Holder) lease.Principal {
-	who := PrincipalOf(h)
-	who.User, who.Host = NameKey(h, who.User), NameKey(h, who.Host)
-	return who
 }
 
 func encodeNeed(need plan.Need) (list []*hv1.Needs) {

@@ -2,7 +2,6 @@ package history
 
 import (
 	"slices"
-	"strings"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -49,7 +48,7 @@ func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords boo
 
 func (f *Filter) excludesUserOf(u *hv1.PoolUse) bool {
 	excluded := func(user string) bool {
-		return slices.ContainsFunc(f.ExceptUsers, func(name string) bool { return strings.EqualFold(name, user) })
+		return slices.ContainsFunc(f.ExceptUsers, func(name string) bool { return sameUser(name, user) })
 	}
 	if len(f.ExceptUsers) == 0 {
 		return false

@@ -51,7 +51,7 @@ func TestChangeOfAGroupCompilesOnlyTheChangedPolicyAndNotForEachLease(t *testing
 	for i := range 4 {
 		changes = append(changes, policyOfStaff("t0", members+i+1))
 	}
-	compilation := testing.AllocsPerRun(1, func() { lease.NewGrouping(&changes[0], true) })
+	compilation := testing.AllocsPerRun(1, func() { lease.NewGrouping(&changes[0], lease.CurrentNameRules) })
 	next := 0
 	change := testing.AllocsPerRun(len(changes)-1, func() {
 		apply(lease.ApplyPolicy{Policy: changes[next], Expected: lease.AnyVersion})

@@ -5,24 +5,26 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
-// Filter selects records. An empty field matches everything. The user, host and project match in any case if the policy
-// ignored case at the time.
+// Filter selects records. An empty field matches everything. The user, host and project match in all their spellings.
 type Filter struct {
 	Tenant, Vendor, Feature, Version string
 	User, Host, Project              string
+	// Keep, unless nil, restricts the records of User further.
+	Keep func(lease.Principal) bool
 	// ExceptUsers lists users whose records are left out. Only Summarize and MatchesHolder apply it.
 	ExceptUsers []string
 	// Excepted, unless nil, receives the names in ExceptUsers for which a record was left out.
 	Excepted map[string]bool
 	features []string // unless nil, only these features match
+	holders  string   // see Reader.findHolders
 }
 
 func (f *Filter) selectsHolders() bool { return f.User+f.Host+f.Project != "" }
@@ -38,18 +40,27 @@ func (f *Filter) matchesVendor(tenant, vendor string) bool {
 
 // MatchesHolder reports whether the filter selects the records of a holder.
 func (f *Filter) MatchesHolder(h *hv1.Holder) bool {
-	is := func(want, name string) bool { return want == "" || NameKey(h, want) == NameKey(h, name) }
 	excepted := false
 	for _, user := range f.ExceptUsers {
-		if is(user, h.User) {
+		if sameUser(user, h.User) {
 			excepted = true
 			if f.Excepted != nil {
 				f.Excepted[user] = true
 			}
 		}
 	}
-	return !excepted && is(f.User, h.User) && is(f.Host, h.Host) && is(f.Project, h.Project)
+	return !excepted && f.selectsHolder(h)
 }
+
+// selectsHolder is MatchesHolder without ExceptUsers.
+func (f *Filter) selectsHolder(h *hv1.Holder) bool {
+	return (f.User == "" || sameUser(f.User, h.User)) &&
+		(f.Host == "" || names.Host(f.Host).Matches(names.Host(h.Host))) &&
+		(f.Project == "" || names.Project(f.Project).Matches(names.Project(h.Project))) &&
+		(f.Keep == nil || f.Keep(PrincipalOf(h)))
+}
+
+func sameUser(x, y string) bool { return names.User(x).Matches(names.User(y)) }
 
 // where is the condition of a query.
 type where struct {
@@ -81,13 +92,12 @@ func (w where) ofPools(f *Filter, payers bool) where {
 }
 
 // ofHolders adds the filter's conditions on the holder. Records for which the condition "unless" is true are kept too.
+// The query fails unless Reader.findHolders has prepared the filter.
 func (w where) ofHolders(f *Filter, unless string) where {
 	if !f.selectsHolders() {
 		return w
 	}
-	return w.and("("+unless+` OR +holder IN (SELECT id FROM holders WHERE (? IN ('', user) OR user_key = ?)
-		AND (? IN ('', host) OR host_key = ?) AND (? IN ('', project) OR project_key = ?)))`,
-		f.User, strings.ToLower(f.User), f.Host, strings.ToLower(f.Host), f.Project, strings.ToLower(f.Project))
+	return w.and("("+unless+" OR +holder IN (SELECT value FROM json_each(?)))", f.holders)
 }
 
 // scanner reads the records of a database within one transaction, so they are consistent with its state.
@@ -183,10 +193,10 @@ func (s *scanner) pool(id int64) (*hv1.Pool, error) {
 }
 
 func (s *scanner) holder(id int64) (*hv1.Holder, error) {
-	return label(s, s.holders, id, "SELECT user, host, project, display, ip, vendor_defined, groups, host_groups, ignore_case FROM holders WHERE id = ?",
+	return label(s, s.holders, id, "SELECT user, host, project, display, ip, vendor_defined, groups, host_groups FROM holders WHERE id = ?",
 		func(r row) *hv1.Holder {
 			return &hv1.Holder{User: r.text(0), Host: r.text(1), Project: r.text(2), Display: r.text(3), Ip: r.text(4), VendorDefined: r.text(5),
-				Groups: listOf(r.text(6)), HostGroups: listOf(r.text(7)), IgnoreCase: r.bool(8)}
+				Groups: listOf(r.text(6)), HostGroups: listOf(r.text(7))}
 		})
 }
 

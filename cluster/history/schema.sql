@@ -15,7 +15,7 @@ CREATE TABLE pools (
 );
 CREATE INDEX pools_by_age ON pools (stream, used_until);
 
--- The lists of groups are JSON arrays. The keys are the names in lower case if the policy ignored case, and otherwise empty.
+-- The lists of groups are JSON arrays. The last four columns are unused, and remain because the format is fixed.
 CREATE TABLE holders (
   id INTEGER PRIMARY KEY, stream INTEGER, used_until INTEGER, size INTEGER,
   user TEXT, host TEXT, project TEXT, display TEXT, ip TEXT, vendor_defined TEXT, groups TEXT, host_groups TEXT,

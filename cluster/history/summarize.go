@@ -76,8 +76,13 @@ const maxStepValues = 2_000_000
 var ErrTooManySteps = errors.New("too many steps")
 
 // Summarize visits the pieces of a period, oldest first. It reads a day's stored summary where it can, and otherwise the
-// day's records. Its memory therefore does not depend on the length of the period.
+// day's records. Its memory therefore does not depend on the length of the period. The pieces can spell a name in
+// several ways, which RowsOf merges.
 func (r *Reader) Summarize(q Query, visit func(*Piece) error) (Coverage, error) {
+	if err := r.findHolders(&q.Filter, q.From); err != nil {
+		return Coverage{}, err
+	}
+
 	to := r.end(q.To)
 	c, err := r.coverage(&q.Filter, q.From, to, true)
 	if err != nil {

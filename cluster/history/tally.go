@@ -74,6 +74,12 @@ type series struct {
 	seriesKey
 	scope Scope
 	cells map[string]*cell
+	// namesakes has the cells of users, hosts or projects by their short names.
+	namesakes map[string]*namesakes
+}
+
+func newSeries(key seriesKey, scope Scope) *series {
+	return &series{seriesKey: key, scope: scope, cells: map[string]*cell{}, namesakes: map[string]*namesakes{}}
 }
 
 // cell is one total or one timeline.
@@ -123,7 +129,7 @@ func (t *tally) seriesOf(u poolUse) []*series {
 			add := func(k seriesKey) {
 				k.part = part
 				if t.series[k] == nil {
-					t.series[k] = &series{k, scope, map[string]*cell{}}
+					t.series[k] = newSeries(k, scope)
 				}
 				list = append(list, t.series[k])
 			}
@@ -175,7 +181,7 @@ func (t *tally) targets(u poolUse, h *hv1.Holder, versions bool) (list []target)
 		return nil
 	}
 	all := t.seriesOf(u)
-	list = make([]target, 0, len(all))
+	list = make([]target, 0, 2*len(all))
 	for _, s := range all {
 		var key string
 		var groups []string
@@ -187,11 +193,14 @@ func (t *tally) targets(u poolUse, h *hv1.Holder, versions bool) (list []target)
 		case hv1.Part_PART_VERSION:
 			_, key = u.feature()
 		case hv1.Part_PART_USER:
-			key = NameKey(h, h.User)
+			list = t.appendNamed(list, s, h.User)
+			continue
 		case hv1.Part_PART_HOST:
-			key = NameKey(h, h.Host)
+			list = t.appendNamed(list, s, h.Host)
+			continue
 		case hv1.Part_PART_PROJECT:
-			key = NameKey(h, h.Project)
+			list = t.appendNamed(list, s, h.Project)
+			continue
 		case hv1.Part_PART_GROUP:
 			groups = h.Groups
 		case hv1.Part_PART_HOST_GROUP:
@@ -297,6 +306,7 @@ func (t *tally) finish() map[hv1.Part][]*hv1.Series {
 	for _, s := range slices.SortedFunc(maps.Values(t.series), func(a, b *series) int {
 		return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.feature, b.feature), cmp.Compare(a.vendor, b.vendor), cmp.Compare(a.version, b.version))
 	}) {
+		s.joinPeaks()
 		out := &hv1.Series{Tenant: s.tenant, Vendor: s.vendor, Feature: s.feature, Version: s.version}
 		for _, key := range slices.Sorted(maps.Keys(s.cells)) {
 			switch c := s.cells[key]; {

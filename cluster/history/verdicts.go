@@ -7,6 +7,7 @@ import (
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
@@ -98,8 +99,9 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 	// counts as coming after the grant.
 	var held starts[span]
 	var servers serverNumbers
+	var users names.Stream
 	begin := func(at lease.Date, s span) {
-		a := attemptOf(at, s.Pool, s.Holder, s.Count, s.Session, s.InstanceId)
+		a := attemptOf(&users, at, s.Pool, s.Holder, s.Count, s.Session, s.InstanceId)
 		demand.Holding(&a, -1)
 		if s.granted() {
 			a.Server = servers.of(s.Index, r.Locate(s.Index, s.Pool))
@@ -111,7 +113,7 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 	sweepTo := func(date lease.Date) {
 		for ; more && lease.Date(d.Date) >= date && failed == nil; d, more = next() {
 			held.takeSince(lease.Date(d.Date)+1, begin)
-			a := attemptOf(lease.Date(d.Date), d.Pool, d.Holder, d.Count, d.Session, d.InstanceId)
+			a := attemptOf(&users, lease.Date(d.Date), d.Pool, d.Holder, d.Count, d.Session, d.InstanceId)
 			a.Server = servers.of(d.Index, r.Locate(d.Index, d.Pool))
 			a.Reason = lease.Reason(d.Reason)
 			demand.Denied(d, &a, d.Final)
@@ -119,16 +121,16 @@ func (r *Reader) decide(from, to lease.Date, denied where, visit func(*hv1.Denia
 		held.takeSince(date, begin)
 	}
 	// Only the leases of users who were denied can matter. Those of other features can be fallbacks.
-	const user = "iif(ignore_case, user_key, user)"
-	ofDenied := func(w where) where {
-		return w.and("+holder IN (SELECT id FROM holders WHERE stream = ? AND used_until > ? AND "+user+" IN (SELECT "+user+
-			" FROM holders WHERE id IN (SELECT holder FROM denials WHERE "+denied.text+")))", append([]any{int64(Usage), first}, denied.args...)...)
+	holders, err := r.holdersOfDenied(denied, first)
+	if err != nil {
+		return err
 	}
+	ofDenied := func(w where) where { return w.and("+holder IN (SELECT value FROM json_each(?))", holders) }
 	for day := DayOf(last - 1); day >= DayOf(first); day -= Day {
 		q := spanQuery{day: day, from: first, to: last, columns: leaseColumns, where: ofDenied, jobs: true, live: func(*hv1.Lease) bool { return true }}
 		err := r.spans(q, func(s span) error {
 			sweepTo(s.until)
-			a := attemptOf(s.until, s.Pool, s.Holder, s.Count, nil, "")
+			a := attemptOf(&users, s.until, s.Pool, s.Holder, s.Count, nil, "")
 			demand.Holding(&a, 1)
 			held.add(s.from, s)
 			return failed
@@ -156,7 +158,7 @@ func (known *serverNumbers) of(index int64, p *hv1.Pool) int {
 	return len(*known)
 }
 
-func attemptOf(date lease.Date, p *hv1.Pool, h *hv1.Holder, count int32, session []byte, instance string) usage.Attempt {
+func attemptOf(users *names.Stream, date lease.Date, p *hv1.Pool, h *hv1.Holder, count int32, session []byte, instance string) usage.Attempt {
 	return usage.Attempt{Date: date, Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version, Count: int(count), Session: SessionOf(session),
-		User: NameKey(h, h.User), Host: NameKey(h, h.Host), InstanceID: instance}
+		User: users.User(p.Tenant, h.User), Host: names.Machine(h.Host), InstanceID: instance}
 }

@@ -274,7 +274,7 @@ func (u *update) addUsageOf(e *entry, convert *converter) error {
 		if e.regrouped == nil || x.StartDate >= x.Date {
 			return false
 		}
-		if e.regrouped.Of(x.Tenant) == e.policies.Of(x.Tenant) && e.regrouped.Spellings == e.policies.Spellings {
+		if e.regrouped.Of(x.Tenant) == e.policies.Of(x.Tenant) && e.regrouped.Names == e.policies.Names {
 			return false
 		}
 		return !proto.Equal(convert.holderOf(x, e.policies), after.holderOf(x, *e.regrouped))

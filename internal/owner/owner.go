@@ -7,6 +7,8 @@ package owner
 import (
 	"cmp"
 	"fmt"
+
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // Owner is the job that a session serves. It has no host name or instance ID, because a container gets new ones when it restarts.
@@ -54,15 +56,15 @@ func (d *Difference) String() string {
 
 // Compare returns the first difference between two owners, or nil if they are the same job.
 func Compare(session, request Owner) *Difference {
-	for _, d := range []Difference{
-		{Tenant, session.Tenant, request.Tenant},
-		{User, session.User, request.User},
-		{Project, session.Project, request.Project},
-		{Booking, session.Booking, request.Booking},
-	} {
-		if d.Session != d.Request {
-			return &d
-		}
+	switch {
+	case session.Tenant != request.Tenant:
+		return &Difference{Tenant, session.Tenant, request.Tenant}
+	case !names.User(session.User).Matches(names.User(request.User)):
+		return &Difference{User, session.User, request.User}
+	case !names.Project(session.Project).Matches(names.Project(request.Project)):
+		return &Difference{Project, session.Project, request.Project}
+	case session.Booking != request.Booking:
+		return &Difference{Booking, session.Booking, request.Booking}
 	}
 	return nil
 }

@@ -7,11 +7,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // A borrow token must carry these values.
@@ -183,26 +183,11 @@ func (c *Claims) For(h Holder) error {
 		if h.InstanceID != c.InstanceID {
 			return fail(NotYours, "the borrowed seat of %s is bound to instance %s, not to this instance", c.Feature, c.InstanceID)
 		}
-	case c.Host == "", c.User != "" && h.User != c.User:
+	case c.Host == "", c.User != "" && !names.User(h.User).Matches(names.User(c.User)):
 		return fail(NotYours, boundTo, c.Feature, c.User, c.Host, h.User, h.Host)
-	case !sameHost(h.Host, c.Host):
+	case !names.Host(h.Host).MatchesInAnyDomain(names.Host(c.Host)):
 		const remedy = ": if this machine's name has changed, change it back (on macOS, with sudo scutil --set HostName %s)"
 		return fail(NotYours, boundTo+remedy, c.Feature, c.User, c.Host, h.User, h.Host, c.Host)
 	}
 	return nil
-}
-
-// sameHost compares host names, ignoring case and the domain, because a laptop can take its domain from the network that
-// it joins. An IP address has no domain.
-func sameHost(a, b string) bool {
-	x := withoutDomain(a)
-	return strings.EqualFold(a, b) || x != "" && strings.EqualFold(x, withoutDomain(b))
-}
-
-func withoutDomain(host string) string {
-	if _, err := netip.ParseAddr(host); err == nil {
-		return host
-	}
-	name, _, _ := strings.Cut(host, ".")
-	return name
 }

@@ -143,6 +143,7 @@ func TestBorrowTokenIsValidOnlyForItsUserHostOrInstance(t *testing.T) {
 		{"a longer name", person, offline.Holder{User: "ann", Host: "ws10.fritz.box"}, false},
 		{"another machine", person, offline.Holder{User: "ann", Host: "ws2"}, false},
 		{"another person", person, offline.Holder{User: "bob", Host: "ws1"}, false},
+		{"another spelling of the person", person, offline.Holder{User: "Ann@corp.example.com", Host: "ws1"}, true},
 		{"nobody", person, offline.Holder{}, false},
 		{"anybody on the machine", anybody, offline.Holder{User: "bob", Host: "ws1"}, true},
 		{"the instance", instance, offline.Holder{User: "bob", Host: "ws9", InstanceID: "pod-7"}, true},

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // caller identifies the peer of a connection.
@@ -73,14 +74,14 @@ func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error)
 	if c.user == "" && c.uid != noUID {
 		return p, errUnnamed
 	}
-	if r.User != "" && r.User != p.User {
+	if r.User != "" && (c.trusted || !names.User(r.User).Matches(names.User(p.User))) {
 		if !c.trusted {
 			return p, refuse(lease.Forbidden, "you are %s and cannot check out for another user: omit user, or ask an administrator to add %s to agent.trusted_users",
 				c.user, c.user)
 		}
 		p.User = r.User
 	}
-	if r.Host != "" && r.Host != p.Host {
+	if r.Host != "" && (c.trusted || !names.Host(r.Host).Matches(names.Host(p.Host))) {
 		if !c.trusted {
 			return p, refuse(lease.Forbidden, "this host is %s, and you cannot check out for another host: omit host, or ask an administrator to add %s to agent.trusted_users",
 				p.Host, c.user)

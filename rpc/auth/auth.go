@@ -22,6 +22,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/connection"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
@@ -72,8 +73,8 @@ type Caller struct {
 	boundByFollower bool
 	// ShowHolders is true if the caller is a client, and the site lets clients see who holds seats.
 	ShowHolders bool
-	// node has the policy by which a client's name is compared with those in a listing.
-	node Node
+	// loginDomains are the domains in which a login is the same person as the client with the short name.
+	loginDomains []string
 }
 
 // CallerKey is the context key of the Caller of an authenticated call.
@@ -168,7 +169,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 			return who, tokenErr
 		}
 		who.Token = token
-		who.node = a.Node
+		who.loginDomains = a.ClientSettings().LoginDomains
 		who.ShowHolders = who.IsClient() && a.ClientSettings().ShowHolders
 		if err := r.Authorize(token, who.ShowHolders); err != nil {
 			if byNetwork(token) {
@@ -339,11 +340,11 @@ func (a *Authenticator) HoldToCertificate(ctx context.Context, who *Caller) erro
 		return nil
 	}
 	name := conn.Cert.Subject.CommonName
-	if who.User != "" && who.User != name {
+	if who.User != "" && !(names.Reader{User: who.User}).Owns(name) {
 		return apierror.Forbidden(fmt.Sprintf("the access token is for user %.80q, but the client certificate is for %.80q; use a token and a certificate of the same user",
 			who.User, name))
 	}
-	who.User = name
+	who.User = cmp.Or(who.User, name)
 	return nil
 }
 
@@ -389,16 +390,16 @@ func (c Caller) credentials(scope protoreflect.Name) string {
 }
 
 // bindField enforces that a request field has the one value that the caller is allowed to use. An empty field is set to
-// that value, and any other value is refused with the given detail.
+// that value, and so is another spelling of the user. Any other value is refused with the given detail.
 func (c Caller) bindField(m proto.Message, name protoreflect.Name, to, detail string) error {
 	msg := m.ProtoReflect()
 	f := msg.Descriptor().Fields().ByName(name)
 	if to == "" || f == nil || f.Kind() != protoreflect.StringKind {
 		return nil
 	}
-	switch got := msg.Get(f).String(); got {
-	case to:
-	case "":
+	switch got := msg.Get(f).String(); {
+	case got == to:
+	case got == "", name == "user" && names.VerifiedUser(to).Matches(names.User(got)):
 		msg.Set(f, protoreflect.ValueOfString(to))
 	default:
 		message := fmt.Sprintf("%s are scoped to %s %.80q, so you cannot act for %.80q; set the %[2]s to %.80[3]q", c.credentials(name), name, to, got)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -28,6 +29,8 @@ type ClientSettings struct {
 	// the strings have no fingerprints.
 	PublicAddresses []string
 	SystemCA        bool
+	// LoginDomains are the domains of the site's own logins.
+	LoginDomains []string
 }
 
 // DefaultTokensPerTenant keeps a few tenants from using up the cluster's access tokens.
@@ -88,13 +91,17 @@ func tokenOf(me *pb.WhoAmIResponse) *access.Token {
 // IsClient reports whether the caller has the role client.
 func (c Caller) IsClient() bool { return c.Token != nil && c.Token.Role == access.Client }
 
-// isSelf reports whether a record with the given user is the client's own.
-func (c Caller) isSelf(tenant, vendor, user string) bool {
-	same := user == c.Token.User
-	if !same && c.node != nil && c.Token.User != "" {
-		c.node.ReadStale(func(ld *lease.Ledger) { same = ld.SameUser(tenant, vendor, user, c.Token.User) })
+// Reader returns the client's own identity, which decides whose records it may read.
+func (c Caller) Reader() names.Reader {
+	return names.Reader{User: c.Token.User, LoginDomains: c.loginDomains}
+}
+
+// OnlyOwn returns the restriction of a listing for a user, or nil. A client that asks for its own name gets no namesake's records.
+func (c Caller) OnlyOwn(user string) func(lease.Principal) bool {
+	if !c.IsClient() || !c.Reader().Owns(user) {
+		return nil
 	}
-	return same && user != ""
+	return func(who lease.Principal) bool { return c.Reader().Owns(who.User) }
 }
 
 // redactForClient removes what a client may not know about other users. Even if it may see who holds seats, it does not
@@ -103,14 +110,14 @@ func (c Caller) redactForClient(response any) {
 	switch r := response.(type) {
 	case *pb.LeasesResponse:
 		for _, l := range r.Leases {
-			if !c.isSelf(l.Tenant, l.Vendor, l.User) {
+			if !c.Reader().Owns(l.User) {
 				l.SessionId = ""
 				l.FencingToken = 0
 			}
 		}
 	case *pb.QueueListResponse:
 		for _, p := range r.Places {
-			if !c.isSelf(p.Tenant, "", p.User) {
+			if !c.Reader().Owns(p.User) {
 				p.SessionId = ""
 				p.Booking = ""
 				p.Books = ""

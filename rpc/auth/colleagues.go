@@ -37,7 +37,7 @@ func (c Caller) hideColleagues(response any) {
 func (c Caller) hideColleaguesOfPool(p *pb.PoolStatus) {
 	others := &pb.PoolReservation{}
 	p.ReservedFor = slices.DeleteFunc(p.ReservedFor, func(r *pb.PoolReservation) bool {
-		own := r.WhoType == lease.SubjectUser.String() && c.isSelf(p.Tenant, p.Vendor, r.Who)
+		own := r.WhoType == lease.SubjectUser.String() && c.Reader().Owns(r.Who)
 		if !own {
 			others.Seats += r.Seats
 		}

@@ -18,8 +18,8 @@ import (
 // resolveEvery is the shortest time between two lookups of a name.
 const resolveEvery = 30 * time.Second
 
-// names holds the state of the lookups.
-type names struct {
+// nameLookups holds the state of the lookups.
+type nameLookups struct {
 	// lookup is nil if a proxy or Config.Dial decides what a name means.
 	lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 

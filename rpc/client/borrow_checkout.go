@@ -11,6 +11,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/internal/sleep"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 )
 
@@ -98,7 +99,7 @@ func (s *Session) checkSuits(seat *BorrowedSeat, it Item) error {
 		h.User = seat.userFor(h.User)
 	}
 	switch {
-	case c.InstanceID == "" && c.User != "" && c.User != h.User: // an agent serves several users
+	case c.InstanceID == "" && c.User != "" && !names.User(c.User).Matches(names.User(h.User)): // an agent serves several users
 		return fmt.Errorf("the borrowed seat of %s belongs to another user than %s", c.Feature, h.User)
 	case s.c.cfg.Tenant != "" && c.Tenant != s.c.cfg.Tenant:
 		return fmt.Errorf("the borrowed seat of %s belongs to tenant %s, not to %s", c.Feature, c.Tenant, s.c.cfg.Tenant)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proofcheck"
@@ -216,7 +217,7 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 func (s *BorrowedSeat) userFor(name string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if name != "" && name == s.saved.Asked.Holder.User {
+	if name != "" && names.User(name).Matches(names.User(s.saved.Asked.Holder.User)) {
 		return cmp.Or(s.Claims.User, name)
 	}
 	return name

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 )
@@ -24,7 +25,7 @@ func usersWithoutTenant(caller auth.Caller, table *access.Table, today lease.Dat
 	users := map[string]bool{}
 	for x := range table.OfTenant("") {
 		if x.User != "" && !x.Expired(today) && !manages(caller, x) {
-			users[x.User] = true
+			users[names.Fold(x.User)] = true
 		}
 	}
 	return uint32(len(users))

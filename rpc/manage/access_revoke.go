@@ -9,6 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/changes"
@@ -55,7 +56,7 @@ func (h *accessService) TokenRevokeCheck(ctx context.Context, r *pb.TokenRevokeR
 			scopes[[2]string{x.Tenant, x.User}] = true
 		}
 	}
-	h.noteWhatRemains(r, answer)
+	h.noteWhatRemains(ctx, r, answer)
 
 	// A session does not record its access token, so the preview lists all programs that could be using one of these.
 	var view *lease.View
@@ -117,7 +118,7 @@ func (h *accessService) revocable(ctx context.Context, r *pb.TokenRevokeRequest)
 
 	for _, x := range tokensOf(table, cmp.Or(r.GetTenant(), lease.DefaultTenant), !r.GetAll()) {
 		switch {
-		case x.User != r.GetUser() && !r.GetAll():
+		case !r.GetAll() && !names.VerifiedUser(x.User).Matches(names.VerifiedUser(r.GetUser())):
 		case manages(caller, x):
 			tokens = append(tokens, x)
 		case !x.Expired(today):
@@ -153,7 +154,7 @@ func (h *accessService) revokeSeveral(ctx context.Context, r *pb.TokenRevokeRequ
 		all = append(all, revoked...)
 	}
 	answer.Preview = compareTokens(all)
-	h.noteWhatRemains(r, answer)
+	h.noteWhatRemains(ctx, r, answer)
 	return answer, nil
 }
 
@@ -184,11 +185,22 @@ func (h *accessService) revokeAll(ctx context.Context, tokens []*access.Token) (
 }
 
 // noteWhatRemains says what a user keeps after the revocation. Everybody who may revoke tokens may read the policy.
-func (h *accessService) noteWhatRemains(r *pb.TokenRevokeRequest, answer *pb.TokenRevokeResponse) {
+func (h *accessService) noteWhatRemains(ctx context.Context, r *pb.TokenRevokeRequest, answer *pb.TokenRevokeResponse) {
 	tenant, user := r.GetTenant(), r.GetUser()
 	if user == "" {
 		return
 	}
+
+	table, today := h.s.cfg.Node.Access()
+	var namesakes []string
+	for _, x := range tokensOf(table, cmp.Or(tenant, lease.DefaultTenant), true) {
+		own, selected := names.VerifiedUser(x.User), names.VerifiedUser(user)
+		if own.MatchesInAnyDomain(selected) && !own.Matches(selected) && !x.Expired(today) && manages(auth.CallerOf(ctx), x) {
+			namesakes = append(namesakes, x.User)
+		}
+	}
+	answer.NamesakeNote = namesakeNote("access tokens", namesakes)
+
 	var policy lease.Policy
 	h.s.cfg.Node.ReadStale(func(ld *lease.Ledger) { policy = ld.Policy(tenant) })
 	if mentions := policy.Mentions(user); mentions != "" {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/changes"
@@ -31,7 +32,7 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	if err != nil {
 		return nil, err
 	}
-	filter.FoldUser = true
+	filter.Keep = auth.CallerOf(ctx).OnlyOwn(filter.User)
 	size, err := decode.PageSize(r.GetPageSize())
 	if err != nil {
 		return nil, err
@@ -96,7 +97,7 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	if err != nil {
 		return nil, err
 	}
-	t, err := h.targetsOf(ctx, sel, r.GetDryRun())
+	t, err := h.targetsOf(ctx, &sel, r.GetDryRun())
 	if err != nil {
 		return nil, err
 	}
@@ -109,11 +110,12 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 		if answer.CanceledWaits, err = h.s.cancelWaits(ctx, sel.filter.Tenant, t.waits); err != nil {
 			return nil, err
 		}
-		if t, err = h.targetsOf(ctx, sel, false); err != nil { // some entries may have been served in the meantime
+		if t, err = h.targetsOf(ctx, &sel, false); err != nil { // some entries may have been served in the meantime
 			return nil, err
 		}
 	}
 	answer.BookingNote = t.bookingNote
+	answer.NamesakeNote = namesakeNote("leases and waiting requests", sel.namesakes)
 	answer.Preview = compareKilled(t.leases, waits)
 	answer.RaftIndex, answer.Term = t.read.AppliedIndex, t.read.AppliedTerm
 
@@ -192,10 +194,11 @@ func (t targets) impacts(ctx context.Context) []*pb.Impact {
 }
 
 // targetsOf returns an error if Kill cannot revoke everything that the selection covers.
-func (h *clusterService) targetsOf(ctx context.Context, sel selection, dryRun bool) (t targets, err error) {
+func (h *clusterService) targetsOf(ctx context.Context, sel *selection, dryRun bool) (t targets, err error) {
 	var whole bool
 	var queueHandle error
 	t.read, err = h.s.cfg.Node.Read(ctx, func(ld *lease.Ledger) {
+		sel.identifyUser(ld)
 		t.leases, whole = sel.find(ld)
 		t.waits = sel.queueEntries(ld)
 		t.bookingNote = sel.bookingNote(ld)
@@ -241,6 +244,9 @@ type selection struct {
 	ids     []lease.ID
 	handles []lease.Handle
 	filter  lease.Filter
+	// user and namesakes are set by identifyUser.
+	user      names.Name
+	namesakes []string
 }
 
 func selectionOf(r *pb.KillRequest) (selection, error) {
@@ -265,7 +271,7 @@ func selectionOf(r *pb.KillRequest) (selection, error) {
 	if err != nil {
 		return s, err
 	}
-	if len(s.ids) == 0 && len(s.handles) == 0 && f == (lease.Filter{}) {
+	if len(s.ids) == 0 && len(s.handles) == 0 && f.User+f.Host+f.Feature == "" && f.Session.IsZero() {
 		return s, apierror.Invalid("no leases selected; set lease_ids, handles, user, host, session_id or feature")
 	}
 	if f.Tenant, err = decode.Tenant(r); err != nil {

@@ -10,7 +10,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -25,6 +27,7 @@ func (s *Service) Denials(ctx context.Context, req *pb.DenialsRequest) (*pb.Deni
 	if err != nil {
 		return nil, err
 	}
+	p.Keep = auth.CallerOf(ctx).OnlyOwn(p.User)
 	search, err := parseSearch(req.GetSearch())
 	if err != nil {
 		return nil, err
@@ -72,7 +75,7 @@ func denialTotals(r reader, l history.Listing, matches func(*hv1.Denial) bool) (
 		if matches(d) {
 			features.add(denialKey{d.Pool.Tenant, d.Pool.Vendor, d.Pool.Feature}, d)
 			reasons.add(denialKey{name: d.Reason}, d)
-			users.add(denialKey{tenant: d.Pool.Tenant, name: history.NameKey(d.Holder, d.Holder.User)}, d)
+			users.add(denialKey{tenant: d.Pool.Tenant, name: d.Holder.User}, d)
 		}
 		return nil
 	})
@@ -84,6 +87,8 @@ func denialTotals(r reader, l history.Listing, matches func(*hv1.Denial) bool) (
 			}
 		})
 	}
+	users.mergeUsers()
+
 	totals := &pb.DenialTotals{Users: uint32(len(users)), ByFeature: features.largest(), ByReason: reasons.largest(), ByUser: users.largest()}
 	for _, c := range reasons {
 		totals.Denials += c.Denials
@@ -116,6 +121,24 @@ func (c denialCounts) add(key denialKey, d *hv1.Denial) {
 	}
 	if d.Retry {
 		count.Retries++
+	}
+}
+
+// mergeUsers adds up the spellings of each user.
+func (c denialCounts) mergeUsers() {
+	rows := names.NewRows(names.User)
+	for key := range c {
+		rows.Add(key.tenant, key.name)
+	}
+
+	for key, count := range c {
+		row := c[denialKey{tenant: key.tenant, name: rows.Label(key.tenant, key.name)}]
+		if row != count {
+			row.Denials += count.Denials
+			row.TrueDenials += count.TrueDenials
+			row.Retries += count.Retries
+			delete(c, key)
+		}
 	}
 }
 

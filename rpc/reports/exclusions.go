@@ -79,7 +79,7 @@ func (x exclusions) describe() (notes []string) {
 	if len(missing) > 0 && x.namesFrom != 0 {
 		notes = append(notes, "These excluded users have no records"+sinceNames(x.namesFrom)+": "+strings.Join(missing, ", ")+".")
 	} else if len(missing) > 0 {
-		notes = append(notes, "These excluded users have no records in the report: "+strings.Join(missing, ", ")+". Check the spelling and the letter case.")
+		notes = append(notes, "These excluded users have no records in the report: "+strings.Join(missing, ", ")+". Check the spelling.")
 	}
 	var periods []string
 	for _, r := range x.periods {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
@@ -164,7 +165,7 @@ func (s *Service) Leases(ctx context.Context, r *pb.LeasesRequest, f lease.Filte
 	if err != nil {
 		return page, err
 	}
-	count := leaseCount{feature: f.Feature, users: map[string]bool{}, draws: map[uint32]bool{}}
+	count := leaseCount{feature: f.Feature, users: map[tenantUser]bool{}, draws: map[uint32]bool{}}
 	err = s.eachLease(ctx, f, func(l *lease.Lease) {
 		if !search.matches(l.Handle, l.Principal, l.Feature, l.InstanceID) {
 			return
@@ -185,7 +186,7 @@ func (s *Service) Leases(ctx context.Context, r *pb.LeasesRequest, f lease.Filte
 		page.Next = ranked.first[len(ranked.first)-1].token()
 	}
 	if r.GetTotals() {
-		page.Totals = &pb.LeaseTotals{Leases: uint32(count.leases), Seats: uint32(count.unshared + count.shared.Seats), Users: uint32(len(count.users))}
+		page.Totals = &pb.LeaseTotals{Leases: uint32(count.leases), Seats: uint32(count.unshared + count.shared.Seats), Users: uint32(count.people())}
 	}
 	return page, nil
 }
@@ -214,13 +215,29 @@ type leaseCount struct {
 	feature          string // the feature that the listing selects, if any
 	leases, unshared int
 	shared           usage.Charges
-	users            map[string]bool
+	users            map[tenantUser]bool
 	draws            map[uint32]bool
+}
+
+type tenantUser struct{ tenant, user string }
+
+// people counts the users, with all spellings of one as a single user.
+func (c *leaseCount) people() int {
+	rows := names.NewRows(names.User)
+	for x := range c.users {
+		rows.Add(x.tenant, x.user)
+	}
+
+	people := map[tenantUser]bool{}
+	for x := range c.users {
+		people[tenantUser{x.tenant, rows.Label(x.tenant, x.user)}] = true
+	}
+	return len(people)
 }
 
 func (c *leaseCount) add(l *lease.Lease) {
 	c.leases++
-	c.users[l.Principal.User] = true
+	c.users[tenantUser{l.Tenant, l.Principal.User}] = true
 	switch {
 	case l.Drawn != nil && l.Drawn.Feature == c.feature: // count the license tokens or suite seats that pay for the lease
 		if !c.draws[l.Drawn.ID] {

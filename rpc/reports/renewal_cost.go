@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -66,6 +67,7 @@ type costReport struct {
 	months []lease.Date // the edges of the remaining months
 	used   map[featureKey]map[string]int64
 	names  int
+	payers *names.Rows
 	rows   []*pb.RenewalCost
 }
 
@@ -74,7 +76,7 @@ func newCostReport(s *survey, by hv1.Part, from, to lease.Date, zone *time.Locat
 	if months == nil {
 		return nil, apierror.Invalid(fmt.Sprintf("costs can be computed for at most %d months; use a shorter time range", maxMonths))
 	}
-	return &costReport{survey: s, by: by, zone: zone, from: from, months: months, used: map[featureKey]map[string]int64{}}, nil
+	return &costReport{survey: s, by: by, zone: zone, from: from, months: months, payers: history.RowsOf(by), used: map[featureKey]map[string]int64{}}, nil
 }
 
 // add counts the usage of a piece.
@@ -92,6 +94,7 @@ func (c *costReport) add(p *history.Piece) error {
 		for _, t := range s.Totals {
 			if t.Charged > 0 {
 				used[t.Key] += t.Charged
+				c.payers.Add(k.tenant, t.Key)
 			}
 		}
 		c.names += len(used)
@@ -105,6 +108,9 @@ func (c *costReport) add(p *history.Piece) error {
 // run returns the costs, and adds their limitations to the survey's coverage. It reads the history again, because a day that
 // is cut at the start of a month cannot use its stored summary, and the survey would have to simulate each pool for it.
 func (c *costReport) run(r reader, coverage *history.Coverage) ([]*pb.RenewalCost, error) {
+	if c.by == hv1.Part_PART_USER { // a month must know the domains of the later months
+		c.payers = c.survey.people
+	}
 	q := c.survey.query
 	own, err := r.Summarize(history.Query{Filter: q.Filter, From: q.From, To: q.To, Cuts: c.months, Parts: []hv1.Part{c.by}}, c.add)
 	if err != nil {
@@ -116,6 +122,9 @@ func (c *costReport) run(r reader, coverage *history.Coverage) ([]*pb.RenewalCos
 	}
 	if len(c.rows) > maxSums {
 		return nil, errTooManySums
+	}
+	for _, row := range c.rows { // a later month can have added the preferred spelling
+		row.Key = c.payers.Label(row.Tenant, row.Key)
 	}
 	return c.rows, nil
 }
@@ -221,7 +230,7 @@ func (c *costReport) usageOf(x *row) map[string]int64 {
 	used := map[string]int64{}
 	for k := range features {
 		for key, charged := range c.used[k] {
-			used[key] += charged
+			used[c.payers.Label(k.tenant, key)] += charged
 		}
 	}
 	return used

@@ -202,15 +202,14 @@ func TestDayBoundariesFollowDaylightSavingChanges(t *testing.T) {
 	}
 }
 
-func TestReportsMergeUserNamesThatDifferInCaseIfThePolicyIgnoresCase(t *testing.T) {
+func TestReportsMergeUserNamesThatDifferInTheCaseOfNonASCIILetters(t *testing.T) {
 	s := newMixedSite(t)
-	s.Apply(lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant, FoldCase: true}, Expected: lease.AnyVersion})
 	release := s.hold("sim", "Émile", "")
 	s.hold("sim", "ÉMILE", "")
 	s.Pass(time.Minute)
 	release()
 	sums := must(s.api.UsageSums(t.Context(), &pb.UsageSumsRequest{By: "user", User: "émilE"})).Sums
-	s.want("1 émile 2", len(sums), sums[0].Key, sums[0].Peak)
+	s.want("1 Émile 2", len(sums), sums[0].Key, sums[0].Peak)
 	s.want("Émile", must(s.api.Usage(t.Context(), &pb.UsageRequest{User: "émile"})).Records[0].User)
 }
 

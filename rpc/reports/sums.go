@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -67,6 +68,7 @@ func (s *Service) UsageSums(ctx context.Context, req *pb.UsageSumsRequest) (*pb.
 	if page.next != "" {
 		answer.NextPageToken = &page.next
 	}
+	page.mergeSpellings(history.RowsOf(part))
 	for _, k := range slices.SortedFunc(maps.Keys(sums), featureKey.compare) {
 		for _, key := range slices.Sorted(maps.Keys(sums[k])) {
 			if t := sums[k][key]; t.Peak+t.Attempts > 0 {
@@ -138,6 +140,24 @@ func (p *sumPage) halve() error {
 		}
 	}
 	return nil
+}
+
+// mergeSpellings adds up the totals that belong in one row.
+func (p *sumPage) mergeSpellings(rows *names.Rows) {
+	for k, totals := range p.sums {
+		for key := range totals {
+			rows.Add(k.tenant, key)
+		}
+	}
+
+	for k, totals := range p.sums {
+		for key, t := range totals {
+			if label := rows.Label(k.tenant, key); label != key {
+				addTotal(entry(totals, label), t)
+				delete(totals, key)
+			}
+		}
+	}
 }
 
 func addTotal(sum, t *hv1.Total) {

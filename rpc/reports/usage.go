@@ -6,6 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/encode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -16,6 +17,7 @@ func (s *Service) Usage(ctx context.Context, req *pb.UsageRequest) (*pb.UsageRes
 	if err != nil {
 		return nil, err
 	}
+	p.Keep = auth.CallerOf(ctx).OnlyOwn(p.User)
 	p.Version = req.GetVersion()
 	answer := &pb.UsageResponse{OldestFirst: p.OldestFirst}
 	return answer, s.read(ctx, &s.pageSlots, req.GetTenant(), func(r reader) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // Rules map a user's OpenID Connect claims to a name, role and tenant. The zero value denies everyone.
@@ -173,7 +174,7 @@ func (r *Rules) client(c claims, user string, tenantIsOptional bool) (t access.T
 			user, r.NameClaim, maxName)
 	}
 	login, domain, _ := strings.Cut(user, "@")
-	if login != "" && slices.ContainsFunc(r.LoginDomains, func(listed string) bool { return equalDomains(listed, domain) }) {
+	if login != "" && names.IsLoginDomain(r.LoginDomains, domain) {
 		user = login
 	}
 	t = access.Token{Role: access.Client, User: user, Tenant: lease.DefaultTenant}
@@ -184,8 +185,6 @@ func (r *Rules) client(c claims, user string, tenantIsOptional bool) (t access.T
 	return t, err
 }
 
-// equalDomains ignores only the case of ASCII letters, because a domain with a similar letter has another owner.
-func equalDomains(x, y string) bool { return len(x) == len(y) && strings.EqualFold(x, y) }
 
 // only returns the single value of the claim that names a user's tenant or vendor.
 func (c claims) only(name, what, user string) (string, error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 const (
@@ -154,7 +155,7 @@ func tokensToRevoke(signedIn []access.Token, next access.Token, now lease.Date) 
 	for _, t := range signedIn {
 		if t.Expired(now) {
 			expired = append(expired, t.ID)
-		} else if t.User == next.User && t.Tenant == next.Tenant {
+		} else if names.VerifiedUser(t.User).Matches(names.VerifiedUser(next.User)) && t.Tenant == next.Tenant {
 			own = append(own, t.ID)
 		}
 	}

@@ -19,7 +19,7 @@ var previewChecks = []mutant{
 	},
 	{
 		name: "lingering-guest", what: "a lingering seat leaves its index when its user is verified",
-		edits: []edit{{"lease/pin.go", "who.guest = false", ""}},
+		edits: []edit{{"lease/principal_names.go", "who.guest = false", ""}},
 		tests: []test{regression("TestLingeringSeatIsReusedAfterItsUserHasBeenVerified")},
 	},
 }

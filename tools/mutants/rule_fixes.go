@@ -53,7 +53,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "job-any-checkout", what: "any listed checkout takes a booking that names its job",
-		edits: []edit{{"lease/mirror_jobs.go", "jobNameOf(r.booker(), anyHost)", "only"}},
+		edits: []edit{{"lease/mirror_jobs.go", "ld.jobNameOf(r.booker(), anyHost)", "only"}},
 		tests: []test{invariant("mirrored-jobs")},
 	},
 	{

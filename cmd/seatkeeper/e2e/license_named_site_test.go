@@ -112,25 +112,25 @@ func TestJobsAndCountsKeepNamedSeatsApartFromFloatingOnes(t *testing.T) {
 	prolog(cli.ExitNoSeat, "late", "cad")
 }
 
-func TestEngineerSeesOwnSeatsUnderAnotherSpellingOnlyIfThePolicyIgnoresCase(t *testing.T) {
+func TestEngineerSeesOwnSeatsInAnyLetterCaseAndKillNamesAGuest(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withNodes(1), withFeatures(sampleFeature("cad", 2, longTTLProfile)))
 	s.mustCheckoutAs(t, "cad", "JSmith")
 	engineer := s.envWithToken(s.newToken(t, "--role", "client", "--tenant", "default", "--user", "jsmith"))
-	for _, c := range []struct {
-		policy string
-		listed bool
-	}{{"ignore_case: false", false}, {"ignore_case_of: [other]", false}, {"ignore_case_of: [" + s.Vendor.Name + "]", true}, {"ignore_case: true", true}} {
-		s.mustSucceed(t, "policy", "apply", writeTempFile(t, "policy.yaml", c.policy+"\nlinger: [{time: 1m}]\n"))
-		_, stdout, stderr := run(t, engineer, "leases", "-o", "json")
-		if strings.Contains(stdout, "JSmith") != c.listed || strings.Contains(stdout, `"session_id": ""`) {
-			t.Errorf("with %s, the listing is:\n%s%s", c.policy, stdout, stderr)
-		}
+	guest := s.envWithToken(s.newToken(t, "--role", "client", "--tenant", "default", "--user", "jsmith@partner.example"))
+	if code, _, stderr := run(t, guest, "checkout", "cad"); code != cli.ExitOK {
+		t.Fatalf("the guest's checkout: %s", stderr)
 	}
-	s.cli(t, "kill", "--user", "jsmith")
-	if leases := s.leases(t, "cad"); len(leases) != 1 || leases[0].State != "active" {
-		t.Errorf("kill did not compare the names exactly: %v", leases)
+
+	_, stdout, stderr := run(t, engineer, "leases", "-o", "json")
+	if !strings.Contains(stdout, "JSmith") || strings.Contains(stdout, "partner") || strings.Contains(stdout, `"session_id": ""`) {
+		t.Errorf("the listing is:\n%s%s", stdout, stderr)
+	}
+
+	s.expect(t, cli.ExitOK, "kill --user jsmith", "stay: jsmith@partner.example")
+	if leases := s.leases(t, "cad"); len(leases) != 1 || leases[0].User != "jsmith@partner.example" {
+		t.Errorf("these leases remain: %v", leases)
 	}
 }
 

@@ -40,11 +40,12 @@ function add(app, known) {
 }
 
 /** showRemains is the last step of a removal, because its link can leave the page. @param {Colleague} colleague @param {Api.TokenRevokeResponse} removal */
-function showRemains({ tenant, user }, { policy_note: named, sign_in_note: signIn }) {
-  if (!named && !signIn) return;
+function showRemains({ tenant, user }, { policy_note: named, sign_in_note: signIn, namesake_note: namesakes }) {
+  if (!named && !signIn && !namesakes) return;
   const dialog = modal('remains', `What remains of ${user}`,
     named && h('p', null, `${named} `, h('a', { href: urlOf('policy', { tenant }), text: 'Open the policy' })),
     signIn && h('p', { text: signIn }),
+    namesakes && h('p', { text: namesakes }),
     h('div', { class: 'buttons' }, button('Close', () => dialog.close())));
 }
 

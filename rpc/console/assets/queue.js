@@ -54,8 +54,9 @@ function externalWaiters({ tenant, mirror, key, waiters: list }) {
  * waiters lists the requests in the queue.
  * @param {App} app @param {string} tenant
  * @param {(place: Api.QueuePlace) => boolean} [wanted] selects among the requests on the API's largest page
+ * @param {string} [user] selects the requests of one user
  */
-export function waiters(app, tenant, wanted) {
+export function waiters(app, tenant, wanted, user) {
   /** @type {Table<Waiter>} */
   const table = new Table('Queue', [
     /** @type {Column<Waiter>} */ (itemsColumn(app)),
@@ -75,15 +76,22 @@ export function waiters(app, tenant, wanted) {
   ], { key: (p) => p.ticket });
   /** @param {Api.QueueListResponse} answer */
   function draw(answer) {
-    const all = [...answer.places, ...(answer.external ?? []).flatMap(externalWaiters)];
+    const all = [...answer.places, ...(answer.external ?? []).flatMap(externalWaiters).filter((w) => !user || w.user === user)];
     const places = wanted ? all.filter(wanted) : all;
     table.set(places, MAX_ROWS);
     if (answer.next_page_token || places.length > MAX_ROWS) return 'More requests are queued. To see all, run: seatkeeper queue';
     if (app.onlyOwn) return places.length ? 'Only your own requests are shown.' : 'You have no request in the queue.';
     if (places.length) return '';
-    return wanted ? 'No requests are waiting.' : 'The queue is empty.';
+    return wanted || user ? 'No requests are waiting.' : 'The queue is empty.';
   }
-  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/queue', { tenant, limit: wanted ? 0 : MAX_ROWS, stale: app.frame.stale }, signal);
+  /** @param {AbortSignal} signal */
+  async function ask(signal) {
+    const query = { tenant, limit: wanted || user ? 0 : MAX_ROWS, stale: app.frame.stale };
+    const answer = await get('/v1/queue', { ...query, user }, signal);
+    if (!user || app.onlyOwn || !app.status.pools.some((p) => p.external)) return answer;
+    // Only the whole listing has the queues of third-party servers.
+    return { ...answer, external: (await get('/v1/queue', query, signal)).external };
+  }
   return reader(app, { call: 'GET /v1/queue', ask, draw }, table.el);
 }
 

@@ -109,9 +109,9 @@ function summary(leases) {
 }
 
 /** whatRemains says how to free the seats that a user keeps. @param {Api.KillResponse} response */
-function whatRemains({ killed, booking_note: bookings }) {
+function whatRemains({ killed, booking_note: bookings, namesake_note: namesakes }) {
   const borrowed = killed.some(isBorrowed) && 'To free a borrowed seat early, revoke it under Leases and select "Free the seat now", if its license allows that.';
-  return [borrowed, bookings].filter(Boolean).join(' ');
+  return [borrowed, bookings, namesakes].filter(Boolean).join(' ');
 }
 
 /** effects describes what revoking all leases of a user would do. @param {App} app @param {Api.KillResponse} preview */

@@ -85,7 +85,7 @@ export function user(app, params) {
   }));
   const ended = endedLeases(app, filter, () => Boolean(which.value));
   const held = holders(app, subject, () => true);
-  const waiting = waiters(app, tenant, (place) => app.onlyOwn || place.user === name);
+  const waiting = waiters(app, tenant, undefined, name);
   const used = sums(app, { filter, grouping: () => 'feature', period: days.params, most: 100, brief: true });
   const wait = currentWait(app);
   const toDenials = h('a', { text: 'All denials' });

@@ -56,7 +56,7 @@ func (c *Config) ClientSettings() auth.ClientSettings {
 	networks, _ := auth.ParseNetworks(c.Access.Networks)
 	proxies, _ := listener.ParseProxies(c.TrustedProxies)
 	public, _ := c.Access.publicHostPorts()
-	return auth.ClientSettings{Networks: networks, Proxies: proxies, ShowHolders: c.Access.ShowHolders, TokensPerTenant: c.Access.TokensPerTenant,
+	return auth.ClientSettings{Networks: networks, Proxies: proxies, ShowHolders: c.Access.ShowHolders, LoginDomains: c.OIDC.LoginDomains, TokensPerTenant: c.Access.TokensPerTenant,
 		HideNodeAlarms: c.Access.HideNodeAlarms, PublicAddresses: public, SystemCA: c.Access.SystemCA}
 }
 

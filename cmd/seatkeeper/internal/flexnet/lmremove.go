@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 const lmremoveUsage = `usage: lmremove [-c license_file_list] feature user host display
@@ -67,10 +68,10 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 	return h, list, nil
 }
 
-// The names method reports whether a lease matches lmremove's arguments. Names are compared in the form that lmstat
+// selects reports whether a lease matches lmremove's arguments. Names are compared in the form that lmstat
 // prints. The feature argument may name the lease's feature, or the suite or license token pool that provides the
 // lease's seats.
-func (h *lmHolder) names(l *pb.LeaseEntry) bool {
+func (h *lmHolder) selects(l *pb.LeaseEntry) bool {
 	feature, handle := lmFeatureName(h.Feature), l.Handle
 	switch {
 	case l.Draw != nil && lmFeatureName(l.Draw.Feature) == feature:
@@ -81,7 +82,9 @@ func (h *lmHolder) names(l *pb.LeaseEntry) bool {
 	if h.handle != 0 {
 		return uint64(handle) == h.handle
 	}
-	return (lmUserName(l.User) == h.User || flexnet.Word(l.User) == flexnet.Word(h.User)) && lmHost(l.Host) == lmHost(h.Host) && lmDisplay(l.Display) == lmDisplay(h.display)
+	user := names.Fold(h.User)
+	sameUser := names.Fold(lmUserName(l.User)) == user || names.Fold(flexnet.Word(l.User)) == flexnet.Word(user)
+	return sameUser && names.Machine(lmHost(l.Host)) == names.Machine(lmHost(h.Host)) && lmDisplay(l.Display) == lmDisplay(h.display)
 }
 
 func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, error) {
@@ -96,14 +99,14 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	if err != nil {
 		return nil, err
 	}
-	found := slices.DeleteFunc(slices.Clone(all.Leases), func(l *pb.LeaseEntry) bool { return !h.names(l) })
+	found := slices.DeleteFunc(slices.Clone(all.Leases), func(l *pb.LeaseEntry) bool { return !h.selects(l) })
 	switch {
 	case len(found) == 0 && req.Handle != 0: // if the handle belongs to a queued request, a dry run of Kill returns an error that says so
 		_, err := u.conn.Cluster.Kill(ctx, &pb.KillRequest{Tenant: u.tenant(), Handles: []uint32{req.Handle}, DryRun: true})
 		return nil, cli.APIError(err)
 	case len(found) > 0 && h.handle >= drawnHandles: // to free seats of a suite or license token pool, revoke every lease that uses them
 		return slices.DeleteFunc(all.Leases, func(l *pb.LeaseEntry) bool { return l.GetDraw().GetId() != found[0].Draw.Id }), nil
-	case slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool { return l.User != found[0].User }):
+	case slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool { return names.Fold(l.User) != names.Fold(found[0].User) }):
 		return nil, fmt.Errorf("several users are shown as %s; give the exact user name, or use -h with a handle", h.User)
 	}
 	return found, nil

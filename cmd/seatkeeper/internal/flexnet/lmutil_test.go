@@ -196,8 +196,8 @@ func TestLmremoveMatchesHoldersByTheNamesThatLmstatPrints(t *testing.T) {
 		"-c 7800@n1 -h cad n 1 42": true,
 	} {
 		h, _, err := ParseLmremove(strings.Fields(args))
-		if err != nil || h.names(l) != want {
-			t.Errorf("lmremove %s: %v %v, want %v", args, h.names(l), err, want)
+		if err != nil || h.selects(l) != want {
+			t.Errorf("lmremove %s: %v %v, want %v", args, h.selects(l), err, want)
 		}
 	}
 	for _, args := range []string{"", "cad", "-h cad n 1", "-h cad n 1 x", "a b c d e"} {

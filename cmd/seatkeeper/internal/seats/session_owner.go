@@ -5,6 +5,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/internal/owner"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -72,7 +73,7 @@ func (s *Session) compare(ctx context.Context, c *cli.Conn, j job) (*owner.Diffe
 		switch {
 		case d != nil && d.Field == owner.User:
 			me, err := c.Client.Access().WhoAmI(ctx, &pb.WhoAmIRequest{})
-			if err != nil || me.GetUser() != j.named.User {
+			if err != nil || !names.VerifiedUser(me.GetUser()).Matches(names.User(j.named.User)) {
 				return d, err
 			}
 			j.named.User = "" // the cluster has replaced the login name with the user of the access token

@@ -781,7 +781,9 @@ type TokenRevokeResponse struct {
 	// With `user`, a sentence about what the revocation does not end, if the user had signed in by single sign-on.
 	SignInNote *string `protobuf:"bytes,4,opt,name=sign_in_note,json=signInNote,proto3,oneof" json:"sign_in_note,omitempty"`
 	// What differs and, in a preview, who is affected.
-	Preview       *ChangePreview `protobuf:"bytes,5,opt,name=preview,proto3" json:"preview,omitempty"`
+	Preview *ChangePreview `protobuf:"bytes,5,opt,name=preview,proto3" json:"preview,omitempty"`
+	// With `user`, a sentence about the users with the same short name whose tokens stay, if there are any.
+	NamesakeNote  *string `protobuf:"bytes,6,opt,name=namesake_note,json=namesakeNote,proto3,oneof" json:"namesake_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -849,6 +851,13 @@ func (x *TokenRevokeResponse) GetPreview() *ChangePreview {
 		return x.Preview
 	}
 	return nil
+}
+
+func (x *TokenRevokeResponse) GetNamesakeNote() string {
+	if x != nil && x.NamesakeNote != nil {
+		return *x.NamesakeNote
+	}
+	return ""
 }
 
 // WhoAmIRequest is the request for `Access.WhoAmI`.
@@ -1450,7 +1459,7 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x10\n" +
-	"\x03all\x18\x04 \x01(\bR\x03all\"\x8f\x02\n" +
+	"\x03all\x18\x04 \x01(\bR\x03all\"\xcb\x02\n" +
 	"\x13TokenRevokeResponse\x124\n" +
 	"\arevoked\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\arevoked\x12\x1c\n" +
 	"\tremaining\x18\x02 \x01(\rR\tremaining\x12$\n" +
@@ -1458,9 +1467,11 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"policyNote\x88\x01\x01\x12%\n" +
 	"\fsign_in_note\x18\x04 \x01(\tH\x01R\n" +
 	"signInNote\x88\x01\x01\x126\n" +
-	"\apreview\x18\x05 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreviewB\x0e\n" +
+	"\apreview\x18\x05 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\x12(\n" +
+	"\rnamesake_note\x18\x06 \x01(\tH\x02R\fnamesakeNote\x88\x01\x01B\x0e\n" +
 	"\f_policy_noteB\x0f\n" +
-	"\r_sign_in_note\"\x0f\n" +
+	"\r_sign_in_noteB\x10\n" +
+	"\x0e_namesake_note\"\x0f\n" +
 	"\rWhoAmIRequest\"\x90\x02\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +

@@ -2873,7 +2873,10 @@ type KillResponse struct {
 	// none, or if the request does not select by user.
 	BookingNote *string `protobuf:"bytes,5,opt,name=booking_note,json=bookingNote,proto3,oneof" json:"booking_note,omitempty"`
 	// What differs and, in a preview, who is affected.
-	Preview       *ChangePreview `protobuf:"bytes,6,opt,name=preview,proto3" json:"preview,omitempty"`
+	Preview *ChangePreview `protobuf:"bytes,6,opt,name=preview,proto3" json:"preview,omitempty"`
+	// A message that names the users with the same short name whose leases and queue entries stay, such as guests. Absent
+	// if there are none.
+	NamesakeNote  *string `protobuf:"bytes,7,opt,name=namesake_note,json=namesakeNote,proto3,oneof" json:"namesake_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2948,6 +2951,13 @@ func (x *KillResponse) GetPreview() *ChangePreview {
 		return x.Preview
 	}
 	return nil
+}
+
+func (x *KillResponse) GetNamesakeNote() string {
+	if x != nil && x.NamesakeNote != nil {
+		return *x.NamesakeNote
+	}
+	return ""
 }
 
 // LiftFenceRequest is the request for `Cluster.LiftFence`.
@@ -4883,7 +4893,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
 	"session_id\x18\x06 \x01(\tR\tsessionId\x12\x18\n" +
 	"\afeature\x18\a \x01(\tR\afeature\x12\x17\n" +
-	"\adry_run\x18\b \x01(\bR\x06dryRun\"\x8c\x02\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\"\xc8\x02\n" +
 	"\fKillResponse\x121\n" +
 	"\x06killed\x18\x01 \x03(\v2\x19.seatkeeper.v1.LeaseEntryR\x06killed\x12\x1d\n" +
 	"\n" +
@@ -4891,8 +4901,10 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12%\n" +
 	"\x0ecanceled_waits\x18\x04 \x01(\rR\rcanceledWaits\x12&\n" +
 	"\fbooking_note\x18\x05 \x01(\tH\x00R\vbookingNote\x88\x01\x01\x126\n" +
-	"\apreview\x18\x06 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreviewB\x0f\n" +
-	"\r_booking_note\"p\n" +
+	"\apreview\x18\x06 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\x12(\n" +
+	"\rnamesake_note\x18\a \x01(\tH\x01R\fnamesakeNote\x88\x01\x01B\x0f\n" +
+	"\r_booking_noteB\x10\n" +
+	"\x0e_namesake_note\"p\n" +
 	"\x10LiftFenceRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12*\n" +

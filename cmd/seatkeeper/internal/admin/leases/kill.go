@@ -126,8 +126,10 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 		for _, impact := range answer.Preview.GetImpacts() {
 			t.Text("%s", cli.Printable(impact.Text))
 		}
-		if answer.BookingNote != nil {
-			t.Text("%s", cli.Printable(*answer.BookingNote))
+		for _, note := range []*string{answer.BookingNote, answer.NamesakeNote} {
+			if note != nil {
+				t.Text("%s", cli.Printable(*note))
+			}
 		}
 	}
 	return errors.Join(a.Print(answer, draw), missing)

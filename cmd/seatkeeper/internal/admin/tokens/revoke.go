@@ -189,7 +189,7 @@ func printHoldings(ctx context.Context, a *cli.App, c *cli.Conn, tenant, user st
 }
 
 func printNotes(a *cli.App, answer *pb.TokenRevokeResponse) {
-	for _, note := range []*string{answer.PolicyNote, answer.SignInNote} {
+	for _, note := range []*string{answer.NamesakeNote, answer.PolicyNote, answer.SignInNote} {
 		if note != nil {
 			fmt.Fprintln(a.Stderr, cli.Printable(*note))
 		}

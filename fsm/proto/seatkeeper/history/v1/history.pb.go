@@ -740,7 +740,8 @@ type Holder struct {
 	VendorDefined string                 `protobuf:"bytes,6,opt,name=vendor_defined,json=vendorDefined,proto3" json:"vendor_defined,omitempty"`
 	Groups        []string               `protobuf:"bytes,7,rep,name=groups,proto3" json:"groups,omitempty"`
 	HostGroups    []string               `protobuf:"bytes,8,rep,name=host_groups,json=hostGroups,proto3" json:"host_groups,omitempty"`
-	IgnoreCase    bool                   `protobuf:"varint,9,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
+	// Unused. Earlier releases set it.
+	IgnoreCase    bool `protobuf:"varint,9,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
