@@ -44,6 +44,7 @@ func newHistory(in *Input, s stock) (*history, error) {
 		return nil, err
 	}
 	h := &history{from: in.From, to: in.To, gaps: in.Gaps, waitsKnownFrom: math.MaxInt64}
+	in.records.identify()
 	list := in.records.list
 	if dropped := in.records.dropped; dropped != 0 {
 		h.from = max(h.from, min(dropped, h.to-1))
@@ -127,7 +128,7 @@ func (a *attempt) release() millis { return a.end() + a.held }
 // absorb extends an attempt's lease by a later one that shared its seats, and reports whether it did. The later lease is
 // then no request of its own. If the ledger of a replay shares the seats by itself, both leases stay.
 func (a *attempt) absorb(later *attempt, s stock) bool {
-	sameClient := a.who.User == later.who.User && a.who.Host == later.who.Host
+	sameClient := a.who.requester == later.who.requester
 	if later.end() >= a.release() || sameClient && s.shares() {
 		return false
 	}
@@ -154,7 +155,7 @@ func compareAttempts(a, b attempt) int {
 		return cmp.Compare(a.at, b.at)
 	}
 	return cmp.Or(cmp.Compare(a.action(), b.action()), cmp.Compare(a.waited, b.waited), cmp.Compare(a.held, b.held), cmp.Compare(a.wait, b.wait),
-		cmp.Compare(a.who.User, b.who.User), cmp.Compare(a.who.Host, b.who.Host), cmp.Compare(a.who.count, b.who.count),
+		cmp.Compare(a.who.requester.user, b.who.requester.user), cmp.Compare(a.who.requester.host, b.who.requester.host), cmp.Compare(a.who.count, b.who.count),
 		cmp.Compare(a.session, b.session), cmp.Compare(a.instance, b.instance), cmp.Compare(a.result, b.result))
 }
 
@@ -174,7 +175,7 @@ func (h *history) index(s stock) {
 			h.waitsKnownFrom = min(h.waitsKnownFrom, a.at)
 		}
 		if c := a.who; c.items == nil {
-			name := cmp.Or(c.User, c.Host)
+			name := cmp.Or(c.requester.user, c.requester.host)
 			if _, known := people[name]; !known {
 				people[name] = len(people)
 			}

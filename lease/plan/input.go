@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/names"
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
@@ -171,9 +172,10 @@ func (k *clientKey) size() int {
 // client says who asks for what. Many records share one client.
 type client struct {
 	clientKey
-	records int
-	person  int          // the index in history.people
-	items   []lease.Item // always one item
+	requester requester // set by records.identify
+	records   int
+	person    int          // the index in history.people
+	items     []lease.Item // always one item
 	// leases counts the client's leases, and joins counts those that shared the seats of an earlier lease.
 	leases, joins int
 }
@@ -203,6 +205,7 @@ func (s *records) add(r record, key clientKey, session lease.SessionID, instance
 	if s.clients == nil {
 		s.clients = map[clientKey]*client{}
 	}
+	key.User, key.Host, key.Project = names.Fold(key.User), names.Fold(key.Host), names.Fold(key.Project)
 	r.who = s.clients[key]
 	if r.who == nil {
 		r.who = &client{clientKey: key}
@@ -218,6 +221,17 @@ func (s *records) add(r record, key clientKey, session lease.SessionID, instance
 		heap.Pop(s)
 	}
 	return s.dropped == 0 || r.date > s.dropped
+}
+
+// identify gives the spellings of one user on one machine the same requester. It needs all records.
+func (s *records) identify() {
+	users := names.NewRows(names.User)
+	for key := range s.clients {
+		users.Add("", key.User)
+	}
+	for key, c := range s.clients {
+		c.requester = requester{users.Label("", key.User), names.Machine(key.Host)}
+	}
 }
 
 func (s *records) Len() int           { return len(s.list) }

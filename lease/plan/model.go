@@ -59,7 +59,7 @@ func (d *demand) liftLimit(how reading) {
 	refusals := map[requester]refusal{}
 	for i := range d.requests {
 		r := &d.requests[i]
-		earlier := refusals[r.who.requester()]
+		earlier := refusals[r.who.requester]
 		var since millis
 		if earlier.request != nil {
 			since = r.first().at - earlier.request.first().at
@@ -71,7 +71,7 @@ func (d *demand) liftLimit(how reading) {
 			earlier.request.work.length = since
 		case overlaps && !r.last().served() && (earlier.joins+1)*(r.who.leases-r.who.joins) <= r.who.joins && r.who.joins > 0:
 			// The client's sessions share seats, and this one would have shared them as often as the recorded ones did.
-			refusals[r.who.requester()] = refusal{earlier.request, earlier.joins + 1}
+			refusals[r.who.requester] = refusal{earlier.request, earlier.joins + 1}
 			r.tries = nil
 			continue
 		}
@@ -79,7 +79,7 @@ func (d *demand) liftLimit(how reading) {
 			r.work = work{}
 		}
 		if !r.last().served() {
-			refusals[r.who.requester()] = refusal{request: r}
+			refusals[r.who.requester] = refusal{request: r}
 		}
 	}
 	for i := range d.requests {

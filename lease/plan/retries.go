@@ -52,7 +52,7 @@ func (h *history) findSequentialAttempts() {
 		if g := account.lastGrant; g != nil && a.at < g.release() && a.at-g.end() <= restartWithin {
 			account.parallel = true
 		}
-		r := runs[a.who.requester()]
+		r := runs[a.who.requester]
 		if a.served() {
 			account.lastGrant = a
 			account.retried = account.retried || r.last != nil && !r.last.served() && a.at-r.last.end() <= restartWithin
@@ -63,7 +63,7 @@ func (h *history) findSequentialAttempts() {
 			r.last.sequential = true
 			a.sequential = true
 		}
-		runs[a.who.requester()] = run{a, r.afterGrant}
+		runs[a.who.requester] = run{a, r.afterGrant}
 	}
 	// An account that never got a seat shows neither pattern. It is taken for a person if people are seen to retry.
 	peopleRetry := slices.ContainsFunc(accounts, func(a account) bool { return a.retried && !a.parallel })
@@ -77,8 +77,6 @@ func (h *history) findSequentialAttempts() {
 
 // requester is a user on a host.
 type requester struct{ user, host string }
-
-func (c *client) requester() requester { return requester{c.User, c.Host} }
 
 // retries passes the attempts to usage.Demand. For each attempt, it returns the position of the attempt that repeats it,
 // counted from 1, or 0 if there is none.
@@ -95,11 +93,11 @@ func (h *history) retries(how reading) (next []int32, trueDenials int) {
 	for i := range h.attempts {
 		if a := &h.attempts[i]; !a.served() && !a.abandoned {
 			events = append(events, event{a.end(), denied, int32(i)})
-			wasDenied[a.who.User] = true
+			wasDenied[a.who.requester.user] = true
 		}
 	}
 	for i := range h.attempts {
-		if a := &h.attempts[i]; a.served() && wasDenied[a.who.User] {
+		if a := &h.attempts[i]; a.served() && wasDenied[a.who.requester.user] {
 			events = append(events, event{a.end(), leaseBegins, int32(i)})
 			if a.held > 0 {
 				events = append(events, event{a.release(), leaseEnds, int32(i)})
@@ -125,9 +123,9 @@ func (h *history) retries(how reading) (next []int32, trueDenials int) {
 			x.InstanceID = strconv.FormatUint(a.instance, 32)
 		}
 		if how != highest || a.sequential {
-			x.User, x.Host = a.who.User, a.who.Host
+			x.User, x.Host = a.who.requester.user, a.who.requester.host
 		}
-		holder := usage.Attempt{User: a.who.User}
+		holder := usage.Attempt{User: a.who.requester.user}
 		holds := how != lowest && a.held > 0
 		switch {
 		case e.kind == denied:

@@ -17,6 +17,7 @@ func (in *Input) WithSharedSeats(from, to lease.Date) (shared *Input, deniedHold
 	if !slices.ContainsFunc(in.records.list, func(r record) bool { return r.mayShare }) {
 		return nil, 0
 	}
+	in.records.identify()
 	list := slices.Clone(in.records.list)
 	slices.SortFunc(list, func(a, b record) int { return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.date, b.date)) })
 	last := map[requester]*record{} // the lease that ends last
@@ -28,7 +29,7 @@ func (in *Input) WithSharedSeats(from, to lease.Date) (shared *Input, deniedHold
 			clients[r.who] = new(*r.who)
 		}
 		r.who = clients[r.who]
-		held := last[r.who.requester()]
+		held := last[r.who.requester]
 		holds := held != nil && r.start < held.date
 		switch {
 		case r.mayShare:
@@ -38,7 +39,7 @@ func (in *Input) WithSharedSeats(from, to lease.Date) (shared *Input, deniedHold
 				overlaps = true
 			}
 			if !holds || r.date > held.date {
-				last[r.who.requester()] = r
+				last[r.who.requester] = r
 			}
 		case holds && r.unmet && r.result == deniedForSeats && r.who.count <= held.who.count && from <= r.date && r.date < to:
 			deniedHolders++
