@@ -35,7 +35,7 @@ func (h *accessService) dropExpired(ctx context.Context, next *access.Token, ove
 	default:
 		ids = firstExpired(table.Expiring(), settled-lease.Date(alarms.ExpiredTokenNotice/time.Millisecond))
 	}
-	_, err = removeUnrecorded(ctx, h.s, ids[:min(len(ids), maxDropped)], func(id string) lease.Command { return fsm.RevokeToken{ID: id, By: "expiry"} })
+	_, err = removeAll(ctx, h.s, ids[:min(len(ids), maxDropped)], func(id string) lease.Command { return fsm.RevokeToken{ID: id, By: "expiry"} }, nil)
 	return err
 }
 

@@ -11,36 +11,20 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/changes"
 )
 
-// removeAll removes items of one tenant as one recorded change, and returns those that were not already gone. The first
-// command carries the record for all, so that a failing leader cannot lose it.
-func removeAll[T any](ctx context.Context, s *Services, items []T, command func(T) lease.Command, describe func([]T) *changes.Description) ([]T, error) {
-	if len(items) == 0 {
-		return nil, nil
-	}
-	_, err := s.cfg.ReplicateAs(ctx, command(items[0]), describe(items))
-	if err != nil && !wasGone(err) {
-		return nil, err
-	}
-	recorded := err == nil
-
-	removed, err := removeUnrecorded(ctx, s, items[1:], command)
-	if recorded {
-		return append(items[:1:1], removed...), err
-	}
-	if len(removed) > 0 {
-		s.cfg.Record(ctx, describe(removed))
-	}
-	return removed, err
-}
-
-// removeUnrecorded proposes the commands concurrently, so that they share log entries.
-func removeUnrecorded[T any](ctx context.Context, s *Services, items []T, command func(T) lease.Command) (removed []T, err error) {
-	group, ctx := errgroup.WithContext(ctx)
+// removeAll removes items of one tenant as one recorded change, and returns those that were not already gone. It proposes the
+// commands concurrently, so that they share log entries. The first carries the record for all, which is then committed with them.
+// If describe is nil, nothing is recorded.
+func removeAll[T any](ctx context.Context, s *Services, items []T, command func(T) lease.Command, describe func([]T) *changes.Description) (removed []T, err error) {
+	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(fsm.MaxBatch)
 	applied := make([]bool, len(items))
 	for i, item := range items {
+		var record *changes.Description
+		if i == 0 && describe != nil {
+			record = describe(items)
+		}
 		group.Go(func() error {
-			_, err := s.cfg.ReplicateAs(ctx, command(item), nil)
+			_, err := s.cfg.ReplicateAs(groupCtx, command(item), record)
 			applied[i] = err == nil
 			if wasGone(err) {
 				return nil
@@ -54,6 +38,9 @@ func removeUnrecorded[T any](ctx context.Context, s *Services, items []T, comman
 		if applied[i] {
 			removed = append(removed, item)
 		}
+	}
+	if describe != nil && len(removed) > 0 && !applied[0] {
+		s.cfg.Record(ctx, describe(removed))
 	}
 	return removed, err
 }
