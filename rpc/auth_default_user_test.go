@@ -35,7 +35,7 @@ func wantHolders(t *testing.T, node *fakeNode, want ...string) {
 func TestDefaultUserYieldsOnlyToTheUserOfTheAccessToken(t *testing.T) {
 	a := startBorrowAPI(t)
 	a.node.createToken(t, access.Token{Role: access.Admin})
-	ann := "Bearer " + a.node.createToken(t, access.Token{Role: access.Client, User: "Ann"})
+	ann := "Bearer " + a.node.createToken(t, access.Token{Role: access.Client, User: "a.lee"})
 	shared := "Bearer " + a.node.createToken(t, access.Token{Role: access.Client})
 	for _, token := range []string{ann, shared} {
 		for _, call := range [][2]string{
@@ -48,7 +48,7 @@ func TestDefaultUserYieldsOnlyToTheUserOfTheAccessToken(t *testing.T) {
 		}
 	}
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","user":"ann"}`, "Authorization", ann), 403, lease.Forbidden)
-	wantHolders(t, a.node, "Ann", "Ann", "ann", "ann")
+	wantHolders(t, a.node, "a.lee", "a.lee", "ann", "ann")
 }
 
 func TestDefaultUserYieldsToTheUserOfTheClientCertificate(t *testing.T) {

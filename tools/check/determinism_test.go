@@ -9,7 +9,7 @@ import (
 
 // Every replica must compute the same state from the same log, so these packages may use only
 // the deterministic parts of the standard library.
-const purePackages patterns = "lease lease/access lease/flexnet lease/internal/table internal/timetext lease/usage"
+const purePackages patterns = "lease lease/names lease/access lease/flexnet lease/internal/table internal/timetext lease/usage"
 
 var impureImports = map[string]string{
 	"net":          "the rules perform no I/O",

@@ -48,8 +48,10 @@ const (
 
 var importRules = []importRule{
 	// These rules enforce the layers lease, fsm, cluster, rpc and cmd. A layer must not import a later one.
-	{from: "internal/...", except: "internal/machine", only: "internal/...",
+	{from: "internal/...", except: "internal/machine internal/owner", only: "internal/...",
 		why: "any layer may use these helpers, so they depend on none"},
+	{from: "internal/owner", only: "lease/names",
+		why: "it only compares the owners of sessions"},
 	{from: "internal/machine", only: "lease/license",
 		why: "it only adds the system's machine ID to the license format, which does no I/O"},
 	{from: "lease/...", only: "lease/... internal/lazyregexp internal/plaintext internal/strictyaml internal/timetext",
