@@ -45,7 +45,7 @@ var mixtureCases = slices.Concat(generatedCases, []string{
 func mixture(r *run) {
 	c := r.newClusterWith(accountChecks | listingChecks)
 	c.observe = r.noteResult
-	g := generator.New(r.Run, c, accountScope, generator.Tenants...)
+	g := generator.New(r.Run, c, accountScope|r.spellings(), generator.Tenants...)
 	for range r.Steps(400) {
 		g.Step()
 	}
@@ -66,7 +66,7 @@ var listingCases = slices.Concat(generatedCases, []string{
 func listings(r *run) {
 	c := r.newClusterWith(consistencyChecks | listingChecks)
 	c.observe = r.noteResult
-	g := generator.New(r.Run, c, listingScope, generator.Tenants...)
+	g := generator.New(r.Run, c, listingScope|r.spellings(), generator.Tenants...)
 	for range r.Steps(300) {
 		g.Step()
 	}
@@ -88,7 +88,7 @@ func purchases(r *run) {
 		r.noteResult(s)
 		products.check(s)
 	}
-	scope := pick(r, purchaseSubjects...) | generator.LateExpiry | generator.Editions | generator.Lifecycle
+	scope := pick(r, purchaseSubjects...) | generator.LateExpiry | generator.Editions | generator.Lifecycle | r.spellings()
 	scope |= pick(r, 0, generator.ChangingTerms|generator.AllRules|generator.NamedUsers)
 	g := generator.New(r.Run, c, scope, generator.Tenants...)
 	for range r.Steps(200) {

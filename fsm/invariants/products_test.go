@@ -91,7 +91,7 @@ func reuses(s result, before *listing, h holder, who lease.Principal, seats int)
 		if e.Kind != lease.Ended || old == nil || e.Release != lease.ReleasedLingerOver {
 			continue
 		}
-		if old.Principal.User != who.User && !mayShare(old.pool.Share, old.Principal, who) {
+		if !sameUser(old.Principal.User, who.User) && !mayShare(old.pool.Share, old.Principal, who) {
 			continue
 		}
 		for ended, had := range holdersOf(old) {

@@ -32,6 +32,10 @@ var properties = []property{
 	{name: "replicas", program: replicas, seeds: 150, cases: replicaCases, weight: 6},
 	{name: "purchases", program: purchases, seeds: 60, cases: purchaseCases, weight: 6, failsAt: 6},
 	{name: "change-previews", program: changePreviews, seeds: 100, cases: changePreviewCases, weight: 3},
+	{name: "letter-case", program: letterCase, seeds: 50, cases: spellingCases, weight: 2, failsAt: 9},
+	{name: "one-domain", program: oneDomain, seeds: 50, cases: spellingCases, weight: 2, failsAt: 9},
+	{name: "namesakes", program: namesakes, seeds: 40, cases: namesakeCases, weight: 2},
+	{name: "raise", program: raiseKeepsLeases, seeds: 100, cases: raiseCases, weight: 2},
 
 	// These properties generate their own, more limited command sequences, so they can predict the results more precisely.
 	// Most of them license the same seats in several forms: as a plain feature, a package, a suite, or for license tokens.

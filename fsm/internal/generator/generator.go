@@ -45,6 +45,8 @@ const (
 	WrongClocks
 	// NamedUsers adds license lines for named users, and include rules that name those users.
 	NamedUsers
+	// Spellings writes users, hosts and projects in any letter case, and gives some users and hosts a domain.
+	Spellings
 	// Malformed sets single fields of commands to values that no correct client sends.
 	Malformed
 
@@ -204,6 +206,9 @@ func (g *Generator) propose(cmds ...lease.Command) []lease.Reply {
 	for _, cmd := range cmds {
 		if cmd == nil {
 			continue
+		}
+		if g.has(Spellings) {
+			cmd = g.respell(cmd)
 		}
 		if g.sometimes(Malformed, 25) {
 			cmd = g.corrupt(cmd)
