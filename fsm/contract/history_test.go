@@ -133,7 +133,7 @@ func (h *history) request() request {
 	q := request{session: h.sessions, tenant: h.accounts[0].tenant, user: proptest.Pick(h, users...), host: "desk", seats: 1}
 	q.feature = proptest.Pick(h, features...)
 	if h.OneIn(8) {
-		q.host = "laptop"
+		q.host = otherDesk
 	}
 	if h.OneIn(8) {
 		q.seats = h.Between(2, 3)

@@ -130,13 +130,6 @@ func (h *namedHistory) namedProducts(tenant string) (list []product) {
 	return list
 }
 
-// sameUser compares the names in policies, which have no domain, and the logins that programs report.
-func sameUser(x, y string) bool {
-	return strings.EqualFold(strings.TrimSuffix(x, domain), strings.TrimSuffix(y, domain))
-}
-
-const domain = "@corp.example.com"
-
 // selects reports whether a rule names a pool's product, and its vendor and version if it has any.
 func selects(r lease.Rule, p *pool) bool {
 	name, version, _ := strings.Cut(r.Feature, ":VERSION=")
@@ -215,7 +208,7 @@ func (h *namedHistory) holdersOf(of product) (users []string) {
 func (h *namedHistory) start() {
 	h.sessions++
 	of := proptest.Pick(h, h.accounts...)
-	who := lease.Principal{User: proptest.Pick(h, append(namedPeople, "Bob"+domain)...), Host: proptest.Pick(h, "desk", "laptop")}
+	who := lease.Principal{User: proptest.Pick(h, append(namedPeople, "Bob@"+domain, domain+`\cy`)...), Host: proptest.Pick(h, "desk", "DESK", "laptop")}
 	item := lease.Item{Feature: proptest.Pick(h, "cad", "cad", "paint", "sculpt"), Count: 1 + h.Weighted([]int{15, 1}), Accept: lease.Accept{Keys: of.vendor}}
 	var cmd lease.Command = lease.Checkout{Tenant: of.tenant, Session: sessionRef(h.sessions), Principal: who, Items: []lease.Item{item}}
 	borrows := h.OneIn(12)
@@ -274,10 +267,9 @@ func (h *namedHistory) checkDenial(of product, user string, refusal *lease.Refus
 	}
 	holders := h.holdersOf(of)
 	own := without(h.leases(), func(l lease.Lease) bool {
-		return productOfLease(l) != of || l.Principal.User != user || l.State == lease.Lingering
+		return productOfLease(l) != of || !sameUser(l.Principal.User, user) || l.State == lease.Lingering
 	})
 	sessionLimit := len(own) >= namedShare.max
-	otherSpelling := slices.ContainsFunc(holders, func(x string) bool { return x != user && sameUser(x, user) })
 	placed := 0
 	for i, holder := range holders {
 		if h.hasPlace(of, holder) && !slices.ContainsFunc(holders[:i], func(x string) bool { return sameUser(x, holder) }) {
@@ -286,7 +278,7 @@ func (h *namedHistory) checkDenial(of product, user string, refusal *lease.Refus
 	}
 	takenByOthers := placed < len(holders) && len(holders) >= places
 	h.Note("a denial of a user with a place", true)
-	proptest.Require(sessionLimit || otherSpelling || takenByOthers, "%s has a place in %s, whose seats %v hold, but was denied: %v", user, of, holders, refusal)
+	proptest.Require(sessionLimit || takenByOthers, "%s has a place in %s, whose seats %v hold, but was denied: %v", user, of, holders, refusal)
 }
 
 func (h *namedHistory) leases() []lease.Lease {

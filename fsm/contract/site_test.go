@@ -133,7 +133,7 @@ func sessionRef(session int) lease.SessionRef {
 }
 
 func (s *site) ask(q request) {
-	who := lease.Principal{User: q.user, Host: q.host}
+	who := s.principal(q.session, q.user, q.host)
 	item := lease.Item{Feature: q.feature, Count: q.seats, Accept: lease.Accept{Keys: q.vendor, Variant: q.edition}}
 	if q.version > 0 {
 		item.Version = fmt.Sprintf("%d.0", q.version)

@@ -25,6 +25,7 @@ import (
 //   - A seat does not move if "the new sharing rule would separate the holder's sessions". The terms never change.
 type twins struct {
 	*proptest.Run
+	setup    setup
 	ledgers  [2]*lease.Ledger
 	doc      *document
 	renewals int
@@ -38,7 +39,7 @@ type twins struct {
 const twinsDiffer = "the answers differ"
 
 func (u setup) runTwins(r *proptest.Run) {
-	t := &twins{Run: r}
+	t := &twins{Run: r, setup: u}
 	r.DescribeWith(func() string { return strings.Join(t.log, "\n") })
 	for i := range t.ledgers {
 		t.ledgers[i] = lease.NewLedger()
@@ -68,9 +69,9 @@ func (t *twins) userHasTwoSharedSeats() bool {
 	seats := map[[2]string]uint32{}
 	leases, _ := t.ledgers[0].Leases(lease.Filter{}, 0, 1000)
 	for _, l := range leases {
-		key, seat := [2]string{l.Principal.User, l.Feature}, l.Charge
+		key, seat := [2]string{personOf(l.Principal.User), l.Feature}, l.Charge
 		if t.doc.entries[0].kind == "suite" {
-			key, seat = [2]string{l.Principal.User}, l.Drawn.ID
+			key, seat = [2]string{personOf(l.Principal.User)}, l.Drawn.ID
 		}
 		if other, found := seats[key]; found && other != seat {
 			return true
@@ -198,7 +199,7 @@ func (t *twins) item() lease.Item {
 }
 
 func (t *twins) someone() lease.Principal {
-	return lease.Principal{User: proptest.Pick(t, users[:5]...), Host: "desk"}
+	return t.setup.principal(t.sessions, proptest.Pick(t, users[:5]...), "desk")
 }
 
 func (t *twins) bookingID() string { return proptest.Pick(t, "job-1", "job-2") }
