@@ -302,7 +302,7 @@ func (s *session) ref(seq uint64) lease.SessionRef {
 func (c *client) checkout(ctx context.Context, s *session) {
 	features := []string{"cad", "mesh", "shared", "solver"}
 	cmd := lease.Checkout{
-		Tenant: lease.DefaultTenant, Principal: lease.Principal{User: c.user, Host: c.host},
+		Tenant: lease.DefaultTenant, Principal: c.principal(s.id),
 		Items: []lease.Item{{Feature: features[c.intn(4)], Count: 1}},
 	}
 	if cmd.Items[0].Feature == "solver" {

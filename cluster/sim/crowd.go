@@ -105,7 +105,7 @@ func (w *world) visit(ctx context.Context, feature string, members []*crowdMembe
 func (m *crowdMember) join(ctx context.Context, feature string, count int) {
 	m.ref.Seq++
 	cmd := lease.Checkout{
-		Tenant: lease.DefaultTenant, Session: m.ref, Principal: lease.Principal{User: m.user, Host: m.host},
+		Tenant: lease.DefaultTenant, Session: m.ref, Principal: m.principal(m.ref.ID),
 		Items: []lease.Item{{Feature: feature, Count: count}}, Wait: crowdWait,
 	}
 	a, err := m.call(ctx, func() lease.Command { return cmd })

@@ -48,7 +48,7 @@ func (s *step) plainPool(feature string) (lease.PoolStatus, bool) {
 
 func (s *step) reusesLingeringSeat(grant lease.Event) bool {
 	return slices.ContainsFunc(s.events, func(e lease.Event) bool {
-		return e.Release == lease.ReleasedLingerOver && e.Feature == grant.Feature && e.Principal == grant.Principal
+		return e.Release == lease.ReleasedLingerOver && e.Feature == grant.Feature && sameClient(e.Principal, grant.Principal)
 	})
 }
 
@@ -75,7 +75,7 @@ func (s *step) claimedAhead(before *view, grant lease.Event, seats int) (claimed
 func (s *step) turnOf(before *view, grant lease.Event) lease.QueueEntry {
 	own := lease.QueueEntry{Ticket: math.MaxUint64}
 	for _, g := range s.policy.Groups {
-		if g.Name == urgent.Name && slices.Contains(g.Members, grant.Principal.User) {
+		if g.Name == urgent.Name && slices.Contains(g.Members, personOf(grant.Principal.User)) {
 			own.Priority = g.Priority
 		}
 	}

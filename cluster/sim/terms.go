@@ -350,7 +350,7 @@ func (m *monitor) checkReplaced(s *step) {
 		if t.kind == ordinary {
 			deadline := m.session(x.Session).renewed.Add(t.profile.Lifespan)
 			joined := slices.ContainsFunc(s.events, func(e lease.Event) bool {
-				return e.Kind == lease.Granted && e.Feature == x.Feature && e.Principal.User == x.Principal.User && e.Principal.Host == x.Principal.Host
+				return e.Kind == lease.Granted && e.Feature == x.Feature && sameClient(e.Principal, x.Principal)
 			})
 			t.end = m.due(x)
 			if m.now < deadline || !joined || x.Deadline < t.end {
@@ -376,7 +376,7 @@ func (m *monitor) coveredByOther(e lease.Event, due lease.Time) bool {
 // the same host.
 func (m *monitor) regranted(e lease.Event) bool {
 	return slices.ContainsFunc(m.promised.now.ahead, func(g lease.Event) bool {
-		return g.Kind == lease.Granted && g.Feature == e.Feature && g.Principal == e.Principal
+		return g.Kind == lease.Granted && g.Feature == e.Feature && sameClient(g.Principal, e.Principal)
 	})
 }
 

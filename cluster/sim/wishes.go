@@ -58,7 +58,7 @@ func (c *client) numberedCheckout(s *session, items []lease.Item) lease.Checkout
 	defer c.w.mu.Unlock()
 	s.seq++
 	return lease.Checkout{
-		Tenant: lease.DefaultTenant, Principal: lease.Principal{User: c.user, Host: c.host}, Items: items, Session: s.ref(s.seq),
+		Tenant: lease.DefaultTenant, Principal: c.principal(s.id), Items: items, Session: s.ref(s.seq),
 	}
 }
 
