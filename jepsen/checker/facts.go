@@ -63,9 +63,9 @@ func (p *Pool) group(user, host, session string) string {
 	}
 	var parts []string
 	for _, letter := range p.ShareBy {
-		x := user
+		x := history.Person(user)
 		if letter == 'h' {
-			x = host
+			x = history.Machine(host)
 		}
 		if x == "" {
 			return "session " + session

@@ -134,7 +134,7 @@ func CheckBooked(r *Run) Verdict {
 	var acc *model.Account
 	acc = r.newAccount(model.Hooks{Ask: func(c *history.Command) {
 		x := acc.Bookings[c.Booking]
-		if c.Kind != history.KindCheckout || x == nil || x.Until <= acc.Now || x.User != "" && x.User != acc.User[c.Session] || c.Result.Replayed {
+		if c.Kind != history.KindCheckout || x == nil || x.Until <= acc.Now || x.User != "" && !history.SameUser(x.User, acc.User[c.Session]) || c.Result.Replayed {
 			return
 		}
 		for _, it := range c.Items {

@@ -58,6 +58,12 @@ func jobCheckoutCmd(id uint64, booking, reason string, seats ...int) history.Com
 	return c
 }
 
+// by returns a command with another login.
+func by(user string, c history.Command) history.Command {
+	c.User = user
+	return c
+}
+
 func borrowCmd(id uint64, user string, end int64, seats ...int) history.Command {
 	c := checkoutCmd(id, user, seats...)
 	c.Kind, c.Result.Leases[0].State, c.Result.Leases[0].DeadlineNS = history.KindBorrow, "borrowed", end
@@ -126,6 +132,7 @@ func TestRuleCheckersDetectViolationsInSmallLogs(t *testing.T) {
 		{"a lease fits next to a reservation", []any{policy(rule("reserve", "vip", 2)), checkoutCmd(1, "ann", 1)}, CheckPromised, false},
 		{"a reserved seat goes to another user", []any{policy(rule("reserve", "vip", 2)), checkoutCmd(1, "ann", 1, 2)}, CheckPromised, true},
 		{"a reserved seat goes to its owner", []any{policy(rule("reserve", "vip", 2)), checkoutCmd(1, "ann", 1), checkoutCmd(2, "vip", 2, 3)}, CheckPromised, false},
+		{"a reserved seat goes to another spelling of its owner", []any{policy(rule("reserve", "vip", 2)), checkoutCmd(1, "ann", 1), checkoutCmd(2, "VIP@corp", 2, 3)}, CheckPromised, false},
 		{"a reservation is added after the seats were taken", []any{checkoutCmd(1, "ann", 1, 2), policy(rule("reserve", "vip", 2)), checkoutCmd(2, "vip", 3)}, CheckPromised, false},
 		{"the seats of a canceled booking go to a waiter", []any{bookCmd("j", 3, 9*sec), queuedCheckoutCmd(1, "bob", 1, 0),
 			history.Command{Kind: history.KindCancel, Booking: "j", Events: queueGrantEvents(2, 1, "bob", 1)}}, CheckPromised, false},
@@ -146,6 +153,7 @@ func TestRuleCheckersDetectViolationsInSmallLogs(t *testing.T) {
 		{"nobody is served although seats came free", []any{checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 1, 0), checkinCmd(1, "ann")}, CheckQueue, true},
 		{"the freed seats are reserved for another user", []any{checkoutCmd(1, "ann", 1, 2, 3), policy(rule("reserve", "vip", 3)), queuedCheckoutCmd(1, "bob", 1, 0), checkinCmd(1, "ann")}, CheckQueue, false},
 		{"a higher priority goes first", []any{policy(), checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 3, 0), queuedCheckoutCmd(2, "fay", 3, 5), checkinCmd(1, "ann", queueGrantEvents(2, 2, "fay", 1, 2, 3)...)}, CheckQueue, false},
+		{"another spelling has the priority of its group", []any{policy(), checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, `CORP\fay`, 3, 5)}, CheckQueue, false},
 		{"a waiter with a higher priority is overtaken", []any{policy(), checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 3, 0), queuedCheckoutCmd(2, "fay", 3, 5), checkinCmd(1, "ann", queueGrantEvents(2, 1, "bob", 1, 2, 3)...)}, CheckQueue, true},
 		{"a waiter has a priority that the policy does not give it", []any{policy(), checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 3, 5)}, CheckQueue, true},
 		{"a waiter that stopped polling is overtaken", []any{checkoutCmd(1, "ann", 1, 2, 3), queuedCheckoutCmd(1, "bob", 3, 0), 8, queuedCheckoutCmd(2, "cid", 1, 0), checkinCmd(1, "ann", queueGrantEvents(2, 2, "cid", 1)...)}, CheckQueue, false},
@@ -163,6 +171,8 @@ func TestRuleCheckersDetectViolationsInSmallLogs(t *testing.T) {
 
 		{"a job gets its booked seats", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "", 1, 2)}, CheckBooked, false},
 		{"a job is denied its booked seats", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "no_seats", 1, 2)}, CheckBooked, true},
+		{"a job is denied its booked seats under another spelling", []any{bookCmd("j", 2, 9*sec), by("JOB@corp", jobCheckoutCmd(2, "j", "no_seats", 1, 2))}, CheckBooked, true},
+		{"another user is denied booked seats", []any{bookCmd("j", 2, 9*sec), by("bob", jobCheckoutCmd(2, "j", "no_seats", 1, 2))}, CheckBooked, false},
 		{"a job has to wait for its booked seats", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "queued", 1, 2)}, CheckBooked, true},
 		{"a booking is forgotten", []any{bookCmd("j", 2, 9*sec), jobCheckoutCmd(2, "j", "booking_unknown", 1, 2)}, CheckBooked, true},
 		{"a job starts after its booking expired", []any{bookCmd("j", 2, 2*sec), 3, jobCheckoutCmd(2, "j", "booking_unknown", 1, 2)}, CheckBooked, false},
@@ -176,6 +186,9 @@ func TestRuleCheckersDetectViolationsInSmallLogs(t *testing.T) {
 		{"a cap is removed before the grant", []any{policy(rule("max", "ann", 1)), policy(), checkoutCmd(1, "ann", 1, 2)}, CheckPolicy, false},
 		{"a cap does not limit reserved seats", []any{policy(rule("max", "ann", 1), rule("reserve", "ann", 2)), checkoutCmd(1, "ann", 1, 2)}, CheckPolicy, false},
 		{"somebody excluded is served", []any{policy(rule("exclude", "ann", 0)), checkoutCmd(1, "ann", 1)}, CheckPolicy, true},
+		{"somebody excluded is served under another spelling", []any{policy(rule("exclude", "ann", 0)), checkoutCmd(1, `CORP\Ann`, 1)}, CheckPolicy, true},
+		{"somebody included is served under another spelling", []any{policy(rule("include", "ann", 0)), checkoutCmd(1, "ANN@corp", 1)}, CheckPolicy, false},
+		{"two spellings together exceed a cap", []any{policy(rule("max", "ann", 1)), checkoutCmd(1, "ann", 1), checkoutCmd(2, "ann@corp", 2)}, CheckPolicy, true},
 		{"somebody else is excluded", []any{policy(rule("exclude", "bob", 0)), checkoutCmd(1, "ann", 1)}, CheckPolicy, false},
 		{"somebody not included is served", []any{policy(rule("include", "bob", 0)), checkoutCmd(1, "ann", 1)}, CheckPolicy, true},
 	} {

@@ -120,6 +120,7 @@ func TestEachCheckerDetectsViolationsInSmallHistories(t *testing.T) {
 		{"two clients believe that they hold the same seat", [][]history.Op{believes(0, "a", 1), believes(30, "b", 2)}, nil, CheckBelief, true},
 		{"an earlier attempt of a kill may have revoked the lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{1}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
 		{"an earlier attempt of a kill by user may have revoked the lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{User: "a", Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
+		{"a kill names other spellings of the user and the host", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{User: "A@corp", Host: "A.lab", Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
 		{"a kill names another lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{7}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, true},
 		{"a kill is refused", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{1}, Result: "permission_denied"}), believes(30, "b", 2)}, nil, CheckBelief, true},
 		{"a grant's response is lost and the retry comes after the lease has ended", [][]history.Op{refused("fenced")}, []history.Entry{taken(3, 1, "a")}, CheckOnce, false},

@@ -135,7 +135,7 @@ type Kill struct {
 // Matches reports whether the filters of this kill request could match the lease.
 func (k *Kill) Matches(x *Lease) bool {
 	return (len(k.IDs) == 0 || has(k.IDs, x.ID)) && (len(k.Handles) == 0 || x.Handle == 0 || has(k.Handles, x.Handle)) &&
-		(k.User == "" || k.User == x.User) && (k.Host == "" || k.Host == x.Host) &&
+		(k.User == "" || SameUser(k.User, x.User)) && (k.Host == "" || sameHost(k.Host, x.Host)) &&
 		(k.Session == "" || k.Session == x.Session) && (k.Feature == "" || k.Feature == x.Feature)
 }
 

@@ -12,11 +12,15 @@ func Means(p *history.PolicyText, r *history.PolicyRule, user string) bool {
 	case "":
 		return true
 	case "user":
-		return r.Who == user
+		return history.SameUser(r.Who, user)
 	case "group":
-		return slices.ContainsFunc(p.Groups, func(g history.PolicyGroup) bool { return g.Name == r.Who && slices.Contains(g.Members, user) })
+		return slices.ContainsFunc(p.Groups, func(g history.PolicyGroup) bool { return g.Name == r.Who && isMember(g, user) })
 	}
 	return false
+}
+
+func isMember(g history.PolicyGroup, user string) bool {
+	return slices.ContainsFunc(g.Members, func(member string) bool { return history.SameUser(member, user) })
 }
 
 // Rules returns the policy's rules of the given kind that apply to a feature.
@@ -49,7 +53,7 @@ func Priority(p *history.PolicyText, user string) int {
 	most, found := 0, false
 	if p != nil {
 		for _, g := range p.Groups {
-			if g.Priority != 0 && slices.Contains(g.Members, user) && (!found || g.Priority > most) {
+			if g.Priority != 0 && isMember(g, user) && (!found || g.Priority > most) {
 				most, found = g.Priority, true
 			}
 		}

@@ -49,7 +49,7 @@ func (p *pool) shareKey(s *session) string {
 	}
 	var parts []string
 	for _, letter := range p.terms.ShareBy {
-		x := map[rune]string{'u': s.user, 'h': s.host, 'd': s.display, 'v': s.vendorDefined}[letter]
+		x := map[rune]string{'u': history.Person(s.user), 'h': history.Machine(s.host), 'd': s.display, 'v': s.vendorDefined}[letter]
 		if x == "" {
 			return ""
 		}

@@ -200,6 +200,21 @@ func (p *Probe) Applied(n *node.Node) uint64 {
 	return 0
 }
 
+// WaitLogVersion waits until a node reports that the cluster uses at least the given log version.
+func (p *Probe) WaitLogVersion(ctx context.Context, within time.Duration, n *node.Node, want uint32) error {
+	reached := func() bool {
+		var body struct {
+			LogVersion uint32 `json:"log_version"`
+		}
+		_, data, err := p.Get(n, "/v1/status?stale=true")
+		return err == nil && json.Unmarshal(data, &body) == nil && body.LogVersion >= want
+	}
+	if waitUntil(ctx, within, reached); !reached() {
+		return fmt.Errorf("the cluster does not use log version %d after %v", want, within)
+	}
+	return nil
+}
+
 // WaitHealthy waits until the cluster has a leader and every given node is ready.
 func (p *Probe) WaitHealthy(ctx context.Context, within time.Duration, want ...*node.Node) error {
 	began := time.Now()

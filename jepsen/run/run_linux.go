@@ -169,6 +169,10 @@ func (w *world) bootstrap(ctx context.Context) error {
 	if err := w.probe.WaitHealthy(ctx, startWait, w.cluster.Nodes...); err != nil {
 		return err
 	}
+	// A new cluster raises its log version late if a member was slow to start. Until then, it would tell spellings apart.
+	if err := w.probe.WaitLogVersion(ctx, startWait, w.cluster.Nodes[0], history.NamesVersion); err != nil {
+		return err
+	}
 	files := map[string][]node.Pool{"": w.pools()}
 	for i := range w.tenants() {
 		files[tenant(i)] = []node.Pool{{Feature: workload.CrowdFeature(tenant(i)), Count: 4, Lifespan: lifespan, Grace: grace}}

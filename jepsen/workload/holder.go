@@ -23,6 +23,7 @@ type holder struct {
 	tenant    string
 	user      string
 	host      string
+	spelled   int // selects the spelling of user and host in the next session
 
 	id, secret       string
 	incarnation, seq uint64
@@ -55,7 +56,7 @@ type asked struct {
 
 func newHolder(a api, w *worker, tenant string) *holder {
 	v := w.recording
-	h := &holder{api: a, recording: v, rng: w.rng, tenant: tenant, bug: w.cfg.Bug, user: v.client, host: v.client + "-host"}
+	h := &holder{api: a, recording: v, rng: w.rng, tenant: tenant, bug: w.cfg.Bug, spelled: firstSpelling(v.client)}
 	h.newSession()
 	return h
 }
@@ -68,6 +69,8 @@ func (h *holder) newSession() {
 	_, _ = rand.Read(id[:])
 	_, _ = rand.Read(secret[:])
 	h.id, h.secret = hex.EncodeToString(id[:]), hex.EncodeToString(secret[:])
+	h.user, h.host = spelling(h.recording.client, h.spelled)
+	h.spelled++
 	h.incarnation, h.seq, h.again = 1, 0, nil
 	h.held = map[uint64]*hold{}
 	h.nextHeartbeat = 0

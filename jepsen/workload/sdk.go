@@ -55,8 +55,7 @@ func (a *application) open(ctx context.Context, file string) error {
 // sessionOf returns the identity of a worker's sessions.
 func sessionOf(name string) (cfg client.SessionConfig) {
 	cfg.InstanceID = name
-	cfg.Principal.User = name
-	cfg.Principal.Host = name + "-host"
+	cfg.Principal.User, cfg.Principal.Host = spelling(name, firstSpelling(name))
 	return cfg
 }
 
