@@ -4,7 +4,7 @@ import "slices"
 
 // mutants is the table of all mutants. To add one, name a piece of a function body that
 // occurs once in its file, the text that replaces it, and the tests that must then fail.
-var mutants = slices.Concat(single, ruleFixes, poolFixes, contractChecks, namedChecks, lingeringFixes, replaceChecks, previewChecks, []mutant{
+var mutants = slices.Concat(single, ruleFixes, poolFixes, contractChecks, namedChecks, nameComparisons, lingeringFixes, replaceChecks, previewChecks, []mutant{
 	combine("expire-unchecked", "leases are reclaimed early, with no check of epoch, term, token or revision",
 		"epoch", "term", "expire-token", "expire-rev", "expire-time"),
 	combine("dedupe-by-connection", "a request that is repeated on another connection takes effect again",
