@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease/names"
 )
 
 // This file decides which free seats of a mirrored pool jobs may not take: all of them while the report is stale, and
@@ -156,6 +158,9 @@ func (ld *Ledger) reservationsOwnedBy(g *mirrorGroup, who Principal) (c class) {
 		switch r.For.Type {
 		case SubjectUser:
 			owns = glob(ld.jobNameOf(Principal{User: r.For.Name}, true).user, ld.jobNameOf(who, true).user)
+			if who.guest && ld.applies(namesHaveOneRule) {
+				owns = glob(names.Fold(r.For.Name), names.Fold(who.User))
+			}
 		case SubjectHost:
 			byName := who.Host != "" && glob(ld.jobNameOf(Principal{Host: r.For.Name}, false).host, ld.jobNameOf(who, false).host)
 			owns = byName || who.IP != "" && glob(r.For.Name, who.IP)

@@ -111,6 +111,16 @@ func TestGuestHasTheCapOfTheShortNameAndIsCountedSeparately(t *testing.T) {
 	}
 }
 
+func TestGuestDoesNotOwnTheReservationOfTheShortNameOnAThirdPartyServer(t *testing.T) {
+	w := newWorld(t, feature("other", 1))
+	cad := cadPool(1)
+	cad.Reservations = []lease.ExternalReservation{{For: user("ann"), Seats: 1}}
+	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cad))
+
+	w.mustRefuse(lease.ReservedForOthers, verifiedCheckout(1, "ann@partner"))
+	w.must(checkoutBy(2, "Ann@corp", "cad", 1))
+}
+
 func TestGuestWhomAGroupListsCountsTowardItsCap(t *testing.T) {
 	w := newWorld(t, feature("cad", 9))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{{Name: "staff", Members: []string{"ann", "lee@partner"}}},
