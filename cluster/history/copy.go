@@ -91,9 +91,10 @@ func (c *Copy) Finish(ctx context.Context, from lease.Date) (coverage Coverage, 
 	}); err != nil {
 		return coverage, err
 	}
-	coverage.Gaps = coverage.AllGaps()
+	gaps := coverage.AllGaps()
+	coverage.Omissions = nil // a copy has no period, so a timer that makes one would fail until the counts expire
 	if err := d.update(func(u *update) (err error) {
-		for _, g := range coverage.Gaps {
+		for _, g := range gaps {
 			err = errors.Join(err, u.run("INSERT INTO gaps VALUES (?,?,?,?)", timeText(g.From), timeText(g.To), string(g.Reason), g.DenialsOnly))
 		}
 		for _, g := range coverage.External {

@@ -53,8 +53,11 @@ func (u *update) flushCounts() (err error) {
 	return err
 }
 
-// storedBeside returns how many denials are stored that a count would otherwise include.
-func (c *conn) storedBeside(count *hv1.Denial) (int64, error) {
+// storedDenials caches the numbers of stored denials by quarter and by the ID of the pool.
+type storedDenials map[lease.Date]map[int64]int64
+
+// beside returns how many denials are stored that a count would otherwise include.
+func (s storedDenials) beside(c *conn, count *hv1.Denial) (n int64, err error) {
 	const licensed = " FROM pools WHERE stream = ?)"
 	p, quarter := count.Pool, lease.Date(count.Date)
 	pools := where{"(tenant, vendor, feature, paid_by, mirror, server) = (?, ?, ?, ?, ?, ?)", []any{p.Tenant, p.Vendor, p.Feature, p.PaidBy, p.Mirror, p.Server}}
@@ -64,8 +67,20 @@ func (c *conn) storedBeside(count *hv1.Denial) (int64, error) {
 	case p.Feature == Other:
 		pools = where{"tenant = ? AND (tenant, vendor, feature) NOT IN (SELECT tenant, vendor, feature" + licensed, []any{p.Tenant, int64(Usage)}}
 	}
-	w := inRange(Dates(quarter, quarter+Quarter)).and("log_index > 0 AND queued = 0 AND +pool IN (SELECT id FROM pools WHERE "+pools.text+")", pools.args...)
-	return c.number("SELECT count(*) FROM denials WHERE "+w.text, w.args...)
+
+	if s[quarter] == nil {
+		s[quarter] = map[int64]int64{}
+		w := inRange(Dates(quarter, quarter+Quarter)).and("log_index > 0 AND queued = 0")
+		err = c.each("SELECT pool, count(*) FROM denials WHERE "+w.text+" GROUP BY +pool", w.args, func(x row) error {
+			s[quarter][x.int(0)] = x.int(1)
+			return nil
+		})
+	}
+	err = errors.Join(err, c.each("SELECT id FROM pools WHERE "+pools.text, pools.args, func(x row) error {
+		n += s[quarter][x.int(0)]
+		return nil
+	}))
+	return n, err
 }
 
 // counts visits the counts of the quarters that overlap a period.
@@ -77,8 +92,9 @@ func (s *scanner) counts(from, to lease.Date, visit func(*hv1.Denial) error) err
 // within a quarter, so each count comes with the number of all its denials in Wait. It is Final if this node has the whole quarter.
 func (s *scanner) exportTotals(c *chunker, r Range) error {
 	from, to := r.Span()
+	known := storedDenials{}
 	return s.counts(from, max(to, r.Through.Date+1), func(d *hv1.Denial) error {
-		stored, err := s.storedBeside(d)
+		stored, err := known.beside(s.conn, d)
 		d.Wait = stored + int64(d.Count)
 		d.Final = len(s.lacking(Denials, Dates(lease.Date(d.Date), lease.Date(d.Date)+Quarter))) == 0
 		c.Denials = append(c.Denials, d)
@@ -88,6 +104,7 @@ func (s *scanner) exportTotals(c *chunker, r Range) error {
 
 // importTotals corrects the counts, so that they and the stored denials add up to the totals in the last chunk of a range.
 func (u *update) importTotals(c *Chunk, floor lease.Date) error {
+	known := storedDenials{}
 	for _, d := range c.Denials {
 		if d.Reason != NotStored || d.Wait == 0 || lease.Date(d.Date) < floor {
 			continue
@@ -96,7 +113,7 @@ func (u *update) importTotals(c *Chunk, floor lease.Date) error {
 		if d.Final {
 			merge = "max(0, ?1)"
 		}
-		stored, err := u.storedBeside(d)
+		stored, err := known.beside(u.conn, d)
 		if err == nil {
 			err = u.updateCount(lease.Date(d.Date), d.Pool, d.Wait-stored, merge)
 		}

@@ -152,13 +152,19 @@ func (s *Store) Wanted(ctx context.Context, offered Inventory) (wanted []Selecti
 			return err
 		}
 		own.floors, own.summaryFloor = s.floors(&sc.state)
-		if offered.Counted+Quarter > applied.Date { // counts can be compared only once their quarter is over
-			offered.Denials = offered.Denials.Within(Dates(0, quarterOf(applied.Date)))
-		}
 		wanted = offered.Beyond(&own, applied)
 		return nil
 	})
 	return wanted, err
+}
+
+// WantedNow is like Wanted, but postpones the denials of the current quarter of an hour if it has counts. Counts can be compared
+// only once their quarter is over.
+func (s *Store) WantedNow(ctx context.Context, offered Inventory) ([]Selection, error) {
+	if now := s.applied().Date; offered.Counted+Quarter > now {
+		offered.Denials = offered.Denials.Within(Dates(0, quarterOf(now)))
+	}
+	return s.Wanted(ctx, offered)
 }
 
 // Export passes a part of the history to send, in chunks. Ranges that the store lacks are skipped. The same records always

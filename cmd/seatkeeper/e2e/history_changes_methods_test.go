@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -151,9 +152,18 @@ func (r recordedCalls) changeMembers() {
 		r.wantRow("ReplacePeer", "^member removed "+id+" to replace .* with node-4", func() { s.replaceVoter(r.T, old, id, "node-4") })
 	})
 
-	const absent = "node-9-00000009"
-	r.command("AddPeer", "^member added "+absent, "operator", "raft", "add-peer", absent, unusedAddress(r.T))
-	r.command("RemovePeer", "^member removed "+absent, "operator", "raft", "remove-peer", absent)
+	last := s.follower(r.T)
+	lastID := serverID(s.readAutopilotState(r.T), last.Name)
+	r.command("AddPeer", "^member added "+lastID, "operator", "raft", "add-peer", lastID)
+	stopNode(last)
+	r.wantRow("RemovePeer", "^member removed "+lastID, func() {
+		eventually(r.T, "the stopped node to be removed", func() error {
+			if code, _, stderr := s.cli(r.T, "operator", "raft", "remove-peer", lastID); code != cli.ExitOK {
+				return errors.New(stderr)
+			}
+			return nil
+		})
+	})
 	r.command("RetirePeer", "^member retired "+id, "operator", "raft", "retire-peer", id, "--untrusted")
 	r.command("AdmitPeer", "^member admitted "+id, "operator", "raft", "admit-peer", id)
 }

@@ -126,7 +126,7 @@ func (k *backupScheduler) wanted(names []string) []string {
 // The prune method deletes the cluster's backups that are not wanted, or that exceed the budget or a limit on their number.
 // That limit keeps the number from growing while the disk is short of space.
 // The method never deletes the newest backup. It also deletes temporary files that a killed process left behind.
-func (k *backupScheduler) prune(limit int) error {
+func (k *backupScheduler) prune() error {
 	names, err := k.list()
 	if err != nil || len(names) == 0 {
 		return err
@@ -136,7 +136,7 @@ func (k *backupScheduler) prune(limit int) error {
 	if fitting == 0 {
 		k.incomplete = fmt.Errorf("the newest backup alone exceeds backups.max_mib (%d), so no earlier backups are kept: raise the limit", k.budget>>20)
 	}
-	kept = kept[:min(limit, max(fitting, 1))]
+	kept = kept[:max(fitting, 1)]
 	for _, name := range names {
 		if slices.Contains(kept, name) {
 			continue
