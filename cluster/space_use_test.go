@@ -34,3 +34,18 @@ func TestDiskAlarmsOnEveryNodeGiveTheSizesOfTheFullNodesFiles(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheDataDirectorysDiskKeepsAMarginFromBeingNearlyFull(t *testing.T) {
+	const total = 1000 << 20
+	free := map[string]uint64{"data": total / 2, "backups": total * 12 / 100}
+	n := &Node{cfg: Config{DataDir: "data", DiskSpace: func(dir string) (uint64, uint64, error) { return free[dir], total, nil }}}
+	n.SetLowSpace(LowSpace{Percent: 10, MiB: 1000})
+	if room := n.RoomIn("backups"); room != total*2/100 {
+		t.Errorf("a separate disk with 12%% free has room for %d bytes", room)
+	}
+
+	free["data"] = free["backups"]
+	if room := n.RoomIn("backups"); room >= 0 {
+		t.Errorf("the data directory's disk with 12%% free has room for %d bytes", room)
+	}
+}

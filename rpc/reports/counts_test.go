@@ -174,3 +174,22 @@ func TestNodesAgreeOnTheNumberOfDenialsWhicheverTheyStored(t *testing.T) {
 		}
 	}
 }
+
+func TestPostponedDenialsAreStillWantedBeforeTheirNodeLeaves(t *testing.T) {
+	old := newSharedSite(t, smallShare)
+	for range 700 {
+		old.deny(time.Millisecond, lease.DefaultTenant, "cad", "loop")
+	}
+	joined := old.addNode(smallShare)
+	joined.fetch(old)
+	lacking := func() int { return len(must(joined.store.Wanted(t.Context(), must(old.store.Inventory(t.Context()))))) }
+	if lacking() == 0 {
+		t.Error("the new node wants nothing, although it lacks the denials of this quarter of an hour")
+	}
+
+	old.Pass(15 * time.Minute)
+	joined.fetch(old)
+	if denials := joined.denialTotals("", "").Denials; lacking() > 0 || denials != 700 {
+		t.Errorf("the new node has %d denials, and lacks %d parts", denials, lacking())
+	}
+}

@@ -86,7 +86,7 @@ func (s *site) addNode(keep history.Retention) *site {
 // fetch copies from the node "from" the usage history that this node lacks.
 func (s *site) fetch(from *site) {
 	ctx := s.t.Context()
-	for _, part := range must(s.store.Wanted(ctx, must(from.store.Inventory(ctx)))) {
+	for _, part := range must(s.store.WantedNow(ctx, must(from.store.Inventory(ctx)))) {
 		in := s.store.NewImport()
 		if err := from.store.Export(ctx, part, func(c *history.Chunk) error { return in.Add(ctx, c) }); err != nil {
 			s.t.Fatal(err)

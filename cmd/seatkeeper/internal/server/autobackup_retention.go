@@ -123,8 +123,7 @@ func (k *backupScheduler) wanted(names []string) []string {
 	return newest
 }
 
-// The prune method deletes the cluster's backups that are not wanted, or that exceed the budget or a limit on their number.
-// That limit keeps the number from growing while the disk is short of space.
+// The prune method deletes the cluster's backups that are not wanted, or that exceed the budget.
 // The method never deletes the newest backup. It also deletes temporary files that a killed process left behind.
 func (k *backupScheduler) prune() error {
 	names, err := k.list()

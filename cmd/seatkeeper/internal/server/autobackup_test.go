@@ -205,14 +205,16 @@ func TestBackupsStayWithinTheirSizeLimit(t *testing.T) {
 	}
 }
 
-func TestNewBackupReplacesTheOldestIfTheDiskIsShortOfSpace(t *testing.T) {
+func TestShortDiskKeepsTheEarlierBackupsAndOnlyTheNewestOfTheLaterOnes(t *testing.T) {
 	dir := t.TempDir()
 	k, leader, now := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 48})
 	backUpAfter(t, k, now, 0)
 	backUpAfter(t, k, now, time.Hour)
 	leader.room = func() int64 { return -1 }
-	backUpAfter(t, k, now, time.Hour)
-	want := []string{"seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T100000Z.snap"}
+	for range 3 {
+		backUpAfter(t, k, now, time.Hour)
+	}
+	want := []string{"seatkeeper-20260210T080000Z.snap", "seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T120000Z.snap"}
 	if got := fileNames(t, dir); !slices.Equal(got, want) {
 		t.Errorf("the directory has %v, want %v", got, want)
 	}
