@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -52,6 +53,16 @@ func (r recordedCalls) wantRow(method, pattern string, call func()) {
 func (r recordedCalls) command(method, pattern string, args ...string) {
 	r.Helper()
 	r.wantRow(method, pattern, func() { r.cluster.mustSucceed(r.T, args...) })
+}
+
+func (r recordedCalls) repeatUntilDone(args ...string) {
+	r.Helper()
+	eventually(r.T, strings.Join(args, " "), func() error {
+		if code, _, stderr := r.cluster.cli(r.T, args...); code != cli.ExitOK {
+			return errors.New(stderr)
+		}
+		return nil
+	})
 }
 
 func (r recordedCalls) must(_ any, err error) {
@@ -154,16 +165,12 @@ func (r recordedCalls) changeMembers() {
 
 	last := s.follower(r.T)
 	lastID := serverID(s.readAutopilotState(r.T), last.Name)
-	r.command("AddPeer", "^member added "+lastID, "operator", "raft", "add-peer", lastID)
 	stopNode(last)
-	r.wantRow("RemovePeer", "^member removed "+lastID, func() {
-		eventually(r.T, "the stopped node to be removed", func() error {
-			if code, _, stderr := s.cli(r.T, "operator", "raft", "remove-peer", lastID); code != cli.ExitOK {
-				return errors.New(stderr)
-			}
-			return nil
-		})
-	})
+	r.wantRow("RemovePeer", "^member removed "+lastID, func() { r.repeatUntilDone("operator", "raft", "remove-peer", lastID) })
+	editNodeConfig(r.T, last, func(c *config.Config) { c.Gossip.Key = strings.Repeat("A", 43) + "=" }) // so that it cannot join by itself
+	startNode(r.T, last)
+	r.wantRow("AddPeer", "^member added "+lastID, func() { r.repeatUntilDone("operator", "raft", "add-peer", lastID, last.Raft) })
+
 	r.command("RetirePeer", "^member retired "+id, "operator", "raft", "retire-peer", id, "--untrusted")
 	r.command("AdmitPeer", "^member admitted "+id, "operator", "raft", "admit-peer", id)
 }
@@ -193,7 +200,7 @@ func TestOneCommandMakesOneRowThatItsTenantsManagerSees(t *testing.T) {
 
 	eve := s.envWithToken(s.newToken(t, "--role", "admin", "--description", "Eve"))
 	runExpecting(t, cli.ExitOK, eve, "kill", "--user", "ann", "--yes")
-	runExpecting(t, cli.ExitOK, eve, "token", "revoke", "--user", "ann", "--yes")
+	runExpecting(t, cli.ExitOK, eve, "token", "revoke", "--user", "ann")
 	waitForChanges(t, manager, "KIND ACTION SUBJECT", []string{"lease dequeued 30 requests", "token revoked 30 tokens"}, "--person", "Eve")
 	waitForChanges(t, s.adminEnv(), "TENANT ACTION", []string{"default dequeued", "default revoked", "revoked"}, "--person", "Eve")
 	wantWords(t, "the details", strings.Join(listChanges(t, manager, "DETAILS", "--person", "Eve"), "\n"), "ann", "waits for cad", "user ann")

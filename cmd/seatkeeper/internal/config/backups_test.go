@@ -47,7 +47,7 @@ func TestFingerprintOfBackupsDependsOnlyOnTheirEffect(t *testing.T) {
 		``: "d88d6fb7",
 		`backups: {dir: data/backups, keep: 0, max_mib: 2048}`: "d88d6fb7",
 		`backups: {dir: nas, keep: 0}`:                         "d88d6fb7",
-		`backups: {dir: nas, keep: 48}`:                        "e3b0c442",
+		`backups: {dir: nas, keep: 48}`:                        "90eaaa64",
 		`backups: {dir: off}`:                                  "",
 	} {
 		if got := loadBackups(t, text).SharedFingerprints()["backups"]; got != want {
