@@ -32,6 +32,7 @@ name() {
     highest=$(git -c versionsort.suffix=- tag --no-column --merged HEAD --sort=version:refname | { grep -Ex "$tag" || true; } | tail -n 1)
     # A newer tag of another form names the build too, so that the packages refuse it instead of getting a lower version.
     other=$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null | grep -Evx "$tag" || true)
+    if [ -n "$other" ] && [ -n "$highest" ] && git merge-base --is-ancestor "$other" "$highest"; then other=''; fi
     git describe --tags --always --dirty --abbrev=8 --match "${other:-${highest:-no tag}}"
   elif [[ $archived_name == v* ]]; then
     echo "$archived_name"

@@ -251,6 +251,12 @@ func TestVersionOfAReleaseIsItsTagInEveryKindOfSource(t *testing.T) {
 	}
 
 	s.run("git", "tag", "v1.2.3")
+	s.run("git", "tag", "v1")
+	if got := s.build(); got != want {
+		t.Errorf("beside the tag v1: got %+v, want %+v", got, want)
+	}
+	s.run("git", "tag", "--delete", "v1")
+
 	for kind, from := range map[string]source{"clone": s, "shallow clone": s.shallowClone(), "archive": s.archive()} {
 		if got := from.build(); got != want {
 			t.Errorf("%s: got %+v, want %+v", kind, got, want)
