@@ -35,7 +35,14 @@ func (t *Tree) Pause(pause *Pause) {
 		stopping, refusing := map[int]bool{}, map[int]bool{}
 		pause.Running = nil
 
-		for _, p := range t.orCommand(t.system.walk()) {
+		processes := t.orCommand(t.system.walk())
+		for _, p := range slices.Backward(processes) {
+			if p.stopped && !signaled[p.PID] && !pause.adopted[p.PID] { // somebody has stopped the job, as with Ctrl-Z
+				delete(pause.adopted, p.parent)
+			}
+		}
+
+		for _, p := range processes {
 			pause.HasJobs = pause.HasJobs || p.group != ownGroup() && inOwnSession(p.PID)
 			switch {
 			case p.stopped && signaled[p.PID]:

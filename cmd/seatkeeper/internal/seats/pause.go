@@ -45,7 +45,8 @@ type pauser struct {
 	checkDue, requestDue <-chan time.Time
 	// jobContinuedAt is when a process of the job other than the supervisor was last found to have been continued.
 	jobContinuedAt time.Time
-	// savesUntil is until when the command may be saving its work after SIGTERM. A second SIGTERM could end that.
+	// savesUntil is until when the command may be saving its work after SIGTERM. A second SIGTERM could end that,
+	// and so could --kill-after during a pause.
 	savesUntil time.Time
 	outage
 }
@@ -153,8 +154,8 @@ func (p *pauser) enforce(loss *client.Error) {
 		p.reportSurvival()
 	case now.Before(p.runsUntil):
 		p.warnOfEnd()
-	case isPermanent(loss) && !p.user.place().attended() && now.Before(p.savesUntil):
-		p.resume()
+	case now.Before(p.savesUntil) && (isPermanent(loss) || p.spec.KillAfter > 0):
+		p.letRun(time.Until(p.savesUntil))
 	case isPermanent(loss) && !p.user.place().attended():
 		p.terminatedAt = now
 		p.user.tell(urgent, "sending SIGTERM to the command, because "+loss.Message+", and nobody could resume the command after a pause")

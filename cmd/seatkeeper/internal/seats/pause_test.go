@@ -148,9 +148,28 @@ func TestRevokedJobGetsNoSecondSIGTERMWhileItMayBeSaving(t *testing.T) {
 
 		j.loss = &client.Error{Reason: lease.Reason(lease.ReleasedByAdmin.String()), Final: true}
 		j.pauser.scheduleCheck()
-		j.after(299*time.Second, false)
+		j.after(299*time.Second, false, "will be paused")
 		j.after(2*time.Second, false, "sending SIGTERM", "terminated")
 	})
+}
+
+func TestJobIsNotPausedWhileKillAfterLimitsItsTimeToSave(t *testing.T) {
+	for _, killAfter := range []time.Duration{0, time.Minute} {
+		withPausedJob(t, place{}, func(j *fakeJob) {
+			loss := j.loss
+			j.loss, j.pauser.spec.KillAfter = nil, killAfter
+			j.after(time.Second, false, "the seat is back")
+			j.pauser.signaled(syscall.SIGTERM)
+
+			j.loss = loss
+			j.pauser.scheduleCheck()
+			if killAfter == 0 {
+				j.after(time.Minute, true, "paused the command")
+			} else {
+				j.after(time.Minute, false)
+			}
+		})
+	}
 }
 
 func TestPausedCommandGetsAtMostATenthOfTheTimeAndOnlyOnALinuxDesktop(t *testing.T) {
