@@ -124,4 +124,3 @@ func TestUsedUpShareOfDenialsChangesNoAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 }
-

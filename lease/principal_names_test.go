@@ -314,7 +314,7 @@ func TestShortNameUsesThePlaceOfItsNameWithADomain(t *testing.T) {
 	w := newWorld(t, namedFeature("cad", 1))
 	w.policy(naming("cad", "ann@corp")...)
 	w.must(verifiedCheckout(1, "Ann"))
-	w.must(checkoutBy(2, "ann@corp", "cad", 1))
+	w.must(verifiedCheckout(2, "ann@corp"))
 }
 
 func TestRunningLeasesAreRecountedWhenSpellingsBeginToMatch(t *testing.T) {

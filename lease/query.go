@@ -25,12 +25,17 @@ type Filter struct {
 	IncludeDrawn bool
 	// Keep restricts the selection further, unless it is nil. User alone selects all spellings of a name, and guests too.
 	Keep func(Principal) bool
+
+	user, host names.Name // see parseNames
 }
+
+// parseNames prepares a filter for selectsClient.
+func (f *Filter) parseNames() { f.user, f.host = names.User(f.User), names.Host(f.Host) }
 
 // selectsClient applies the filter's conditions on the user and the host.
 func (f *Filter) selectsClient(who Principal) bool {
-	return (f.User == "" || names.User(f.User).Matches(names.User(who.User))) &&
-		(f.Host == "" || names.Host(f.Host).Matches(names.Host(who.Host))) && (f.Keep == nil || f.Keep(who))
+	return (f.User == "" || f.user.Matches(names.User(who.User))) &&
+		(f.Host == "" || f.host.Matches(names.Host(who.Host))) && (f.Keep == nil || f.Keep(who))
 }
 
 // selects reports whether a filter selects a value. The zero filter selects every value.
@@ -44,8 +49,9 @@ func selects[T comparable](filter, value T) bool {
 // following page, or 0 after the last page.
 func (ld *Ledger) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next uint64) {
 	limit = max(limit, 1)
+	f.parseNames()
 	add := func(slot leaseSlot) bool {
-		if slot <= leaseSlot(min(cursor, maxSlot)) || !ld.matches(slot, f) {
+		if slot <= leaseSlot(min(cursor, maxSlot)) || !ld.matches(slot, &f) {
 			return true
 		}
 		if len(leases) == limit {
@@ -92,7 +98,7 @@ func (ld *Ledger) Together(id ID) (leases []Lease) {
 	return leases
 }
 
-func (ld *Ledger) matches(slot leaseSlot, f Filter) bool {
+func (ld *Ledger) matches(slot leaseSlot, f *Filter) bool {
 	l := ld.leases.At(slot)
 	s := ld.sessions.At(l.Session)
 	p := ld.pools.At(ld.charges.At(l.Charge).Pool)

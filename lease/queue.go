@@ -482,6 +482,7 @@ func (ld *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out
 
 // QueueMatching is like QueueAfter, but also applies a filter's conditions on the client and the session.
 func (ld *Ledger) QueueMatching(f Filter, after Turn, limit int) (out []QueueEntry, more bool) {
+	f.parseNames()
 	var slots []entrySlot
 	last := QueueRecord{Priority: after.Priority, Ticket: after.Ticket}
 	selected := func(it Item) bool { return selects(f.Feature, it.Feature) }

@@ -15,8 +15,20 @@ func (ld *Ledger) mayJoin(g seatGroup, who Principal) bool {
 
 // sharesWithAll reports whether the share rule of a pool takes a client for the user of some leases that have its share key.
 func (ld *Ledger) sharesWithAll(pool poolSlot, leases []leaseSlot, who Principal) bool {
-	isNamesake := func(slot leaseSlot) bool { return !ld.sameUser(ld.holderOf(slot), who) }
+	isNamesake := func(slot leaseSlot) bool {
+		return !ld.sameUser(ld.holderOf(slot), who) && !ld.samePlace(pool, ld.holderOf(slot), who)
+	}
 	return !ld.applies(namesHaveOneRule) || ld.pools.At(pool).Share.By&MaskUser == 0 || !slices.ContainsFunc(leases, isNamesake)
+}
+
+// samePlace reports whether two clients use one named user's place, and are not in two domains. If the policy names a guest, a program
+// with the short name could otherwise keep her from her own seat.
+func (ld *Ledger) samePlace(pool poolSlot, x, y Principal) bool {
+	rules := ld.rulesOf(pool)
+	if rules == nil || rules.list == nil {
+		return false
+	}
+	return rules.list.users.keyOfClient(x) == rules.list.users.keyOfClient(y) && ld.sameName(SubjectUser, x.User, y.User)
 }
 
 // eachGroupOpenTo is like eachGroupOf, but skips the groups of a client's namesakes.

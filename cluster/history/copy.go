@@ -177,7 +177,7 @@ func (u *update) expand(p *Piece, rows copyRows) error {
 		for _, s := range p.Series[part] {
 			for _, t := range s.Totals {
 				if err := u.run(addDailyUsage, groupedBy, day, s.Tenant, s.Vendor, s.Feature, rows[part].Label(s.Tenant, t.Key),
-					t.Checkouts, hours(t.Charged), t.Peak, t.Denials, t.Attempts); err != nil {
+					t.Checkouts, hours(t.Charged), PeakInRow(rows[part], s.Tenant, t), t.Denials, t.Attempts); err != nil {
 					return err
 				}
 			}

@@ -127,8 +127,16 @@ func (s *series) addNamesake(name names.Name, c *cell) *namesakes {
 	return all
 }
 
-// joinPeaks gives a short name and its only domain the peak that they have together. Their other totals stay apart, because a
-// longer period can have a second domain.
+// PeakInRow returns the peak that a total contributes to its row.
+func PeakInRow(rows *names.Rows, tenant string, t *hv1.Total) int64 {
+	if t.JointPeak > t.Peak && rows.HasShortName(tenant, t.Key) {
+		return t.JointPeak
+	}
+	return t.Peak
+}
+
+// joinPeaks notes the peak that a short name and its only domain have together. Their totals stay apart, because a longer period can
+// have a second domain.
 func (s *series) joinPeaks() {
 	for _, all := range s.namesakes {
 		if all.short == nil || len(all.inDomain) != 1 {
@@ -136,7 +144,7 @@ func (s *series) joinPeaks() {
 		}
 		for _, c := range all.inDomain {
 			if c.total.Peak > 0 && all.short.total.Peak > 0 {
-				c.total.Peak, all.short.total.Peak = all.total.Peak, all.total.Peak
+				c.total.JointPeak = all.total.Peak
 			}
 		}
 	}

@@ -37,13 +37,23 @@ func (r *Rows) Add(tenant, spelling string) {
 // Label returns the name of a spelling's row. It is a spelling that occurs, and has no domain if one without a domain is in the row.
 func (r *Rows) Label(tenant, spelling string) string {
 	n := scoped{tenant, r.parse(spelling)}
-	if label, occurs := r.labels[n.short()]; occurs && len(r.domains[n.short()]) < 2 {
-		return label
+	if r.hasShortName(n) {
+		n = n.short()
 	}
 	if label, occurs := r.labels[n]; occurs {
 		return label
 	}
 	return spelling
+}
+
+// HasShortName reports whether the name without a domain is in a spelling's row.
+func (r *Rows) HasShortName(tenant, spelling string) bool {
+	return r.hasShortName(scoped{tenant, r.parse(spelling)})
+}
+
+func (r *Rows) hasShortName(n scoped) bool {
+	_, occurs := r.labels[n.short()]
+	return occurs && len(r.domains[n.short()]) < 2
 }
 
 // Preferred chooses between two spellings of one name, whatever their order. It prefers lower case.

@@ -97,6 +97,18 @@ func TestReportsHaveOneRowForEachUserHostAndProject(t *testing.T) {
 	})
 }
 
+func TestSpellingsHaveAJointPeakOnlyIfTheyShareARow(t *testing.T) {
+	s := newSite(t, 10)
+	s.useAtOnce(logins("ann", "ann", "ann@a.example")...)
+	s.Pass(24 * time.Hour)
+	s.useAtOnce(logins("ann@b.example")...)
+
+	s.beforeAndAfterSummaries(func() {
+		s.want("[ann:3:3]", s.checkoutsAndPeaks(&pb.UsageSumsRequest{By: "user", To: stamp(sunday.AddDate(0, 0, 1))}))
+		s.want("[ann:2:2 ann@a.example:1:1 ann@b.example:1:1]", s.checkoutsAndPeaks(&pb.UsageSumsRequest{By: "user"}))
+	})
+}
+
 func TestShortNameKeepsItsRowIfThePeriodHasTwoDomains(t *testing.T) {
 	s := newSite(t, 10)
 	s.useAtOnce(logins("ann@a.example")...)

@@ -153,6 +153,8 @@ func (p *sumPage) mergeSpellings(rows *names.Rows) {
 	for k, totals := range p.sums {
 		for key, t := range totals {
 			if label := rows.Label(k.tenant, key); label != key {
+				t.Key = key
+				t.Peak = history.PeakInRow(rows, k.tenant, t)
 				addTotal(entry(totals, label), t)
 				delete(totals, key)
 			}
@@ -169,4 +171,5 @@ func addTotal(sum, t *hv1.Total) {
 	sum.Denials += t.Denials
 	sum.Shortages += t.Shortages
 	sum.Peak = max(sum.Peak, t.Peak)
+	sum.JointPeak = max(sum.JointPeak, t.JointPeak)
 }

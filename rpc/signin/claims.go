@@ -7,8 +7,8 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
-	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	"github.com/seatkeeper/seatkeeper/lease/names"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 )
 
 // Rules map a user's OpenID Connect claims to a name, role and tenant. The zero value denies everyone.
@@ -184,7 +184,6 @@ func (r *Rules) client(c claims, user string, tenantIsOptional bool) (t access.T
 	t.Tenant, err = c.only(r.TenantClaim, "tenant", user)
 	return t, err
 }
-
 
 // only returns the single value of the claim that names a user's tenant or vendor.
 func (c claims) only(name, what, user string) (string, error) {

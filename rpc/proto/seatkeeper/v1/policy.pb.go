@@ -29,14 +29,14 @@ type Policy struct {
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// The policy's version. It starts at 1 and increases with each change. Ignored in requests.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	// If true, the names of hosts and groups are compared case-insensitively, as user names in rules always are. Feature
-	// names never are.
+	// If true, the names of groups and displays are compared case-insensitively, as those of users, hosts and projects
+	// always are. Feature names never are.
 	IgnoreCase bool `protobuf:"varint,3,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
 	// The groups of users and hosts that rules can refer to.
 	Groups []*PolicyGroup `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
 	// The policy's rules.
 	Rules []*PolicyRule `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
-	// The vendors whose rules and groups compare names case-insensitively.
+	// The vendors whose rules compare the names of displays case-insensitively.
 	IgnoreCaseOf  []string `protobuf:"bytes,6,rep,name=ignore_case_of,json=ignoreCaseOf,proto3" json:"ignore_case_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -2073,9 +2073,11 @@ type Total struct {
 	Drawn int64 `protobuf:"varint,5,opt,name=drawn,proto3" json:"drawn,omitempty"`
 	Peak  int64 `protobuf:"varint,6,opt,name=peak,proto3" json:"peak,omitempty"`
 	// Denied attempts, the true denials among them, and the true denials that more seats would have prevented.
-	Attempts      int64 `protobuf:"varint,7,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	Denials       int64 `protobuf:"varint,8,opt,name=denials,proto3" json:"denials,omitempty"`
-	Shortages     int64 `protobuf:"varint,9,opt,name=shortages,proto3" json:"shortages,omitempty"`
+	Attempts  int64 `protobuf:"varint,7,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Denials   int64 `protobuf:"varint,8,opt,name=denials,proto3" json:"denials,omitempty"`
+	Shortages int64 `protobuf:"varint,9,opt,name=shortages,proto3" json:"shortages,omitempty"`
+	// The peak of a name with a domain together with its short name, if that is the only domain and both had seats.
+	JointPeak     int64 `protobuf:"varint,10,opt,name=joint_peak,json=jointPeak,proto3" json:"joint_peak,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2169,6 +2171,13 @@ func (x *Total) GetDenials() int64 {
 func (x *Total) GetShortages() int64 {
 	if x != nil {
 		return x.Shortages
+	}
+	return 0
+}
+
+func (x *Total) GetJointPeak() int64 {
+	if x != nil {
+		return x.JointPeak
 	}
 	return 0
 }
@@ -2567,7 +2576,7 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\afeature\x18\x03 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x124\n" +
 	"\x06totals\x18\x05 \x03(\v2\x1c.seatkeeper.history.v1.TotalR\x06totals\x12;\n" +
-	"\btimeline\x18\x06 \x01(\v2\x1f.seatkeeper.history.v1.TimelineR\btimeline\"\xe7\x01\n" +
+	"\btimeline\x18\x06 \x01(\v2\x1f.seatkeeper.history.v1.TimelineR\btimeline\"\x86\x02\n" +
 	"\x05Total\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1c\n" +
 	"\tcheckouts\x18\x02 \x01(\x03R\tcheckouts\x12\x18\n" +
@@ -2577,7 +2586,10 @@ const file_seatkeeper_history_v1_history_proto_rawDesc = "" +
 	"\x04peak\x18\x06 \x01(\x03R\x04peak\x12\x1a\n" +
 	"\battempts\x18\a \x01(\x03R\battempts\x12\x18\n" +
 	"\adenials\x18\b \x01(\x03R\adenials\x12\x1c\n" +
-	"\tshortages\x18\t \x01(\x03R\tshortages\"\xaa\x03\n" +
+	"\tshortages\x18\t \x01(\x03R\tshortages\x12\x1d\n" +
+	"\n" +
+	"joint_peak\x18\n" +
+	" \x01(\x03R\tjointPeak\"\xaa\x03\n" +
 	"\bTimeline\x12\x14\n" +
 	"\x05peaks\x18\x01 \x03(\x03R\x05peaks\x12\x18\n" +
 	"\acharged\x18\x02 \x03(\x03R\acharged\x12\x18\n" +

@@ -1701,6 +1701,11 @@ func (m *Total) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.JointPeak != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.JointPeak))
+		i--
+		dAtA[i] = 0x50
+	}
 	if m.Shortages != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Shortages))
 		i--
@@ -2825,6 +2830,9 @@ func (m *Total) SizeVT() (n int) {
 	}
 	if m.Shortages != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Shortages))
+	}
+	if m.JointPeak != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.JointPeak))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -7895,6 +7903,25 @@ func (m *Total) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Shortages |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 10:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field JointPeak", wireType)
+			}
+			m.JointPeak = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.JointPeak |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
