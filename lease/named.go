@@ -60,7 +60,7 @@ func (u *userNames) keyOfClient(who Principal) string {
 	if u.rules != CurrentNameRules {
 		return u.keyOfClientV9(who)
 	}
-	switch exact, others := u.keys.Matching(who.UserName()); {
+	switch exact, others := u.keys.Matching(UserNameOf(who)); {
 	case exact != nil:
 		return exact[0]
 	case others != nil:

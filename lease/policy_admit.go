@@ -245,7 +245,7 @@ func (t *tenantRules) subjectText(rule int, who Principal) string {
 		return "each " + per.String()
 	}
 	s := t.policy.Rules[rule].Who
-	if s.Type == SubjectUser && names.User(s.Name).Matches(who.UserName()) {
+	if s.Type == SubjectUser && names.User(s.Name).Matches(UserNameOf(who)) {
 		return nameOf(who)
 	}
 	return s.String()
@@ -287,7 +287,7 @@ func (x *poolRules) capRoom(share capShare) int {
 func (x *poolRules) countsUnder(share capShare, who Principal) bool {
 	t := x.tenant
 	// Matching every waiter against the policy is slow, so compare the user names first.
-	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) && !names.User(r.Who.Name).MatchesInAnyDomain(who.UserName()) {
+	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) && !names.User(r.Who.Name).MatchesInAnyDomain(UserNameOf(who)) {
 		return false
 	}
 	return t.capShareOf(share.rule, &who).overlaps(share) && t.match.of(who).has(t.who[share.rule])

@@ -42,7 +42,7 @@ func (t *tenantRules) capShareOf(rule uint16, who *Principal) capShare {
 // countedUser returns the name under which a cap for each user counts a client. A guest is counted separately, and so is a login that
 // the policy names only with its domain.
 func (m *matcher) countedUser(who *Principal) string {
-	name := who.UserName()
+	name := UserNameOf(*who)
 	if name.Guest || name.Domain != "" && m.namesUser(who.User) && !m.namesUser(name.Short) {
 		return names.Fold(who.User)
 	}

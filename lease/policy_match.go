@@ -262,7 +262,7 @@ func (m *nameIndex) collect(who *Principal, set *subjects) {
 		m.collectName(SubjectType(t), text[t], set)
 	}
 	if m.parses {
-		m.collectSpellings(SubjectUser, who.UserName(), set)
+		m.collectSpellings(SubjectUser, UserNameOf(*who), set)
 		m.collectSpellings(SubjectHost, names.Host(text[SubjectHost]), set)
 		m.collectSpellings(SubjectProject, names.Project(text[SubjectProject]), set)
 	}

@@ -38,8 +38,8 @@ func (s Subject) Matches(other Subject) bool {
 	return s.Type == other.Type && nameOfType(s.Type, s.Name).Matches(nameOfType(s.Type, other.Name))
 }
 
-// UserName returns the client's user in the form in which names are compared.
-func (p Principal) UserName() names.Name {
+// UserNameOf returns a client's user in the form in which names are compared.
+func UserNameOf(p Principal) names.Name {
 	if p.guest {
 		return names.VerifiedUser(p.User)
 	}
@@ -53,7 +53,7 @@ func (h *Header) sameName(t SubjectType, x, y string) bool {
 
 // sameUser reports whether two clients have the same user.
 func (h *Header) sameUser(x, y Principal) bool {
-	return x.User == y.User || h.applies(namesHaveOneRule) && x.UserName().Matches(y.UserName())
+	return x.User == y.User || h.applies(namesHaveOneRule) && UserNameOf(x).Matches(UserNameOf(y))
 }
 
 // sameRestriction reports whether two bookings are for the same user, host and project.

@@ -50,7 +50,7 @@ func (s *selection) identifyUser(ld *lease.Ledger) {
 	all := s.filter
 	all.User = s.user.Short
 	all.Keep = func(who lease.Principal) bool {
-		spellings[who.UserName()] = who.User
+		spellings[lease.UserNameOf(who)] = who.User
 		return false
 	}
 	ld.Leases(all, 0, 1)
@@ -64,7 +64,7 @@ func (s *selection) identifyUser(ld *lease.Ledger) {
 			s.namesakes = append(s.namesakes, spelling)
 		}
 	}
-	s.filter.Keep = func(who lease.Principal) bool { return s.user.Matches(who.UserName()) }
+	s.filter.Keep = func(who lease.Principal) bool { return s.user.Matches(lease.UserNameOf(who)) }
 }
 
 // byUser reports whether the selection names a user, and no single leases.

@@ -47,7 +47,7 @@ var nameComparisons = []mutant{
 	},
 	{
 		name: "names-namesake-booking", what: "a namesake uses a booking",
-		edits: []edit{{"lease/booking_seats.go", "!ld.sameUser(only, who)", "!only.UserName().MatchesInAnyDomain(who.UserName())"}},
+		edits: []edit{{"lease/booking_seats.go", "!ld.sameUser(only, who)", "!only.UserName().MatchesInAnyDomain(UserNameOf(who))"}},
 		tests: []test{namesProperty("namesakes", "")},
 	},
 	{

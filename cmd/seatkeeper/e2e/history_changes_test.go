@@ -289,7 +289,7 @@ func TestDashboardListsFiltersAndExportsChanges(t *testing.T) {
 	p.screenshot("changes")
 	p.fill("token_id", idOfToken(mia))
 	p.waitForCount("main tbody tr", "token created", 1)
-	p.waitForText("main table", "role viewer; description reports")
+	p.waitForText("main table", "has the role viewer: reports")
 	if file := p.download(); strings.Count(file, "\n") != 2 || !strings.Contains(file, `"'=Mia <b>"`) {
 		t.Errorf("the export is\n%s", file)
 	}
