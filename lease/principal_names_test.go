@@ -317,6 +317,15 @@ func TestShortNameUsesThePlaceOfItsNameWithADomain(t *testing.T) {
 	w.must(verifiedCheckout(2, "ann@corp"))
 }
 
+func TestTwoPlacesNeverShareANamedSeat(t *testing.T) {
+	w := newWorld(t, namedFeature("cad", 2))
+	w.policy(naming("cad", "ann@a", "ann@b")...)
+	for i, login := range []string{"ann", "ann@b", "ann@a"} {
+		w.must(checkoutBy(byte(i+1), login, "cad", 1))
+	}
+	w.equal("seats", w.used("cad"), 2)
+}
+
 func TestRunningLeasesAreRecountedWhenSpellingsBeginToMatch(t *testing.T) {
 	w := newWorldAt(t, 8, feature("cad", 9))
 	w.policy(oneSeatEach)

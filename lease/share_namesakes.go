@@ -15,18 +15,16 @@ func (ld *Ledger) mayJoin(g seatGroup, who Principal) bool {
 
 // sharesWithAll reports whether the share rule of a pool takes a client for the user of some leases that have its share key.
 func (ld *Ledger) sharesWithAll(pool poolSlot, leases []leaseSlot, who Principal) bool {
-	isNamesake := func(slot leaseSlot) bool {
-		return !ld.sameUser(ld.holderOf(slot), who) && !ld.samePlace(pool, ld.holderOf(slot), who)
-	}
+	isNamesake := func(slot leaseSlot) bool { return !ld.shareAsOneUser(pool, ld.holderOf(slot), who) }
 	return !ld.applies(namesHaveOneRule) || ld.pools.At(pool).Share.By&MaskUser == 0 || !slices.ContainsFunc(leases, isNamesake)
 }
 
-// samePlace reports whether two clients use one named user's place, and are not in two domains. If the policy names a guest, a program
-// with the short name could otherwise keep her from her own seat.
-func (ld *Ledger) samePlace(pool poolSlot, x, y Principal) bool {
+// shareAsOneUser reports whether two clients are one user for the seats of a pool. A named seat belongs to one place. Two places that
+// shared a seat would block one of them, and a guest whom the policy names must be able to join the short name on her own seat.
+func (ld *Ledger) shareAsOneUser(pool poolSlot, x, y Principal) bool {
 	rules := ld.rulesOf(pool)
 	if rules == nil || rules.list == nil {
-		return false
+		return ld.sameUser(x, y)
 	}
 	return rules.list.users.keyOfClient(x) == rules.list.users.keyOfClient(y) && ld.sameName(SubjectUser, x.User, y.User)
 }

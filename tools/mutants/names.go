@@ -47,7 +47,7 @@ var nameComparisons = []mutant{
 	},
 	{
 		name: "names-namesake-booking", what: "a namesake uses a booking",
-		edits: []edit{{"lease/booking_seats.go", "!ld.sameUser(only, who)", "!only.UserName().MatchesInAnyDomain(UserNameOf(who))"}},
+		edits: []edit{{"lease/booking_seats.go", "!ld.sameUser(only, who)", "!UserNameOf(only).MatchesInAnyDomain(UserNameOf(who))"}},
 		tests: []test{namesProperty("namesakes", "")},
 	},
 	{
@@ -69,7 +69,7 @@ var nameComparisons = []mutant{
 		name: "names-raise-ends", what: "raising the log version ends the leases whose user has a domain",
 		edits: []edit{{"lease/versions.go", "	ld.rebook() // older", `	var spelled []leaseSlot
 	ld.eachLease(func(slot leaseSlot, _ *leaseRow) bool {
-		if ld.holderOf(slot).UserName().Domain != "" {
+		if UserNameOf(ld.holderOf(slot)).Domain != "" {
 			spelled = append(spelled, slot)
 		}
 		return true

@@ -124,18 +124,23 @@ func (k *backupScheduler) wanted(names []string) []string {
 }
 
 // The prune method deletes the cluster's backups that are not wanted, or that exceed the budget.
-// The method never deletes the newest backup. It also deletes temporary files that a killed process left behind.
+// The method never deletes the newest backup, or the newest one with all its history. It also deletes temporary files that a killed process left behind.
 func (k *backupScheduler) prune() error {
 	names, err := k.list()
 	if err != nil || len(names) == 0 {
 		return err
 	}
 	kept := k.wanted(names)
+	lacksHistory := k.incomplete != nil
 	fitting := k.countWithinBudget(kept)
 	if fitting == 0 {
 		k.incomplete = fmt.Errorf("the newest backup alone exceeds backups.max_mib (%d), so no earlier backups are kept: raise the limit", k.budget>>20)
 	}
 	kept = kept[:max(fitting, 1)]
+	if lacksHistory {
+		kept = append(slices.Clip(kept), k.lastWithHistory(names))
+	}
+
 	for _, name := range names {
 		if slices.Contains(kept, name) {
 			continue
@@ -151,6 +156,22 @@ func (k *backupScheduler) prune() error {
 		}
 	}
 	return nil
+}
+
+// lastWithHistory returns the newest of the backups whose usage history is not cut short, or "".
+func (k *backupScheduler) lastWithHistory(names []string) string {
+	for _, name := range slices.Backward(names) {
+		f, err := os.Open(filepath.Join(k.dir, name))
+		if err != nil {
+			continue
+		}
+		file, err := backupfile.Check(f, false)
+		f.Close()
+		if err == nil && (file.History == nil || file.History.Error == "") {
+			return name
+		}
+	}
+	return ""
 }
 
 // countWithinBudget returns how many of the first backups fit the budget, together with the day files that they need.

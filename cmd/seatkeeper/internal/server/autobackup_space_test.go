@@ -107,3 +107,22 @@ func TestDefaultRetentionKeepsTheNewest48BackupsAndEightWeeks(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupsWithoutHistoryKeepTheLastCompleteOneAndEachOtherWhileTheyFit(t *testing.T) {
+	store, end := busyHistory(t)
+	dir := t.TempDir()
+	k, leader, now := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 2})
+	lead, _ := fsm.EncodeLead(fsm.Lead{Node: "n1-00000000", ClusterID: "first", Version: "test"}, end)
+	leader.machine.Apply(&raft.Log{Index: math.MaxInt32, Term: 1, Data: lead})
+	leader.store = store
+	backUpAfter(t, k, now, 0)
+
+	leader.room, leader.margin = func() int64 { return -1 }, 1<<30
+	for range 3 {
+		backUpAfter(t, k, now, time.Hour)
+	}
+	want := []string{"seatkeeper-20260210T080000Z.snap", "seatkeeper-20260210T100000Z.snap", "seatkeeper-20260210T110000Z.snap"}
+	if got, err := k.list(); err != nil || !slices.Equal(got, want) {
+		t.Errorf("the backups are %v (%v), want %v", got, err, want)
+	}
+}

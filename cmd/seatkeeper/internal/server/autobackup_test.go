@@ -29,6 +29,7 @@ type fakeLeader struct {
 	fails   error
 	store   *history.Store
 	room    func() int64 // nil means plenty
+	margin  int64
 	faults  chan error
 }
 
@@ -49,6 +50,8 @@ func (l *fakeLeader) RoomIn(string) int64 {
 	}
 	return l.room()
 }
+
+func (l *fakeLeader) RoomUntilNearlyFull(dir string) int64 { return l.RoomIn(dir) + l.margin }
 
 func (l *fakeLeader) Origin() storage.Origin {
 	return storage.Origin{ClusterID: l.cluster, Lineage: l.machine.Status().Lineage}
