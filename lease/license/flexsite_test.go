@@ -204,7 +204,7 @@ func TestOptionsFilesOfSeveralVendorsMergeIntoOnePolicy(t *testing.T) {
 	apply("site.opt", "GROUP g eve\nEXCLUDE crane GROUP g\nEXCLUDE crane HOST ws", 1)
 	for range 2 {
 		apply("sampled.opt", "GROUPCASEINSENSITIVE ON\nGROUP g ann\nINCLUDEALL GROUP G", 0)
-		s.try("eve crane excluded, Eve crane excluded, bob@ws crane excluded, bob@WS crane, bob crane, root crane excluded, ANN f1, eve f1 not_included")
+		s.try("eve crane excluded, Eve crane excluded, bob@ws crane excluded, bob@WS crane excluded, bob crane, root crane excluded, ANN f1, eve f1 not_included")
 	}
 	apply("acme.opt", "# no rules", 2)
 	s.try("eve crane, eve f1 not_included, Ann f1")

@@ -79,7 +79,6 @@ func ParseOptions(file []byte) (*Options, error) {
 	}
 	r.keepLastSettings()
 	r.expandAllGroups()
-	r.matchShortHostNames()
 	r.validate()
 	if r.Count(Unknown) == len(r.Lines) && (len(r.Lines) > 0 || strings.TrimSpace(text) == "") {
 		// The file is probably a failed export or the wrong file. Applying it would remove every rule.
@@ -102,7 +101,6 @@ type optionsReader struct {
 	Options
 	groups     map[string]int // index in Policy.Groups, by kind and name
 	afterGroup bool           // the previous line lists group members
-	lenient    bool           // FQDN_MATCHING is set to lenient
 }
 
 // option describes the rule that an options file keyword creates, and the arguments that the keyword takes.

@@ -3,7 +3,6 @@ package license
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -124,57 +123,9 @@ func (r *optionsReader) hostMatching(l *OptionsLine, words []flexWord, fail fail
 	case len(words) != 2 || mode != "exact" && mode != "lenient":
 		fail(words[0], "expected exact or lenient after the keyword")
 	case mode == "exact":
-		r.lenient = false
 		l.Fate = NotUsed
-		l.Becomes = "host names are compared exactly by default"
+		l.Becomes = "host names always match with and without their domain"
 	default:
-		r.lenient = true
 		l.Becomes = "host names match with and without their domain"
 	}
-}
-
-// matchShortHostNames makes rules match a host by both its short name and its fully qualified name. A rule for a
-// single host is changed to use a group that contains both names. A MAX or RESERVE rule then counts the two names as
-// one host.
-func (r *optionsReader) matchShortHostNames() {
-	if !r.lenient {
-		return
-	}
-	made := map[string]bool{}
-	for i := range r.Policy.Rules {
-		who := &r.Policy.Rules[i].Who
-		if who.Type != lease.SubjectHost || otherHostName(who.Name) == "" {
-			continue
-		}
-		host := who.Name
-		if r.Policy.FoldCase {
-			host = strings.ToLower(host)
-		}
-		*who = (lease.Subject{Type: lease.SubjectHostGroup, Name: "host_" + host})
-		if !made[host] {
-			made[host] = true
-			r.Policy.Groups = append(r.Policy.Groups, lease.PolicyGroup{Name: who.Name, Hosts: true, Members: []string{host}})
-			r.OfGroup = append(r.OfGroup, r.OfRule[i])
-		}
-	}
-	for i, g := range r.Policy.Groups {
-		for _, name := range g.Members {
-			if other := otherHostName(name); g.Hosts && other != "" {
-				r.Policy.Groups[i].Members = append(r.Policy.Groups[i].Members, other)
-			}
-		}
-	}
-}
-
-// otherHostName returns the short form of a fully qualified name, or a wildcard for any domain if the name is
-// short. It returns "" for IP addresses, and for wildcards whose short form would match other domains.
-func otherHostName(name string) string {
-	short, _, full := strings.Cut(name, ".")
-	switch _, err := netip.ParsePrefix(name); {
-	case err == nil, strings.Contains(name, ":"), full && isDigits(short), strings.HasSuffix(short, "*"):
-		return ""
-	case full:
-		return short
-	}
-	return name + ".*"
 }
