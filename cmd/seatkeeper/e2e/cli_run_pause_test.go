@@ -44,6 +44,7 @@ func TestRunPausesItsCommandWhileItHasNoSeat(t *testing.T) {
 		"quiet":       runCase.doesNotPollWhileItHasItsSeats,
 		"debugger":    runCase.letsATestUnderADebuggerFinish,
 		"step":        runCase.resumesTheStepOfAScriptWithJobControl,
+		"stopped":     runCase.leavesAJobStoppedThatWasStoppedDuringAWake,
 		"script":      runCase.resumesAParentThatStopsWithItsChild,
 		"other-user":  runCase.doesNotClaimToPauseAnotherUsersProcess,
 		"left-tty":    runCase.tellsTheTerminalOfALaunchedProgram,

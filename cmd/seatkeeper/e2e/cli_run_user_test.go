@@ -106,6 +106,20 @@ func (c runCase) resumesAParentThatStopsWithItsChild() {
 	}
 }
 
+// The job stops all its processes at its first wake, as Ctrl-Z in a shell inside the command would.
+func (c runCase) leavesAJobStoppedThatWasStoppedDuringAWake() {
+	_, onDesktop := c.onDesktop()
+	job := writeTempFile(c.T, "job", `trap 'trap - CONT; kill -STOP 0' CONT; echo $$; sleep 600 & echo $!; wait; wait`)
+	p := c.shell(`exec $RUN -- sh -c 'setsid bash `+job+`; true'`, onDesktop)
+	parent, child := c.program(p), c.program(p)
+	c.revokeUntil(p.stderr.String, pausedMessage)
+	c.wantHeld(parent)
+
+	c.followAdvice(p.stderr.String)
+	p.waitForStderr("resumed the command")
+	c.wantSteady(paused, parent, child)
+}
+
 // Without the capability to signal other users' processes, root is in the position of a user who has started sudo.
 func (c runCase) doesNotClaimToPauseAnotherUsersProcess() {
 	if exec.Command("setpriv", "--bounding-set", "-kill", "setpriv", "--reuid", "65534", "true").Run() != nil {
