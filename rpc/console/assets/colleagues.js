@@ -11,6 +11,7 @@ import { afterwards, confirm, modal } from './dialog.js';
 import { impacts } from './effects.js';
 import { revokeAll } from './takeback.js';
 import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
+import { foldName } from './names.js';
 /** @import { App } from './app.js' */
 
 /** @typedef {{tenant: string, user: string, tokens: Api.AccessToken[]}} Colleague */
@@ -23,7 +24,7 @@ function add(app, known) {
   const name = h('input', { id: 'colleague', required: true, maxlength: 128, autocomplete: 'off', pattern: '[^,;*]*[^,;*\\s][^,;*]*', title: 'One login name, without commas or wildcards' });
   const lifetime = lifetimeField();
   const exists = warning();
-  const hasAccess = (/** @type {string} */ user) => known().some((c) => c.tenant === tenant && c.user === user && c.tokens.some((t) => !t.expired));
+  const hasAccess = (/** @type {string} */ user) => known().some((c) => c.tenant === tenant && foldName(c.user) === foldName(user) && c.tokens.some((t) => !t.expired));
   name.addEventListener('input', () => {
     const user = name.value.trim();
     setText(exists, hasAccess(user) ? `${user} already has access. This creates another access token, and the existing ones stay valid.` : '');
@@ -94,7 +95,7 @@ export function colleagues(app, query) {
   function draw(answer) {
     const { tokens } = answer;
     const tenantOf = (/** @type {Api.AccessToken} */ t) => t.tenant || app.oneTenant;
-    all = [...grouped(tokens.filter((t) => t.user), (t) => `${tenantOf(t)}/${t.user}`).values()].map((own) => ({ tenant: tenantOf(own[0]), user: own[0].user, tokens: own }));
+    all = [...grouped(tokens.filter((t) => t.user), (t) => `${tenantOf(t)}/${foldName(t.user)}`).values()].map((own) => ({ tenant: tenantOf(own[0]), user: own[0].user, tokens: own }));
     const matching = all.filter((c) => matches(query(), c.user, c.tenant)).toSorted((a, b) => byName(a.user, b.user));
     table.set(matching, SHOWN);
     const none = all.length || answer.users_without_tenant ? 'No results.' : 'No user has a personal access token yet.';

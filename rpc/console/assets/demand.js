@@ -5,7 +5,11 @@ import { get } from './api.js';
 import { now } from './clock.js';
 import { grouped, multiTenant } from './pools.js';
 import { itemsText } from './queue.js';
+import { sameUser } from './names.js';
 /** @import { App } from './app.js' */
+
+/** people keeps one spelling of each user. @param {string[]} logins */
+const people = (logins) => [...new Set(logins)].filter((x, i, all) => !all.slice(0, i).some((y) => sameUser(x, y)));
 
 const LOADED = 200;
 const FAILED = 'Unknown, because the list could not be loaded';
@@ -38,7 +42,7 @@ export function demand(app) {
     }
     const external = (answer.external ?? []).flatMap((q) => q.waiters.map((w) => ({ ...w, tenant: q.tenant, items: [{ feature: q.key?.feature ?? '', version: '' }] })));
     const wanted = grouped([...answer.places, ...external], (p) => itemsText(p) + (multiTenant(app.status) ? ` of tenant ${p.tenant}` : ''));
-    const parts = [...wanted].map(([what, places]) => `${some([...new Set(places.map((p) => p.user || 'a job'))])} for ${what}`);
+    const parts = [...wanted].map(([what, places]) => `${some(people(places.map((p) => p.user || 'a job')))} for ${what}`);
     waiting.set(some(parts, parts.length, '; '));
   }
 

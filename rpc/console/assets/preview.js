@@ -9,6 +9,7 @@ import { choice, offerVendors, setOptions, showField } from './filters.js';
 import { holders } from './leases.js';
 import { watcher } from './watch.js';
 import { denialAdvice, denialCause } from './reasons.js';
+import { foldName } from './names.js';
 /** @import { App } from './app.js' */
 
 const TITLE = 'Can I get a seat now?';
@@ -41,7 +42,7 @@ function explanation(app, { message, detail, rule, reason }) {
 /** @param {App} app @param {{tenant: string, user: string}} subject */
 export function preview(app, subject) {
   const bound = app.frame.who.user;
-  const allowed = app.may('POST /v1/preview') && (!bound || bound === subject.user);
+  const allowed = app.may('POST /v1/preview') && (!bound || foldName(bound) === foldName(subject.user ?? ''));
   const feature = choice('check-feature', { '': 'Select a feature' });
   feature.required = true;
   const edition = choice('check-edition', { '': 'Any' });

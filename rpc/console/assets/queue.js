@@ -7,6 +7,7 @@ import { featurePage, userColumn } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
+import { sameUser } from './names.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
 
@@ -76,7 +77,7 @@ export function waiters(app, tenant, wanted, user) {
   ], { key: (p) => p.ticket });
   /** @param {Api.QueueListResponse} answer */
   function draw(answer) {
-    const all = [...answer.places, ...(answer.external ?? []).flatMap(externalWaiters).filter((w) => !user || w.user === user)];
+    const all = [...answer.places, ...(answer.external ?? []).flatMap(externalWaiters).filter((w) => !user || sameUser(w.user, user))];
     const places = wanted ? all.filter(wanted) : all;
     table.set(places, MAX_ROWS);
     if (answer.next_page_token || places.length > MAX_ROWS) return 'More requests are queued. To see all, run: seatkeeper queue';
