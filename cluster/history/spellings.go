@@ -9,7 +9,7 @@ import (
 )
 
 // parsers has the parts whose keys are names with several spellings. Records do not say whether a user's name was verified, so
-// nobody in them is a guest.
+// no user in them counts as a guest.
 var parsers = map[hv1.Part]func(string) names.Name{
 	hv1.Part_PART_USER: names.User, hv1.Part_PART_HOST: names.Host, hv1.Part_PART_PROJECT: names.Project,
 }

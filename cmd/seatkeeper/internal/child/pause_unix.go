@@ -37,7 +37,7 @@ func (t *Tree) Pause(pause *Pause) {
 
 		processes := t.orCommand(t.system.walk())
 		for _, p := range slices.Backward(processes) {
-			if p.stopped && !signaled[p.PID] && !pause.adopted[p.PID] { // somebody has stopped the job, as with Ctrl-Z
+			if p.stopped && !signaled[p.PID] && !pause.adopted[p.PID] { // another process has stopped the job, as with Ctrl-Z
 				delete(pause.adopted, p.parent)
 			}
 		}
