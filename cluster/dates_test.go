@@ -231,3 +231,17 @@ func TestClusterRecoversFromWrongClocksOnAllNodes(t *testing.T) {
 		})
 	}
 }
+
+// Otherwise, an access token that is created at once would get its lifetime from the date on which the cluster stopped.
+func TestLeaderKnowsTheDateBeforeItServesAfterAnOutage(t *testing.T) {
+	onFakeNetwork(t, func(t *testing.T) {
+		const outage = 3 * 24 * time.Hour
+		c := startClocked(t)
+		c.restartAll(outage)
+
+		_, today := leaderOf(t, c.nodes...).Access()
+		if behind := time.Now().Add(outage).Sub(today.Time()); behind > dateTolerance {
+			t.Errorf("the leader serves with a date that is %s behind", behind)
+		}
+	})
+}
