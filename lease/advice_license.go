@@ -34,8 +34,8 @@ type previewSide struct {
 	cutoffs  []*Cutoff
 }
 
-// effectWarnings lists the seats and the policy rules that a tenant loses if it installs a license.
-func (v *View) effectWarnings(x *License) []string {
+// effectWarnings lists the seats and the policy rules that a tenant loses if it installs a license. The policy may be nil.
+func (v *View) effectWarnings(x *License, policy *Policy) []string {
 	if len(v.t.licensesOf(x.Tenant)) == 0 {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (v *View) effectWarnings(x *License) []string {
 	list = append(list, whole.omissionWarnings()...)
 	list = append(list, v.endingWarnings(p, moments)...)
 	list = append(list, v.promiseWarnings(p, moments)...)
-	if policy := v.t.policyOf(x.Tenant); policy != nil {
+	if policy != nil {
 		list = append(list, p.ruleWarnings(policy, moments)...)
 	}
 	return list

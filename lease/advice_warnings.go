@@ -10,7 +10,14 @@ import (
 // This file warns of license changes that the vendor or the administrator probably does not intend.
 
 // InstallWarnings lists the effects of installing a license that its vendor probably does not intend.
-func (v *View) InstallWarnings(x *License) (list []string) {
+func (v *View) InstallWarnings(x *License) []string {
+	return v.installWarnings(x, v.t.policyOf(x.Tenant))
+}
+
+// InstallWarningsWithoutRules is like InstallWarnings, for a reader who may not know the policy's rules.
+func (v *View) InstallWarningsWithoutRules(x *License) []string { return v.installWarnings(x, nil) }
+
+func (v *View) installWarnings(x *License, policy *Policy) (list []string) {
 	installed := v.t.findLicense(x)
 	if installed != nil && x.Issued < installed.Issued {
 		list = append(list, fmt.Sprintf("this file was issued on %s, and replaces a newer one from %s; check that your contract with %s still covers it",
@@ -23,7 +30,7 @@ func (v *View) InstallWarnings(x *License) (list []string) {
 		list = append(list, fmt.Sprintf("no license %s of %s is installed, so this revocation removes no seats; check the license ID", x.ID, x.Vendor))
 	}
 	revived := v.revived(x.Tenant, func(old *License) bool { return compareLicenses(old, x) == 0 }, x)
-	return slices.Concat(list, v.effectWarnings(x), x.Warnings(v.t.licensesOf(x.Tenant), v.t.Calendar), v.notSuperseded(x), revived)
+	return slices.Concat(list, v.effectWarnings(x, policy), x.Warnings(v.t.licensesOf(x.Tenant), v.t.Calendar), v.notSuperseded(x), revived)
 }
 
 // notSuperseded names the licenses that keep providing a feature although x probably means to supersede them.

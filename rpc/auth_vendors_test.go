@@ -143,7 +143,7 @@ func dialForwarding(t *testing.T, a *api) *grpc.ClientConn {
 // boundMayCall lists the methods that a vendor-scoped access token may call. For the methods marked true, the test also checks
 // that an unscoped token does see the data of the vendor zeta, which proves that the test would notice a leak.
 var boundMayCall = map[string]bool{
-	"Status": true, "Verify": true, "LicenseCheck": true, "LicenseList": true, "Usage": true, "Denials": true, "UsageSums": true, "Concurrency": true,
+	"Status": true, "Verify": true, "LicenseCheck": true, "LicenseList": true, "UsageSums": true, "Concurrency": true,
 	"Heatmap": false, "LicenseApply": false, "LicenseRemove": false, // separate subtests check these methods' results and effects
 	"LicenseRemoveCheck": false, // TestPreviewNamesOnlyWhatItsCallerMayList checks its result
 	"StatusLeader":       false, "StatusPeers": false, "BorrowKeys": false, "WhoAmI": false, "SignOut": false,
@@ -155,7 +155,7 @@ func TestVendorScopedTokenCannotReadOrChangeDataOfAnotherVendor(t *testing.T) {
 	from := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
 	own := v.file("acme", "default", "main", entry("cad", "1.0", 2))
 	eventually(t, "the follower has caught up", func() bool {
-		return strings.Contains(v.follower.call(t, "GET", "/v1/usage", "", "Authorization", "Bearer "+unbound).text, "acme-past")
+		return strings.Contains(v.follower.call(t, "GET", "/v1/usage", "", "Authorization", "Bearer "+v.admin).text, "acme-past")
 	})
 
 	t.Run("every route", func(t *testing.T) {
@@ -167,7 +167,7 @@ func TestVendorScopedTokenCannotReadOrChangeDataOfAnotherVendor(t *testing.T) {
 			{map[string]any{}, false},
 			{map[string]any{"stale": true}, false},
 			{map[string]any{"from": from}, false},
-			{map[string]any{"from": from, "feature": "cad", "by": "user"}, false},
+			{map[string]any{"from": from, "feature": "cad", "by": "version"}, false},
 			{map[string]any{"from": from, "totals": true}, false},
 			{map[string]any{"feature": "cad", "version": "2.0"}, false},
 			{map[string]any{"file": own}, false},
@@ -231,7 +231,7 @@ func TestVendorScopedTokenCannotReadOrChangeDataOfAnotherVendor(t *testing.T) {
 		for what, c := range map[string][2]any{
 			"heatmap peak":     {peak, 2},
 			"peak of all":      {dig(get("/v1/usage/sums?across_features=true"), "sums", 0, "peak"), 2},
-			"denials":          {dig(get("/v1/denials?totals=true"), "totals", "denials"), 1},
+			"denials":          {dig(get("/v1/usage/sums"), "sums", 0, "denials"), 1},
 			"leases":           {status["leases"], 1},
 			"sessions":         {status["sessions"], 0},
 			"seats in use":     {dig(status, "pools", 0, "in_use"), 2},

@@ -20,7 +20,7 @@ const (
 	Operator Role = 2
 	// Admin may do everything.
 	Admin Role = 3
-	// The Vendor role can install and remove licenses, and read their usage.
+	// The Vendor role can install and remove licenses, and read the totals of their usage.
 	Vendor Role = 4
 	// The Client role can check seats out and in.
 	Client Role = 5

@@ -357,6 +357,9 @@ func (a *Authenticator) isNode(c *x509.Certificate) bool {
 func (c Caller) Bind(r Rule, req any) error {
 	tenant := c.Tenant()
 	user := c.User
+	if c.isVendor() && concernsNames(req) {
+		return errOnlyTotals
+	}
 	if c.Vendor() != "" && r.Vendor == VendorInRequest {
 		if err := c.bindVendor(req); err != nil {
 			return err

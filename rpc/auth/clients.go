@@ -130,19 +130,16 @@ func (c Caller) redactForClient(response any) {
 			a.Page = ""
 		}
 	}
-	if c.HidesColleagues() {
-		c.hideColleagues(response)
-	}
 }
 
-// Alarms returns the alarms as the caller may read them. A client gets no alarms that can name other users or their jobs,
-// and no advice about commands, because that advice is for administrators.
+// Alarms returns the alarms as the caller may read them. A client or a vendor gets no alarms that can name other users or
+// their jobs, and no advice about commands, because that advice is for administrators.
 func (c Caller) Alarms(all []lease.Alarm) (shown []lease.Alarm) {
-	if !c.IsClient() {
+	if !c.IsClient() && !c.isVendor() {
 		return all
 	}
 	for _, a := range all {
-		if a.Kind == lease.AlarmBookingUnused || a.Kind == lease.AlarmMirror {
+		if a.Kind == lease.AlarmBookingUnused || a.Kind == lease.AlarmMirror || a.Kind == lease.AlarmFenceLifted && c.isVendor() {
 			continue
 		}
 		clauses := strings.Split(a.Text, "; ")

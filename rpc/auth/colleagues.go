@@ -7,16 +7,20 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// This file keeps the names of other users from a client. A reservation's owner counts as one, because the reservation's free seats
+// This file keeps the names of other users from clients and vendors. A reservation's owner counts as one, because its free seats
 // show when the owner works. That includes hosts, groups and projects, which often belong to one person.
 
-// HidesColleagues reports whether the caller is a client that may not learn the names of other users.
-func (c Caller) HidesColleagues() bool { return c.IsClient() && !c.ShowHolders }
+// HidesColleagues reports whether the caller may not learn the names of other users.
+func (c Caller) HidesColleagues() bool { return c.IsClient() && !c.ShowHolders || c.isVendor() }
 
 func (c Caller) hideColleagues(response any) {
 	switch r := response.(type) {
 	case *pb.StatusResponse:
 		for _, p := range r.Pools {
+			c.hideColleaguesOfPool(p)
+		}
+	case *pb.LicenseCheckResponse:
+		for _, p := range slices.Concat(r.Before, r.After) {
 			c.hideColleaguesOfPool(p)
 		}
 	case *pb.CheckoutResponse:
@@ -37,7 +41,7 @@ func (c Caller) hideColleagues(response any) {
 func (c Caller) hideColleaguesOfPool(p *pb.PoolStatus) {
 	others := &pb.PoolReservation{}
 	p.ReservedFor = slices.DeleteFunc(p.ReservedFor, func(r *pb.PoolReservation) bool {
-		own := r.WhoType == lease.SubjectUser.String() && c.Reader().Owns(r.Who)
+		own := c.IsClient() && r.WhoType == lease.SubjectUser.String() && c.Reader().Owns(r.Who)
 		if !own {
 			others.Seats += r.Seats
 		}

@@ -41,6 +41,7 @@ type Rule struct {
 var (
 	allRoles           = []access.Role{access.Client, access.Viewer, access.Operator, access.Manager, access.Vendor, access.Mirror, access.Scheduler}
 	reportReaders      = []access.Role{access.Viewer, access.Operator, access.Manager, access.Vendor}
+	previewers         = []access.Role{access.Client, access.Viewer, access.Operator, access.Manager, access.Mirror, access.Scheduler}
 	stateReaders       = []access.Role{access.Viewer, access.Operator, access.Manager}
 	seatUsers          = []access.Role{access.Client, access.Operator, access.Manager}
 	seatAdministrators = []access.Role{access.Operator, access.Manager}
@@ -63,7 +64,7 @@ const MetricsMethod = "/metrics"
 // has no rule.
 var Rules = map[string]Rule{
 	pb.Seats_Checkout_FullMethodName:   {Roles: seatUsers, Acts: true},
-	pb.Seats_Preview_FullMethodName:    {Roles: allRoles, Acts: true},
+	pb.Seats_Preview_FullMethodName:    {Roles: previewers, Acts: true}, // the result shows which rules apply to a name
 	pb.Seats_Renew_FullMethodName:      {Roles: seatUsers, Keeps: true},
 	pb.Seats_RenewBatch_FullMethodName: {Roles: seatUsers, Keeps: true},
 	pb.Seats_Pipeline_FullMethodName:   {Roles: seatUsers}, // each call on the stream is authorized separately
@@ -74,7 +75,7 @@ var Rules = map[string]Rule{
 	pb.Cluster_StatusLeader_FullMethodName:       {Roles: allRoles, Vendor: NoVendorData},
 	pb.Cluster_StatusPeers_FullMethodName:        {Roles: allRoles, Vendor: NoVendorData},
 	pb.Cluster_Leases_FullMethodName:             {Roles: stateReaders, Clients: Holders},
-	pb.Cluster_Usage_FullMethodName:              {Roles: reportReaders, Vendor: VendorInRequest, Clients: OwnRecords},
+	pb.Cluster_Usage_FullMethodName:              {Roles: stateReaders, Clients: OwnRecords},
 	pb.Cluster_Kill_FullMethodName:               {Roles: seatAdministrators, DryRun: stateReaders},
 	pb.Cluster_LiftFence_FullMethodName:          {Roles: adminsOnly},
 	pb.Cluster_ConfirmDate_FullMethodName:        {Roles: adminsOnly, Wide: true},
@@ -107,7 +108,7 @@ var Rules = map[string]Rule{
 	pb.Mirrors_MirrorUpdate_FullMethodName: {Roles: mirrors},
 	pb.Mirrors_MirrorRemove_FullMethodName: {Roles: mirrors},
 
-	pb.History_Denials_FullMethodName:     {Roles: reportReaders, Vendor: VendorInRequest, Clients: OwnRecords},
+	pb.History_Denials_FullMethodName:     {Roles: stateReaders, Clients: OwnRecords},
 	pb.History_Changes_FullMethodName:     {Roles: managers}, // like the list of access tokens
 	pb.History_UsageSums_FullMethodName:   {Roles: reportReaders, Vendor: VendorInRequest},
 	pb.History_Concurrency_FullMethodName: {Roles: reportReaders, Vendor: VendorInRequest},

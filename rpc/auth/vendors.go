@@ -1,10 +1,15 @@
 package auth
 
 import (
+	"cmp"
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
@@ -39,6 +44,23 @@ func (c Caller) Vendor() string {
 	return c.Token.Vendor
 }
 
+func (c Caller) isVendor() bool { return c.Token != nil && c.Token.Role == access.Vendor }
+
+var errOnlyTotals = apierror.Forbidden("an access token with the role vendor can read only totals by feature or version, without a filter for a user, host or project")
+
+// concernsNames reports whether a request groups or filters by a name. A filter would confirm a guessed name, and show when
+// that person works.
+func concernsNames(req any) bool {
+	if r, ok := req.(*pb.UsageSumsRequest); ok && !slices.Contains([]string{"", "feature", "version"}, r.GetBy()) {
+		return true
+	}
+	r, ok := req.(interface {
+		GetUser() string
+		GetHost() string
+	})
+	return ok && cmp.Or(r.GetUser(), r.GetHost(), projectOf(req)) != ""
+}
+
 // MaySee reports whether the caller may see the licenses and usage of a vendor.
 func (c Caller) MaySee(vendor string) bool { return c.Vendor() == "" || c.Vendor() == vendor }
 
@@ -52,10 +74,13 @@ func (c Caller) bindVendor(req any) error {
 
 // Redact removes the list elements that name another vendor from a response, such as pools or gaps in a report's coverage.
 // If another vendor is named outside any list, Redact refuses the whole response. It cannot correct totals or texts, so
-// handlers must compute those for the caller's vendor. For a client, Redact removes details about other users.
+// handlers must compute those for the caller's vendor. For a client or a vendor, Redact removes details about other users.
 func (c Caller) Redact(response any) error {
 	if c.IsClient() {
 		c.redactForClient(response)
+	}
+	if c.HidesColleagues() {
+		c.hideColleagues(response)
 	}
 	if c.Vendor() == "" {
 		return nil

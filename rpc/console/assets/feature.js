@@ -56,7 +56,7 @@ export function feature(app, params) {
   const held = holders(app, { ...subject, include_drawn: true }, (l) => l.feature !== name || ownPools().length > 1);
   const waiting = waiters(app, tenant, (place) => place.items.some((x) => x.feature === name || paidFor().includes(x.feature)));
   const booked = bookings(app, subject);
-  const [users, projects] = ['user', 'project'].map((by) => sums(app, { filter, grouping: () => by, period: days.params, most: TOP, brief: true }));
+  const tops = (app.onlyTotals ? [] : ['user', 'project']).map((by) => ({ by, ...sums(app, { filter, grouping: () => by, period: days.params, most: TOP, brief: true }) }));
   const [overTime, used, denied] = [peaks(app, filter, days.params), usageFigures(app, filter), recentDenials(app, filter)];
   const [toPlan, toDenials] = ['Plan capacity', 'All denials'].map((text) => h('a', { text }));
 
@@ -64,7 +64,7 @@ export function feature(app, params) {
     const linked = { ...subjectParams(app.status, subject), ...days.params() };
     toPlan.href = urlOf('usage', { ...linked, plan: '1' });
     toDenials.href = urlOf('denials', linked);
-    for (const part of [held, booked, waiting, overTime, used, users, projects, denied]) part.load();
+    for (const part of [held, booked, waiting, overTime, used, ...tops, denied]) part.load();
   }
 
   function update() {
@@ -90,7 +90,7 @@ export function feature(app, params) {
       card('Current leases', held.tools, held.el),
       card('Bookings', null, booked.el),
       card('Queue', null, waiting.el),
-      h('div', { class: 'pair' }, card('Top users', users.tools, users.el), card('Top projects', projects.tools, projects.el)),
+      h('div', { class: 'pair' }, tops.map((top) => card(`Top ${top.by}s`, top.tools, top.el))),
       card('Recent denials', [denied.count, toDenials], denied.el, pays),
     ],
     load,

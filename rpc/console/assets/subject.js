@@ -26,7 +26,7 @@ export function subjectFields(app, offered) {
     showField(tenant, multiTenant(app.status, recorded) || Boolean(tenant.value));
     offerVendors(vendor, all);
     setOptions(feature, all.map((p) => p.feature));
-    showField(user, !app.onlyOwn || Boolean(user.value));
+    showField(user, !(app.onlyOwn || app.onlyTotals) || Boolean(user.value));
     offered?.();
   }
 

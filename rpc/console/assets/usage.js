@@ -12,12 +12,14 @@ const SHOWN = 100;
 
 /** @param {App} app @returns {View} */
 export function usage(app) {
-  const grouping = choice('rows', Object.fromEntries(Object.entries(GROUPINGS).flatMap(([key, name]) => (
-    ['feature', 'version'].includes(key) ? [[key, name]] : [[`${key}-all`, name], [key, `${name} and feature`]]))));
+  const grouping = choice('rows', Object.fromEntries(Object.entries(GROUPINGS).flatMap(([key, name]) => {
+    if (['feature', 'version'].includes(key)) return [[key, name]];
+    return app.onlyTotals ? [] : [[`${key}-all`, name], [key, `${name} and feature`]];
+  })));
   const subject = subjectFields(app, () => planner.update());
   const project = searchField('project', 'Exact name');
   const days = period(30);
-  const filters = new Filters({ 'Group by': grouping, ...days.fields, ...subject.fields, Project: project }, () => { remember(); planner.reset(); load(); });
+  const filters = new Filters({ 'Group by': grouping, ...days.fields, ...subject.fields, ...(!app.onlyTotals && { Project: project }) }, () => { remember(); planner.reset(); load(); });
   const filter = () => ({ ...subject.filter(), project: project.value.trim(), ...days.range() });
   const added = sums(app, { filter, grouping: () => grouping.value, period: days.params, most: SHOWN, sorted: remember });
   if (!app.may('GET /v1/usage/sums')) return { parts: [card('Usage', null, added.el)], load: added.load };
