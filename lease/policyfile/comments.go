@@ -18,9 +18,7 @@ import (
 var ErrOtherPolicy = errors.New("the text describes another policy")
 
 var (
-	// shownHeader matches the lines that "seatkeeper policy show" prints before a policy.
-	shownHeader = lazyregexp.New(`\A(# (version \d+|tenant .* has no policy: all users may use all seats)\n)+`)
-	comment     = lazyregexp.New(`(?m)(^|\s)#`)
+	comment = lazyregexp.New(`(?m)(^|\s)#`)
 	// firstKey matches everything before the first key of a file.
 	firstKey = lazyregexp.New(`\A(?:[ \t]*(?:#.*|---.*|%.*)?\n)*`)
 )
@@ -28,7 +26,7 @@ var (
 // CommentedText returns the text to store with a policy, or "" if it has no comments. The result always names the tenant, so
 // that a copy of it is never applied to another one by accident.
 func CommentedText(text string, p lease.Policy) (string, error) {
-	text = shownHeader().ReplaceAllString(text, "")
+	text = withoutHeaders(plaintext.LineFeeds(text))
 	if !comment().MatchString(text) {
 		return "", nil
 	}
@@ -37,7 +35,7 @@ func CommentedText(text string, p lease.Policy) (string, error) {
 			return unicode.ReplacementChar
 		}
 		return r
-	}, strings.TrimRight(plaintext.LineFeeds(text), "\n")) + "\n"
+	}, strings.TrimRight(text, "\n")) + "\n"
 	src, err := readStored(text)
 	if err != nil {
 		return "", err

@@ -110,6 +110,16 @@ type Source struct {
 	OfTenant Place
 	// Text is the file as UTF-8. It is empty if the policy was converted from another format.
 	Text string
+	// Export says which version of the cluster's policy the file began as. It is nil if the file does not say.
+	Export *Export
+}
+
+// Export is a file's statement of the version that it was exported from.
+type Export struct {
+	Version uint64
+	// Text is the statement as it appears in the file, and For returns the statement for another version.
+	Text string
+	For  func(version uint64) string
 }
 
 // Place is a position in a policy file.

@@ -67,11 +67,12 @@ func Read(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []lice
 // parsePolicy reads a policy file, or the JSON or YAML output of "policy show".
 func parsePolicy(a *cli.App, name string, data []byte) (*policyfile.Source, error) {
 	src, err := policyfile.Read(name, data)
-	if err != nil {
-		if text, ok := shownPolicy(data); ok {
-			if src, err = policyfile.Read(name, text); err == nil {
-				src.Text = "" // this output has no comments, which must not remove the current ones
-			}
+	if err == nil {
+		src.Export = exportOfText(src)
+	} else if text, ok := shownPolicy(data); ok {
+		if src, err = policyfile.Read(name, text); err == nil {
+			src.Text = "" // this output has no comments, which must not remove the current ones
+			src.Export = exportOfOutput(data)
 		}
 	}
 	if err != nil {
