@@ -33,13 +33,32 @@ func Files(env Lookup, vendors []string) (paths []string) {
 	return append(paths, general...)
 }
 
+// VendorOf returns the vendor whose file a path is, or "".
+func VendorOf(path string) string {
+	if match := vendorFileName().FindStringSubmatch(filepath.Base(path)); match != nil {
+		return match[1]
+	}
+	return ""
+}
+
+// Fixed returns the access token and the tenant of a saved string that no general variable or configuration file replaces.
+// Those settings are meant for the site's own cluster, whose string is in the UserFile or the MachineFile. Any other file
+// belongs to one vendor or program, whose cluster someone else may run.
+func Fixed(env Lookup, text, path string) (token, tenant string) {
+	if slices.Contains(Files(env, nil), path) {
+		return "", ""
+	}
+	s, _ := Parse(text)
+	return s.Token, s.Tenant
+}
+
 // SavedVendors returns the sorted names of the vendors that have a file for the user or the machine.
 func SavedVendors(env Lookup) (vendors []string) {
 	for _, file := range Files(env, nil) {
 		entries, _ := os.ReadDir(filepath.Dir(file)) // Find does not use an inaccessible directory either
 		for _, entry := range entries {
-			if match := vendorFileName().FindStringSubmatch(entry.Name()); match != nil && file != "" {
-				vendors = append(vendors, match[1])
+			if vendor := VendorOf(entry.Name()); vendor != "" && file != "" {
+				vendors = append(vendors, vendor)
 			}
 		}
 	}

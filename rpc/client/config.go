@@ -104,6 +104,9 @@ type Config struct {
 	EnvPrefix string
 	// Token is the access token. The client sends it as a bearer token with every request.
 	Token string
+	// TokenAdvice is appended to the message if the cluster refuses Token. Set it if your program reads the token from its
+	// own settings. By default, the message says which variable or file WithEnv has read the token from.
+	TokenAdvice string
 	// Tenant is the tenant whose licenses are used. If it is empty, the cluster's default tenant is used.
 	Tenant string
 	// CACert, ClientCert and ClientKey are the paths of PEM files for https addresses. If CACert is empty,

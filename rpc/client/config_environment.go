@@ -44,7 +44,8 @@ func FromEnv() (*Client, error) {
 
 // WithEnv returns a copy of c in which empty fields are filled in from the environment. If there is still no address, it
 // uses the connection string in ConnectionFile, or the one that "seatkeeper connect" has saved for the user or the machine.
-// It prefers a string that was saved for a vendor in VendorKeys, so set the keys first.
+// It prefers a string that was saved for a vendor in VendorKeys, so set the keys first. SEATKEEPER_TOKEN and
+// SEATKEEPER_TENANT do not replace the access token or the tenant of that string, or of the one in ConnectionFile.
 // The error has one line for each variable or file that is invalid. If LicensePath is set, requests to the cluster
 // return that error instead, so that machine licenses remain usable.
 func (c Config) WithEnv() (Config, error) {
@@ -57,7 +58,7 @@ func (c Config) WithEnv() (Config, error) {
 }
 
 func (c Config) withEnv(lookup connection.Lookup) (Config, error) {
-	env := environment{lookup, c.EnvPrefix}
+	env := environment{lookup: lookup, prefix: c.EnvPrefix}
 	var errs []error
 	text := func(field *string, name string) {
 		if *field == "" {
@@ -66,11 +67,15 @@ func (c Config) withEnv(lookup connection.Lookup) (Config, error) {
 	}
 	// A connection string in the options takes precedence over the environment. New reports an invalid one.
 	given, _ := connection.Parse(c.Addresses...)
-	if c.Token == "" && given.Token == "" {
-		errs = append(errs, c.readToken(env))
+	if len(c.Addresses) == 0 {
+		errs = append(errs, c.readAddresses(env))
 	}
-	if given.Tenant == "" {
-		text(&c.Tenant, EnvTenant)
+	fixedToken, fixedTenant := connection.Fixed(lookup, c.found.saved, c.found.addresses)
+	if c.Token == "" && given.Token == "" {
+		errs = append(errs, c.readToken(env.onlyVendorsIf(fixedToken != "")))
+	}
+	if c.Tenant == "" && given.Tenant == "" {
+		c.Tenant, _ = env.onlyVendorsIf(fixedTenant != "").get(EnvTenant)
 	}
 	text(&c.Proxy, EnvProxy)
 	c.found.read = true
@@ -91,9 +96,6 @@ func (c Config) withEnv(lookup connection.Lookup) (Config, error) {
 		text(&c.CACert, EnvCACert)
 		text(&c.ClientCert, EnvClientCert)
 		text(&c.ClientKey, EnvClientKey)
-	}
-	if len(c.Addresses) == 0 {
-		errs = append(errs, c.readAddresses(env))
 	}
 	c.CheckInterval = cmp.Or(c.CheckInterval, time.Duration(env.number(EnvCheckInterval))*time.Second)
 	c.RetryInterval = cmp.Or(c.RetryInterval, time.Duration(env.number(EnvRetryInterval))*time.Second)
@@ -179,13 +181,23 @@ func (c Config) vendors() (names []string) {
 type environment struct {
 	lookup connection.Lookup
 	prefix string
+	// onlyVendors is true if the SEATKEEPER_ variables do not apply.
+	onlyVendors bool
+}
+
+func (e environment) onlyVendorsIf(only bool) environment {
+	e.onlyVendors = only
+	return e
 }
 
 // get returns the value of a setting and the variable that it came from. If the vendor's variables include the server
 // addresses, all SEATKEEPER_ variables are ignored, because their access token and certificates belong to another cluster.
 func (e environment) get(name string) (value, variable string) {
 	own := variableFor(e.prefix, name)
-	if e.value(own) != "" || e.value(variableFor(e.prefix, EnvAddr)) != "" {
+	if e.onlyVendors && own == name {
+		return "", name
+	}
+	if e.onlyVendors || e.value(own) != "" || e.value(variableFor(e.prefix, EnvAddr)) != "" {
 		return e.value(own), own
 	}
 	return e.value(name), name

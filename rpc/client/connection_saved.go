@@ -102,7 +102,7 @@ func (c *Client) renewsAccess(v verdict) bool {
 // nextAccess returns the access that the token file and the saved connection give now, or nil if that is the old one.
 func (c *Client) nextAccess(old *access) *access {
 	cfg := old.given
-	if cfg.Token != "" && cfg.Token == cfg.found.fileToken && cfg.readToken(environment{os.LookupEnv, cfg.EnvPrefix}) != nil {
+	if cfg.Token != "" && cfg.Token == cfg.found.fileToken && cfg.readToken(environment{lookup: os.LookupEnv, prefix: cfg.EnvPrefix}) != nil {
 		return nil
 	}
 	if c.usesSaved {

@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"crypto/tls"
 	"crypto/x509"
+	"maps"
 	"math/big"
 	"net"
 	"os"
@@ -22,6 +23,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/seatkeeper/seatkeeper/internal/connection"
+	"github.com/seatkeeper/seatkeeper/lease/license"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -256,6 +258,44 @@ func TestRefusedStringGivesTheNextStepWhereverItCameFrom(t *testing.T) {
 		c.cfg.Dial = f.dial
 		if err := statusError(t, c.cfg, c.env); !strings.HasSuffix(err.Message, c.want) {
 			t.Errorf("got %q, want the ending %q", err.Message, c.want)
+		}
+	}
+}
+
+func TestGeneralVariablesDoNotReplaceTheTokenOfAVendorsString(t *testing.T) {
+	_, key, err := license.GenerateKey("acme")
+	if err != nil {
+		t.Fatal(err)
+	}
+	home := map[string]string{"HOME": t.TempDir(), "APPDATA": t.TempDir()}
+	general := connection.UserFile(lookupIn(home))
+	text := connection.String{Addresses: []string{"https://a:1"}, Token: "saved", Tenant: "saved"}.Encode()
+	saveFile(t, general, text)
+	saveFile(t, connection.VendorFile(general, "acme"), text)
+	own := saveFile(t, filepath.Join(t.TempDir(), "key.txt"), text)
+	tokenless := saveFile(t, filepath.Join(t.TempDir(), "key.txt"), connection.String{Addresses: []string{"https://a:1"}}.Encode())
+	site := map[string]string{EnvToken: "site", EnvTenant: "site"}
+
+	for name, c := range map[string]struct {
+		cfg  Config
+		env  map[string]string
+		want string // the token and the tenant
+	}{
+		"the site's string":        {Config{}, site, "site site"},
+		"a vendor's string":        {Config{VendorKeys: []string{key}}, site, "saved saved"},
+		"a prefix":                 {Config{VendorKeys: []string{key}, EnvPrefix: "ACME"}, site, "saved saved"},
+		"a token file":             {Config{VendorKeys: []string{key}}, map[string]string{EnvTokenFile: saveFile(t, filepath.Join(t.TempDir(), "token"), "site")}, "saved saved"},
+		"the program's own file":   {Config{ConnectionFile: own}, site, "saved saved"},
+		"a string without a token": {Config{ConnectionFile: tokenless}, site, "site site"},
+		"the vendor's variable":    {Config{VendorKeys: []string{key}, EnvPrefix: "ACME"}, map[string]string{"ACME_LICENSE_TOKEN": "own"}, "own saved"},
+		"an option":                {Config{VendorKeys: []string{key}, Token: "own"}, site, "own saved"},
+	} {
+		env := maps.Clone(home)
+		maps.Copy(env, c.env)
+		cfg, err := c.cfg.withEnv(lookupIn(env))
+		cfg, _ = cfg.withoutString()
+		if got := cfg.Token + " " + cfg.Tenant; got != c.want || err != nil {
+			t.Errorf("%s: got %q (%v), want %q", name, got, err, c.want)
 		}
 	}
 }

@@ -49,13 +49,14 @@ func (c Config) adviseUnauthenticated(e *Error) string {
 	if c.Token == "" && e.Detail == wire.DetailTokenMissing {
 		return c.settingNames().Replace("this cluster requires an access token: ask your administrator for one, and set " + EnvToken + " to it")
 	}
-	if c.found.tokenInString && e.Detail != wire.DetailNoTokensYet {
-		return e.Message + "; the access token is from " + c.found.token + connection.AskForNewString
+	advice := connection.TokenOrigin(c.found.token)
+	if e.Detail == wire.DetailNoTokensYet {
+		return e.Message + advice
 	}
-	if c.found.token != "" {
-		return e.Message + "; the access token is from " + c.found.token
+	if c.found.tokenInString {
+		advice += connection.AskForNewString
 	}
-	return e.Message
+	return e.Message + cmp.Or(c.TokenAdvice, advice)
 }
 
 // nameCluster adds the cluster to the message about a missing license, because the license may be on another one.

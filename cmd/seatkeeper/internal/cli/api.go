@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -83,7 +82,7 @@ func NewClient(c config.Client, timeout time.Duration) (*client.Client, error) {
 func SDKConfig(c config.Client) (client.Config, error) {
 	// FlexNet's LM_A_* settings and HTTPS_PROXY have no config keys, so they are read from the environment.
 	cfg, err := client.Config{
-		Addresses: c.Addresses(), Token: c.Token, Tenant: c.Tenant,
+		Addresses: c.Addresses(), Token: c.Token, TokenAdvice: c.TokenAdvice(), Tenant: c.Tenant,
 		CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey, Proxy: c.Proxy,
 	}.WithEnv()
 	if err != nil {
@@ -184,14 +183,9 @@ func remedy(e *client.Error) string {
 	if e.Detail == client.DetailNoLeader {
 		return "; run `seatkeeper status` to see which nodes are down"
 	}
-	if e.Reason == client.Unauthenticated && strings.Contains(e.Message, client.EnvToken) {
-		return "" // the advice would repeat the message
-	}
 	switch e.Reason {
 	case lease.NoFeature:
 		return "; run `seatkeeper status` to list the licensed features"
-	case client.Unauthenticated:
-		return setToken
 	case client.Unreachable:
 		return "; check --addr or SEATKEEPER_ADDR, or run `seatkeeper doctor` to find the cause"
 	case client.NotLeader:
@@ -244,21 +238,4 @@ func IsDataLost(err error) bool {
 func IsUnreachable(err error) bool {
 	var e *ExitError
 	return errors.As(err, &e) && e.Code == ExitUnreachable
-}
-
-const setToken = "; set SEATKEEPER_TOKEN"
-
-// AdviseNewString corrects the advice in an error from APIError if the refused access token came with a connection string.
-func AdviseNewString(err error, settings config.Client) {
-	if refused, ok := errors.AsType[*Refused](err); ok && refused.Detail != wire.DetailNoTokensYet {
-		adviseNewString(refused, settings, "")
-	}
-}
-
-func adviseNewString(refused *Refused, settings config.Client, nextStep string) {
-	if !settings.TokenInString() || !strings.Contains(refused.Message, setToken) {
-		return
-	}
-	message := strings.Replace(refused.Message, connection.AskForNewString, "", 1) // the SDK gives this advice if it has read the string itself
-	refused.Message = strings.Replace(message, setToken, connection.AskForNewString+nextStep, 1)
 }

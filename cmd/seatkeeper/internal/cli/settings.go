@@ -59,13 +59,14 @@ func (a *App) LoadClientSettings(file string) (*config.Loaded, error) {
 		return nil, err
 	}
 	cfg.UseNodeTLS()
-	if err := cfg.UseSavedConnection(connection.Files(a.LookupEnv, a.vendors)...); err != nil {
+	if err := cfg.UseSavedConnection(a.LookupEnv, a.vendors); err != nil {
 		return nil, err
 	}
 	if a.administrative {
 		cfg.UseLocalNode(a.findLocal(config.NodeFile))
 	}
 	cfg.Client.SpellOutTLS()
+	cfg.NoteTokenOrigin(a.LookupEnv)
 	return cfg, nil
 }
 
@@ -112,11 +113,9 @@ func (a *App) nameSettings(err error) {
 		name("tenant", "client.tenant")
 	case refused.Detail == wire.DetailOtherTenant:
 		name("tenant", "client.tenant")
-	case reason == client.Unauthenticated && refused.Detail != wire.DetailNoTokensYet, reason == lease.Forbidden && a.Cfg.Client.Token != "":
-		adviseNewString(refused, a.Cfg.Client, a.howToSaveString())
-		if !namedBySDK {
-			refused.Message += a.TokenHint()
-		}
+	case reason == client.Unauthenticated && refused.Detail != wire.DetailNoTokensYet && a.Cfg.Client.Token == "",
+		reason == lease.Forbidden && a.Cfg.Client.Token != "": // the SDK adds TokenAdvice only if a token is invalid
+		refused.Message += a.TokenHint()
 	}
 }
 
@@ -129,15 +128,7 @@ func (a *App) TokenHint() string {
 		}
 		return "; " + hint.Administrator + " can create an admin token on the leader's host with `seatkeeper acl bootstrap --reset --config " + a.Cfg.Node.File + "`"
 	}
-	origin, isVariable := strings.CutPrefix(a.Cfg.Origin["client.token"], "env ")
-	if origin == "" || origin == "flag" {
-		return ""
-	}
-	if isVariable && origin == client.EnvTokenFile {
-		file, _ := a.LookupEnv(origin)
-		origin += "=" + file
-	}
-	return "; the access token is from " + origin
+	return connection.TokenOrigin(a.Cfg.Client.TokenOrigin)
 }
 
 // BorrowFolder returns the directory for borrow tokens. The command-line flag takes precedence over

@@ -48,23 +48,9 @@ func (a *App) warnOfUnusedVendor() {
 	if a.onlyConnectionOf == "" {
 		return
 	}
-	if saved := a.Cfg.Client.SavedIn; saved == "" || saved != connection.VendorFile(saved, a.vendors[0]) {
+	if connection.VendorOf(a.Cfg.Client.SavedIn) == "" {
 		a.Warnf("--vendor has no effect, because no connection is saved for %s, or another setting gives the address", Printable(a.onlyConnectionOf))
 	}
-}
-
-// howToSaveString returns a clause that names the command that replaces the saved connection, or "" if none is in use.
-func (a *App) howToSaveString() string {
-	saved := a.Cfg.Client.SavedIn
-	if saved == "" {
-		return ""
-	}
-	for _, vendor := range a.vendors {
-		if saved == connection.VendorFile(saved, vendor) {
-			return ", and run `seatkeeper connect --vendor " + vendor + "`"
-		}
-	}
-	return ", and run `seatkeeper connect`"
 }
 
 // hasOtherAddress reports whether a setting has given the address, so that no saved connection applies.

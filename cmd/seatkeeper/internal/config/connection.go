@@ -24,6 +24,34 @@ func (c Client) TokenInString() bool {
 	return c.From != nil && c.Token != "" && c.Token == c.From.Token
 }
 
+// TokenAdvice returns the end of the message about a missing or refused access token.
+func (c Client) TokenAdvice() string {
+	origin := connection.TokenOrigin(c.TokenOrigin)
+	switch vendor := connection.VendorOf(c.SavedIn); {
+	case c.Token == "":
+		return "; set " + client.EnvToken
+	case !c.TokenInString():
+		return "; set " + client.EnvToken + origin
+	case c.SavedIn == "":
+		return origin + connection.AskForNewString
+	case vendor != "":
+		return origin + connection.AskForNewString + ", and run `seatkeeper connect --vendor " + vendor + "`"
+	}
+	return origin + connection.AskForNewString + ", and run `seatkeeper connect`"
+}
+
+// NoteTokenOrigin sets Client.TokenOrigin, once all sources of settings have been applied.
+func (l *Loaded) NoteTokenOrigin(env connection.Lookup) {
+	origin, isVariable := strings.CutPrefix(l.Origin["client.token"], "env ")
+	if isVariable && origin == client.EnvTokenFile {
+		file, _ := env(origin)
+		origin += "=" + file
+	}
+	if origin != "flag" {
+		l.Client.TokenOrigin = origin
+	}
+}
+
 // Addresses returns the addresses for the SDK. They include the CA's fingerprints, but no access token.
 func (c Client) Addresses() []string {
 	list := SplitList(c.Addr)
@@ -84,6 +112,9 @@ func (c Client) At(addr string) (Client, error) {
 	}
 	if given {
 		s, err := connection.Parse(addr)
+		if s.Token != "" {
+			c.TokenOrigin, c.SavedIn = "", ""
+		}
 		return c.With(s), err
 	}
 	c.Addr = addr
@@ -129,12 +160,13 @@ func (l *Loaded) precedence(key string) int {
 	return 0
 }
 
-// UseSavedConnection applies the first of the given files that exists, unless an address is set or the config file is a node's.
-func (l *Loaded) UseSavedConnection(paths ...string) error {
+// UseSavedConnection applies the connection that is saved for the given vendors, or else the general one. It does nothing if an
+// address is set or the config file is a node's.
+func (l *Loaded) UseSavedConnection(env connection.Lookup, vendors []string) error {
 	if l.Origin["client.addr"] != "" || l.hasServerSettings() {
 		return nil
 	}
-	text, path, err := connection.Find(paths...)
+	text, path, err := connection.Find(connection.Files(env, vendors)...)
 	if err != nil {
 		return &Error{Problems: []Problem{{Key: "client.addr", Message: err.Error() + "; replace it with `seatkeeper connect`, or delete it"}}}
 	}
@@ -144,6 +176,13 @@ func (l *Loaded) UseSavedConnection(paths ...string) error {
 	l.Client.Addr = text
 	l.Origin["client.addr"] = path
 	l.Client.SavedIn = path
+	token, tenant := connection.Fixed(env, text, path)
+	if token != "" {
+		l.Client.Token = ""
+	}
+	if tenant != "" && l.Origin["client.tenant"] != "flag" {
+		l.Client.Tenant = ""
+	}
 	l.Client.OverridesSavedToken = l.Client.Token != ""
 	return l.expandString()
 }

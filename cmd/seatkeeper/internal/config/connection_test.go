@@ -24,27 +24,39 @@ func TestConnectionStringsFollowThePrecedenceOfFlagsEnvironmentAndFiles(t *testi
 		}
 		return path
 	}
-	saved := save("connection.txt", pinnedString("saved"))
+	home := settings{"HOME": dir, "APPDATA": dir}
+	general := connection.UserFile(func(name string) (string, bool) { return home[name], true })
+	if err := os.MkdirAll(filepath.Dir(general), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for path, token := range map[string]string{general: "saved", connection.VendorFile(general, "acme"): "acme"} {
+		if err := os.WriteFile(path, []byte(pinnedString(token)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	admin := save("admin.yaml", "client: {addr: 'https://file', token: file, cacert: ca.pem}")
 	for name, c := range map[string]struct {
 		file       string
 		env, flags settings
+		vendors    []string
 		want       string // the address, the token and the CA file
 	}{
-		"a saved connection":                      {want: "https://saved saved "},
-		"a saved connection and a token variable": {env: settings{"SEATKEEPER_TOKEN": "env", "SEATKEEPER_CACERT": "old.pem"}, want: "https://saved env "},
-		"another address":                         {env: settings{"SEATKEEPER_ADDR": "other"}, want: "other  "},
-		"a config file":                           {file: admin, want: "https://file file ca.pem"},
-		"a node's config file":                    {file: save("node.yaml", "name: n1"), want: "127.0.0.1:7800  "},
-		"an agent's config file":                  {file: save("agent.yaml", "log: {level: debug}"), want: "https://saved saved "},
-		"a string in a config file":               {file: save("own.yaml", "client: {addr: "+pinnedString("file")+"}"), want: "https://file file "},
-		"a variable over a file":                  {file: admin, env: settings{"SEATKEEPER_ADDR": pinnedString("env")}, want: "https://env env "},
-		"a string and a token in variables":       {env: settings{"SEATKEEPER_ADDR": pinnedString("env"), "SEATKEEPER_TOKEN": "own"}, want: "https://env own "},
-		"a flag over a variable":                  {env: settings{"SEATKEEPER_TOKEN": "env"}, flags: settings{"client.addr": pinnedString("flag")}, want: "https://flag flag "},
+		"a saved connection":                          {want: "https://saved saved "},
+		"a saved connection and a token variable":     {env: settings{"SEATKEEPER_TOKEN": "env", "SEATKEEPER_CACERT": "old.pem"}, want: "https://saved env "},
+		"a vendor's connection and a token variable":  {vendors: []string{"acme"}, env: settings{"SEATKEEPER_TOKEN": "env"}, want: "https://acme acme "},
+		"a vendor's connection and a token in a file": {vendors: []string{"acme"}, file: save("token.yaml", "client: {token: file}"), want: "https://acme acme "},
+		"another address":                             {env: settings{"SEATKEEPER_ADDR": "other"}, want: "other  "},
+		"a config file":                               {file: admin, want: "https://file file ca.pem"},
+		"a node's config file":                        {file: save("node.yaml", "name: n1"), want: "127.0.0.1:7800  "},
+		"an agent's config file":                      {file: save("agent.yaml", "log: {level: debug}"), want: "https://saved saved "},
+		"a string in a config file":                   {file: save("own.yaml", "client: {addr: "+pinnedString("file")+"}"), want: "https://file file "},
+		"a variable over a file":                      {file: admin, env: settings{"SEATKEEPER_ADDR": pinnedString("env")}, want: "https://env env "},
+		"a string and a token in variables":           {env: settings{"SEATKEEPER_ADDR": pinnedString("env"), "SEATKEEPER_TOKEN": "own"}, want: "https://env own "},
+		"a flag over a variable":                      {env: settings{"SEATKEEPER_TOKEN": "env"}, flags: settings{"client.addr": pinnedString("flag")}, want: "https://flag flag "},
 	} {
 		l, err := Load(c.file, func(name string) (string, bool) { return c.env[name], c.env[name] != "" }, c.flags)
 		if err == nil {
-			err = l.UseSavedConnection(saved)
+			err = l.UseSavedConnection(func(name string) (string, bool) { return home[name], true }, c.vendors)
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)

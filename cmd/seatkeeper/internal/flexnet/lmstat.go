@@ -182,7 +182,6 @@ func (u *lmutil) askAll(ctx context.Context, f *lmstatFlags) (reports []lmReport
 				defer one.conn.Close()
 				err = one.gather(ctx, f, r)
 			}
-			cli.AdviseNewString(err, one.settings)
 			r.pathEntry = e
 			r.err = err
 			if cli.IsUnreachable(err) {

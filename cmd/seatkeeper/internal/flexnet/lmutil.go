@@ -269,7 +269,6 @@ func (u *lmutil) why(ctx context.Context, err error) *lmError {
 		}
 		return why
 	case cli.ReasonOf(err) == string(lease.Forbidden), cli.ReasonOf(err) == string(client.Unauthenticated):
-		cli.AdviseNewString(err, u.settings)
 		fmt.Fprintf(u.Stderr, "seatkeeper: %s\n", cli.OneLine(err.Error()))
 		return lmNotAdmin
 	}

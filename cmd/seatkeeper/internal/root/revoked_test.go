@@ -1,14 +1,18 @@
 package root_test
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/internal/connection"
@@ -101,5 +105,48 @@ func TestCommandWithASeparateTokenDoesNotBlameTheString(t *testing.T) {
 		if strings.Contains(stderr, askForString) || !strings.Contains(stderr, "set SEATKEEPER_TOKEN; the access token is from") {
 			t.Errorf("%s: %s", name, stderr)
 		}
+	}
+}
+
+func TestRefusalNamesTheOriginOfTheTokenOnce(t *testing.T) {
+	_, text := startRefusingNode(t)
+	env := homeWith(t, text, "")
+	env["SEATKEEPER_TOKEN"] = "own"
+	for name, value := range env { // the SDK reads the process's own environment
+		t.Setenv(name, value)
+	}
+	for _, line := range []string{"leases", "run cad -- hostname", "lmutil lmstat -a"} {
+		_, stdout, stderr := clitest.Run(t, env, strings.Fields(line)...)
+		if got := stdout + stderr; strings.Count(got, "the access token is from") != 1 || !strings.Contains(got, "is from SEATKEEPER_TOKEN") {
+			t.Errorf("%s: %s", line, got)
+		}
+	}
+}
+
+func TestVendorsClusterGetsOnlyItsOwnTokenAndTenant(t *testing.T) {
+	var mu sync.Mutex
+	var received []string
+	addr := serveOnLoopback(t, grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		var request emptypb.Empty
+		_ = stream.RecvMsg(&request)
+		mu.Lock()
+		defer mu.Unlock()
+		received = append(received, fmt.Sprint(metadata.ValueFromIncomingContext(stream.Context(), "authorization"), string(request.ProtoReflect().GetUnknown())))
+		return clitest.ProblemError(codes.NotFound, "no_feature", "no license")
+	})))
+	env := homeWith(t, connection.String{Addresses: []string{addr}, Token: "activation", Tenant: "customer"}.Encode(), "acme")
+	env["SEATKEEPER_TOKEN"], env["SEATKEEPER_TENANT"] = "site-admin", "site-tenant"
+	for name, value := range env {
+		t.Setenv(name, value)
+	}
+
+	for _, line := range []string{"leases --vendor acme", "run cad --vendor acme -- hostname", "checkout cad --vendor acme"} {
+		clitest.Run(t, env, strings.Fields(line)...)
+		mu.Lock()
+		if got := strings.Join(received, "\n"); strings.Contains(got, "site-") || !strings.Contains(got, "activation") || !strings.Contains(got, "customer") {
+			t.Errorf("%s: the vendor's cluster received %q", line, got)
+		}
+		received = nil
+		mu.Unlock()
 	}
 }

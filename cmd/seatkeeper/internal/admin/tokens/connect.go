@@ -136,8 +136,6 @@ func connect(ctx context.Context, a *cli.App, s connection.String, to destinatio
 	switch {
 	case settings.Token == "" && cli.ReasonOf(err) == string(client.Unauthenticated):
 		a.Warnf("the cluster requires an access token, and this string has none; set %s, or ask your administrator for a string with a token", client.EnvToken)
-	case settings.TokenInString() && cli.ReasonOf(err) == string(client.Unauthenticated):
-		return fmt.Errorf("nothing was saved: %w%s", err, connection.AskForNewString)
 	case err != nil:
 		return fmt.Errorf("nothing was saved: %w", err)
 	case to.shared() && s.Token != "" && who.Role != access.Client.String():
@@ -159,7 +157,15 @@ func connect(ctx context.Context, a *cli.App, s connection.String, to destinatio
 	if a.Flags["client.client_cert"] != "" || a.Flags["client.cacert"] != "" && !s.Pinned() {
 		a.Warnf("certificate files are not saved with the connection: give them to programs in %s, %s and %s", client.EnvCACert, client.EnvClientCert, client.EnvClientKey)
 	}
-	for _, variable := range []string{client.EnvAddr, client.EnvToken, client.EnvTokenFile, client.EnvTenant, "SEATKEEPER_CONFIG"} {
+	overriding := []string{client.EnvAddr, "SEATKEEPER_CONFIG"}
+	token, tenant := connection.Fixed(a.LookupEnv, s.Encode(), saved.File)
+	if token == "" {
+		overriding = append(overriding, client.EnvToken, client.EnvTokenFile)
+	}
+	if tenant == "" {
+		overriding = append(overriding, client.EnvTenant)
+	}
+	for _, variable := range overriding {
 		if value, _ := a.LookupEnv(variable); value != "" {
 			a.Warnf("%s is set, and takes precedence over the saved connection", variable)
 		}
