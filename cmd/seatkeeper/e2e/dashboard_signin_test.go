@@ -324,3 +324,23 @@ func TestDashboardShowsOnlyWhatEachRoleAllows(t *testing.T) {
 		t.Error("the page still shows leases after sign-out")
 	}
 }
+
+func TestDashboardOffersAVendorOnlyTotals(t *testing.T) {
+	p := openBrowser(t)
+	s := startCluster(t, withNodes(1), withFeatures(sampleFeature("cad", 10, longTTLProfile)))
+	defer p.leave()
+	s.checkout(t, "cad", "annika", "ws1")
+	p.do(chromedp.Navigate(s.url(s.Nodes[0]) + "/ui/#usage"))
+	p.signIn(s.newToken(t, "--role", "vendor", "--all-vendors"), "vendor")
+
+	for _, fragment := range []string{"usage", "feature?name=cad"} {
+		p.visit(fragment)
+		p.waitForText("#main", "Peak concurrent use")
+		text := p.visibleText()
+		for _, word := range []string{"annika", "User", "Project", "Top users", "only totals"} {
+			if strings.Contains(text, word) {
+				t.Errorf("%s shows %q to a vendor:\n%s", fragment, word, text)
+			}
+		}
+	}
+}
