@@ -66,7 +66,7 @@ func TestGateWithARealControlPlane(t *testing.T) {
 	}{
 		{"jobs", testGateWholeJobs}, {"priority", testGatePriority}, {"refused-patch", testGateRefusedPatch}, {"start-timeout", testGateStartTimeout},
 		{"rolling-update", testGateRollingUpdate}, {"replicas", testGateReplicas}, {"restart", testGateAPIServerRestart},
-		{"failed-indexes", testGateFailedIndexes}, {"renamed", testGateRenamed}, {"policy", testGatePolicy},
+		{"failed-indexes", testGateFailedIndexes}, {"renamed", testGateRenamed}, {"two-clusters", testGateTwoClusters}, {"policy", testGatePolicy},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			s.kube.Call(http.MethodPost, "/api/v1/namespaces", fmt.Sprintf(`{"metadata": {"name": %q}}`, step.name))
@@ -205,6 +205,38 @@ func testGateRenamed(c *kubeCase) {
 		c.T.Errorf("two pods have one of ten seats each, but this many are free: %s", free)
 	}
 	c.finishAll()
+	c.awaitNoBookings()
+}
+
+func testGateTwoClusters(c *kubeCase) {
+	kube := kubetest.Start(c.T, *kubernetes)
+	kube.Call(http.MethodPost, "/api/v1/namespaces", fmt.Sprintf(`{"metadata": {"name": %q}}`, c.Namespace))
+	kube.Grant(c.Namespace, kubetest.AllRules)
+	second := &kubeCase{kube.In(c.Namespace), &kubeSite{c.site.testCluster, kube, c.site.gateEnv}}
+
+	gate := c.startGate()
+	c.Create("first", "mesh")
+	c.awaitScheduled("first")
+	booking := c.List()[0].Metadata.Annotations["seatkeeper.dev/booking"]
+	c.site.mustSucceed(c.T, "checkout", "mesh", "--booking", booking)
+	gate.signal(syscall.SIGTERM) // a running gate would hide the damage, because it books the seats again
+	gate.exitCode()
+
+	second.startGate()
+	second.Create("second", "mesh")
+	second.await("the admission in the second cluster", "true", func() string { return fmt.Sprint(second.List()[0].MayRun()) })
+	orphans := c.output("gate", "orphans", "--name", "test", "--cancel", "--server", kube.URL,
+		"--server-cacert", kube.CertFile, "--server-token-file", writeTempFile(c.T, "token", kube.Token))
+	if !strings.Contains(orphans, booking) || strings.Contains(orphans, "/second") || strings.Contains(orphans, "cannot list") {
+		c.T.Errorf("want only a warning about the first cluster's booking:\n%s", orphans)
+	}
+	if list := c.output("booking", "list"); !regexp.MustCompile(booking + ` +mesh +\S+ +1 +1 `).MatchString(list) {
+		c.T.Fatalf("the first cluster's job has lost its booking or its lease:\n%s", list)
+	}
+
+	c.startGate()
+	c.finishAll()
+	second.Finish("second", "Succeeded")
 	c.awaitNoBookings()
 }
 

@@ -15,6 +15,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,7 +40,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 	foreign.awaitInUse(s, 3)
 	kube := kubetest.Start(t, *kubernetes)
 	changes := kube.Watch(10 * *gatePods)
-	flags := append([]string{"gate", "kubernetes", "--name", "test", "--namespace", "default"}, kube.GateFlags...)
+	flags := append([]string{"gate", "kubernetes", "--name", "test", "--namespace", "default", "--leader-election", "default/gate"}, kube.GateFlags...)
 	gateEnv := environment(s.envWithRole(t, "scheduler"))
 	gate := start(t, gateEnv, flags...)
 	for i := range *gatePods {
@@ -101,6 +102,9 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 			// "seatkeeper gate" is killed at a random point while a seat passes from one pod to the next.
 			elapse(t, time.Duration(random.Int64N(int64(gap))))
 			gate.signal(os.Kill)
+			gate.exitCode()
+			// The next gate does not have to wait until the Lease expires.
+			kube.Call(http.MethodPatch, "/apis/coordination.k8s.io/v1/namespaces/default/leases/gate", `{"spec": {"leaseDurationSeconds": null}}`)
 			gate = start(t, gateEnv, flags...)
 		}
 		awaitRunning(ended)
@@ -120,7 +124,11 @@ func TestKubernetesControllerReportsWhyItCannotStart(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := startCluster(t, withNodes(1))
-	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	var requests atomic.Int32
+	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
+		w.WriteHeader(http.StatusForbidden)
+	}))
 	defer refusing.Close()
 	s.mustExit(t, cli.ExitUsage, "gate", "kubernetes", "--server", refusing.URL)
 	s.mustExit(t, cli.ExitConfig, "gate", "kubernetes", "--server", refusing.URL, "--name", "test", "--server-cacert", writeTempFile(t, "ca", "text"))
@@ -134,7 +142,8 @@ func TestKubernetesControllerReportsWhyItCannotStart(t *testing.T) {
 	gate := s.startCommand(t, append(flags, "--listen", "127.0.0.1:0")...)
 	readiness := readinessOf(t, gate)
 	eventually(t, "a second attempt", func() error {
-		if text := readiness(); !strings.Contains(text, "503 *: the Kubernetes API returned 403") || strings.Count(gate.stderr.String(), "retrying") < 2 {
+		if text := readiness(); !strings.Contains(text, "503 *: cannot use the Lease default/seatkeeper-gate-test-") || !strings.Contains(text, "returned 403") ||
+			!strings.Contains(gate.stderr.String(), "retrying") || requests.Load() < 2 {
 			return errors.New(text + gate.stderr.String())
 		}
 		return nil
@@ -147,7 +156,7 @@ func TestKubernetesControllerWaitsForAnAccessTokenWithTheRightRole(t *testing.T)
 	s := startKubeSite(t, "")
 	s.installLicense(t, unsharedFeature("cad", 2, longGraceProfile))
 	viewer := s.newToken(t, "--role", "viewer")
-	for name, flags := range map[string][]string{"alone": nil, "elected": {"--leader-election", "default/gate"}} {
+	for name, flags := range map[string][]string{"default-lease": nil, "given-lease": {"--leader-election", "default/gate"}} {
 		c, env := &kubeCase{s.kube.In(name), s}, maps.Clone(s.gateEnv)
 		delete(env, "SEATKEEPER_TOKEN")
 		env["SEATKEEPER_TOKEN_FILE"] = writeTempFile(t, "token", viewer)
@@ -196,6 +205,62 @@ func TestOrphansCommandListsAndFreesTheSeatsOfFinishedPods(t *testing.T) {
 		t.Errorf("want the bookings of the running pod and of the other cluster:\n%s", out)
 	}
 	runExpecting(t, cli.ExitUsage, s.gateEnv, append([]string{"gate", "orphans", "--cancel"}, s.kube.GateFlags...)...)
+}
+
+func TestOrphansCommandCancelsAnotherClustersBookingsOnlyIfTheyAreIncluded(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	const name = "a-name-of-twenty-chr"
+	s := startKubeSite(t, "")
+	s.installLicense(t, unsharedFeature("cad", 5, longGraceProfile))
+	book := func(kube *kubetest.Cluster) (booking string) {
+		kube.Create("a", "cad")
+		gate := start(t, environment(s.gateEnv), append([]string{"gate", "kubernetes", "--name", name}, kube.GateFlags...)...)
+		(&kubeCase{kube.Client, s}).await("the admission", "true", func() string { return fmt.Sprint(kube.List()[0].MayRun()) })
+		gate.signal(os.Kill)
+		gate.exitCode()
+		return kube.List()[0].Metadata.Annotations["seatkeeper.dev/booking"]
+	}
+	deleted, foreign := book(s.kube), book(kubetest.Start(t, ""))
+	s.kube.Delete("a")
+	s.kube.Create("finished", "cad")
+	s.kube.Finish("finished", "Succeeded")
+	s.kube.Create("running", "cad")
+	const unmarked = "k8s:" + name + ":default:"
+	finished, running, unknown := unmarked+s.kube.List()[0].Metadata.UID, unmarked+s.kube.List()[1].Metadata.UID, unmarked+"1"
+	for _, id := range []string{finished, running, unknown} {
+		runExpecting(t, 0, s.gateEnv, "booking", "create", id, "cad", "--for", "1h")
+	}
+
+	command := append([]string{"gate", "orphans", "--name", name, "--cancel"}, s.kube.GateFlags...)
+	for _, step := range []struct{ flags, named, left []string }{
+		{nil, []string{foreign, unknown}, []string{foreign, unknown, running}},
+		{[]string{"--include", name}, []string{foreign}, []string{foreign, running}},
+		{[]string{"--include", strings.Split(foreign, ":")[1]}, nil, []string{running}},
+	} {
+		_, warnings := runExpecting(t, 0, s.gateEnv, slices.Concat(command, step.flags)...)
+		list, _ := runExpecting(t, 0, s.gateEnv, "booking", "list")
+		for _, id := range []string{deleted, foreign, finished, running, unknown} {
+			named, left := strings.Contains(warnings, id+" "), strings.Contains(list, id+" ")
+			if named != slices.Contains(step.named, id) || left != slices.Contains(step.left, id) {
+				t.Fatalf("with %v, %s is named: %v, and is left: %v\n%s%s", step.flags, id, named, left, warnings, list)
+			}
+		}
+	}
+	runExpecting(t, cli.ExitUsage, s.gateEnv, append(command, "--include", "other.12345678")...)
+}
+
+func TestReplicasElectALeaderByDefault(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startKubeSite(t, "")
+	startGate := func(flags ...string) *process {
+		return start(t, environment(s.adminEnv()), slices.Concat([]string{"gate", "kubernetes"}, s.kube.GateFlags, flags)...)
+	}
+	startGate("--name", "prod").waitForStderr("became the leader")
+	startGate("--name", "prod").waitForStderr("on standby")
+	startGate("--name", "other").waitForStderr("became the leader")
+	startGate("--name", "prod", "--tenant", "lab").waitForStderr("became the leader")
 }
 
 // readinessOf returns a function that fetches the status code and the text of /readyz from a "seatkeeper gate" process.

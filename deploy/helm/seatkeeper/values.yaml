@@ -128,7 +128,7 @@ serviceMonitor:
 # The gate delays the scheduling of pods until their seats are booked. See docs/integrate/kubernetes.md.
 gate:
   enabled: false
-  # A name for this Kubernetes cluster. It must be unique among the Kubernetes clusters that use the tenant.
+  # A name for the gate. It appears in the IDs of its bookings.
   name: ""
   # The namespaces in which the gate manages pods and Jobs. If empty, it does so in all namespaces.
   namespaces: []

@@ -46,15 +46,14 @@ the seats when the pod finishes. A parallel Job gets all of its seats or none.
 Bookings remain valid if this command stops.
 
 The command needs a Seatkeeper access token with the scheduler role, and
-Kubernetes permissions to list, watch and patch pods. Whole Jobs, Events and
-evictions need further permissions. Inside a pod, the command uses the pod's
-service account. To run more than one replica, set --leader-election, which
-needs permissions for Leases. See docs/integrate/kubernetes.md.`,
+Kubernetes permissions for pods and for the Lease of its leader election. Whole
+Jobs, Events and evictions need further permissions. Inside a pod, the command
+uses the pod's service account. See docs/integrate/kubernetes.md.`,
 		Example:     `  seatkeeper gate kubernetes --name farm --namespace cad,solver`,
 		Annotations: cli.Traits(cli.PerTenant, cli.Service, cli.LongRunning),
 		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("leader-election") { // an empty value must not turn the election off
+			if cmd.Flags().Changed("leader-election") {
 				parts := leaseForm().FindStringSubmatch(o.leaderElection)
 				if parts == nil {
 					return cli.Usagef("invalid --leader-election %.80q: use NAMESPACE/NAME with lowercase letters, digits and dashes, such as licensing/seatkeeper-gate", o.leaderElection)
@@ -65,13 +64,13 @@ needs permissions for Leases. See docs/integrate/kubernetes.md.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.name, "name", "", "name of this Kubernetes cluster; must be unique within the tenant")
+	f.StringVar(&o.name, "name", "", "name of this gate, which appears in the IDs of its bookings")
 	f.StringSliceVar(&o.namespaces, "namespace", nil, "namespaces to watch, comma separated (default all)")
 	f.StringVar(&o.userFrom, "user-from", fromPod, "source of the user that the policy evaluates: pod, namespace or service-account")
 	f.StringVar(&o.projectFrom, "project-from", fromPod, "source of the project that the policy evaluates: pod, namespace or service-account")
 	f.DurationVar(&o.startTimeout, "start-timeout", 0, "evict a pod that has not started this long after it got its seats (default: never)")
 	f.StringSliceVar(&o.beforeGates, "before-gate", nil, "scheduling gates of other controllers not to wait for, comma separated (needs --start-timeout)")
-	f.StringVar(&o.leaderElection, "leader-election", "", "NAMESPACE/NAME of the Kubernetes Lease with which replicas elect the active one (default: no election)")
+	f.StringVar(&o.leaderElection, "leader-election", "", "NAMESPACE/NAME of the Kubernetes Lease with which replicas elect the active one (default: a Lease in the namespace \"default\")")
 	f.StringVar(&o.listen, "listen", "", "address for /healthz, /readyz and /metrics, such as :7810 (default: none)")
 	o.addServerFlags(cmd)
 	parent := &cobra.Command{
@@ -93,10 +92,9 @@ func (o *options) addServerFlags(cmd *cobra.Command) {
 	cli.InputPath.Mark(cmd, "server-token-file", "server-cacert")
 }
 
-// checkName validates --name. It has no default, because two gates with the same name would cancel each other's bookings.
 func (o options) checkName() error {
 	if !nameForm().MatchString(o.name) {
-		return cli.Usagef("invalid --name %q: name this Kubernetes cluster with 1 to 20 lowercase letters, digits and dashes", o.name)
+		return cli.Usagef("invalid --name %q: name the gate with 1 to 20 lowercase letters, digits and dashes", o.name)
 	}
 	return nil
 }
@@ -133,6 +131,9 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 	defer stop()
 	log := cli.Logger(a)
 	o.tenant = cmp.Or(conn.Client.Tenant(), lease.DefaultTenant)
+	if o.electionLease.Name == "" {
+		o.electionLease = defaultLease(o.name, o.tenant)
+	}
 	c := newController(o.settings, kube, cluster, cluster.checkRole, log)
 	if o.listen != "" {
 		listener, err := net.Listen("tcp", o.listen)

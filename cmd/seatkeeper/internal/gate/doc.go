@@ -9,7 +9,8 @@
 //     fetched after the gate saw its booking. The one exception is a pod that is stuck in Terminating.
 //   - The gate revokes leases only if the pods are known to be gone.
 //
-// After a change of its name or tenant, the gate recognizes its earlier bookings by their UIDs, and keeps using them.
+// A booking's ID also contains the gate ID, which is made of the gate's name and the UID of its election's Lease. The gate
+// touches a booking with any other gate ID only after it has seen the pod or Job in its own Kubernetes cluster.
 //
 // The second rule holds only while no other process admits pods, because a booking and a pod cannot be changed in one
 // transaction. Replicas therefore elect a leader. If two processes are active anyway, a pod can briefly lack its booking,
@@ -36,10 +37,10 @@
 //
 // # Changed settings
 //
-// After a change of its name, the gate takes over the bookings and queue entries of existing pods and Jobs. They keep
+// After a change of its name or Lease, the gate takes over the bookings and queue entries of existing pods and Jobs. They keep
 // their IDs. After a namespace is removed, the gate cancels the bookings of that namespace's finished pods and Jobs once a
 // minute. This requires the permission to list them, which the chart removes. Without it, the gate logs a warning.
 //
 // A booking is orphaned if the gate lacks access to its tenant or namespace, if its pod finishes while the gate restarts
-// with a new name or tenant, or if the gate is uninstalled.
+// with a new name, Lease or tenant, or if the gate is uninstalled.
 package gate

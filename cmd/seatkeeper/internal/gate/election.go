@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"os"
@@ -37,6 +38,12 @@ type kubeLease struct {
 	}
 }
 
+// defaultLease is in the namespace "default", which cannot be deleted. Its name has a hash of the tenant, because tenants
+// can have gates of the same name, and a tenant's name may not be valid in Kubernetes.
+func defaultLease(name, tenant string) metadata {
+	return metadata{Namespace: "default", Name: fmt.Sprintf("seatkeeper-gate-%s-%.4x", name, sha256.Sum256([]byte(tenant)))}
+}
+
 // An election chooses the one replica that changes bookings and pods. The leader is the holder of a Kubernetes Lease.
 // Each replica measures the age of the Lease with its own clock, so the clocks need not agree.
 type election struct {
@@ -53,7 +60,7 @@ func newElection(c *controller) *election {
 
 // The run method calls work whenever this replica becomes the leader, until ctx is canceled. The context of each call is
 // canceled before another replica can take over.
-func (e *election) run(ctx context.Context, work func(context.Context)) {
+func (e *election) run(ctx context.Context, work func(ctx context.Context, leaseUID string)) {
 	e.log.Info("joined the leader election", "identity", e.self)
 	defer e.release(context.WithoutCancel(ctx))
 	for logged := ""; ctx.Err() == nil; sleep.For(ctx, electionInterval) {
@@ -81,7 +88,7 @@ func (e *election) run(ctx context.Context, work func(context.Context)) {
 
 // The lead method runs work and renews the Lease. It returns after work has returned. The result is the error of the
 // last renewal, if that failed.
-func (e *election) lead(ctx context.Context, renewed time.Time, work func(context.Context)) (err error) {
+func (e *election) lead(ctx context.Context, renewed time.Time, work func(context.Context, string)) (err error) {
 	e.log.Info("became the leader")
 	var working sync.WaitGroup
 	defer working.Wait()
@@ -89,7 +96,8 @@ func (e *election) lead(ctx context.Context, renewed time.Time, work func(contex
 	defer endTerm()
 	deadline := time.AfterFunc(time.Until(renewed.Add(renewDeadline)), endTerm)
 	defer deadline.Stop()
-	working.Go(func() { work(term) })
+	leaseUID := e.seen.Metadata.UID
+	working.Go(func() { work(term, leaseUID) })
 	for sleep.For(term, electionInterval) == nil {
 		begun, elected := time.Now(), false
 		elected, err = e.campaign(term)

@@ -76,7 +76,7 @@ func TestPodKeepsItsSeatsIfKubernetesAppliesAPatchThatTimedOut(t *testing.T) {
 		w.Create("b", "cad=2")
 		w.start(neverKilled)
 		time.Sleep(2 * time.Second)
-		w.Patch("a", annotated(bookingKey, podPrefix+"prod:default:"+w.List()[0].Metadata.UID))
+		w.Patch("a", annotated(bookingKey, podPrefix+"prod.lease:default:"+w.List()[0].Metadata.UID))
 		w.Patch("a", `{"spec": {"schedulingGates": null}}`)
 		w.want("a", 1, 1)
 	})

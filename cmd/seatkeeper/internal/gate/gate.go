@@ -33,12 +33,13 @@ type settings struct {
 	userFrom, projectFrom string
 	startTimeout          time.Duration // 0 means none
 	beforeGates           []string
-	electionLease         metadata // the namespace and name of the Kubernetes Lease; without a name, there is no election
+	electionLease         metadata // the namespace and name of the Kubernetes Lease
 }
 
 // A controller runs one gate for each namespace, so that a failure in one namespace does not affect the others.
 type controller struct {
 	settings
+	id        string // the gate ID in new bookings; it changes only between terms as leader
 	kube      *kubernetes
 	queue     pb.QueueClient
 	cluster   pb.ClusterClient
@@ -52,17 +53,21 @@ func newController(s settings, kube *kubernetes, conn grpc.ClientConnInterface, 
 	if len(s.namespaces) == 0 {
 		s.namespaces = []string{""}
 	}
-	return &controller{s, kube, pb.NewQueueClient(conn), pb.NewClusterClient(conn), checkRole, log, newMonitor(s.namespaces)}
+	return &controller{s, "", kube, pb.NewQueueClient(conn), pb.NewClusterClient(conn), checkRole, log, newMonitor(s.namespaces)}
 }
 
 // The run method manages pods until ctx is canceled. Bookings remain valid after the controller stops.
-func (c *controller) run(ctx context.Context) {
+func (c *controller) run(ctx context.Context) { newElection(c).run(ctx, c.worker()) }
+
+// The worker method returns the function that manages pods for one term as leader.
+func (c *controller) worker() func(ctx context.Context, leaseUID string) {
 	var gates []*gate // they outlast a term as leader, so that a short outage does not restart their timers
 	for _, namespace := range c.namespaces {
 		gates = append(gates, &gate{controller: c, namespace: namespace, scope: scopeOf(namespace),
 			tooLarge: map[string]bool{}, progress: map[string]*progress{}, eventsPaused: map[string]time.Time{}})
 	}
-	work := func(ctx context.Context) {
+	return func(ctx context.Context, leaseUID string) {
+		c.id = gateID(c.name, leaseUID)
 		c.monitor.activate()
 		var running sync.WaitGroup
 		for _, g := range gates {
@@ -72,11 +77,6 @@ func (c *controller) run(ctx context.Context) {
 			running.Go(func() { c.sweep(ctx) })
 		}
 		running.Wait()
-	}
-	if c.electionLease.Name == "" {
-		work(ctx)
-	} else {
-		newElection(c).run(ctx, work)
 	}
 }
 
@@ -90,7 +90,7 @@ type gate struct {
 	jobs     map[string]*job
 	tooLarge map[string]bool      // the UIDs of Jobs that can never get all of their seats, so that their pods are booked separately
 	progress map[string]*progress // by booking ID; includes the bookings that still have to be canceled
-	// inherited holds the bookings that were made under another name or tenant. Everywhere else, the gate knows them by
+	// inherited holds the bookings that were made under another gate ID or tenant. Everywhere else, the gate knows them by
 	// the IDs that it would give them, which are the keys.
 	inherited map[string]bookingRef
 

@@ -52,24 +52,29 @@ func (w *world) rejects(pattern string, status int) {
 // withWorld runs a test in a synctest bubble, with a new Seatkeeper cluster and a fake Kubernetes API server.
 func withWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w, fake := &world{Cluster: rpctest.Start(t), t: t}, kubetest.NewFake()
-		port, server := pipeListener{make(chan net.Conn), t.Context()}, &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-			if reject := w.reject.Load(); reject != nil && r.UserAgent() == "seatkeeper-gate" {
-				if status := (*reject)(r); status != 0 {
-					_, _ = io.Copy(io.Discard, r.Body)
-					rw.WriteHeader(status)
-					return
-				}
-			}
-			fake.ServeHTTP(rw, r)
-		})}
-		go func() { _ = server.Serve(port) }()
-		t.Cleanup(func() { _ = server.Close() })
-		transport := &http.Transport{DialContext: port.dial}
-		w.Client = &kubetest.Client{T: t, URL: "http://kubernetes.invalid", HTTP: &http.Client{Transport: transport}}
+		w := &world{Cluster: rpctest.Start(t), t: t}
+		w.startKubernetes()
 		w.License("cad", 2)
 		test(t, w)
 	})
+}
+
+func (w *world) startKubernetes() {
+	t, fake := w.t, kubetest.NewFake()
+	port, server := pipeListener{make(chan net.Conn), t.Context()}, &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if reject := w.reject.Load(); reject != nil && r.UserAgent() == "seatkeeper-gate" {
+			if status := (*reject)(r); status != 0 {
+				_, _ = io.Copy(io.Discard, r.Body)
+				rw.WriteHeader(status)
+				return
+			}
+		}
+		fake.ServeHTTP(rw, r)
+	})}
+	go func() { _ = server.Serve(port) }()
+	t.Cleanup(func() { _ = server.Close() })
+	transport := &http.Transport{DialContext: port.dial}
+	w.Client = &kubetest.Client{T: t, URL: "http://kubernetes.invalid", HTTP: &http.Client{Transport: transport}}
 }
 
 // pipeListener is an in-memory net.Listener. bufconn is unsuitable, because a deadline that net/http has cleared may still fire.
@@ -163,7 +168,11 @@ func (w *world) run(ctx context.Context, kube http.RoundTripper, cluster grpc.Cl
 		slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})))
 	w.monitor = c.monitor
 	var running sync.WaitGroup
-	running.Go(func() { c.run(ctx) })
+	if settings.electionLease.Name == "" { // without the election, a test can have two active controllers
+		running.Go(func() { c.worker()(ctx, "lease") })
+	} else {
+		running.Go(func() { c.run(ctx) })
+	}
 	w.t.Cleanup(running.Wait)
 }
 

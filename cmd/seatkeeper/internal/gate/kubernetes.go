@@ -31,6 +31,7 @@ type resource struct{ name, apiVersion, plural, fieldSelector string }
 var (
 	// The selector excludes finished pods. A watch that uses it reports a finished pod as deleted.
 	podKind      = &resource{"Pod", "v1", "pods", "status.phase!=Succeeded,status.phase!=Failed"}
+	anyPodKind   = &resource{"Pod", "v1", "pods", ""}
 	jobKind      = &resource{"Job", "batch/v1", "jobs", ""}
 	eventKind    = &resource{"Event", "v1", "events", ""}
 	leaseKind    = &resource{"Lease", "coordination.k8s.io/v1", "leases", ""}

@@ -137,7 +137,7 @@ func TestOlderPodThatFellBehindNewerPodsInTheQueueRegainsItsPosition(t *testing.
 		}
 		w.start(neverKilled)
 		w.want("a", 1, 3)
-		w.Apply(lease.CancelBooking{ID: podPrefix + "prod:default:" + w.List()[1].Metadata.UID})
+		w.Apply(lease.CancelBooking{ID: podPrefix + "prod.lease:default:" + w.List()[1].Metadata.UID})
 		w.want("a", 1, 2)
 		time.Sleep(requestInterval) // pod b joins the queue again, behind pods c and d
 		w.Finish("a", "Succeeded")

@@ -25,37 +25,40 @@ type Cluster struct {
 	*Client
 	// GateFlags connect "seatkeeper gate" to the API server.
 	GateFlags []string
+	// CertFile holds the certificate of the API server.
+	CertFile string
 
-	programs, cert, gateToken string
-	serverArgs                []string
-	server                    *exec.Cmd
+	programs, gateToken string
+	serverArgs          []string
+	server              *exec.Cmd
 }
 
 // The permissions of the gate, as rules of a Role.
 const (
-	// PodRules are the rules that the gate cannot work without.
-	PodRules = `{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch", "patch"]}`
+	podRules = `{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch", "patch"]}`
+	// minimalRules are the rules that the gate cannot work without.
+	minimalRules = podRules + `, {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "create", "patch"]}`
 	// AllRules are the rules that the Helm chart grants, for a leader election with the Lease "gate".
-	AllRules = PodRules + `, {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["list", "watch", "patch"]},
+	AllRules = podRules + `, {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["list", "watch", "patch"]},
 		{"apiGroups": [""], "resources": ["events", "pods/eviction"], "verbs": ["create"]},
 		{"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["create"]},
 		{"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "patch"], "resourceNames": ["gate"]}`
 )
 
 // Start runs an API server until the test ends. If a directory is given, Start runs the etcd and kube-apiserver
-// binaries from that directory, and grants the gate PodRules in the namespace "default". If no directory is given,
+// binaries from that directory, and grants the gate minimalRules in the namespace "default". If no directory is given,
 // Start runs the fake server.
 func Start(t *testing.T, programs string) *Cluster {
 	fake := httptest.NewTLSServer(NewFake()) // a real API server also uses the fake server's certificate
 	t.Cleanup(fake.Close)
 	c := &Cluster{Client: &Client{T: t, URL: fake.URL, Token: rand.Text(), HTTP: fake.Client()}, programs: programs, gateToken: rand.Text()}
-	c.cert = c.file(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: fake.Certificate().Raw}))
+	c.CertFile = c.file(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: fake.Certificate().Raw}))
 	if programs != "" {
 		key, err := x509.MarshalPKCS8PrivateKey(fake.TLS.Certificates[0].PrivateKey)
 		c.must(err)
 		c.startReal(c.file(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
 	}
-	c.GateFlags = []string{"--server", c.URL, "--server-cacert", c.cert, "--server-token-file", c.file([]byte(c.gateToken))}
+	c.GateFlags = []string{"--server", c.URL, "--server-cacert", c.CertFile, "--server-token-file", c.file([]byte(c.gateToken))}
 	return c
 }
 
@@ -68,12 +71,12 @@ func (c *Cluster) startReal(key string) {
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
 	c.serverArgs = []string{"--etcd-servers", etcd, "--bind-address", "127.0.0.1", "--secure-port", port,
 		"--advertise-address", "127.0.0.1", "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", "192.0.2.0/24",
-		"--tls-cert-file", c.cert, "--tls-private-key-file", key, "--disable-admission-plugins", "ServiceAccount,TaintNodesByCondition",
-		"--service-account-issuer", c.URL, "--service-account-key-file", c.cert, "--service-account-signing-key-file", key,
+		"--tls-cert-file", c.CertFile, "--tls-private-key-file", key, "--disable-admission-plugins", "ServiceAccount,TaintNodesByCondition",
+		"--service-account-issuer", c.URL, "--service-account-key-file", c.CertFile, "--service-account-signing-key-file", key,
 		"--authorization-mode", "RBAC", "--token-auth-file", c.file([]byte(c.Token + ",admin,1,system:masters\n" + c.gateToken + ",gate,2\n"))}
 	c.StartServer()
 	c.await("/api/v1/namespaces/default")
-	c.Grant("default", PodRules)
+	c.Grant("default", minimalRules)
 }
 
 // StartServer starts the real API server and waits until it is ready.
@@ -92,7 +95,7 @@ func (c *Cluster) KillServer() {
 func (c *Cluster) StartControllers() {
 	config := c.file(fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "Config", "current-context": "test",
 		"clusters": [{"name": "test", "cluster": {"server": %q, "certificate-authority": %q}}], "users": [{"name": "test", "user": {"token": %q}}],
-		"contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}`, c.URL, c.cert, c.Token))
+		"contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}`, c.URL, c.CertFile, c.Token))
 	common := []string{"--kubeconfig", config, "--secure-port=0", "--leader-elect=false"}
 	c.spawn("kube-scheduler", common...)
 	c.spawn("kube-controller-manager", append(common, "--controllers=job,deployment,replicaset,garbagecollector")...)

@@ -78,7 +78,7 @@ subjects:
     namespace: {{ quote .Release.Namespace }}
 {{- end }}
 ---
-# Even a single replica needs the leader election, because two run during a rolling update.
+# The gate creates the Lease itself, so that its UID, which marks the gate's bookings, outlasts a reinstallation.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -164,7 +164,7 @@ spec:
           args:
             - gate
             - kubernetes
-            - --name={{ required "gate.name is required. Set it to a unique name for this Kubernetes cluster" .Values.gate.name }}
+            - --name={{ required "gate.name is required. Set it to a name for the gate, such as prod" .Values.gate.name }}
             - --addr={{ ternary "https" "http" .Values.tls.enabled }}://{{ include "seatkeeper.name" . }}.{{ .Release.Namespace }}.svc:7800
             - {{ printf "--tenant=%s" .Values.gate.tenant | quote }}
             - --listen=:7810
