@@ -41,15 +41,15 @@ func VendorOf(path string) string {
 	return ""
 }
 
-// Fixed returns the access token and the tenant of a saved string that no general variable or configuration file replaces.
-// Those settings are meant for the site's own cluster, whose string is in the UserFile or the MachineFile. Any other file
-// belongs to one vendor or program, whose cluster someone else may run.
-func Fixed(env Lookup, text, path string) (token, tenant string) {
-	if slices.Contains(Files(env, nil), path) {
-		return "", ""
+// Fixed reports whether a saved string keeps its access token and its tenant, whatever the general variables and the configuration
+// file say. Those are meant for the site's own cluster, whose string is in the UserFile or the MachineFile. Someone else may run a
+// vendor's cluster, so it never gets their token. A program's own file can have either kind of string.
+func Fixed(env Lookup, text, path string) (token, tenant bool) {
+	if text == "" || slices.Contains(Files(env, nil), path) {
+		return false, false
 	}
 	s, _ := Parse(text)
-	return s.Token, s.Tenant
+	return s.Token != "" || VendorOf(path) != "", s.Tenant != ""
 }
 
 // SavedVendors returns the sorted names of the vendors that have a file for the user or the machine.

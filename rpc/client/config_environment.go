@@ -72,10 +72,10 @@ func (c Config) withEnv(lookup connection.Lookup) (Config, error) {
 	}
 	fixedToken, fixedTenant := connection.Fixed(lookup, c.found.saved, c.found.addresses)
 	if c.Token == "" && given.Token == "" {
-		errs = append(errs, c.readToken(env.onlyVendorsIf(fixedToken != "")))
+		errs = append(errs, c.readToken(env.onlyVendorsIf(fixedToken)))
 	}
 	if c.Tenant == "" && given.Tenant == "" {
-		c.Tenant, _ = env.onlyVendorsIf(fixedTenant != "").get(EnvTenant)
+		c.Tenant, _ = env.onlyVendorsIf(fixedTenant).get(EnvTenant)
 	}
 	text(&c.Proxy, EnvProxy)
 	c.found.read = true

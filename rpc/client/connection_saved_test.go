@@ -274,6 +274,8 @@ func TestGeneralVariablesDoNotReplaceTheTokenOfAVendorsString(t *testing.T) {
 	saveFile(t, connection.VendorFile(general, "acme"), text)
 	own := saveFile(t, filepath.Join(t.TempDir(), "key.txt"), text)
 	tokenless := saveFile(t, filepath.Join(t.TempDir(), "key.txt"), connection.String{Addresses: []string{"https://a:1"}}.Encode())
+	_, otherKey, _ := license.GenerateKey("bolt")
+	saveFile(t, connection.VendorFile(general, "bolt"), connection.String{Addresses: []string{"https://a:1"}}.Encode())
 	site := map[string]string{EnvToken: "site", EnvTenant: "site"}
 
 	for name, c := range map[string]struct {
@@ -281,14 +283,15 @@ func TestGeneralVariablesDoNotReplaceTheTokenOfAVendorsString(t *testing.T) {
 		env  map[string]string
 		want string // the token and the tenant
 	}{
-		"the site's string":        {Config{}, site, "site site"},
-		"a vendor's string":        {Config{VendorKeys: []string{key}}, site, "saved saved"},
-		"a prefix":                 {Config{VendorKeys: []string{key}, EnvPrefix: "ACME"}, site, "saved saved"},
-		"a token file":             {Config{VendorKeys: []string{key}}, map[string]string{EnvTokenFile: saveFile(t, filepath.Join(t.TempDir(), "token"), "site")}, "saved saved"},
-		"the program's own file":   {Config{ConnectionFile: own}, site, "saved saved"},
-		"a string without a token": {Config{ConnectionFile: tokenless}, site, "site site"},
-		"the vendor's variable":    {Config{VendorKeys: []string{key}, EnvPrefix: "ACME"}, map[string]string{"ACME_LICENSE_TOKEN": "own"}, "own saved"},
-		"an option":                {Config{VendorKeys: []string{key}, Token: "own"}, site, "own saved"},
+		"the site's string":                 {Config{}, site, "site site"},
+		"a vendor's string":                 {Config{VendorKeys: []string{key}}, site, "saved saved"},
+		"a prefix":                          {Config{VendorKeys: []string{key}, EnvPrefix: "ACME"}, site, "saved saved"},
+		"a token file":                      {Config{VendorKeys: []string{key}}, map[string]string{EnvTokenFile: saveFile(t, filepath.Join(t.TempDir(), "token"), "site")}, "saved saved"},
+		"the program's own file":            {Config{ConnectionFile: own}, site, "saved saved"},
+		"a string without a token":          {Config{ConnectionFile: tokenless}, site, "site site"},
+		"a vendor's string without a token": {Config{VendorKeys: []string{otherKey}}, site, " site"},
+		"the vendor's variable":             {Config{VendorKeys: []string{key}, EnvPrefix: "ACME"}, map[string]string{"ACME_LICENSE_TOKEN": "own"}, "own saved"},
+		"an option":                         {Config{VendorKeys: []string{key}, Token: "own"}, site, "own saved"},
 	} {
 		env := maps.Clone(home)
 		maps.Copy(env, c.env)

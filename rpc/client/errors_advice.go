@@ -46,6 +46,9 @@ func (c Config) adviseUnreachable(message string, failure connection.Failure) st
 
 // adviseUnauthenticated completes the message of a node that has refused the access token, or requires one.
 func (c Config) adviseUnauthenticated(e *Error) string {
+	if c.Token == "" && e.Detail == wire.DetailTokenMissing && connection.VendorOf(c.found.addresses) != "" {
+		return "this cluster requires an access token, and the connection string in " + c.found.addresses + " has none" + connection.AskForNewString
+	}
 	if c.Token == "" && e.Detail == wire.DetailTokenMissing {
 		return c.settingNames().Replace("this cluster requires an access token: ask your administrator for one, and set " + EnvToken + " to it")
 	}

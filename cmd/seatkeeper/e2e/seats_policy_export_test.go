@@ -53,8 +53,8 @@ func TestExportedPolicyDoesNotOverwriteAColleaguesChange(t *testing.T) {
 			s.expect(t, cli.ExitOK, "policy apply "+file, "unchanged")
 
 			s.expect(t, cli.ExitOK, "policy apply "+writeTempFile(t, "theirs.yaml", base+"exclude: [{user: mallory}]\n"))
-			s.expect(t, cli.ExitConfig, "policy check "+file, "would undo")
-			s.expect(t, cli.ExitError1, "policy apply --dry-run "+file, "would undo")
+			s.expect(t, cli.ExitConfig, "policy check "+file, "would overwrite")
+			s.expect(t, cli.ExitError1, "policy apply --dry-run "+file, "would overwrite")
 			_, _, refusal := s.cli(t, "policy", "apply", file)
 			wantWords(t, "the refusal", refusal, "nothing changed", "mallory")
 			s.expect(t, cli.ExitOK, "policy show", "mallory")

@@ -88,6 +88,7 @@ func SDKConfig(c config.Client) (client.Config, error) {
 	if err != nil {
 		return cfg, BadSettings(err)
 	}
+	cfg.Token = c.Token // the command has already decided whether the variables apply
 	if c.SavedIn == "" {
 		return cfg, nil
 	}

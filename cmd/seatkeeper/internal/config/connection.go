@@ -28,10 +28,10 @@ func (c Client) TokenInString() bool {
 func (c Client) TokenAdvice() string {
 	origin := connection.TokenOrigin(c.TokenOrigin)
 	switch vendor := connection.VendorOf(c.SavedIn); {
-	case c.Token == "":
+	case c.Token == "" && vendor == "":
 		return "; set " + client.EnvToken
-	case !c.TokenInString():
-		return "; set " + client.EnvToken + origin
+	case c.Token != "" && !c.TokenInString():
+		return origin
 	case c.SavedIn == "":
 		return origin + connection.AskForNewString
 	case vendor != "":
@@ -47,7 +47,10 @@ func (l *Loaded) NoteTokenOrigin(env connection.Lookup) {
 		file, _ := env(origin)
 		origin += "=" + file
 	}
-	if origin != "flag" {
+	if l.ignoresToken {
+		origin = l.Client.SavedIn + ", because your own token applies only if you also set " + client.EnvAddr
+	}
+	if origin != "flag" && l.Client.Token != "" {
 		l.Client.TokenOrigin = origin
 	}
 }
@@ -177,10 +180,10 @@ func (l *Loaded) UseSavedConnection(env connection.Lookup, vendors []string) err
 	l.Origin["client.addr"] = path
 	l.Client.SavedIn = path
 	token, tenant := connection.Fixed(env, text, path)
-	if token != "" {
-		l.Client.Token = ""
+	if token && l.Client.Token != "" {
+		l.Client.Token, l.ignoresToken = "", true
 	}
-	if tenant != "" && l.Origin["client.tenant"] != "flag" {
+	if tenant && l.Origin["client.tenant"] != "flag" {
 		l.Client.Tenant = ""
 	}
 	l.Client.OverridesSavedToken = l.Client.Token != ""

@@ -35,6 +35,8 @@ type Loaded struct {
 	defaultAddress bool
 	// The places map holds the position of each key's value in the config file, for error messages.
 	places map[string]*token.Token
+	// ignoresToken is true if a vendor's saved connection has displaced a general access token.
+	ignoresToken bool
 }
 
 // An invalid flag or environment variable is reported with the same error types as a mistake in the YAML file.

@@ -132,7 +132,7 @@ func (o options) run(ctx context.Context, a *cli.App) error {
 	log := cli.Logger(a)
 	o.tenant = cmp.Or(conn.Client.Tenant(), lease.DefaultTenant)
 	if o.electionLease.Name == "" {
-		o.electionLease = defaultLease(o.name, o.tenant)
+		o.electionLease = defaultLease(o.name, o.tenant, o.namespaces)
 	}
 	c := newController(o.settings, kube, cluster, cluster.checkRole, log)
 	if o.listen != "" {

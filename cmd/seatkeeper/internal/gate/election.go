@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -38,10 +39,11 @@ type kubeLease struct {
 	}
 }
 
-// defaultLease is in the namespace "default", which cannot be deleted. Its name has a hash of the tenant, because tenants
-// can have gates of the same name, and a tenant's name may not be valid in Kubernetes.
-func defaultLease(name, tenant string) metadata {
-	return metadata{Namespace: "default", Name: fmt.Sprintf("seatkeeper-gate-%s-%.4x", name, sha256.Sum256([]byte(tenant)))}
+// defaultLease is in the namespace "default", which cannot be deleted. Its name has a hash of the tenant and the watched namespaces,
+// because gates of the same name can serve different ones.
+func defaultLease(name, tenant string, namespaces []string) metadata {
+	scope := sha256.Sum256(fmt.Appendf(nil, "%q %q", tenant, slices.Sorted(slices.Values(namespaces))))
+	return metadata{Namespace: "default", Name: fmt.Sprintf("seatkeeper-gate-%s-%.4x", name, scope)}
 }
 
 // An election chooses the one replica that changes bookings and pods. The leader is the holder of a Kubernetes Lease.

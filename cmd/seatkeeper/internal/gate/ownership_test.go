@@ -154,3 +154,15 @@ func TestBookingIDFitsWithTheLongestNames(t *testing.T) {
 		w.want("job-0 job-1", 1, 0)
 	})
 }
+
+func TestGatesOfOneNameShareADefaultLeaseOnlyIfTheyServeTheSamePods(t *testing.T) {
+	both := defaultLease("prod", "lab", []string{"a", "b"}).Name
+	if got := defaultLease("prod", "lab", []string{"b", "a"}).Name; got != both {
+		t.Errorf("replicas use the Leases %s and %s", both, got)
+	}
+	for _, other := range []metadata{defaultLease("prod", "lab", []string{"a"}), defaultLease("prod", "other", []string{"a", "b"})} {
+		if other.Name == both {
+			t.Errorf("another gate also waits for the Lease %s", both)
+		}
+	}
+}

@@ -102,7 +102,7 @@ func TestCommandWithASeparateTokenDoesNotBlameTheString(t *testing.T) {
 		"config file": {"SEATKEEPER_CONFIG": file},
 	} {
 		_, _, stderr := clitest.Run(t, env, "leases")
-		if strings.Contains(stderr, askForString) || !strings.Contains(stderr, "set SEATKEEPER_TOKEN; the access token is from") {
+		if strings.Contains(stderr, askForString) || !strings.Contains(stderr, "; the access token is from") || strings.Contains(stderr, "set SEATKEEPER_TOKEN") {
 			t.Errorf("%s: %s", name, stderr)
 		}
 	}
@@ -145,6 +145,20 @@ func TestVendorsClusterGetsOnlyItsOwnTokenAndTenant(t *testing.T) {
 		mu.Lock()
 		if got := strings.Join(received, "\n"); strings.Contains(got, "site-") || !strings.Contains(got, "activation") || !strings.Contains(got, "customer") {
 			t.Errorf("%s: the vendor's cluster received %q", line, got)
+		}
+		received = nil
+		mu.Unlock()
+	}
+
+	tokenless := connection.String{Addresses: []string{addr}}.Encode()
+	if err := os.WriteFile(connection.VendorFile(connection.UserFile(os.LookupEnv), "acme"), []byte(tokenless), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range []string{"leases --vendor acme", "run cad --vendor acme -- hostname", "connect --vendor acme " + tokenless} {
+		clitest.Run(t, env, strings.Fields(line)...)
+		mu.Lock()
+		if got := strings.Join(received, "\n"); got == "" || strings.Contains(got, "site-admin") {
+			t.Errorf("%s: the vendor's cluster without a token received %q", line, got)
 		}
 		received = nil
 		mu.Unlock()

@@ -127,6 +127,11 @@ func connect(ctx context.Context, a *cli.App, s connection.String, to destinatio
 	if saved.File == "" {
 		return cli.Usagef("your user has no home directory: set HOME, or add --machine")
 	}
+	cfg.NoteTokenOrigin(a.LookupEnv)
+	fixedToken, fixedTenant := connection.Fixed(a.LookupEnv, s.Encode(), saved.File)
+	if fixedToken {
+		cfg.Client.Token = ""
+	}
 	settings, err := cfg.Client.At(s.Encode())
 	if err != nil {
 		return cli.Usagef("%w", err)
@@ -134,6 +139,8 @@ func connect(ctx context.Context, a *cli.App, s connection.String, to destinatio
 	var header metadata.MD
 	who, err := identify(ctx, a, settings, grpc.Header(&header))
 	switch {
+	case settings.Token == "" && fixedToken && cli.ReasonOf(err) == string(client.Unauthenticated):
+		a.Warnf("the cluster requires an access token, and this string has none; ask your administrator for a string with a token")
 	case settings.Token == "" && cli.ReasonOf(err) == string(client.Unauthenticated):
 		a.Warnf("the cluster requires an access token, and this string has none; set %s, or ask your administrator for a string with a token", client.EnvToken)
 	case err != nil:
@@ -158,11 +165,10 @@ func connect(ctx context.Context, a *cli.App, s connection.String, to destinatio
 		a.Warnf("certificate files are not saved with the connection: give them to programs in %s, %s and %s", client.EnvCACert, client.EnvClientCert, client.EnvClientKey)
 	}
 	overriding := []string{client.EnvAddr, "SEATKEEPER_CONFIG"}
-	token, tenant := connection.Fixed(a.LookupEnv, s.Encode(), saved.File)
-	if token == "" {
+	if !fixedToken {
 		overriding = append(overriding, client.EnvToken, client.EnvTokenFile)
 	}
-	if tenant == "" {
+	if !fixedTenant {
 		overriding = append(overriding, client.EnvTenant)
 	}
 	for _, variable := range overriding {
