@@ -146,7 +146,7 @@ func (req *request) refuse(reason Reason, message func() string) *Refusal {
 // reserved or booked for others or needed by earlier waiters. Earlier waiters have no right to seats that are reserved
 // or booked for this request.
 func (ld *Ledger) available(pool poolSlot, req *request) int {
-	return ld.availableWith(pool, req, int(ld.bookedIn(pool, req, nil).Seats))
+	return ld.availableWith(pool, req, ld.keptOf(ld.bookedIn(pool, req, nil)))
 }
 
 // availableWith is like available, but the caller says how many of the pool's seats are booked for the request.

@@ -219,7 +219,7 @@ func (v *View) promiseWarnings(p *preview, moments []moment) (list []string) {
 	var items []Item
 	v.t.eachBooking(func(_ bookingSlot, r *BookingRecord) bool {
 		for i := 0; r.Tenant == tenant && i < len(r.Lines); i++ {
-			it := r.Lines[i].Item
+			it := r.Lines[i].wanted()
 			if bookings[it] == 0 {
 				items = append(items, it)
 			}

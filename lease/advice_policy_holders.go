@@ -89,9 +89,9 @@ func (ld *Ledger) deniedClients(tenant string) denials {
 		for i := 0; r.Tenant == tenant && i < len(r.Lines); i++ {
 			l := &r.Lines[i]
 			job := request{who: ld.match(tenant, r.booker()), books: &MakeBooking{}}
-			try(deniedJob, job, usage{pool: l.pool(), seats: l.Item.Count})
+			try(deniedJob, job, usage{pool: l.pool(), seats: l.wanted().Count})
 			if l.payer() != 0 {
-				try(deniedJob, job, usage{pool: l.payer(), seats: ld.pools.At(l.pool()).Draw.cost(l.Item.Count), pays: true})
+				try(deniedJob, job, usage{pool: l.payer(), seats: ld.pools.At(l.pool()).Draw.cost(l.wanted().Count), pays: true})
 			}
 		}
 		return true

@@ -95,6 +95,15 @@ type BookedLine struct {
 	Payer uint32
 	// Initial is the number of seats before the booking shrank. It is 0 if the booking was made before log version 6.
 	Initial int
+	// Requeued is how many seats the booking has given up until its job gets them back. Item.Count leaves them out, and can be 0.
+	Requeued int
+}
+
+// wanted returns the item with the seats that the job may have, including requeued ones.
+func (l *BookedLine) wanted() Item {
+	it := l.Item
+	it.Count += l.Requeued
+	return it
 }
 
 func (l *BookedLine) pool() poolSlot  { return poolSlot(l.Pool) }
@@ -142,6 +151,7 @@ type BookedItem struct {
 	// Item.Version is the version of the pool, not the requested version.
 	Item
 	Used             int // seats that the job has currently checked out
+	Requeued         int // seats that the booking has given up until the job gets them back
 	RequestedVersion string
 	Variant          string // the variant of the pool
 }
@@ -304,7 +314,7 @@ func (ld *Ledger) sameBooking(slot bookingSlot, c *MakeBooking) bool {
 
 func (r *BookingRecord) items() (items []Item) {
 	for _, l := range r.Lines {
-		items = append(items, l.Item)
+		items = append(items, l.wanted())
 	}
 	return items
 }
@@ -381,9 +391,9 @@ func (ld *Ledger) showBooking(slot bookingSlot) Booking {
 	r := ld.bookingAt(slot)
 	x := Booking{Tenant: r.Tenant, ID: r.ID, Only: r.Only, Job: r.Job, By: r.By, Since: r.MadeDate, Remaining: max(0, r.Until.Sub(ld.Now()))}
 	for _, l := range r.Lines {
-		it := l.Item
+		it := l.wanted()
 		it.Version = ld.pools.At(l.pool()).Version
-		x.Lines = append(x.Lines, BookedItem{it, l.Used, l.Item.Version, ld.pools.At(l.pool()).Variant})
+		x.Lines = append(x.Lines, BookedItem{it, l.Used, l.Requeued, l.Item.Version, ld.pools.At(l.pool()).Variant})
 	}
 	return x
 }
@@ -466,6 +476,7 @@ func (ld *Ledger) shrinkBooking(slot bookingSlot, items []Item) *Refusal {
 		shrunk = append(shrunk, k)
 		l := &record.Lines[k]
 		l.Item.Count = max(l.Used, min(l.Item.Count, it.Count))
+		l.Requeued = max(0, min(l.Requeued, it.Count-l.Item.Count))
 	}
 	ld.replaceBooking(slot, &record)
 	return nil
@@ -549,6 +560,10 @@ func (r *BookingRecord) unused() bool {
 	return !slices.ContainsFunc(r.Lines, func(l BookedLine) bool { return l.Used > 0 })
 }
 
+func (r *BookingRecord) holdsSeats() bool {
+	return slices.ContainsFunc(r.Lines, func(l BookedLine) bool { return l.Item.Count > 0 })
+}
+
 // bookingAlarms returns one alarm for each tenant that has unused bookings. An empty tenant means all tenants.
 func (ld *Ledger) bookingAlarms(tenant string) (list []Alarm) {
 	for name, slots := range ld.booking.ofTenant {
@@ -558,7 +573,7 @@ func (ld *Ledger) bookingAlarms(tenant string) (list []Alarm) {
 		var oldest []*BookingRecord
 		count := 0
 		for slot := range slots {
-			if r := ld.bookingAt(slot); ld.Now().Sub(max(r.Made, r.LastUsed)) >= UnusedBookingLimit && r.unused() {
+			if r := ld.bookingAt(slot); ld.Now().Sub(max(r.Made, r.LastUsed)) >= UnusedBookingLimit && r.unused() && r.holdsSeats() {
 				at, _ := slices.BinarySearchFunc(oldest, r.Number, func(x *BookingRecord, n uint64) int { return cmp.Compare(x.Number, n) })
 				count++
 				oldest = slices.Insert(oldest, at, r)[:min(count, namedBookings)]

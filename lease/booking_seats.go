@@ -118,7 +118,7 @@ func (ld *Ledger) bookerOf(req *request) matched {
 }
 
 // bookedIn finds unused seats of a pool in the request's booking. The Seats field of the result is how many booked
-// seats the request's earlier items leave over, or 0 if there are none.
+// or requeued seats the request's earlier items leave over, or 0 if there are none.
 func (ld *Ledger) bookedIn(pool poolSlot, req *request, earlier []plan) BookedLease {
 	slot, _ := ld.bookingOf(req)
 	if slot == 0 {
@@ -126,7 +126,7 @@ func (ld *Ledger) bookedIn(pool poolSlot, req *request, earlier []plan) BookedLe
 	}
 	r := ld.bookingAt(slot)
 	for n, l := range r.Lines {
-		left := l.Item.Count - l.Used
+		left := l.wanted().Count - l.Used
 		for i := 0; l.pool() == pool && i < len(earlier); i++ {
 			if earlier[i].booked.Line == uint32(n) {
 				left -= earlier[i].taken
@@ -154,6 +154,9 @@ func (ld *Ledger) bookedFor(pool poolSlot, a Accept, req *request, earlier []pla
 			}
 		}
 	}
+	if line.Seats == 0 {
+		return ld.requeuedElsewhere(pool, req, earlier)
+	}
 	return line
 }
 
@@ -169,6 +172,7 @@ func (ld *Ledger) bookedFirst(pools []poolSlot, a Accept, req *request) []poolSl
 // records which of them are already booked. The first result is how many more seats the item may take from the booking.
 // The second result is true if the booking holds license tokens instead of seats.
 func (ld *Ledger) planBooked(p *plan, offered BookedLease) (left int, tokens bool) {
+	p.kept = 0
 	switch {
 	case p.charge != 0:
 		p.booked = ld.bookedOfCharge(p.charge)
@@ -180,13 +184,14 @@ func (ld *Ledger) planBooked(p *plan, offered BookedLease) (left int, tokens boo
 	}
 	if p.booked.Number == offered.Number && p.booked.Line == offered.Line {
 		left = int(offered.Seats)
+		p.kept = ld.keptOf(offered)
 	}
 	line := ld.bookedLine(p.booked)
 	return left, line != nil && ld.paysInTokens(line, p.pool)
 }
 
 // takeBooked takes as many of an item's new seats as possible from the booking, and returns how many
-// it took. Seats that replace a lingering lease also come from the booking.
+// of them were set aside. Seats that replace a lingering lease also come from the booking.
 func (p *plan) takeBooked(left int, u usage) int {
 	have := int(p.booked.Seats)
 	p.taken = min(left, u.seats)
@@ -194,7 +199,7 @@ func (p *plan) takeBooked(left int, u usage) int {
 		p.taken = min(left, max(0, u.seats+u.reused-have))
 	}
 	p.booked.Seats = uint32(min(have+p.taken, u.seats+u.reused))
-	return min(p.taken, u.seats)
+	return min(p.taken, p.kept, u.seats)
 }
 
 // paysInTokens reports whether an entry of a booking holds license tokens to pay for a pool's seats, instead of holding
@@ -209,7 +214,7 @@ func (ld *Ledger) bookedPayerOf(p *plan) poolSlot {
 	case line == nil:
 	case ld.paysInTokens(line, p.pool):
 		return line.pool()
-	case line.payer() != 0 && ld.poolIndex.valid(line.payer()):
+	case line.payer() != 0 && line.Item.Count > 0 && ld.poolIndex.valid(line.payer()):
 		return line.payer()
 	}
 	return 0
@@ -250,16 +255,20 @@ func (ld *Ledger) useBooked(lease leaseSlot, charge chargeSlot, x BookedLease) {
 	ld.moveBooked(x, max(0, int(x.Seats)-int(ld.bookedOfCharge(charge).Seats)))
 }
 
-// returnBooked gives a lease's seats back to the booking that they came from. Call returnBooked after removing the
-// lease from its charge.
-func (ld *Ledger) returnBooked(lease leaseSlot, charge chargeSlot) {
+// returnBooked gives a lease's seats back to the booking that they came from, unless they were requeued. Call returnBooked
+// after removing the lease from its charge.
+func (ld *Ledger) returnBooked(lease leaseSlot, charge chargeSlot, why Release) {
 	x := ld.bookedLease(lease)
 	if x.Number == 0 {
 		return
 	}
 	*ld.bookedLeases.Edit(ld.gen, lease) = BookedLease{}
 	ld.booking.removeLease(x.Number, lease)
-	ld.moveBooked(x, -max(0, int(x.Seats)-int(ld.bookedOfCharge(charge).Seats)))
+	seats := max(0, int(x.Seats)-int(ld.bookedOfCharge(charge).Seats))
+	ld.moveBooked(x, -seats)
+	if why == ReleasedRequeued && ld.bookedLine(x) != nil {
+		ld.changeLines(x.booking(), func(lines []BookedLine) { lines[x.Line].giveUp(seats) })
+	}
 	if line := ld.bookedLine(x); line != nil && ld.applies(bookingsFollowLicenses) { // the booking may have moved to another pool
 		ld.markForService(line.pool())
 	}
@@ -299,7 +308,7 @@ func (ld *Ledger) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
 		return nil
 	}
 	for _, slot := range ld.booking.leasesOf(ld.bookingAt(own).Number) {
-		if ld.pinAt(slot) == nil && ld.killRefused(slot) == nil {
+		if ld.pinAt(slot) == nil && ld.killRefused(slot, false) == nil {
 			l := ld.leases.At(slot)
 			refs = append(refs, Ref{l.id(slot), l.Token})
 		}
@@ -309,7 +318,7 @@ func (ld *Ledger) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
 
 // BookingWait returns how long a checkout would have to wait for the existing leases on its booked seats to expire. The
 // result assumes that none of the leases is renewed. BookingWait returns 0 if the booking could not serve the checkout
-// even after those leases expire.
+// even after those leases expire. It returns MaxWait if the job must get requeued seats back from the queue.
 func (ld *Ledger) BookingWait(c Checkout) time.Duration {
 	if c.Booking == "" {
 		return 0
@@ -320,6 +329,9 @@ func (ld *Ledger) BookingWait(c Checkout) time.Duration {
 	}
 	req := ld.newRequest(&c, 0)
 	booking, _ := ld.bookingOf(&req)
+	if booking != 0 && ld.lacksRequeued(ld.bookingAt(booking), c.Items) {
+		return MaxWait
+	}
 	if booking == 0 || slices.ContainsFunc(c.Items, func(it Item) bool { return !ld.bookingCovers(ld.bookingAt(booking), it) }) {
 		return 0
 	}
@@ -363,11 +375,16 @@ func (ld *Ledger) rebook() {
 func (ld *Ledger) rebookTenant(tenant string) {
 	for _, slot := range ld.bookingsOf(tenant) {
 		for k, line := range ld.bookingAt(slot).Lines {
-			if ld.lostLicense(line) || ld.overbooked(line.pool()) || ld.overbooked(line.payer()) {
+			if ld.uncovered(line) {
 				ld.moveLine(slot, k)
 			}
 		}
 	}
+}
+
+// uncovered reports whether the pools of a booking's item lack a license or seats.
+func (ld *Ledger) uncovered(l BookedLine) bool {
+	return ld.lostLicense(l) || ld.overbooked(l.pool()) || ld.overbooked(l.payer())
 }
 
 func (ld *Ledger) lostLicense(l BookedLine) bool {

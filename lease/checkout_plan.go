@@ -18,8 +18,9 @@ type plan struct {
 	draw     drawPlan
 	booked   BookedLease
 	job      *requestJob // the job under which the lease is counted, or nil if it is counted under its session
-	// taken is how many seats or license tokens the item takes from its booking.
-	taken int
+	// taken is how many seats or license tokens the item takes from its booking, and kept is how many the booking
+	// has set aside for it. Any further ones were requeued, and need free seats.
+	taken, kept int
 	// uses holds the seats that the item takes, followed by the license tokens or suite seats that pay for them.
 	uses [2]usage
 	// overdraft is true if the seats or their payment are available only because the policy allows an overdraft.
@@ -367,7 +368,7 @@ func (ld *Ledger) planPayment(p *plan, req *request, left int, earlier []plan) d
 			}
 			u.booked = p.takeBooked(left, u)
 		case line.payer() == payer:
-			u.booked = min(u.seats, x.Draw.cost(p.taken))
+			u.booked = min(u.seats, x.Draw.cost(min(p.taken, p.kept)))
 		}
 		p.draw.pool = payer
 		p.draw.want = cost

@@ -77,6 +77,8 @@ func (ld *Ledger) dueReason(slot leaseSlot) Release {
 		return ReleasedDequeued
 	case p.Revoked, p.Kind == PinKilled:
 		return ReleasedByAdmin
+	case p.Kind == PinRequeued:
+		return ReleasedRequeued
 	}
 	return ReleasedTimeout
 }

@@ -222,7 +222,7 @@ func (ld *Ledger) seatsOfLease(l *leaseRow) []int {
 func (ld *Ledger) stateOf(slot leaseSlot) State {
 	if p := ld.pinAt(slot); p != nil {
 		switch {
-		case p.Kind == PinLingering, p.Kind == PinReplaced, p.Kind == PinKilled, p.Kind == PinIdle:
+		case p.Kind == PinLingering, p.Kind == PinReplaced, p.Kind == PinKilled, p.Kind == PinRequeued, p.Kind == PinIdle:
 			return Lingering
 		case p.Kind == PinOffered, p.external():
 			return Active

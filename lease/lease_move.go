@@ -187,6 +187,6 @@ func (ld *Ledger) fitsBooking(charge chargeSlot, pool poolSlot) bool {
 // leaveBooking returns what the leases of a lifted charge took from their booking.
 func (ld *Ledger) leaveBooking(charge chargeSlot) {
 	for _, slot := range ld.members(charge) {
-		ld.returnBooked(slot, charge)
+		ld.returnBooked(slot, charge, ReleasedNormal)
 	}
 }

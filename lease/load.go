@@ -430,8 +430,8 @@ func (l *Loader) checkBookings() {
 		names[k] = true
 		for _, x := range r.Lines {
 			p, payer := ld.pools.At(x.pool()), ld.pools.At(x.payer())
-			validItem := checkItem(x.Item) == nil && between(x.Used, 0, x.Item.Count)
-			validItem = validItem && (x.Initial == 0 && !r.recorded() || between(x.Initial, x.Item.Count, MaxCount))
+			validItem := checkItem(x.wanted()) == nil && x.Requeued >= 0 && between(x.Used, 0, x.Item.Count)
+			validItem = validItem && (x.Initial == 0 && !r.recorded() || between(x.Initial, x.wanted().Count, MaxCount))
 			if p == nil || p.Feature == "" || !validItem {
 				l.fail("booking %d has an invalid item", i)
 				continue

@@ -35,6 +35,8 @@ const (
 	PinKilled
 	// PinIdle marks a lease that the idle timeout has reclaimed, and whose program has not confirmed the loss.
 	PinIdle
+	// PinRequeued is like PinKilled, for a lease whose program may wait for new seats.
+	PinRequeued
 )
 
 // Pin records that a lease ends at a fixed time, and why.
@@ -51,7 +53,7 @@ type Pin struct {
 
 // possible reports whether the ledger could have created this pin.
 func (p *Pin) possible() bool {
-	knownKind := between(p.Kind, PinBorrowed, PinIdle) || p.Kind == PinOffered || p.external()
+	knownKind := between(p.Kind, PinBorrowed, PinRequeued) || p.Kind == PinOffered || p.external()
 	validRevocation := !p.Revoked || p.Kind == PinBorrowed
 	return knownKind && validRevocation && p.End >= 0
 }

@@ -51,18 +51,21 @@ func (ld *Ledger) dropProfile(slot leaseSlot) {
 }
 
 // KillRefused returns the refusal that a Kill of a lease would get now, or nil.
-func (ld *Ledger) KillRefused(id ID) *Refusal {
+func (ld *Ledger) KillRefused(id ID, requeue bool) *Refusal {
 	if slot := ld.findLease(id); slot != 0 {
-		return ld.killRefused(slot)
+		return ld.killRefused(slot, requeue)
 	}
 	return nil
 }
 
 // killRefused returns a refusal if the policy does not yet allow an operator to kill a lease. Otherwise it
 // returns nil.
-func (ld *Ledger) killRefused(slot leaseSlot) *Refusal {
+func (ld *Ledger) killRefused(slot leaseSlot, requeue bool) *Refusal {
 	if ld.isExternal(slot) {
 		return ld.refuseExternalKill(slot)
+	}
+	if refusal := ld.refuseRequeue(slot); requeue && refusal != nil {
+		return refusal
 	}
 	l := ld.leases.At(slot)
 	r := ld.rulesOf(ld.poolAt(slot)).setting(RuleMinKill, ld.matchHolder(slot).is)

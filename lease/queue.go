@@ -61,6 +61,8 @@ type QueueRecord struct {
 	// Cancelled is true if an operator removed the request from the queue. A waiting client keeps repeating its
 	// request, so the entry is kept until the client has been told.
 	Cancelled bool
+	// Returns is true if the request waits to get requeued seats back.
+	Returns bool
 	// Books is the ID of the booking to create when the entry is served. By names the caller who requested the
 	// booking. Both fields are empty for a waiting checkout.
 	Books, By string
@@ -236,7 +238,8 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 		entry = ld.queue.slots.Take()
 		ld.Places++
 		p.Ticket = ld.Places
-		p.Priority = ld.priority(req.Tenant, req.who)
+		p.Priority = ld.priorityOf(req)
+		p.Returns = ld.returns(req)
 		p.Handle = ld.numbering.next(ld)
 		if c := req.books; c != nil {
 			p.Books = c.ID
@@ -435,7 +438,7 @@ func (ld *Ledger) entryEvent(k EventKind, slot entrySlot, reason Reason) Event {
 		Feature: it.Feature, Version: it.Version, Variant: it.Accept.Variant, Count: it.Count,
 		Session: ld.sessions.At(p.session()).ID, Principal: ld.principalOf(p.session()), Reason: reason, Final: k == Denied,
 		Vendor: ld.deniedVendor(ld.owner(p.session()).tenant(), it), Ticket: p.Ticket,
-		InstanceID: ld.owner(p.session()).instance(), Wait: p.wait(), Capped: p.Cap != 0, Booking: ld.recordedBooking(p.Books),
+		InstanceID: ld.owner(p.session()).instance(), Wait: p.wait(), Capped: p.Cap != 0, Returns: p.Returns, Booking: ld.recordedBooking(p.Books),
 		Payment: ld.lackingPayment(ld.owner(p.session()).tenant(), it), External: ld.sourceOfFeature(ld.owner(p.session()).tenant(), it.Feature),
 	}
 }

@@ -254,11 +254,20 @@ func (ld *Ledger) turnOf(req *request) claim {
 	if entry := ld.entryFor(req.slot, req); entry != 0 && !ld.entryAt(entry).Cancelled {
 		return claim{priority: ld.entryAt(entry).Priority, ticket: ld.entryAt(entry).Ticket}
 	}
+	return claim{priority: ld.priorityOf(req), ticket: ld.Places + 1}
+}
+
+// priorityOf returns the priority with which a request would join the queue. A job gets requeued seats back with the priority of
+// its booking.
+func (ld *Ledger) priorityOf(req *request) int {
 	who := req.who
 	if req.job != nil { // planForJob replaces req.who while it tries the booked seats
 		who = req.job.reported
 	}
-	return claim{priority: ld.priority(req.Tenant, who), ticket: ld.Places + 1}
+	if slot, _ := ld.bookingOf(req); slot != 0 && ld.returns(req) {
+		who = ld.bookerOf(req)
+	}
+	return ld.priority(req.Tenant, who)
 }
 
 // stalledBy returns the waiters that could deadlock with a request's session. In each pool where the session holds seats,

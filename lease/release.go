@@ -22,6 +22,10 @@ func (CheckIn) isCommand() {}
 type Kill struct {
 	Refs []Ref
 	By   string // who asked, for the audit trail
+	// Requeue lets the programs get the seats back; see requeue.go. If Booking is set too, that booking of Tenant also gives up
+	// the seats that its job has not checked out.
+	Requeue         bool
+	Tenant, Booking string
 }
 
 func (Kill) isCommand() {}
@@ -48,6 +52,8 @@ func (r Release) String() string {
 		return "missed_heartbeat"
 	case ReleasedLicenseExpired:
 		return string(LicenseExpired)
+	case ReleasedRequeued:
+		return "requeued"
 	}
 	return "release_" + strconv.Itoa(int(r))
 }
@@ -62,6 +68,7 @@ const (
 	ReleasedDequeued        Release = 6
 	ReleasedMissedHeartbeat Release = 11
 	ReleasedLicenseExpired  Release = 12
+	ReleasedRequeued        Release = 14 // RLM has no such reason, and its numbers end at 13
 )
 
 // Released describes a lease that a command has ended.
@@ -157,10 +164,15 @@ func (ld *Ledger) borrowedBy(session sessionSlot, r Ref) bool {
 func (ld *Ledger) kill(c Kill) Reply {
 	for _, ref := range c.Refs {
 		if slot := ld.findLease(ref.ID); slot != 0 && (ref.Token == 0 || ref.Token == ld.leases.At(slot).Token) {
-			if refusal := ld.killRefused(slot); refusal != nil {
+			if refusal := ld.killRefused(slot, c.Requeue); refusal != nil {
 				return Reply{Refusal: refusal}
 			}
 		}
+	}
+	how := killed
+	if c.Requeue {
+		how = requeued
+		ld.requeueUnused(bookingKey{cmp.Or(c.Tenant, DefaultTenant), c.Booking})
 	}
 	var r Reply
 	for _, ref := range c.Refs {
@@ -168,7 +180,7 @@ func (ld *Ledger) kill(c Kill) Reply {
 		if slot == 0 || ref.Token != 0 && ref.Token != ld.leases.At(slot).Token {
 			continue
 		}
-		ld.reclaim(slot, killed, &r)
+		ld.reclaim(slot, how, &r)
 	}
 	return r
 }
@@ -182,6 +194,7 @@ const (
 	idled                  // the policy's idle timeout passed
 	idleConfirmed          // its program has confirmed that it lost the lease as idle, or can no longer be using it
 	killed                 // an operator killed it
+	requeued               // an operator killed it, and its program may wait for new seats
 	reclaimedOffline       // an operator reclaimed a borrowed lease before its borrow period ended
 	licenseEnded           // its license has the term EndAtExpiry, and no longer covers it
 	outgrown               // it is lingering, and the license has no room for its seats
@@ -225,6 +238,10 @@ func (ld *Ledger) pinAfter(slot leaseSlot, c cause, who matched) Pin {
 	case c == idled && ld.applies(idleSeatsHaveOneHolder):
 		kept = Pin{Kind: PinIdle, End: ld.leaseDue(slot)}
 	case c == idleConfirmed: // the license's terms count from now, because the program may have used the seats until now
+	case c == requeued && (pin == nil || pin.Kind == PinIdle):
+		kept.Kind = PinRequeued
+	case c == requeued && pin.Kind == PinLingering: // the seats must not return to a booking
+		kept = Pin{Kind: PinRequeued, End: min(kept.End, pin.End)}
 	case pin != nil && pin.Kind != PinBorrowed && (pin.Kind != PinIdle || c != killed): // the lease ended earlier, and its seats are still being kept in use
 		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
 	case c == killed, c == reclaimedOffline:
@@ -275,7 +292,11 @@ func (ld *Ledger) reclaim(slot leaseSlot, c cause, r *Reply) {
 	running := ld.pinAt(slot) == nil && ld.applies(killedHoldersAreTracked)
 	alone := len(ld.members(l.Charge)) == 1
 	due := ld.leaseDue(slot)
-	out := ld.end(slot, c, ReleasedByAdmin, ld.matchHolder(slot))
+	why := ReleasedByAdmin
+	if c == requeued {
+		why = ReleasedRequeued
+	}
+	out := ld.end(slot, c, why, ld.matchHolder(slot))
 	freed := ld.findLease(out.ID) == 0
 	if freed {
 		r.Released = append(r.Released, out)
@@ -351,7 +372,7 @@ func (ld *Ledger) releaseMatched(slot leaseSlot, why Release, who matched) Relea
 		}
 		ld.rememberLost(l.Session, Lost{Ref: out.Ref, Feature: p.Feature, Reason: why})
 	}
-	ld.returnBooked(slot, charge)
+	ld.returnBooked(slot, charge, why)
 	session := l.Session
 	*l = leaseRow{}
 	ld.freeHandle(slot)

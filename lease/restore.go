@@ -128,7 +128,7 @@ func (ld *Ledger) updateBooking(slot bookingSlot, later *Ledger, now *BookingRec
 	record.Lines = slices.Clone(ld.bookingAt(slot).Lines)
 	for k, l := range now.Lines {
 		line := &record.Lines[k]
-		line.Item = l.Item
+		line.Item, line.Requeued = l.Item, l.Requeued
 		pool := ld.samePool(later, l.pool())
 		payer := ld.samePool(later, l.payer())
 		hasPools := pool != 0 && (payer != 0 || l.payer() == 0)

@@ -305,14 +305,16 @@ func (ld *Ledger) reportLost(slot sessionSlot, held []Ref) (lost []Lost) {
 	extra := ld.extra(slot)
 	for i, x := range extra.lost {
 		if i >= extra.told || believed(x.Ref) {
-			keep = append(keep, x.told())
+			lost = append(lost, x.told())
 			known[x.ID] = true
+		}
+		if known[x.ID] || x.Reason == ReleasedRequeued { // see Ledger.returns
+			keep = append(keep, x.told())
 		}
 	}
 	if len(extra.lost) > 0 {
 		ld.setLost(slot, keep, len(keep))
 	}
-	lost = append(lost, keep...)
 	for _, h := range held {
 		if !ld.holds(slot, h) && !known[h.ID] {
 			lost = append(lost, Lost{Ref: h})

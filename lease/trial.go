@@ -124,7 +124,7 @@ func (ld *Ledger) eachUncovered(tenant string, report func(Outcome, *Event)) {
 	for _, slot := range ld.bookingsOf(tenant) {
 		r := ld.bookingAt(slot)
 		for k, line := range r.Lines {
-			if ld.lostLicense(line) || ld.overbooked(line.pool()) || ld.overbooked(line.payer()) {
+			if line.Item.Count > 0 && ld.uncovered(line) {
 				e = ld.bookingEvent(BookingChanged, r, k)
 				e.Count = line.Item.Count
 				report(BookingUncovered, &e)

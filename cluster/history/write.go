@@ -221,7 +221,7 @@ func (u *update) addDenialsOf(e *entry, convert *converter) error {
 	for i := range e.events {
 		if key, counted := e.counted[i]; counted {
 			u.counts[count{quarterOf(e.covers.Through.Date), convert.pool(key)}]++
-		} else if x := &e.events[i]; x.Kind == lease.Denied || x.Kind == lease.Dequeued {
+		} else if x := &e.events[i]; x.Kind == lease.Denied || x.Kind == lease.Dequeued && !x.Returns {
 			if err := u.addDenial(convert.denial(x, e.covers.Through, i, e.policies)); err != nil {
 				return err
 			}

@@ -77,6 +77,7 @@ var Rules = map[string]Rule{
 	pb.Cluster_Leases_FullMethodName:             {Roles: stateReaders, Clients: Holders},
 	pb.Cluster_Usage_FullMethodName:              {Roles: stateReaders, Clients: OwnRecords},
 	pb.Cluster_Kill_FullMethodName:               {Roles: seatAdministrators, DryRun: stateReaders},
+	pb.Cluster_Requeue_FullMethodName:            {Roles: seatAdministrators, DryRun: stateReaders},
 	pb.Cluster_LiftFence_FullMethodName:          {Roles: adminsOnly},
 	pb.Cluster_ConfirmDate_FullMethodName:        {Roles: adminsOnly, Wide: true},
 	pb.Cluster_LicenseApply_FullMethodName:       {Roles: vendors, Vendor: VendorInHandler},

@@ -74,14 +74,17 @@ func (r *Recorder) Describe(ctx context.Context, cmd lease.Command) *Description
 		table, _ := r.Node.Access()
 		return OfRevokedTokens([]*access.Token{cmp.Or(table.Find(c.ID), &access.Token{ID: c.ID})})
 	case lease.Kill:
-		return r.ofLeases(c.Refs...)
+		if c.Requeue {
+			return r.ofRequeue(c)
+		}
+		return r.ofLeases("revoked", c.Refs...)
 	case lease.RevokeBorrow:
-		return r.ofLeases(lease.Ref{ID: c.ID})
+		return r.ofLeases("revoked", lease.Ref{ID: c.ID})
 	case lease.CancelWaiter:
 		return r.ofWait(c)
 	case lease.CancelBooking:
 		if token := auth.CallerOf(ctx).Token; token == nil || token.Role != access.Scheduler { // a scheduler cancels the booking of every job that ends
-			return r.ofBooking(c)
+			return r.ofBooking("canceled", c.Tenant, c.ID)
 		}
 	case lease.SetNote:
 		if c.Keep == 0 {
@@ -150,10 +153,10 @@ func (r *Recorder) ofWait(c lease.CancelWaiter) *Description {
 	return d
 }
 
-func (r *Recorder) ofBooking(c lease.CancelBooking) *Description {
-	d := Of("booking", "canceled", tenantOf(c.Tenant), c.ID)
+func (r *Recorder) ofBooking(action, tenant, id string) *Description {
+	d := Of("booking", action, tenantOf(tenant), id)
 	var b lease.Booking
-	r.Node.ReadStale(func(ld *lease.Ledger) { b = ld.BookingWithID(d.Tenant, c.ID) })
+	r.Node.ReadStale(func(ld *lease.Ledger) { b = ld.BookingWithID(d.Tenant, id) })
 
 	for _, line := range b.Lines {
 		d.Details = append(d.Details, seatsOf(line.Count, line.Feature)+Labeled(" for ", cmp.Or(b.Job.Identity.User, b.Only.User)))
@@ -161,8 +164,17 @@ func (r *Recorder) ofBooking(c lease.CancelBooking) *Description {
 	return d
 }
 
+// ofRequeue describes the requeued leases, or else the unused seats that a booking gives up.
+func (r *Recorder) ofRequeue(c lease.Kill) *Description {
+	d := r.ofLeases("requeued", c.Refs...)
+	if d == nil && c.Booking != "" {
+		return r.ofBooking("requeued", c.Tenant, c.Booking)
+	}
+	return d
+}
+
 // ofLeases describes the revocation of leases. Each request selects them within one tenant.
-func (r *Recorder) ofLeases(refs ...lease.Ref) *Description {
+func (r *Recorder) ofLeases(action string, refs ...lease.Ref) *Description {
 	var found []lease.Lease
 	r.Node.ReadStale(func(ld *lease.Ledger) {
 		for _, ref := range refs {
@@ -176,7 +188,7 @@ func (r *Recorder) ofLeases(refs ...lease.Ref) *Description {
 		return nil
 	}
 
-	d := Of("lease", "revoked", found[0].Tenant, oneOrCount(found[0].ID.String(), len(found), "leases"))
+	d := Of("lease", action, found[0].Tenant, oneOrCount(found[0].ID.String(), len(found), "leases"))
 	for i := range found {
 		d.Details = append(d.Details, LeaseStatement(&found[i]))
 	}

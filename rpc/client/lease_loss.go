@@ -78,6 +78,7 @@ var causesOfLoss = map[string]string{
 	lease.ReleasedNormal.String():     "the program released it",
 	lease.ReleasedClientExit.String(): "the program closed its session",
 	lease.ReleasedByAdmin.String():    "an operator revoked it",
+	lease.ReleasedRequeued.String():   "an operator gave it to the queue",
 	lease.ReleasedTimeout.String():    "the seat was idle for longer than the policy allows",
 	lease.Borrowed.String():           "it was converted to a borrowed seat",
 	string(lease.SessionUnknown):      "this program's session no longer exists on the license server",

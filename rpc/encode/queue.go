@@ -59,7 +59,7 @@ func Booking(x *lease.Booking) *pb.Booking {
 	}
 	for _, l := range x.Lines {
 		out.Items = append(out.Items, &pb.BookedItem{
-			Feature: l.Feature, Version: l.Version, Count: int32(l.Count), Used: int32(l.Used),
+			Feature: l.Feature, Version: l.Version, Count: int32(l.Count), Used: int32(l.Used), Requeued: int32(l.Requeued),
 			RequestedVersion: l.RequestedVersion, Accept: decode.FormatAccept(l.Accept), Variant: l.Variant,
 		})
 	}

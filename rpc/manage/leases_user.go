@@ -67,8 +67,10 @@ func (s *selection) identifyUser(ld *lease.Ledger) {
 	s.filter.Keep = func(who lease.Principal) bool { return s.user.Matches(lease.UserNameOf(who)) }
 }
 
-// byUser reports whether the selection names a user, and no single leases.
-func (s selection) byUser() bool { return s.filter.User != "" && len(s.ids)+len(s.handles) == 0 }
+// byUser reports whether the selection ends all that a user has, and not single leases.
+func (s selection) byUser() bool {
+	return s.filter.User != "" && len(s.ids)+len(s.handles) == 0 && !s.requeue
+}
 
 // queueEntries returns the user's queue entries that match the selection.
 func (s selection) queueEntries(ld *lease.Ledger) []lease.QueueEntry {

@@ -119,6 +119,8 @@ type outcome struct {
 
 var (
 	losesSeat = outcome{0, "loses_seat", "running program loses its seat at its next heartbeat", "running programs lose their seats at their next heartbeat"}
+	requeued  = outcome{0, "requeued", "running program loses its seat and waits to get it back, but it does not come back if it lacks reacquire or runs with --on-lost term",
+		"running programs lose their seats and wait to get them back, but those without reacquire, or with --on-lost term, do not come back"}
 	mayLose   = outcome{1, "may_lose_seat", "program loses its seat or its queue entry if it uses a revoked token", "programs lose their seats or queue entries if they use a revoked token"}
 	waitEnds  = outcome{2, "wait_ends", "waiting program is refused", "waiting programs are refused"}
 	uncovered = outcome{3, "booking_uncovered", "booking no longer has its seats", "bookings no longer have their seats"}

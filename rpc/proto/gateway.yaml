@@ -43,6 +43,7 @@ http:
     - {selector: seatkeeper.v1.SignIn.SignInFinish, post: /v1/signin/finish, body: "*"}
     - {selector: seatkeeper.v1.SignIn.SignOut, post: /v1/signout, body: "*"}
     - {selector: seatkeeper.v1.Cluster.Kill, post: /v1/kill, body: "*"}
+    - {selector: seatkeeper.v1.Cluster.Requeue, post: /v1/requeue, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseApply, post: /v1/licenses, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseCheck, post: /v1/licenses/check, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseList, get: /v1/licenses}

@@ -19,6 +19,7 @@ import { Problem } from './api.js';
  * @property {string} [no]
  * @property {boolean} [danger]
  * @property {(signal: AbortSignal) => Promise<Loaded | string>} [load] returns a message instead if there is nothing to confirm
+ * @property {HTMLElement[]} [inputs] the fields that load depends on
  * @property {() => Promise<string | {outcome: string, next(): unknown}>} run makes the change, and returns a message about the result.
  *   next opens the following step, once this dialog has closed.
  */
@@ -93,7 +94,7 @@ export function confirm(app, question, ...kids) {
   const accept = h('button', { type: 'submit' });
   const form = h('form', null, fields, progress, wrong, h('div', { class: 'buttons' }, decline, retry, accept));
   const el = modal(id, title, form);
-  const closed = new AbortController();
+  let loading = new AbortController();
 
   /** @param {'loading' | 'unloaded' | 'unsaved' | 'saving' | 'failed'} state */
   function enter(state) {
@@ -113,12 +114,16 @@ export function confirm(app, question, ...kids) {
   }
 
   async function prepare() {
+    loading.abort();
+    loading = new AbortController();
+    const { signal } = loading;
     show({ body: [] });
     enter(load ? 'loading' : 'unsaved');
     if (!load) return;
 
     try {
-      const content = await load(closed.signal);
+      const content = await load(signal);
+      if (signal.aborted) return;
       if (typeof content === 'string') {
         finish(content);
         return;
@@ -126,7 +131,7 @@ export function confirm(app, question, ...kids) {
       show(content);
       enter('unsaved');
     } catch (err) {
-      if (closed.signal.aborted) return;
+      if (signal.aborted) return;
       enter('unloaded');
       setMessage(wrong, `Could not check what this would change: ${app.explain(err)}`);
     }
@@ -155,12 +160,13 @@ export function confirm(app, question, ...kids) {
     app.refresh(); // a request that failed may still have made its change
   }
 
-  afterwards(el, () => closed.abort());
+  afterwards(el, () => loading.abort());
+  for (const input of question.inputs ?? []) input.addEventListener('change', prepare);
   form.addEventListener('submit', (e) => {
     e.preventDefault();
     if (!accept.disabled) save();
   });
   prepare();
-  /** @type {HTMLElement} */ (form.querySelector('input, select') ?? decline).focus();
+  /** @type {HTMLElement} */ (form.querySelector('input:not([type=checkbox]), select') ?? decline).focus();
   return el;
 }

@@ -38,7 +38,7 @@ const itemsColumn = (app) => ({
 });
 
 /** @param {Api.Booking} b */
-const taken = (b) => b.items.map((x) => `${x.used} of ${x.count}`).join(', ');
+const taken = (b) => b.items.map((x) => `${x.used} of ${x.count}${x.requeued ? ` (${x.requeued} requeued)` : ''}`).join(', ');
 
 /** @typedef {Api.QueuePlace & {server?: string}} Waiter */
 

@@ -35,6 +35,7 @@ const ENDED = {
   missed_heartbeat: ['the application stopped sending heartbeats', 'Check whether the application crashed, the computer slept, the network or VPN was down, or the access token has expired.'],
   timeout: ['idle for too long, or the borrow period expired', 'Check out the seat again. An operator can change the idle timeout in the policy.'],
   removed_by_admin: ['revoked by an operator', 'Ask the license administrator for the reason.'],
+  requeued: ['given to the queue by an operator', 'Keep the application running. It gets a seat back if it can wait for one.'],
   dequeued: ['granted from the queue, but never collected', 'Keep the application running while it waits for a seat.'],
 };
 

@@ -55,26 +55,31 @@ export function revokeLease(app, l) {
   }
   const who = l.user || 'the holder';
   const early = h('input', { type: 'checkbox', id: 'early' });
+  const requeue = h('input', { type: 'checkbox', id: 'requeue' });
   const request = { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant }; // the handle adds the leases that share the seats
+  const route = () => (requeue.checked ? '/v1/requeue' : '/v1/kill');
   /** @param {AbortSignal} signal */
   async function load(signal) {
-    const { killed: [listed], preview } = await post('/v1/kill', { ...request, dry_run: true }, signal);
-    return listed ? { body: [...impacts(preview), !isProtected(preview) && warning(outcome(listed))] } : GONE;
+    const { killed: [listed], preview } = await post(route(), { ...request, dry_run: true }, signal);
+    if (!listed) return GONE;
+    return { body: [...impacts(preview), !isProtected(preview) && warning(outcome(listed))], yes: `${requeue.checked ? 'Requeue' : 'Revoke'} from ${who}` };
   }
   async function run() {
     if (early.checked) {
       const { lingering } = await post('/v1/borrow/revoke', { lease_id: l.id, tenant: l.tenant, now: true });
       return `Revoked ${l.feature} from ${who}. The seat ${lingering ? `stays ${lingers(lingering)}` : 'is free'}`;
     }
-    const { killed: [killed] } = await post('/v1/kill', request);
+    const { killed: [killed] } = await post(route(), request);
     if (!killed) return GONE;
-    if (killed.linger_ms) return `Revoked ${l.feature} from ${who}. The seat stays ${lingers(killed)}`;
-    return isBorrowed(killed) ? `Revoked ${l.feature} from ${who}. The seat ${staysInUse(killed)}` : `Revoked ${l.feature} from ${who}`;
+    const done = `${requeue.checked ? 'Requeued' : 'Revoked'} ${l.feature} from ${who}`;
+    if (killed.linger_ms) return `${done}. The seat stays ${lingers(killed)}`;
+    return isBorrowed(killed) ? `${done}. The seat ${staysInUse(killed)}` : done;
   }
   const title = `Revoke this lease${l.count === 1 ? '' : ` of ${number(l.count)} seats`}?`;
-  const dialog = confirm(app, { id: 'kill', title, yes: `Revoke from ${who}`, no: 'Cancel', danger: true, load, run },
+  const dialog = confirm(app, { id: 'kill', title, yes: `Revoke from ${who}`, no: 'Cancel', danger: true, load, run, inputs: [requeue] },
     facts({ Feature: labelOf(app.status, l), Tenant: multiTenant(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
       User: l.user, Host: l.host, Display: l.display, State: l.state, Since: when(l.since), Handle: String(l.handle) }),
+    !isBorrowed(l) && h('label', { class: 'option' }, requeue, 'Requeue: let the program wait in the queue, and continue when it gets a seat back.'),
     mayReclaim(app, l) && h('label', { class: 'option' }, early, 'Free the seat now, for example because the computer was lost. If the borrower still uses it, the seat is in use twice.'),
     l.user && button(`Revoke all leases of ${l.user}…`, () => {
       dialog.close();

@@ -62,6 +62,7 @@ var Methods = map[string]Method{
 	pb.Cluster_Leases_FullMethodName:             {Class: Reading, safety: readOnly, Dashboard: "GET /v1/leases"},
 	pb.Cluster_Usage_FullMethodName:              {Class: Reading, safety: readOnly, Report: true, Dashboard: "GET /v1/usage"},
 	pb.Cluster_Kill_FullMethodName:               {Class: Keeping, safety: killSafety, Dashboard: "POST /v1/kill"},
+	pb.Cluster_Requeue_FullMethodName:            {Class: Keeping, safety: killSafety, Dashboard: "POST /v1/requeue"},
 	pb.Cluster_LiftFence_FullMethodName:          {Class: Keeping, safety: once},
 	pb.Cluster_ConfirmDate_FullMethodName:        {Class: Keeping, safety: idempotent},
 	pb.Cluster_LicenseApply_FullMethodName:       {Class: Keeping, safety: refusedIfRepeated, Dashboard: "POST /v1/licenses"},

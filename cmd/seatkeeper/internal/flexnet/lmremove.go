@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 	"github.com/seatkeeper/seatkeeper/lease/names"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -122,8 +123,8 @@ func (u *lmutil) checkServer(ctx context.Context, h lmHolder) error {
 	return err
 }
 
-// lmremove revokes all leases that a user holds for a feature, including lingering leases. The policy can protect a
-// lease from revocation for a minimum time after checkout. The seat of a borrowed lease stays in use until the borrow
+// lmremove requeues all leases that a user holds for a feature, including lingering leases. The policy can protect a
+// lease for a minimum time after checkout. A borrowed lease is revoked instead, and its seat stays in use until the borrow
 // period expires.
 func (u *lmutil) lmremove(ctx context.Context, args []string) error {
 	h, list, err := ParseLmremove(args)
@@ -158,7 +159,13 @@ func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
 	if h.handle != 0 && h.handle < drawnHandles { // revoke every lease that shares the seat, because lmstat shows them as one line
 		req.Handles = []uint32{uint32(h.handle)}
 	}
-	answer, err := u.conn.Cluster.Kill(ctx, req)
+	remove := u.conn.Cluster.Requeue
+	if slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool {
+		return l.State == lease.Borrowed.String() || l.State == lease.Quarantined.String()
+	}) {
+		remove = u.conn.Cluster.Kill
+	}
+	answer, err := remove(ctx, req)
 	if err != nil {
 		return u.fail(ctx, "lmremove", lmremoveError(cli.APIError(err)))
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -162,7 +163,7 @@ func (p *pauser) enforce(loss *client.Error) {
 		p.seats.giveUp()
 	case p.pause != nil:
 		p.keepPaused()
-	case loss.Final, now.Sub(p.lostAt) >= retakeTimeout:
+	case loss.Final, string(loss.Reason) == lease.ReleasedRequeued.String(), now.Sub(p.lostAt) >= retakeTimeout:
 		p.beginPause(loss)
 	}
 }

@@ -49,6 +49,20 @@ func (h *heldSeats) leaseChanged(c client.Change) {
 	}
 }
 
+// checkAfterSuspension sends a heartbeat, because a scheduler may have requeued the seats of the job that it now continues. All
+// processes of a job get SIGCONT, and an outer "run" sends it several times a second, so one heartbeat serves for a moment.
+func (h *heldSeats) checkAfterSuspension() {
+	if time.Since(h.checkedAt) < checkSeatsEvery {
+		return
+	}
+	h.checkedAt = time.Now()
+	go func() {
+		ctx, cancel := context.WithTimeout(context.Background(), retakeTimeout)
+		defer cancel()
+		_ = h.session.Renew(ctx) // after a failure, the session retries by itself
+	}()
+}
+
 // reportChange reports the change of one lease. A pauser tells the user what follows from it, so only a log gets the details then.
 func (h *heldSeats) reportChange(level urgency, text string) {
 	if h.spec.OnLost == pauseOnLoss {

@@ -35,7 +35,7 @@ func DrawBookings(t *cli.Table, list []*pb.Booking) {
 		who := []string{cmp.Or(b.User, b.Job.GetUser()), cmp.Or(b.Host, b.Job.GetHost()), cmp.Or(b.Project, b.Job.GetProject())}
 		who = slices.DeleteFunc(who, func(s string) bool { return s == "" })
 		for _, it := range b.Items {
-			row(b.Label, it.Variant, b.Id, it.Feature, it.Version, it.Count, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
+			row(b.Label, it.Variant, b.Id, it.Feature, it.Version, it.Count-it.Requeued, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
 		}
 	}
 }

@@ -1233,7 +1233,9 @@ type BookedItem struct {
 	// The vendors and the edition that the booking requested, if any.
 	Accept *Accept `protobuf:"bytes,6,opt,name=accept,proto3" json:"accept,omitempty"`
 	// The edition of the booked seats, if they have one.
-	Variant       string `protobuf:"bytes,7,opt,name=variant,proto3" json:"variant,omitempty"`
+	Variant string `protobuf:"bytes,7,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The number of booked seats that an operator has requeued. Others can use them until the job gets them back.
+	Requeued      int32 `protobuf:"varint,8,opt,name=requeued,proto3" json:"requeued,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1315,6 +1317,13 @@ func (x *BookedItem) GetVariant() string {
 		return x.Variant
 	}
 	return ""
+}
+
+func (x *BookedItem) GetRequeued() int32 {
+	if x != nil {
+		return x.Requeued
+	}
+	return 0
 }
 
 // BookingListRequest is the request for `Queue.BookingList`.
@@ -1926,7 +1935,7 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x06tenant\x18\t \x01(\tR\x06tenant\x12,\n" +
 	"\x03job\x18\n" +
 	" \x01(\v2\x1a.seatkeeper.v1.JobIdentityR\x03job\x12\x14\n" +
-	"\x05label\x18\v \x01(\tR\x05label\"\xe0\x01\n" +
+	"\x05label\x18\v \x01(\tR\x05label\"\xfc\x01\n" +
 	"\n" +
 	"BookedItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
@@ -1935,7 +1944,8 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x04used\x18\x04 \x01(\x05R\x04used\x12+\n" +
 	"\x11requested_version\x18\x05 \x01(\tR\x10requestedVersion\x12-\n" +
 	"\x06accept\x18\x06 \x01(\v2\x15.seatkeeper.v1.AcceptR\x06accept\x12\x18\n" +
-	"\avariant\x18\a \x01(\tR\avariant\"\xa9\x01\n" +
+	"\avariant\x18\a \x01(\tR\avariant\x12\x1a\n" +
+	"\brequeued\x18\b \x01(\x05R\brequeued\"\xa9\x01\n" +
 	"\x12BookingListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05stale\x18\x02 \x01(\bR\x05stale\x12\x14\n" +

@@ -2432,7 +2432,7 @@ type UsageRecord struct {
 	// When the lease ended (RFC 3339).
 	End string `protobuf:"bytes,9,opt,name=end,proto3" json:"end,omitempty"`
 	// Why the lease ended: "normal" or "client_exit" (checked in), "missed_heartbeat", "timeout" (idle, or the borrow
-	// period expired), "linger_over", "removed_by_admin" or "dequeued" (granted from the wait queue but never collected).
+	// period expired), "linger_over", "removed_by_admin", "requeued" or "dequeued" (granted from the wait queue but never collected).
 	Reason string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The lease's tenant.
 	Tenant string `protobuf:"bytes,11,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -2747,8 +2747,8 @@ func (x *UsageResponse) GetOldestFirst() bool {
 	return false
 }
 
-// KillRequest selects the leases to revoke. At least one of `lease_ids`, `handles`, `user`, `host`, `session_id` and
-// `feature` is required. A lease must match all of them that are set.
+// KillRequest selects the leases to revoke. At least one of `lease_ids`, `handles`, `user`, `host`, `session_id`,
+// `feature` and `booking` is required. A lease must match all of them that are set.
 type KillRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
@@ -2767,7 +2767,10 @@ type KillRequest struct {
 	// Only leases of this feature.
 	Feature string `protobuf:"bytes,7,opt,name=feature,proto3" json:"feature,omitempty"`
 	// If true, lists the selected leases without revoking them. A viewer may do that too.
-	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Selects all leases of the programs that have seats of this booking. It cannot be combined with another selector. For
+	// `Requeue`, the booking also gives up the seats that its job has not checked out.
+	Booking       string `protobuf:"bytes,9,opt,name=booking,proto3" json:"booking,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2858,7 +2861,14 @@ func (x *KillRequest) GetDryRun() bool {
 	return false
 }
 
-// KillResponse is the response from `Cluster.Kill`.
+func (x *KillRequest) GetBooking() string {
+	if x != nil {
+		return x.Booking
+	}
+	return ""
+}
+
+// KillResponse is the response from `Cluster.Kill` and `Cluster.Requeue`.
 type KillResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The leases that were revoked, or that would be revoked in a dry run.
@@ -2870,7 +2880,7 @@ type KillResponse struct {
 	// The number of the user's queue entries that were canceled, or that would be canceled in a dry run.
 	CanceledWaits uint32 `protobuf:"varint,4,opt,name=canceled_waits,json=canceledWaits,proto3" json:"canceled_waits,omitempty"`
 	// A message that names the user's bookings, which keep their seats, and says how to cancel them. Absent if there are
-	// none, or if the request does not select by user.
+	// none, or if the request does not select by user. If `Requeue` selects a booking, it counts the unused seats that are freed.
 	BookingNote *string `protobuf:"bytes,5,opt,name=booking_note,json=bookingNote,proto3,oneof" json:"booking_note,omitempty"`
 	// What differs and, in a preview, who is affected.
 	Preview *ChangePreview `protobuf:"bytes,6,opt,name=preview,proto3" json:"preview,omitempty"`
@@ -4883,7 +4893,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12&\n" +
 	"\x0fnext_page_token\x18P \x01(\tR\rnextPageToken\x123\n" +
 	"\bcoverage\x18Q \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\x12!\n" +
-	"\foldest_first\x18R \x01(\bR\voldestFirst\"\xd6\x01\n" +
+	"\foldest_first\x18R \x01(\bR\voldestFirst\"\xf0\x01\n" +
 	"\vKillRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\tlease_ids\x18\x02 \x03(\x04R\bleaseIds\x12\x18\n" +
@@ -4893,7 +4903,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
 	"session_id\x18\x06 \x01(\tR\tsessionId\x12\x18\n" +
 	"\afeature\x18\a \x01(\tR\afeature\x12\x17\n" +
-	"\adry_run\x18\b \x01(\bR\x06dryRun\"\xc8\x02\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\x12\x18\n" +
+	"\abooking\x18\t \x01(\tR\abooking\"\xc8\x02\n" +
 	"\fKillResponse\x121\n" +
 	"\x06killed\x18\x01 \x03(\v2\x19.seatkeeper.v1.LeaseEntryR\x06killed\x12\x1d\n" +
 	"\n" +
@@ -5042,14 +5053,16 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bPipeline\x12\x1e.seatkeeper.v1.PipelineRequest\x1a\x1f.seatkeeper.v1.PipelineResponse(\x010\x01\x12H\n" +
 	"\aCheckin\x12\x1d.seatkeeper.v1.CheckinRequest\x1a\x1e.seatkeeper.v1.CheckinResponse\x12H\n" +
 	"\aPreview\x12\x1d.seatkeeper.v1.PreviewRequest\x1a\x1e.seatkeeper.v1.PreviewResponse\x12E\n" +
-	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\xf4\t\n" +
+	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\xb8\n" +
+	"\n" +
 	"\aCluster\x12E\n" +
 	"\x06Status\x12\x1c.seatkeeper.v1.StatusRequest\x1a\x1d.seatkeeper.v1.StatusResponse\x12W\n" +
 	"\fStatusLeader\x12\".seatkeeper.v1.StatusLeaderRequest\x1a#.seatkeeper.v1.StatusLeaderResponse\x12T\n" +
 	"\vStatusPeers\x12!.seatkeeper.v1.StatusPeersRequest\x1a\".seatkeeper.v1.StatusPeersResponse\x12E\n" +
 	"\x06Leases\x12\x1c.seatkeeper.v1.LeasesRequest\x1a\x1d.seatkeeper.v1.LeasesResponse\x12B\n" +
 	"\x05Usage\x12\x1b.seatkeeper.v1.UsageRequest\x1a\x1c.seatkeeper.v1.UsageResponse\x12?\n" +
-	"\x04Kill\x12\x1a.seatkeeper.v1.KillRequest\x1a\x1b.seatkeeper.v1.KillResponse\x12N\n" +
+	"\x04Kill\x12\x1a.seatkeeper.v1.KillRequest\x1a\x1b.seatkeeper.v1.KillResponse\x12B\n" +
+	"\aRequeue\x12\x1a.seatkeeper.v1.KillRequest\x1a\x1b.seatkeeper.v1.KillResponse\x12N\n" +
 	"\tLiftFence\x12\x1f.seatkeeper.v1.LiftFenceRequest\x1a .seatkeeper.v1.LiftFenceResponse\x12T\n" +
 	"\vConfirmDate\x12!.seatkeeper.v1.ConfirmDateRequest\x1a\".seatkeeper.v1.ConfirmDateResponse\x12W\n" +
 	"\fLicenseApply\x12\".seatkeeper.v1.LicenseApplyRequest\x1a#.seatkeeper.v1.LicenseApplyResponse\x12W\n" +
@@ -5200,39 +5213,41 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	15, // 50: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
 	19, // 51: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
 	22, // 52: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	24, // 53: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	26, // 54: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
-	28, // 55: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	30, // 56: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	36, // 57: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	38, // 58: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	38, // 59: seatkeeper.v1.Cluster.LicenseRemoveCheck:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	40, // 60: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	42, // 61: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	65, // 62: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	66, // 63: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	67, // 64: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	68, // 65: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	69, // 66: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 67: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 68: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 69: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	11, // 70: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	13, // 71: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	17, // 72: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	21, // 73: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	23, // 74: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	25, // 75: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	27, // 76: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
-	29, // 77: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	31, // 78: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	37, // 79: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	39, // 80: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	39, // 81: seatkeeper.v1.Cluster.LicenseRemoveCheck:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	41, // 82: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	43, // 83: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	62, // [62:84] is the sub-list for method output_type
-	40, // [40:62] is the sub-list for method input_type
+	22, // 53: seatkeeper.v1.Cluster.Requeue:input_type -> seatkeeper.v1.KillRequest
+	24, // 54: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	26, // 55: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
+	28, // 56: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	30, // 57: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	36, // 58: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	38, // 59: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	38, // 60: seatkeeper.v1.Cluster.LicenseRemoveCheck:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	40, // 61: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	42, // 62: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	65, // 63: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	66, // 64: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	67, // 65: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	68, // 66: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	69, // 67: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 68: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 69: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 70: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	11, // 71: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	13, // 72: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	17, // 73: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	21, // 74: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	23, // 75: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	23, // 76: seatkeeper.v1.Cluster.Requeue:output_type -> seatkeeper.v1.KillResponse
+	25, // 77: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	27, // 78: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
+	29, // 79: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	31, // 80: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	37, // 81: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	39, // 82: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	39, // 83: seatkeeper.v1.Cluster.LicenseRemoveCheck:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	41, // 84: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	43, // 85: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	63, // [63:86] is the sub-list for method output_type
+	40, // [40:63] is the sub-list for method input_type
 	40, // [40:40] is the sub-list for extension type_name
 	40, // [40:40] is the sub-list for extension extendee
 	0,  // [0:40] is the sub-list for field type_name

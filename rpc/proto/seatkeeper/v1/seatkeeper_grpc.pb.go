@@ -397,6 +397,7 @@ const (
 	Cluster_Leases_FullMethodName             = "/seatkeeper.v1.Cluster/Leases"
 	Cluster_Usage_FullMethodName              = "/seatkeeper.v1.Cluster/Usage"
 	Cluster_Kill_FullMethodName               = "/seatkeeper.v1.Cluster/Kill"
+	Cluster_Requeue_FullMethodName            = "/seatkeeper.v1.Cluster/Requeue"
 	Cluster_LiftFence_FullMethodName          = "/seatkeeper.v1.Cluster/LiftFence"
 	Cluster_ConfirmDate_FullMethodName        = "/seatkeeper.v1.Cluster/ConfirmDate"
 	Cluster_LicenseApply_FullMethodName       = "/seatkeeper.v1.Cluster/LicenseApply"
@@ -427,6 +428,9 @@ type ClusterClient interface {
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageResponse, error)
 	// Kill revokes up to 10,000 leases. Their holders find out at their next heartbeat.
 	Kill(ctx context.Context, in *KillRequest, opts ...grpc.CallOption) (*KillResponse, error)
+	// Requeue frees seats as `Kill` does, but their programs may wait in the queue to get them back. The seats do not return
+	// to a booking. It cancels no wait, and refuses borrowed seats.
+	Requeue(ctx context.Context, in *KillRequest, opts ...grpc.CallOption) (*KillResponse, error)
 	// LiftFence lets checkouts resume before the fence that follows a restore or recovery has expired. A seat may then be
 	// in use twice until the fence would have expired.
 	LiftFence(ctx context.Context, in *LiftFenceRequest, opts ...grpc.CallOption) (*LiftFenceResponse, error)
@@ -511,6 +515,16 @@ func (c *clusterClient) Kill(ctx context.Context, in *KillRequest, opts ...grpc.
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(KillResponse)
 	err := c.cc.Invoke(ctx, Cluster_Kill_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) Requeue(ctx context.Context, in *KillRequest, opts ...grpc.CallOption) (*KillResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(KillResponse)
+	err := c.cc.Invoke(ctx, Cluster_Requeue_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -626,6 +640,9 @@ type ClusterServer interface {
 	Usage(context.Context, *UsageRequest) (*UsageResponse, error)
 	// Kill revokes up to 10,000 leases. Their holders find out at their next heartbeat.
 	Kill(context.Context, *KillRequest) (*KillResponse, error)
+	// Requeue frees seats as `Kill` does, but their programs may wait in the queue to get them back. The seats do not return
+	// to a booking. It cancels no wait, and refuses borrowed seats.
+	Requeue(context.Context, *KillRequest) (*KillResponse, error)
 	// LiftFence lets checkouts resume before the fence that follows a restore or recovery has expired. A seat may then be
 	// in use twice until the fence would have expired.
 	LiftFence(context.Context, *LiftFenceRequest) (*LiftFenceResponse, error)
@@ -673,6 +690,9 @@ func (UnimplementedClusterServer) Usage(context.Context, *UsageRequest) (*UsageR
 }
 func (UnimplementedClusterServer) Kill(context.Context, *KillRequest) (*KillResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Kill not implemented")
+}
+func (UnimplementedClusterServer) Requeue(context.Context, *KillRequest) (*KillResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Requeue not implemented")
 }
 func (UnimplementedClusterServer) LiftFence(context.Context, *LiftFenceRequest) (*LiftFenceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LiftFence not implemented")
@@ -826,6 +846,24 @@ func _Cluster_Kill_Handler(srv interface{}, ctx context.Context, dec func(interf
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).Kill(ctx, req.(*KillRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_Requeue_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(KillRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).Requeue(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_Requeue_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).Requeue(ctx, req.(*KillRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1022,6 +1060,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Kill",
 			Handler:    _Cluster_Kill_Handler,
+		},
+		{
+			MethodName: "Requeue",
+			Handler:    _Cluster_Requeue_Handler,
 		},
 		{
 			MethodName: "LiftFence",

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -22,7 +23,7 @@ func KillCommand(a *cli.App) *cobra.Command {
 	var req pb.KillRequest
 	var ids []string
 	var handles []uint
-	var yes bool
+	var yes, requeue bool
 	var plan cli.Plan
 	cmd := &cobra.Command{
 		Use:   "kill [HANDLE…]",
@@ -30,14 +31,20 @@ func KillCommand(a *cli.App) *cobra.Command {
 		Long: `Revokes every lease that matches all of the given selectors: handles, --lease,
 --user, --host, --session and --feature. Use --dry-run to list the leases
 without revoking them. A handle selects a seat, so all sessions that share the
-seat lose it and it becomes free.
+seat lose it and it becomes free. --booking selects all leases of a job, and
+cannot be combined with another selector.
+
+With --requeue, the programs may get their seats back: "seatkeeper run" pauses
+its command and waits in the queue, and so does an SDK with reacquire. The seats
+go to the queue, and not back to a booking. With --booking, so do the job's
+unused seats. --requeue cancels no wait, and refuses borrowed seats.
 
 With --user and no handle or ID, it first cancels the user's matching requests
 in the wait queue, including waiting bookings, so that the seats go to other
 people. It names the user's granted bookings, which keep their seats.
 
 On a terminal, the command asks before it revokes several leases that you did
-not select by handle or ID. It exits with 1 if a handle or ID matches no lease.
+not select by handle, ID or booking. It exits with 1 if a handle or ID matches no lease.
 
 A holder may keep running until its next heartbeat. Resources that check the
 fencing token are protected during that time.
@@ -46,7 +53,8 @@ If the license sets a linger or minimum checkout time, the seats stay in use (in
 the state "lingering") until that time has passed. To remove a single request
 that is waiting for seats, use "seatkeeper queue cancel".`,
 		Example: `  seatkeeper kill 101
-  seatkeeper kill --user ann --host ws1 --dry-run`,
+  seatkeeper kill --user ann --host ws1 --dry-run
+  seatkeeper kill --requeue --booking slurm-lab-4711`,
 		SuggestFor:  []string{"revoke"},
 		Annotations: cli.Traits(cli.PerTenant, cli.HighImpact),
 		Args:        cobra.ArbitraryArgs,
@@ -57,7 +65,11 @@ that is waiting for seats, use "seatkeeper queue cancel".`,
 			req.Tenant = a.Cfg.Client.Tenant
 			req.DryRun = plan.DryRun
 			return a.WithConn(func(c *cli.Conn) error {
-				return kill(cmd.Context(), a, c, &req, yes, &plan)
+				how := revocation{c.Cluster.Kill, "revoked", "revokes"}
+				if requeue {
+					how = revocation{c.Cluster.Requeue, "requeued", "requeues"}
+				}
+				return kill(cmd.Context(), a, c, how, &req, yes, &plan)
 			})
 		},
 	}
@@ -68,16 +80,24 @@ that is waiting for seats, use "seatkeeper queue cancel".`,
 	f.StringVar(&req.Host, "host", "", "revoke the leases from this host")
 	f.StringVar(&req.SessionId, "session", "", "revoke the leases of this session")
 	f.StringVar(&req.Feature, "feature", "", "revoke the leases of this feature")
+	f.StringVar(&req.Booking, "booking", "", "revoke the leases of the job that has this booking")
+	f.BoolVar(&requeue, "requeue", false, "let the programs wait in the queue to get their seats back")
 	plan.AddFlags(cmd)
 	f.BoolVarP(&yes, "yes", "y", false, "do not ask for a confirmation")
 	return cmd
 }
 
+// revocation is the call that ends leases, and its verb.
+type revocation struct {
+	call       func(context.Context, *pb.KillRequest, ...grpc.CallOption) (*pb.KillResponse, error)
+	done, does string
+}
+
 // kill revokes the selected leases. It looks them up first, to report unknown names and to ask for confirmation.
-func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes bool, plan *cli.Plan) error {
+func kill(ctx context.Context, a *cli.App, c *cli.Conn, how revocation, req *pb.KillRequest, yes bool, plan *cli.Plan) error {
 	lookup := proto.CloneOf(req)
 	lookup.DryRun = true
-	answer, err := c.Cluster.Kill(ctx, lookup)
+	answer, err := how.call(ctx, lookup)
 	if err != nil {
 		return cli.APIError(err)
 	}
@@ -91,9 +111,9 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 	missing := missingLeases(ctx, c, req, found)
 	affected := len(found) + int(answer.CanceledWaits)
 	switch {
-	case req.DryRun || affected == 0:
-	case affected > 1 && len(req.Handles)+len(req.LeaseIds) == 0 && !yes && a.Attended():
-		fmt.Fprintf(a.Stderr, "This revokes %s. To list them, use --dry-run.\n", cli.Plural(len(found), "lease"))
+	case req.DryRun || affected == 0 && req.Booking == "":
+	case affected > 1 && len(req.Handles)+len(req.LeaseIds) == 0 && req.Booking == "" && !yes && a.Attended():
+		fmt.Fprintf(a.Stderr, "This %s %s. To list them, use --dry-run.\n", how.does, cli.Plural(len(found), "lease"))
 		if answer.CanceledWaits > 0 {
 			fmt.Fprintf(a.Stderr, "It also cancels %s.\n", cli.Plural(answer.CanceledWaits, "waiting request"))
 		}
@@ -101,12 +121,12 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 			return err
 		}
 		if req.User != "" { // the user's waiting requests may have become leases by now
-			answer, err = c.Cluster.Kill(ctx, req)
+			answer, err = how.call(ctx, req)
 		} else {
-			answer, err = killExactly(ctx, c, req.Tenant, found)
+			answer, err = killExactly(ctx, how, req.Tenant, found)
 		}
 	default:
-		answer, err = c.Cluster.Kill(ctx, req)
+		answer, err = how.call(ctx, req)
 	}
 	if client.ReasonOf(err) == client.UnknownOutcome && len(req.LeaseIds) == 0 {
 		return killOutcomeUnknown(err)
@@ -119,7 +139,7 @@ func kill(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.KillRequest, yes
 	}
 	draw := func(t *cli.Table) {
 		view.DrawLeases(t, answer.Killed, cli.DateFor(ctx, c, req.Tenant, answer.Killed...))
-		summarizeKilled(t, answer.Killed, req.DryRun)
+		summarizeKilled(t, answer.Killed, how.done, req.DryRun)
 		if answer.CanceledWaits > 0 {
 			t.Text("%s %s", cli.Plural(answer.CanceledWaits, "waiting request"), map[bool]string{false: "canceled", true: "would be canceled"}[req.DryRun])
 		}
@@ -143,14 +163,14 @@ func killOutcomeUnknown(err error) error {
 }
 
 // killExactly revokes the given leases, and none that were granted while the user was answering the question.
-func killExactly(ctx context.Context, c *cli.Conn, tenant string, leases []*pb.LeaseEntry) (*pb.KillResponse, error) {
+func killExactly(ctx context.Context, how revocation, tenant string, leases []*pb.LeaseEntry) (*pb.KillResponse, error) {
 	all := &pb.KillResponse{}
 	for chunk := range slices.Chunk(leases, decode.MaxPage) {
 		req := &pb.KillRequest{Tenant: tenant}
 		for _, l := range chunk {
 			req.LeaseIds = append(req.LeaseIds, l.Id)
 		}
-		answer, err := c.Cluster.Kill(ctx, req)
+		answer, err := how.call(ctx, req)
 		if err != nil {
 			return nil, err
 		}
@@ -192,7 +212,7 @@ func handleAdvice(ctx context.Context, c *cli.Conn, tenant string) string {
 	return "; the handles in use include " + cli.Ranges(handles) + ": run `seatkeeper leases` to see their holders"
 }
 
-func summarizeKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
+func summarizeKilled(t *cli.Table, killed []*pb.LeaseEntry, done string, dryRun bool) {
 	kept := 0
 	lingering := 0
 	longest := uint32(0)
@@ -204,7 +224,7 @@ func summarizeKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 			kept++
 		}
 	}
-	t.Text("%s %s", cli.Plural(len(killed)-kept, "lease"), map[bool]string{false: "revoked", true: "would be revoked"}[dryRun])
+	t.Text("%s %s", cli.Plural(len(killed)-kept, "lease"), map[bool]string{false: done, true: "would be " + done}[dryRun])
 	if lingering > 0 {
 		t.Text("the seats of %d of them %s in use for up to %s, because the license sets a linger or minimum checkout time",
 			lingering, map[bool]string{false: "stay", true: "would stay"}[dryRun], cli.Millis(longest))
@@ -251,8 +271,12 @@ func readKill(req *pb.KillRequest, args []string, handles []uint, ids []string) 
 	if req.LeaseIds, err = cli.LeaseIDs(ids); err != nil {
 		return err
 	}
-	if len(req.Handles) == 0 && len(req.LeaseIds) == 0 && req.User == "" && req.Host == "" && req.SessionId == "" && req.Feature == "" {
-		return cli.Usagef("no leases selected: give handles, or --lease, --user, --host, --session or --feature")
+	selects := len(req.Handles)+len(req.LeaseIds) > 0 || req.User+req.Host+req.SessionId+req.Feature != ""
+	switch {
+	case !selects && req.Booking == "":
+		return cli.Usagef("no leases selected: give handles, or --lease, --user, --host, --session, --feature or --booking")
+	case selects && req.Booking != "":
+		return cli.Usagef("--booking cannot be combined with another selector")
 	}
 	return nil
 }

@@ -236,6 +236,7 @@ type Command struct {
 	//	*Command_CheckoutV6
 	//	*Command_CheckoutV9
 	//	*Command_BorrowV9
+	//	*Command_Requeue
 	//	*Command_DisputeDate
 	//	*Command_ConfirmDate
 	//	*Command_FenceLostGrants
@@ -802,6 +803,15 @@ func (x *Command) GetBorrowV9() *Borrow {
 	return nil
 }
 
+func (x *Command) GetRequeue() *Kill {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Requeue); ok {
+			return x.Requeue
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetDisputeDate() *DisputeDate {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_DisputeDate); ok {
@@ -1126,6 +1136,11 @@ type Command_BorrowV9 struct {
 	BorrowV9 *Borrow `protobuf:"bytes,255,opt,name=borrow_v9,json=borrowV9,proto3,oneof"`
 }
 
+type Command_Requeue struct {
+	// A kill whose programs may get their seats back. It needs log version 10.
+	Requeue *Kill `protobuf:"bytes,260,opt,name=requeue,proto3,oneof"`
+}
+
 type Command_DisputeDate struct {
 	DisputeDate *DisputeDate `protobuf:"bytes,191,opt,name=dispute_date,json=disputeDate,proto3,oneof"`
 }
@@ -1272,6 +1287,8 @@ func (*Command_CheckoutV6) isCommand_Kind() {}
 func (*Command_CheckoutV9) isCommand_Kind() {}
 
 func (*Command_BorrowV9) isCommand_Kind() {}
+
+func (*Command_Requeue) isCommand_Kind() {}
 
 func (*Command_DisputeDate) isCommand_Kind() {}
 
@@ -2038,9 +2055,12 @@ func (x *ExpireSession) GetRev() uint64 {
 }
 
 type Kill struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Refs          []*Ref                 `protobuf:"bytes,1,rep,name=refs,proto3" json:"refs,omitempty"`
-	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Refs  []*Ref                 `protobuf:"bytes,1,rep,name=refs,proto3" json:"refs,omitempty"`
+	By    string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
+	// Added in log version 10. Only requeue carries them.
+	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Booking       string `protobuf:"bytes,4,opt,name=booking,proto3" json:"booking,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2085,6 +2105,20 @@ func (x *Kill) GetRefs() []*Ref {
 func (x *Kill) GetBy() string {
 	if x != nil {
 		return x.By
+	}
+	return ""
+}
+
+func (x *Kill) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Kill) GetBooking() string {
+	if x != nil {
+		return x.Booking
 	}
 	return ""
 }
@@ -5596,7 +5630,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xa8#\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xde#\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5661,7 +5695,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"checkoutV6\x12?\n" +
 	"\vcheckout_v9\x18\xfa\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
 	"checkoutV9\x129\n" +
-	"\tborrow_v9\x18\xff\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV9\x12D\n" +
+	"\tborrow_v9\x18\xff\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV9\x124\n" +
+	"\arequeue\x18\x84\x02 \x01(\v2\x17.seatkeeper.log.v1.KillH\x00R\arequeue\x12D\n" +
 	"\fdispute_date\x18\xbf\x01 \x01(\v2\x1e.seatkeeper.log.v1.DisputeDateH\x00R\vdisputeDate\x12D\n" +
 	"\fconfirm_date\x18\xc0\x01 \x01(\v2\x1e.seatkeeper.log.v1.ConfirmDateH\x00R\vconfirmDate\x12Q\n" +
 	"\x11fence_lost_grants\x18\xc1\x01 \x01(\v2\".seatkeeper.log.v1.FenceLostGrantsH\x00R\x0ffenceLostGrants\x12A\n" +
@@ -5728,10 +5763,12 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x03rev\x18\x02 \x01(\x04R\x03rev\"1\n" +
 	"\rExpireSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
-	"\x03rev\x18\x02 \x01(\x04R\x03rev\"B\n" +
+	"\x03rev\x18\x02 \x01(\x04R\x03rev\"t\n" +
 	"\x04Kill\x12*\n" +
 	"\x04refs\x18\x01 \x03(\v2\x16.seatkeeper.log.v1.RefR\x04refs\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"p\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x18\n" +
+	"\abooking\x18\x04 \x01(\tR\abooking\"p\n" +
 	"\x0eInstallLicence\x124\n" +
 	"\alicence\x18\x01 \x01(\v2\x1a.seatkeeper.log.v1.LicenceR\alicence\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\x12\x0e\n" +
@@ -6163,53 +6200,54 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	7,   // 56: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
 	7,   // 57: seatkeeper.log.v1.Command.checkout_v9:type_name -> seatkeeper.log.v1.Checkout
 	17,  // 58: seatkeeper.log.v1.Command.borrow_v9:type_name -> seatkeeper.log.v1.Borrow
-	26,  // 59: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
-	28,  // 60: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
-	27,  // 61: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
-	49,  // 62: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
-	57,  // 63: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
-	59,  // 64: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
-	61,  // 65: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
-	36,  // 66: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
-	3,   // 67: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,   // 68: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,   // 69: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,   // 70: seatkeeper.log.v1.Checkout.replaces:type_name -> seatkeeper.log.v1.SessionRef
-	3,   // 71: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,   // 72: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,   // 73: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,   // 74: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,   // 75: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,   // 76: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31,  // 77: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,   // 78: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,   // 79: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,   // 80: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,   // 81: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,   // 82: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32,  // 83: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33,  // 84: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35,  // 85: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34,  // 86: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37,  // 87: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38,  // 88: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39,  // 89: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,   // 90: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,   // 91: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,   // 92: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43,  // 93: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,   // 94: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42,  // 95: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	51,  // 96: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	53,  // 97: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58,  // 98: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
-	60,  // 99: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	62,  // 100: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
-	101, // [101:101] is the sub-list for method output_type
-	101, // [101:101] is the sub-list for method input_type
-	101, // [101:101] is the sub-list for extension type_name
-	101, // [101:101] is the sub-list for extension extendee
-	0,   // [0:101] is the sub-list for field type_name
+	14,  // 59: seatkeeper.log.v1.Command.requeue:type_name -> seatkeeper.log.v1.Kill
+	26,  // 60: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
+	28,  // 61: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
+	27,  // 62: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
+	49,  // 63: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
+	57,  // 64: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
+	59,  // 65: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
+	61,  // 66: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
+	36,  // 67: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
+	3,   // 68: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,   // 69: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,   // 70: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,   // 71: seatkeeper.log.v1.Checkout.replaces:type_name -> seatkeeper.log.v1.SessionRef
+	3,   // 72: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,   // 73: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,   // 74: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,   // 75: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,   // 76: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,   // 77: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	31,  // 78: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,   // 79: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,   // 80: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,   // 81: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,   // 82: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,   // 83: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	32,  // 84: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	33,  // 85: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	35,  // 86: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	34,  // 87: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	37,  // 88: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	38,  // 89: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	39,  // 90: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,   // 91: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,   // 92: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,   // 93: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43,  // 94: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,   // 95: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	42,  // 96: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	51,  // 97: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	53,  // 98: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	58,  // 99: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
+	60,  // 100: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	62,  // 101: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	102, // [102:102] is the sub-list for method output_type
+	102, // [102:102] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -6276,6 +6314,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_CheckoutV6)(nil),
 		(*Command_CheckoutV9)(nil),
 		(*Command_BorrowV9)(nil),
+		(*Command_Requeue)(nil),
 		(*Command_DisputeDate)(nil),
 		(*Command_ConfirmDate)(nil),
 		(*Command_FenceLostGrants)(nil),

@@ -2707,8 +2707,10 @@ type PlaceRecord struct {
 	Cap       uint32 `protobuf:"varint,17,opt,name=cap,proto3" json:"cap,omitempty"`
 	Cancelled bool   `protobuf:"varint,18,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	// Set since log version 5, if a waiting booking describes its job.
-	Job           *Job       `protobuf:"bytes,19,opt,name=job,proto3" json:"job,omitempty"`
-	Only          *Principal `protobuf:"bytes,20,opt,name=only,proto3" json:"only,omitempty"`
+	Job  *Job       `protobuf:"bytes,19,opt,name=job,proto3" json:"job,omitempty"`
+	Only *Principal `protobuf:"bytes,20,opt,name=only,proto3" json:"only,omitempty"`
+	// True if the request waits for requeued seats. Added in log version 10.
+	Returns       bool `protobuf:"varint,21,opt,name=returns,proto3" json:"returns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2881,6 +2883,13 @@ func (x *PlaceRecord) GetOnly() *Principal {
 		return x.Only
 	}
 	return nil
+}
+
+func (x *PlaceRecord) GetReturns() bool {
+	if x != nil {
+		return x.Returns
+	}
+	return false
 }
 
 // StirredRecord lists the pools whose wait queues the next command must serve.
@@ -3086,7 +3095,9 @@ type BookedLineRecord struct {
 	// The pool in which the item's license tokens are booked, or 0 if the item costs no tokens.
 	Payer uint32 `protobuf:"varint,180,opt,name=payer,proto3" json:"payer,omitempty"`
 	// The number of seats before the booking shrank. Added in log version 6.
-	Initial       int64 `protobuf:"varint,4,opt,name=initial,proto3" json:"initial,omitempty"`
+	Initial int64 `protobuf:"varint,4,opt,name=initial,proto3" json:"initial,omitempty"`
+	// The seats that the booking has given up until its job gets them back. Added in log version 10.
+	Requeued      int64 `protobuf:"varint,5,opt,name=requeued,proto3" json:"requeued,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3152,6 +3163,13 @@ func (x *BookedLineRecord) GetPayer() uint32 {
 func (x *BookedLineRecord) GetInitial() int64 {
 	if x != nil {
 		return x.Initial
+	}
+	return 0
+}
+
+func (x *BookedLineRecord) GetRequeued() int64 {
+	if x != nil {
+		return x.Requeued
 	}
 	return 0
 }
@@ -4023,7 +4041,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\toverdraft\x18\x06 \x01(\bR\toverdraft\"r\n" +
 	"\rRefusedRecord\x12+\n" +
 	"\x04item\x18\x01 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x124\n" +
-	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xaf\x04\n" +
+	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xc9\x04\n" +
 	"\vPlaceRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
 	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\x12\x18\n" +
@@ -4046,7 +4064,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x03cap\x18\x11 \x01(\rR\x03cap\x12\x1c\n" +
 	"\tcancelled\x18\x12 \x01(\bR\tcancelled\x12(\n" +
 	"\x03job\x18\x13 \x01(\v2\x16.seatkeeper.log.v1.JobR\x03job\x120\n" +
-	"\x04only\x18\x14 \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\x04only\"%\n" +
+	"\x04only\x18\x14 \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\x04only\x12\x18\n" +
+	"\areturns\x18\x15 \x01(\bR\areturns\"%\n" +
 	"\rStirredRecord\x12\x14\n" +
 	"\x05pools\x18\x01 \x03(\rR\x05pools\"\xb8\x03\n" +
 	"\rBookingRecord\x12\x12\n" +
@@ -4064,13 +4083,14 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x03job\x18\v \x01(\v2\x16.seatkeeper.log.v1.JobR\x03job\x12\x1b\n" +
 	"\tlast_used\x18\f \x01(\x03R\blastUsed\x124\n" +
 	"\x06holder\x18\r \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\x06holder\x12\x12\n" +
-	"\x04wait\x18\x0e \x01(\x03R\x04wait\"\x98\x01\n" +
+	"\x04wait\x18\x0e \x01(\x03R\x04wait\"\xb4\x01\n" +
 	"\x10BookedLineRecord\x12+\n" +
 	"\x04item\x18\x01 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x12\n" +
 	"\x04used\x18\x03 \x01(\x03R\x04used\x12\x15\n" +
 	"\x05payer\x18\xb4\x01 \x01(\rR\x05payer\x12\x18\n" +
-	"\ainitial\x18\x04 \x01(\x03R\ainitial\"\xb6\x01\n" +
+	"\ainitial\x18\x04 \x01(\x03R\ainitial\x12\x1a\n" +
+	"\brequeued\x18\x05 \x01(\x03R\brequeued\"\xb6\x01\n" +
 	"\x11BookedLeaseRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x18\n" +
 	"\abooking\x18\x02 \x01(\rR\abooking\x12\x16\n" +

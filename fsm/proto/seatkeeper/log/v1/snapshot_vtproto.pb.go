@@ -3037,6 +3037,18 @@ func (m *PlaceRecord) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Returns {
+		i--
+		if m.Returns {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa8
+	}
 	if m.Only != nil {
 		size, err := m.Only.MarshalToSizedBufferVTStrict(dAtA[:i])
 		if err != nil {
@@ -3403,6 +3415,11 @@ func (m *BookedLineRecord) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error
 		dAtA[i] = 0xb
 		i--
 		dAtA[i] = 0xa0
+	}
+	if m.Requeued != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Requeued))
+		i--
+		dAtA[i] = 0x28
 	}
 	if m.Initial != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Initial))
@@ -5418,6 +5435,9 @@ func (m *PlaceRecord) SizeVT() (n int) {
 		l = m.Only.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Returns {
+		n += 3
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -5518,6 +5538,9 @@ func (m *BookedLineRecord) SizeVT() (n int) {
 	}
 	if m.Initial != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Initial))
+	}
+	if m.Requeued != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Requeued))
 	}
 	if m.Payer != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Payer))
@@ -13091,6 +13114,26 @@ func (m *PlaceRecord) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 21:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Returns", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Returns = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -13780,6 +13823,25 @@ func (m *BookedLineRecord) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Initial |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Requeued", wireType)
+			}
+			m.Requeued = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Requeued |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
