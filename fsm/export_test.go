@@ -85,6 +85,9 @@ func EveryCommand() []lease.Command {
 			create.Token.Role = access.Metrics // this role has its own kind
 			out = append(out, *create)
 		}
+		if requeue, ok := c.(*lease.Kill); ok { // a plain kill has its own kind
+			out = append(out, lease.Kill{Refs: requeue.Refs, By: requeue.By})
+		}
 	}
 	return out
 }

@@ -93,7 +93,7 @@ func (c *change) checkDescribedSeats() {
 			continue // the usage history has no event for a booking that was made before log version 6
 		}
 		for _, line := range b.Lines {
-			want[feature{b.Tenant, line.Feature}] += line.Count - line.Used
+			want[feature{b.Tenant, line.Feature}] += line.Count - line.Used - line.Requeued
 		}
 	}
 	none := func(_ feature, n int) bool { return n == 0 }

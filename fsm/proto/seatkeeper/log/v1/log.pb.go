@@ -803,7 +803,7 @@ func (x *Command) GetBorrowV9() *Borrow {
 	return nil
 }
 
-func (x *Command) GetRequeue() *Kill {
+func (x *Command) GetRequeue() *Requeue {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_Requeue); ok {
 			return x.Requeue
@@ -1138,7 +1138,7 @@ type Command_BorrowV9 struct {
 
 type Command_Requeue struct {
 	// A kill whose programs may get their seats back. It needs log version 10.
-	Requeue *Kill `protobuf:"bytes,260,opt,name=requeue,proto3,oneof"`
+	Requeue *Requeue `protobuf:"bytes,260,opt,name=requeue,proto3,oneof"`
 }
 
 type Command_DisputeDate struct {
@@ -2055,12 +2055,9 @@ func (x *ExpireSession) GetRev() uint64 {
 }
 
 type Kill struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Refs  []*Ref                 `protobuf:"bytes,1,rep,name=refs,proto3" json:"refs,omitempty"`
-	By    string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
-	// Added in log version 10. Only requeue carries them.
-	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Booking       string `protobuf:"bytes,4,opt,name=booking,proto3" json:"booking,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Refs          []*Ref                 `protobuf:"bytes,1,rep,name=refs,proto3" json:"refs,omitempty"`
+	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2109,14 +2106,68 @@ func (x *Kill) GetBy() string {
 	return ""
 }
 
-func (x *Kill) GetTenant() string {
+type Requeue struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Refs          []*Ref                 `protobuf:"bytes,1,rep,name=refs,proto3" json:"refs,omitempty"`
+	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
+	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Booking       string                 `protobuf:"bytes,4,opt,name=booking,proto3" json:"booking,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Requeue) Reset() {
+	*x = Requeue{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Requeue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Requeue) ProtoMessage() {}
+
+func (x *Requeue) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Requeue.ProtoReflect.Descriptor instead.
+func (*Requeue) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Requeue) GetRefs() []*Ref {
+	if x != nil {
+		return x.Refs
+	}
+	return nil
+}
+
+func (x *Requeue) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *Requeue) GetTenant() string {
 	if x != nil {
 		return x.Tenant
 	}
 	return ""
 }
 
-func (x *Kill) GetBooking() string {
+func (x *Requeue) GetBooking() string {
 	if x != nil {
 		return x.Booking
 	}
@@ -2135,7 +2186,7 @@ type InstallLicence struct {
 
 func (x *InstallLicence) Reset() {
 	*x = InstallLicence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[15]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2198,7 @@ func (x *InstallLicence) String() string {
 func (*InstallLicence) ProtoMessage() {}
 
 func (x *InstallLicence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[15]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2211,7 @@ func (x *InstallLicence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallLicence.ProtoReflect.Descriptor instead.
 func (*InstallLicence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *InstallLicence) GetLicence() *Licence {
@@ -2197,7 +2248,7 @@ type RemoveLicence struct {
 
 func (x *RemoveLicence) Reset() {
 	*x = RemoveLicence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[16]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2260,7 @@ func (x *RemoveLicence) String() string {
 func (*RemoveLicence) ProtoMessage() {}
 
 func (x *RemoveLicence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[16]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2273,7 @@ func (x *RemoveLicence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLicence.ProtoReflect.Descriptor instead.
 func (*RemoveLicence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemoveLicence) GetTenant() string {
@@ -2271,7 +2322,7 @@ type Borrow struct {
 
 func (x *Borrow) Reset() {
 	*x = Borrow{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[17]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2283,7 +2334,7 @@ func (x *Borrow) String() string {
 func (*Borrow) ProtoMessage() {}
 
 func (x *Borrow) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[17]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2296,7 +2347,7 @@ func (x *Borrow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Borrow.ProtoReflect.Descriptor instead.
 func (*Borrow) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Borrow) GetTenant() string {
@@ -2365,7 +2416,7 @@ type RenewBorrow struct {
 
 func (x *RenewBorrow) Reset() {
 	*x = RenewBorrow{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[18]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2428,7 @@ func (x *RenewBorrow) String() string {
 func (*RenewBorrow) ProtoMessage() {}
 
 func (x *RenewBorrow) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[18]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2441,7 @@ func (x *RenewBorrow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewBorrow.ProtoReflect.Descriptor instead.
 func (*RenewBorrow) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RenewBorrow) GetRef() *Ref {
@@ -2416,7 +2467,7 @@ type ReturnEarly struct {
 
 func (x *ReturnEarly) Reset() {
 	*x = ReturnEarly{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[19]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2479,7 @@ func (x *ReturnEarly) String() string {
 func (*ReturnEarly) ProtoMessage() {}
 
 func (x *ReturnEarly) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[19]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2492,7 @@ func (x *ReturnEarly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnEarly.ProtoReflect.Descriptor instead.
 func (*ReturnEarly) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReturnEarly) GetRef() *Ref {
@@ -2463,7 +2514,7 @@ type RevokeBorrow struct {
 
 func (x *RevokeBorrow) Reset() {
 	*x = RevokeBorrow{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[20]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2526,7 @@ func (x *RevokeBorrow) String() string {
 func (*RevokeBorrow) ProtoMessage() {}
 
 func (x *RevokeBorrow) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[20]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2539,7 @@ func (x *RevokeBorrow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeBorrow.ProtoReflect.Descriptor instead.
 func (*RevokeBorrow) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RevokeBorrow) GetTenant() string {
@@ -2533,7 +2584,7 @@ type RotateBorrowKey struct {
 
 func (x *RotateBorrowKey) Reset() {
 	*x = RotateBorrowKey{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2596,7 @@ func (x *RotateBorrowKey) String() string {
 func (*RotateBorrowKey) ProtoMessage() {}
 
 func (x *RotateBorrowKey) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2609,7 @@ func (x *RotateBorrowKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateBorrowKey.ProtoReflect.Descriptor instead.
 func (*RotateBorrowKey) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RotateBorrowKey) GetKid() string {
@@ -2610,7 +2661,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2673,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2686,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Note) GetTenant() string {
@@ -2683,7 +2734,7 @@ type ClusterKey struct {
 
 func (x *ClusterKey) Reset() {
 	*x = ClusterKey{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2695,7 +2746,7 @@ func (x *ClusterKey) String() string {
 func (*ClusterKey) ProtoMessage() {}
 
 func (x *ClusterKey) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2708,7 +2759,7 @@ func (x *ClusterKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterKey.ProtoReflect.Descriptor instead.
 func (*ClusterKey) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ClusterKey) GetSeed() []byte {
@@ -2726,7 +2777,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2789,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2802,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{25}
 }
 
 type Tick struct {
@@ -2764,7 +2815,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2776,7 +2827,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2789,7 +2840,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Tick) GetAgreed() int64 {
@@ -2809,7 +2860,7 @@ type DisputeDate struct {
 
 func (x *DisputeDate) Reset() {
 	*x = DisputeDate{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2821,7 +2872,7 @@ func (x *DisputeDate) String() string {
 func (*DisputeDate) ProtoMessage() {}
 
 func (x *DisputeDate) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2834,7 +2885,7 @@ func (x *DisputeDate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisputeDate.ProtoReflect.Descriptor instead.
 func (*DisputeDate) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DisputeDate) GetDate() int64 {
@@ -2854,7 +2905,7 @@ type FenceLostGrants struct {
 
 func (x *FenceLostGrants) Reset() {
 	*x = FenceLostGrants{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +2917,7 @@ func (x *FenceLostGrants) String() string {
 func (*FenceLostGrants) ProtoMessage() {}
 
 func (x *FenceLostGrants) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +2930,7 @@ func (x *FenceLostGrants) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceLostGrants.ProtoReflect.Descriptor instead.
 func (*FenceLostGrants) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FenceLostGrants) GetSince() int64 {
@@ -2900,7 +2951,7 @@ type ConfirmDate struct {
 
 func (x *ConfirmDate) Reset() {
 	*x = ConfirmDate{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +2963,7 @@ func (x *ConfirmDate) String() string {
 func (*ConfirmDate) ProtoMessage() {}
 
 func (x *ConfirmDate) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +2976,7 @@ func (x *ConfirmDate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmDate.ProtoReflect.Descriptor instead.
 func (*ConfirmDate) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ConfirmDate) GetDate() int64 {
@@ -2954,7 +3005,7 @@ type RestorePart struct {
 
 func (x *RestorePart) Reset() {
 	*x = RestorePart{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2966,7 +3017,7 @@ func (x *RestorePart) String() string {
 func (*RestorePart) ProtoMessage() {}
 
 func (x *RestorePart) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2979,7 +3030,7 @@ func (x *RestorePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestorePart.ProtoReflect.Descriptor instead.
 func (*RestorePart) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RestorePart) GetSum() []byte {
@@ -3018,7 +3069,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3081,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3094,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Restore) GetSum() []byte {
@@ -3109,7 +3160,7 @@ type Licence struct {
 
 func (x *Licence) Reset() {
 	*x = Licence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3172,7 @@ func (x *Licence) String() string {
 func (*Licence) ProtoMessage() {}
 
 func (x *Licence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3185,7 @@ func (x *Licence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Licence.ProtoReflect.Descriptor instead.
 func (*Licence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{31}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Licence) GetId() string {
@@ -3244,7 +3295,7 @@ type Entitlement struct {
 
 func (x *Entitlement) Reset() {
 	*x = Entitlement{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3307,7 @@ func (x *Entitlement) String() string {
 func (*Entitlement) ProtoMessage() {}
 
 func (x *Entitlement) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3320,7 @@ func (x *Entitlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entitlement.ProtoReflect.Descriptor instead.
 func (*Entitlement) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Entitlement) GetFeature() string {
@@ -3436,7 +3487,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +3499,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3461,7 +3512,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Terms) GetUncounted() bool {
@@ -3562,7 +3613,7 @@ type Draw struct {
 
 func (x *Draw) Reset() {
 	*x = Draw{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3574,7 +3625,7 @@ func (x *Draw) String() string {
 func (*Draw) ProtoMessage() {}
 
 func (x *Draw) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3587,7 +3638,7 @@ func (x *Draw) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draw.ProtoReflect.Descriptor instead.
 func (*Draw) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Draw) GetOf() string {
@@ -3637,7 +3688,7 @@ type Component struct {
 
 func (x *Component) Reset() {
 	*x = Component{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3649,7 +3700,7 @@ func (x *Component) String() string {
 func (*Component) ProtoMessage() {}
 
 func (x *Component) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3662,7 +3713,7 @@ func (x *Component) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Component.ProtoReflect.Descriptor instead.
 func (*Component) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Component) GetFeature() string {
@@ -3699,7 +3750,7 @@ type ApplyPolicy struct {
 
 func (x *ApplyPolicy) Reset() {
 	*x = ApplyPolicy{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3711,7 +3762,7 @@ func (x *ApplyPolicy) String() string {
 func (*ApplyPolicy) ProtoMessage() {}
 
 func (x *ApplyPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3724,7 +3775,7 @@ func (x *ApplyPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPolicy.ProtoReflect.Descriptor instead.
 func (*ApplyPolicy) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ApplyPolicy) GetPolicy() *Policy {
@@ -3766,7 +3817,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3778,7 +3829,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3791,7 +3842,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Policy) GetTenant() string {
@@ -3857,7 +3908,7 @@ type PolicyGroup struct {
 
 func (x *PolicyGroup) Reset() {
 	*x = PolicyGroup{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3869,7 +3920,7 @@ func (x *PolicyGroup) String() string {
 func (*PolicyGroup) ProtoMessage() {}
 
 func (x *PolicyGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3882,7 +3933,7 @@ func (x *PolicyGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyGroup.ProtoReflect.Descriptor instead.
 func (*PolicyGroup) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PolicyGroup) GetName() string {
@@ -3940,7 +3991,7 @@ type PolicyRule struct {
 
 func (x *PolicyRule) Reset() {
 	*x = PolicyRule{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3952,7 +4003,7 @@ func (x *PolicyRule) String() string {
 func (*PolicyRule) ProtoMessage() {}
 
 func (x *PolicyRule) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3965,7 +4016,7 @@ func (x *PolicyRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyRule.ProtoReflect.Descriptor instead.
 func (*PolicyRule) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PolicyRule) GetKind() uint32 {
@@ -4042,7 +4093,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4054,7 +4105,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4067,7 +4118,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Leave) GetSession() *SessionRef {
@@ -4094,7 +4145,7 @@ type Dequeue struct {
 
 func (x *Dequeue) Reset() {
 	*x = Dequeue{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4157,7 @@ func (x *Dequeue) String() string {
 func (*Dequeue) ProtoMessage() {}
 
 func (x *Dequeue) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4170,7 @@ func (x *Dequeue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dequeue.ProtoReflect.Descriptor instead.
 func (*Dequeue) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Dequeue) GetSlot() uint32 {
@@ -4152,7 +4203,7 @@ type MakeBooking struct {
 
 func (x *MakeBooking) Reset() {
 	*x = MakeBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4215,7 @@ func (x *MakeBooking) String() string {
 func (*MakeBooking) ProtoMessage() {}
 
 func (x *MakeBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4228,7 @@ func (x *MakeBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeBooking.ProtoReflect.Descriptor instead.
 func (*MakeBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *MakeBooking) GetTenant() string {
@@ -4240,7 +4291,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4252,7 +4303,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4265,7 +4316,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Job) GetIdentity() *Principal {
@@ -4293,7 +4344,7 @@ type HoldBooking struct {
 
 func (x *HoldBooking) Reset() {
 	*x = HoldBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4305,7 +4356,7 @@ func (x *HoldBooking) String() string {
 func (*HoldBooking) ProtoMessage() {}
 
 func (x *HoldBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4318,7 +4369,7 @@ func (x *HoldBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldBooking.ProtoReflect.Descriptor instead.
 func (*HoldBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *HoldBooking) GetBooking() *MakeBooking {
@@ -4353,7 +4404,7 @@ type CancelBooking struct {
 
 func (x *CancelBooking) Reset() {
 	*x = CancelBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4365,7 +4416,7 @@ func (x *CancelBooking) String() string {
 func (*CancelBooking) ProtoMessage() {}
 
 func (x *CancelBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4378,7 +4429,7 @@ func (x *CancelBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBooking.ProtoReflect.Descriptor instead.
 func (*CancelBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CancelBooking) GetTenant() string {
@@ -4412,7 +4463,7 @@ type ExpireBooking struct {
 
 func (x *ExpireBooking) Reset() {
 	*x = ExpireBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4424,7 +4475,7 @@ func (x *ExpireBooking) String() string {
 func (*ExpireBooking) ProtoMessage() {}
 
 func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4437,7 +4488,7 @@ func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireBooking.ProtoReflect.Descriptor instead.
 func (*ExpireBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ExpireBooking) GetSlot() uint32 {
@@ -4468,7 +4519,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4480,7 +4531,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4493,7 +4544,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -4534,7 +4585,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4546,7 +4597,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4559,7 +4610,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -4588,7 +4639,7 @@ type RetireNode struct {
 
 func (x *RetireNode) Reset() {
 	*x = RetireNode{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4600,7 +4651,7 @@ func (x *RetireNode) String() string {
 func (*RetireNode) ProtoMessage() {}
 
 func (x *RetireNode) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4613,7 +4664,7 @@ func (x *RetireNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireNode.ProtoReflect.Descriptor instead.
 func (*RetireNode) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RetireNode) GetId() string {
@@ -4650,7 +4701,7 @@ type JoinNode struct {
 
 func (x *JoinNode) Reset() {
 	*x = JoinNode{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4662,7 +4713,7 @@ func (x *JoinNode) String() string {
 func (*JoinNode) ProtoMessage() {}
 
 func (x *JoinNode) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[50]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4675,7 +4726,7 @@ func (x *JoinNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNode.ProtoReflect.Descriptor instead.
 func (*JoinNode) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JoinNode) GetTokenId() string {
@@ -4727,7 +4778,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4739,7 +4790,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[51]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4752,7 +4803,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Token) GetId() string {
@@ -4845,7 +4896,7 @@ type RaiseVersion struct {
 
 func (x *RaiseVersion) Reset() {
 	*x = RaiseVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4857,7 +4908,7 @@ func (x *RaiseVersion) String() string {
 func (*RaiseVersion) ProtoMessage() {}
 
 func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[52]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4870,7 +4921,7 @@ func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseVersion.ProtoReflect.Descriptor instead.
 func (*RaiseVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RaiseVersion) GetVersion() uint32 {
@@ -4898,7 +4949,7 @@ type ToldVersion struct {
 
 func (x *ToldVersion) Reset() {
 	*x = ToldVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4910,7 +4961,7 @@ func (x *ToldVersion) String() string {
 func (*ToldVersion) ProtoMessage() {}
 
 func (x *ToldVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[53]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4923,7 +4974,7 @@ func (x *ToldVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToldVersion.ProtoReflect.Descriptor instead.
 func (*ToldVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ToldVersion) GetId() string {
@@ -4959,7 +5010,7 @@ type CancelWaiter struct {
 
 func (x *CancelWaiter) Reset() {
 	*x = CancelWaiter{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4971,7 +5022,7 @@ func (x *CancelWaiter) String() string {
 func (*CancelWaiter) ProtoMessage() {}
 
 func (x *CancelWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[54]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4984,7 +5035,7 @@ func (x *CancelWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelWaiter.ProtoReflect.Descriptor instead.
 func (*CancelWaiter) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CancelWaiter) GetTenant() string {
@@ -5020,7 +5071,7 @@ type LiftFence struct {
 
 func (x *LiftFence) Reset() {
 	*x = LiftFence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5083,7 @@ func (x *LiftFence) String() string {
 func (*LiftFence) ProtoMessage() {}
 
 func (x *LiftFence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[55]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5096,7 @@ func (x *LiftFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiftFence.ProtoReflect.Descriptor instead.
 func (*LiftFence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LiftFence) GetTenant() string {
@@ -5081,7 +5132,7 @@ type TrustKey struct {
 
 func (x *TrustKey) Reset() {
 	*x = TrustKey{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5093,7 +5144,7 @@ func (x *TrustKey) String() string {
 func (*TrustKey) ProtoMessage() {}
 
 func (x *TrustKey) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[56]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5106,7 +5157,7 @@ func (x *TrustKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustKey.ProtoReflect.Descriptor instead.
 func (*TrustKey) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *TrustKey) GetKey() string {
@@ -5141,7 +5192,7 @@ type RecordLogImports struct {
 
 func (x *RecordLogImports) Reset() {
 	*x = RecordLogImports{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5153,7 +5204,7 @@ func (x *RecordLogImports) String() string {
 func (*RecordLogImports) ProtoMessage() {}
 
 func (x *RecordLogImports) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[57]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5166,7 +5217,7 @@ func (x *RecordLogImports) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordLogImports.ProtoReflect.Descriptor instead.
 func (*RecordLogImports) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RecordLogImports) GetImports() []*LogImport {
@@ -5200,7 +5251,7 @@ type LogImport struct {
 
 func (x *LogImport) Reset() {
 	*x = LogImport{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5212,7 +5263,7 @@ func (x *LogImport) String() string {
 func (*LogImport) ProtoMessage() {}
 
 func (x *LogImport) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[58]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5225,7 +5276,7 @@ func (x *LogImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogImport.ProtoReflect.Descriptor instead.
 func (*LogImport) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LogImport) GetId() int64 {
@@ -5304,7 +5355,7 @@ type SetPrices struct {
 
 func (x *SetPrices) Reset() {
 	*x = SetPrices{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5316,7 +5367,7 @@ func (x *SetPrices) String() string {
 func (*SetPrices) ProtoMessage() {}
 
 func (x *SetPrices) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[59]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5329,7 +5380,7 @@ func (x *SetPrices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPrices.ProtoReflect.Descriptor instead.
 func (*SetPrices) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SetPrices) GetTenant() string {
@@ -5374,7 +5425,7 @@ type PriceChange struct {
 
 func (x *PriceChange) Reset() {
 	*x = PriceChange{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5386,7 +5437,7 @@ func (x *PriceChange) String() string {
 func (*PriceChange) ProtoMessage() {}
 
 func (x *PriceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[60]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5399,7 +5450,7 @@ func (x *PriceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriceChange.ProtoReflect.Descriptor instead.
 func (*PriceChange) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PriceChange) GetVendor() string {
@@ -5457,7 +5508,7 @@ type SetProducts struct {
 
 func (x *SetProducts) Reset() {
 	*x = SetProducts{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[61]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5469,7 +5520,7 @@ func (x *SetProducts) String() string {
 func (*SetProducts) ProtoMessage() {}
 
 func (x *SetProducts) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[61]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5482,7 +5533,7 @@ func (x *SetProducts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProducts.ProtoReflect.Descriptor instead.
 func (*SetProducts) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SetProducts) GetTenant() string {
@@ -5529,7 +5580,7 @@ type ProductChange struct {
 
 func (x *ProductChange) Reset() {
 	*x = ProductChange{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[62]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5541,7 +5592,7 @@ func (x *ProductChange) String() string {
 func (*ProductChange) ProtoMessage() {}
 
 func (x *ProductChange) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[62]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5554,7 +5605,7 @@ func (x *ProductChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductChange.ProtoReflect.Descriptor instead.
 func (*ProductChange) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ProductChange) GetVendor() string {
@@ -5630,7 +5681,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xde#\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xe1#\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5695,8 +5746,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"checkoutV6\x12?\n" +
 	"\vcheckout_v9\x18\xfa\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\n" +
 	"checkoutV9\x129\n" +
-	"\tborrow_v9\x18\xff\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV9\x124\n" +
-	"\arequeue\x18\x84\x02 \x01(\v2\x17.seatkeeper.log.v1.KillH\x00R\arequeue\x12D\n" +
+	"\tborrow_v9\x18\xff\x01 \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\bborrowV9\x127\n" +
+	"\arequeue\x18\x84\x02 \x01(\v2\x1a.seatkeeper.log.v1.RequeueH\x00R\arequeue\x12D\n" +
 	"\fdispute_date\x18\xbf\x01 \x01(\v2\x1e.seatkeeper.log.v1.DisputeDateH\x00R\vdisputeDate\x12D\n" +
 	"\fconfirm_date\x18\xc0\x01 \x01(\v2\x1e.seatkeeper.log.v1.ConfirmDateH\x00R\vconfirmDate\x12Q\n" +
 	"\x11fence_lost_grants\x18\xc1\x01 \x01(\v2\".seatkeeper.log.v1.FenceLostGrantsH\x00R\x0ffenceLostGrants\x12A\n" +
@@ -5763,8 +5814,11 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x03rev\x18\x02 \x01(\x04R\x03rev\"1\n" +
 	"\rExpireSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
-	"\x03rev\x18\x02 \x01(\x04R\x03rev\"t\n" +
+	"\x03rev\x18\x02 \x01(\x04R\x03rev\"B\n" +
 	"\x04Kill\x12*\n" +
+	"\x04refs\x18\x01 \x03(\v2\x16.seatkeeper.log.v1.RefR\x04refs\x12\x0e\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"w\n" +
+	"\aRequeue\x12*\n" +
 	"\x04refs\x18\x01 \x03(\v2\x16.seatkeeper.log.v1.RefR\x04refs\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x18\n" +
@@ -6070,7 +6124,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),             // 1: seatkeeper.log.v1.Lead
@@ -6087,58 +6141,59 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Expire)(nil),           // 12: seatkeeper.log.v1.Expire
 	(*ExpireSession)(nil),    // 13: seatkeeper.log.v1.ExpireSession
 	(*Kill)(nil),             // 14: seatkeeper.log.v1.Kill
-	(*InstallLicence)(nil),   // 15: seatkeeper.log.v1.InstallLicence
-	(*RemoveLicence)(nil),    // 16: seatkeeper.log.v1.RemoveLicence
-	(*Borrow)(nil),           // 17: seatkeeper.log.v1.Borrow
-	(*RenewBorrow)(nil),      // 18: seatkeeper.log.v1.RenewBorrow
-	(*ReturnEarly)(nil),      // 19: seatkeeper.log.v1.ReturnEarly
-	(*RevokeBorrow)(nil),     // 20: seatkeeper.log.v1.RevokeBorrow
-	(*RotateBorrowKey)(nil),  // 21: seatkeeper.log.v1.RotateBorrowKey
-	(*Note)(nil),             // 22: seatkeeper.log.v1.Note
-	(*ClusterKey)(nil),       // 23: seatkeeper.log.v1.ClusterKey
-	(*Fence)(nil),            // 24: seatkeeper.log.v1.Fence
-	(*Tick)(nil),             // 25: seatkeeper.log.v1.Tick
-	(*DisputeDate)(nil),      // 26: seatkeeper.log.v1.DisputeDate
-	(*FenceLostGrants)(nil),  // 27: seatkeeper.log.v1.FenceLostGrants
-	(*ConfirmDate)(nil),      // 28: seatkeeper.log.v1.ConfirmDate
-	(*RestorePart)(nil),      // 29: seatkeeper.log.v1.RestorePart
-	(*Restore)(nil),          // 30: seatkeeper.log.v1.Restore
-	(*Licence)(nil),          // 31: seatkeeper.log.v1.Licence
-	(*Entitlement)(nil),      // 32: seatkeeper.log.v1.Entitlement
-	(*Terms)(nil),            // 33: seatkeeper.log.v1.Terms
-	(*Draw)(nil),             // 34: seatkeeper.log.v1.Draw
-	(*Component)(nil),        // 35: seatkeeper.log.v1.Component
-	(*ApplyPolicy)(nil),      // 36: seatkeeper.log.v1.ApplyPolicy
-	(*Policy)(nil),           // 37: seatkeeper.log.v1.Policy
-	(*PolicyGroup)(nil),      // 38: seatkeeper.log.v1.PolicyGroup
-	(*PolicyRule)(nil),       // 39: seatkeeper.log.v1.PolicyRule
-	(*Leave)(nil),            // 40: seatkeeper.log.v1.Leave
-	(*Dequeue)(nil),          // 41: seatkeeper.log.v1.Dequeue
-	(*MakeBooking)(nil),      // 42: seatkeeper.log.v1.MakeBooking
-	(*Job)(nil),              // 43: seatkeeper.log.v1.Job
-	(*HoldBooking)(nil),      // 44: seatkeeper.log.v1.HoldBooking
-	(*CancelBooking)(nil),    // 45: seatkeeper.log.v1.CancelBooking
-	(*ExpireBooking)(nil),    // 46: seatkeeper.log.v1.ExpireBooking
-	(*CreateToken)(nil),      // 47: seatkeeper.log.v1.CreateToken
-	(*RevokeToken)(nil),      // 48: seatkeeper.log.v1.RevokeToken
-	(*RetireNode)(nil),       // 49: seatkeeper.log.v1.RetireNode
-	(*JoinNode)(nil),         // 50: seatkeeper.log.v1.JoinNode
-	(*Token)(nil),            // 51: seatkeeper.log.v1.Token
-	(*RaiseVersion)(nil),     // 52: seatkeeper.log.v1.RaiseVersion
-	(*ToldVersion)(nil),      // 53: seatkeeper.log.v1.ToldVersion
-	(*CancelWaiter)(nil),     // 54: seatkeeper.log.v1.CancelWaiter
-	(*LiftFence)(nil),        // 55: seatkeeper.log.v1.LiftFence
-	(*TrustKey)(nil),         // 56: seatkeeper.log.v1.TrustKey
-	(*RecordLogImports)(nil), // 57: seatkeeper.log.v1.RecordLogImports
-	(*LogImport)(nil),        // 58: seatkeeper.log.v1.LogImport
-	(*SetPrices)(nil),        // 59: seatkeeper.log.v1.SetPrices
-	(*PriceChange)(nil),      // 60: seatkeeper.log.v1.PriceChange
-	(*SetProducts)(nil),      // 61: seatkeeper.log.v1.SetProducts
-	(*ProductChange)(nil),    // 62: seatkeeper.log.v1.ProductChange
-	(*ClaimMirror)(nil),      // 63: seatkeeper.log.v1.ClaimMirror
-	(*UpdateMirror)(nil),     // 64: seatkeeper.log.v1.UpdateMirror
-	(*RemoveMirror)(nil),     // 65: seatkeeper.log.v1.RemoveMirror
-	(*ReserveForMirror)(nil), // 66: seatkeeper.log.v1.ReserveForMirror
+	(*Requeue)(nil),          // 15: seatkeeper.log.v1.Requeue
+	(*InstallLicence)(nil),   // 16: seatkeeper.log.v1.InstallLicence
+	(*RemoveLicence)(nil),    // 17: seatkeeper.log.v1.RemoveLicence
+	(*Borrow)(nil),           // 18: seatkeeper.log.v1.Borrow
+	(*RenewBorrow)(nil),      // 19: seatkeeper.log.v1.RenewBorrow
+	(*ReturnEarly)(nil),      // 20: seatkeeper.log.v1.ReturnEarly
+	(*RevokeBorrow)(nil),     // 21: seatkeeper.log.v1.RevokeBorrow
+	(*RotateBorrowKey)(nil),  // 22: seatkeeper.log.v1.RotateBorrowKey
+	(*Note)(nil),             // 23: seatkeeper.log.v1.Note
+	(*ClusterKey)(nil),       // 24: seatkeeper.log.v1.ClusterKey
+	(*Fence)(nil),            // 25: seatkeeper.log.v1.Fence
+	(*Tick)(nil),             // 26: seatkeeper.log.v1.Tick
+	(*DisputeDate)(nil),      // 27: seatkeeper.log.v1.DisputeDate
+	(*FenceLostGrants)(nil),  // 28: seatkeeper.log.v1.FenceLostGrants
+	(*ConfirmDate)(nil),      // 29: seatkeeper.log.v1.ConfirmDate
+	(*RestorePart)(nil),      // 30: seatkeeper.log.v1.RestorePart
+	(*Restore)(nil),          // 31: seatkeeper.log.v1.Restore
+	(*Licence)(nil),          // 32: seatkeeper.log.v1.Licence
+	(*Entitlement)(nil),      // 33: seatkeeper.log.v1.Entitlement
+	(*Terms)(nil),            // 34: seatkeeper.log.v1.Terms
+	(*Draw)(nil),             // 35: seatkeeper.log.v1.Draw
+	(*Component)(nil),        // 36: seatkeeper.log.v1.Component
+	(*ApplyPolicy)(nil),      // 37: seatkeeper.log.v1.ApplyPolicy
+	(*Policy)(nil),           // 38: seatkeeper.log.v1.Policy
+	(*PolicyGroup)(nil),      // 39: seatkeeper.log.v1.PolicyGroup
+	(*PolicyRule)(nil),       // 40: seatkeeper.log.v1.PolicyRule
+	(*Leave)(nil),            // 41: seatkeeper.log.v1.Leave
+	(*Dequeue)(nil),          // 42: seatkeeper.log.v1.Dequeue
+	(*MakeBooking)(nil),      // 43: seatkeeper.log.v1.MakeBooking
+	(*Job)(nil),              // 44: seatkeeper.log.v1.Job
+	(*HoldBooking)(nil),      // 45: seatkeeper.log.v1.HoldBooking
+	(*CancelBooking)(nil),    // 46: seatkeeper.log.v1.CancelBooking
+	(*ExpireBooking)(nil),    // 47: seatkeeper.log.v1.ExpireBooking
+	(*CreateToken)(nil),      // 48: seatkeeper.log.v1.CreateToken
+	(*RevokeToken)(nil),      // 49: seatkeeper.log.v1.RevokeToken
+	(*RetireNode)(nil),       // 50: seatkeeper.log.v1.RetireNode
+	(*JoinNode)(nil),         // 51: seatkeeper.log.v1.JoinNode
+	(*Token)(nil),            // 52: seatkeeper.log.v1.Token
+	(*RaiseVersion)(nil),     // 53: seatkeeper.log.v1.RaiseVersion
+	(*ToldVersion)(nil),      // 54: seatkeeper.log.v1.ToldVersion
+	(*CancelWaiter)(nil),     // 55: seatkeeper.log.v1.CancelWaiter
+	(*LiftFence)(nil),        // 56: seatkeeper.log.v1.LiftFence
+	(*TrustKey)(nil),         // 57: seatkeeper.log.v1.TrustKey
+	(*RecordLogImports)(nil), // 58: seatkeeper.log.v1.RecordLogImports
+	(*LogImport)(nil),        // 59: seatkeeper.log.v1.LogImport
+	(*SetPrices)(nil),        // 60: seatkeeper.log.v1.SetPrices
+	(*PriceChange)(nil),      // 61: seatkeeper.log.v1.PriceChange
+	(*SetProducts)(nil),      // 62: seatkeeper.log.v1.SetProducts
+	(*ProductChange)(nil),    // 63: seatkeeper.log.v1.ProductChange
+	(*ClaimMirror)(nil),      // 64: seatkeeper.log.v1.ClaimMirror
+	(*UpdateMirror)(nil),     // 65: seatkeeper.log.v1.UpdateMirror
+	(*RemoveMirror)(nil),     // 66: seatkeeper.log.v1.RemoveMirror
+	(*ReserveForMirror)(nil), // 67: seatkeeper.log.v1.ReserveForMirror
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,   // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -6149,66 +6204,66 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	12,  // 5: seatkeeper.log.v1.Command.expire:type_name -> seatkeeper.log.v1.Expire
 	13,  // 6: seatkeeper.log.v1.Command.expire_session:type_name -> seatkeeper.log.v1.ExpireSession
 	14,  // 7: seatkeeper.log.v1.Command.kill:type_name -> seatkeeper.log.v1.Kill
-	15,  // 8: seatkeeper.log.v1.Command.install_licence:type_name -> seatkeeper.log.v1.InstallLicence
-	16,  // 9: seatkeeper.log.v1.Command.remove_licence:type_name -> seatkeeper.log.v1.RemoveLicence
-	24,  // 10: seatkeeper.log.v1.Command.fence:type_name -> seatkeeper.log.v1.Fence
-	25,  // 11: seatkeeper.log.v1.Command.tick:type_name -> seatkeeper.log.v1.Tick
-	29,  // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
-	30,  // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
+	16,  // 8: seatkeeper.log.v1.Command.install_licence:type_name -> seatkeeper.log.v1.InstallLicence
+	17,  // 9: seatkeeper.log.v1.Command.remove_licence:type_name -> seatkeeper.log.v1.RemoveLicence
+	25,  // 10: seatkeeper.log.v1.Command.fence:type_name -> seatkeeper.log.v1.Fence
+	26,  // 11: seatkeeper.log.v1.Command.tick:type_name -> seatkeeper.log.v1.Tick
+	30,  // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
+	31,  // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
 	9,   // 14: seatkeeper.log.v1.Command.renew_many:type_name -> seatkeeper.log.v1.RenewMany
 	10,  // 15: seatkeeper.log.v1.Command.renew_at:type_name -> seatkeeper.log.v1.RenewAt
-	15,  // 16: seatkeeper.log.v1.Command.install_licence_v2:type_name -> seatkeeper.log.v1.InstallLicence
-	15,  // 17: seatkeeper.log.v1.Command.install_licence_v3:type_name -> seatkeeper.log.v1.InstallLicence
-	23,  // 18: seatkeeper.log.v1.Command.set_cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
-	36,  // 19: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
-	17,  // 20: seatkeeper.log.v1.Command.borrow:type_name -> seatkeeper.log.v1.Borrow
-	18,  // 21: seatkeeper.log.v1.Command.renew_borrow:type_name -> seatkeeper.log.v1.RenewBorrow
-	19,  // 22: seatkeeper.log.v1.Command.return_early:type_name -> seatkeeper.log.v1.ReturnEarly
-	20,  // 23: seatkeeper.log.v1.Command.revoke_borrow:type_name -> seatkeeper.log.v1.RevokeBorrow
-	21,  // 24: seatkeeper.log.v1.Command.rotate_borrow_key:type_name -> seatkeeper.log.v1.RotateBorrowKey
-	40,  // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
-	41,  // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
-	42,  // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
-	45,  // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
-	46,  // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
-	44,  // 30: seatkeeper.log.v1.Command.hold_booking:type_name -> seatkeeper.log.v1.HoldBooking
-	47,  // 31: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
-	48,  // 32: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
-	15,  // 33: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
-	16,  // 34: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
-	36,  // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
-	52,  // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
-	22,  // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
-	15,  // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
-	15,  // 39: seatkeeper.log.v1.Command.install_licence_v8:type_name -> seatkeeper.log.v1.InstallLicence
-	54,  // 40: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
-	55,  // 41: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
-	59,  // 42: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
-	63,  // 43: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
-	64,  // 44: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
-	65,  // 45: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
-	66,  // 46: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
-	47,  // 47: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
-	47,  // 48: seatkeeper.log.v1.Command.create_token_v7:type_name -> seatkeeper.log.v1.CreateToken
-	47,  // 49: seatkeeper.log.v1.Command.create_token_v9:type_name -> seatkeeper.log.v1.CreateToken
+	16,  // 16: seatkeeper.log.v1.Command.install_licence_v2:type_name -> seatkeeper.log.v1.InstallLicence
+	16,  // 17: seatkeeper.log.v1.Command.install_licence_v3:type_name -> seatkeeper.log.v1.InstallLicence
+	24,  // 18: seatkeeper.log.v1.Command.set_cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	37,  // 19: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
+	18,  // 20: seatkeeper.log.v1.Command.borrow:type_name -> seatkeeper.log.v1.Borrow
+	19,  // 21: seatkeeper.log.v1.Command.renew_borrow:type_name -> seatkeeper.log.v1.RenewBorrow
+	20,  // 22: seatkeeper.log.v1.Command.return_early:type_name -> seatkeeper.log.v1.ReturnEarly
+	21,  // 23: seatkeeper.log.v1.Command.revoke_borrow:type_name -> seatkeeper.log.v1.RevokeBorrow
+	22,  // 24: seatkeeper.log.v1.Command.rotate_borrow_key:type_name -> seatkeeper.log.v1.RotateBorrowKey
+	41,  // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
+	42,  // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
+	43,  // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
+	46,  // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
+	47,  // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
+	45,  // 30: seatkeeper.log.v1.Command.hold_booking:type_name -> seatkeeper.log.v1.HoldBooking
+	48,  // 31: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
+	49,  // 32: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
+	16,  // 33: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
+	17,  // 34: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
+	37,  // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
+	53,  // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
+	23,  // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
+	16,  // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
+	16,  // 39: seatkeeper.log.v1.Command.install_licence_v8:type_name -> seatkeeper.log.v1.InstallLicence
+	55,  // 40: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
+	56,  // 41: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
+	60,  // 42: seatkeeper.log.v1.Command.set_prices:type_name -> seatkeeper.log.v1.SetPrices
+	64,  // 43: seatkeeper.log.v1.Command.claim_mirror:type_name -> seatkeeper.log.v1.ClaimMirror
+	65,  // 44: seatkeeper.log.v1.Command.update_mirror:type_name -> seatkeeper.log.v1.UpdateMirror
+	66,  // 45: seatkeeper.log.v1.Command.remove_mirror:type_name -> seatkeeper.log.v1.RemoveMirror
+	67,  // 46: seatkeeper.log.v1.Command.reserve_for_mirror:type_name -> seatkeeper.log.v1.ReserveForMirror
+	48,  // 47: seatkeeper.log.v1.Command.create_token_v5:type_name -> seatkeeper.log.v1.CreateToken
+	48,  // 48: seatkeeper.log.v1.Command.create_token_v7:type_name -> seatkeeper.log.v1.CreateToken
+	48,  // 49: seatkeeper.log.v1.Command.create_token_v9:type_name -> seatkeeper.log.v1.CreateToken
 	7,   // 50: seatkeeper.log.v1.Command.checkout_v5:type_name -> seatkeeper.log.v1.Checkout
-	17,  // 51: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
-	42,  // 52: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
-	44,  // 53: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
-	56,  // 54: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
-	50,  // 55: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
+	18,  // 51: seatkeeper.log.v1.Command.borrow_v5:type_name -> seatkeeper.log.v1.Borrow
+	43,  // 52: seatkeeper.log.v1.Command.make_booking_v5:type_name -> seatkeeper.log.v1.MakeBooking
+	45,  // 53: seatkeeper.log.v1.Command.hold_booking_v5:type_name -> seatkeeper.log.v1.HoldBooking
+	57,  // 54: seatkeeper.log.v1.Command.trust_key:type_name -> seatkeeper.log.v1.TrustKey
+	51,  // 55: seatkeeper.log.v1.Command.join_node:type_name -> seatkeeper.log.v1.JoinNode
 	7,   // 56: seatkeeper.log.v1.Command.checkout_v6:type_name -> seatkeeper.log.v1.Checkout
 	7,   // 57: seatkeeper.log.v1.Command.checkout_v9:type_name -> seatkeeper.log.v1.Checkout
-	17,  // 58: seatkeeper.log.v1.Command.borrow_v9:type_name -> seatkeeper.log.v1.Borrow
-	14,  // 59: seatkeeper.log.v1.Command.requeue:type_name -> seatkeeper.log.v1.Kill
-	26,  // 60: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
-	28,  // 61: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
-	27,  // 62: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
-	49,  // 63: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
-	57,  // 64: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
-	59,  // 65: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
-	61,  // 66: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
-	36,  // 67: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
+	18,  // 58: seatkeeper.log.v1.Command.borrow_v9:type_name -> seatkeeper.log.v1.Borrow
+	15,  // 59: seatkeeper.log.v1.Command.requeue:type_name -> seatkeeper.log.v1.Requeue
+	27,  // 60: seatkeeper.log.v1.Command.dispute_date:type_name -> seatkeeper.log.v1.DisputeDate
+	29,  // 61: seatkeeper.log.v1.Command.confirm_date:type_name -> seatkeeper.log.v1.ConfirmDate
+	28,  // 62: seatkeeper.log.v1.Command.fence_lost_grants:type_name -> seatkeeper.log.v1.FenceLostGrants
+	50,  // 63: seatkeeper.log.v1.Command.retire_node:type_name -> seatkeeper.log.v1.RetireNode
+	58,  // 64: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
+	60,  // 65: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
+	62,  // 66: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
+	37,  // 67: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
 	3,   // 68: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
 	4,   // 69: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
 	5,   // 70: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
@@ -6219,35 +6274,36 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	6,   // 75: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
 	6,   // 76: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
 	6,   // 77: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	31,  // 78: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,   // 79: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,   // 80: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,   // 81: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,   // 82: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,   // 83: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	32,  // 84: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	33,  // 85: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	35,  // 86: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	34,  // 87: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	37,  // 88: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	38,  // 89: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	39,  // 90: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,   // 91: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,   // 92: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,   // 93: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43,  // 94: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,   // 95: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	42,  // 96: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	51,  // 97: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	53,  // 98: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58,  // 99: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
-	60,  // 100: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	62,  // 101: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
-	102, // [102:102] is the sub-list for method output_type
-	102, // [102:102] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	6,   // 78: seatkeeper.log.v1.Requeue.refs:type_name -> seatkeeper.log.v1.Ref
+	32,  // 79: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,   // 80: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,   // 81: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,   // 82: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,   // 83: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,   // 84: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	33,  // 85: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	34,  // 86: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	36,  // 87: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	35,  // 88: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	38,  // 89: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	39,  // 90: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	40,  // 91: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,   // 92: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,   // 93: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,   // 94: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	44,  // 95: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,   // 96: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	43,  // 97: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	52,  // 98: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	54,  // 99: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	59,  // 100: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
+	61,  // 101: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	63,  // 102: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	103, // [103:103] is the sub-list for method output_type
+	103, // [103:103] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -6324,14 +6380,14 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_SetProducts)(nil),
 		(*Command_ApplyPolicyWithText)(nil),
 	}
-	file_seatkeeper_log_v1_log_proto_msgTypes[62].OneofWrappers = []any{}
+	file_seatkeeper_log_v1_log_proto_msgTypes[63].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
