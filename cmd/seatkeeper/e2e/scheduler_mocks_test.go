@@ -30,12 +30,45 @@ type mockScheduler struct {
 	sensor, sensorOutput string
 }
 
+// qselectMock selects from lines of job IDs and states as OpenPBS 22 and 23 do. Their server keeps a suspended job in the state
+// R, and looks only at the first letter of the selection to include or omit such a job. Only -T lists the subjobs of an array.
+func qselectMock(jobs string) string {
+	return `while getopts Ts:l: option; do
+		case $option in T) subjobs=1 ;; s) states=$OPTARG ;; l) ;; *) exit 2 ;; esac
+	done
+	echo '` + jobs + `' | while read -r id state; do
+		case $id/$subjobs in *]*/) continue ;; esac
+		case $state/$states in
+		*/ | S/S*) echo "$id" ;;
+		S/R*) ;;
+		S/*R* | "$state"/*"$state"*) echo "$id" ;;
+		esac
+	done`
+}
+
+// bjobsMock prints the fields that -o names. Each line has a job's ID, index, state, user, project and requirement. The jobs
+// belong to other users than the caller, so only "-u all" lists them.
+func bjobsMock(jobs string) string {
+	return `while [ $# -gt 0 ]; do
+		case $1 in -u) shift; users=$1 ;; -o) shift; format=$1 ;; -noheader) bare=1 ;; *) exit 255 ;; esac
+		shift
+	done
+	[ "$users" = all ] || exit 0
+	[ -n "$bare" ] || echo "$format"
+	case $format in *"delimiter='|'") delimiter='|' ;; *) delimiter=' ' ;; esac
+	echo '` + jobs + `' | while read -r jobid jobindex stat user proj_name combined_resreq; do
+		line=
+		for field in ${format% delimiter=*}; do eval "line=\$line\$delimiter\${$field?}"; done
+		echo "${line#?}"
+	done`
+}
+
 var mockSchedulers = []mockScheduler{{
 	name: "pbs",
 	commands: map[string]string{
 		"qstat": `[ "$*" = "-f 41[3].head" ] && printf '%s\n' "Job Id: $2" "    Resource_List.mem = 4gb" "    Resource_List.mesh = 1" \
 			"    Resource_List.ncpus = 8" "    Resource_List.select = 1:ncpus=8" "    Resource_List.solver = $SEATS"`,
-		"qselect": `printf '%s\n' 40.head '41[3].head'`,
+		"qselect": qselectMock("40.head R\n41[3].head R"),
 	},
 	job:    `PBS_JOBID='41[3].head'`,
 	prolog: `pbs/prologue "$PBS_JOBID" $(id -un) staff`, starter: ". pbs/profile.sh;", epilog: `pbs/epilogue "$PBS_JOBID" $(id -un) staff`,
@@ -43,7 +76,7 @@ var mockSchedulers = []mockScheduler{{
 	sensor: "pbs/free solver; pbs/free unknown", sensorOutput: "1\n0\n",
 }, {
 	name:     "lsf",
-	commands: map[string]string{"bjobs": `printf '%s\n' '40 0 RUN' '41 3 RUN' '41 4 PEND'`, "sleep": `kill $PPID`},
+	commands: map[string]string{"bjobs": bjobsMock("40 0 RUN\n41 3 RUN\n41 4 PEND"), "sleep": `kill $PPID`},
 	job: `LSB_JOBID=41 LSB_JOBINDEX=3 LSFUSER=$(id -un) LSB_EXIT_PRE_ABORT=99 ` +
 		`LSB_EFFECTIVE_RSRCREQ="select[type == local] rusage[mem=4096.00,solver=$SEATS.00:duration=1m:mesh=1.00/job] span[hosts=1]"`,
 	prolog: "lsf/pre-exec", starter: ". lsf/starter;", epilog: "lsf/post-exec",
@@ -92,6 +125,7 @@ func TestSchedulerScriptsDelayAJobUntilSeatsAreSetAsideForIt(t *testing.T) {
 			t.Run("QOS of Slurm", func(t *testing.T) { bookForSlurmQOS(t, f) })
 			t.Run("editions", func(t *testing.T) { bookEditions(t, f) })
 			t.Run("job prefix", func(t *testing.T) { bookWithPrefix(t, f) })
+			t.Run("suspended and unreachable jobs", func(t *testing.T) { extendStartedJobs(t, f) })
 			t.Run("postponed PBS jobs", func(t *testing.T) { postponePBSJobs(t, f) })
 		}
 		t.Run("Slurm remote licenses", func(t *testing.T) { syncRemoteLicenses(t, f) })
@@ -142,6 +176,34 @@ func (f *farm) wantExtended(t *testing.T, script string) {
 	}
 }
 
+// extendStartedJobs checks that a job keeps its booking in every state in which it has started and may continue, and in no other.
+func extendStartedJobs(t *testing.T, f *farm) {
+	f.writeSettings("BOOK_FOR=3h")
+	defer f.writeSettings("")
+	f.mockProgram("qselect", qselectMock("1.head R\n2.head S\n3.head U\n4[1].head R\n5.head Q"))
+	f.mockProgram("bjobs", bjobsMock("1 0 RUN\n2 0 SSUSP\n3 0 USUSP\n4 1 UNKWN\n5 0 PSUSP"))
+	for scheduler, jobs := range map[string][]string{
+		"pbs": {"pbs-1.head", "pbs-2.head", "pbs-3.head", "pbs-4[1].head", "pbs-5.head"},
+		"lsf": {"lsf-1.0", "lsf-2.0", "lsf-3.0", "lsf-4.1", "lsf-5.0"},
+	} {
+		for _, job := range jobs {
+			f.mustSucceed(t, "booking", "create", job, "solver", "--for", "1h")
+		}
+		var list pb.BookingListResponse
+		mustJSON(t, f.sh(t, 0, scheduler+"/extend >&2 && seatkeeper booking list --json"), &list)
+		if len(list.Bookings) != len(jobs) {
+			t.Errorf("the bookings are %v, want %v", list.Bookings, jobs)
+		}
+		for _, b := range list.Bookings {
+			pending := b.Id == jobs[4]
+			if extended := int64(b.RemainingMs) > time.Hour.Milliseconds(); extended == pending {
+				t.Errorf("after %s/extend, %s expires in %d ms", scheduler, b.Id, b.RemainingMs)
+			}
+			f.mustSucceed(t, "booking", "cancel", b.Id)
+		}
+	}
+}
+
 // bookSlurmAlternatives tests jobs that request one of several licenses, such as "solver:2|mesh". It uses a mock, because
 // Debian's Slurm does not accept that syntax.
 func bookSlurmAlternatives(t *testing.T, f *farm) {
@@ -182,9 +244,9 @@ func bookReservedSeats(t *testing.T, f *farm) {
 	f.writeScript("policy.yaml", "reserve: [{feature: solver, project: wing, seats: 5}]")
 	f.sh(t, 0, "seatkeeper policy apply policy.yaml")
 	defer f.sh(t, 0, "echo {} >policy.yaml; seatkeeper policy apply policy.yaml")
-	f.mockProgram("qselect", "echo 43.head")
+	f.mockProgram("qselect", qselectMock("43.head Q"))
 	f.mockProgram("qstat", `printf '%s\n' "Job Id: 43.head" " Job_Owner = ann@login" " project = wing" " Resource_List.select = 2:solver=2"`)
-	f.mockProgram("bjobs", `echo 'PEND|ann|wing|rusage[solver=4.00]'`)
+	f.mockProgram("bjobs", bjobsMock("43 0 PEND ann wing rusage[solver=4.00]"))
 	f.mockProgram("bpost", `echo "$@" >"$FARM/posted"`)
 	f.mockProgram("sleep", "kill $PPID") // terminates LSF's load reporting script (ELIM) after its first report
 	for _, line := range []string{

@@ -142,10 +142,11 @@ func (l lsf) report(ctx context.Context, _ []string, r *refusal) error {
 	return err
 }
 
+// active includes jobs in the state UNKWN. LSF cannot reach their hosts, but they usually keep running.
 func (l lsf) active(ctx context.Context) (names []string, err error) {
 	out, err := l.run(ctx, "bjobs", "-u", "all", "-noheader", "-o", "jobid jobindex stat")
 	for line := range strings.Lines(out) {
-		if f := strings.Fields(line); len(f) == 3 && slices.Contains([]string{"RUN", "USUSP", "SSUSP"}, f[2]) {
+		if f := strings.Fields(line); len(f) == 3 && slices.Contains([]string{"RUN", "USUSP", "SSUSP", "UNKWN"}, f[2]) {
 			names = append(names, lsfBooking(f[0], f[1]))
 		}
 	}

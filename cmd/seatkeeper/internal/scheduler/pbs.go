@@ -89,7 +89,7 @@ func (p pbs) report(ctx context.Context, args []string, r *refusal) error {
 }
 
 func (p pbs) active(ctx context.Context) (names []string, err error) {
-	out, err := p.run(ctx, "qselect", "-T", "-s", "RSU")
+	out, err := p.run(ctx, "qselect", "-T", "-s", "SRU") // OpenPBS omits suspended jobs if R comes first
 	for id := range strings.FieldsSeq(out) {
 		names = append(names, p.booking([]string{id}))
 	}
