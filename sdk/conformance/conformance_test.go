@@ -85,6 +85,7 @@ var scenarios = []struct {
 	}},
 	{"a job that follows a crashed one is charged for its own time", nextJobIsChargedAsItself},
 	{"a seat becomes invalid before the cluster frees it, and is recovered", seatsOutlastOutages},
+	{"a requeued seat comes back from the queue, but only with reacquire", requeuedSeatComesBack},
 	{"the proxy option reaches a server that has no direct route", func(m *machine) {
 		away := unreachableServerEnv(m.t)
 		routes := map[string]string{strings.TrimPrefix(away, "SEATKEEPER_ADDR="): m.Addresses[0]}

@@ -49,6 +49,35 @@ func seatsOutlastOutages(m *machine) {
 	suspended.exit()
 }
 
+func requeuedSeatComesBack(m *machine) {
+	manual, keeping, urgent := m.start(), m.start(), m.start()
+	manual.do("take draw")
+	keeping.do("keep single")
+	urgent.send("queue single")
+	m.awaitQueue(1)
+	m.command("kill", "--requeue", "--feature", "draw")
+	m.command("kill", "--requeue", "--feature", "single")
+	urgent.expectResponse("ok")
+
+	manual.do("lose draw")
+	manual.expect("show draw", "requeued")
+	manual.expect("await draw", "false")
+	manual.expect("reacquiring draw", "false")
+	m.awaitQueue(1)
+	keeping.expectReacquiring("single")
+	urgent.exit()
+	keeping.expect("await single", "true")
+	keeping.awaitNotification("single", "valid")
+	keeping.expect("show single", m.wantKeptOutput("single"))
+	m.awaitLeases(1)
+	manual.exit()
+
+	m.command("kill", "--feature", "single")
+	keeping.expectFinalLoss("single")
+	keeping.expect("show single", "removed_by_admin")
+	keeping.exit()
+}
+
 func (d *driver) expectReacquiring(feature string) {
 	d.t.Helper()
 	d.expect("valid "+feature, "false")
