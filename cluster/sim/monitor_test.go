@@ -127,6 +127,14 @@ func TestInvariantsAreCheckedAfterEachCommandOfALogEntry(t *testing.T) {
 			j.entry(policyOfRules(short), checkInFor(1), policyOfRules())
 			j.pass(8) // the queued client never collects the seat that is being held for it
 		}},
+		{"a job's seats are requeued, and it gets them back", func(j *monitoredLog) {
+			job := checkoutFor(1, time.Minute, "cad")
+			job.Booking = "job"
+			j.entry(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour}, job)
+			var held []lease.Lease
+			j.fsm.Read(func(ld *lease.Ledger) { held = leasesOfJob(ld, "job") })
+			j.entry(lease.Kill{Refs: j.w.exempt(held...), Requeue: true, Booking: "job"}, checkoutFor(2, 0, "cad"), checkoutFor(3, 0, "cad"), job, checkInFor(2))
+		}},
 		{"an offer is borrowed in the entry that makes it", func(j *monitoredLog) {
 			j.entry(checkoutFor(1, 0, "field"), checkoutFor(3, 0, "field"), checkoutFor(4, 0, "field"))
 			j.entry(checkoutFor(2, time.Minute, "field"))

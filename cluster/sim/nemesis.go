@@ -232,8 +232,8 @@ func (w *world) injectFaults(ctx context.Context) {
 	}
 }
 
-// operate simulates an operator who kills leases and changes the license's seat count. operate also proposes invalid
-// expirations, which the state machine must reject.
+// operate simulates an operator who kills or requeues leases and changes the license's seat count. operate also proposes
+// invalid expirations, which the state machine must reject.
 func (w *world) operate(ctx context.Context) {
 	rnd := stream(w.cfg.Seed, 3)
 	for ctx.Err() == nil {
@@ -251,12 +251,7 @@ func (w *world) operate(ctx context.Context) {
 		switch p := rnd.IntN(10); {
 		case p < 1 && len(leases) > 0 && rnd.IntN(2) == 0:
 			l := leases[rnd.IntN(len(leases))]
-			if l.State != lease.Borrowed && l.State != lease.Quarantined { // seats of borrowed and quarantined leases stay in use after a kill
-				w.mu.Lock()
-				w.killed[l.ID] = true // exempt the lease from the exclusivity check
-				w.mu.Unlock()
-			}
-			cmd = lease.Kill{Refs: []lease.Ref{l.Ref}, By: "operator"}
+			cmd = lease.Kill{Refs: w.exempt(l), By: "operator", Requeue: l.ID%2 == 0}
 		case p < 2:
 			cmd = lease.InstallLicense{License: w.license(1 + rnd.IntN(4)), Replace: true}
 		case len(leases) > 0:
@@ -280,6 +275,19 @@ func (w *world) operate(ctx context.Context) {
 		n.Propose(short, cmd)
 		cancel()
 	}
+}
+
+// exempt excludes leases that the operator is about to end from the exclusivity check, and returns their references.
+func (w *world) exempt(leases ...lease.Lease) (refs []lease.Ref) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, l := range leases {
+		if l.State != lease.Borrowed && l.State != lease.Quarantined { // their seats stay in use after a kill
+			w.killed[l.ID] = true
+		}
+		refs = append(refs, l.Ref)
+	}
+	return refs
 }
 
 // checkReads checks invariant R2: a successful read reflects every write that was acknowledged before it began.

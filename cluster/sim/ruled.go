@@ -12,7 +12,7 @@ import (
 
 // A simulation with Config.Ruled set (a "ruled world") exercises the license rules. The simulation then uses more
 // complex licenses and a policy that changes while seats are in use. Clients queue, book, borrow and make partial
-// checkouts. The simulated operator also revokes borrowed seats, cancels bookings and restores backups.
+// checkouts. The simulated operator also revokes borrowed seats, cancels or requeues bookings and restores backups.
 
 // ruledFeatures lists the items that clients request if Config.Ruled is set. Clients always request the same number of
 // seats of a feature, so that a repeated checkout matches the lease that they already hold.
@@ -133,7 +133,7 @@ func (w *world) firstRules() {
 }
 
 // rule simulates an operator if Config.Ruled is set. The operator changes the policy, revokes borrowed
-// seats, cancels bookings and occasionally restores a backup.
+// seats, cancels or requeues bookings and occasionally restores a backup.
 func (w *world) rule(ctx context.Context) {
 	rnd := stream(w.cfg.Seed, 5)
 	var backup []byte
@@ -175,6 +175,11 @@ func (w *world) rule(ctx context.Context) {
 			w.logf("a backup is restored")
 			n.Restore(short, bytes.NewReader(backup), restoreByOperator)
 			backup = nil
+		case p == 9 && len(booked) > 0:
+			job := booked[rnd.IntN(len(booked))].ID
+			var held []lease.Lease
+			n.ReadStale(func(ld *lease.Ledger) { held = leasesOfJob(ld, job) })
+			n.Propose(short, lease.Kill{Refs: w.exempt(held...), By: "operator", Requeue: true, Booking: job})
 		}
 		cancel()
 	}

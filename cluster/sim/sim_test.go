@@ -93,7 +93,7 @@ func (s *reportTotals) add(r *Report) {
 		&s.Entries: r.Entries, &s.Stale: r.Stale, &s.Epochs: r.Epochs, &s.Grants: r.Grants, &s.Replays: r.Replays,
 		&s.Renewals: r.Renewals, &s.Expirations: r.Expirations, &s.Denials: r.Denials, &s.Restores: r.Restores,
 		&s.Succeeded: r.Succeeded, &s.Queued: r.Queued, &s.Offered: r.Offered, &s.Crowds: r.Crowds, &s.Booked: r.Booked, &s.BookedAfterWait: r.BookedAfterWait, &s.Borrowed: r.Borrowed, &s.Policies: r.Policies, &s.Restored: r.Restored, &s.Replaced: r.Replaced, &s.Downgrades: r.Downgrades,
-		&s.Acknowledged: r.Acknowledged, &s.PowerFailures: r.PowerFailures, &s.Waited: r.Waited,
+		&s.Requeued: r.Requeued, &s.Acknowledged: r.Acknowledged, &s.PowerFailures: r.PowerFailures, &s.Waited: r.Waited,
 	} {
 		*to += n
 	}
@@ -103,9 +103,9 @@ func (s *reportTotals) add(r *Report) {
 
 func (s *reportTotals) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d runs, %.1f virtual hours: %d entries (%d stale), %d epochs, %d acknowledged, %d grants, %d replays, %d renewals, %d expirations, %d denials, %d restores, %d power failures within a write; %d newcomers waited for seats of vanished holders, at most %v\nruled: %d queue entries, %d grants from it, %d crowds that left it, %d bookings and %d more after a wait, %d borrowings, %d changes of policy or license, %d restores of backups; %d leases replaced on shared seats, %d downgrades of an edition in use\nfaults:",
+	fmt.Fprintf(&b, "%d runs, %.1f virtual hours: %d entries (%d stale), %d epochs, %d acknowledged, %d grants, %d replays, %d renewals, %d expirations, %d denials, %d restores, %d power failures within a write; %d newcomers waited for seats of vanished holders, at most %v\nruled: %d queue entries, %d grants from it, %d crowds that left it, %d bookings and %d more after a wait, %d requeues, %d borrowings, %d changes of policy or license, %d restores of backups; %d leases replaced on shared seats, %d downgrades of an edition in use\nfaults:",
 		s.runs, s.Virtual.Hours(), s.Entries, s.Stale, s.Epochs, s.Acknowledged, s.Grants, s.Replays, s.Renewals, s.Expirations, s.Denials, s.Restores, s.PowerFailures, s.Waited, s.Slowest.Round(time.Millisecond),
-		s.Queued, s.Offered, s.Crowds, s.Booked, s.BookedAfterWait, s.Borrowed, s.Policies, s.Restored, s.Replaced, s.Downgrades)
+		s.Queued, s.Offered, s.Crowds, s.Booked, s.BookedAfterWait, s.Requeued, s.Borrowed, s.Policies, s.Restored, s.Replaced, s.Downgrades)
 	for _, name := range slices.Sorted(maps.Keys(s.Faults)) {
 		fmt.Fprintf(&b, " %s %d", name, s.Faults[name])
 	}
@@ -161,7 +161,7 @@ func TestInvariantsHoldUnderFaults(t *testing.T) {
 	if total.runs >= 10 && (total.Grants == 0 || total.Succeeded == 0 || total.runs >= 50 && total.Replaced == 0 || total.Expirations == 0 || total.Epochs < 2*total.runs || total.Waited == 0 || total.PowerFailures == 0) {
 		t.Error("the runs are inconclusive: too little happened in them")
 	}
-	if total.runs >= 10 && (total.Queued == 0 || total.Offered == 0 || total.Crowds == 0 || total.Booked == 0 || total.BookedAfterWait == 0 || total.Borrowed == 0 || total.Policies == 0 || *ruled && (total.Restored == 0 || total.Downgrades == 0)) {
+	if total.runs >= 10 && (total.Queued == 0 || total.Offered == 0 || total.Crowds == 0 || total.Booked == 0 || total.BookedAfterWait == 0 || total.Requeued == 0 || total.Borrowed == 0 || total.Policies == 0 || *ruled && (total.Restored == 0 || total.Downgrades == 0)) {
 		t.Error("the runs are inconclusive: they exercised too few of the license rules")
 	}
 }

@@ -123,6 +123,8 @@ func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 				m.revoke(id)
 			}
 		}
+	case *logv1.Command_Requeue:
+		m.requeued(l, k.Requeue, done)
 	case *logv1.Command_Renew:
 		if done {
 			m.collected(r.Leases)

@@ -80,6 +80,8 @@ type Report struct {
 	Queued, Offered, Booked, Borrowed, Policies, Restored int
 	// BookedAfterWait counts the bookings that were served from the queue.
 	BookedAfterWait int
+	// Requeued counts the operator's requeues.
+	Requeued int
 	// Crowds counts the crowds of which at least half joined the queue and then gave up together.
 	Crowds int
 	// Replaced counts the leases that missed their heartbeats and were replaced on a shared seat by another session.

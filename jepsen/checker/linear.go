@@ -295,7 +295,7 @@ func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history
 		byFeature(c.Result.Leases, func(x history.AuditLease) (string, uint64) { return x.Feature, x.ID }, func(feature string, ids []uint64) {
 			add(feature, step{kind: stepHold, session: session, leases: ids})
 		})
-	case history.KindCheckin, history.KindKill, history.KindExpire:
+	case history.KindCheckin, history.KindKill, history.KindRequeue, history.KindExpire:
 		if !c.Result.Replayed {
 			release(c.Result.Released)
 		}

@@ -328,11 +328,15 @@ func (m *mini) apply(index uint64, c *history.Command) (ended []history.AuditEnd
 			}
 		}
 		s.seq, s.last, s.closed = c.Seq, c, c.Close
-	case history.KindKill:
+	case history.KindKill, history.KindRequeue:
+		why := "removed_by_admin"
+		if c.Kind == history.KindRequeue && !m.bugs["final requeue"] {
+			why = "requeued"
+		}
 		for _, r := range c.Refs {
 			for _, l := range slices.Clone(m.leases) {
 				if l.id == r.ID {
-					x := m.end(l, "removed_by_admin")
+					x := m.end(l, why)
 					c.Result.Released = append(c.Result.Released, x)
 					ended = append(ended, x)
 				}

@@ -65,7 +65,7 @@ func (c *miniClient) gaveUp(t int64, done history.Op, then func(t int64, done *h
 	case *history.Checkin:
 		done.Value = &history.Checkin{Close: v.Close}
 	case *history.Kill:
-		done.Value = &history.Kill{IDs: v.IDs}
+		done.Value = &history.Kill{IDs: v.IDs, Requeue: v.Requeue}
 	case *history.Status:
 		done.Value = &history.Status{}
 	case *history.Verify:
@@ -242,16 +242,20 @@ func (c *miniClient) write(t int64) {
 	m.record(op, t)
 }
 
-// watch reads the pool status, verifies leases, and occasionally kills a lease.
+// watch reads the pool status, verifies leases, and occasionally kills or requeues a lease.
 func (c *miniClient) watch(t int64) {
 	m := c.m
 	next := func(at int64, _ *history.Op) { m.at(at+sec/5, c.watch) }
 	switch n := m.rnd.IntN(40); {
 	case n == 0 && len(m.leases) > 0 && t > 5*sec && t < 70*sec:
 		id, session := m.leases[0].id, m.leases[0].s.id
-		c.call(t, history.Op{F: history.FKill, Value: &history.Kill{IDs: []uint64{id}}}, func(at int64, done *history.Op) bool {
-			e := m.commit(at, history.Command{Kind: history.KindKill, Refs: []history.Ref{{ID: id}}})
-			v := &history.Kill{IDs: []uint64{id}, Result: history.Done}
+		kind, requeue := history.KindKill, id%2 == 0
+		if requeue {
+			kind = history.KindRequeue
+		}
+		c.call(t, history.Op{F: history.FKill, Value: &history.Kill{IDs: []uint64{id}, Requeue: requeue}}, func(at int64, done *history.Op) bool {
+			e := m.commit(at, history.Command{Kind: kind, Refs: []history.Ref{{ID: id}}})
+			v := &history.Kill{IDs: []uint64{id}, Requeue: requeue, Result: history.Done}
 			for _, x := range e.Commands[0].Result.Released {
 				v.Killed = append(v.Killed, history.Lease{ID: x.ID, Token: x.Token, Feature: x.Feature, Session: session})
 			}

@@ -266,6 +266,7 @@ var mutations = []struct {
 	}, "C12", ""},
 
 	{"one seat too many is granted", []string{"capacity"}, nil, "C0 C1 C2 C3", ""},
+	{"a requeue is final", []string{"final requeue"}, nil, "C1", ""},
 	{"a check-in does not release its seats", []string{"forget"}, nil, "C1 C2", ""},
 	{"the leases of a crashed client are never reclaimed", []string{"leak"}, nil, "C0 C1 C5 C10", ""},
 }

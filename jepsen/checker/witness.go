@@ -108,6 +108,9 @@ func matchesCommand(p history.Pair, c *history.Command) bool {
 	if v, ok := p.Invoke.Value.(*history.Book); ok && v.QueueMS > 0 {
 		return c.Kind == history.KindHold && c.Booking == v.ID
 	}
+	if v, ok := p.Invoke.Value.(*history.Kill); ok && v.Requeue {
+		return c.Kind == history.KindRequeue
+	}
 	op := p.Done
 	return c.Kind == kinds[op.F] && (op.Session == "" || op.F == history.FKill || op.Session == c.Session) &&
 		(op.Seq == 0 || op.Seq == c.Seq) && (op.Incarnation == 0 || c.Incarnation == 0 || op.Incarnation == c.Incarnation)

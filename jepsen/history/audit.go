@@ -65,6 +65,7 @@ const (
 	KindExpire        = "expire"
 	KindExpireSession = "expire_session"
 	KindKill          = "kill"
+	KindRequeue       = "requeue"
 	KindInstall       = "install_licence"
 	KindRemove        = "remove_licence"
 	KindFence         = "fence"
@@ -110,8 +111,8 @@ type Command struct {
 	Replaces      []Crashed `json:"replaces,omitempty"`
 
 	// Refs are the leases that the command applies to. A renew command lists the leases that the client holds, and a
-	// kill command lists the leases to revoke. A checkin command lists the leases to release, where an empty list means
-	// all.
+	// kill or requeue command lists the leases to end. A checkin command lists the leases to release, where an empty list
+	// means all.
 	Refs   []Ref  `json:"refs,omitempty"`
 	Close  bool   `json:"close,omitempty"`  // checkin
 	Reason string `json:"reason,omitempty"` // checkin: the requested release reason
@@ -128,7 +129,7 @@ type Command struct {
 	LicenseVendor string `json:"licence_vendor,omitempty"`
 
 	Restore *AuditRestore `json:"restore,omitempty"` // restore, restore_part
-	By      string        `json:"by,omitempty"`      // kill, restore
+	By      string        `json:"by,omitempty"`      // kill, requeue, restore
 
 	// DateMS is the date that a tick or confirm_date command gives the calendar, or 0.
 	DateMS int64 `json:"date_ms,omitempty,string"`

@@ -127,6 +127,8 @@ type Kill struct {
 	Host    string   `json:"host,omitempty"`
 	Session string   `json:"session,omitempty"`
 	Feature string   `json:"feature,omitempty"`
+	// Requeue lets the programs get their seats back.
+	Requeue bool `json:"requeue,omitempty"`
 
 	Result Result  `json:"result,omitempty"`
 	Killed []Lease `json:"killed,omitempty"`

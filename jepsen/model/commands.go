@@ -267,7 +267,9 @@ func (h *House) expireSession(c *history.Command) {
 	}
 }
 
-func (h *House) kill(c *history.Command) {
+const requeued = "requeued"
+
+func (h *House) kill(c *history.Command, why string) {
 	if !h.expectReason(c, "") {
 		return
 	}
@@ -277,8 +279,8 @@ func (h *House) kill(c *history.Command) {
 			hit = append(hit, t)
 		}
 	}
-	h.releasedAre(c, hit, "removed_by_admin")
+	h.releasedAre(c, hit, why)
 	for _, t := range hit {
-		h.drop(t.id, "removed_by_admin")
+		h.drop(t.id, why)
 	}
 }

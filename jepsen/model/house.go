@@ -210,7 +210,9 @@ func (h *House) applyCommand(c *history.Command) {
 	case history.KindExpireSession:
 		h.expireSession(c)
 	case history.KindKill:
-		h.kill(c)
+		h.kill(c, "removed_by_admin")
+	case history.KindRequeue:
+		h.kill(c, requeued)
 	case history.KindInstall:
 		h.install(c)
 	case history.KindRemove:

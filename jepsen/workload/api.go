@@ -42,6 +42,7 @@ type api interface {
 	Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error)
 	Leases(context.Context, *pb.LeasesRequest) (*pb.LeasesResponse, error)
 	Kill(context.Context, *pb.KillRequest) (*pb.KillResponse, error)
+	Requeue(context.Context, *pb.KillRequest) (*pb.KillResponse, error)
 	// Drop closes all connections; the next call opens new ones.
 	Drop()
 }
@@ -98,6 +99,10 @@ func (a *sdkAPI) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillResponse,
 	return a.c.Cluster().Kill(ctx, r)
 }
 
+func (a *sdkAPI) Requeue(ctx context.Context, r *pb.KillRequest) (*pb.KillResponse, error) {
+	return a.c.Cluster().Requeue(ctx, r)
+}
+
 // httpAPI calls the service with plain HTTP and JSON. Like curl -L, it contacts one node per call, follows
 // redirects and does not retry.
 type httpAPI struct {
@@ -144,6 +149,10 @@ func (a *httpAPI) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyRe
 }
 func (a *httpAPI) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillResponse, error) {
 	return post(ctx, a, "/v1/kill", r, &pb.KillResponse{})
+}
+
+func (a *httpAPI) Requeue(ctx context.Context, r *pb.KillRequest) (*pb.KillResponse, error) {
+	return post(ctx, a, "/v1/requeue", r, &pb.KillResponse{})
 }
 
 func (a *httpAPI) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusResponse, error) {

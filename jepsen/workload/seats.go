@@ -150,16 +150,20 @@ func entryOf(l *pb.LeaseEntry) history.Lease {
 	return x
 }
 
-// kill revokes a random lease of a feature, as an operator would.
+// kill revokes or requeues a random lease of a feature, as an operator would.
 func (h *holder) kill(ctx context.Context, feature string) {
 	listed := readLeases(ctx, h.recording, h.api, h.tenant, feature, false, "")
 	if listed == nil || len(listed.Leases) == 0 {
 		return
 	}
 	victim := listed.Leases[h.rng.IntN(len(listed.Leases))]
-	ask := history.Kill{IDs: []uint64{victim.Id}}
+	ask := history.Kill{IDs: []uint64{victim.Id}, Requeue: h.rng.IntN(2) == 0}
+	end := h.api.Kill
+	if ask.Requeue {
+		end = h.api.Requeue
+	}
 	h.recording.do(h.op(history.FKill, h.recording.newRequest(), 0, &ask), func() outcome {
-		answer, err := h.api.Kill(ctx, &pb.KillRequest{Tenant: h.tenant, LeaseIds: ask.IDs})
+		answer, err := end(ctx, &pb.KillRequest{Tenant: h.tenant, LeaseIds: ask.IDs})
 		if err != nil {
 			return outcome{err: err}
 		}
