@@ -305,6 +305,7 @@ func TestTenantScopedAdminIsLimitedToItsTenant(t *testing.T) {
 		{"GET", "/v1/leases?tenant=default", "", 403},
 		{"GET", "/v1/leases", "", 200},
 		{"POST", "/v1/kill", `{"tenant":"default","user":"ann"}`, 403},
+		{"POST", "/v1/requeue", `{"tenant":"default","user":"ann"}`, 403},
 		{"GET", "/v1/usage?tenant=default", "", 403},
 		{"GET", "/v1/tokens", "", 403},
 		{"POST", "/v1/operator/transfer-leader", `{}`, 403},

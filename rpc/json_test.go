@@ -159,6 +159,8 @@ func TestBadRequestsAreRefusedWithAOneLineMessage(t *testing.T) {
 		{"unknown session", "/v1/renew", `{"session_id":"` + strings.Repeat("ab", 16) + `","session_secret":"s"}`, 404, lease.SessionUnknown, nil},
 		{"lease id zero", "/v1/checkin", `{"session_id":"` + strings.Repeat("ab", 16) + `","session_secret":"s","lease_ids":[0]}`, 400, lease.Invalid, []string{"lease ID"}},
 		{"kill everybody", "/v1/kill", `{}`, 400, lease.Invalid, []string{"no leases selected"}},
+		{"requeue everybody", "/v1/requeue", `{}`, 400, lease.Invalid, []string{"no leases selected"}},
+		{"requeue a booking and a user", "/v1/requeue", `{"booking":"job","user":"ann"}`, 400, lease.Invalid, []string{"cannot be combined"}},
 		{"verify nothing", "/v1/verify", `{}`, 400, lease.Invalid, []string{"lease_id"}},
 		{"unsigned license", "/v1/licenses", `{"file":"` + base64.StdEncoding.EncodeToString([]byte("free seats")) + `"}`, 403, lease.Forbidden, nil},
 		{"no license", "/v1/licenses", `{}`, 400, lease.Invalid, []string{"file"}},

@@ -179,9 +179,10 @@ func TestViewerCanPreviewButNotMakeAChange(t *testing.T) {
 		"/v1/trusted-keys":        `"key":"` + third + `"`,
 		"/v1/trusted-keys/remove": `"key":"` + other + `"`,
 		"/v1/kill":                `"user":"ann"`,
+		"/v1/requeue":             `"user":"ann"`,
 	} {
 		wantRefusal(t, s.post(t, path, "{"+fields+"}", viewer...), http.StatusForbidden, lease.Forbidden)
-		if slices.Contains([]string{"/v1/products", "/v1/trusted-keys", "/v1/kill"}, path) {
+		if slices.Contains([]string{"/v1/products", "/v1/trusted-keys", "/v1/kill", "/v1/requeue"}, path) {
 			fields += `,"dry_run":true`
 		} else {
 			path += "/check"
@@ -305,8 +306,11 @@ func TestPreviewOfARevocationNamesThePrograms(t *testing.T) {
 	s.start(time.Hour, "ann", "bob", "gus")
 	wantText(t, "kill", s.look("/v1/kill", `"user":"ann","dry_run":true`).affected(), "loses_seat 1 [ann]")
 	wantText(t, "kill of a waiter", s.look("/v1/kill", `"user":"gus","dry_run":true`).affected(), "wait_ends 1 [gus]")
+	wantText(t, "requeue", s.look("/v1/requeue", `"user":"ann","dry_run":true`).affected(), "requeued 1 [ann]")
+	wantText(t, "requeue of a waiter", s.look("/v1/requeue", `"user":"gus","dry_run":true`).affected(), "")
 	s.send("/v1/policy", `"policy":{"rules":[{"kind":"min_kill","time_ms":120000}]}`)
 	wantText(t, "kill of a protected lease", s.look("/v1/kill", `"user":"ann","dry_run":true`).affected(), "protected 0 []")
+	wantText(t, "requeue of a protected lease", s.look("/v1/requeue", `"user":"ann","dry_run":true`).affected(), "protected 0 []")
 
 	first := s.node.createToken(t, access.Token{Role: access.Admin})
 	admin := []string{"Authorization", "Bearer " + first}

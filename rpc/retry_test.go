@@ -90,6 +90,7 @@ func TestSDKAndFollowerAgreeOnWhichRequestsToRetry(t *testing.T) {
 	}{
 		{"by user", &pb.KillRequest{User: "ann"}, false},
 		{"by handle", &pb.KillRequest{Handles: []uint32{1}}, false},
+		{"by booking", &pb.KillRequest{Booking: "job"}, false},
 		{"by ID and handle", &pb.KillRequest{LeaseIds: []uint64{1}, Handles: []uint32{1}}, false},
 		{"by ID", &pb.KillRequest{LeaseIds: []uint64{1}, User: "ann"}, true},
 		{"as a dry run", &pb.KillRequest{User: "ann", DryRun: true}, true},

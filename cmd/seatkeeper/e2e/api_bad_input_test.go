@@ -130,6 +130,8 @@ func testBadCommands(t *testing.T, s *testCluster) {
 		{cli.ExitError1, []string{"run", "cat", "--", "true"}},
 		{cli.ExitNotAllowed, []string{"verify", "1", "--token", "1"}},
 		{cli.ExitUsage, []string{"kill"}},
+		{cli.ExitUsage, []string{"kill", "--requeue"}},
+		{cli.ExitUsage, []string{"kill", "--requeue", "--booking", "job", "--user", "ann"}},
 		{cli.ExitUsage, []string{"status", "-o", "xml"}},
 		{cli.ExitError1, []string{"renew", "--state", filepath.Join(t.TempDir(), "none")}},
 		{cli.ExitConfig, []string{"status", "--config", writeTempFile(t, "typo.yaml", "client:\n  adress: x\n")}},

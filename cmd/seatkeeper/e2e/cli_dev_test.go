@@ -303,7 +303,9 @@ func testKill(t *testing.T, ready dev.Ready) {
 	if out := runAt(ready, t, 1, "renew", "--state", state); !strings.Contains(out, "removed_by_admin") {
 		t.Errorf("renew after the revocation printed: %s", out)
 	}
-	runAt(ready, t, 0, "kill", "--feature", "solver")
+	if out := runAt(ready, t, 0, "kill", "--requeue", "--feature", "solver"); !strings.Contains(out, "1 lease requeued") {
+		t.Errorf("requeue says %s", out)
+	}
 
 	for range 4 { // four checkouts by the same user on the same host share one seat
 		runAt(ready, t, 0, "checkout", "solver", "--user", "ann", "--host", "h1")

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // Each subtest has its own feature with two seats, and a second one whose name ends with "-inner". Leases expire after 3 seconds.
@@ -56,14 +57,19 @@ func TestRunPausesItsCommandWhileItHasNoSeat(t *testing.T) {
 		"survivor":    runCase.pausesAJobThatSurvivedAnEarlierSIGTERM,
 		"wakes":       runCase.wakesACommandOnADesktop,
 		"queue":       runCase.saysWhenAWaitIsOver,
+		"requeued":    runCase.waitsForARequeuedSeatAsSoonAsItIsContinued,
+		"lmremove":    runCase.comesBackAfterLmremove,
 	}
 	var features []dev.SampleFeature
 	for name := range cases {
 		for _, feature := range []string{name, name + "-inner"} {
 			f := borrowableFeature(feature)
 			f.Count, f.Profile = 2, "lifespan 2s grace 1s\nshare: none\nidle-floor: 2s"
-			if name == "quiet" {
+			switch name {
+			case "quiet":
 				f.Profile = "lifespan 5m grace 15s"
+			case "requeued", "lmremove": // no regular heartbeat is due during the test
+				f.Profile = "lifespan 1h grace 15s\nshare: none"
 			}
 			features = append(features, f)
 		}
@@ -261,6 +267,50 @@ func (c runCase) pausesAgainAfterASchedulerResumesTheJob() {
 		c.await(paused, program)
 		c.wantSteady(paused, program)
 	}
+}
+
+func (c runCase) waitsForARequeuedSeatAsSoonAsItIsContinued() {
+	c.cluster.mustSucceed(c.T, "booking", "create", "long-job", c.feature, "--for", "1h")
+	p := c.run("--booking long-job", launcher, unattended)
+	program := c.program(p)
+	p.signalJob(syscall.SIGSTOP)
+	c.cluster.expect(c.T, 0, "kill --requeue --booking long-job", "1 lease requeued")
+	c.book()
+	p.signalJob(syscall.SIGCONT)
+	p.waitForStderr(pausedMessage)
+	c.await(paused, program)
+	c.awaitMatch(func() string { return c.cluster.mustSucceed(c.T, "queue") }, c.feature)
+	c.cancelBooking()
+	c.await(working, program)
+	c.awaitSeats(1)
+	wantWords(c.T, "stderr", p.stderr.String(), "an operator gave it to the queue")
+
+	// The history is written in order, so it would have the wait before it has this later denial.
+	c.cluster.cli(c.T, "checkout", c.feature+"=2", "--user", "latecomer")
+	denials := func() string { return c.cluster.mustSucceed(c.T, "denials", "--feature", c.feature, "-o", "csv") }
+	c.awaitMatch(denials, "latecomer")
+	if rows := strings.Count(denials(), c.feature+","); rows != 1 {
+		c.Errorf("the wait for the requeued seat counts as demand:\n%s", denials())
+	}
+	var usage pb.UsageResponse
+	mustJSON(c.T, c.cluster.get(c.T, c.cluster.Nodes[0], "/v1/usage?feature="+c.feature), &usage)
+	if len(usage.Records) != 1 || usage.Records[0].Reason != "requeued" {
+		c.Errorf("usage records: %v", usage.Records)
+	}
+}
+
+// The user has also borrowed a seat, which must not make the removal of the other seat final.
+func (c runCase) comesBackAfterLmremove() {
+	p := c.run("--user ann --host ws", launcher, unattended)
+	program := c.program(p)
+	c.cluster.expect(c.T, 0, "borrow lmremove --for 1h --user ann --host ws --folder "+c.TempDir())
+	p.signalJob(syscall.SIGSTOP)
+	c.cluster.expect(c.T, 0, "lmutil lmremove lmremove ann ws -", "removed ann@ws", "revoked ann@ws")
+	c.wantSeats(1)
+	p.signalJob(syscall.SIGCONT)
+	c.awaitSeats(2)
+	c.await(working, program)
+	c.cluster.expect(c.T, 0, "leases --feature lmremove", "quarantined", "active")
 }
 
 func (c runCase) staysPausedUntilBothRunsHaveSeats() {

@@ -229,3 +229,17 @@ func compareGolden(t *testing.T, name, got string) {
 		t.Errorf("%s:\ngot\n%s\nwant\n%s", name, got, want)
 	}
 }
+
+func TestLmremoveOfASharedSeatRevokesOnlyItsBorrowedLease(t *testing.T) {
+	t.Parallel()
+	cad := sampleFeature("cad", 1, longTTLProfile)
+	cad.Borrow = "24h"
+	s := startCluster(t, withNodes(1), withFeatures(cad))
+	state := filepath.Join(t.TempDir(), "state")
+	s.expect(t, 0, "checkout cad --user ann --host ws --state "+state)
+	handle := s.leases(t, "cad")[0].Handle
+	s.expect(t, 0, "borrow cad --for 1h --user ann --host ws --folder "+t.TempDir())
+
+	s.expect(t, 0, fmt.Sprint("lmutil lmremove -h cad node-1 7800 ", handle), "removed ann@ws", "revoked ann@ws")
+	s.expect(t, 1, "renew --state "+state, "requeued")
+}

@@ -102,6 +102,10 @@ func (r recordedCalls) changeSeats() {
 	s := r.cluster
 	s.checkout(r.T, "solver", "bob", "ws2")
 	r.command("Kill", `^lease revoked \d+ bob on ws2 holds 1 seat of solver`, "kill", "--user", "bob", "--yes")
+	s.checkout(r.T, "solver", "bob", "ws2")
+	r.command("Requeue", `^lease requeued \d+ bob on ws2 holds 1 seat of solver`, "kill", "--requeue", "--user", "bob")
+	s.mustSucceed(r.T, "booking", "create", "job-0", "solver=2", "--for", "1h", "--user", "kim")
+	r.command("Requeue", "^booking requeued job-0 2 seats of solver for kim$", "kill", "--requeue", "--booking", "job-0")
 
 	s.mustSucceed(r.T, "borrow", "cad", "--for", "1h", "--folder", r.TempDir())
 	r.command("RevokeBorrow", "^lease revoked .* of cad", "borrow", "revoke", fmt.Sprint(s.leases(r.T, "cad")[0].Handle))

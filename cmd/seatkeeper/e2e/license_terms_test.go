@@ -61,6 +61,7 @@ func TestCommandsReportWhetherSeatsAreFreeOrStillInUse(t *testing.T) {
 	t.Run("kill with a signed linger", func(t *testing.T) {
 		s.expect(t, 0, "checkout lingers --user ann --host ws")
 		s.expect(t, 0, "kill --feature lingers --dry-run", "would stay in use for up to 1h")
+		s.expect(t, 0, "kill --requeue --feature lingers --dry-run", "1 lease would be requeued", "would stay in use for up to 1h")
 		s.expect(t, 0, "kill --feature lingers", "stay in use for up to 1h")
 		s.expect(t, 0, "checkout lingers --user bob --host ws --display d")
 		s.expect(t, 0, "lmutil lmremove lingers bob ws d", "in use for another 1h")

@@ -87,6 +87,7 @@ func TestDryRunOfEachCommandShowsTheChangeAndMakesNone(t *testing.T) {
 	s.mustSucceed(t, "price", "set", "cad", "100")
 	s.mustSucceed(t, "price", "import", writeTempFile(t, "products.csv", "product,features,seats,price\nMesher,mesh,2,40\n"))
 	ann := s.newToken(t, "--role", "client", "--user", "ann")
+	s.mustSucceed(t, "booking", "create", "job", "cad", "--for", "1h")
 	policy := writeTempFile(t, "policy.yaml", "reserve: [{feature: cad, user: ann, seats: 1}]\n")
 	before := listChanges(t, s.adminEnv(), "KIND ACTION SUBJECT")
 
@@ -101,6 +102,8 @@ func TestDryRunOfEachCommandShowsTheChangeAndMakesNone(t *testing.T) {
 		"price remove cad":                                                          "have no price",
 		"price remove-product Mesher":                                               `- product "Mesher"`,
 		"kill --user ann":                                                           "1 running program loses its seat",
+		"kill --requeue --user ann":                                                 "does not come back if it lacks reacquire or runs with --on-lost term",
+		"kill --requeue --booking job":                                              "Booking job gives up 1 seat",
 		"token revoke " + idOfToken(ann):                                            "ann on ws1: 1 seat of mesh",
 		"token revoke --user ann":                                                   "- access token " + idOfToken(ann),
 		"token revoke --all --tenant default":                                       "if it uses a revoked token",
@@ -166,6 +169,19 @@ func TestDashboardShowsTheEffectOfAChangeFirst(t *testing.T) {
 		p.waitForText("#kill", "2 running programs lose their seats")
 		p.waitForText("#kill", "The seat is freed immediately")
 		p.press("Cancel")
+	})
+	p.run("a requeue", func(t *testing.T) {
+		p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)))
+		p.waitForText("#kill [data-outcome=loses_seat]", "2 running programs")
+		p.do(chromedp.Click(chromedp.ID("requeue")))
+		p.waitForText("#kill [data-outcome=requeued]", "wait to get them back")
+		p.waitForCount("#kill [data-outcome=loses_seat]", "", 0)
+		p.checkAccessibility("dialog-requeue")
+		p.screenshot("dialog-requeue")
+		p.press("Requeue from kim")
+		p.waitForText("#said", "Requeued render from kim")
+		s.waitInUse(t, "render", 0)
+		s.expect(t, cli.ExitOK, "changes", "requeued")
 	})
 	p.run("a repeated rule", func(t *testing.T) {
 		const rule = "  - {feature: cad, user: ann, seats: 1}\n"

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // A cluster of the last release is upgraded to this build while clients use it, wait for seats and have seats set aside for jobs.
@@ -21,6 +23,38 @@ func TestRollingUpgradeFromTheLastReleaseLosesNoSeatsWaitersOrBookings(t *testin
 	editions.checkJobs(t)
 	editions.checkWaitersAreServed(t)
 	s.waitForSameState(t)
+}
+
+// A node of the last release knows neither the call nor its log entry.
+func TestRequeueIsRefusedUntilEveryNodeIsUpgraded(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startRelease(t)
+	s.applyLicense(t, "long", unsharedEntry("solver", 1, "profile: lifespan 1h grace 1m"))
+	s.checkout(t, "solver", "ann", "ws")
+	nodes := s.nodesLeaderLast(t)
+	wantRefusal := func(words ...string) {
+		t.Helper()
+		conn := s.dial(t, s.adminToken, nodes[0])
+		defer conn.Close()
+		_, err := conn.Cluster.Requeue(t.Context(), &pb.KillRequest{User: "ann"})
+		if client.ReasonOf(err) != client.NotUpgraded {
+			t.Fatalf("got %v", err)
+		}
+		wantWords(t, "the error", err.Error(), words...)
+		s.waitInUse(t, "solver", 1)
+	}
+	wantRefusal()
+
+	s.upgradeToThisBuild(t, nodes[0])
+	eventually(t, "an upgraded leader", func() error {
+		if s.leader(t) == nodes[0] {
+			return nil
+		}
+		s.cli(t, "operator", "raft", "transfer-leader", nodes[0].Name)
+		return errNotYet
+	})
+	wantRefusal(nodes[1].Name, nodes[2].Name)
 }
 
 // upgradeUnderLoad upgrades the nodes one at a time from the last release to this build, while clients check seats out and in.

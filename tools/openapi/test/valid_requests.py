@@ -79,6 +79,7 @@ def use_seats(node: Node) -> None:
     node.call("POST /v1/preview", {"items": items})
     node.call("POST /v1/checkout", {"items": items, "user": "bob", "partial": True})
     node.call("POST /v1/checkin", {**ann, "lease_ids": [lease["id"]]})
+    node.call("POST /v1/requeue", {"user": "bob", "dry_run": True})
     node.call("POST /v1/kill", {"user": "bob"})
 
 

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/grpc"
+
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
@@ -105,6 +107,9 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	case len(found) == 0 && req.Handle != 0: // if the handle belongs to a queued request, a dry run of Kill returns an error that says so
 		_, err := u.conn.Cluster.Kill(ctx, &pb.KillRequest{Tenant: u.tenant(), Handles: []uint32{req.Handle}, DryRun: true})
 		return nil, cli.APIError(err)
+	case req.Handle != 0: // add every lease that shares the seat, because lmstat shows them as one line
+		seat, err := u.conn.Cluster.Kill(ctx, &pb.KillRequest{Tenant: u.tenant(), LeaseIds: []uint64{found[0].Id}, Handles: []uint32{req.Handle}, DryRun: true})
+		return seat.GetKilled(), cli.APIError(err)
 	case len(found) > 0 && h.handle >= drawnHandles: // to free seats of a suite or license token pool, revoke every lease that uses them
 		return slices.DeleteFunc(all.Leases, func(l *pb.LeaseEntry) bool { return l.GetDraw().GetId() != found[0].Draw.Id }), nil
 	case slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool { return names.Fold(l.User) != names.Fold(found[0].User) }):
@@ -152,20 +157,27 @@ func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
 	if len(found) == 0 {
 		return u.fail(ctx, "lmremove", lmNeverOut)
 	}
-	req := &pb.KillRequest{Tenant: u.tenant()}
+
+	requeue, revoke := &pb.KillRequest{Tenant: u.tenant()}, &pb.KillRequest{Tenant: u.tenant()}
 	for _, l := range found {
+		req := requeue
+		if l.State == lease.Borrowed.String() || l.State == lease.Quarantined.String() {
+			req = revoke
+		}
 		req.LeaseIds = append(req.LeaseIds, l.Id)
 	}
-	if h.handle != 0 && h.handle < drawnHandles { // revoke every lease that shares the seat, because lmstat shows them as one line
-		req.Handles = []uint32{uint32(h.handle)}
+	if err := u.end(ctx, u.conn.Cluster.Requeue, requeue); err != nil {
+		return err
 	}
-	remove := u.conn.Cluster.Requeue
-	if slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool {
-		return l.State == lease.Borrowed.String() || l.State == lease.Quarantined.String()
-	}) {
-		remove = u.conn.Cluster.Kill
+	return u.end(ctx, u.conn.Cluster.Kill, revoke)
+}
+
+// end sends a request unless it names no lease, and prints what has become of the leases.
+func (u *lmutil) end(ctx context.Context, call func(context.Context, *pb.KillRequest, ...grpc.CallOption) (*pb.KillResponse, error), req *pb.KillRequest) error {
+	if len(req.LeaseIds) == 0 {
+		return nil
 	}
-	answer, err := remove(ctx, req)
+	answer, err := call(ctx, req)
 	if err != nil {
 		return u.fail(ctx, "lmremove", lmremoveError(cli.APIError(err)))
 	}

@@ -51,7 +51,7 @@ func parse(path []string, args ...string) (code int, stderr string) {
 // mayBeEmpty maps each flag that accepts an empty value to the commands in which it does. "*" stands for all commands.
 var mayBeEmpty = map[string]string{
 	"description": "*", "search": "*", "instance-id": "*",
-	"audit-log": "server", "output": "debug", "display": "*", "vendor-defined": "*", "booking": "*",
+	"audit-log": "server", "output": "debug", "display": "*", "vendor-defined": "*", "booking": "checkout preview run",
 	"user": "run checkout preview", "project": "run checkout preview", "host": "run checkout preview agent",
 	"socket": "agent", "socket-mode": "agent", "socket-group": "agent", "listen": "agent", "token-file": "agent", "state-dir": "agent", "on-exit": "agent",
 }

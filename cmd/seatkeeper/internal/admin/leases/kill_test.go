@@ -18,7 +18,7 @@ func TestKillReportsThatBorrowedSeatsStayInUse(t *testing.T) {
 	}{{"borrowed", true, "1 lease would be revoked\n1 borrowed: borrowed seats stay in use until the borrow period expires"}, {"quarantined", false, "1 lease revoked\n1 borrowed: borrowed seats stay in use until the borrow period expires"}} {
 		var out bytes.Buffer
 		table := cli.NewTable(&out)
-		summarizeKilled(table, []*pb.LeaseEntry{{State: "active"}, {State: c.lent}}, c.dryRun)
+		summarizeKilled(table, []*pb.LeaseEntry{{State: "active"}, {State: c.lent}}, "revoked", c.dryRun)
 		if err := table.Flush(); err != nil || !strings.Contains(out.String(), c.want) {
 			t.Errorf("want %q: %v\n%s", c.want, err, out.String())
 		}
