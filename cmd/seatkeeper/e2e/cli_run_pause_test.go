@@ -279,7 +279,7 @@ func (c runCase) waitsForARequeuedSeatAsSoonAsItIsContinued() {
 	p.signalJob(syscall.SIGCONT)
 	p.waitForStderr(pausedMessage)
 	c.await(paused, program)
-	c.awaitMatch(func() string { return c.cluster.mustSucceed(c.T, "queue") }, c.feature)
+	p.waitForStderr("position 1")
 	c.cancelBooking()
 	c.await(working, program)
 	c.awaitSeats(1)
@@ -290,7 +290,12 @@ func (c runCase) waitsForARequeuedSeatAsSoonAsItIsContinued() {
 	denials := func() string { return c.cluster.mustSucceed(c.T, "denials", "--feature", c.feature, "-o", "csv") }
 	c.awaitMatch(denials, "latecomer")
 	if rows := strings.Count(denials(), c.feature+","); rows != 1 {
-		c.Errorf("the wait for the requeued seat counts as demand:\n%s", denials())
+		c.Errorf("the request for the requeued seat counts as a denial:\n%s", denials())
+	}
+	var report pb.RenewalResponse
+	mustJSON(c.T, c.cluster.get(c.T, c.cluster.Nodes[0], "/v1/usage/renewal?feature="+c.feature), &report)
+	if len(report.Pools) != 1 || report.Pools[0].Waits != 0 {
+		c.Errorf("the wait for the requeued seat counts as demand: %v", report.Pools)
 	}
 	var usage pb.UsageResponse
 	mustJSON(c.T, c.cluster.get(c.T, c.cluster.Nodes[0], "/v1/usage?feature="+c.feature), &usage)

@@ -129,10 +129,12 @@ def provoke_errors(node: Node) -> None:
 def administer(node: Node, license_file: Path) -> None:
     file = base64.b64encode(license_file.read_bytes()).decode()
     installed = node.call("POST /v1/licenses/check", {"file": file})["license"]
+    node.call("POST /v1/licenses/remove/check", {"id": installed["id"]})
     node.call("POST /v1/licenses/remove", {"id": installed["id"]})
     node.call("POST /v1/licenses", {"file": file})
     key = node.call("GET /v1/trusted-keys")["keys"][0]
     node.call("POST /v1/trusted-keys", {"key": key["key"]})
+    node.call("POST /v1/trusted-keys/remove/check", {"key": key["id"]})
     node.call("POST /v1/trusted-keys/remove", {"key": key["id"]})
 
     text = "groups: [{name: lab, members: [ann]}]\nreserve: [{feature: cad, group: lab, seats: 2}]"
@@ -141,6 +143,7 @@ def administer(node: Node, license_file: Path) -> None:
     node.call("POST /v1/policy", {"policy": policy})
 
     token = node.call("POST /v1/tokens", {"role": "viewer"})["token"]
+    node.call("POST /v1/tokens/revoke/check", {"id": token["id"]})
     node.call("POST /v1/tokens/revoke", {"id": token["id"]})
     node.call("POST /v1/signout", {})
     price = {"vendor": "acme", "feature": "cad", "price": 1234.5}
@@ -154,10 +157,12 @@ def administer(node: Node, license_file: Path) -> None:
     )
     node.call("GET /v1/mirrors/pools", query={"name": "old"})
     node.call("POST /v1/mirrors/remove", {"name": "old"})
+    node.call("POST /v1/prices/check", {"prices": [price]})
     node.call("POST /v1/prices", {"prices": [price]})
     product = {"vendor": "acme", "name": "Design Suite"}
     node.call("POST /v1/products", {"products": [{**product, "features": ["cad"], "seats": 5}]})
     node.call("GET /v1/products")
+    node.call("POST /v1/products/remove/check", product)
     node.call("POST /v1/products/remove", product)
     source = {"vendor": "flex", "server": "27000@lic1"}
     now = node.call("POST /v1/debug-logs/state", {"source": source})["now_ms"]
