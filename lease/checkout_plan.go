@@ -485,6 +485,7 @@ func (ld *Ledger) planSharing(p *plan, req *request, booked bool) *Refusal {
 		key.job = 0
 		found, refusal = ld.findOpening(key, who)
 	}
+	found = ld.unlessRequeued(found, req.slot, key.job)
 	p.charge = found.group.charge()
 	p.replaces = found.replaces
 	return refusal

@@ -254,6 +254,9 @@ func (ld *Ledger) joinQueue(req *request, why waitReason) Reply {
 	} else {
 		p = *ld.entryAt(entry)
 	}
+	if own, _ := ld.bookingOf(req); p.Returns { // a job that kept seats while it waits for others could deadlock with a waiting booking
+		ld.requeueUnused(own)
+	}
 	old := p
 	p.Until = ld.Now().Add(min(req.Wait, MaxWait))
 	ld.decideClaims(&p, req, why)

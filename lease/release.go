@@ -172,7 +172,7 @@ func (ld *Ledger) kill(c Kill) Reply {
 	how := killed
 	if c.Requeue {
 		how = requeued
-		ld.requeueUnused(bookingKey{cmp.Or(c.Tenant, DefaultTenant), c.Booking})
+		ld.requeueUnused(ld.booking.find(bookingKey{cmp.Or(c.Tenant, DefaultTenant), c.Booking}))
 	}
 	var r Reply
 	for _, ref := range c.Refs {
@@ -240,7 +240,7 @@ func (ld *Ledger) pinAfter(slot leaseSlot, c cause, who matched) Pin {
 	case c == idleConfirmed: // the license's terms count from now, because the program may have used the seats until now
 	case c == requeued && (pin == nil || pin.Kind == PinIdle):
 		kept.Kind = PinRequeued
-	case c == requeued && pin.Kind == PinLingering: // the seats must not return to a booking
+	case c == requeued && pin.Kind == PinLingering && ld.bookedPart(slot).Number != 0: // the seats must not return to the booking
 		kept = Pin{Kind: PinRequeued, End: min(kept.End, pin.End)}
 	case pin != nil && pin.Kind != PinBorrowed && (pin.Kind != PinIdle || c != killed): // the lease ended earlier, and its seats are still being kept in use
 		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}

@@ -32,9 +32,8 @@ func (l *BookedLine) giveUp(seats int) {
 }
 
 // requeueUnused makes a booking give up the seats that its job has not checked out.
-func (ld *Ledger) requeueUnused(k bookingKey) {
-	slot := ld.booking.find(k)
-	if slot == 0 {
+func (ld *Ledger) requeueUnused(slot bookingSlot) {
+	if slot == 0 || !slices.ContainsFunc(ld.bookingAt(slot).Lines, func(l BookedLine) bool { return l.Item.Count > l.Used }) {
 		return
 	}
 	ld.changeLines(slot, func(lines []BookedLine) {
@@ -108,6 +107,31 @@ func (ld *Ledger) returns(req *request) bool {
 	return req.slot != 0 && slices.ContainsFunc(ld.extra(req.slot).lost, func(x Lost) bool {
 		return x.Reason == ReleasedRequeued && slices.ContainsFunc(req.Items, func(it Item) bool { return it.Feature == x.Feature })
 	})
+}
+
+func (ld *Ledger) isRequeued(slot leaseSlot) bool {
+	pin := ld.pinAt(slot)
+	return pin != nil && pin.Kind == PinRequeued
+}
+
+// unlessRequeued drops an opening on a seat that only lingers after a requeue, if it was requeued from the session or the job that
+// wants to share it. That program would otherwise get its seat back ahead of the queue.
+func (ld *Ledger) unlessRequeued(x opening, session sessionSlot, job uint64) opening {
+	if x.group == 0 {
+		return x
+	}
+	var some [maxMembers]sharer
+	own := false
+	for _, y := range ld.sharers(some[:0], x.group) {
+		if !ld.isRequeued(y.lease) {
+			return x
+		}
+		own = own || job != 0 || y.session == session
+	}
+	if own {
+		return opening{}
+	}
+	return x
 }
 
 // forgetRequeued runs when a session gets seats of a feature. Its next wait for them is a new demand.

@@ -149,3 +149,59 @@ func TestBookingWithoutSeatsRaisesNoAlarm(t *testing.T) {
 	w.wait(time.Hour)
 	w.equal("alarms", len(w.Alarms("")), 0)
 }
+
+func TestWaitingJobKeepsNoUnusedSeats(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), feature("cam", 1))
+	both := []lease.Item{{Feature: "cad", Count: 1}, {Feature: "cam", Count: 1}}
+	w.must(booking("job", both...))
+	job := withBooking(checkout(1, "cad", 1), "job")
+	job.Items = both
+	w.must(requeue(w.must(job)))
+	w.must(lease.CheckIn{Session: session(1)}) // a paused program releases its other seats
+	w.must(checkout(2, "cad", 1))
+
+	w.wantQueuedAt(1, waiting(job))
+	for _, line := range w.ListBookings("", 1)[0].Lines {
+		w.equal("requeued seats of "+line.Feature, line.Requeued, 1)
+	}
+	w.must(lease.CheckIn{Session: session(2)})
+	w.equal("leases", len(w.must(waiting(job)).Leases), 2)
+}
+
+func TestRequeuedProgramDoesNotShareItsLingeringSeat(t *testing.T) {
+	cad := feature("cad", 1)
+	cad.Share, cad.Terms.LingerMin = lease.DefaultShareRule, time.Minute
+	kit := cad
+	kit.Feature, kit.Package = "kit", lease.Package{Suite: true, Components: []lease.Component{{Feature: "cad", Count: 2}}}
+	for _, c := range []struct {
+		line    lease.Entitlement
+		booking string
+	}{{cad, ""}, {cad, "job"}, {kit, ""}} {
+		w := newWorld(t, c.line)
+		if c.booking != "" {
+			w.must(bookingFor("ann", c.booking, "cad", 1))
+		}
+		program := withBooking(checkoutBy(1, "ann", "cad", 1), c.booking)
+		held := w.must(program)
+		w.wantQueuedAt(1, waiting(checkoutBy(2, "bob", "cad", 1)))
+		w.must(requeue(held))
+		w.wantQueuedAt(2, waiting(program))
+
+		w.wait(time.Minute)
+		w.expireDue()
+		w.equal("the next holder", w.must(waiting(checkoutBy(2, "bob", "cad", 1))).Leases[0].Principal.User, "bob")
+	}
+}
+
+func TestRequeueLeavesALingeringSeatToItsUser(t *testing.T) {
+	cad := feature("cad", 1)
+	cad.Share, cad.Terms.LingerMin = lease.ShareRule{MaxSessions: 1}, time.Hour
+	w := newWorld(t, cad)
+	held := w.must(checkoutBy(1, "ann", "cad", 1))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.must(requeue(held))
+
+	again := checkoutBy(1, "ann", "cad", 1)
+	again.Session = session(2)
+	w.must(again)
+}

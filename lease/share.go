@@ -420,7 +420,8 @@ func (ld *Ledger) findDrawFor(pool poolSlot, session sessionSlot, who Principal,
 				return opening{}, nil // the earlier item takes the suite seat
 			}
 		}
-		return ld.findOpening(ld.shareKeyOf(pool, by, who), who)
+		x, refusal := ld.findOpening(ld.shareKeyOf(pool, by, who), who)
+		return ld.unlessRequeued(x, session, 0), refusal
 	}
 	slot := ld.findDraw(ld.holderKeyOf(pool, session, who))
 	if slot == 0 {
@@ -439,7 +440,7 @@ func (ld *Ledger) drawHeld(pool poolSlot, session sessionSlot) (slot drawSlot) {
 		return 0
 	}
 	ld.eachLeaseOf(ld.sessions.At(session), func(m leaseSlot, l *leaseRow) {
-		if d := ld.drawOf(l.Charge); d != 0 && ld.draws.At(d).Pool == pool && !ld.lingers(m) && !ld.replaced(m) {
+		if d := ld.drawOf(l.Charge); d != 0 && ld.draws.At(d).Pool == pool && !ld.lingers(m) && !ld.replaced(m) && !ld.isRequeued(m) {
 			slot = d
 		}
 	})

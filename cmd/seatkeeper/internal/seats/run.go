@@ -98,8 +98,8 @@ same signal, so Ctrl-C stops a calling script.
 A seat can be lost while CMD is running, because the cluster was unreachable or
 the job was suspended beyond its TTL and grace period, or because an operator
 revoked the lease. "run" then waits to check out the seat again, unless an
-operator revoked it. After the idle timeout, it first waits for the user to be
-active.
+operator revoked it without --requeue. After the idle timeout, it first waits for
+the user to be active.
 
 By default, "run" warns when the grace period begins, and then pauses CMD and its
 descendants until the seat is back. It says how to resume them for five minutes

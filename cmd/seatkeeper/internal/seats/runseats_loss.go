@@ -37,7 +37,7 @@ func (h *heldSeats) leaseChanged(c client.Change) {
 		}
 	case c.To == client.Lost && (borrowed || h.spec.OnLost == termOnLoss && h.suspensions.justResumed()) && retake(l):
 		if !borrowed && l.ID() != id {
-			h.reportChange(routine, fmt.Sprintf("lease %d had expired; checked out a seat of %s again (lease %d)", id, l.Feature(), l.ID()))
+			h.reportChange(routine, fmt.Sprintf("lease %d had ended; checked out a seat of %s again (lease %d)", id, l.Feature(), l.ID()))
 		}
 	case c.To == client.Lost:
 		h.reportChange(urgent, fmt.Sprintf("lost the seat of %s (lease %d): %s", l.Feature(), id, lostText(c, h.spec.OnLost)))

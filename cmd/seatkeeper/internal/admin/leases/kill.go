@@ -34,14 +34,14 @@ without revoking them. A handle selects a seat, so all sessions that share the
 seat lose it and it becomes free. --booking selects all leases of a job, and
 cannot be combined with another selector.
 
+With --user and no handle or ID, it first cancels the user's matching requests
+in the wait queue, including waiting bookings, so that the seats go to other
+people. It names the user's granted bookings, which keep their seats.
+
 With --requeue, the programs may get their seats back: "seatkeeper run" pauses
 its command and waits in the queue, and so does an SDK with reacquire. The seats
 go to the queue, and not back to a booking. With --booking, so do the job's
 unused seats. --requeue cancels no wait, and refuses borrowed seats.
-
-With --user and no handle or ID, it first cancels the user's matching requests
-in the wait queue, including waiting bookings, so that the seats go to other
-people. It names the user's granted bookings, which keep their seats.
 
 On a terminal, the command asks before it revokes several leases that you did
 not select by handle, ID or booking. It exits with 1 if a handle or ID matches no lease.
