@@ -20,7 +20,7 @@ func leasesOfJob(ld *lease.Ledger, booking string) (held []lease.Lease) {
 }
 
 // requeued records the leases that a requeue may end early. It must not apply to a borrowed seat.
-func (m *monitor) requeued(l *raft.Log, c *logv1.Kill, done bool) {
+func (m *monitor) requeued(l *raft.Log, c *logv1.Requeue, done bool) {
 	if !done {
 		return
 	}
