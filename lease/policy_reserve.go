@@ -546,9 +546,21 @@ type Reservation struct {
 
 // reserved returns the reservations that are holding free seats of a pool, in policy order.
 func (ld *Ledger) reserved(pool poolSlot) (list []Reservation) {
+	x := ld.rulesOf(pool)
+	ld.eachHeld(pool, func(n, seats int) {
+		policy := x.tenant.policy
+		price := ld.pools.At(pool).Draw
+		unprotected := price.Of != "" && !policy.reservesPayment(int(x.reserve[n]), ld.pools.At(pool).Vendor, price)
+		list = append(list, Reservation{policy.Rules[x.reserve[n]].Who, seats, x.want[n], unprotected})
+	})
+	return list
+}
+
+// eachHeld visits the number of each reservation that holds free seats of a pool, and how many seats it holds.
+func (ld *Ledger) eachHeld(pool poolSlot, visit func(n, seats int)) {
 	left := ld.keptByPolicy(pool)
 	if left == 0 {
-		return nil
+		return
 	}
 	x := ld.rulesOf(pool)
 	seats := ld.fillersBefore(x, pool)
@@ -556,12 +568,8 @@ func (ld *Ledger) reserved(pool poolSlot) (list []Reservation) {
 	seats[x.keeps] += left
 	for n, still := range fill(x.want, seats) {
 		if seatsKept := min(left, lack[n]-still); seatsKept > 0 {
-			policy := x.tenant.policy
-			price := ld.pools.At(pool).Draw
-			unprotected := price.Of != "" && !policy.reservesPayment(int(x.reserve[n]), ld.pools.At(pool).Vendor, price)
-			list = append(list, Reservation{policy.Rules[x.reserve[n]].Who, seatsKept, x.want[n], unprotected})
+			visit(n, seatsKept)
 			left -= seatsKept
 		}
 	}
-	return list
 }

@@ -158,27 +158,3 @@ func (e *Entitlement) capacity(tenant, vendor string) Capacity {
 	}
 	return c
 }
-
-// PoolReserveRule describes a reserve rule that applies to a pool.
-type PoolReserveRule struct {
-	Vendor, Feature, Version, Variant string
-	// Selector is the rule's feature, as the policy has it.
-	Selector string
-	// Indirect is true if the rule applies only because of a license line's package, attributes or expiry date.
-	Indirect bool
-}
-
-// ReserveRules returns one rule for each pool of a tenant that has any, and prefers an indirect one.
-func (ld *Ledger) ReserveRules(tenant string) (list []PoolReserveRule) {
-	for _, i := range ld.poolsOf(tenant) {
-		p, x := ld.pools.At(i), ld.rulesOf(i)
-		if x == nil || len(x.rules[RuleReserve]) == 0 {
-			continue
-		}
-		plain := &Entitlement{Feature: p.Feature, Version: p.Version, Terms: p.Terms}
-		rules := x.rules[RuleReserve]
-		n := slices.IndexFunc(rules, func(rule uint16) bool { return !x.tenant.selectors[rule].selectsLine(p.Vendor, plain, p.Feature) })
-		list = append(list, PoolReserveRule{p.Vendor, p.Feature, p.Version, p.Variant, x.rule(int(rules[max(n, 0)])).Feature, n >= 0})
-	}
-	return list
-}

@@ -16,7 +16,7 @@ import (
 // maxReports limits the reports that a node has accepted and not finished. Package reports computes only a few at once.
 const maxReports = 256
 
-var errReportTimeout = apierror.Invalid(fmt.Sprintf("the report did not finish within %v; use a shorter time range, or try another node", wire.ReportTimeout))
+var errReportTimeout = apierror.Invalid(fmt.Sprintf("the report did not finish within %v; try again, use a shorter time range, or try another node", wire.ReportTimeout))
 
 // serveReport runs an admitted report. A report may take minutes, so it gives its concurrency slot back for checkouts to
 // use, and counts toward a separate limit instead. It is canceled when the node shuts down.

@@ -114,7 +114,8 @@ type database struct {
 	cancel  context.CancelFunc
 	damaged atomic.Bool
 	state   atomic.Pointer[state] // as of the last commit
-	ownLogs sync.Map              // the IDs of the imports that were started since the database was opened
+	needs   needCache
+	ownLogs sync.Map // the IDs of the imports that were started since the database was opened
 	// ledgerImports is the list that was last merged into the database. Only the writer goroutine uses it.
 	ledgerImports []*lease.LogImport
 

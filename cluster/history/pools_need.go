@@ -39,6 +39,9 @@ func (r *Reader) finishPools(all *servers, rules func(*hv1.Pool) *plan.Rules) (l
 			if rules != nil {
 				if own := rules(s.source); own != nil {
 					in.Rules = *own
+					if len(s.licensed) == 1 {
+						in.Rules = own.Only(lease.Edition{Version: s.licensed[0].version, Variant: s.licensed[0].variant})
+					}
 				}
 			}
 			if err := x.measure(s, in, needs); err != nil {

@@ -1,7 +1,11 @@
 package history
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -9,7 +13,7 @@ import (
 )
 
 // withPools adds the use of each pool to the piece of a stored summary. A summary knows neither the query's rules nor its
-// excluded users, so the pools that they concern are computed from the records.
+// excluded users, so the pools that they concern are computed from the records. The needs under reservations are computed once.
 func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords bool) (*Piece, error) {
 	stored, err := r.storedPools(head)
 	if err != nil {
@@ -18,6 +22,7 @@ func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords boo
 	p.Pools = slices.DeleteFunc(stored, func(u *hv1.PoolUse) bool { return !q.matchesFeature(u.Pool.Tenant, u.Pool.Vendor, u.Pool.Feature) })
 	again := Query{Filter: q.Filter, Pools: true, Rules: q.Rules}
 	excluded := false
+	missing := map[needKey]*hv1.PoolUse{}
 	for _, u := range p.Pools {
 		switch {
 		case q.excludesUserOf(u):
@@ -27,6 +32,12 @@ func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords boo
 		case !hasRecords:
 			p.WithoutRules = append(p.WithoutRules, u.Pool)
 			continue
+		case q.Rules(u.Pool).Digest() != "":
+			key := q.keyOfNeeds(head, u)
+			if r.needs.apply(key, u, r.wall.Time()) {
+				continue
+			}
+			missing[key] = u
 		}
 		again.features = append(again.features, u.Pool.Feature)
 	}
@@ -37,6 +48,11 @@ func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords boo
 	if err != nil {
 		return nil, err
 	}
+	for key, u := range missing {
+		if i := slices.IndexFunc(recorded.Pools, func(x *hv1.PoolUse) bool { return sameGroup(x, u) }); i >= 0 {
+			p.Kept = r.needs.keep(key, recorded.Pools[i], r.wall.Time()) || p.Kept
+		}
+	}
 	if excluded && !hasRecords {
 		p.Gaps = recorded.Gaps
 	}
@@ -44,6 +60,18 @@ func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords boo
 	p.Pools = append(p.Pools, recorded.Pools...)
 	p.Excepted = recorded.Excepted
 	return p, nil
+}
+
+func sameGroup(a, b *hv1.PoolUse) bool {
+	return a.OfServer == b.OfServer && a.OfEdition == b.OfEdition && a.OfPool == b.OfPool && proto.Equal(a.Pool, b.Pool)
+}
+
+// keyOfNeeds identifies the needs of a pool in a stored summary under the query's rules. A summary that is computed again
+// from other records has another measure of lacking records, or other totals.
+func (q *Query) keyOfNeeds(head *hv1.Summary, u *hv1.PoolUse) needKey {
+	p, t := u.Pool, u.GetTotal()
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %v %v", []string{q.Rules(p).Digest(), p.Tenant, p.Vendor, p.Feature, p.Version, p.Variant, p.Mirror, p.Server, p.Host}, q.ExceptUsers,
+		[]int64{head.Day, head.Lacking, t.GetCheckouts(), t.GetCharged(), t.GetShortages(), u.Waits}, []bool{u.OfServer, u.OfEdition, u.OfPool}))
 }
 
 func (f *Filter) excludesUserOf(u *hv1.PoolUse) bool {

@@ -26,6 +26,7 @@ type Reader struct {
 	activity map[lease.Date][]activity // see activityOn
 	// handoverOf caches the handovers by the ID of their log.
 	handoverOf map[int64]*handover
+	needs      *needCache
 }
 
 // Read runs a function on the history as of now. The Reader is valid until the function returns, and stops with an error
@@ -51,7 +52,7 @@ func (s *Store) read(ctx context.Context, fn func(*database, *Reader) error) err
 		return d.scan(ctx, func(sc *scanner) error {
 			at := view.Position()
 			return fn(d, &Reader{scanner: sc, view: view, at: at, wall: lease.DateOf(s.cfg.Wall()),
-				expired: s.recordFloor(&sc.state), handoverOf: map[int64]*handover{}})
+				expired: s.recordFloor(&sc.state), handoverOf: map[int64]*handover{}, needs: &d.needs})
 		})
 	})
 	if isDamage(err) {

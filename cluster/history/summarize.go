@@ -38,9 +38,11 @@ type Piece struct {
 	Excepted []*hv1.Pool
 	// WithoutRules lists the pools whose need ignores the query's Rules, because the day's records are gone.
 	WithoutRules []*hv1.Pool
-	Gaps         []Gap
-	logged       Ranges
-	window       *window
+	// Kept is true if the piece had to compute needs under the query's Rules, and the next report will find them.
+	Kept   bool
+	Gaps   []Gap
+	logged Ranges
+	window *window
 }
 
 // From returns the start of the piece.

@@ -22,29 +22,6 @@ const (
 	clientOverhead = 600
 )
 
-// Rules are the licenses and the policy under which requests are replayed.
-type Rules struct {
-	// Pools and Policy are the tenant's current pools and policy.
-	Pools  []lease.PoolStatus
-	Policy lease.Policy
-	// Trial is an optional policy to simulate instead of the current one.
-	Trial *lease.Policy
-}
-
-// ChangeNeed reports whether the rules make a feature need other seats than its records show. That is true of a trial
-// policy, and of reservations, whose idle seats leave no record.
-func (r *Rules) ChangeNeed(feature string) bool {
-	reserves := func(rule lease.Rule) bool {
-		name, _, _, _ := lease.SplitSelector(rule.Feature)
-		return rule.Kind == lease.RuleReserve && name == feature
-	}
-	if r.Trial == nil && !slices.ContainsFunc(r.Policy.Rules, reserves) {
-		return false
-	}
-	_, err := stockOf(feature, r.Pools)
-	return err == nil
-}
-
 // Input has the records of one feature, which AddLease and AddDenial add. Each Input can be passed to Make or NewModel
 // only once.
 type Input struct {

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"container/heap"
 	"context"
 	"slices"
@@ -13,27 +12,20 @@ import (
 // it would have in an unlimited pool.
 type Model struct {
 	readings [highest + 1]*demand
-	// The stock is nil unless the rules change the need. The requests then pass through a ledger with the policy.
+	// The stock is nil unless there is a trial policy. The requests then pass through a ledger with its access rules.
 	stock    stock
 	policy   lease.Policy
-	reserved int
+	reserved []lease.Reserved
 }
 
 // NewModel reconstructs the requests of an input.
 func NewModel(in *Input) (m *Model, err error) {
-	m = &Model{policy: *cmp.Or(in.Trial, &in.Policy)}
-	if in.ChangeNeed(in.Feature) {
-		if m.stock, err = stockOf(in.Feature, in.Pools); err != nil {
-			return nil, err
-		}
-		for i := range m.stock { // the records say which leases shared their seats
+	m = &Model{policy: in.simulated(), reserved: in.Reserved}
+	if in.Trial != nil {
+		m.stock, _ = stockOf(in.Feature, in.Pools) // license tokens and suites have none
+		for i := range m.stock {                   // the records say which leases shared their seats
 			m.stock[i].Share = lease.ShareRule{MaxSessions: 1}
 		}
-		unused, err := m.stock.ledger(lease.MaxCount, m.policy)
-		if err != nil {
-			return nil, err
-		}
-		m.reserved = idleReservations(unused)
 	}
 	h, err := newHistory(in, m.stock)
 	if err != nil {
@@ -96,6 +88,10 @@ type Selection struct {
 	Keep func(version, variant string, served bool) bool
 }
 
+func (sel *Selection) has(r *request) bool {
+	return sel.Keep == nil || sel.Keep(r.final.who.version, r.final.who.variant, r.last().served())
+}
+
 // manyDraws is the number of requests without a lease from which one round of random lengths is too noisy.
 const manyDraws = 5
 
@@ -116,10 +112,9 @@ func (m *Model) Need(ctx context.Context, sel Selection) (Need, error) {
 				weight = Weight
 			}
 			d.liftLimit(reading(how))
-			d.requests = slices.DeleteFunc(d.requests, func(r request) bool {
-				return r.tries == nil || sel.Keep != nil && !sel.Keep(r.final.who.version, r.final.who.variant, r.last().served())
-			})
-			x := &measurement{demand: &d, selection: sel, curve: curves[how], weight: int64(weight), reserved: m.reserved}
+			x := &measurement{demand: &d, selection: sel, curve: curves[how], weight: int64(weight)}
+			x.reserve(m.policy, m.reserved)
+			d.requests = slices.DeleteFunc(d.requests, func(r request) bool { return r.tries == nil || !sel.has(&r) && !x.fillsReservation(&r) })
 			if m.stock == nil {
 				x.runAsRecorded()
 			} else if _, err := d.replay(ctx, m.stock, lease.MaxCount, m.policy, x.observe); err != nil {
@@ -138,7 +133,51 @@ type measurement struct {
 	ladder    ladder
 	curve     Curve
 	weight    int64
-	reserved  int // the seats that the policy reserves, which are not on the ladder
+	// The selected pools need their reserved seats, which are not on the ladder, and all seats beyond those that are in use or idle.
+	reserved, inUse int
+	idle            *lease.IdleSeats // nil if nothing is reserved
+	replayed        int              // the seats in use in the ledger of a replay
+}
+
+func (x *measurement) reserve(policy lease.Policy, reserved []lease.Reserved) {
+	selected := func(e lease.Edition) bool {
+		return x.selection.Keep == nil || x.selection.Keep(e.Version, e.Variant, true)
+	}
+	for _, r := range reserved {
+		x.reserved += r.SeatsIn(selected)
+	}
+	if x.reserved > 0 {
+		x.idle = lease.NewIdleSeats(policy, reserved, selected)
+	}
+}
+
+// edition returns the pool of a request's seats. It is zero if the request got none.
+func (r *request) edition() lease.Edition {
+	if !r.last().served() {
+		return lease.Edition{}
+	}
+	return lease.Edition{Version: r.final.who.version, Variant: r.final.who.variant}
+}
+
+// fillsReservation reports whether a request for another pool takes the place of reserved seats in the selected ones.
+func (x *measurement) fillsReservation(r *request) bool {
+	return x.idle != nil && r.last().served() && x.idle.Fills(&r.who.Principal, r.edition())
+}
+
+// change takes or gives back the seats of a request, and returns the highest one that it takes from the ladder.
+func (x *measurement) change(request, seats int) (highest int) {
+	if r := &x.requests[request]; x.idle != nil {
+		if x.selection.has(r) {
+			x.inUse += seats
+		}
+		x.idle.Hold(&r.who.Principal, r.edition(), seats)
+		seats = max(0, x.inUse+x.idle.Count()-x.reserved) - x.ladder.inUse
+	}
+	if seats > 0 {
+		return x.ladder.take(request, seats)
+	}
+	x.ladder.release(request, -seats)
+	return 0
 }
 
 // runAsRecorded serves the requests that the policy of their time allowed.
@@ -154,10 +193,10 @@ func (x *measurement) runAsRecorded() {
 			heap.Pop(&agenda)
 			r := &x.requests[s.request]
 			if s.action == finish {
-				x.ladder.release(s.request, r.who.count)
+				x.change(s.request, -r.who.count)
 				continue
 			}
-			x.count(s.request, x.ladder.take(s.request, r.who.count))
+			x.count(s.request, x.change(s.request, r.who.count))
 			schedule(step{s.at + r.work.length + r.work.linger, finish, s.request})
 		}
 	}
@@ -171,35 +210,20 @@ func (x *measurement) runAsRecorded() {
 	runUntil(x.to)
 }
 
-// observe follows the seats that a replay uses or keeps for reservations.
+// observe follows the seats that a replay uses.
 func (x *measurement) observe(p *replay, e *lease.Event) {
-	idle := 0
-	if x.reserved > 0 {
-		idle = idleReservations(p.ledger)
-	}
 	request := requestOf(e.Session)
-	seat := 0
-	if change := max(0, p.charges.Seats+idle-x.reserved) - x.ladder.inUse; change > 0 {
-		seat = x.ladder.take(request, change)
-	} else {
-		x.ladder.release(request, -change)
-	}
+	seat := x.change(request, p.charges.Seats-x.replayed)
+	x.replayed = p.charges.Seats
 	if e.Kind == lease.Granted {
 		x.count(request, seat)
 	}
 }
 
-func idleReservations(ld *lease.Ledger) (seats int) {
-	for _, p := range ld.Pools(lease.DefaultTenant) {
-		seats += p.Reserved
-	}
-	return seats
-}
-
 // count adds a request to the curve, given the highest seat that it got on the ladder, or 0 if it got reserved seats.
 func (x *measurement) count(request, seat int) {
 	r := &x.requests[request]
-	if end := r.last().end(); end < x.selection.From || end >= x.selection.To || r.final.earlier > 0 {
+	if end := r.last().end(); end < x.selection.From || end >= x.selection.To || r.final.earlier > 0 || x.idle != nil && !x.selection.has(r) {
 		return
 	}
 	// If refused requests stay, a smaller pool has as many competitors as an unlimited one.

@@ -102,6 +102,11 @@ type Recommendation struct {
 	Interactive, Overall int
 }
 
+// AtLeast raises the seats and their range to a minimum.
+func (r *Recommendation) AtLeast(seats int) {
+	r.Seats, r.Low, r.High = max(r.Seats, seats), max(r.Low, seats), max(r.High, seats)
+}
+
 // Recommend returns the recommendation for a target in percent.
 func (n Need) Recommend(target float64) Recommendation {
 	r := Recommendation{Target: target, Seats: n.Likely.Seats(target)}

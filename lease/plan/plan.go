@@ -71,7 +71,7 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 	}
 	r.Outcomes, err = replayAll(counts, func(seats int) (Outcome, error) {
 		defer progress()
-		return d.replay(ctx, s, seats, *cmp.Or(in.Trial, &in.Policy), nil)
+		return d.replay(ctx, s, seats, in.withReservations(in.Feature), nil)
 	})
 	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err

@@ -96,7 +96,8 @@ func TestPlannerAppliesSeatSharingAndPolicyRulesWhenReplayingUsage(t *testing.T)
 		"many seats at once": {func(in *input) { in.Usage[1].Count = 37 }, 1, 0, 37, 4},
 		"a new exclusion":    {func(in *input) { in.Trial = policy(lease.Rule{Kind: lease.RuleExclude, Who: ann}) }, 0, 1, 1, 1},
 		"a new reservation": {func(in *input) {
-			in.Trial = policy(lease.Rule{Kind: lease.RuleReserve, Feature: "cad", Who: ann, Seats: 1})
+			in.Trial = policy()
+			in.Reserved = []lease.Reserved{{Rule: lease.Rule{Kind: lease.RuleReserve, Who: ann, Seats: 1}, Held: []lease.HeldSeats{{Seats: 1}}}}
 		}, 1, 0, 2, 4},
 		"a new linger":          {func(in *input) { in.Trial = linger }, 1, 0, 2, 6},
 		"a lease that expired":  {func(in *input) { in.Trial, in.Usage[0].Reason = linger, lease.ReleasedMissedHeartbeat }, 0, 0, 1, 5},

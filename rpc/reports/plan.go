@@ -46,7 +46,7 @@ func (s *Service) makePlan(ctx context.Context, req *pb.PlanRequest, progress fu
 		if err != nil {
 			return nil, err
 		}
-		v.trial = &trial
+		v.trial = indexPolicy(&trial)
 	}
 	x := &planning{survey: v, answer: &pb.PlanResponse{Done: true, TargetPercent: v.target}}
 	for _, n := range req.GetSeats() {

@@ -3,8 +3,10 @@ package reports
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -16,6 +18,9 @@ const (
 	renewalPeriod = 365 * history.Day
 	millisPerHour = 3600_000.0
 )
+
+// errPaused ends a report whose caller will repeat it. The history keeps the days that have been computed.
+var errPaused = errors.New("the report is paused")
 
 // Renewal implements pb.HistoryServer.
 func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.RenewalResponse, error) {
@@ -56,7 +61,17 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 				return err
 			}
 		}
-		rows, c, err := report.run(r, func(*history.Piece) error { return nil })
+		started := time.Now()
+		rows, c, err := report.run(r, func(p *history.Piece) error {
+			if req.GetReportProgress() && p.Kept && time.Since(started) >= s.progressEvery {
+				answer.Progress = new(float64(p.To()-q.From) / float64(to-q.From))
+				return errPaused
+			}
+			return nil
+		})
+		if errors.Is(err, errPaused) {
+			return nil
+		}
 		if err == nil && costs != nil {
 			answer.Costs, err = costs.run(r, &c)
 		}

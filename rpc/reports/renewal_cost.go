@@ -25,14 +25,14 @@ const maxMonths = 1200
 // until it has a price of its own.
 func (s *survey) priceOf(x *row, date lease.Date) (cents int64, found bool) {
 	if x.feature != nil {
-		return s.priceOfPool(x, poolName{x.Version, x.Variant}, date)
+		return s.priceOfPool(x, lease.Edition{Version: x.Version, Variant: x.Variant}, date)
 	}
 	for _, p := range x.parts {
 		price, priced := s.priceOf(p.row, date)
 		cents += price * int64(p.each)
 		found = found || priced
 	}
-	own, priced := s.priceOfPool(x, poolName{x.Version, x.Variant}, date)
+	own, priced := s.priceOfPool(x, lease.Edition{Version: x.Version, Variant: x.Variant}, date)
 	since := s.firstPriced(x)
 	if x.product != nil && len(x.product.Price) > 0 {
 		own, priced = x.product.PriceBefore(date)
@@ -51,9 +51,9 @@ func (s *survey) firstPriced(x *row) lease.Date {
 	return cmp.Or(s.pricedSince[featureKey{x.Tenant, x.Vendor, x.Feature, ""}], math.MaxInt64)
 }
 
-func (s *survey) priceOfPool(x *row, name poolName, date lease.Date) (cents int64, found bool) {
+func (s *survey) priceOfPool(x *row, name lease.Edition, date lease.Date) (cents int64, found bool) {
 	s.node.ReadStale(func(ld *lease.Ledger) {
-		cents, found = ld.PriceBefore(x.Tenant, lease.PriceKey{Vendor: x.Vendor, Feature: x.Feature, Version: name.version, Variant: name.variant}, date)
+		cents, found = ld.PriceBefore(x.Tenant, lease.PriceKey{Vendor: x.Vendor, Feature: x.Feature, Version: name.Version, Variant: name.Variant}, date)
 	})
 	return cents, found
 }
@@ -261,7 +261,7 @@ func (s *survey) yearlyCostTime(x *row, m month) (total float64) {
 	}
 	// The row may include earlier versions, which had prices of their own.
 	for name, use := range x.feature.pools {
-		if use == x.use || x.use == &x.feature.all || x.use == x.feature.editions[name.variant] {
+		if use == x.use || x.use == &x.feature.all || x.use == x.feature.editions[name.Variant] {
 			price, _ := s.priceOfPool(x, name, m.end)
 			seats := 0
 			if i := slices.IndexFunc(x.feature.licensed, func(c lease.Capacity) bool { return nameOf(c) == name }); i >= 0 {
@@ -270,7 +270,7 @@ func (s *survey) yearlyCostTime(x *row, m month) (total float64) {
 			total += float64(price) * use.seatTime(m, seats, use.usedUnrecorded)
 		}
 	}
-	if logged := x.feature.pools[poolName{}]; x.use == &x.feature.all && logged.used() && x.licensed > 0 {
+	if logged := x.feature.pools[lease.Edition{}]; x.use == &x.feature.all && logged.used() && x.licensed > 0 {
 		price, _ := s.priceOf(x, m.end)
 		before := month{from: m.from, to: min(m.to, x.use.firstRecorded())}
 		total += float64(price) * logged.seatTime(before, x.licensed, logged.usedUnrecorded)

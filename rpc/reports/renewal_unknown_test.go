@@ -162,7 +162,7 @@ func TestLargeReservationIsNamedAsTheCauseOfAMissingSaving(t *testing.T) {
 	rows := s.rowsByFeature(&pb.RenewalRequest{})
 	s.want("7 true true", rows["cam"].GetRecommended(), rows["cam"].AnnualSaving == nil, rows["idle"].AnnualSaving == nil)
 	wantWarning(t, rows["cam"].Warnings, "because the policy reserves seats")
-	wantWarning(t, rows["idle"].Warnings, "Remove that reservation")
+	wantWarning(t, rows["idle"].Warnings, "because the policy reserves seats")
 }
 
 // mirrorReserving mirrors a server with 20 seats of "solver".

@@ -47,17 +47,19 @@ type Service struct {
 	// Pages of records and lease listings have their own slots, so that they do not wait behind long reports.
 	historySlots, pageSlots, leaseSlots admission.Turns
 	plans                               planner
-	maxRows                             int // of one response of UsageSums
+	maxRows                             int           // of one response of UsageSums
+	progressEvery                       time.Duration // how long a renewal report computes before it returns its progress
 }
 
 // New creates the report service for a node.
 func New(node Node) *Service {
 	return &Service{
-		node:         node,
-		maxRows:      maxSums,
-		historySlots: admission.Turns{AtOnce: maxAtOnce},
-		pageSlots:    admission.Turns{AtOnce: maxAtOnce},
-		leaseSlots:   admission.Turns{AtOnce: maxAtOnce},
+		node:          node,
+		maxRows:       maxSums,
+		progressEvery: 5 * time.Second,
+		historySlots:  admission.Turns{AtOnce: maxAtOnce},
+		pageSlots:     admission.Turns{AtOnce: maxAtOnce},
+		leaseSlots:    admission.Turns{AtOnce: maxAtOnce},
 	}
 }
 

@@ -26,6 +26,7 @@ func (s *survey) combine(x *row) {
 	x.observed = busiest.observed
 	x.remarks = slices.Clone(busiest.remarks)
 	decider := slices.MaxFunc(decisive, func(a, b part) int { return a.bundled(x.needOf(a).Seats) - b.bundled(x.needOf(b).Seats) })
+	x.reserved = decider.bundled(decider.reserved)
 	for _, p := range decisive {
 		seats := func(n int) int {
 			if p.PaidBy == "" && x.licensed > 0 { // the seats that are bought separately cover the rest

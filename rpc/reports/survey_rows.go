@@ -21,6 +21,7 @@ type row struct {
 	feature  *featureUse
 	use      *poolUse
 	licensed int
+	has      func(lease.Edition) bool // reports whether the row includes an edition of the feature
 	packaged []*row
 	// A bundle has parts. The product is nil for a package.
 	parts   []part
@@ -35,6 +36,8 @@ type row struct {
 	observed                         lease.Date
 	observedWithNames                lease.Date // of a pool, from featureUse.namesFrom on
 	named                            namedUsers
+	reserved                         int      // the seats that the policy reserves
+	reservationWarnings              []string // of a pool; they also hold for the bundles that have it
 	withheld                         string
 	assumedCapacity, unknownCapacity bool
 	// remarks are the warnings of a pool that do not withhold the saving.
@@ -98,12 +101,14 @@ func (s *survey) rows() (all []*row) {
 // rows returns the pools of a feature. A renewal often raises the version, so a pool's row includes the use of other
 // versions unless they are licensed too.
 func (f *featureUse) rows() (rows []*row) {
-	add := func(c lease.Capacity, use *poolUse) {
+	every := func(lease.Edition) bool { return true }
+	add := func(c lease.Capacity, use *poolUse, has func(lease.Edition) bool) {
 		c.Tenant, c.Vendor, c.Feature = f.source.Tenant, f.source.Vendor, f.source.Feature
 		c.Source.Server = cmp.Or(f.source.Server, f.source.Host)
 		x := newRow(c)
 		x.feature = f
 		x.use = use
+		x.has = has
 		x.SeatsUnknown = len(f.licensed) == 0 && f.logged()
 		x.ExpiryUnknown = x.ExpiryUnknown || x.SeatsUnknown
 		rows = append(rows, x)
@@ -111,7 +116,7 @@ func (f *featureUse) rows() (rows []*row) {
 	all := slices.Clone(f.licensed)
 	for name, use := range f.pools {
 		if use.used() && !slices.ContainsFunc(f.licensed, func(c lease.Capacity) bool { return nameOf(c) == name }) {
-			all = append(all, lease.Capacity{Version: name.version, Variant: name.variant})
+			all = append(all, lease.Capacity{Version: name.Version, Variant: name.Variant})
 		}
 	}
 	slices.SortFunc(all, func(a, b lease.Capacity) int {
@@ -125,22 +130,22 @@ func (f *featureUse) rows() (rows []*row) {
 	switch {
 	case len(all) == 0:
 	case len(valid) == 0:
-		add(all[len(all)-1], &f.all)
+		add(all[len(all)-1], &f.all, every)
 	case len(valid) == 1:
-		add(valid[0], &f.all)
+		add(valid[0], &f.all, every)
 	case f.logged() || versions[""] == 0 && f.editions[""].used(): // the records do not say which pool was used
 		sum := valid[0]
 		for _, c := range valid[1:] {
 			sum.Add(c)
 		}
 		sum.Version, sum.Variant = "", ""
-		add(sum, &f.all)
+		add(sum, &f.all, every)
 	default:
 		for _, c := range all {
 			if versions[c.Variant] == 1 && c.Seats != 0 {
-				add(c, entry(f.editions, c.Variant))
+				add(c, entry(f.editions, c.Variant), func(e lease.Edition) bool { return e.Variant == c.Variant })
 			} else if versions[c.Variant] != 1 && (c.Seats != 0 || f.pools[nameOf(c)].used()) {
-				add(c, entry(f.pools, nameOf(c)))
+				add(c, entry(f.pools, nameOf(c)), func(e lease.Edition) bool { return e == nameOf(c) })
 			}
 		}
 	}
@@ -231,6 +236,7 @@ func (x *row) addUnseenPool() *row {
 	}
 	unseen.feature = f
 	unseen.use = &f.all
+	unseen.has = func(lease.Edition) bool { return unseen.Feature != "" }
 	unseen.tiers = []*row{x}
 	unseen.hidden = true
 	unseen.SeatsUnknown = true

@@ -22,7 +22,7 @@ type featureUse struct {
 	licensed []lease.Capacity // sorted
 	all      poolUse
 	editions map[string]*poolUse
-	pools    map[poolName]*poolUse
+	pools    map[lease.Edition]*poolUse
 	// firstUse is the start of the first piece of the history with any use, or 0.
 	firstUse lease.Date
 	// since is set if the data about a third-party server begins before any shows this feature. It is when the first does.
@@ -36,13 +36,17 @@ type featureUse struct {
 	withoutRules lease.Date
 }
 
-// poolName tells apart the pools of a feature on one server. It is zero for the use in a debug log.
-type poolName struct{ version, variant string }
+// nameOf returns what tells apart the pools of a feature on one server. That is zero for the use in a debug log.
+func nameOf(c lease.Capacity) lease.Edition {
+	return lease.Edition{Version: c.Version, Variant: c.Variant}
+}
 
-func nameOf(c lease.Capacity) poolName { return poolName{c.Version, c.Variant} }
+func editionOf(p *hv1.Pool) lease.Edition {
+	return lease.Edition{Version: p.Version, Variant: p.Variant}
+}
 
 func newFeatureUse(source *hv1.Pool) *featureUse {
-	return &featureUse{source: source, editions: map[string]*poolUse{}, pools: map[poolName]*poolUse{}}
+	return &featureUse{source: source, editions: map[string]*poolUse{}, pools: map[lease.Edition]*poolUse{}}
 }
 
 func entry[K comparable, V any](m map[K]*V, key K) *V {
@@ -71,7 +75,7 @@ func (f *featureUse) add(p *history.Piece, u *hv1.PoolUse, number func(user stri
 		entry(f.editions, u.Pool.Variant).add(&day)
 	}
 	if u.OfPool {
-		entry(f.pools, poolName{u.Pool.Version, u.Pool.Variant}).add(&day)
+		entry(f.pools, editionOf(u.Pool)).add(&day)
 	}
 }
 
@@ -82,7 +86,7 @@ func (f *featureUse) noteUse(p *history.Piece) { f.firstUse = cmp.Or(f.firstUse,
 func (f *featureUse) exclude(p *hv1.Pool) {
 	if len(f.licensed) == 0 {
 		f.all.excluded = true
-		entry(f.pools, poolName{p.Version, p.Variant}).excluded = true
+		entry(f.pools, editionOf(p)).excluded = true
 	}
 }
 
@@ -100,7 +104,7 @@ func (f *featureUse) mirrored() bool {
 }
 
 // logged reports whether the feature has use without a version, as in a debug log.
-func (f *featureUse) logged() bool { return f.pools[poolName{}].used() }
+func (f *featureUse) logged() bool { return f.pools[lease.Edition{}].used() }
 
 // dayUse is the use of a pool in one piece of the history.
 type dayUse struct {

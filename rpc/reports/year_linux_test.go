@@ -152,11 +152,19 @@ func BenchmarkYear(b *testing.B) {
 	}
 	b.Logf("the database has %d MiB", s.store.Status().Bytes>>20)
 	api, ctx, from := New(s), b.Context(), stamp(sunday.Add(15*time.Hour))
+	reserve := func(features int) {
+		policy := lease.Policy{Tenant: lease.DefaultTenant}
+		for f := range features {
+			policy.Rules = append(policy.Rules, forUser(lease.RuleReserve, fmt.Sprint("feature-", f), "team01-*", 2))
+		}
+		s.Apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: policy})
+	}
+	renewal := func() bool { return must(api.Renewal(ctx, &pb.RenewalRequest{From: from})).Truncated }
 	for _, report := range []struct {
 		name string
 		run  func() (truncated bool)
 	}{
-		{"renewal", func() bool { return must(api.Renewal(ctx, &pb.RenewalRequest{From: from})).Truncated }},
+		{"renewal", renewal},
 		{"renewal with costs", func() bool {
 			return must(api.Renewal(ctx, &pb.RenewalRequest{From: from, CostBy: "group", Zone: "Europe/Berlin"})).Truncated
 		}},
@@ -187,6 +195,15 @@ func BenchmarkYear(b *testing.B) {
 				}
 			}
 			b.ReportMetric(residentMB("VmHWM")-before, "extra-MB")
+		})
+	}
+
+	reserve(40)
+	for _, name := range []string{"first renewal with reservations", "renewal with reservations"} {
+		b.Run(name, func(b *testing.B) { // run it with -benchtime 1x
+			for b.Loop() {
+				renewal()
+			}
 		})
 	}
 }

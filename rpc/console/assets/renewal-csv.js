@@ -43,6 +43,7 @@ export function renewalLines(pools, known, expires) {
     HOURS_WAITED: figure((p) => fixed(p.hours_waited, 1)),
     FEATURES: (p) => p.features.join(' '),
     NOTES: (p) => [...p.warnings, p.no_recommendation].filter(Boolean).join(' '),
+    RECOMMENDED_RESERVED: (p) => (p.recommended === undefined ? '' : p.recommended_reserved),
   };
   return [Object.keys(columns), ...pools.map((p) => Object.values(columns).map((cell) => cell(p)))];
 }

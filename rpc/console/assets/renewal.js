@@ -114,7 +114,8 @@ function columns(app, shown, dates, detailed) {
     { name: 'Expires', by: 'expires', value: expires, text: expires, level: (p) => urgency(app, p) },
     ...figures(() => hasData(shown())).map((c) => (DETAILS.has(c.by ?? '') ? { ...c, shown: detailed } : c)),
     { name: 'Recommended', kind: 'num strong stacked', by: 'recommended', value: (p) => p.recommended ?? -1, text: recommendation,
-      detail: (p) => (p.warnings.length && !p.paid_by ? 'see the warning' : ''), level: (p) => p.warnings.length > 0 && !p.paid_by && 'warn',
+      detail: (p) => joined(p.recommended_reserved > 0 && `${number(p.recommended_reserved)} reserved`, p.warnings.length > 0 && !p.paid_by && 'see the warning'),
+      level: (p) => p.warnings.length > 0 && !p.paid_by && 'warn',
       hint: (p) => doubtOf(p) },
     { name: 'Price per seat', kind: 'num', by: 'price', value: (p) => p.price ?? -1,
       ...(app.may('POST /v1/prices') ? { make: () => priceField(app) } : { text: (p) => (p.price === undefined ? '' : money(p.price)) }) },
@@ -201,7 +202,7 @@ export function renewal(app) {
   }
 
   /** @param {AbortSignal} signal */
-  function ask(signal) {
+  async function ask(signal) {
     const [from, to] = [Date.parse(`${first.value}T00:00`), Date.parse(`${last.value || first.value}T24:00`)];
     const excluded = {
       exclude_users: users.value.split(',').map((name) => name.trim()).filter(Boolean),
@@ -212,7 +213,12 @@ export function renewal(app) {
     showField(last, Boolean(first.value));
     for (const field of [first, last]) setAttr(field, 'data-none', !field.value); // an empty field is not printed
     if (from >= to) throw new Problem(400, { message: 'the excluded days end before they start; correct “Exclude days to”' });
-    return get('/v1/usage/renewal', { tenant: app.tenant, vendor: vendor.value, cost_by: whole ? by.value : '', zone: ZONE, ...days.range(), ...excluded }, signal);
+    const request = { tenant: app.tenant, vendor: vendor.value, cost_by: whole ? by.value : '', zone: ZONE, ...days.range(), ...excluded, report_progress: true };
+    for (;;) {
+      const answer = await get('/v1/usage/renewal', request, signal);
+      if (answer.progress === undefined) return answer;
+      list.remark(`Computing the need under the current reservations: ${Math.round(100 * answer.progress)}%`);
+    }
   }
 
   function offerVendors() { setOptions(vendor, [...app.status.pools.map((p) => p.vendor), ...reported]); }

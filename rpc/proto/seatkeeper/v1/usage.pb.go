@@ -2624,6 +2624,8 @@ type RenewalRequest struct {
 	// Up to 100 periods that are left out, each as a start and an end (RFC 3339) with a slash between them. Cannot be
 	// combined with `cost_by`.
 	ExcludePeriods []string `protobuf:"bytes,10,rep,name=exclude_periods,json=excludePeriods,proto3" json:"exclude_periods,omitempty"`
+	// If true, the response may have only `progress`. The first report after a change of reservations can take minutes.
+	ReportProgress bool `protobuf:"varint,11,opt,name=report_progress,json=reportProgress,proto3" json:"report_progress,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2728,6 +2730,13 @@ func (x *RenewalRequest) GetExcludePeriods() []string {
 	return nil
 }
 
+func (x *RenewalRequest) GetReportProgress() bool {
+	if x != nil {
+		return x.ReportProgress
+	}
+	return false
+}
+
 // RenewalPool compares one pool, package or product on one server with its use. If only one version of a feature is
 // licensed, its row includes the use of earlier versions.
 type RenewalPool struct {
@@ -2816,9 +2825,11 @@ type RenewalPool struct {
 	PriceScope *Price `protobuf:"bytes,37,opt,name=price_scope,json=priceScope,proto3,oneof" json:"price_scope,omitempty"`
 	// The scope of the stored price that the row shows, which other rows may share. Absent if the row has no price, or
 	// that of its product or its parts.
-	PriceSource   *Price `protobuf:"bytes,38,opt,name=price_source,json=priceSource,proto3,oneof" json:"price_source,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PriceSource *Price `protobuf:"bytes,38,opt,name=price_source,json=priceSource,proto3,oneof" json:"price_source,omitempty"`
+	// How many of the recommended seats the policy reserves.
+	RecommendedReserved int32 `protobuf:"varint,39,opt,name=recommended_reserved,json=recommendedReserved,proto3" json:"recommended_reserved,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *RenewalPool) Reset() {
@@ -3117,6 +3128,13 @@ func (x *RenewalPool) GetPriceSource() *Price {
 	return nil
 }
 
+func (x *RenewalPool) GetRecommendedReserved() int32 {
+	if x != nil {
+		return x.RecommendedReserved
+	}
+	return 0
+}
+
 // RenewalCost is the part of one month's license cost that falls to one group, project or user. Each feature's cost is
 // divided in proportion to the seat time that was used, so the parts add up to the cost of the month.
 type RenewalCost struct {
@@ -3217,7 +3235,10 @@ type RenewalResponse struct {
 	// True if records from the time range are missing or have expired.
 	Truncated bool `protobuf:"varint,6,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The periods for which the report has no data.
-	Coverage      *Coverage `protobuf:"bytes,7,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	Coverage *Coverage `protobuf:"bytes,7,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	// Set if the report is not finished. It is the part of the time range that the node has computed and kept, from 0 to 1.
+	// Repeat the request on the same node.
+	Progress      *float64 `protobuf:"fixed64,8,opt,name=progress,proto3,oneof" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3299,6 +3320,13 @@ func (x *RenewalResponse) GetCoverage() *Coverage {
 		return x.Coverage
 	}
 	return nil
+}
+
+func (x *RenewalResponse) GetProgress() float64 {
+	if x != nil && x.Progress != nil {
+		return *x.Progress
+	}
+	return 0
 }
 
 var File_seatkeeper_v1_usage_proto protoreflect.FileDescriptor
@@ -3548,7 +3576,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x0frecommended_low\x18\x15 \x01(\x05R\x0erecommendedLow\x12#\n" +
 	"\robserved_days\x18\x16 \x01(\x01R\fobservedDays\x12+\n" +
 	"\x11no_recommendation\x18\x17 \x01(\tR\x10noRecommendation\x12\x1a\n" +
-	"\bwarnings\x18\x18 \x03(\tR\bwarnings\"\x91\x02\n" +
+	"\bwarnings\x18\x18 \x03(\tR\bwarnings\"\xba\x02\n" +
 	"\x0eRenewalRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3560,7 +3588,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06server\x18\b \x01(\tR\x06server\x12#\n" +
 	"\rexclude_users\x18\t \x03(\tR\fexcludeUsers\x12'\n" +
 	"\x0fexclude_periods\x18\n" +
-	" \x03(\tR\x0eexcludePeriods\"\xa6\v\n" +
+	" \x03(\tR\x0eexcludePeriods\x12'\n" +
+	"\x0freport_progress\x18\v \x01(\bR\x0ereportProgress\"\xd9\v\n" +
 	"\vRenewalPool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3605,7 +3634,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\aproduct\x18$ \x01(\v2\x16.seatkeeper.v1.ProductH\aR\aproduct\x88\x01\x01\x12:\n" +
 	"\vprice_scope\x18% \x01(\v2\x14.seatkeeper.v1.PriceH\bR\n" +
 	"priceScope\x88\x01\x01\x12<\n" +
-	"\fprice_source\x18& \x01(\v2\x14.seatkeeper.v1.PriceH\tR\vpriceSource\x88\x01\x01B\x14\n" +
+	"\fprice_source\x18& \x01(\v2\x14.seatkeeper.v1.PriceH\tR\vpriceSource\x88\x01\x01\x121\n" +
+	"\x14recommended_reserved\x18' \x01(\x05R\x13recommendedReservedB\x14\n" +
 	"\x12_hours_at_capacityB\x0e\n" +
 	"\f_recommendedB\b\n" +
 	"\x06_priceB\x0e\n" +
@@ -3622,7 +3652,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x16\n" +
 	"\x06unused\x18\x04 \x01(\bR\x06unused\x12\x12\n" +
-	"\x04cost\x18\x05 \x01(\x01R\x04cost\"\x82\x02\n" +
+	"\x04cost\x18\x05 \x01(\x01R\x04cost\"\xb0\x02\n" +
 	"\x0fRenewalResponse\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x120\n" +
@@ -3630,7 +3660,9 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x05costs\x18\x04 \x03(\v2\x1a.seatkeeper.v1.RenewalCostR\x05costs\x12\x14\n" +
 	"\x05notes\x18\x05 \x03(\tR\x05notes\x12\x1c\n" +
 	"\ttruncated\x18\x06 \x01(\bR\ttruncated\x123\n" +
-	"\bcoverage\x18\a \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage2\x98\x04\n" +
+	"\bcoverage\x18\a \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\x12\x1f\n" +
+	"\bprogress\x18\b \x01(\x01H\x00R\bprogress\x88\x01\x01B\v\n" +
+	"\t_progress2\x98\x04\n" +
 	"\aHistory\x12H\n" +
 	"\aDenials\x12\x1d.seatkeeper.v1.DenialsRequest\x1a\x1e.seatkeeper.v1.DenialsResponse\x12N\n" +
 	"\tUsageSums\x12\x1f.seatkeeper.v1.UsageSumsRequest\x1a .seatkeeper.v1.UsageSumsResponse\x12T\n" +
@@ -3747,6 +3779,7 @@ func file_seatkeeper_v1_usage_proto_init() {
 	file_seatkeeper_v1_usage_proto_msgTypes[11].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[13].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[22].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
