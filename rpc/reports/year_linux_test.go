@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"runtime/debug"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -182,30 +183,38 @@ func BenchmarkYear(b *testing.B) {
 			return must(api.UsageSums(ctx, &pb.UsageSumsRequest{From: from, User: "team01-10"})).Truncated
 		}},
 	} {
-		b.Run(report.name, func(b *testing.B) {
-			debug.FreeOSMemory()
-			// Resets the kernel's record of this process's peak resident memory.
-			if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil {
-				b.Fatal(err)
-			}
-			before := residentMB("VmRSS")
-			for b.Loop() {
-				if report.run() {
-					b.Fatal("the report is incomplete")
-				}
-			}
-			b.ReportMetric(residentMB("VmHWM")-before, "extra-MB")
-		})
+		measure(b, report.name, report.run)
 	}
 
 	reserve(40)
-	for _, name := range []string{"first renewal with reservations", "renewal with reservations"} {
-		b.Run(name, func(b *testing.B) { // run it with -benchtime 1x
-			for b.Loop() {
-				renewal()
+	measure(b, "first renewal with reservations", renewal) // needs -benchtime 1x
+	measure(b, "renewal with reservations", renewal)
+}
+
+func measure(b *testing.B, name string, report func() (truncated bool)) {
+	b.Run(name, func(b *testing.B) {
+		debug.FreeOSMemory()
+		// Resets the kernel's record of this process's peak resident memory.
+		if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil {
+			b.Fatal(err)
+		}
+		before, cpu := residentMB("VmRSS"), cpuTime(b)
+		for b.Loop() {
+			if report() {
+				b.Fatal("the report is incomplete")
 			}
-		})
+		}
+		b.ReportMetric(residentMB("VmHWM")-before, "extra-MB")
+		b.ReportMetric((cpuTime(b)-cpu).Seconds()/float64(b.N), "cpu-s/op")
+	})
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
 	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 func residentMB(field string) float64 {
