@@ -1,20 +1,18 @@
 package lease
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 )
 
-// This file compares what a tenant has with and without a license, for the warnings of InstallWarnings.
+// This file lets the ledger count what a tenant has with and without a license.
 
-const (
-	// maxPreviewDates bounds the future dates that a preview compares, because all license lines are counted for each.
-	maxPreviewDates = 4
-	// maxWarningsOfAKind bounds the products, and the policy rules, that the warnings about one license name.
-	maxWarningsOfAKind = 10
-)
+// maxWarningsOfAKind bounds the products, and the policy rules, that the warnings about one license name.
+const maxWarningsOfAKind = 10
+
+const checkTheOrder = "; check that this is what you ordered"
 
 // preview holds a license, and the state of its tenant before and after its installation.
 type preview struct {
@@ -23,8 +21,6 @@ type preview struct {
 	// links connects the names whose seats depend on each other: a feature with its license tokens, a package with its
 	// components, and an entitlement with what it supersedes.
 	links map[string][]string
-	// shrinking collects the editions that can keep fewer programs, today or later.
-	shrinking map[editionKey]bool
 }
 
 // previewSide holds the licenses and cutoffs of one tenant.
@@ -44,15 +40,9 @@ func (v *View) effectWarnings(x *License, policy *Policy) []string {
 		return nil
 	}
 	p := whole.narrowedTo(names)
-	moments := p.moments()
-	list := p.seatWarnings(moments[0].before, moments[0].after)
-	list = append(list, p.kindWarnings(moments)...)
-	list = append(list, p.unusableWarnings(moments)...)
-	list = append(list, whole.omissionWarnings()...)
-	list = append(list, v.endingWarnings(p, moments)...)
-	list = append(list, v.promiseWarnings(p, moments)...)
+	list := slices.Concat(v.calendarOf(whole, names).warnings(), p.termWarnings())
 	if policy != nil {
-		list = append(list, p.ruleWarnings(policy, moments)...)
+		list = append(list, p.ruleWarnings(policy)...)
 	}
 	return list
 }
@@ -66,11 +56,10 @@ func (v *View) wholePreview(x *License) (*preview, map[string]bool) {
 		return nil, nil
 	}
 	whole := &preview{
-		license:   x,
-		before:    previewSide{v.t.Header, installed, v.t.cutoffsOf(x.Tenant)},
-		after:     previewSide{v.t.Header, withLicense(installed, x), cutoffs},
-		shrinking: map[editionKey]bool{},
-		links:     linksIn(slices.Concat(installed, []*License{x})),
+		license: x,
+		before:  previewSide{v.t.Header, installed, v.t.cutoffsOf(x.Tenant)},
+		after:   previewSide{v.t.Header, withLicense(installed, x), cutoffs},
+		links:   linksIn(slices.Concat(installed, []*License{x})),
 	}
 	changed := x.Entitlements
 	if old := v.t.findLicense(x); old != nil {
@@ -167,82 +156,14 @@ func (side *previewSide) count(tenant string, date Date) *Ledger {
 	return ld
 }
 
-// moment holds the counts of one date, without and with the license.
-type moment struct {
-	before, after *Ledger
-	prefix        string // begins a warning about the date; empty for today
+// calendarDate is a date with the time zone in which the vendor wrote it.
+type calendarDate struct {
+	at   Date
+	zone int
 }
 
-// moments returns the counts of today, and of the first later dates on which the license starts.
-func (p *preview) moments() []moment {
-	list := []moment{{p.count(&p.before, p.before.Calendar), p.count(&p.after, p.after.Calendar), ""}}
-	later := p.startingLater(func(*Entitlement) bool { return true })
-	for _, e := range later[:min(len(later), maxPreviewDates)] {
-		list = append(list, moment{p.count(&p.before, e.Start), p.count(&p.after, e.Start), "on " + e.startText() + ", "})
-	}
-	return list
-}
-
-func (p *preview) laterSupersessions() []*Entitlement {
-	return p.startingLater(func(e *Entitlement) bool { return len(e.Supersedes) > 0 })
-}
-
-// startingLater returns one of the selected entitlements for each future date on which they start, earliest first.
-func (p *preview) startingLater(selected func(*Entitlement) bool) (list []*Entitlement) {
-	for i := range p.license.Entitlements {
-		if e := &p.license.Entitlements[i]; selected(e) && e.Start > p.before.Calendar {
-			list = append(list, e)
-		}
-	}
-	slices.SortStableFunc(list, func(x, y *Entitlement) int { return cmp.Compare(x.Start, y.Start) })
-	return slices.CompactFunc(list, func(x, y *Entitlement) bool { return x.Start == y.Start })
-}
-
-// supersededOn returns the names that the license supersedes on a date, and the components of those that are packages.
-func (p *preview) supersededOn(date Date) map[string]bool {
-	names := map[string]bool{}
-	for i := range p.license.Entitlements {
-		if e := &p.license.Entitlements[i]; e.Start == date {
-			for _, name := range e.Supersedes {
-				names[name] = true
-			}
-		}
-	}
-	for _, x := range p.before.licenses {
-		x.eachLine(func(line *Entitlement, pkg string) {
-			if names[pkg] && !line.Draw.Suite {
-				names[line.Feature] = true
-			}
-		})
-	}
-	return names
-}
-
-// seatWarnings describes the seats that are lost today or later, and the terms that become stricter. The arguments are today's counts.
-func (p *preview) seatWarnings(before, after *Ledger) []string {
-	reported := map[familyKey]int{}
-	today := p.compareSeats(before, after, nil)
-	list := today.warnings(reported)
-	later := p.laterSupersessions()
-	for _, e := range later[:min(len(later), maxPreviewDates)] {
-		q := p.narrowedTo(p.supersededOn(e.Start))
-		change := q.compareSeats(q.count(&q.before, e.Start), q.count(&q.after, e.Start), q.count(&q.before, e.Start-1))
-		for _, text := range change.warnings(reported) {
-			list = append(list, "on "+e.startText()+", "+text)
-		}
-	}
-	list = append(list, p.dateWarnings(before, after, today, reported)...)
-	list = firstWarnings(list, "this file also causes %s; compare the seats before and after the change", "other reduction")
-	renewed := *today
-	if date := p.takeoverDate(); date > after.Calendar() {
-		renewed.after, _ = p.count(&p.after, date).productsOf(p.license.Tenant)
-	}
-	list = append(list, renewed.termWarnings(p.license)...)
-	if len(later) > maxPreviewDates {
-		list = append(list, fmt.Sprintf("this file supersedes entries on %d dates, and those from %s on were not fully checked",
-			len(later), later[maxPreviewDates].startText()))
-	}
-	return list
+func (d calendarDate) String() string {
+	return dayText(d.at + Date(d.zone)*Date(time.Minute.Milliseconds()))
 }
 
 // startText returns the entitlement's first day, as the vendor wrote it.
@@ -250,76 +171,12 @@ func (e *Entitlement) startText() string {
 	return calendarDate{e.Start, e.Zone}.String()
 }
 
-// ruleWarnings describes the rules that apply to seats today, but not after the installation, or not after the seats that
-// the license renews have ended. It also describes the reservations that stop protecting their seats.
-func (p *preview) ruleWarnings(policy *Policy, moments []moment) (list []string) {
-	date := p.takeoverDate()
-	var explainers [][2]*explainer
-	for _, m := range moments {
-		explainers = append(explainers, [2]*explainer{newExplainer(m.before, policy), newExplainer(m.after, policy)})
+// name names a feature or suite with its variant.
+func (k editionKey) name() string {
+	if k.suite {
+		return "the suite " + editionText(k.feature, k.variant)
 	}
-	was, now := explainers[0][0], explainers[0][1]
-	later := now
-	if date > p.after.Calendar {
-		later = newExplainer(p.count(&p.after, date), policy)
-	}
-	provided := map[string]bool{}
-	p.license.eachLine(func(line *Entitlement, pkg string) {
-		if line.StandingAt(date) == Valid {
-			provided[line.Feature] = true
-			provided[pkg] = true
-		}
-	})
-	for i := range policy.Rules {
-		r := &policy.Rules[i]
-		applies := r.Feature != "" && was.reachesSeats(i)
-		sameVendor := r.Vendor == "" || r.Vendor == p.license.Vendor
-		text := ""
-		switch {
-		case applies && now.whyUnmatched(i) != "":
-			text = fmt.Sprintf("the policy rule %q stops applying, because %s; update the policy", r.Explain(), now.whyUnmatched(i))
-		case applies && sameVendor && provided[was.t.selectors[i].name] && !later.reachesSeats(i):
-			text = fmt.Sprintf("the policy rule %q does not apply to the seats of this file, so it stops applying when the installed seats end; update the policy", r.Explain())
-		}
-		for n := 0; text == "" && r.Kind == RuleReserve && n < len(moments); n++ {
-			if why := whyUnprotected(i, was, explainers[n][0], explainers[n][1]); why != "" {
-				text = fmt.Sprintf("%sthe policy rule %q stops protecting its seats, because %s", moments[n].prefix, r.Explain(), why)
-			}
-		}
-		if text != "" {
-			list = append(list, text)
-		}
-	}
-	return firstWarnings(list, "this file also affects %s; check the policy", "other policy rule")
-}
-
-// takeoverDate returns when all lines have ended that the license supersedes or may renew. That is today at the earliest.
-func (p *preview) takeoverDate() Date {
-	x := p.license
-	date := p.before.Calendar
-	for _, e := range p.laterSupersessions() {
-		date = max(date, e.Start)
-	}
-	byName := map[string]*Entitlement{}
-	for i := range x.Entitlements {
-		byName[x.Entitlements[i].Feature] = &x.Entitlements[i]
-	}
-	for _, other := range p.after.licenses {
-		for i := range other.Entitlements {
-			old := &other.Entitlements[i]
-			if e := byName[old.Feature]; e != nil && other.ID != x.ID && other.Vendor == x.Vendor && (licenseLine{x, e}).follows(old) {
-				date = max(date, old.GraceEnd())
-			}
-		}
-	}
-	return date
-}
-
-// follows reports whether a line starts late enough and lasts long enough to renew an old one.
-func (l licenseLine) follows(old *Entitlement) bool {
-	begins := cmp.Or(l.Start, l.license.issued(l.Entitlement))
-	endsLater := l.Expiry == 0 || l.Expiry > old.Expiry
-	return old.Expiry != 0 && endsLater && begins >= old.Expiry-RenewalOverlapDays*msPerDay
+	return editionText(k.feature, k.variant)
 }
 
 // firstWarnings shortens a long list. The format describes the rest, given their number and the noun.

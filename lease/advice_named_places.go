@@ -9,6 +9,9 @@ import (
 
 // This file tells previews, alarms and reports who has the places of named products, today and when a renewal starts.
 
+// maxNamedDates bounds the future dates for which the places are counted.
+const maxNamedDates = 8
+
 // Places describes the places of one named product on one date. It does not change when the ledger does.
 type Places struct {
 	Tenant, Vendor, Feature, Variant string
@@ -111,7 +114,7 @@ func (side *previewSide) namedDates(floatingEnds bool) (dates []calendarDate) {
 	}
 	slices.SortStableFunc(dates, func(x, y calendarDate) int { return cmp.Compare(x.at, y.at) })
 	dates = slices.CompactFunc(dates, func(x, y calendarDate) bool { return x.at == y.at })
-	return dates[:min(len(dates), maxTableDates)]
+	return dates[:min(len(dates), maxNamedDates)]
 }
 
 func (t *tables) installed(tenant string) *previewSide {

@@ -95,9 +95,8 @@ type Finding struct {
 
 // ExplainPolicy describes each group and rule of a policy, and its effect on the current licenses and leases.
 // The findings about products with named users come first.
-// ApplyPolicy would refuse a policy that has a finding of severity FindingError. ExplainPolicy scans all
-// leases, so a server should call View.ExplainPolicy instead, which needs no lock.
-func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
+// ApplyPolicy would refuse a policy that has a finding of severity FindingError.
+func (v *View) ExplainPolicy(p Policy) []Finding {
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
 	}
@@ -106,17 +105,19 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 		return list
 	}
 	wrong := slices.ContainsFunc(list, func(f Finding) bool { return f.Severity == FindingError })
-	e := explainer{ld: ld, p: &p, used: map[string]bool{}}
+	ld := v.withPoolsOf(p.Tenant)
+	e := &explainer{p: &p}
 	var denied denials
 	var named []Finding
 	if !wrong {
 		if r := cmp.Or(ld.checkGroupNamesV4(&p), ld.checkPolicySize(&p)); r != nil {
 			return []Finding{{Rule: -1, Group: -1, Severity: FindingError, Means: "the whole policy", Now: r.Message}}
 		}
-		e.t = ld.compileTenant(&p)
-		trial := ld.withPolicy(e.t)
-		e.count(trial)
-		denied = trial.deniedClients(p.Tenant)
+		e = newExplainer(ld, &p)
+		ld = ld.withPolicy(e.t)
+		denied = ld.deniedClients(p.Tenant)
+		ld.postHolders(p.Tenant)
+		e.readCounters(ld)
 		named = ld.installed(p.Tenant).namedFindings(p.Tenant, &p, ld)
 	}
 	if denied[nil] != nil {
@@ -124,6 +125,7 @@ func (ld *Ledger) ExplainPolicy(p Policy) []Finding {
 		f.warnOfDenied(denied[nil])
 		named = append(named, f)
 	}
+	e.used = map[string]bool{}
 	for i := range p.Rules {
 		if w := p.Rules[i].Who; w.Type >= SubjectGroup {
 			e.used[w.Type.String()+p.fold(w.Name)] = true
@@ -150,11 +152,9 @@ type explainer struct {
 	ld      *Ledger
 	p       *Policy
 	t       *tenantRules
-	used    map[string]bool   // groups that a rule or a mirrored reservation names
-	wanted  map[[3]string]int // seats reserved by earlier rules, keyed by feature, selector and vendor
-	above   map[string]int    // number of earlier reservations, by feature
+	used    map[string]bool // groups that a rule or a mirrored reservation names
 	reached map[reachKey]reachList
-	held    map[ruleFeature]int // seats held by matching users; for a per-user or per-host rule, the most that one holds
+	counted map[ruleFeature]ruleCount
 }
 
 // newExplainer returns an explainer that can tell which seats the rules of a valid policy apply to. It counts no leases.
@@ -162,8 +162,7 @@ func newExplainer(ld *Ledger, p *Policy) *explainer {
 	return &explainer{ld: ld, p: p, t: ld.compileTenant(p), reached: map[reachKey]reachList{}}
 }
 
-// ruleFeature is a rule and one feature that it applies to. The feature is "" for a rule that applies to all
-// features.
+// ruleFeature is a rule and one feature that it applies to.
 type ruleFeature struct {
 	rule    uint16
 	feature string
@@ -188,38 +187,35 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 	return FindingOK, ""
 }
 
-// count adds up, for each rule, the seats that matching users currently hold. The trial ledger has the rules of
-// each pool.
-func (e *explainer) count(trial *Ledger) {
-	e.held = map[ruleFeature]int{}
-	e.wanted = map[[3]string]int{}
-	e.above = map[string]int{}
-	e.reached = map[reachKey]reachList{}
-	shares := map[capKey]int{}
-	e.ld.eachCharge(func(slot chargeSlot, ch *chargeRow) bool {
-		p := e.ld.pools.At(ch.Pool)
-		x := trial.rulesOf(ch.Pool)
-		if x == nil || len(e.ld.members(slot)) == 0 {
-			return true
+// ruleCount has the ledger's counters for a rule in one feature.
+type ruleCount struct {
+	held    int // the seats that fill a reservation, or those in the fullest counter of a cap
+	size    int // the seats that a reservation gets
+	lacking int // those of them for which no seat is free
+}
+
+// readCounters arranges the counters of the ledger's caps and reservations by rule.
+func (e *explainer) readCounters(ld *Ledger) {
+	e.counted = map[ruleFeature]ruleCount{}
+	for feature, counts := range e.t.underCaps {
+		for share := range counts {
+			k := ruleFeature{share.rule, feature}
+			e.counted[k] = ruleCount{held: max(e.counted[k].held, counts.held(share))}
 		}
-		who := e.ld.holderOfCharge(x, slot, matched{})
-		seats := len(e.ld.seats(slot))
-		for _, kind := range [...]RuleKind{RuleReserve, RuleMax, RuleExclude, RuleExcludeBorrow} {
-			for _, i := range x.rules[kind] {
-				switch {
-				case !who.is.has(e.t.who[i]):
-				case e.p.Rules[i].Feature == "":
-					e.held[ruleFeature{i, ""}] += seats
-				default:
-					share := capKey{p.feature(), e.t.capShareOf(i, &who.Principal)}
-					k := ruleFeature{i, p.Feature}
-					shares[share] += seats
-					e.held[k] = max(e.held[k], shares[share])
-				}
+	}
+	for of, x := range e.t.reserved {
+		if len(x.reserve) == 0 || len(x.pools) == 0 {
+			continue
+		}
+		last := x.pools[len(x.pools)-1]
+		seats := ld.fillersBefore(ld.rulesOf(last), last)
+		seats[ld.rulesOf(last).keeps] += ld.reservable(last)
+		for n, lacking := range fill(x.want, seats) {
+			if x.want[n] > 0 { // a feature and a suite with the same name share the rules, and each rule gets seats of only one
+				e.counted[ruleFeature{x.reserve[n], of.name}] = ruleCount{x.want[n] - x.unfilled[n], x.want[n], lacking}
 			}
 		}
-		return true
-	})
+	}
 }
 
 // reach sums up the licensed pools that a rule applies to, for one feature.
@@ -313,13 +309,7 @@ func (e *explainer) whyUnmatched(rule int) string {
 
 func (e *explainer) evaluateRule(i int) (Severity, string) {
 	r := &e.p.Rules[i]
-	if e.t == nil {
-		return FindingOK, "" // the policy has an error elsewhere, so nothing was counted
-	}
-	if r.Feature == "" {
-		if held := e.held[ruleFeature{uint16(i), ""}]; r.Kind == RuleExclude && held > 0 {
-			return FindingOK, fmt.Sprintf("matching users currently hold %s, and keep their leases until they check in", seatsText(held))
-		}
+	if e.t == nil || r.Feature == "" { // a policy with an error is not compiled
 		return FindingOK, ""
 	}
 	if why := e.whyUnmatched(i); why != "" {
@@ -346,7 +336,7 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 			worst = severity
 			text = now
 		}
-		if worst != FindingOK && r.Kind != RuleReserve { // a reservation must be counted for every feature
+		if worst != FindingOK {
 			break
 		}
 	}
@@ -358,36 +348,30 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, string) {
 	r := &e.p.Rules[i]
 	name := x.feature
-	held := e.held[ruleFeature{uint16(i), x.feature}]
+	counted := e.counted[ruleFeature{uint16(i), name}]
+	held := counted.held
 	total := x.total
 	overdraft := x.overdraft
 	charged := x.charged
 	switch r.Kind {
 	case RuleReserve:
-		e.above[name]++
-		if e.above[name] > MaxReservations {
+		if _, found := slices.BinarySearch(e.t.reserves[name], uint16(i)); !found {
 			return FindingWarning, fmt.Sprintf("this rule is ignored, because %s already has the maximum of %d reservations; reserve seats for groups instead", name, MaxReservations)
 		}
-		seatsOf := [3]string{name, r.Feature, r.Vendor}
-		before := e.wanted[seatsOf]
-		e.wanted[seatsOf] += r.Seats
 		misplaced := e.misplacedReservation(i, x)
 		switch {
 		case r.Seats > total:
 			return FindingWarning, fmt.Sprintf("the rule reserves %s, but the license has only %d", seatsText(r.Seats), total)
-		case before+r.Seats > total:
-			return FindingWarning, fmt.Sprintf("this and earlier rules reserve %s, but the license has only %d, so later rules get what is left", seatsText(before+r.Seats), total)
+		case counted.size < r.Seats:
+			return FindingWarning, fmt.Sprintf("the rules reserve more seats than the license has, so this one gets only %d of its %d", counted.size, r.Seats)
 		case misplaced != "":
 			return FindingWarning, misplaced
-		case charged-min(held, r.Seats) > total-r.Seats:
-			if charged >= total {
-				return FindingWarning, fmt.Sprintf("other users currently hold %s, so no free seat can be reserved until they check in", seatsText(charged-held))
-			}
-			return FindingWarning, fmt.Sprintf("other users currently hold %s, so only %d of %d can be reserved until they check in", seatsText(charged-held), total-charged, r.Seats)
+		case counted.lacking > 0:
+			return FindingWarning, fmt.Sprintf("too few seats are free, so only %d of %d can be reserved until other users check in", counted.size-counted.lacking, r.Seats)
 		case x.draw.Of != "" && !e.p.reservesPayment(i, x.drawVendor, x.draw):
 			return FindingWarning, x.draw.reservationAdvice(name, r.Seats)
 		}
-		return FindingOK, fmt.Sprintf("matching users currently hold %s, so %d more would be kept free for them", seatsText(held), max(0, r.Seats-held))
+		return FindingOK, fmt.Sprintf("%d of these seats %s in use or booked, so %d more would be kept free", held, isOrAre(held), counted.size-held)
 	case RuleMax:
 		switch {
 		case held > r.Seats:
@@ -402,10 +386,6 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 			now += "; the cap does not stop them from using seats that are reserved for them"
 		}
 		return FindingOK, now
-	case RuleExclude, RuleExcludeBorrow:
-		if held > 0 {
-			return FindingOK, fmt.Sprintf("matching users currently hold %s, and keep their leases until they check in", seatsText(held))
-		}
 	case RuleMaxOverdraft:
 		if r.Seats > 0 && overdraft == 0 {
 			return FindingWarning, "the rule has no effect, because the license allows no overdraft"

@@ -13,13 +13,33 @@ import (
 const namedHolders = 5
 
 // withPolicy returns a copy of the ledger that has only the given policy, counts no seats under its rules, and has an
-// empty wait queue. The copy shares the tables, so it may only be read.
+// empty wait queue. The copy shares the tables and the other indexes.
 func (ld *Ledger) withPolicy(t *tenantRules) *Ledger {
 	trial := *ld
 	trial.queue = queueIndex{}
 	trial.compiled = compiledPolicies{tenants: map[string]*tenantRules{t.policy.Tenant: t}}
 	trial.compilePools(t.policy.Tenant)
 	return &trial
+}
+
+// postHolders counts the seats in use and the booked seats of a ledger from View.withPoolsOf, under the rules that withPolicy
+// has given it.
+func (ld *Ledger) postHolders(tenant string) {
+	t := ld.compiled.tenants[tenant]
+	ld.groupFamilies(tenant)
+	t.setRecounting(true)
+	for slot := range ld.eachCharge {
+		ld.postCharge(slot, 1, matched{})
+	}
+	for slot := range ld.eachDraw {
+		ld.postDraw(slot, 1, matched{})
+	}
+	for _, r := range ld.eachBooking {
+		for k := range r.Lines {
+			ld.postBookedLine(r, &r.Lines[k], 1)
+		}
+	}
+	t.setRecounting(false)
 }
 
 // The kinds of clients that a policy can deny.
@@ -59,20 +79,31 @@ func (ld *Ledger) refusalByPolicy(probe *request, u usage) *Refusal {
 	return r
 }
 
+// refusalOfJob returns the refusal that the job of a booked item would get from the policy, or nil.
+func (ld *Ledger) refusalOfJob(r *BookingRecord, l *BookedLine) *Refusal {
+	probe := request{who: ld.match(r.Tenant, r.booker()), books: &MakeBooking{}}.asProbe()
+	count := l.wanted().Count
+	refusal := ld.refusalByPolicy(&probe, usage{pool: l.pool(), seats: count})
+	if refusal == nil && l.payer() != 0 {
+		refusal = ld.refusalByPolicy(&probe, usage{pool: l.payer(), seats: ld.pools.At(l.pool()).Draw.cost(count), pays: true})
+	}
+	return refusal
+}
+
 // deniedClients returns the holders, waiting requests and booked jobs that the policy of a tenant would deny. The receiver
 // must come from withPolicy.
 func (ld *Ledger) deniedClients(tenant string) denials {
 	denied := denials{}
-	try := func(kind int, req request, u usage) {
+	try := func(req request, u usage) {
 		probe := req.asProbe()
 		if r := ld.refusalByPolicy(&probe, u); r != nil {
-			denied.add(r, kind, req.who.Principal)
+			denied.add(r, deniedHolder, req.who.Principal)
 		}
 	}
 	ld.eachCharge(func(charge chargeSlot, ch *chargeRow) bool {
 		for _, slot := range ld.members(charge) {
 			if ld.rulesOf(ch.Pool) != nil {
-				try(deniedHolder, request{who: ld.matchHolder(slot)}, usage{pool: ch.Pool, seats: int(ld.leases.At(slot).Count)})
+				try(request{who: ld.matchHolder(slot)}, usage{pool: ch.Pool, seats: int(ld.leases.At(slot).Count)})
 			}
 		}
 		return true
@@ -80,18 +111,15 @@ func (ld *Ledger) deniedClients(tenant string) denials {
 	ld.eachDraw(func(slot drawSlot, d *drawRow) bool {
 		for _, paid := range ld.leasesOn(slot) {
 			if ld.rulesOf(d.Pool) != nil {
-				try(deniedHolder, request{who: ld.matchHolder(paid)}, usage{pool: d.Pool, seats: len(d.Seats), pays: true})
+				try(request{who: ld.matchHolder(paid)}, usage{pool: d.Pool, seats: len(d.Seats), pays: true})
 			}
 		}
 		return true
 	})
 	ld.eachBooking(func(_ bookingSlot, r *BookingRecord) bool {
 		for i := 0; r.Tenant == tenant && i < len(r.Lines); i++ {
-			l := &r.Lines[i]
-			job := request{who: ld.match(tenant, r.booker()), books: &MakeBooking{}}
-			try(deniedJob, job, usage{pool: l.pool(), seats: l.wanted().Count})
-			if l.payer() != 0 {
-				try(deniedJob, job, usage{pool: l.payer(), seats: ld.pools.At(l.pool()).Draw.cost(l.wanted().Count), pays: true})
+			if refusal := ld.refusalOfJob(r, &r.Lines[i]); refusal != nil {
+				denied.add(refusal, deniedJob, r.booker())
 			}
 		}
 		return true

@@ -4,16 +4,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// deniedBy returns the findings that name current holders, by rule. The ledger and its view must agree.
+// deniedBy returns the findings that name current holders, by rule.
 func deniedBy(w *world, p lease.Policy) map[int]string {
 	found := map[int]string{}
-	ofView := w.Freeze().ExplainPolicy(p)
-	for i, f := range w.ExplainPolicy(p) {
-		w.equal("finding of the view", ofView[i], f)
+	for _, f := range w.Freeze().ExplainPolicy(p) {
 		if strings.Contains(f.Now, "would deny") {
 			w.equal("severity", f.Severity, lease.FindingWarning)
 			found[f.Rule] = f.Now
@@ -78,10 +77,43 @@ func TestExplainPolicyWarnsOfMistypedGroupMembers(t *testing.T) {
 	for member, want := range map[string]string{"ann bob": "is one member", "ann;bob": "is one member", "Bob": "", "bob": "", "Ann": ""} {
 		policy := lease.Policy{Tenant: "default", Groups: []lease.PolicyGroup{{Name: "team", Members: []string{member}}},
 			Rules: []lease.Rule{rule(lease.RuleReserve, "cad", lease.Subject{Type: lease.SubjectGroup, Name: "team"}, 2)}}
-		for _, f := range w.ExplainPolicy(policy) {
+		for _, f := range w.Freeze().ExplainPolicy(policy) {
 			if f.Group == 0 && (!strings.Contains(f.Now, want) || (f.Severity == lease.FindingWarning) != (want != "")) {
 				t.Errorf("member %q: %v: %s", member, f.Severity, f.Now)
 			}
 		}
+	}
+}
+
+func TestExplainPolicyShowsTheCountersOfTheLedger(t *testing.T) {
+	office := feature("office", 10)
+	office.Package.Components = []lease.Component{{Feature: "write", Count: 1}}
+	job := func(id, name string, count int) lease.Command {
+		return lease.MakeBooking{Tenant: "default", ID: id, Only: lease.Principal{User: name}, Items: []lease.Item{{Feature: "cad", Count: count}}, For: time.Hour}
+	}
+	for name, c := range map[string]struct {
+		use   lease.Command
+		rules []lease.Rule
+		want  string // about the last rule
+	}{
+		"a package and its component": {lease.Tick{}, []lease.Rule{rule(lease.RuleReserve, "office", user("bob"), 7), rule(lease.RuleReserve, "write", user("eve"), 7)},
+			"the rules reserve more seats than the license has, so this one gets only 3 of its 7"},
+		"reserved license tokens": {asUser(checkout(1, "cfd", 3), "ann", "ws"), []lease.Rule{rule(lease.RuleReserve, "units", user("ann"), 12)},
+			"12 of these seats are in use or booked, so 0 more would be kept free"},
+		"a cap on license tokens": {asUser(checkout(1, "cfd", 3), "ann", "ws"), []lease.Rule{rule(lease.RuleMax, "units", user("ann"), 14)},
+			"matching users currently hold 12 seats, and can check out 2 more"},
+		"a cap on suite seats": {asUser(checkout(1, "paint", 1), "ann", "ws"), []lease.Rule{rule(lease.RuleMax, "studio", user("ann"), 2)},
+			"matching users currently hold 1 seat, and can check out 1 more"},
+		"a cap on booked seats": {job("j", "ann", 3), []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 4)},
+			"matching users currently hold 3 seats, and can check out 1 more"},
+		"seats that another user has booked": {job("j", "bob", 4), []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 3)},
+			"too few seats are free, so only 1 of 3 can be reserved until other users check in"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, office, feature("units", 20), tokenPriced("cfd", 4), studioSuite(3), feature("cad", 5))
+			w.must(c.use)
+			list := w.Freeze().ExplainPolicy(lease.Policy{Rules: c.rules})
+			w.equal("finding", list[len(list)-1].Now, c.want)
+		})
 	}
 }

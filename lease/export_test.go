@@ -10,3 +10,6 @@ func (ld *Ledger) QueueCounts() int { return ld.queue.n - ld.queue.cancelled }
 
 // BookingCounts returns the number of bookings.
 func (ld *Ledger) BookingCounts() int { return len(ld.booking.byID) }
+
+// LastIndex returns the index of the last entry that was applied.
+func (ld *Ledger) LastIndex() uint64 { return ld.entryWork.index }

@@ -388,7 +388,7 @@ func TestAnotherVendorsLicenseTokensDoNotProtectAReservation(t *testing.T) {
 				}
 			}
 		}
-		advice := fmt.Sprint(w.ExplainPolicy(w.Policy(lease.DefaultTenant)))
+		advice := fmt.Sprint(w.Freeze().ExplainPolicy(w.Policy(lease.DefaultTenant)))
 		w.equal("advice with the license tokens of vendor "+vendor, strings.Contains(advice, "also reserve 40 of units"), want)
 		w.equal("unprotected with the license tokens of vendor "+vendor, fmt.Sprint(got), fmt.Sprint([]bool{want}))
 	}

@@ -181,6 +181,6 @@ func TestPolicyGroupWithAReservationOnAThirdPartyServerIsNotReportedAsUnused(t *
 	cad := cadPool(4)
 	cad.Reservations = []lease.ExternalReservation{{For: lease.Subject{Type: lease.SubjectGroup, Name: "cfd"}, Seats: 1}}
 	w.must(reportOf(w.must(claimBy("a")).Claim, 0, cad))
-	found := w.ExplainPolicy(lease.Policy{Groups: []lease.PolicyGroup{{Name: "cfd", Members: []string{"ann"}}, {Name: "idle", Members: []string{"bob"}}}})
+	found := w.Freeze().ExplainPolicy(lease.Policy{Groups: []lease.PolicyGroup{{Name: "cfd", Members: []string{"ann"}}, {Name: "idle", Members: []string{"bob"}}}})
 	w.equal("severities", [2]lease.Severity{found[0].Severity, found[1].Severity}, [2]lease.Severity{lease.FindingOK, lease.FindingWarning})
 }

@@ -322,7 +322,7 @@ func TestPreviewKeepsFloatingAndNamedSeatsApart(t *testing.T) {
 	w.equal("the warnings", strings.Join(view.InstallWarnings(&renewal), "\n"),
 		"this file leaves cad with 2 floating and 8 named seats instead of 8 floating and 2 named seats; check that this is what you ordered")
 	rows := view.Changes(&renewal)
-	if len(rows) != 1 || rows[0].Before.Named != 2 || rows[0].After.Named != 8 || !rows[0].Loses() {
+	if len(rows) != 1 || rows[0].Before.Named != 2 || rows[0].After.Named != 8 || !rows[0].Loses {
 		t.Errorf("the rows are %+v", rows)
 	}
 }

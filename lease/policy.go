@@ -203,7 +203,7 @@ const (
 )
 
 // Check validates the policy without reference to any license, and returns the first problem.
-// Ledger.ExplainPolicy also checks the policy against the installed licenses.
+// View.ExplainPolicy also checks the policy against the installed licenses.
 func (p *Policy) Check() *Refusal {
 	if found := p.Faults(); len(found) > 0 {
 		return refuse(Invalid, "%s", found[0].Message)

@@ -52,8 +52,8 @@ func TestRuleForAPackageAppliesToItsComponentsOnlyWhileThePackageIsLicensed(t *t
 	w.must(lease.InstallLicense{License: license("later", kit)})
 	w.mustRefuse(lease.MaxReached, asUser(checkout(2, "hook", 1), "ann", "b"))
 	w.must(asUser(checkout(2, "rope", 1), "ann", "b"))
-	w.equal("severity, because the rule also affects the separate entry for hook", w.ExplainPolicy(w.Policy(""))[0].Severity, lease.FindingWarning)
-	w.equal("finding", w.ExplainPolicy(w.Policy(""))[0].Now,
+	w.equal("severity, because the rule also affects the separate entry for hook", w.Freeze().ExplainPolicy(w.Policy(""))[0].Severity, lease.FindingWarning)
+	w.equal("finding", w.Freeze().ExplainPolicy(w.Policy(""))[0].Now,
 		"component hook: the rule also applies to 1 other license entry in the same pool; to separate them, use different editions, as `seatkeeper license import --options` does")
 	w.wait(2 * time.Second)
 	w.must(asUser(checkout(2, "hook", 1), "ann", "b"))

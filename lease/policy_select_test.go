@@ -76,7 +76,7 @@ func TestPolicyCheckWarnsIfAReservationMayBeUnusableByItsOwner(t *testing.T) {
 				w.replace(x)
 			}
 			rules := append([]lease.Rule{rule(lease.RuleReserve, c.selector, user("boss"), 1)}, c.others...)
-			got := w.ExplainPolicy(lease.Policy{Rules: rules})[0]
+			got := w.Freeze().ExplainPolicy(lease.Policy{Rules: rules})[0]
 			warned := got.Severity == lease.FindingWarning
 			if warned != (c.warning != "") || !strings.Contains(got.Now, c.warning) {
 				t.Errorf("got %+v, want the warning %q", got, c.warning)

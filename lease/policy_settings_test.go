@@ -172,8 +172,8 @@ func TestExplainPolicyDescribesTheCurrentEffectOfEachRule(t *testing.T) {
 		severity lease.Severity
 		now      string
 	}{
-		{rule(lease.RuleReserve, "cad", group("designers"), 1), "ok", "matching users currently hold 0 seats, so 1 more would be kept free for them"},
-		{rule(lease.RuleReserve, "cad", group("designers"), 2), "warning", "other users currently hold 3 seats, so only 1 of 2 can be reserved until they check in"},
+		{rule(lease.RuleReserve, "cad", group("designers"), 1), "ok", "0 of these seats are in use or booked, so 1 more would be kept free"},
+		{rule(lease.RuleReserve, "cad", group("designers"), 2), "warning", "too few seats are free, so only 1 of 2 can be reserved until other users check in"},
 		{rule(lease.RuleReserve, "cad", group("designers"), 5), "warning", "the rule reserves 5 seats, but the license has only 4"},
 		{rule(lease.RuleMax, "cad", user("zoe"), 2), "warning", deniesZoe + "; matching users currently hold 3 seats, which exceeds the cap of 2; they keep their leases, but get no more until they are below the cap"},
 		{rule(lease.RuleMax, "cad", user("zoe"), 9), "warning", "the cap has no effect, because the license has only 4 seats"},
@@ -191,13 +191,13 @@ func TestExplainPolicyDescribesTheCurrentEffectOfEachRule(t *testing.T) {
 		{timeRule(lease.RuleProfile, "cad", lease.Subject{}, 4*time.Hour), "warning", "the license limits the TTL plus grace period to 3h0m0s, so leases are shortened to that"},
 		{rule(lease.RuleMax, "cad", group("nobody"), 1), "error", `max: unknown group "nobody"; define it under groups`},
 	} {
-		list := w.ExplainPolicy(lease.Policy{Groups: groups, Rules: []lease.Rule{c.rule}})
+		list := w.Freeze().ExplainPolicy(lease.Policy{Groups: groups, Rules: []lease.Rule{c.rule}})
 		f := list[len(list)-1]
 		if f.Rule != 0 || f.Severity != c.severity || f.Now != c.now {
 			t.Errorf("%s %s:\n got %s: %s\nwant %s: %s", c.rule.Kind, c.rule.Feature, f.Severity, f.Now, c.severity, c.now)
 		}
 	}
-	list := w.ExplainPolicy(lease.Policy{Groups: groups, Rules: []lease.Rule{
+	list := w.Freeze().ExplainPolicy(lease.Policy{Groups: groups, Rules: []lease.Rule{
 		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleMax, "cad", user("ann"), 1)}})
 	w.equal("a cap beside a reservation", list[len(list)-1].Now,
 		"matching users currently hold 0 seats, and can check out 1 more; the cap does not stop them from using seats that are reserved for them")
@@ -205,12 +205,12 @@ func TestExplainPolicyDescribesTheCurrentEffectOfEachRule(t *testing.T) {
 	for i := range lease.MaxReservations + 1 {
 		many = append(many, rule(lease.RuleReserve, "cad", user(fmt.Sprint("u", i)), 1))
 	}
-	w.equal("one reservation too many", w.ExplainPolicy(lease.Policy{Rules: many})[0].Severity, lease.FindingError)
+	w.equal("one reservation too many", w.Freeze().ExplainPolicy(lease.Policy{Rules: many})[0].Severity, lease.FindingError)
 	w.equal("error from setting log version 4", w.SetLogVersion(4), error(nil))
-	list = w.ExplainPolicy(lease.Policy{Rules: many})
+	list = w.Freeze().ExplainPolicy(lease.Policy{Rules: many})
 	w.equal("one too many at log version 4", list[len(list)-1].Now, "this rule is ignored, because cad already has the maximum of 256 reservations; reserve seats for groups instead")
 	w.equal("the last rule within the limit is ignored", strings.Contains(list[len(list)-2].Now, "is ignored"), false)
-	list = w.ExplainPolicy(lease.Policy{Groups: groups})
+	list = w.Freeze().ExplainPolicy(lease.Policy{Groups: groups})
 	w.equal("idle group", list[1].Now, "no rule uses this group")
 	w.equal("policy", w.Policy("").Version, uint64(0)) // ExplainPolicy did not apply any policy
 }

@@ -298,7 +298,7 @@ func TestUserGroupAndHostGroupMayHaveTheSameNameFromLogVersion5(t *testing.T) {
 	}
 	// Log version 4 refuses a user group and a host group of the same name, as nodes that have not been upgraded do.
 	w.mustRefuse(lease.Invalid, lease.ApplyPolicy{Policy: p})
-	if f := w.ExplainPolicy(p)[0]; f.Severity != lease.FindingError || !strings.Contains(f.Now, "log version 5") {
+	if f := w.Freeze().ExplainPolicy(p)[0]; f.Severity != lease.FindingError || !strings.Contains(f.Now, "log version 5") {
 		t.Errorf("%+v", f)
 	}
 	if err := w.SetLogVersion(5); err != nil {

@@ -53,10 +53,10 @@ func TestPolicyCheckExplainsWhyARuleHasNoEffect(t *testing.T) {
 	w := newWorld(t, feature("cad", 1))
 	w.must(checkout(1, "cad", 1))
 	for want, r := range map[string]lease.Rule{
-		"the rule has no effect, because the license allows no overdraft":                        rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 2),
-		"other users currently hold 1 seat, so no free seat can be reserved until they check in": rule(lease.RuleReserve, "cad", user("vip"), 1),
+		"the rule has no effect, because the license allows no overdraft":                   rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 2),
+		"too few seats are free, so only 0 of 1 can be reserved until other users check in": rule(lease.RuleReserve, "cad", user("vip"), 1),
 	} {
-		list := w.ExplainPolicy(lease.Policy{Rules: []lease.Rule{r}})
+		list := w.Freeze().ExplainPolicy(lease.Policy{Rules: []lease.Rule{r}})
 		w.equal("finding", list[len(list)-1].Now, want)
 	}
 }

@@ -242,7 +242,4 @@ func TestViewExplainsAPolicyWithOnlyTheHoldersOfItsTenant(t *testing.T) {
 			t.Errorf("rule %d: got %q, want the holder %s", i, got[i].Now, holder)
 		}
 	}
-	if want := w.ExplainPolicy(p); !slices.Equal(got, want) {
-		t.Errorf("the view finds %v, and the ledger %v", got, want)
-	}
 }

@@ -219,7 +219,7 @@ func TestPolicyCheckWarnsIfAReservationOmitsTheTokensOrSuiteThatItNeeds(t *testi
 	render.Draw, suite.Package.Suite = lease.Draw{Of: "units", Cost: 5, Per: 1}, true
 	w := newWorld(t, feature("units", 10), render, suite)
 	for name, want := range map[string]string{"render": "also reserve 5 of units", "c0": "reserve pkg instead", "units": "", "pkg": ""} {
-		f := w.ExplainPolicy(lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, name, user("ann"), 1)}})[0]
+		f := w.Freeze().ExplainPolicy(lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, name, user("ann"), 1)}})[0]
 		if (f.Severity == lease.FindingWarning) != (want != "") || !strings.Contains(f.Now, want) {
 			t.Errorf("%s: got %s %q, want %q", name, f.Severity, f.Now, want)
 		}

@@ -17,6 +17,8 @@ const (
 	BookingUncovered
 	// AboveCount means that a lease keeps seats that the licenses no longer cover.
 	AboveCount
+	// BookingDenied means that the policy will deny the job of a booked item.
+	BookingDenied
 )
 
 // TryChange applies a command that concerns a tenant, and reports its outcomes. It omits those that were due anyway,
@@ -24,8 +26,12 @@ const (
 // the ledger, which must therefore be a copy.
 func (ld *Ledger) TryChange(index uint64, tenant string, cmd Command, report func(Outcome, *Event)) *Refusal {
 	index = ld.playOut(index, tenant, func(Outcome, *Event) {})
-	known := map[ID]bool{}
-	ld.eachUncovered(tenant, func(_ Outcome, e *Event) { known[e.Lease.ID] = true })
+	type fate struct {
+		Outcome
+		ID
+	}
+	known := map[fate]bool{}
+	ld.eachUncovered(tenant, func(o Outcome, e *Event) { known[fate{o, e.Lease.ID}] = true })
 	before := ld.capacitiesByFeature(tenant)
 
 	if refusal := ld.Apply(index, cmd).Refusal; refusal != nil {
@@ -34,7 +40,7 @@ func (ld *Ledger) TryChange(index uint64, tenant string, cmd Command, report fun
 	ld.playOut(index+1, tenant, report)
 	after := ld.capacitiesByFeature(tenant)
 	ld.eachUncovered(tenant, func(o Outcome, e *Event) {
-		if k := (vendorFeature{tenant, e.Vendor, e.Feature}); !known[e.Lease.ID] || !slices.Equal(after[k], before[k]) {
+		if k := (vendorFeature{tenant, e.Vendor, e.Feature}); !known[fate{o, e.Lease.ID}] || !slices.Equal(after[k], before[k]) {
 			report(o, e)
 		}
 	})
@@ -77,9 +83,9 @@ func (ld *Ledger) playOut(index uint64, tenant string, report func(Outcome, *Eve
 				ending = append(ending, ld.leases.At(slot).Session)
 			}
 		})
+		// The next round serves the queue once. Serving it after each session would cost sessions times waiters.
 		for _, session := range slices.Backward(ending) { // the list of excess seats is cheapest to shorten at its end
 			ld.endUnlicensed(session)
-			settle()
 		}
 		again = len(ending) > 0
 	}
@@ -94,7 +100,8 @@ func (ld *Ledger) eachLeaseOfTenant(tenant string, visit func(leaseSlot)) {
 	}
 }
 
-// eachUncovered reports the held leases and the booked items of a tenant whose seats the licenses do not cover.
+// eachUncovered reports the held leases and the booked items of a tenant whose seats the licenses do not cover, and the
+// booked items whose job the policy denies.
 func (ld *Ledger) eachUncovered(tenant string, report func(Outcome, *Event)) {
 	var e Event
 	lacking := map[poolSlot]int{} // borrowed seats are never chosen as excess, so those beyond the licenses are counted off here
@@ -124,10 +131,14 @@ func (ld *Ledger) eachUncovered(tenant string, report func(Outcome, *Event)) {
 	for _, slot := range ld.bookingsOf(tenant) {
 		r := ld.bookingAt(slot)
 		for k, line := range r.Lines {
-			if line.Item.Count > 0 && ld.uncovered(line) {
-				e = ld.bookingEvent(BookingChanged, r, k)
-				e.Count = line.Item.Count
+			e = ld.bookingEvent(BookingChanged, r, k)
+			e.Count = line.Item.Count
+			switch {
+			case e.Count == 0:
+			case ld.uncovered(line):
 				report(BookingUncovered, &e)
+			case ld.refusalOfJob(r, &line) != nil:
+				report(BookingDenied, &e)
 			}
 		}
 	}
@@ -144,14 +155,19 @@ func (v *View) HasWaiters(tenant string) bool {
 	return false
 }
 
-// HasHolders reports whether seats of a tenant are in use or booked.
-func (v *View) HasHolders(tenant string) bool {
+// HasBookings reports whether a tenant has a booking.
+func (v *View) HasBookings(tenant string) bool {
 	for _, r := range v.t.eachBooking {
 		if r.Tenant == tenant {
 			return true
 		}
 	}
-	return slices.ContainsFunc(v.pools.Of(tenant), func(pool poolSlot) bool { return v.t.pools.At(pool).Charged > 0 })
+	return false
+}
+
+// HasHolders reports whether seats of a tenant are in use or booked.
+func (v *View) HasHolders(tenant string) bool {
+	return v.HasBookings(tenant) || slices.ContainsFunc(v.pools.Of(tenant), func(pool poolSlot) bool { return v.t.pools.At(pool).Charged > 0 })
 }
 
 // Programs yields a Granted event for each lease that heartbeats keep alive, and a Queued event for each waiting checkout.

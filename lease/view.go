@@ -34,14 +34,6 @@ func (v *View) withoutIndexes() *Ledger {
 	return ld
 }
 
-// ExplainPolicy runs [Ledger.ExplainPolicy] on the view.
-func (v *View) ExplainPolicy(p Policy) []Finding {
-	if p.Tenant == "" {
-		p.Tenant = DefaultTenant
-	}
-	return v.withPoolsOf(p.Tenant).ExplainPolicy(p)
-}
-
 // withPoolsOf returns a ledger that has only one tenant's pools, with their totals, charges, draws and bookings. The pools
 // get the lowest slots, because the indexes grow with the highest slot. Callers may reach leases only through the charges.
 func (v *View) withPoolsOf(tenant string) *Ledger {

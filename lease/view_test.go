@@ -13,7 +13,7 @@ func TestReadOnlyLedgerViewReportsTheStateAtItsCreation(t *testing.T) {
 	addBusyTenant(t, w.Ledger, "default", 0, 100)
 	policy := lease.Policy{Rules: append(rulesPerUser(lease.RuleReserve, "cad", 3), rulesPerUser(lease.RuleMax, "pkg", 3)...)}
 	trial := install("default", "more", feature("cad", 1)).License
-	findings, usage, licenses := w.ExplainPolicy(policy), w.LiveUsage("default"), w.Licenses("default")
+	findings, usage, licenses := w.Freeze().ExplainPolicy(policy), w.LiveUsage("default"), w.Licenses("default")
 	pools, _, _ := w.TryLicense(trial)
 	standings := [][]lease.Standing{w.Standings(&licenses[0])}
 

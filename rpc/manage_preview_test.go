@@ -135,6 +135,16 @@ func TestPreviewOfALicenseNamesWhoIsAffected(t *testing.T) {
 	}
 }
 
+func TestPreviewOfAPolicyNamesTheBookingsWhoseUserItExcludes(t *testing.T) {
+	s := startPreviewSite(t)
+	s.send("/v1/licenses", s.file("default", 4, ""))
+	for _, user := range []string{"ann", "bob"} {
+		s.apply(lease.MakeBooking{Tenant: "default", ID: "job-of-" + user, Only: lease.Principal{User: user}, Items: []lease.Item{{Feature: "render", Count: 1}}, For: time.Hour})
+	}
+	const text = `"text":"exclude:\n  - {feature: render, user: ann}\n"`
+	wantText(t, "an exclusion", s.look("/v1/policy/check", text).affected(), "booking_denied 1 [job-of-ann]")
+}
+
 func TestPreviewNamesOnlyWhatItsCallerMayList(t *testing.T) {
 	s := startPreviewSite(t)
 	s.send("/v1/licenses", s.file("default", 200, ""))
@@ -343,7 +353,7 @@ func TestRefusalNamesTheTenantThatHasASerialOnlyToThoseWhoMayListIt(t *testing.T
 	}
 }
 
-// BenchmarkPreviewOfARemoval measures the costliest preview, in which all 100,000 programs lose their seats, and that of a
+// BenchmarkPreviewOfARemoval measures a preview in which all 100,000 programs lose their seats, and that of a
 // tenant with one program beside them.
 func BenchmarkPreviewOfARemoval(b *testing.B) {
 	const leases = 100_000

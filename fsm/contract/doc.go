@@ -42,6 +42,7 @@
 //	named      histories of named users, and the checks of their places
 //	warnings   the comparison of the warnings about a file with what it does; replay has its ledgers, and
 //	           warnings_named its named users
+//	calendar   the comparison of the calendar of seats with the documents
 //	site       the ledger under test
 //	report     the description of a failed history
 //	contract   the tests

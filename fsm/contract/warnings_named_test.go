@@ -107,11 +107,5 @@ func (c *change) warnedOfLockout(u use) bool {
 	product := fmt.Sprintf(`\b(%s)\b`, products)
 	return c.warned(`no place is left for .*\b`+u.user+`\b`) ||
 		c.warned(`no users are named|only users with a place can use them`, product) ||
-		c.warned(`instead of \w+ floating`, product) ||
-		c.warned(`reduces .* to 0 |leaves no (floating )?seats of|does not renew|starts too late|removes the price|from the suite`, product)
-}
-
-// namedOn returns the named seats of the products that the warnings call by a name.
-func (c *change) namedOn(docs []*document, date day, name string) (seats int) {
-	return c.seatsOf(without(sell(docs, date), func(l *line) bool { return !l.entry.named }), name)
+		c.losesSeatsOf(u.feature) || c.warned(`with named seats|does not renew|starts too late`, product)
 }

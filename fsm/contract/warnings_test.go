@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/internal/proptest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
@@ -21,14 +20,16 @@ type change struct {
 	doc           *document
 	with, without *replay
 	warnings      []string
-	reserved      string // the feature of which the owner has a reserved seat
-	booked        string // the feature of which a job has a booked seat
-	named         bool   // the licenses have named entries, and the policy has lists of names
+	rows          []lease.EditionChange
+	affected      map[string]bool // the features whose programs or bookings the played change names
+	reserved      string          // the feature of which the owner has a reserved seat
+	booked        string          // the feature of which a job has a booked seat
+	named         bool            // the licenses have named entries, and the policy has lists of names
 }
 
 var changeCases = []string{
-	"a change", "a feature loses all seats", "a program is ended", "a reservation stops holding", "a booking stops holding",
-	"a stated reduction", "a stated addition", "a stated loss of all seats", "a full renewal", "an omitted feature", "a row that changes later",
+	"a change", "a loss today", "a later loss", "a program is ended", "a reservation stops holding", "a booking stops holding",
+	"a full renewal", "an omitted feature", "a row that changes later",
 	"a user is locked out", "a row with both kinds of seats",
 }
 
@@ -76,17 +77,19 @@ func playChange(r *proptest.Run) {
 	}
 	denials := c.denials(c.without)
 	s.logf("the last file is %s\nits warnings are %s", c.doc, strings.Join(c.warnings, "\n    "))
-	rows := view.Changes(&x)
+	c.rows = view.Changes(&x)
+	c.checkCalendar()
+	c.affected = map[string]bool{}
+	played, err := fsm.CopyLedger(view)
+	must(err)
+	played.TryChange(c.with.index+1, c.doc.tenant, lease.InstallLicense{License: x, Replace: true}, func(_ lease.Outcome, e *lease.Event) { c.affected[e.Feature] = true })
 	c.with.mustApply(lease.InstallLicense{License: x, Replace: true})
 	for _, date := range c.dates() {
 		s.logf("compared on %s", date)
 		c.checkPrograms(c.with.passTo(date), c.without.passTo(date))
-		c.checkFeatures()
 		c.checkUsers(denials)
-		c.checkStatements(date)
 	}
 	c.checkPromises()
-	c.checkRows(rows)
 }
 
 func (d *document) signed() lease.License {
@@ -138,6 +141,11 @@ func (c *change) warned(patterns ...string) bool {
 	})
 }
 
+// announced reports whether the preview shows that the users of a feature are hurt, now or later.
+func (c *change) announced(feature string) bool {
+	return c.affected[feature] || c.losesSeatsOf(feature)
+}
+
 // checkPrograms gets the leases that heartbeats have ended in each ledger. Which programs end is the ledger's choice.
 func (c *change) checkPrograms(with, without []lease.Lease) {
 	for _, l := range with {
@@ -148,7 +156,7 @@ func (c *change) checkPrograms(with, without []lease.Lease) {
 			continue
 		}
 		c.Note("a program is ended", true)
-		proptest.Require(c.warned("end at their next heartbeat", l.Feature+`|\d+ more`), "a program of %s was ended without a warning", l.Feature)
+		proptest.Require(c.announced(l.Feature), "a program of %s was ended, but the preview does not announce it", l.Feature)
 	}
 }
 
@@ -163,41 +171,9 @@ func editionName(feature, edition string) string {
 	return fmt.Sprintf("%s (edition %q)", feature, edition)
 }
 
-// startable returns the editions of the file's vendor that have any seat.
-func (c *change) startable(l *replay) map[string]bool {
-	names := map[string]bool{}
-	for _, p := range l.Pools(c.doc.tenant) {
-		if p.Vendor == c.doc.vendor && !p.Suite && p.Total > 0 {
-			names[editionName(p.Feature, p.Variant)] = true
-		}
-	}
-	return names
-}
-
-func (c *change) checkFeatures() {
-	left := c.startable(c.with)
-	for name := range c.startable(c.without) {
-		c.Note("a feature loses all seats", !left[name])
-		quoted := regexp.QuoteMeta(name)
-		named := c.warned(`reduces `+quoted+` from \S+ to 0 `) || c.warned(`leaves no seats of (.*, )?`+quoted+`[,;]`) || c.warned(`leaves no seats of .* and \d+ more`)
-		proptest.Require(left[name] || named, "%s lost all seats without a warning", name)
-	}
-}
-
-var (
-	statedDate      = regexp.MustCompile(`^on (\S+?),? `)
-	statedReduction = regexp.MustCompile(`reduces (.+?) from (\S+) to (\d+) (?:seat|license token)s?(?:,|;)`)
-	statedAddition  = regexp.MustCompile(`(?:adds|,| and) (\d+) seats? of ((?:the suite )?\w+(?: \(edition "\w+"\))?)`)
-	statedLoss      = regexp.MustCompile(`leaves no seats of (.+);`)
-)
-
 // soldOn returns the seats of the products that the warnings call by a name, according to the rules.
-func (c *change) soldOn(docs []*document, date day, name string) int {
-	return c.seatsOf(sell(docs, date), name)
-}
-
-func (c *change) seatsOf(lines []*line, name string) (seats int) {
-	for _, l := range lines {
+func (c *change) soldOn(docs []*document, date day, name string) (seats int) {
+	for _, l := range sell(docs, date) {
 		p := l.key.product
 		own := editionName(p.name, p.edition)
 		if p.suite {
@@ -208,41 +184,6 @@ func (c *change) seatsOf(lines []*line, name string) (seats int) {
 		}
 	}
 	return seats
-}
-
-// checkStatements checks what the warnings state as certain for a date.
-func (c *change) checkStatements(date day) {
-	for _, text := range c.warnings {
-		on := c.site.today.String()
-		if m := statedDate.FindStringSubmatch(text); m != nil {
-			on = m[1]
-		}
-		if on != date.String() || strings.Contains(text, "not counting grace days") {
-			continue
-		}
-		proptest.Require(!strings.Contains(text, "programs move"), "a warning promises that programs move")
-		if m := statedReduction.FindStringSubmatch(text); m != nil {
-			c.Note("a stated reduction", true)
-			left := c.soldOn(c.after(), date, m[1])
-			proptest.Require(strconv.Itoa(left) == m[3], "%s has %d seats, but a warning says: %s", m[1], left, text)
-			had := max(c.soldOn(c.site.docs, date, m[1]), c.soldOn(c.site.docs, max(date-1, c.site.today), m[1]))
-			proptest.Require(had > left, "%s had only %d seats, but a warning says: %s", m[1], had, text)
-		}
-		if _, added, found := strings.Cut(text, ", and adds"); found {
-			for _, m := range statedAddition.FindAllStringSubmatch("adds"+added, -1) {
-				c.Note("a stated addition", true)
-				seats, _ := strconv.Atoi(m[1])
-				gain := c.soldOn(c.after(), date, m[2]) - c.soldOn(c.site.docs, date, m[2])
-				proptest.Require(gain == seats, "%s gains %d seats, but a warning says: %s", m[2], gain, text)
-			}
-		}
-		if m := statedLoss.FindStringSubmatch(text); m != nil {
-			c.Note("a stated loss of all seats", true)
-			for name := range strings.SplitSeq(m[1], ", ") {
-				proptest.Require(!c.startable(c.with)[name], "%s has seats, but a warning says: %s", name, text)
-			}
-		}
-	}
 }
 
 // checkPromises lets strangers take every seat that they can get. The owner of the reservation and the job then ask for theirs.
@@ -256,52 +197,13 @@ func (c *change) checkPromises() {
 		owner[i] = l.starts(c.doc.tenant, "owner", c.item(c.reserved), "")
 		job[i] = l.starts(c.doc.tenant, "job", c.item(c.booked), "job")
 	}
-	const scarce = `^reserved or booked seats of (.*, )?`
 	if owner[1] && !owner[0] && c.without.protects(c.doc, c.reserved) {
 		c.Note("a reservation stops holding", true)
-		proptest.Require(c.warned("is reserved for user owner") || c.warned(scarce+c.reserved), "the reservation stopped holding without a warning")
+		proptest.Require(c.warned("is reserved for user owner") || c.announced(c.reserved), "the reservation stopped holding without a warning")
 	}
 	if job[1] && !job[0] {
 		c.Note("a booking stops holding", true)
-		proptest.Require(c.warned(`booking`, c.booked) || c.warned(scarce+c.booked), "the booking stopped holding without a warning")
-	}
-	if len(c.dates()) == 1 && c.warned(`^\d+ bookings? of `) {
-		proptest.Require(!job[0], "the job got its seat, although a warning says that its booking stops holding")
-	}
-}
-
-// checkRows compares the table of changes with what the documents sell.
-func (c *change) checkRows(rows []lease.EditionChange) {
-	listed := map[string]bool{}
-	for _, row := range rows {
-		name := editionName(row.Feature, row.Variant)
-		if row.Suite {
-			name = "the suite " + name
-		}
-		proptest.Require(!listed[name], "%s has two rows", name)
-		listed[name] = true
-		date := max(c.site.today, day(row.From.Time().Sub(day(0).time())/(24*time.Hour)))
-		c.Note("a row that changes later", date > c.site.today)
-		for _, side := range []struct {
-			got  lease.EditionSeats
-			docs []*document
-			date day
-		}{{row.Before, c.site.docs, c.site.today}, {row.After, c.after(), date}} {
-			sold := c.soldOn(side.docs, side.date, name)
-			agrees := side.got.Seats-side.got.Paid == sold || side.got.Uncounted && sold == uncounted
-			proptest.Require(agrees, "%s has %d seats on %s, but its row is %+v", name, sold, side.date, row)
-			named := c.namedOn(side.docs, side.date, name)
-			c.Note("a row with both kinds of seats", named > 0 && named < sold)
-			proptest.Require(side.got.Paid > 0 || side.got.Named == named, "%s has %d named seats on %s, but its row is %+v", name, named, side.date, row)
-		}
-	}
-	for _, l := range slices.Concat(sell(c.site.docs, c.site.today), sell(c.after(), c.site.today)) {
-		name := editionName(l.key.product.name, l.key.product.edition)
-		if l.key.product.suite {
-			name = "the suite " + name
-		}
-		same := c.soldOn(c.site.docs, c.site.today, name) == c.soldOn(c.after(), c.site.today, name)
-		proptest.Require(same || listed[name], "the seats of %s change, but it has no row", name)
+		proptest.Require(c.announced(c.booked), "the booking stopped holding without a warning")
 	}
 }
 

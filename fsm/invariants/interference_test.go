@@ -85,7 +85,7 @@ func query(c *cluster) {
 		ledger.TenantStatus(tenant)
 		ledger.Queue("", "", 10)
 		ledger.Leases(lease.Filter{Search: "a"}, 0, 10)
-		ledger.ExplainPolicy(ledger.Policy(""))
+		fsm.Freeze(ledger).ExplainPolicy(ledger.Policy(""))
 		ledger.ListBookings("", 10)
 		ledger.LiveUsage("")
 		ledger.BorrowKeys()

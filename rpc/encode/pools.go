@@ -45,15 +45,20 @@ func poolEnds(ends []lease.End) (out []*pb.PoolEnd) {
 	return out
 }
 
-// Changes converts the table of what a license changes.
+// Changes converts the calendar of what a license changes.
 func Changes(rows []lease.EditionChange) (out []*pb.EditionChange) {
 	seats := func(s lease.EditionSeats) *pb.EditionSeats {
-		return &pb.EditionSeats{Versions: s.Versions, Seats: int32(s.Seats), Uncounted: s.Uncounted, Paid: int32(s.Paid), Named: int32(s.Named), Ends: poolEnds(s.Ends)}
+		out := &pb.EditionSeats{Versions: s.Versions, Seats: int32(s.Seats), Uncounted: s.Uncounted, Paid: int32(s.Paid), Named: int32(s.Named), Ends: poolEnds(s.Ends),
+			EndAtExpiry: s.EndAtExpiry}
+		for _, n := range s.ByVersion {
+			out.ByVersion = append(out.ByVersion, int32(n))
+		}
+		return out
 	}
 	for _, c := range rows {
 		out = append(out, &pb.EditionChange{
-			Feature: c.Feature, Variant: c.Variant, Suite: c.Suite, Before: seats(c.Before), After: seats(c.After),
-			From: Date(c.From), Tz: license.FormatZone(c.Zone), InUse: int32(c.InUse), Omitted: c.Omitted,
+			Feature: c.Feature, Variant: c.Variant, Suite: c.Suite, Before: seats(c.Before), Without: seats(c.Without), After: seats(c.After),
+			From: Date(c.From), Tz: license.FormatZone(c.Zone), InUse: int32(c.InUse), Omitted: c.Omitted, Loses: c.Loses,
 		})
 	}
 	return out

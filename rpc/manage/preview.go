@@ -124,10 +124,12 @@ var (
 	mayLose   = outcome{1, "may_lose_seat", "program loses its seat or its queue entry if it uses a revoked token", "programs lose their seats or queue entries if they use a revoked token"}
 	waitEnds  = outcome{2, "wait_ends", "waiting program is refused", "waiting programs are refused"}
 	uncovered = outcome{3, "booking_uncovered", "booking no longer has its seats", "bookings no longer have their seats"}
-	above     = outcome{4, "above_count", "running program keeps its seat above the licensed count; no such seat is granted until the use is below that count",
+	jobDenied = outcome{4, "booking_denied", "booked job will be denied by the policy", "booked jobs will be denied by the policy"}
+	above     = outcome{5, "above_count", "running program keeps its seat above the licensed count; no such seat is granted until the use is below that count",
 		"running programs keep their seats above the licensed count; no such seat is granted until the use is below that count"}
 
-	outcomes = map[lease.Outcome]outcome{lease.LosesSeat: losesSeat, lease.WaitEnds: waitEnds, lease.BookingUncovered: uncovered, lease.AboveCount: above}
+	outcomes = map[lease.Outcome]outcome{lease.LosesSeat: losesSeat, lease.WaitEnds: waitEnds, lease.BookingUncovered: uncovered,
+		lease.BookingDenied: jobDenied, lease.AboveCount: above}
 )
 
 // impacts collects those whom a change affects.

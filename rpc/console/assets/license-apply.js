@@ -19,25 +19,24 @@ async function encode(file) {
 
 /** terms describes the seats of an edition, with their versions and last days. @param {Api.EditionSeats | null} [edition] */
 function terms(edition) {
-  if (!edition?.seats) return 'no seats';
-  const { seats, uncounted, versions, paid, named, ends } = edition;
+  if (!edition) return 'unknown'; // an older leader does not count the seats without the file
+  if (!edition.seats) return 'no seats';
+  const { seats, uncounted, versions, by_version: byVersion, paid, named, ends } = edition;
   const floating = uncounted ? 'uncounted' : number(seats - named);
   const kinds = `${named < seats ? `${floating} floating and ` : ''}${plural(named, 'named seat')}`;
   const all = uncounted ? 'uncounted' : plural(seats, 'seat');
   return [
     named ? kinds : all,
-    `version ${versions.join(' and ')}`,
+    versions.map((v, i) => `${versions.length > 1 && !uncounted ? `${number(byVersion[i])} of ` : ''}version ${v}`).join(' and '),
     paid && `${number(paid)} shared with other features`,
     ...ends.map((e) => (e.seats < seats && !uncounted ? `${number(e.seats)} until ` : 'until ') + lastDay(e.at, e.tz)),
     !ends.length && 'permanent',
+    edition.end_at_expiry && 'end-at-expiry',
   ].filter(Boolean).join(', ');
 }
 
-/** @param {Api.EditionSeats | null | undefined} s */
-const floatingOf = (s) => (s?.seats ?? 0) - (s?.uncounted ? 0 : s?.named ?? 0);
-
 /** @param {Api.EditionChange} c */
-const loses = (c) => (c.after?.seats ?? 0) < (c.before?.seats ?? 0) || floatingOf(c.after) < floatingOf(c.before);
+const verdict = (c) => (c.omitted ? 'not renewed: ' : c.loses ? 'fewer: ' : '');
 
 /** describe returns the content of the confirmation. @param {Api.LicenseCheckResponse} check */
 function describe(check) {
@@ -45,9 +44,10 @@ function describe(check) {
   /** @type {Table<Api.EditionChange>} */
   const table = new Table('Changes', [
     { name: 'Feature', text: (c) => c.feature, detail: (c) => [c.variant, c.suite && 'suite'].filter(Boolean).join(', ') },
-    { name: 'Before', kind: 'text', text: (c) => terms(c.before) },
-    { name: 'After', kind: 'text strong', text: (c) => (c.omitted ? 'not renewed: ' : '') + terms(c.after), level: (c) => loses(c) && 'bad' },
     { name: 'From', text: (c) => (c.from ? dayIn(Date.parse(c.from), c.tz) : 'now') },
+    { name: 'Without the file', kind: 'text', text: (c) => terms(c.without) },
+    { name: 'With the file', kind: 'text strong', text: (c) => verdict(c) + terms(c.after), level: (c) => c.loses && 'bad' },
+    { name: 'Seats now', kind: 'num', text: (c) => (c.before?.uncounted ? 'uncounted' : number(c.before?.seats ?? 0)) },
     { name: 'In use', kind: 'num', text: (c) => number(c.in_use) },
   ]);
   table.set(check.changes);
@@ -56,7 +56,7 @@ function describe(check) {
   const affected = impacts(check.preview);
   return {
     yes: replace ? 'Replace license' : 'Apply',
-    danger: affected.length + check.warnings.length > 0 || check.changes.some(loses),
+    danger: affected.length + check.warnings.length > 0 || check.changes.some((c) => c.loses),
     body: [...affected,
       facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Starts later': [...later].sort().join(', '),
         Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` }),

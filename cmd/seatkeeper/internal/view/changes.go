@@ -8,9 +8,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// DrawChanges prints one row for each edition that a license changes or omits.
+// DrawChanges prints the calendar of what a license changes.
 func DrawChanges(t *cli.Table, changes []*pb.EditionChange) {
-	t.Row("FEATURE", "BEFORE", "AFTER", "FROM", "IN USE")
+	t.Secondary("IN USE", "SEATS NOW")
+	t.Row("FEATURE", "FROM", "WITHOUT THE FILE", "WITH THE FILE", "SEATS NOW", "IN USE")
 	for _, c := range changes {
 		name := c.Feature
 		if c.Variant != "" {
@@ -22,17 +23,22 @@ func DrawChanges(t *cli.Table, changes []*pb.EditionChange) {
 		after := editionSeatsText(c.After)
 		if c.Omitted {
 			after = "not renewed: " + after
+		} else if c.Loses {
+			after = "fewer: " + after
 		}
 		from := "now"
 		if c.From != "" {
 			from = DayIn(c.From, c.Tz)
 		}
-		t.Row(name, editionSeatsText(c.Before), after, from, c.InUse)
+		t.Row(name, from, editionSeatsText(c.Without), after, SeatsOf(c.Before.GetUncounted(), c.Before.GetSeats()), c.InUse)
 	}
 }
 
 func editionSeatsText(s *pb.EditionSeats) string {
-	if s.GetSeats() == 0 {
+	if s == nil { // an older leader does not count the seats without the file
+		return "unknown"
+	}
+	if s.Seats == 0 {
 		return "no seats"
 	}
 	seats := cli.Plural(s.Seats, "seat")
@@ -48,7 +54,15 @@ func editionSeatsText(s *pb.EditionSeats) string {
 	default:
 		seats = cli.Plural(s.Named, "named seat")
 	}
-	parts := []string{seats, "version " + strings.Join(s.Versions, " and ")}
+	var versions []string
+	for i, version := range s.Versions {
+		text := "version " + version
+		if len(s.Versions) > 1 && i < len(s.ByVersion) && !s.Uncounted {
+			text = fmt.Sprintf("%d of %s", s.ByVersion[i], text)
+		}
+		versions = append(versions, text)
+	}
+	parts := []string{seats, strings.Join(versions, " and ")}
 	if s.Paid > 0 {
 		parts = append(parts, fmt.Sprintf("%d shared with other features", s.Paid))
 	}
@@ -61,6 +75,9 @@ func editionSeatsText(s *pb.EditionSeats) string {
 	}
 	if len(s.Ends) == 0 {
 		parts = append(parts, "permanent")
+	}
+	if s.EndAtExpiry {
+		parts = append(parts, "end-at-expiry")
 	}
 	return strings.Join(parts, ", ")
 }

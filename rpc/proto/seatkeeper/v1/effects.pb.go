@@ -100,7 +100,7 @@ func (x *ChangePreview) GetVersion() string {
 type Impact struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The outcome: "loses_seat", "requeued" (the program may wait for its seat), "may_lose_seat" (if the program uses a revoked access token), "wait_ends",
-	// "booking_uncovered", "above_count" (the program keeps a seat that is no longer licensed) or "protected" (the policy
+	// "booking_uncovered", "booking_denied" (by the policy), "above_count" (the program keeps a seat that is no longer licensed) or "protected" (the policy
 	// refuses the revocation).
 	Outcome string `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// A sentence that says how many programs or bookings have the outcome.

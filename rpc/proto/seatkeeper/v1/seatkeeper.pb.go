@@ -3436,7 +3436,8 @@ type LicenseCheckResponse struct {
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Who has the places of named users, unless that needs a warning. Only callers who may read the policy get either.
 	Notes []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
-	// The vendor's editions that the file changes, or that it omits from a renewal. Those that lose seats come first.
+	// The calendar of seats. An edition has a row for each date on which the file changes its seats, or fails to renew them.
+	// The editions that lose seats come first.
 	Changes []*EditionChange `protobuf:"bytes,7,rep,name=changes,proto3" json:"changes,omitempty"`
 	// What would differ, and who would be affected.
 	Preview *ChangePreview `protobuf:"bytes,8,opt,name=preview,proto3" json:"preview,omitempty"`
@@ -3539,7 +3540,7 @@ func (x *LicenseCheckResponse) GetNeedsReplace() bool {
 	return false
 }
 
-// EditionChange compares one edition of a feature or suite before and after a license is installed.
+// EditionChange gives the seats of one edition of a feature or suite from a date on, with and without a license.
 type EditionChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the feature or suite.
@@ -3550,16 +3551,20 @@ type EditionChange struct {
 	Suite bool `protobuf:"varint,3,opt,name=suite,proto3" json:"suite,omitempty"`
 	// The seats that are valid today.
 	Before *EditionSeats `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`
-	// The seats that are valid with the file, once it has started and the seats that it renews have ended.
+	// The seats that are valid on the date `from` with the file.
 	After *EditionSeats `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
-	// The instant that `after` describes (RFC 3339). Empty means today.
+	// The instant that `without` and `after` describe (RFC 3339). Empty means today.
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
 	// The UTC offset in which the day of `from` is defined, such as "+05:30". Empty means UTC.
 	Tz string `protobuf:"bytes,7,opt,name=tz,proto3" json:"tz,omitempty"`
 	// The number of seats that are in use now.
 	InUse int32 `protobuf:"varint,8,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
 	// True if the edition expires together with seats that the file renews, and no seat of it remains.
-	Omitted       bool `protobuf:"varint,9,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	Omitted bool `protobuf:"varint,9,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	// The seats that are valid on the date `from` without the file.
+	Without *EditionSeats `protobuf:"bytes,10,opt,name=without,proto3" json:"without,omitempty"`
+	// True if some requests find fewer seats with the file than without it, or if the file fails to renew seats.
+	Loses         bool `protobuf:"varint,11,opt,name=loses,proto3" json:"loses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3657,6 +3662,20 @@ func (x *EditionChange) GetOmitted() bool {
 	return false
 }
 
+func (x *EditionChange) GetWithout() *EditionSeats {
+	if x != nil {
+		return x.Without
+	}
+	return nil
+}
+
+func (x *EditionChange) GetLoses() bool {
+	if x != nil {
+		return x.Loses
+	}
+	return false
+}
+
 // EditionSeats sums up the valid seats of an edition.
 type EditionSeats struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3671,7 +3690,11 @@ type EditionSeats struct {
 	// When the seats expire, earliest first. The remaining seats are permanent.
 	Ends []*PoolEnd `protobuf:"bytes,5,rep,name=ends,proto3" json:"ends,omitempty"`
 	// How many of the seats are for named users.
-	Named         int32 `protobuf:"varint,6,opt,name=named,proto3" json:"named,omitempty"`
+	Named int32 `protobuf:"varint,6,opt,name=named,proto3" json:"named,omitempty"`
+	// The number of seats of each of the `versions`.
+	ByVersion []int32 `protobuf:"varint,7,rep,packed,name=by_version,json=byVersion,proto3" json:"by_version,omitempty"`
+	// True if any of the seats has the term `end-at-expiry`.
+	EndAtExpiry   bool `protobuf:"varint,8,opt,name=end_at_expiry,json=endAtExpiry,proto3" json:"end_at_expiry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3746,6 +3769,20 @@ func (x *EditionSeats) GetNamed() int32 {
 		return x.Named
 	}
 	return 0
+}
+
+func (x *EditionSeats) GetByVersion() []int32 {
+	if x != nil {
+		return x.ByVersion
+	}
+	return nil
+}
+
+func (x *EditionSeats) GetEndAtExpiry() bool {
+	if x != nil {
+		return x.EndAtExpiry
+	}
+	return false
 }
 
 // License describes a signed license file.
@@ -4957,7 +4994,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\achanges\x18\a \x03(\v2\x1c.seatkeeper.v1.EditionChangeR\achanges\x126\n" +
 	"\apreview\x18\b \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\x12#\n" +
 	"\rneeds_replace\x18\t \x01(\bR\fneedsReplaceB\v\n" +
-	"\t_replaces\"\x96\x02\n" +
+	"\t_replaces\"\xe3\x02\n" +
 	"\rEditionChange\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\avariant\x18\x02 \x01(\tR\avariant\x12\x14\n" +
@@ -4967,14 +5004,20 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02tz\x18\a \x01(\tR\x02tz\x12\x15\n" +
 	"\x06in_use\x18\b \x01(\x05R\x05inUse\x12\x18\n" +
-	"\aomitted\x18\t \x01(\bR\aomitted\"\xb4\x01\n" +
+	"\aomitted\x18\t \x01(\bR\aomitted\x125\n" +
+	"\awithout\x18\n" +
+	" \x01(\v2\x1b.seatkeeper.v1.EditionSeatsR\awithout\x12\x14\n" +
+	"\x05loses\x18\v \x01(\bR\x05loses\"\xf7\x01\n" +
 	"\fEditionSeats\x12\x1a\n" +
 	"\bversions\x18\x01 \x03(\tR\bversions\x12\x14\n" +
 	"\x05seats\x18\x02 \x01(\x05R\x05seats\x12\x1c\n" +
 	"\tuncounted\x18\x03 \x01(\bR\tuncounted\x12\x12\n" +
 	"\x04paid\x18\x04 \x01(\x05R\x04paid\x12*\n" +
 	"\x04ends\x18\x05 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04ends\x12\x14\n" +
-	"\x05named\x18\x06 \x01(\x05R\x05named\"\xb3\x02\n" +
+	"\x05named\x18\x06 \x01(\x05R\x05named\x12\x1d\n" +
+	"\n" +
+	"by_version\x18\a \x03(\x05R\tbyVersion\x12\"\n" +
+	"\rend_at_expiry\x18\b \x01(\bR\vendAtExpiry\"\xb3\x02\n" +
 	"\aLicense\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -5192,65 +5235,66 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	56, // 29: seatkeeper.v1.LicenseCheckResponse.preview:type_name -> seatkeeper.v1.ChangePreview
 	33, // 30: seatkeeper.v1.EditionChange.before:type_name -> seatkeeper.v1.EditionSeats
 	33, // 31: seatkeeper.v1.EditionChange.after:type_name -> seatkeeper.v1.EditionSeats
-	51, // 32: seatkeeper.v1.EditionSeats.ends:type_name -> seatkeeper.v1.PoolEnd
-	35, // 33: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	57, // 34: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	58, // 35: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	59, // 36: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	34, // 37: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	34, // 38: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
-	56, // 39: seatkeeper.v1.LicenseRemoveResponse.preview:type_name -> seatkeeper.v1.ChangePreview
-	60, // 40: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	61, // 41: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	62, // 42: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	63, // 43: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	64, // 44: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 45: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 46: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 47: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	10, // 48: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	12, // 49: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	15, // 50: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	19, // 51: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	22, // 52: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	22, // 53: seatkeeper.v1.Cluster.Requeue:input_type -> seatkeeper.v1.KillRequest
-	24, // 54: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
-	26, // 55: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
-	28, // 56: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	30, // 57: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	36, // 58: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	38, // 59: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	38, // 60: seatkeeper.v1.Cluster.LicenseRemoveCheck:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	40, // 61: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	42, // 62: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	65, // 63: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	66, // 64: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	67, // 65: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	68, // 66: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	69, // 67: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 68: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 69: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 70: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	11, // 71: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	13, // 72: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	17, // 73: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	21, // 74: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	23, // 75: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	23, // 76: seatkeeper.v1.Cluster.Requeue:output_type -> seatkeeper.v1.KillResponse
-	25, // 77: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
-	27, // 78: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
-	29, // 79: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	31, // 80: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	37, // 81: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	39, // 82: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	39, // 83: seatkeeper.v1.Cluster.LicenseRemoveCheck:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	41, // 84: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	43, // 85: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	63, // [63:86] is the sub-list for method output_type
-	40, // [40:63] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	33, // 32: seatkeeper.v1.EditionChange.without:type_name -> seatkeeper.v1.EditionSeats
+	51, // 33: seatkeeper.v1.EditionSeats.ends:type_name -> seatkeeper.v1.PoolEnd
+	35, // 34: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	57, // 35: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	58, // 36: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	59, // 37: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	34, // 38: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	34, // 39: seatkeeper.v1.LicenseListResponse.revocations:type_name -> seatkeeper.v1.License
+	56, // 40: seatkeeper.v1.LicenseRemoveResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	60, // 41: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	61, // 42: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	62, // 43: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	63, // 44: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	64, // 45: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 46: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 47: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 48: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	10, // 49: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	12, // 50: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	15, // 51: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	19, // 52: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	22, // 53: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	22, // 54: seatkeeper.v1.Cluster.Requeue:input_type -> seatkeeper.v1.KillRequest
+	24, // 55: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	26, // 56: seatkeeper.v1.Cluster.ConfirmDate:input_type -> seatkeeper.v1.ConfirmDateRequest
+	28, // 57: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	30, // 58: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	36, // 59: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	38, // 60: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	38, // 61: seatkeeper.v1.Cluster.LicenseRemoveCheck:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	40, // 62: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	42, // 63: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	65, // 64: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	66, // 65: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	67, // 66: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	68, // 67: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	69, // 68: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 69: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 70: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 71: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	11, // 72: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	13, // 73: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	17, // 74: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	21, // 75: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	23, // 76: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	23, // 77: seatkeeper.v1.Cluster.Requeue:output_type -> seatkeeper.v1.KillResponse
+	25, // 78: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	27, // 79: seatkeeper.v1.Cluster.ConfirmDate:output_type -> seatkeeper.v1.ConfirmDateResponse
+	29, // 80: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	31, // 81: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	37, // 82: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	39, // 83: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	39, // 84: seatkeeper.v1.Cluster.LicenseRemoveCheck:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	41, // 85: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	43, // 86: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	64, // [64:87] is the sub-list for method output_type
+	41, // [41:64] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -37,11 +36,8 @@ Give only one file for each license ID. If a file is refused, the others are
 still applied. JSON and YAML output has one document for each file. A dry run
 compares each file with the cluster as it is now, and not with the other files.
 
-On a terminal, a dry run prints a table of the changes. If the output is
-redirected or there are no changes, it prints a table that compares today's
-seats with and without the file. That second table does not show a renewal that
-starts later. To see such a renewal, run the command in a terminal, or read
-"changes" in the output of -o json.
+A dry run prints the seats with and without the file, for each date on which
+the file changes them.
 
 If the file is an installed license with a signature by another key, the cluster
 keeps both signatures.
@@ -149,14 +145,17 @@ func printNotes(a *cli.App, notes []string) {
 	}
 }
 
-// previewLicense shows the tenant's pools with and without a license. It fails if installing the license would fail.
+// previewLicense shows what a license would change. It fails if installing the license would fail.
 func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.License, file []byte, o *applyOptions) error {
 	answer, err := checkLicense(ctx, c, l, file, o)
 	if answer == nil {
 		return err
 	}
-	draw := func(t *cli.Table) { drawPoolChanges(t, answer.Before, answer.After) }
-	if len(answer.Changes) > 0 && cli.IsTerminal(a.Stdout) && a.Cfg.Client.Format != "csv" { // scripts read the pools
+	if answer.Preview.GetUnchanged() && a.Tabular() {
+		return a.Print(answer, func(t *cli.Table) { t.Text("license %s of tenant %s is already installed; unchanged", l.ID, l.Tenant) })
+	}
+	var draw func(*cli.Table)
+	if len(answer.Changes) > 0 {
 		draw = func(t *cli.Table) { view.DrawChanges(t, answer.Changes) }
 	}
 	if err == nil {
@@ -187,45 +186,6 @@ func checkLicense(ctx context.Context, c *cli.Conn, l lease.License, file []byte
 		return answer, cli.Refusal(lease.Invalid, fmt.Sprintf("a different license with the ID %s is already installed: add --replace to update it", l.ID), true)
 	}
 	return answer, cli.APIError(err)
-}
-
-// drawPoolChanges prints one row for each feature, version, vendor and variant, with its seats and expiry before and
-// after a change. The variant's column is left out if no pool has one.
-func drawPoolChanges(t *cli.Table, before, after []*pb.PoolStatus) {
-	type key struct{ feature, version, vendor, variant string }
-	type sum struct {
-		seats, inUse int32
-		uncounted    bool
-		expiry       string
-	}
-	var keys []key
-	sums := map[key]*[2]sum{}
-	for side, pools := range [][]*pb.PoolStatus{before, after} {
-		for _, p := range pools {
-			k := key{p.Feature, view.PoolVersionText(p), p.Vendor, p.GetTerms().GetVariant()}
-			if sums[k] == nil {
-				keys, sums[k] = append(keys, k), new([2]sum)
-			}
-			s := &sums[k][side]
-			s.seats = s.seats + p.Total
-			s.inUse = s.inUse + p.InUse
-			s.uncounted = s.uncounted || p.Uncounted
-			s.expiry = max(s.expiry, view.PoolExpiry(p)) // "never" and "unknown" sort after all dates
-		}
-	}
-	t.Secondary("VENDOR")
-	hasVariants := slices.ContainsFunc(keys, func(k key) bool { return k.variant != "" })
-	row := func(variant string, cells ...any) {
-		if hasVariants {
-			cells = append(cells, variant)
-		}
-		t.Row(cells...)
-	}
-	row("VARIANT", "FEATURE", "VERSION", "VENDOR", "IN USE", "SEATS NOW", "SEATS AFTER", "EXPIRY NOW", "EXPIRY AFTER")
-	for _, k := range keys {
-		now, next := sums[k][0], sums[k][1]
-		row(k.variant, k.feature, k.version, k.vendor, now.inUse, view.SeatsOf(now.uncounted, now.seats), view.SeatsOf(next.uncounted, next.seats), now.expiry, next.expiry)
-	}
 }
 
 func licenseRemoveCommand(a *cli.App) *cobra.Command {
