@@ -32,9 +32,6 @@ type previewSide struct {
 
 // effectWarnings lists the seats and the policy rules that a tenant loses if it installs a license. The policy may be nil.
 func (v *View) effectWarnings(x *License, policy *Policy) []string {
-	if len(v.t.licensesOf(x.Tenant)) == 0 {
-		return nil
-	}
 	whole, names := v.wholePreview(x)
 	if whole == nil {
 		return nil

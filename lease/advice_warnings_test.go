@@ -54,26 +54,3 @@ func TestInstallWarnsOfLikelyMistakesInALicense(t *testing.T) {
 		})
 	}
 }
-
-// A feature can pay for another one in one license, and have a price itself in a second. Its programs then move from one kind
-// of seat to the other, where they displace the programs that it pays for.
-func TestEndingWarningFollowsAChainOfPricesInEveryRun(t *testing.T) {
-	paidBy := func(payer, name string) lease.Entitlement {
-		e := tokenPriced(name, 1)
-		e.Draw.Of = payer
-		e.EndAtExpiry = true
-		return e
-	}
-	w := newWorld(t)
-	w.replace(oldOrder("first", feature("units", 10), paidBy("units", "solver")))
-	w.replace(oldOrder("second", feature("solver", 3), paidBy("solver", "post")))
-	w.replace(oldOrder("third", feature("post", 3), paidBy("post", "mesh")))
-
-	fewerTokens := newOrder("first", feature("units", 4), paidBy("units", "solver"))
-	for range 50 { // Go changes the order of a map in each loop
-		warnings := strings.Join(w.Freeze().InstallWarnings(&fewerTokens), "\n")
-		if !strings.Contains(warnings, "programs of mesh that lose their seat end") {
-			t.Fatalf("the warnings do not say that programs of mesh can end:\n%s", warnings)
-		}
-	}
-}

@@ -70,30 +70,29 @@ func TestInstallNamesTheSeatsThatAreLost(t *testing.T) {
 	revocation := newOrder("base")
 	revocation.Revoked = true
 	const check = "; check that this is what you ordered"
-	const noPost = "\nthis file leaves no seats of post" + check
 
 	checkWarnings(t, map[string]warningCase{
 		"a superseded order": {twoOrders, newOrder("next", supersedingName("cad", cad(10))), "this file reduces cad from 14 to 10 seats" + check},
 		"a renewal in advance that drops an order": {twoOrders, newOrder("next", supersedingName("cad", validBetween(4, 370, cad(10)))),
 			"on 2026-03-05, this file reduces cad from 14 to 10 seats" + check},
 		"a renewal on time that drops an order": {twoOrders, newOrder("next", supersedingName("cad", validBetween(5, 370, cad(10)))),
-			"on 2026-03-06, this file reduces cad from 14 to 10 seats" + check},
+			"with this file, the renewal covers only 6 of the 10 seats of cad that expire on 2026-03-06" + check},
 		"a smaller edition": {only(editions(cad(5), "2026.0")...), newOrder("base", editions(cad(5), "2027.0")[0], editions(cad(1), "2027.0")[1]),
 			`this file reduces cad (edition "pro") from 5 to 1 seat` + check},
 		"a revocation":         {only(cad(5)), revocation, "this file reduces cad from 5 to 0 seats" + check},
 		"a count for the site": {only(unlimited), newOrder("base", cad(5)), "this file reduces cad from unlimited to 5 seats" + check},
-		"a smaller suite":      {only(studioSuite(3)), newOrder("base", studioSuite(2)), "this file reduces the suite studio from 3 to 2 seats" + check},
-		"a dropped component":  {only(studioSuite(3)), newOrder("base", paintOnly), "this file removes post from the suite studio" + check + noPost},
+		"a smaller suite":      {only(studioSuite(3)), newOrder("base", studioSuite(2)), "this file reduces paint from 3 to 2 seats, post from 3 to 2 seats, the suite studio from 3 to 2 seats" + check},
+		"a dropped component":  {only(studioSuite(3)), newOrder("base", paintOnly), "this file reduces post from 3 to 0 seats" + check},
 		"fewer license tokens": {only(feature("units", 90), tokenPriced("fea", 40)), newOrder("base", feature("units", 60), tokenPriced("fea", 40)),
-			"this file reduces units from 90 to 60 license tokens" + check},
+			"this file reduces fea from 2 to 1 seat, units from 90 to 60 license tokens" + check},
 		"a trade-in for a suite": {only(feature("paint", 3)), newOrder("suite", supersedingName("paint", studioSuite(3))),
-			"this file reduces paint from 3 to 0 seats, and adds 3 seats of the suite studio" + check},
+			"this file reduces paint from 3 to 0 separate seats" + check},
 		"a trade-in of a suite": {only(studioSuite(3)), newOrder("base", feature("paint", 3)),
-			"this file reduces the suite studio from 3 to 0 seats, and adds 3 seats of paint" + check + noPost},
+			"this file reduces post from 3 to 0 seats, the suite studio from 3 to 0 seats" + check},
 		"a trade-in for license tokens": {only(feature("fea", 2)), newOrder("base", feature("units", 90), tokenPriced("fea", 40)),
-			"this file reduces fea from 2 to 0 seats, and adds seats of fea for license tokens from units" + check},
+			"this file reduces fea from 2 to 0 separate seats" + check},
 		"a suite of a lower version": {only(inVersion(feature("paint", 3), "2027.0")), newOrder("base", studioSuite(3)),
-			"this file reduces paint from 3 to 0 seats, and adds 3 seats of the suite studio" + check},
+			"this file reduces paint from 3 to 0 seats of version 2027.0 or higher" + check},
 		"a top-up during the grace days": {inGrace, newOrder("more", cad(2)),
 			"this file renews 2 of the 10 seats of cad that are in their grace days, and does not add to them; the total becomes 10"},
 
@@ -171,26 +170,27 @@ func TestInstallWarnsOfAReplacementWithWorseVersionsDatesOrTerms(t *testing.T) {
 	strict := cad(0, 200, 10)
 	strict.EndAtExpiry = true
 	const check = "; check that this is what you ordered"
-	const lower = "this file lowers seats of cad from version 2026.0 to 2025.0; requests for the higher version cannot use them, and running programs may be in excess"
+	const lower = "this file reduces cad from 10 to 0 seats of version 2026.0 or higher" + check
 
 	checkWarnings(t, map[string]warningCase{
-		"a lower version":              {only(cad(0, 0, 10)), base(older), lower},
-		"a lower version of one order": {append(only(cad(0, 0, 10)), oldOrder("extra", cad(0, 0, 4))), base(older), lower},
-		"a lower version later":        {only(cad(0, 0, 10)), newOrder("next", supersedingName("cad", validBetween(4, 0, older))), "on 2026-03-05, " + lower},
-		"an expiry instead of none":    {only(cad(0, 0, 10)), base(cad(0, 30, 10)), "on 2026-03-31, this file reduces cad from 10 to 0 seats" + check},
+		"a lower version":                                {only(cad(0, 0, 10)), base(older), lower},
+		"a lower version of one order":                   {append(only(cad(0, 0, 10)), oldOrder("extra", cad(0, 0, 4))), base(older), "this file reduces cad from 14 to 4 seats of version 2026.0 or higher" + check},
+		"a lower version later":                          {only(cad(0, 0, 10)), newOrder("next", supersedingName("cad", validBetween(4, 0, older))), "on 2026-03-05, " + lower},
+		"a lower version of seats that have not started": {only(cad(30, 400, 10)), base(validBetween(30, 400, older)), "on 2026-03-31, " + lower},
+		"an expiry instead of none":                      {only(cad(0, 0, 10)), base(cad(0, 30, 10)), "on 2026-03-31, this file reduces cad from 10 to 0 seats" + check},
 		"an earlier expiry with grace days": {only(withTwoGraceWeeks(cad(0, 200, 10))), base(withTwoGraceWeeks(cad(0, 30, 10))),
-			"on 2026-03-31 (not counting grace days), this file reduces cad from 10 to 0 seats" + check},
+			"on 2026-04-14, this file reduces cad from 10 to 0 seats" + check},
 		"an earlier expiry of a suite": {only(studioSuite(3)), base(validBetween(0, 30, studioSuite(3))),
-			"on 2026-03-31, this file reduces the suite studio from 3 to 0 seats" + check},
+			"on 2026-03-31, this file reduces paint from 3 to 0 seats, post from 3 to 0 seats, the suite studio from 3 to 0 seats" + check},
 		"an earlier expiry of license tokens": {only(feature("units", 90), tokenPriced("fea", 40)),
 			base(validBetween(0, 30, feature("units", 90)), validBetween(0, 30, tokenPriced("fea", 40))),
-			"on 2026-03-31, this file reduces units from 90 to 0 license tokens" + check},
+			"on 2026-03-31, this file reduces fea from 2 to 0 seats, units from 90 to 0 license tokens" + check},
 		"a supersession that expires": {only(cad(0, 0, 10)), newOrder("next", supersedingName("cad", cad(0, 30, 10))),
 			"on 2026-03-31, this file reduces cad from 10 to 0 seats" + check},
 		"fewer seats until the same expiry": {only(cad(0, 30, 10)), base(cad(0, 30, 5)), "this file reduces cad from 10 to 5 seats" + check},
 		"a trade-in for a smaller suite": {only(feature("paint", 10)), newOrder("suite", supersedingName("paint", studioSuite(3))),
-			"this file reduces paint from 10 to 0 seats, and adds 3 seats of the suite studio; check that this is what you ordered"},
-		"stricter terms": {only(generous), base(strict), "this file removes borrowing from cad" + check +
+			"this file reduces paint from 10 to 0 separate seats; check that this is what you ordered"},
+		"stricter terms": {only(generous), base(strict), "on 2026-09-17, this file reduces cad from 10 to 0 seats" + check + "\nthis file removes borrowing from cad" + check +
 			"\nthis file removes the grace days from cad" + check + "\nthis file adds end-at-expiry to cad" + check},
 
 		"a later expiry":              {only(cad(0, 30, 10)), base(cad(0, 395, 10)), ""},
@@ -216,7 +216,7 @@ func TestInstallPrintsFewWarningsForAThousandFeatures(t *testing.T) {
 	if len(list) != 12 {
 		t.Fatalf("got %d warnings, want ten about expiry dates, their summary and one about borrowing", len(list))
 	}
-	w.equal("the summary", list[10], "this file also causes 990 other reductions; compare the seats before and after the change")
+	w.equal("the summary", list[10], "this file also reduces seats on 990 other dates")
 }
 
 func TestInstallNamesThePolicyRulesThatStopApplying(t *testing.T) {
@@ -297,7 +297,7 @@ func BenchmarkInstallWarnings(b *testing.B) {
 	}
 }
 
-func TestInstallWarnsOfEndedProgramsAndOmittedFeatures(t *testing.T) {
+func TestInstallWarnsOfEndAtExpiryAndOmittedFeatures(t *testing.T) {
 	ending := func(e lease.Entitlement) lease.Entitlement {
 		e.EndAtExpiry = true
 		return e
@@ -311,7 +311,6 @@ func TestInstallWarnsOfEndedProgramsAndOmittedFeatures(t *testing.T) {
 	creator.Feature = "creator"
 	creator.Package.Components = creator.Package.Components[:1]
 	const check = "; check that this is what you ordered"
-	const ended = " that lose their seat end at their next heartbeat, because of end-at-expiry"
 	omits := func(seats string) string {
 		return "this file does not renew the seats of " + seats + " that expire on 2026-03-23" + check
 	}
@@ -320,14 +319,12 @@ func TestInstallWarnsOfEndedProgramsAndOmittedFeatures(t *testing.T) {
 
 	checkWarnings(t, map[string]warningCase{
 		"a new suite without a component": {only(ending(studioSuite(2))), newOrder("base", ending(creator)),
-			"this file reduces the suite studio from 2 to 0 seats, and adds 2 seats of the suite creator" + check +
-				"\nthis file leaves no seats of post" + check + "\nprograms of paint, post" + ended},
+			"this file reduces post from 2 to 0 seats (end-at-expiry), the suite studio from 2 to 0 seats (end-at-expiry)" + check},
 		"the previous version again": {only(ending(inVersion(feature("paint", 3), "2027.0"))), newOrder("base", ending(feature("paint", 3))),
-			"this file lowers seats of paint from version 2027.0 to 2026.0; requests for the higher version cannot use them, and running programs may be in excess" +
-				"\nprograms of paint" + ended},
+			"this file reduces paint from 3 to 0 seats of version 2027.0 or higher (end-at-expiry)" + check},
 		"a renewal without a feature": {only(expiring("a"), expiring("b"), expiring("c")), newOrder("next", renewal("a"), renewal("b")), omits("c (3)")},
 		"a suite that follows separate seats": {only(ending(expiring("paint"))), newOrder("next", validBetween(22, 387, studioSuite(3))),
-			omits("paint (3)") + "\nprograms of paint" + ended},
+			omits("paint (3)")},
 		"a renewal without the variant": {only(pro), newOrder("next", renewal("a")), omits(`a (edition "pro") (3)`)},
 		"a name in another case":        {only(expiring("a")), newOrder("next", renewal("A")), omits("a (3)")},
 		"a forgotten top-up": {append(only(expiring("a")), oldOrder("more", expiring("a"))), newOrder("base", validBetween(0, 387, feature("a", 3))),

@@ -320,7 +320,7 @@ func TestPreviewKeepsFloatingAndNamedSeatsApart(t *testing.T) {
 	renewal := license("order", feature("cad", 2), namedFeature("cad", 8))
 	view := w.Freeze()
 	w.equal("the warnings", strings.Join(view.InstallWarnings(&renewal), "\n"),
-		"this file leaves cad with 2 floating and 8 named seats instead of 8 floating and 2 named seats; check that this is what you ordered")
+		"this file reduces cad from 8 to 2 floating seats; check that this is what you ordered")
 	rows := view.Changes(&renewal)
 	if len(rows) != 1 || rows[0].Before.Named != 2 || rows[0].After.Named != 8 || !rows[0].Loses {
 		t.Errorf("the rows are %+v", rows)
@@ -337,7 +337,7 @@ func TestPreviewComparesARenewalWithSeatsThatHaveNotStarted(t *testing.T) {
 	w.must(lease.InstallLicense{License: license("order", floating)})
 	renewal := license("renewal", named)
 	got := strings.Join(w.Freeze().InstallWarnings(&renewal), "\n")
-	if want := "leaves cad with 0 floating and 2 named seats instead of 2 floating and 0 named seats"; !strings.Contains(got, want) {
+	if want := "renews the floating seats of cad that expire on 2027-03-02 with named seats"; !strings.Contains(got, want) {
 		t.Errorf("the warnings lack %q:\n%s", want, got)
 	}
 }

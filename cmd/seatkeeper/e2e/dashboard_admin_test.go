@@ -116,8 +116,8 @@ func testConsoleLicense(t *testing.T, p *page, s *testCluster) {
 	p.waitForText(".drop .error", "new.lic cannot be applied")
 	for _, answer := range []func(){func() { p.checkAccessibility("dialog-licence"); p.press("Cancel") }, func() { p.confirmDialog("apply") }} {
 		p.dropFile(file)
-		p.waitForText("#apply[open] [data-label=Before]", "10 seats") // previewing a license file must not change the seat count
-		p.waitForText("#apply[open] [data-label=After]", "20 seats, version 1.0, 10 until "+last.Format(time.DateOnly))
+		p.waitForText(`#apply[open] [data-label="Without the file"]`, "10 seats") // previewing a license file must not change the seat count
+		p.waitForText(`#apply[open] [data-label="With the file"]`, "20 seats, version 1.0, 10 until "+last.Format(time.DateOnly))
 		answer()
 	}
 	p.waitForText(".head", "1 entry to renew")

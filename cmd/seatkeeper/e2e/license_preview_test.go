@@ -63,18 +63,24 @@ func TestPreviewOfARenewalShowsWhatItLacks(t *testing.T) {
 	acme := newKeyPair(t, "acme")
 	c := newLicensee(t, acme.public)
 	order, renewal := largeOrder()
-	c.apply(0, c.sign("order", 1, order, acme))
+	installed := c.sign("order", 1, order, acme)
+	c.apply(0, installed)
 	c.testCluster.checkout(t, "tool-38", "ann", "ws1")
 	file := c.sign("renewal", 2, renewal, acme)
 	fewer := "3 seats, version 26, until " + inDays(387)
 
-	t.Run("on a terminal", func(t *testing.T) {
-		wantWords(t, "the dry run", c.previewOnTerminal(file),
-			fmt.Sprintf("tool-38 5 seats, version 25, until %s %s %s 1", inDays(22), fewer, inDays(23)),
-			"not renewed: no seats", "does not renew the seats of tool-39", "only 3 of the 5 seats of tool-38")
-	})
+	words := []string{fmt.Sprintf("tool-38 %s no seats fewer: %s 5 1", inDays(23), fewer),
+		"not renewed: no seats", "does not renew the seats of tool-39", "only 3 of the 5 seats of tool-38"}
+	t.Run("on a terminal", func(t *testing.T) { wantWords(t, "the dry run", c.previewOnTerminal(file), words...) })
 	t.Run("in a pipe", func(t *testing.T) {
-		wantWords(t, "the dry run", c.mustSucceed(t, "license", "apply", "--dry-run", file), "SEATS NOW", "EXPIRY AFTER")
+		table, remarks := runExpecting(t, 0, c.adminEnv(), "license", "apply", "--dry-run", file)
+		wantWords(t, "the dry run", regexp.MustCompile(` +`).ReplaceAllString(table, " ")+remarks, words...)
+	})
+	t.Run("an unchanged file", func(t *testing.T) {
+		stdout, stderr := runExpecting(t, 0, c.adminEnv(), "license", "apply", "--dry-run", installed)
+		if want := "license order of tenant default is already installed; unchanged\n"; stdout+stderr != want {
+			t.Errorf("the dry run prints %q, want %q", stdout+stderr, want)
+		}
 	})
 	t.Run("in the dashboard", func(t *testing.T) {
 		p := openBrowser(t)
@@ -88,7 +94,7 @@ func TestPreviewOfARenewalShowsWhatItLacks(t *testing.T) {
 		}
 		p.dropFile(string(text))
 		for feature, after := range map[string]string{"tool-38": fewer, "tool-39": "not renewed: no seats"} {
-			p.waitFor("the row of "+feature+" to be in view", fmt.Sprintf(`[...document.querySelectorAll('#apply[open] [data-label=After]')].some((cell) => {
+			p.waitFor("the row of "+feature+" to be in view", fmt.Sprintf(`[...document.querySelectorAll('#apply[open] [data-label="With the file"]')].some((cell) => {
 				const box = cell.getBoundingClientRect();
 				const inView = cell.contains(document.elementFromPoint(box.left + box.width / 2, box.bottom - 2));
 				return inView && cell.textContent.includes(%q) && cell.parentElement.textContent.includes(%q);
@@ -122,7 +128,7 @@ func TestSigningWarnsOfWhatTheCustomerWouldLoseOrGain(t *testing.T) {
 		"a coterminous top-up":  {"next", entryText("feature", "cad", "26", 1, "expiry: "+inDays(22)), ""},
 		"a renewal that adds":   {"next", renewed("cad", 5) + renewed("mesh", 2), "adds to the seats of cad, mesh in license order, so the customer can use both until " + inDays(22)},
 		"an omitted feature":    {"next", renewed("cad", 5, onTime), "does not renew the seats of mesh"},
-		"another edition":       {"order", renewed("cad", 5, "variant: pro") + renewed("mesh", 2), "end at their next heartbeat"},
+		"another edition":       {"order", renewed("cad", 5, "variant: pro") + renewed("mesh", 2), "reduces cad from 5 to 0 seats (end-at-expiry)"},
 		"a repeated serial":     {"next", entryText("feature", "cad", "25", 1, "expiry: "+inDays(22)), "refuses this one"},
 	} {
 		_, warnings := sign(c.id, c.entries, "--previous", installed)
@@ -139,11 +145,10 @@ func TestChangeOfPlanEndsProgramsUnlessThePlansArePackages(t *testing.T) {
 	acme := newKeyPair(t, "acme")
 	c := newLicensee(t, acme.public)
 	const terms = "expiry: never\nend-at-expiry: yes\nshare: none"
-	const ended = "end at their next heartbeat"
 	standard := c.sign("order", 1, entryText("feature", "draw", "2026.0", 1, terms, "variant: standard"), acme)
 	c.apply(0, standard)
 	program := c.wantCheckout("order", acme)
-	c.apply(0, c.sign("order", 2, entryText("feature", "draw", "2026.0", 1, terms, "variant: pro"), acme), ended, "1 seat is in use")
+	c.apply(0, c.sign("order", 2, entryText("feature", "draw", "2026.0", 1, terms, "variant: pro"), acme), "from 1 to 0 seats (end-at-expiry)")
 	waitForLicenseExpired(t, program)
 
 	hosted := entryText("feature", "draw", "2026.0", 3, "expiry: "+inDays(30), "end-at-expiry: yes", "max-lease-time: 5m", "min-checkout: 5m", "share: none")
