@@ -138,11 +138,11 @@ func TestPreviewOfALicenseNamesWhoIsAffected(t *testing.T) {
 func TestPreviewOfAPolicyNamesTheBookingsWhoseUserItExcludes(t *testing.T) {
 	s := startPreviewSite(t)
 	s.send("/v1/licenses", s.file("default", 4, ""))
-	for _, user := range []string{"ann", "bob"} {
-		s.apply(lease.MakeBooking{Tenant: "default", ID: "job-of-" + user, Only: lease.Principal{User: user}, Items: []lease.Item{{Feature: "render", Count: 1}}, For: time.Hour})
+	for i, user := range []string{"ann", "bob"} {
+		s.apply(lease.MakeBooking{Tenant: "default", ID: fmt.Sprint(i), Only: lease.Principal{User: user}, Items: []lease.Item{{Feature: "render", Count: 1}}, For: time.Hour})
 	}
 	const text = `"text":"exclude:\n  - {feature: render, user: ann}\n"`
-	wantText(t, "an exclusion", s.look("/v1/policy/check", text).affected(), "booking_denied 1 [job-of-ann]")
+	wantText(t, "an exclusion", s.look("/v1/policy/check", text).affected(), "booking_denied 1 [ann0]")
 }
 
 func TestPreviewNamesOnlyWhatItsCallerMayList(t *testing.T) {

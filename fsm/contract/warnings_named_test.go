@@ -3,6 +3,7 @@ package contract
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/seatkeeper/seatkeeper/internal/proptest"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -93,18 +94,7 @@ func (c *change) checkUsers(today map[use]lease.Reason) {
 
 // warnedOfLockout reports whether a warning names the user, or says that a product with the feature loses floating seats.
 func (c *change) warnedOfLockout(u use) bool {
-	products := u.feature
-	for _, d := range append(c.after(), c.site.docs...) {
-		for _, e := range d.entries {
-			if e.name == u.feature && e.tokens != "" {
-				products += "|" + e.tokens
-			}
-			if slices.ContainsFunc(e.components, func(x component) bool { return x.name == u.feature }) {
-				products += "|" + e.name
-			}
-		}
-	}
-	product := fmt.Sprintf(`\b(%s)\b`, products)
+	product := fmt.Sprintf(`\b(%s)\b`, strings.Join(c.productsWith(u.feature), "|"))
 	return c.warned(`no place is left for .*\b`+u.user+`\b`) ||
 		c.warned(`no users are named|only users with a place can use them`, product) ||
 		c.losesSeatsOf(u.feature) || c.warned(`with named seats|does not renew|starts too late`, product)

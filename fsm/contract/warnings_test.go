@@ -143,7 +143,23 @@ func (c *change) warned(patterns ...string) bool {
 
 // announced reports whether the preview shows that the users of a feature are hurt, now or later.
 func (c *change) announced(feature string) bool {
-	return c.affected[feature] || c.losesSeatsOf(feature)
+	return c.affected[feature] || slices.ContainsFunc(c.productsWith(feature), c.losesSeatsOf)
+}
+
+// productsWith returns a feature, and the packages, suites and license tokens that provide it.
+func (c *change) productsWith(feature string) []string {
+	names := []string{feature}
+	for _, d := range append(c.after(), c.site.docs...) {
+		for _, e := range d.entries {
+			if e.name == feature && e.tokens != "" {
+				names = append(names, e.tokens)
+			}
+			if slices.ContainsFunc(e.components, func(x component) bool { return x.name == feature }) {
+				names = append(names, e.name)
+			}
+		}
+	}
+	return names
 }
 
 // checkPrograms gets the leases that heartbeats have ended in each ledger. Which programs end is the ledger's choice.
