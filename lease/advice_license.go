@@ -140,17 +140,22 @@ func (p *preview) count(side *previewSide, date Date) *Ledger {
 func (side *previewSide) count(tenant string, date Date) *Ledger {
 	ld := NewLedger()
 	ld.Header = side.Header
-	ld.Header.Calendar = date
 	ld.chooseMechanisms()
 	ld.licenses.Set(tenant, side.licenses)
 	ld.cutoffs.Set(tenant, side.cutoffs)
 	for _, x := range side.licenses {
 		x.eachLine(func(e *Entitlement, _ string) { ld.ensurePool(x.poolKey(e)) })
 	}
+	ld.countOn(tenant, date)
+	return ld
+}
+
+// countOn moves a ledger from count to another date.
+func (ld *Ledger) countOn(tenant string, date Date) {
+	ld.Header.Calendar = date
 	if ld.poolIndex.hasPools(tenant) {
 		ld.countTotals(tenant)
 	}
-	return ld
 }
 
 // calendarDate is a date with the time zone in which the vendor wrote it.

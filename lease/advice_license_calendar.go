@@ -162,13 +162,17 @@ func (p *preview) periods(limit int) (list periods) {
 		}
 	}
 	date := p.before.Calendar
-	for date != 0 && len(list) < limit {
-		without, with := p.count(&p.before, date), p.count(&p.after, date)
+	without, with := p.count(&p.before, date), p.count(&p.after, date)
+	for {
 		list = append(list, period{calendarDate{date, zones[date]}, without.editionsOf(tenant), with.editionsOf(tenant), false})
 		date = earlierDate(without.nextCount(tenant), with.nextCount(tenant))
+		if date == 0 || len(list) == limit {
+			list[len(list)-1].cutShort = date != 0
+			return list
+		}
+		without.countOn(tenant, date)
+		with.countOn(tenant, date)
 	}
-	list[len(list)-1].cutShort = date != 0
-	return list
 }
 
 // nextCount returns the next date on which the seats of a tenant can change, or 0 if there is none.
