@@ -143,7 +143,7 @@ func (c *change) warned(patterns ...string) bool {
 
 // announced reports whether the preview shows that the users of a feature are hurt, now or later.
 func (c *change) announced(feature string) bool {
-	return c.affected[feature] || slices.ContainsFunc(c.productsWith(feature), c.losesSeatsOf)
+	return c.affected[feature] || slices.ContainsFunc(c.productsWith(feature), c.losesSeatsOf) || c.warned("adds end-at-expiry to", feature)
 }
 
 // productsWith returns a feature, and the packages, suites and license tokens that provide it.
