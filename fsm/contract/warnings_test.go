@@ -168,7 +168,7 @@ func (c *change) checkPrograms(with, without []lease.Lease) {
 		same := func(x lease.Lease) bool {
 			return x.Feature == l.Feature && x.Tenant == l.Tenant && x.Vendor == l.Vendor
 		}
-		if count(with, same) <= count(without, same) {
+		if count(with, same) <= count(without, same) || len(with) == len(without) { // the features of a suite compete for its seats
 			continue
 		}
 		c.Note("a program is ended", true)

@@ -57,6 +57,7 @@ var limitRows = map[string]string{
 	"changes.PerScope":             "Recorded changes of one kind and action in a day, by the access tokens of one tenant",
 	"changes.PerCluster":           "Recorded changes of one kind and action in a day, by all callers",
 	"manage.MaxDifferences":        "Differences in the [preview of a change](../administer/previews.md)",
+	"lease.maxCalendarDates":       "Dates in the [calendar of a license](../administer/licenses.md#preview-a-license), for each feature",
 	"manage.MaxNamed":              "Affected programs or bookings that a preview names for one outcome",
 	"changes.MaxDetails":           "Details of a recorded change",
 	"signin.maxSignedInForClients": "Active SSO sign-ins at which the role `client` can no longer sign in",

@@ -149,7 +149,7 @@ func TestDashboardShowsTheEffectOfAChangeFirst(t *testing.T) {
 		s.applyLicenseFile(t, "--replace", s.signFeatures(t, "m", entry("mesh", "1", 9)))
 		p.press("Replace license")
 		p.waitForText("#apply .error", "someone else has changed license m")
-		p.waitForText("#apply [data-label=Before]", "9 seats")
+		p.waitForText(`#apply [data-label="Without the file"]`, "9 seats")
 		p.press("Cancel")
 		if total := s.pool(t, "mesh").Total; total != 9 {
 			t.Errorf("mesh has %d seats, want 9", total)
