@@ -50,7 +50,7 @@ func (r *Reader) summariesShowBusy(source Source, periods Ranges, loggedBefore b
 	case err != nil || day != 0:
 		return day != 0, false, err
 	case !loggedBefore: // a probe would show that the daemon was in use, but no summary counts probes
-		return false, periods.Length() >= minSilence, nil
+		return false, periods.Length() >= MinSilence, nil
 	}
 	day, err = r.findDay(source, days, func(a activity) bool { return a.mayHaveLacked })
 	return day != 0, day != 0, err

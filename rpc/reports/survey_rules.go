@@ -196,10 +196,7 @@ func (s *survey) countReserved(x *row, r reader) {
 	doubt := func(format string, args ...any) {
 		x.reservationWarnings = append(x.reservationWarnings, fmt.Sprintf(format, args...))
 	}
-	reserved := s.reservationsOf(x.feature)
-	for _, one := range reserved {
-		x.reserved += one.SeatsIn(x.has)
-	}
+	x.reserved = s.reservedByPolicy(x)
 	if end := x.feature.withoutRules; end != 0 && x.reserved > 0 {
 		doubt("The need for %s leaves out its reservations before %s, because the history no longer has those records. "+
 			"Choose a period that begins on that day or later.", x.Feature, dayText(end))
@@ -213,7 +210,7 @@ func (s *survey) countReserved(x *row, r reader) {
 		doubt("Its server reserves seats of %s that the policy does not, so the need may be higher. "+
 			"Import the server's options file with seatkeeper policy apply --from-options FILE, or add a reserve rule to the policy.", x.Feature)
 	}
-	for _, one := range reserved {
+	for _, one := range s.reservationsOf(x.feature) {
 		if _, _, _, keyed := lease.SplitSelector(one.Rule.Feature); keyed && onServer == 0 && one.SeatsIn(x.has) > 0 {
 			doubt("The need includes the seats that the policy reserves as %q, but no mirror shows that its server has that license. "+
 				"Remove the rule if it does not, and otherwise write it as %q.", one.Rule.Feature, x.Feature)
@@ -240,6 +237,13 @@ func (s *survey) unknownReservation(x *row, r reader) string {
 		}
 	}
 	return ""
+}
+
+func (s *survey) reservedByPolicy(x *row) (seats int) {
+	for _, one := range s.reservationsOf(x.feature) {
+		seats += one.SeatsIn(x.has)
+	}
+	return seats
 }
 
 // reservedOnServer returns how many seats of a pool its third-party server reserves at least.

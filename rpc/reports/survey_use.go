@@ -23,6 +23,7 @@ type featureUse struct {
 	all      poolUse
 	editions map[string]*poolUse
 	pools    map[lease.Edition]*poolUse
+	load     load
 	// firstUse is the start of the first piece of the history with any use, or 0.
 	firstUse lease.Date
 	// since is set if the data about a third-party server begins before any shows this feature. It is when the first does.

@@ -1,0 +1,142 @@
+package reports
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+const loggedDays = 75
+
+func loggedDay(n int) lease.Date { return march - lease.Date(loggedDays-n)*history.Day }
+
+func inLoggedDays(r *pb.RenewalRequest) *pb.RenewalRequest {
+	r.From, r.To = stamp(loggedDay(0).Time()), stamp(march.Time())
+	return r
+}
+
+// useOutside lets two users hold a seat on every day, except on those from one day up to another.
+func (l *debugLog) useOutside(feature string, from, to int) {
+	for n := range loggedDays {
+		for user := 0; user < 2 && (n < from || n >= to); user++ {
+			l.use(feature, fmt.Sprint("user", user), loggedDay(n)+9*hour, 4*hour)
+		}
+	}
+}
+
+func (l *debugLog) denyOn(feature string, seats int, days ...int) {
+	for _, n := range days {
+		l.deny(feature, "late", loggedDay(n)+11*hour)
+		l.records[len(l.records)-1].Count = seats
+	}
+}
+
+func (s *site) importLoggedDays(l *debugLog) {
+	s.importRecords(l.Source, l.records, loggedDay(0), march, "mesh", "post")
+}
+
+func TestDenialsWithoutASeatInUseShowThatALogIsIncomplete(t *testing.T) {
+	for name, mirrored := range map[string]bool{"mirrored seats": true, "unknown seats": false} {
+		t.Run(name, func(t *testing.T) {
+			s := newEmptySite(t)
+			for _, server := range []string{"27000@nolog", "27000@idle"} {
+				l := s.unmirrored("acme", server)
+				if mirrored {
+					l = s.mirror("acme", server, map[string]int{"mesh": 20, "post": 20})
+				}
+				l.useOutside("mesh", 2, 73)
+				l.useOutside("post", 2, 73)
+				if server == "27000@nolog" {
+					l.denyOn("mesh", 1, 5, 25, 45, 65)
+				}
+				s.importLoggedDays(l)
+			}
+			s.eachSource(func() {
+				for _, feature := range []string{"mesh", "post"} {
+					row := s.row(inLoggedDays(&pb.RenewalRequest{Feature: feature, Server: "nolog"}))
+					s.want("true 4", row.Recommended == nil, row.ObservedDays)
+					wantWarning(t, row.Warnings, "from 2025-12-18 to 2026-02-26")
+					s.want(row.NoRecommendation, s.plan(&pb.PlanRequest{Feature: feature, Server: "nolog", To: stamp(march.Time())}).NoRecommendation)
+
+					row = s.row(inLoggedDays(&pb.RenewalRequest{Feature: feature, Server: "idle"}))
+					s.want("2 75 []", row.GetRecommended(), row.ObservedDays, row.Warnings)
+				}
+			})
+		})
+	}
+}
+
+func TestDenialWithoutASeatInUseCostsOnlyTheDaysThatItPutsInDoubt(t *testing.T) {
+	tests := map[string]struct {
+		seats   int
+		fill    func(*site, *debugLog)
+		request *pb.RenewalRequest
+		// The observed days of mesh and whether it has a saving, and the same for post.
+		want string
+	}{
+		"one denial on a quiet weekend": {seats: 20, want: "73 true 75 true", fill: func(_ *site, l *debugLog) {
+			l.useOutside("mesh", 40, 42)
+			l.useOutside("post", 40, 42)
+			l.denyOn("mesh", 1, 41)
+		}},
+		"one denial in a quiet month": {seats: 20, want: "45 true 45 true", fill: func(_ *site, l *debugLog) {
+			l.useOutside("mesh", 20, 50)
+			l.useOutside("post", 20, 50)
+			l.denyOn("mesh", 1, 30)
+		}},
+		"repeated denials in a month without checkouts": {seats: 20, want: "45 false 45 true", fill: func(_ *site, l *debugLog) {
+			l.useOutside("mesh", 20, 50)
+			l.useOutside("post", 20, 50)
+			l.denyOn("mesh", 1, 25, 30, 35)
+		}},
+		"seats that were checked out before the log begins": {seats: 20, want: "72 true 75 true", fill: func(_ *site, l *debugLog) {
+			l.useOutside("mesh", 0, 60)
+			l.useOutside("post", 0, 0)
+			l.denyOn("mesh", 1, 0, 1, 2)
+		}},
+		"a request for more seats than exist": {seats: 3, want: "75 true 75 true", fill: func(_ *site, l *debugLog) {
+			l.useOutside("mesh", 2, 73)
+			l.useOutside("post", 2, 73)
+			l.denyOn("mesh", 4, 5, 25, 45)
+		}},
+		"reserved seats": {seats: 2, want: "75 true 75 true", fill: func(s *site, l *debugLog) {
+			s.applyRules(lease.Rule{Kind: lease.RuleReserve, Feature: "mesh", Who: lease.Subject{Type: lease.SubjectUser, Name: "user0"}, Seats: 2})
+			l.useOutside("mesh", 2, 73)
+			l.useOutside("post", 2, 73)
+			l.denyOn("mesh", 1, 5, 25, 45)
+		}},
+		"a feature without seats": {seats: 0, want: "75 false 75 true", fill: func(_ *site, l *debugLog) {
+			l.useOutside("post", 2, 73)
+			l.denyOn("mesh", 1, 5, 25, 45)
+		}},
+		"an excluded user held the seats": {seats: 20, want: "75 true 75 true", request: &pb.RenewalRequest{ExcludeUsers: []string{"runaway"}},
+			fill: func(_ *site, l *debugLog) {
+				l.useOutside("mesh", 2, 73)
+				l.useOutside("post", 2, 73)
+				l.use("mesh", "runaway", loggedDay(30), 20*hour)
+				l.denyOn("mesh", 1, 30)
+			}},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := newEmptySite(t)
+			l := s.mirror("acme", "27000@lic", map[string]int{"mesh": test.seats, "post": 20})
+			s.price("mesh", 100_00)
+			s.price("post", 100_00)
+			test.fill(s, l)
+			s.importLoggedDays(l)
+			request := test.request
+			if request == nil {
+				request = &pb.RenewalRequest{}
+			}
+			s.eachSource(func() {
+				rows := s.rowsByFeature(inLoggedDays(request))
+				mesh, post := rows["mesh"], rows["post"]
+				s.want(test.want, mesh.ObservedDays, mesh.AnnualSaving != nil, post.ObservedDays, post.AnnualSaving != nil)
+			})
+		})
+	}
+}

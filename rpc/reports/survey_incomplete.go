@@ -1,0 +1,214 @@
+package reports
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/cluster/history"
+	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+)
+
+// A server denies a request for lack of seats only while seats are in use. This file finds the days on which a debug log
+// shows such a denial and no use, and the time around them for which the log is therefore no evidence.
+
+// manyContradictions is the number of days from which such denials show a demand that the remaining days may lack.
+const manyContradictions = 3
+
+// load is what the days of a feature show about the completeness of its log.
+type load struct {
+	// busy has the days on which a seat was in use, and those on which the report leaves out some records.
+	busy    history.Ranges
+	denials []idleDenial
+}
+
+// idleDenial is a day with a denial for lack of seats, but without a seat in use.
+type idleDenial struct {
+	day   history.Range
+	seats int // that the smallest request needed, including those that the policy reserves
+}
+
+// noteLoad records a piece of the history. It must also see the pieces that the report leaves out.
+func (s *survey) noteLoad(p *history.Piece) {
+	day := history.Dates(p.From(), p.To())
+	markBusy := func(pool *hv1.Pool) {
+		l := &s.find(pool).load
+		l.busy = l.busy.With(day)
+	}
+	for _, pool := range p.Excepted {
+		markBusy(pool)
+	}
+
+	excluded := s.exclusions.has((p.From() + p.To()) / 2)
+	for _, u := range p.Pools {
+		switch {
+		case !u.OfServer:
+		case u.Total.GetPeak() > 0:
+			markBusy(u.Pool)
+		case u.Total.GetShortages() > 0 && !excluded:
+			// While no seat is in use, a request needs only its own seats and the reserved ones.
+			if needs := slices.Sorted(maps.Keys(history.NeedOf(u).Likely)); len(needs) > 0 {
+				l := &s.find(u.Pool).load
+				l.denials = append(l.denials, idleDenial{day, max(needs[0], 1)})
+			}
+		}
+	}
+}
+
+// contradictions returns the days on which a pool denied a request that it would have granted if its log were complete.
+func (s *survey) contradictions(x *row) (days []history.Range) {
+	f := x.feature
+	if len(f.load.denials) == 0 {
+		return nil
+	}
+	free := s.seatsOfSmallestPool(x) - max(0, s.reservedOnServer(x)-s.reservedByPolicy(x))
+	for _, d := range f.load.denials {
+		if d.seats <= free && len(f.load.busy.Within(d.day)) == 0 {
+			days = append(days, d.day)
+		}
+	}
+	return days
+}
+
+// seatsOfSmallestPool returns how many seats a request could get from each pool of a row. If nobody has entered them, only the
+// peak is known to exist.
+func (s *survey) seatsOfSmallestPool(x *row) (seats int) {
+	if !x.SeatsUnknown {
+		for _, c := range x.feature.licensed {
+			if c.Seats > 0 && (seats == 0 || c.Seats < seats) {
+				seats = c.Seats
+			}
+		}
+		return seats
+	}
+
+	known := false
+	for _, tier := range x.tiers {
+		n, entered := tier.product.SeatsBefore(s.today)
+		seats += n
+		known = known || entered
+	}
+	if !known {
+		return max(int(x.feature.all.peak), 1)
+	}
+	return seats
+}
+
+// incompleteTime returns the part of the logged time that denials contradict, and says so in the pool's row.
+func (s *survey) incompleteTime(x *row, r reader, logged history.Ranges) (incomplete history.Ranges, err error) {
+	own := s.contradictions(x)
+	count := 0
+	for _, idle := range logged.Without(x.feature.load.busy) {
+		days := within(own, idle)
+		silent, err := s.silentTime(x, r, idle)
+		if err != nil {
+			return nil, err
+		}
+		if len(days) > 0 && len(x.feature.load.busy) > 0 {
+			// The seats that the log lacks may have been taken at any time since the last use. They were free for the next one.
+			idle.Through = days[len(days)-1].Through
+		}
+		if len(days) > 0 {
+			silent = silent.Union(logged.Within(idle))
+		}
+		if silent.Length() >= history.MinSilence {
+			count += len(days)
+		}
+		incomplete = incomplete.Union(silent)
+	}
+	if incomplete.Length() < history.MinSilence {
+		return incomplete, nil
+	}
+
+	from, _ := incomplete[0].Span()
+	_, to := incomplete[len(incomplete)-1].Span()
+	say := x.remark
+	if count >= manyContradictions {
+		say = x.warn
+	}
+	say("%g days from %s to %s do not count, because the debug log of %s shows no seat in use although requests were denied for lack of seats. "+
+		"Check its options file for NOLOG IN, NOLOG OUT, and reservations that the policy lacks. To accept the remaining days, exclude that period.",
+		inDays(incomplete.Length()), dayText(from), dayText(to-1), x.Vendor)
+	return incomplete, nil
+}
+
+// silentTime returns the long parts of a pool's idle time in which its daemon logged no use of any feature, although denials
+// show that it had some. NOLOG hides the checkouts of all features, including those without a denial.
+func (s *survey) silentTime(x *row, r reader, idle history.Range) (silent history.Ranges, err error) {
+	if !isLong(idle) {
+		return nil, nil
+	}
+	d, err := s.daemonOf(x, r)
+	if err != nil {
+		return nil, err
+	}
+	for _, quiet := range d.busy.Lacking(idle) {
+		if isLong(quiet) && len(within(d.contradictions, quiet)) > 0 {
+			silent = silent.With(quiet)
+		}
+	}
+	return silent, nil
+}
+
+func isLong(period history.Range) bool { return history.Ranges{period}.Length() >= history.MinSilence }
+
+// within returns the days that touch a period.
+func within(days []history.Range, period history.Range) []history.Range {
+	return slices.DeleteFunc(slices.Clone(days), func(day history.Range) bool { return len(history.Ranges{day}.Within(period)) == 0 })
+}
+
+// daemon adds up the features of one vendor on one server.
+type daemon struct {
+	busy           history.Ranges
+	contradictions []history.Range
+}
+
+type daemonKey struct{ tenant, vendor, server string }
+
+// daemonOf returns the daemon of a pool. A report about one feature must read the vendor's other features for that.
+func (s *survey) daemonOf(x *row, r reader) (*daemon, error) {
+	key := daemonKey{x.Tenant, x.Vendor, x.Server}
+	if d := s.daemons[key]; d != nil {
+		return d, nil
+	}
+	if s.daemons == nil {
+		s.daemons = map[daemonKey]*daemon{}
+	}
+	whole := s
+	if s.query.Feature != "" {
+		var err error
+		if whole, err = s.ofVendor(x.Vendor); err != nil {
+			return nil, err
+		}
+		if _, _, err = whole.run(r, func(*history.Piece) error { return nil }); err != nil {
+			return nil, err
+		}
+	}
+
+	d := entry(s.daemons, key)
+	for _, p := range whole.all {
+		sameServer := p.Server == x.Server || history.SameServer(p.Server, x.Server)
+		if p.feature != nil && p.Tenant == x.Tenant && p.Vendor == x.Vendor && sameServer {
+			d.busy = d.busy.Union(p.feature.load.busy)
+			d.contradictions = append(d.contradictions, whole.contradictions(p)...)
+		}
+	}
+	return d, nil
+}
+
+// vendorRequest is a request without its feature, for one vendor.
+type vendorRequest struct {
+	surveyRequest
+	vendor string
+}
+
+func (vendorRequest) GetFeature() string  { return "" }
+func (r vendorRequest) GetVendor() string { return r.vendor }
+
+// ofVendor returns a survey of the same period for all features of a vendor.
+func (s *survey) ofVendor(vendor string) (*survey, error) {
+	whole, err := s.service.newSurvey(s.query.Tenant, vendorRequest{s.request, vendor})
+	if err == nil {
+		whole.query.From, whole.query.To = s.query.From, s.query.To
+	}
+	return whole, err
+}
