@@ -88,6 +88,16 @@ func EveryCommand() []lease.Command {
 		if requeue, ok := c.(*lease.Kill); ok { // a plain kill has its own kind
 			out = append(out, lease.Kill{Refs: requeue.Refs, By: requeue.By})
 		}
+		if prices, ok := c.(*lease.SetPrices); ok { // these have their own kinds without the fields of log version 10
+			prices.Changes = []lease.PriceChange{prices.Changes[0]}
+			prices.Changes[0].End = false
+			out = append(out, *prices)
+		}
+		if products, ok := c.(*lease.SetProducts); ok {
+			products.Changes = []lease.ProductChange{products.Changes[0]}
+			products.Changes[0].End, products.Changes[0].Named = false, nil
+			out = append(out, *products)
+		}
 	}
 	return out
 }

@@ -43,6 +43,12 @@ func TestEveryCommandCanBeProposedDuringAnUpgrade(t *testing.T) {
 		if kill, ok := cmd.(lease.Kill); ok && kill.Requeue {
 			want = fsm.RequeueVersion
 		}
+		if prices, ok := cmd.(lease.SetPrices); ok && prices.Changes[0].End {
+			want = 10
+		}
+		if products, ok := cmd.(lease.SetProducts); ok && products.Changes[0].End {
+			want = 10
+		}
 		if e, err := fsm.EncodeCommand(cmd); err != nil || e.Needs() > want {
 			t.Errorf("%T needs log version %d (%v)", cmd, e.Needs(), err)
 		}

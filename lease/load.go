@@ -300,7 +300,7 @@ func (l *Loader) Product(p Product) {
 	if last := len(l.ledger.products) - 1; last >= 0 && l.ledger.products[last].Compare(&p) >= 0 {
 		l.fail("the product %q is out of order", p.Name)
 	}
-	if !p.Seats.sorted() || !p.Price.sorted() {
+	if !p.Seats.sorted() || !p.Price.sorted() || !p.Ended.sorted() {
 		l.fail("the dates of the product %q are out of order", p.Name)
 	}
 	l.ledger.products = append(l.ledger.products, &p)

@@ -28,16 +28,20 @@ type PriceKey struct {
 type Price struct {
 	Tenant string
 	PriceKey
-	// Cents is the current price. Queries derive it from History.
+	// Cents is the current price, or NoPrice. Queries derive it from History.
 	Cents   int64
 	History Timeline
 }
 
-// PriceChange sets one price, or removes it with its history. Removing a price that does not exist has no effect.
+// Ended reports whether the price has ended, and has no future value.
+func (p *Price) Ended() bool { return p.History[len(p.History)-1].Value == NoPrice }
+
+// PriceChange sets, ends or removes one price. Ending or removing a price that does not exist has no effect.
 type PriceChange struct {
 	PriceKey
-	Cents  int64
-	Remove bool
+	Cents int64
+	// Remove erases the price with its history. End keeps the past, and leaves no price from now on.
+	Remove, End bool
 }
 
 // SetPrices changes prices of one tenant. Either all changes are made or none is.
@@ -109,9 +113,14 @@ func (ld *Ledger) setPrices(c SetPrices) Reply {
 		if found {
 			price.History = own[at].History
 		}
-		if ld.applies(pricesHaveDates) {
+		switch {
+		case x.End && !x.Remove && found && ld.PriceList().hasApplied(price, ld.Calendar()):
+			price.History = price.History.endedWith(NoPrice, ld.Calendar())
+		case x.End:
+			x.Remove = true // it has no past to keep
+		case ld.applies(pricesHaveDates):
 			price.History = ld.changeTimeline(price.History, x.Cents, c.From)
-		} else {
+		default:
 			price.History = Timeline{{Value: x.Cents}}
 		}
 		switch {
@@ -124,7 +133,7 @@ func (ld *Ledger) setPrices(c SetPrices) Reply {
 		}
 	}
 	if len(own) > MaxPrices || len(ld.prices)-(to-from)+len(own) > MaxAllPrices {
-		return Reply{Refusal: refuse(Invalid, "the limit of %d prices per tenant or %d per cluster has been reached; remove a price first", MaxPrices, MaxAllPrices)}
+		return Reply{Refusal: refuse(Invalid, "the limit of %d prices per tenant or %d per cluster has been reached; erase a price first", MaxPrices, MaxAllPrices)}
 	}
 	all := slices.Concat(ld.prices[:from], own, ld.prices[to:])
 	if refusal := checkTimelines(all, ld.products); refusal != nil {
@@ -143,7 +152,7 @@ func (ld *Ledger) priceRange(tenant string) (from, to int) {
 }
 
 // Prices returns the prices of a tenant, or of all tenants if the name is empty. They are sorted by tenant, vendor,
-// feature, version and variant.
+// feature, version and variant, and include those that have ended.
 func (ld *Ledger) Prices(tenant string) []Price {
 	from := 0
 	to := len(ld.prices)
@@ -194,6 +203,12 @@ func (l PriceList) PriceHistory(tenant string, key PriceKey) Timeline {
 	return nil
 }
 
+// hasApplied reports whether a stored price has started, or applies before its start because no other price does.
+func (l PriceList) hasApplied(p Price, now Date) bool {
+	source, _ := l.Source(p.Tenant, p.PriceKey, now+1)
+	return p.History[0].From <= now || source.PriceKey.Compare(p.PriceKey) == 0
+}
+
 // PriceBefore is like [Ledger.PriceBefore].
 func (l PriceList) PriceBefore(tenant string, key PriceKey, date Date) (cents int64, ok bool) {
 	source, ok := l.Source(tenant, key, date)
@@ -215,7 +230,8 @@ func (l PriceList) Source(tenant string, key PriceKey, date Date) (source Price,
 		}
 	}
 	for _, p := range candidates {
-		if start := p.History[0].From; start < date || sameDay(start, oldest) {
+		entry, _ := p.History.Before(date)
+		if start := p.History[0].From; entry.Value != NoPrice && (start < date || sameDay(start, oldest)) {
 			return p, true
 		}
 	}

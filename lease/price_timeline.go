@@ -16,6 +16,9 @@ const (
 	lastDate Date = 253_402_300_799_999
 )
 
+// NoPrice is the value of a price's timeline from the date on which the price was ended. It is never the oldest value.
+const NoPrice = -1
+
 // Dated is a value that is in force from a date on.
 type Dated struct {
 	// From is 0 if the value was set before log version 6.
@@ -45,6 +48,9 @@ func (t Timeline) countBefore(date Date) int {
 // changeTimeline is like Timeline.with, but a change on the day of the oldest entry corrects that entry.
 func (ld *Ledger) changeTimeline(t Timeline, value int64, from Date) Timeline {
 	now := ld.Calendar()
+	if last := len(t) - 1; last > 0 && from == 0 && t[last].Value == NoPrice && sameDay(t[last].From, now) {
+		t = t[:last] // a price that returns on the same day was only changed
+	}
 	firstDay := t.countBefore(now+1) == 1 && !t[0].Explicit && t[0].From/msPerDay == now/msPerDay
 	if from == 0 && firstDay && ld.applies(firstPriceCanBeCorrected) {
 		return joinEntries(Timeline{{From: t[0].From, Value: value}}, t[1:])
@@ -74,6 +80,15 @@ func (t Timeline) with(value int64, from, now Date) Timeline {
 		}
 	}
 	return joinEntries(past, Timeline{{From: now, Value: value}}, future)
+}
+
+// endedWith returns a timeline that has a last value from now on. The timeline must not be empty.
+func (t Timeline) endedWith(value int64, now Date) Timeline {
+	past := t[:t.countBefore(now)]
+	if len(past) == 0 { // the oldest value has also applied before its date
+		past = Timeline{{From: now - 1, Value: t[0].Value}}
+	}
+	return joinEntries(past, Timeline{{From: now, Value: value}})
 }
 
 // joinEntries concatenates timelines, and omits the entries that repeat the previous value.
@@ -126,6 +141,7 @@ func (ld *Ledger) correctTimelines(r Rewind) {
 		p := *old
 		p.Seats = p.Seats.corrected(r, ld.Calendar())
 		p.Price = p.Price.corrected(r, ld.Calendar())
+		p.Ended = p.Ended.corrected(r, ld.Calendar())
 		ld.products[i] = &p
 	}
 }
@@ -148,19 +164,19 @@ func checkDate(what string, date Date) *Refusal {
 
 // checkTimelines refuses prices and products that have too many dates.
 func checkTimelines(prices []*Price, products []*Product) *Refusal {
-	const tooLong = "%s has reached the limit of %d dates; enter a start date to replace the later ones, or remove it first"
+	const tooLong = "%s has reached the limit of %d dates; enter a start date to replace the later ones, or erase it first"
 	for _, p := range prices {
 		if len(p.History) > MaxDates {
 			return refuse(Invalid, tooLong, "the price of "+p.Feature, MaxDates)
 		}
 	}
 	for _, p := range products {
-		if max(len(p.Seats), len(p.Price)) > MaxDates {
+		if max(len(p.Seats), len(p.Price), len(p.Ended)) > MaxDates {
 			return refuse(Invalid, tooLong, "the product "+p.Name, MaxDates)
 		}
 	}
 	if countDates(prices, products) > MaxAllDates {
-		return refuse(Invalid, "the limit of %d dates for all prices and products has been reached; remove a price or a product first", MaxAllDates)
+		return refuse(Invalid, "the limit of %d dates for all prices and products has been reached; erase a price or a product first", MaxAllDates)
 	}
 	return nil
 }
@@ -170,7 +186,7 @@ func countDates(prices []*Price, products []*Product) (total int) {
 		total += len(p.History)
 	}
 	for _, p := range products {
-		total += len(p.Seats) + len(p.Price)
+		total += len(p.Seats) + len(p.Price) + len(p.Ended)
 	}
 	return total
 }

@@ -228,7 +228,7 @@ func (f *Facts) dueRenewals() []Alarm {
 	var all groups
 	for _, p := range f.Products {
 		end := p.Renewal.Time().Add(day)
-		if p.Renewal == 0 || !announced(end, f.Today) {
+		if p.Renewal == 0 || p.EndedBefore(lease.DateOf(f.Today)+1) || !announced(end, f.Today) {
 			continue
 		}
 		date := p.Renewal.Time().Format(time.DateOnly)

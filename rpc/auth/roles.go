@@ -131,6 +131,8 @@ var Rules = map[string]Rule{
 	pb.Prices_PriceList_FullMethodName:          {Roles: stateReaders},
 	pb.Prices_PriceSet_FullMethodName:           {Roles: seatAdministrators},
 	pb.Prices_PriceCheck_FullMethodName:         {Roles: stateReaders},
+	pb.Prices_PriceEnd_FullMethodName:           {Roles: seatAdministrators, DryRun: stateReaders},
+	pb.Prices_ProductEnd_FullMethodName:         {Roles: seatAdministrators, DryRun: stateReaders},
 	pb.Prices_ProductList_FullMethodName:        {Roles: stateReaders},
 	pb.Prices_ProductSet_FullMethodName:         {Roles: seatAdministrators, DryRun: stateReaders},
 	pb.Prices_ProductRemove_FullMethodName:      {Roles: seatAdministrators},

@@ -63,7 +63,11 @@ func priceStatements(k lease.PriceKey, history lease.Timeline) (list []string) {
 		name += " (all versions without a price of their own)"
 	}
 	for _, d := range history {
-		list = append(list, name+" costs "+money(d.Value)+startOf(d))
+		if d.Value == lease.NoPrice {
+			list = append(list, name+" has no price"+startOf(d))
+		} else {
+			list = append(list, name+" costs "+money(d.Value)+startOf(d))
+		}
 	}
 	return list
 }
@@ -76,6 +80,16 @@ func productStatements(p lease.Product) []string {
 	list := []string{name + " includes " + strings.Join(p.Features, ", ")}
 	if p.Renewal != 0 {
 		list = append(list, name+" is renewed on "+p.Renewal.Time().Format("2006-01-02"))
+	}
+	if p.Named {
+		list = append(list, name+" has seats for named users")
+	}
+	for _, d := range p.Ended {
+		if d.Value != 0 {
+			list = append(list, name+" is no longer in use"+startOf(d))
+		} else if d != p.Ended[0] {
+			list = append(list, name+" is in use again"+startOf(d))
+		}
 	}
 	for _, d := range p.Seats {
 		list = append(list, name+" has "+lease.Plural(int(d.Value), "seat")+startOf(d))

@@ -39,8 +39,11 @@ func (h *pricesService) tryPrices(ctx context.Context, cmd lease.SetPrices) (st 
 		is = append(is, priceStatements(x.PriceKey, changed[len(changed)-1])...)
 
 		current, priced := before.PriceBefore(cmd.Tenant, x.PriceKey, now)
+		if !priced { // closed months can still have a price that has ended
+			current, priced = before.PriceBefore(cmd.Tenant, x.PriceKey, 1)
+		}
 		oldest, _ := after.PriceBefore(cmd.Tenant, x.PriceKey, 1)
-		if !x.Remove && cmd.From == 0 && priced && current != x.Cents && oldest != x.Cents {
+		if !x.Remove && !x.End && cmd.From == 0 && priced && current != x.Cents && oldest != x.Cents {
 			response.KeepsOldPrice = true
 		}
 	}

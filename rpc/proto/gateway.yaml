@@ -33,6 +33,8 @@ http:
     - {selector: seatkeeper.v1.Prices.PriceList, get: /v1/prices}
     - {selector: seatkeeper.v1.Prices.PriceSet, post: /v1/prices, body: "*"}
     - {selector: seatkeeper.v1.Prices.PriceCheck, post: /v1/prices/check, body: "*"}
+    - {selector: seatkeeper.v1.Prices.PriceEnd, post: /v1/prices/end, body: "*"}
+    - {selector: seatkeeper.v1.Prices.ProductEnd, post: /v1/products/end, body: "*"}
     - {selector: seatkeeper.v1.Prices.ProductList, get: /v1/products}
     - {selector: seatkeeper.v1.Prices.ProductSet, post: /v1/products, body: "*"}
     - {selector: seatkeeper.v1.Prices.ProductRemove, post: /v1/products/remove, body: "*"}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -93,7 +94,7 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 			}
 		}
 		if costs != nil {
-			answer.Notes = append(answer.Notes, costNotes(rows, to-costs.from)...)
+			answer.Notes = append(answer.Notes, costNotes(rows, answer.Costs, to-costs.from)...)
 			answer.Notes = append(answer.Notes, costs.groupNotes(r, rows, history.Dates(q.From, to))...)
 		}
 		return nil
@@ -132,13 +133,21 @@ func (s *survey) describePrice(x *row) {
 	if !found || x.PaidBy != "" { // the cost is that of the row that pays
 		return
 	}
-	times := func(seats int32) *float64 { return new(float64(cents) * float64(seats) / 100) }
-	x.Price = times(1)
+	times := func(seats int32) *float64 { return new(math.Round(cents*float64(seats)) / 100) }
+	versions := s.versionPrices(x, s.today)
+	if unpriced := versions.unpriced(); unpriced != "" {
+		x.warn("Its cost leaves out the seats that have no price: %s.", unpriced)
+	} else {
+		x.Price = times(1)
+	}
 	if x.Uncounted || x.SeatsUnknown {
 		return
 	}
 	x.AnnualCost = times(x.Seats)
 	if x.Recommended != nil && x.Seats > 0 && len(x.Warnings) == 0 {
 		x.AnnualSaving = times(x.Seats - x.GetRecommended())
+		if versions != nil {
+			x.AnnualSaving = new(versions.leastSaving(int(x.Seats-x.GetRecommended())) / 100)
+		}
 	}
 }

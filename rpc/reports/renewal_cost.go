@@ -23,19 +23,23 @@ const maxMonths = 1200
 
 // priceOf returns the yearly price of one of a row's seats just before a date, in cents. A bundle costs as much as its parts
 // until it has a price of its own.
-func (s *survey) priceOf(x *row, date lease.Date) (cents int64, found bool) {
+func (s *survey) priceOf(x *row, date lease.Date) (cents float64, found bool) {
+	if versions := s.versionPrices(x, date); versions != nil {
+		return versions.average(), true
+	}
 	if x.feature != nil {
 		return s.priceOfPool(x, lease.Edition{Version: x.Version, Variant: x.Variant}, date)
 	}
 	for _, p := range x.parts {
 		price, priced := s.priceOf(p.row, date)
-		cents += price * int64(p.each)
+		cents += price * float64(p.each)
 		found = found || priced
 	}
 	own, priced := s.priceOfPool(x, lease.Edition{Version: x.Version, Variant: x.Variant}, date)
 	since := s.firstPriced(x)
 	if x.product != nil && len(x.product.Price) > 0 {
-		own, priced = x.product.PriceBefore(date)
+		entered, _ := x.product.PriceBefore(date)
+		own, priced = float64(entered), true
 		since = x.product.Price[0].From
 	}
 	// The first price also applies to earlier months, unless those already had a cost on an earlier day.
@@ -51,11 +55,12 @@ func (s *survey) firstPriced(x *row) lease.Date {
 	return cmp.Or(s.pricedSince[featureKey{x.Tenant, x.Vendor, x.Feature, ""}], math.MaxInt64)
 }
 
-func (s *survey) priceOfPool(x *row, name lease.Edition, date lease.Date) (cents int64, found bool) {
+func (s *survey) priceOfPool(x *row, name lease.Edition, date lease.Date) (cents float64, found bool) {
+	var stored int64
 	s.node.ReadStale(func(ld *lease.Ledger) {
-		cents, found = ld.PriceBefore(x.Tenant, lease.PriceKey{Vendor: x.Vendor, Feature: x.Feature, Version: name.Version, Variant: name.Variant}, date)
+		stored, found = ld.PriceBefore(x.Tenant, lease.PriceKey{Vendor: x.Vendor, Feature: x.Feature, Version: name.Version, Variant: name.Variant}, date)
 	})
-	return cents, found
+	return float64(stored), found
 }
 
 // costReport divides the cost of each month among those who used the seats. It keeps the usage of one month at a time.
@@ -130,9 +135,9 @@ func (c *costReport) run(r reader, coverage *history.Coverage) ([]*pb.RenewalCos
 }
 
 // costNotes returns the limitations of the costs for a period of the given length.
-func costNotes(rows []*row, period lease.Date) (notes []string) {
-	priced := slices.DeleteFunc(slices.Clone(rows), func(x *row) bool { return x.Price == nil })
-	if len(priced) == 0 {
+func costNotes(rows []*row, costs []*pb.RenewalCost, period lease.Date) (notes []string) {
+	priced := slices.DeleteFunc(slices.Clone(rows), func(x *row) bool { return x.Price == nil && x.AnnualCost == nil })
+	if len(priced)+len(costs) == 0 {
 		return []string{"No pool in this report has a price, so there are no costs to divide."}
 	}
 	var withoutSeats, late []string
@@ -185,7 +190,7 @@ func (c *costReport) closeMonth() {
 	local := c.months[0].Time().In(c.zone)
 	m := month{c.months[0], c.months[1], startOfMonth(c.months[0], c.zone), lease.DateOf(calendarUnits["month"](local))}
 	cents := map[payer]int64{}
-	for _, x := range c.survey.costRows() {
+	for _, x := range c.survey.costRows(m.end) {
 		owned := m
 		owned.from = min(max(m.from, x.since()), m.to)
 		cost := math.Round(c.survey.yearlyCostTime(x, owned) / float64(m.end-m.start) / 12)
@@ -238,8 +243,8 @@ func (c *costReport) usageOf(x *row) map[string]int64 {
 
 // costRows returns the selected rows that have a cost of their own, and a row for each feature whose license was removed
 // without ever being used.
-func (s *survey) costRows() []*row {
-	rows := s.rows()
+func (s *survey) costRows(date lease.Date) []*row {
+	rows := s.rows(date)
 	for _, features := range s.features {
 		// Beside the pools of named servers, such a feature is only the total that an earlier release recorded for them.
 		if f := features[0]; len(features) == 1 && len(f.licensed) == 0 && !f.all.used() {
@@ -257,7 +262,7 @@ func (s *survey) costRows() []*row {
 func (s *survey) yearlyCostTime(x *row, m month) (total float64) {
 	if x.feature == nil || len(x.packaged) > 0 || x.feature.mirrored() {
 		price, _ := s.priceOf(x, m.end)
-		return float64(price) * x.seatTime(m)
+		return price * x.seatTime(m)
 	}
 	// The row may include earlier versions, which had prices of their own.
 	for name, use := range x.feature.pools {
@@ -267,13 +272,13 @@ func (s *survey) yearlyCostTime(x *row, m month) (total float64) {
 			if i := slices.IndexFunc(x.feature.licensed, func(c lease.Capacity) bool { return nameOf(c) == name }); i >= 0 {
 				seats = x.feature.licensed[i].Seats
 			}
-			total += float64(price) * use.seatTime(m, seats, use.usedUnrecorded)
+			total += price * use.seatTime(m, seats, use.usedUnrecorded)
 		}
 	}
 	if logged := x.feature.pools[lease.Edition{}]; x.use == &x.feature.all && logged.used() && x.licensed > 0 {
 		price, _ := s.priceOf(x, m.end)
 		before := month{from: m.from, to: min(m.to, x.use.firstRecorded())}
-		total += float64(price) * logged.seatTime(before, x.licensed, logged.usedUnrecorded)
+		total += price * logged.seatTime(before, x.licensed, logged.usedUnrecorded)
 	}
 	return total
 }

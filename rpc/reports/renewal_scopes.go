@@ -37,10 +37,19 @@ func (s *survey) describePriceScopes(rows []*row) {
 			x.PriceSource = scope(source.PriceKey)
 		}
 		if p := x.product; p != nil {
-			x.Product = &pb.Product{Tenant: p.Tenant, Vendor: p.Vendor, Server: p.Server, Name: p.Name, Features: p.Features}
+			x.Product = &pb.Product{Tenant: p.Tenant, Vendor: p.Vendor, Server: p.Server, Name: p.Name, Features: p.Features,
+				Named: &p.Named}
 			continue
 		}
 
+		for _, v := range s.versionPrices(x, s.today) {
+			version := &pb.RenewalVersion{Seats: int32(v.seats), PriceScope: scope(v.key)}
+			if v.priced {
+				version.Price, version.PriceSource = new(v.cents/100), scope(v.source)
+			}
+			x.Versions = append(x.Versions, version)
+			x.PriceSource = nil
+		}
 		x.PriceScope = scope(source.PriceKey)
 		if spreadOf(x).versions {
 			x.PriceScope.Version = x.Version

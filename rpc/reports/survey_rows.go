@@ -56,8 +56,8 @@ func newRow(c lease.Capacity) *row {
 		Expiry: encode.Date(c.Expiry), ExpiryUnknown: c.ExpiryUnknown, PaidBy: c.PaidBy}}
 }
 
-// rows returns all rows without their figures. A bundle comes after its parts.
-func (s *survey) rows() (all []*row) {
+// rows returns all rows without their figures, with the products that existed just before a date. A bundle comes after its parts.
+func (s *survey) rows(date lease.Date) (all []*row) {
 	named := map[tenantFeature][]*row{}
 	add := func(rows ...*row) {
 		for _, x := range rows {
@@ -79,7 +79,7 @@ func (s *survey) rows() (all []*row) {
 		}
 	}
 	// A product that names its server takes its features first. A higher tier, which has more features, precedes a lower one.
-	products := slices.Clone(s.products)
+	products := slices.DeleteFunc(slices.Clone(s.products), func(p lease.Product) bool { return p.EndedBefore(date) })
 	slices.SortStableFunc(products, func(a, b lease.Product) int {
 		priceOfA, _ := a.PriceBefore(s.today)
 		priceOfB, _ := b.PriceBefore(s.today)

@@ -98,6 +98,9 @@ func testManagerEntersPrices(t *testing.T, p *page, s *testCluster) {
 	p.waitForText("#remove", "closed months")
 	p.confirmDialog("remove")
 	p.waitForText(".tile", "No pool has a price")
+	if prices := s.mustSucceed(t, "price", "list", "--all", "-o", "json"); !strings.Contains(prices, "8000") {
+		t.Errorf("the removal has erased the earlier price:\n%s", prices)
+	}
 }
 
 func testManagerAddsAndRemovesAColleague(t *testing.T, p *page, s *testCluster, manager string) {

@@ -129,9 +129,11 @@ func (r recordedCalls) changeSettings() {
 	r.command("PolicyApply", "^policy applied", "policy", "apply", writeTempFile(r.T, "policy.yaml", "groups: [{name: design, members: [kim]}]\n"))
 
 	r.command("PriceSet", "^price changed", "price", "set", "cad", "100")
+	r.command("PriceEnd", "^price changed .*has no price", "price", "remove", "cad")
 	r.wantRow("ProductSet", `^product changed .*\+ product`, func() {
 		r.must(pb.NewPricesClient(api).ProductSet(ctx, &pb.ProductSetRequest{Products: []*pb.Product{{Vendor: "acme", Name: "Suite", Features: []string{"cad"}}}}))
 	})
+	r.command("ProductEnd", "^product changed .*no longer in use", "price", "remove-product", "Suite")
 	r.wantRow("ProductRemove", "^product changed .*- product", func() {
 		r.must(pb.NewPricesClient(api).ProductRemove(ctx, &pb.ProductRemoveRequest{Vendor: "acme", Name: "Suite"}))
 	})

@@ -72,6 +72,32 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		s.waitForReportRows(t, "price products --tenant default", columns, "'=Mesh Suite|mesh view|6|1299.50|2027-03-31|flex|lic1", "'=Mesh Suite|mesh|2|9.00||flex|lic2")
 	})
 
+	t.Run("a removal leaves closed months alone", func(t *testing.T) {
+		const costs = "usage renewal --vendor other --from 2026-12-01 --to 2027-01-01 --cost-by user --allow-gaps -o json"
+		wantCost := func(want bool) {
+			t.Helper()
+			if got := s.expect(t, cli.ExitOK, costs); strings.Contains(got, `"cost":`) != want {
+				t.Errorf("want a cost: %v, got %s", want, got)
+			}
+		}
+		s.expect(t, cli.ExitOK, "price import "+writeTempFile(t, "view.csv", "daemon,product,features,seats,price,named\nother,Viewer,view,2,1200,yes\n"))
+		s.waitForReportRows(t, "price products --tenant default", "VENDOR NAMED", "flex|no", "flex|no", "other|yes")
+		s.expect(t, cli.ExitError1, "price import "+writeTempFile(t, "bad.csv", "product,named\ncad,3\n"), `write "yes" or "no"`)
+		wantCost(true)
+
+		s.expect(t, cli.ExitOK, "price remove-product Viewer", "closed months keep it")
+		wantCost(true)
+		s.expect(t, cli.ExitError1, "price remove-product Viewer", "no product")
+		s.expect(t, cli.ExitOK, "price products --all", "removed on")
+		s.expect(t, cli.ExitOK, "price remove-product Viewer --erase", "also from closed months")
+		wantCost(false)
+
+		s.expect(t, cli.ExitOK, "price remove mesh")
+		s.waitForReportRows(t, "price list --all", "FEATURE VARIANT PRICE", "cad||20.00", "cad|pro|", "mesh||", "office||100.00")
+		s.expect(t, cli.ExitOK, "price remove mesh --erase")
+		s.waitForReportRows(t, "price list --all", "FEATURE VARIANT PRICE", "cad||20.00", "cad|pro|", "office||100.00")
+	})
+
 	t.Run("a corrected purchasing sheet repairs the first import", func(t *testing.T) {
 		const rows = "Flex Inc.,Mesher,mesh,20,26000\nFlex Inc.,Plastics,plastics,2,6000\nTotal,,,22,32000\n"
 		const columns = "PRODUCT VENDOR SEATS PRICE"

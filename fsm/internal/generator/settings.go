@@ -13,6 +13,9 @@ import (
 func (g *Generator) setPrices(t *tenant) lease.Command {
 	key := lease.PriceKey{Vendor: "acme", Feature: proptest.Pick(g.r, g.features...), Version: proptest.Pick(g.r, "", "2"), Variant: proptest.Pick(g.r, "", "", "pro")}
 	change := lease.PriceChange{PriceKey: key, Cents: 100 * int64(g.r.Between(1, 99)), Remove: g.r.OneIn(4)}
+	if g.cluster.State().LogVersion() >= 10 {
+		change.End = g.r.OneIn(3)
+	}
 	return lease.SetPrices{Tenant: t.name, Changes: []lease.PriceChange{change}, From: g.optionalDay(), By: "root"}
 }
 
@@ -26,6 +29,10 @@ func (g *Generator) setProducts(t *tenant) lease.Command {
 		Seats:    proptest.Pick(g.r, new(int64(g.r.Between(0, 9))), nil),
 		Cents:    proptest.Pick(g.r, new(100*int64(g.r.Between(0, 99))), nil),
 		Remove:   g.r.OneIn(4),
+	}
+	if g.cluster.State().LogVersion() >= 10 {
+		change.End = g.r.OneIn(4)
+		change.Named = proptest.Pick(g.r, nil, nil, new(true), new(false))
 	}
 	return lease.SetProducts{Tenant: t.name, Changes: []lease.ProductChange{change}, From: g.optionalDay(), By: "root"}
 }

@@ -1,4 +1,4 @@
-// The cell of the renewal report in which a price is entered or removed.
+// The cells of the renewal report in which a price is entered or removed, and in which a product is marked as named.
 import { h, setAttr, setText, button, report, warning } from './dom.js';
 import { joined, money } from './format.js';
 import { Problem, convert, pause, post, retried } from './api.js';
@@ -12,12 +12,12 @@ import { savedField } from './field.js';
 
 const RELOADS = 5;
 
-/** setProductPrice keeps the product's other fields as they are stored now. @param {Api.Product} product @param {number} price */
-async function setProductPrice(product, price) {
-  const { tenant } = product;
+/** changeProduct keeps the product's other fields as they are stored now. @param {Api.Product} shown @param {{price?: number, named?: boolean}} change */
+async function changeProduct({ tenant, vendor, server, name, features }, change) {
+  const product = { vendor, server, name, features };
   const { changes: [{ previous }], preview } = await post('/v1/products', { tenant, products: [product], dry_run: true });
-  if (!previous) throw new Problem(0, { message: 'someone else has removed the product' });
-  return post('/v1/products', { tenant, products: [{ ...product, features: previous.features, price }], expected_version: preview?.version });
+  if (!previous || previous.ended) throw new Problem(0, { message: 'someone else has removed the product' });
+  return post('/v1/products', { tenant, products: [{ ...product, features: previous.features, ...change }], expected_version: preview?.version });
 }
 
 /** @param {Api.Price} scope @param {number} price */
@@ -29,14 +29,67 @@ async function setScopePrice(scope, price) {
 
 /** setPrice stores a price where the report says that it belongs. @param {Pool} pool @param {number} price */
 async function setPrice({ feature, product, price_scope: scope }, price) {
-  const stored = await (product ? setProductPrice(product, price) : setScopePrice(/** @type {Api.Price} */ (scope), price));
+  const stored = await (product ? changeProduct(product, { price }) : setScopePrice(/** @type {Api.Price} */ (scope), price));
   const name = [feature, scope?.version, scope?.variant].filter(Boolean).join(' ');
-  const correction = product ? '' : ' To correct them too, remove the price first.';
+  const correction = product ? '' : ' To correct them too, erase the price first.';
   return `Set the price of ${name} to ${money(price)}${stored.keeps_old_price ? `. Closed months keep the old price.${correction}` : ''}`;
 }
 
+/** priceCell has a field for each version of a row whose versions have their own prices. @param {App} app */
+export function priceCell(app) {
+  const el = h('span');
+  /** @type {ReturnType<typeof priceField>[]} */
+  let fields = [];
+  let shown = '';
+
+  /** @param {Pool} p */
+  function update(p) {
+    const versions = p.versions.map(({ price, price_scope, price_source }) => (
+      { ...p, price, price_scope, price_source, version: price_scope?.version ?? '', variant: price_scope?.variant ?? '' }));
+    const labels = versions.map((v) => joined(v.version, v.variant));
+    const pools = versions.length ? versions : [p];
+    if (!fields.length || shown !== labels.join()) {
+      shown = labels.join();
+      fields = pools.map(() => priceField(app));
+      el.replaceChildren(...fields.map((f, i) => (versions.length ? h('div', null, h('small', { text: `${labels[i]} ` }), f.el) : f.el)));
+    }
+    for (const [i, f] of fields.entries()) f.update(pools[i]);
+  }
+  return { el, update };
+}
+
+/** namedBox marks a product as having seats for named users. @param {App} app */
+export function namedBox(app) {
+  const box = h('input', { type: 'checkbox' });
+  /** @type {Api.Product | undefined} */
+  let product;
+
+  box.addEventListener('click', (e) => {
+    e.preventDefault(); // the box shows what is stored
+    const chosen = /** @type {Api.Product} */ (product);
+    const named = !chosen.named;
+    const kind = named ? 'named' : 'floating';
+    async function run() {
+      const { changes: [stored] } = await retried(() => changeProduct(chosen, { named }));
+      if (Boolean(stored.product?.named) !== named) throw new Problem(0, { message: 'the cluster must be upgraded first' });
+      return `Marked the seats of ${chosen.name} as ${kind}`;
+    }
+    confirm(app, { id: 'named', title: `Mark the seats of ${chosen.name} as ${kind}?`, yes: `Mark as ${kind}`, run },
+      h('p', { text: 'The report recommends no number of named seats, because concurrent use does not show how many people need one.' }));
+  });
+
+  /** @param {Pool} p */
+  function update(p) {
+    ({ product } = p);
+    box.hidden = !product;
+    box.checked = Boolean(product?.named);
+    setAttr(box, 'aria-label', `${joined(p.feature, p.vendor, p.server)} has named seats`);
+  }
+  return { el: box, update };
+}
+
 /** @param {App} app */
-export function priceField(app) {
+function priceField(app) {
   const field = h('input', { class: 'price', type: 'text', inputmode: 'decimal', autocomplete: 'off', maxlength: 80 });
   const printed = h('span', { class: 'printed' });
   const remover = button('×', askToRemove, 'quiet');
@@ -59,21 +112,28 @@ export function priceField(app) {
 
   function askToRemove() {
     const source = /** @type {Api.Price} */ (pool.price_source);
-    const request = { tenant: source.tenant, prices: [source], expected_version: '' };
+    const { tenant, vendor, feature, version, variant } = source;
+    const erase = h('input', { type: 'checkbox', id: 'erase' });
+    const end = { tenant, vendor, feature, version, variant };
+    let expected = '';
     const removed = [source.feature, source.version, source.variant].filter(Boolean).join(' ');
     /** @param {AbortSignal} signal */
     async function load(signal) {
-      const { preview } = await post('/v1/prices/check', request, signal);
-      request.expected_version = preview?.version ?? '';
-      return preview?.unchanged ? `The price of ${removed} has already been removed` : { body: [differences(preview)] };
+      const { preview } = await (erase.checked ? post('/v1/prices/check', { tenant, prices: [source] }, signal)
+        : post('/v1/prices/end', { ...end, dry_run: true }, signal));
+      expected = preview?.version ?? '';
+      return preview?.unchanged ? `The price of ${removed} has already been removed` : { body: [differences(preview), erase.checked
+        ? warning('Its past prices are erased too, which changes the costs of closed months.')
+        : h('p', { text: 'The price ends today, and closed months keep it.' })] };
     }
     async function run() {
-      await retried(() => post('/v1/prices', request));
+      if (erase.checked) await retried(() => post('/v1/prices', { tenant, prices: [source], expected_version: expected }));
+      else await retried(() => post('/v1/prices/end', { ...end, expected_version: expected }));
       awaitPrice(undefined);
       return `Removed the price of ${removed}`;
     }
-    confirm(app, { id: 'remove', title: `Remove the price of ${removed} from ${source.vendor}${multiTenant(app.status, [source]) ? ` in tenant ${source.tenant}` : ''}?`, yes: 'Remove price', danger: true, load, run },
-      warning('Its past and future prices are removed too, which changes the costs of closed months. To change the price from now on, type the new one instead.'));
+    confirm(app, { id: 'remove', title: `Remove the price of ${removed} from ${source.vendor}${multiTenant(app.status, [source]) ? ` in tenant ${source.tenant}` : ''}?`, yes: 'Remove price', danger: true, inputs: [erase], load, run },
+      h('label', { class: 'option' }, erase, 'Also erase it from closed months'));
   }
 
   /** @param {string} text */

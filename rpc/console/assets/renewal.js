@@ -10,7 +10,7 @@ import { reader } from './reader.js';
 import { save } from './export.js';
 import { renewalLines } from './renewal-csv.js';
 import { COST_BY, costs } from './costs.js';
-import { priceField } from './price-field.js';
+import { namedBox, priceCell } from './price-field.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
 /** @typedef {Api.RenewalPool} Pool */
@@ -117,8 +117,10 @@ function columns(app, shown, dates, detailed) {
       detail: (p) => joined(p.recommended_reserved > 0 && `${number(p.recommended_reserved)} reserved`, p.warnings.length > 0 && !p.paid_by && 'see the warning'),
       level: (p) => p.warnings.length > 0 && !p.paid_by && 'warn',
       hint: (p) => doubtOf(p) },
+    { name: 'Named seats', shown: (pools) => detailed() && pools.some((p) => p.product),
+      ...(app.may('POST /v1/prices') ? { make: () => namedBox(app) } : { text: (p) => (p.product?.named ? 'yes' : '') }) },
     { name: 'Price per seat', kind: 'num', by: 'price', value: (p) => p.price ?? -1,
-      ...(app.may('POST /v1/prices') ? { make: () => priceField(app) } : { text: (p) => (p.price === undefined ? '' : money(p.price)) }) },
+      ...(app.may('POST /v1/prices') ? { make: () => priceCell(app) } : { text: (p) => (p.price === undefined ? '' : money(p.price)) }) },
     { name: 'Annual cost', kind: 'num', by: 'cost', value: (p) => p.annual_cost ?? -1, text: (p) => (p.annual_cost === undefined ? '' : money(p.annual_cost)) },
     { name: 'Annual saving', kind: 'num strong', by: 'saving', value: (p) => p.annual_saving ?? 0, shown: (pools) => pools.some((p) => p.recommended !== undefined),
       text: (p) => (p.annual_saving === undefined ? '' : signedMoney(p.annual_saving)), level: (p) => Number(p.annual_saving) > 0 && 'ok' },
@@ -142,7 +144,7 @@ function totals() {
   /** @param {Api.RenewalResponse} answer */
   function set({ pools }) {
     const bought = pools.filter((p) => !p.paid_by && (p.seats || p.uncounted || p.seats_unknown));
-    const noPrice = pools.every((p) => p.price === undefined) && 'No pool has a price.';
+    const noPrice = pools.every((p) => p.price === undefined && !p.versions.length) && 'No pool has a price.';
 
     const annual = pools.flatMap((p) => p.annual_cost ?? []);
     const noCost = excludes(bought.filter((p) => p.annual_cost === undefined), 'whose cost is unknown');
@@ -240,7 +242,7 @@ export function renewal(app) {
     if (!answer.pools.length) return 'No pool was licensed or used in this period.';
     return [
       listed.length > SHOWN && `${number(listed.length - SHOWN)} more pools are in the CSV file.`,
-      answer.pools.every((p) => p.price === undefined)
+      answer.pools.every((p) => p.price === undefined && !p.versions.length)
         && `${app.may('POST /v1/prices') ? 'Enter' : 'A manager or an operator can enter'} the annual price of a seat to see the saving and the cost by month.`,
     ].filter(Boolean).join(' ');
   }

@@ -106,6 +106,8 @@ var Methods = map[string]Method{
 	pb.Prices_PriceList_FullMethodName:          {Class: Reading, safety: readOnly},
 	pb.Prices_PriceSet_FullMethodName:           {Class: Asking, safety: idempotent, Dashboard: "POST /v1/prices"},
 	pb.Prices_PriceCheck_FullMethodName:         {Class: Reading, safety: readOnly},
+	pb.Prices_PriceEnd_FullMethodName:           {Class: Asking, safety: idempotent},
+	pb.Prices_ProductEnd_FullMethodName:         {Class: Asking, safety: idempotent},
 	pb.Prices_ProductList_FullMethodName:        {Class: Reading, safety: readOnly},
 	pb.Prices_ProductSet_FullMethodName:         {Class: Asking, safety: idempotent},
 	pb.Prices_ProductRemove_FullMethodName:      {Class: Asking, safety: idempotent},

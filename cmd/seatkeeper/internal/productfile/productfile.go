@@ -134,6 +134,15 @@ func (f *File) parseRow(r record, numbers *numberStyle, dates dateOrder) (row Ro
 	if row.Renewal, err = dates.parse(t.value(r, Renewal)); err != nil {
 		return row, f.Errorf(r.line, Renewal, "%v", err)
 	}
+	switch text := t.value(r, Named); strings.ToLower(text) {
+	case "":
+	case "yes", "true", "x":
+		row.Named = new(true)
+	case "no", "false":
+		row.Named = new(false)
+	default:
+		return row, f.Errorf(r.line, Named, `%.40q does not say whether the seats are for named users: write "yes" or "no"`, text)
+	}
 	return row, nil
 }
 

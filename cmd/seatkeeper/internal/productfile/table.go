@@ -32,6 +32,7 @@ const (
 	Server
 	Tenant
 	Currency
+	Named
 )
 
 // headerWords describes the headers of each column. A header has at least one of the names, and otherwise only
@@ -49,6 +50,7 @@ var headerWords = []struct{ names, qualifiers string }{
 	Server:   {"server serveur servidor lizenzserver", "license licence name"},
 	Tenant:   {"tenant", ""},
 	Currency: {"currency währung devise moneda valuta", "code"},
+	Named:    {"named", ""}, // "Named users" and "Named seats" are usually numbers
 }
 
 func wordsOf(header string) []string {

@@ -32,8 +32,8 @@ type Price struct {
 	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
 	// The licensed version. Empty means every version that has no price of its own.
 	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
-	// The current price, in any currency, with at most two decimal places. In a request, an absent price removes the price
-	// with its history.
+	// The current price, in any currency, with at most two decimal places. In a request, an absent price erases the price
+	// with its history. In a response, it is absent if the price has ended.
 	Price *float64 `protobuf:"fixed64,5,opt,name=price,proto3,oneof" json:"price,omitempty"`
 	// The licensed edition. Empty means every edition that has no price of its own.
 	Variant string `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
@@ -130,7 +130,9 @@ type DatedValue struct {
 	// The price or the seat count.
 	Value float64 `protobuf:"fixed64,2,opt,name=value,proto3" json:"value,omitempty"`
 	// True for the value that applies now.
-	Current       bool `protobuf:"varint,3,opt,name=current,proto3" json:"current,omitempty"`
+	Current bool `protobuf:"varint,3,opt,name=current,proto3" json:"current,omitempty"`
+	// True if the price ends at this date. The value is then 0.
+	Ended         bool `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -186,11 +188,20 @@ func (x *DatedValue) GetCurrent() bool {
 	return false
 }
 
+func (x *DatedValue) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
 // PriceListRequest is the request for `Prices.PriceList`.
 type PriceListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
-	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Also lists the prices that have ended.
+	IncludeEnded  bool `protobuf:"varint,2,opt,name=include_ended,json=includeEnded,proto3" json:"include_ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,6 +241,13 @@ func (x *PriceListRequest) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *PriceListRequest) GetIncludeEnded() bool {
+	if x != nil {
+		return x.IncludeEnded
+	}
+	return false
 }
 
 // PriceListResponse is the response from `Prices.PriceList`.
@@ -283,7 +301,7 @@ type PriceSetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The prices to set or remove. Required.
+	// The prices to set or erase. Required.
 	Prices []*Price `protobuf:"bytes,2,rep,name=prices,proto3" json:"prices,omitempty"`
 	// The time from which the prices apply, in RFC 3339. They replace all entries from that time on. If it is empty, the
 	// prices take effect now, and future entries remain.
@@ -407,6 +425,152 @@ func (x *PriceSetResponse) GetKeepsOldPrice() bool {
 	return false
 }
 
+// PriceEndRequest is the request for `Prices.PriceEnd`.
+type PriceEndRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The vendor of the feature. Required.
+	Vendor string `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The name of the feature or package. Required.
+	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The version of the price. Empty selects the price that has none.
+	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
+	// The edition of the price. Empty selects the price that has none.
+	Variant string `protobuf:"bytes,5,opt,name=variant,proto3" json:"variant,omitempty"`
+	// Returns the preview, but stores nothing. A viewer may do that too.
+	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If set, the request is refused with "stale_request" if the price has changed since the preview that had this `version`.
+	ExpectedVersion string `protobuf:"bytes,7,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *PriceEndRequest) Reset() {
+	*x = PriceEndRequest{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PriceEndRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PriceEndRequest) ProtoMessage() {}
+
+func (x *PriceEndRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PriceEndRequest.ProtoReflect.Descriptor instead.
+func (*PriceEndRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PriceEndRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *PriceEndRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *PriceEndRequest) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *PriceEndRequest) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *PriceEndRequest) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+func (x *PriceEndRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *PriceEndRequest) GetExpectedVersion() string {
+	if x != nil {
+		return x.ExpectedVersion
+	}
+	return ""
+}
+
+// PriceEndResponse is the response from `Prices.PriceEnd`.
+type PriceEndResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What differs.
+	Preview       *ChangePreview `protobuf:"bytes,1,opt,name=preview,proto3" json:"preview,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PriceEndResponse) Reset() {
+	*x = PriceEndResponse{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PriceEndResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PriceEndResponse) ProtoMessage() {}
+
+func (x *PriceEndResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PriceEndResponse.ProtoReflect.Descriptor instead.
+func (*PriceEndResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PriceEndResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
 // Product is something that the customer bought. One seat of a product is one seat of each of its features. The tenant,
 // vendor, server and name together identify a product.
 type Product struct {
@@ -430,14 +594,19 @@ type Product struct {
 	// The past, current and future seat counts, oldest first. Set only in responses.
 	SeatHistory []*DatedValue `protobuf:"bytes,9,rep,name=seat_history,json=seatHistory,proto3" json:"seat_history,omitempty"`
 	// The past, current and future prices, oldest first. Set only in responses.
-	PriceHistory  []*DatedValue `protobuf:"bytes,10,rep,name=price_history,json=priceHistory,proto3" json:"price_history,omitempty"`
+	PriceHistory []*DatedValue `protobuf:"bytes,10,rep,name=price_history,json=priceHistory,proto3" json:"price_history,omitempty"`
+	// True if the seats are for named users, so that the renewal report recommends no number. In a request, an absent value
+	// leaves the stored one unchanged.
+	Named *bool `protobuf:"varint,11,opt,name=named,proto3,oneof" json:"named,omitempty"`
+	// When the product ended, in RFC 3339, or empty if it has not. Set only in responses.
+	Ended         string `protobuf:"bytes,12,opt,name=ended,proto3" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Product) Reset() {
 	*x = Product{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -449,7 +618,7 @@ func (x *Product) String() string {
 func (*Product) ProtoMessage() {}
 
 func (x *Product) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -462,7 +631,7 @@ func (x *Product) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Product.ProtoReflect.Descriptor instead.
 func (*Product) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Product) GetTenant() string {
@@ -535,18 +704,34 @@ func (x *Product) GetPriceHistory() []*DatedValue {
 	return nil
 }
 
+func (x *Product) GetNamed() bool {
+	if x != nil && x.Named != nil {
+		return *x.Named
+	}
+	return false
+}
+
+func (x *Product) GetEnded() string {
+	if x != nil {
+		return x.Ended
+	}
+	return ""
+}
+
 // ProductListRequest is the request for `Prices.ProductList`.
 type ProductListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
-	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Also lists the products that have ended.
+	IncludeEnded  bool `protobuf:"varint,2,opt,name=include_ended,json=includeEnded,proto3" json:"include_ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProductListRequest) Reset() {
 	*x = ProductListRequest{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -558,7 +743,7 @@ func (x *ProductListRequest) String() string {
 func (*ProductListRequest) ProtoMessage() {}
 
 func (x *ProductListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -571,7 +756,7 @@ func (x *ProductListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductListRequest.ProtoReflect.Descriptor instead.
 func (*ProductListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ProductListRequest) GetTenant() string {
@@ -579,6 +764,13 @@ func (x *ProductListRequest) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *ProductListRequest) GetIncludeEnded() bool {
+	if x != nil {
+		return x.IncludeEnded
+	}
+	return false
 }
 
 // ProductListResponse is the response from `Prices.ProductList`.
@@ -592,7 +784,7 @@ type ProductListResponse struct {
 
 func (x *ProductListResponse) Reset() {
 	*x = ProductListResponse{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +796,7 @@ func (x *ProductListResponse) String() string {
 func (*ProductListResponse) ProtoMessage() {}
 
 func (x *ProductListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +809,7 @@ func (x *ProductListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductListResponse.ProtoReflect.Descriptor instead.
 func (*ProductListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ProductListResponse) GetProducts() []*Product {
@@ -648,7 +840,7 @@ type ProductSetRequest struct {
 
 func (x *ProductSetRequest) Reset() {
 	*x = ProductSetRequest{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +852,7 @@ func (x *ProductSetRequest) String() string {
 func (*ProductSetRequest) ProtoMessage() {}
 
 func (x *ProductSetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +865,7 @@ func (x *ProductSetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductSetRequest.ProtoReflect.Descriptor instead.
 func (*ProductSetRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ProductSetRequest) GetTenant() string {
@@ -726,7 +918,7 @@ type ProductSetResponse struct {
 
 func (x *ProductSetResponse) Reset() {
 	*x = ProductSetResponse{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -738,7 +930,7 @@ func (x *ProductSetResponse) String() string {
 func (*ProductSetResponse) ProtoMessage() {}
 
 func (x *ProductSetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -751,7 +943,7 @@ func (x *ProductSetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductSetResponse.ProtoReflect.Descriptor instead.
 func (*ProductSetResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ProductSetResponse) GetChanges() []*ProductChange {
@@ -790,7 +982,7 @@ type ProductChange struct {
 
 func (x *ProductChange) Reset() {
 	*x = ProductChange{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +994,7 @@ func (x *ProductChange) String() string {
 func (*ProductChange) ProtoMessage() {}
 
 func (x *ProductChange) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +1007,7 @@ func (x *ProductChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductChange.ProtoReflect.Descriptor instead.
 func (*ProductChange) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ProductChange) GetProduct() *Product {
@@ -839,6 +1031,143 @@ func (x *ProductChange) GetUnchanged() bool {
 	return false
 }
 
+// ProductEndRequest is the request for `Prices.ProductEnd`.
+type ProductEndRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The vendor of the product. Required.
+	Vendor string `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The server of the product. Empty selects the product that has no server.
+	Server string `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	// The name of the product. Required.
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// Returns the preview, but stores nothing. A viewer may do that too.
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If set, the request is refused with "stale_request" if the product has changed since the preview that had this `version`.
+	ExpectedVersion string `protobuf:"bytes,6,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ProductEndRequest) Reset() {
+	*x = ProductEndRequest{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductEndRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductEndRequest) ProtoMessage() {}
+
+func (x *ProductEndRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductEndRequest.ProtoReflect.Descriptor instead.
+func (*ProductEndRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ProductEndRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ProductEndRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *ProductEndRequest) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *ProductEndRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ProductEndRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *ProductEndRequest) GetExpectedVersion() string {
+	if x != nil {
+		return x.ExpectedVersion
+	}
+	return ""
+}
+
+// ProductEndResponse is the response from `Prices.ProductEnd`.
+type ProductEndResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What differs.
+	Preview       *ChangePreview `protobuf:"bytes,1,opt,name=preview,proto3" json:"preview,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProductEndResponse) Reset() {
+	*x = ProductEndResponse{}
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProductEndResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProductEndResponse) ProtoMessage() {}
+
+func (x *ProductEndResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProductEndResponse.ProtoReflect.Descriptor instead.
+func (*ProductEndResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ProductEndResponse) GetPreview() *ChangePreview {
+	if x != nil {
+		return x.Preview
+	}
+	return nil
+}
+
 // ProductRemoveRequest is the request for `Prices.ProductRemove`.
 type ProductRemoveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -858,7 +1187,7 @@ type ProductRemoveRequest struct {
 
 func (x *ProductRemoveRequest) Reset() {
 	*x = ProductRemoveRequest{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +1199,7 @@ func (x *ProductRemoveRequest) String() string {
 func (*ProductRemoveRequest) ProtoMessage() {}
 
 func (x *ProductRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +1212,7 @@ func (x *ProductRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ProductRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ProductRemoveRequest) GetTenant() string {
@@ -932,7 +1261,7 @@ type ProductRemoveResponse struct {
 
 func (x *ProductRemoveResponse) Reset() {
 	*x = ProductRemoveResponse{}
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -944,7 +1273,7 @@ func (x *ProductRemoveResponse) String() string {
 func (*ProductRemoveResponse) ProtoMessage() {}
 
 func (x *ProductRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_prices_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_prices_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -957,7 +1286,7 @@ func (x *ProductRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ProductRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_prices_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ProductRemoveResponse) GetPreview() *ChangePreview {
@@ -980,14 +1309,16 @@ const file_seatkeeper_v1_prices_proto_rawDesc = "" +
 	"\x05price\x18\x05 \x01(\x01H\x00R\x05price\x88\x01\x01\x12\x18\n" +
 	"\avariant\x18\x06 \x01(\tR\avariant\x123\n" +
 	"\ahistory\x18\a \x03(\v2\x19.seatkeeper.v1.DatedValueR\ahistoryB\b\n" +
-	"\x06_price\"P\n" +
+	"\x06_price\"f\n" +
 	"\n" +
 	"DatedValue\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x18\n" +
-	"\acurrent\x18\x03 \x01(\bR\acurrent\"*\n" +
+	"\acurrent\x18\x03 \x01(\bR\acurrent\x12\x14\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\"O\n" +
 	"\x10PriceListRequest\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"A\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12#\n" +
+	"\rinclude_ended\x18\x02 \x01(\bR\fincludeEnded\"A\n" +
 	"\x11PriceListResponse\x12,\n" +
 	"\x06prices\x18\x01 \x03(\v2\x14.seatkeeper.v1.PriceR\x06prices\"\x96\x01\n" +
 	"\x0fPriceSetRequest\x12\x16\n" +
@@ -997,7 +1328,17 @@ const file_seatkeeper_v1_prices_proto_rawDesc = "" +
 	"\x10expected_version\x18\x04 \x01(\tR\x0fexpectedVersion\"r\n" +
 	"\x10PriceSetResponse\x126\n" +
 	"\apreview\x18\x01 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\x12&\n" +
-	"\x0fkeeps_old_price\x18\x02 \x01(\bR\rkeepsOldPrice\"\xe3\x02\n" +
+	"\x0fkeeps_old_price\x18\x02 \x01(\bR\rkeepsOldPrice\"\xd3\x01\n" +
+	"\x0fPriceEndRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
+	"\afeature\x18\x03 \x01(\tR\afeature\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\x12\x18\n" +
+	"\avariant\x18\x05 \x01(\tR\avariant\x12\x17\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12)\n" +
+	"\x10expected_version\x18\a \x01(\tR\x0fexpectedVersion\"J\n" +
+	"\x10PriceEndResponse\x126\n" +
+	"\apreview\x18\x01 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\"\x9e\x03\n" +
 	"\aProduct\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -1009,11 +1350,15 @@ const file_seatkeeper_v1_prices_proto_rawDesc = "" +
 	"\x05price\x18\b \x01(\x01H\x01R\x05price\x88\x01\x01\x12<\n" +
 	"\fseat_history\x18\t \x03(\v2\x19.seatkeeper.v1.DatedValueR\vseatHistory\x12>\n" +
 	"\rprice_history\x18\n" +
-	" \x03(\v2\x19.seatkeeper.v1.DatedValueR\fpriceHistoryB\b\n" +
+	" \x03(\v2\x19.seatkeeper.v1.DatedValueR\fpriceHistory\x12\x19\n" +
+	"\x05named\x18\v \x01(\bH\x02R\x05named\x88\x01\x01\x12\x14\n" +
+	"\x05ended\x18\f \x01(\tR\x05endedB\b\n" +
 	"\x06_seatsB\b\n" +
-	"\x06_price\",\n" +
+	"\x06_priceB\b\n" +
+	"\x06_named\"Q\n" +
 	"\x12ProductListRequest\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"I\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12#\n" +
+	"\rinclude_ended\x18\x02 \x01(\bR\fincludeEnded\"I\n" +
 	"\x13ProductListResponse\x122\n" +
 	"\bproducts\x18\x01 \x03(\v2\x16.seatkeeper.v1.ProductR\bproducts\"\xb7\x01\n" +
 	"\x11ProductSetRequest\x12\x16\n" +
@@ -1030,7 +1375,16 @@ const file_seatkeeper_v1_prices_proto_rawDesc = "" +
 	"\aproduct\x18\x01 \x01(\v2\x16.seatkeeper.v1.ProductR\aproduct\x127\n" +
 	"\bprevious\x18\x02 \x01(\v2\x16.seatkeeper.v1.ProductH\x00R\bprevious\x88\x01\x01\x12\x1c\n" +
 	"\tunchanged\x18\x03 \x01(\bR\tunchangedB\v\n" +
-	"\t_previous\"\x9d\x01\n" +
+	"\t_previous\"\xb3\x01\n" +
+	"\x11ProductEndRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
+	"\x06server\x18\x03 \x01(\tR\x06server\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12)\n" +
+	"\x10expected_version\x18\x06 \x01(\tR\x0fexpectedVersion\"L\n" +
+	"\x12ProductEndResponse\x126\n" +
+	"\apreview\x18\x01 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\"\x9d\x01\n" +
 	"\x14ProductRemoveRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -1038,15 +1392,18 @@ const file_seatkeeper_v1_prices_proto_rawDesc = "" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12)\n" +
 	"\x10expected_version\x18\x05 \x01(\tR\x0fexpectedVersion\"O\n" +
 	"\x15ProductRemoveResponse\x126\n" +
-	"\apreview\x18\x01 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview2\xda\x04\n" +
+	"\apreview\x18\x01 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview2\xfa\x05\n" +
 	"\x06Prices\x12N\n" +
 	"\tPriceList\x12\x1f.seatkeeper.v1.PriceListRequest\x1a .seatkeeper.v1.PriceListResponse\x12K\n" +
 	"\bPriceSet\x12\x1e.seatkeeper.v1.PriceSetRequest\x1a\x1f.seatkeeper.v1.PriceSetResponse\x12M\n" +
 	"\n" +
-	"PriceCheck\x12\x1e.seatkeeper.v1.PriceSetRequest\x1a\x1f.seatkeeper.v1.PriceSetResponse\x12T\n" +
+	"PriceCheck\x12\x1e.seatkeeper.v1.PriceSetRequest\x1a\x1f.seatkeeper.v1.PriceSetResponse\x12K\n" +
+	"\bPriceEnd\x12\x1e.seatkeeper.v1.PriceEndRequest\x1a\x1f.seatkeeper.v1.PriceEndResponse\x12T\n" +
 	"\vProductList\x12!.seatkeeper.v1.ProductListRequest\x1a\".seatkeeper.v1.ProductListResponse\x12Q\n" +
 	"\n" +
-	"ProductSet\x12 .seatkeeper.v1.ProductSetRequest\x1a!.seatkeeper.v1.ProductSetResponse\x12Z\n" +
+	"ProductSet\x12 .seatkeeper.v1.ProductSetRequest\x1a!.seatkeeper.v1.ProductSetResponse\x12Q\n" +
+	"\n" +
+	"ProductEnd\x12 .seatkeeper.v1.ProductEndRequest\x1a!.seatkeeper.v1.ProductEndResponse\x12Z\n" +
 	"\rProductRemove\x12#.seatkeeper.v1.ProductRemoveRequest\x1a$.seatkeeper.v1.ProductRemoveResponse\x12_\n" +
 	"\x12ProductRemoveCheck\x12#.seatkeeper.v1.ProductRemoveRequest\x1a$.seatkeeper.v1.ProductRemoveResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
@@ -1062,7 +1419,7 @@ func file_seatkeeper_v1_prices_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_prices_proto_rawDescData
 }
 
-var file_seatkeeper_v1_prices_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_seatkeeper_v1_prices_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_seatkeeper_v1_prices_proto_goTypes = []any{
 	(*Price)(nil),                 // 0: seatkeeper.v1.Price
 	(*DatedValue)(nil),            // 1: seatkeeper.v1.DatedValue
@@ -1070,49 +1427,59 @@ var file_seatkeeper_v1_prices_proto_goTypes = []any{
 	(*PriceListResponse)(nil),     // 3: seatkeeper.v1.PriceListResponse
 	(*PriceSetRequest)(nil),       // 4: seatkeeper.v1.PriceSetRequest
 	(*PriceSetResponse)(nil),      // 5: seatkeeper.v1.PriceSetResponse
-	(*Product)(nil),               // 6: seatkeeper.v1.Product
-	(*ProductListRequest)(nil),    // 7: seatkeeper.v1.ProductListRequest
-	(*ProductListResponse)(nil),   // 8: seatkeeper.v1.ProductListResponse
-	(*ProductSetRequest)(nil),     // 9: seatkeeper.v1.ProductSetRequest
-	(*ProductSetResponse)(nil),    // 10: seatkeeper.v1.ProductSetResponse
-	(*ProductChange)(nil),         // 11: seatkeeper.v1.ProductChange
-	(*ProductRemoveRequest)(nil),  // 12: seatkeeper.v1.ProductRemoveRequest
-	(*ProductRemoveResponse)(nil), // 13: seatkeeper.v1.ProductRemoveResponse
-	(*ChangePreview)(nil),         // 14: seatkeeper.v1.ChangePreview
+	(*PriceEndRequest)(nil),       // 6: seatkeeper.v1.PriceEndRequest
+	(*PriceEndResponse)(nil),      // 7: seatkeeper.v1.PriceEndResponse
+	(*Product)(nil),               // 8: seatkeeper.v1.Product
+	(*ProductListRequest)(nil),    // 9: seatkeeper.v1.ProductListRequest
+	(*ProductListResponse)(nil),   // 10: seatkeeper.v1.ProductListResponse
+	(*ProductSetRequest)(nil),     // 11: seatkeeper.v1.ProductSetRequest
+	(*ProductSetResponse)(nil),    // 12: seatkeeper.v1.ProductSetResponse
+	(*ProductChange)(nil),         // 13: seatkeeper.v1.ProductChange
+	(*ProductEndRequest)(nil),     // 14: seatkeeper.v1.ProductEndRequest
+	(*ProductEndResponse)(nil),    // 15: seatkeeper.v1.ProductEndResponse
+	(*ProductRemoveRequest)(nil),  // 16: seatkeeper.v1.ProductRemoveRequest
+	(*ProductRemoveResponse)(nil), // 17: seatkeeper.v1.ProductRemoveResponse
+	(*ChangePreview)(nil),         // 18: seatkeeper.v1.ChangePreview
 }
 var file_seatkeeper_v1_prices_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.v1.Price.history:type_name -> seatkeeper.v1.DatedValue
 	0,  // 1: seatkeeper.v1.PriceListResponse.prices:type_name -> seatkeeper.v1.Price
 	0,  // 2: seatkeeper.v1.PriceSetRequest.prices:type_name -> seatkeeper.v1.Price
-	14, // 3: seatkeeper.v1.PriceSetResponse.preview:type_name -> seatkeeper.v1.ChangePreview
-	1,  // 4: seatkeeper.v1.Product.seat_history:type_name -> seatkeeper.v1.DatedValue
-	1,  // 5: seatkeeper.v1.Product.price_history:type_name -> seatkeeper.v1.DatedValue
-	6,  // 6: seatkeeper.v1.ProductListResponse.products:type_name -> seatkeeper.v1.Product
-	6,  // 7: seatkeeper.v1.ProductSetRequest.products:type_name -> seatkeeper.v1.Product
-	11, // 8: seatkeeper.v1.ProductSetResponse.changes:type_name -> seatkeeper.v1.ProductChange
-	14, // 9: seatkeeper.v1.ProductSetResponse.preview:type_name -> seatkeeper.v1.ChangePreview
-	6,  // 10: seatkeeper.v1.ProductChange.product:type_name -> seatkeeper.v1.Product
-	6,  // 11: seatkeeper.v1.ProductChange.previous:type_name -> seatkeeper.v1.Product
-	14, // 12: seatkeeper.v1.ProductRemoveResponse.preview:type_name -> seatkeeper.v1.ChangePreview
-	2,  // 13: seatkeeper.v1.Prices.PriceList:input_type -> seatkeeper.v1.PriceListRequest
-	4,  // 14: seatkeeper.v1.Prices.PriceSet:input_type -> seatkeeper.v1.PriceSetRequest
-	4,  // 15: seatkeeper.v1.Prices.PriceCheck:input_type -> seatkeeper.v1.PriceSetRequest
-	7,  // 16: seatkeeper.v1.Prices.ProductList:input_type -> seatkeeper.v1.ProductListRequest
-	9,  // 17: seatkeeper.v1.Prices.ProductSet:input_type -> seatkeeper.v1.ProductSetRequest
-	12, // 18: seatkeeper.v1.Prices.ProductRemove:input_type -> seatkeeper.v1.ProductRemoveRequest
-	12, // 19: seatkeeper.v1.Prices.ProductRemoveCheck:input_type -> seatkeeper.v1.ProductRemoveRequest
-	3,  // 20: seatkeeper.v1.Prices.PriceList:output_type -> seatkeeper.v1.PriceListResponse
-	5,  // 21: seatkeeper.v1.Prices.PriceSet:output_type -> seatkeeper.v1.PriceSetResponse
-	5,  // 22: seatkeeper.v1.Prices.PriceCheck:output_type -> seatkeeper.v1.PriceSetResponse
-	8,  // 23: seatkeeper.v1.Prices.ProductList:output_type -> seatkeeper.v1.ProductListResponse
-	10, // 24: seatkeeper.v1.Prices.ProductSet:output_type -> seatkeeper.v1.ProductSetResponse
-	13, // 25: seatkeeper.v1.Prices.ProductRemove:output_type -> seatkeeper.v1.ProductRemoveResponse
-	13, // 26: seatkeeper.v1.Prices.ProductRemoveCheck:output_type -> seatkeeper.v1.ProductRemoveResponse
-	20, // [20:27] is the sub-list for method output_type
-	13, // [13:20] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	18, // 3: seatkeeper.v1.PriceSetResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	18, // 4: seatkeeper.v1.PriceEndResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	1,  // 5: seatkeeper.v1.Product.seat_history:type_name -> seatkeeper.v1.DatedValue
+	1,  // 6: seatkeeper.v1.Product.price_history:type_name -> seatkeeper.v1.DatedValue
+	8,  // 7: seatkeeper.v1.ProductListResponse.products:type_name -> seatkeeper.v1.Product
+	8,  // 8: seatkeeper.v1.ProductSetRequest.products:type_name -> seatkeeper.v1.Product
+	13, // 9: seatkeeper.v1.ProductSetResponse.changes:type_name -> seatkeeper.v1.ProductChange
+	18, // 10: seatkeeper.v1.ProductSetResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	8,  // 11: seatkeeper.v1.ProductChange.product:type_name -> seatkeeper.v1.Product
+	8,  // 12: seatkeeper.v1.ProductChange.previous:type_name -> seatkeeper.v1.Product
+	18, // 13: seatkeeper.v1.ProductEndResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	18, // 14: seatkeeper.v1.ProductRemoveResponse.preview:type_name -> seatkeeper.v1.ChangePreview
+	2,  // 15: seatkeeper.v1.Prices.PriceList:input_type -> seatkeeper.v1.PriceListRequest
+	4,  // 16: seatkeeper.v1.Prices.PriceSet:input_type -> seatkeeper.v1.PriceSetRequest
+	4,  // 17: seatkeeper.v1.Prices.PriceCheck:input_type -> seatkeeper.v1.PriceSetRequest
+	6,  // 18: seatkeeper.v1.Prices.PriceEnd:input_type -> seatkeeper.v1.PriceEndRequest
+	9,  // 19: seatkeeper.v1.Prices.ProductList:input_type -> seatkeeper.v1.ProductListRequest
+	11, // 20: seatkeeper.v1.Prices.ProductSet:input_type -> seatkeeper.v1.ProductSetRequest
+	14, // 21: seatkeeper.v1.Prices.ProductEnd:input_type -> seatkeeper.v1.ProductEndRequest
+	16, // 22: seatkeeper.v1.Prices.ProductRemove:input_type -> seatkeeper.v1.ProductRemoveRequest
+	16, // 23: seatkeeper.v1.Prices.ProductRemoveCheck:input_type -> seatkeeper.v1.ProductRemoveRequest
+	3,  // 24: seatkeeper.v1.Prices.PriceList:output_type -> seatkeeper.v1.PriceListResponse
+	5,  // 25: seatkeeper.v1.Prices.PriceSet:output_type -> seatkeeper.v1.PriceSetResponse
+	5,  // 26: seatkeeper.v1.Prices.PriceCheck:output_type -> seatkeeper.v1.PriceSetResponse
+	7,  // 27: seatkeeper.v1.Prices.PriceEnd:output_type -> seatkeeper.v1.PriceEndResponse
+	10, // 28: seatkeeper.v1.Prices.ProductList:output_type -> seatkeeper.v1.ProductListResponse
+	12, // 29: seatkeeper.v1.Prices.ProductSet:output_type -> seatkeeper.v1.ProductSetResponse
+	15, // 30: seatkeeper.v1.Prices.ProductEnd:output_type -> seatkeeper.v1.ProductEndResponse
+	17, // 31: seatkeeper.v1.Prices.ProductRemove:output_type -> seatkeeper.v1.ProductRemoveResponse
+	17, // 32: seatkeeper.v1.Prices.ProductRemoveCheck:output_type -> seatkeeper.v1.ProductRemoveResponse
+	24, // [24:33] is the sub-list for method output_type
+	15, // [15:24] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_prices_proto_init() }
@@ -1122,15 +1489,15 @@ func file_seatkeeper_v1_prices_proto_init() {
 	}
 	file_seatkeeper_v1_effects_proto_init()
 	file_seatkeeper_v1_prices_proto_msgTypes[0].OneofWrappers = []any{}
-	file_seatkeeper_v1_prices_proto_msgTypes[6].OneofWrappers = []any{}
-	file_seatkeeper_v1_prices_proto_msgTypes[11].OneofWrappers = []any{}
+	file_seatkeeper_v1_prices_proto_msgTypes[8].OneofWrappers = []any{}
+	file_seatkeeper_v1_prices_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_prices_proto_rawDesc), len(file_seatkeeper_v1_prices_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

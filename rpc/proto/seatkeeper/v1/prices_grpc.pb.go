@@ -22,8 +22,10 @@ const (
 	Prices_PriceList_FullMethodName          = "/seatkeeper.v1.Prices/PriceList"
 	Prices_PriceSet_FullMethodName           = "/seatkeeper.v1.Prices/PriceSet"
 	Prices_PriceCheck_FullMethodName         = "/seatkeeper.v1.Prices/PriceCheck"
+	Prices_PriceEnd_FullMethodName           = "/seatkeeper.v1.Prices/PriceEnd"
 	Prices_ProductList_FullMethodName        = "/seatkeeper.v1.Prices/ProductList"
 	Prices_ProductSet_FullMethodName         = "/seatkeeper.v1.Prices/ProductSet"
+	Prices_ProductEnd_FullMethodName         = "/seatkeeper.v1.Prices/ProductEnd"
 	Prices_ProductRemove_FullMethodName      = "/seatkeeper.v1.Prices/ProductRemove"
 	Prices_ProductRemoveCheck_FullMethodName = "/seatkeeper.v1.Prices/ProductRemoveCheck"
 )
@@ -36,17 +38,22 @@ const (
 type PricesClient interface {
 	// PriceList lists the prices.
 	PriceList(ctx context.Context, in *PriceListRequest, opts ...grpc.CallOption) (*PriceListResponse, error)
-	// PriceSet sets or removes prices, and leaves all other prices unchanged. Either all changes are made or none is.
+	// PriceSet sets or erases prices, and leaves all other prices unchanged. Either all changes are made or none is.
 	PriceSet(ctx context.Context, in *PriceSetRequest, opts ...grpc.CallOption) (*PriceSetResponse, error)
 	// PriceCheck previews `PriceSet`, and changes nothing.
 	PriceCheck(ctx context.Context, in *PriceSetRequest, opts ...grpc.CallOption) (*PriceSetResponse, error)
+	// PriceEnd ends a price now, and leaves the closed months unchanged. Ending a price that does not exist has no effect.
+	PriceEnd(ctx context.Context, in *PriceEndRequest, opts ...grpc.CallOption) (*PriceEndResponse, error)
 	// ProductList lists the products.
 	ProductList(ctx context.Context, in *ProductListRequest, opts ...grpc.CallOption) (*ProductListResponse, error)
 	// ProductSet adds or updates products, and leaves all other products unchanged. Either all changes are made or none is.
 	ProductSet(ctx context.Context, in *ProductSetRequest, opts ...grpc.CallOption) (*ProductSetResponse, error)
-	// ProductRemove removes a product with its history. Removing a product that does not exist has no effect.
+	// ProductEnd ends a product now, and leaves the closed months unchanged. `ProductSet` brings it back. Ending a product that
+	// does not exist has no effect.
+	ProductEnd(ctx context.Context, in *ProductEndRequest, opts ...grpc.CallOption) (*ProductEndResponse, error)
+	// ProductRemove erases a product with its history. Erasing a product that does not exist has no effect.
 	ProductRemove(ctx context.Context, in *ProductRemoveRequest, opts ...grpc.CallOption) (*ProductRemoveResponse, error)
-	// ProductRemoveCheck previews the removal of a product, and changes nothing.
+	// ProductRemoveCheck previews `ProductRemove`, and changes nothing.
 	ProductRemoveCheck(ctx context.Context, in *ProductRemoveRequest, opts ...grpc.CallOption) (*ProductRemoveResponse, error)
 }
 
@@ -88,6 +95,16 @@ func (c *pricesClient) PriceCheck(ctx context.Context, in *PriceSetRequest, opts
 	return out, nil
 }
 
+func (c *pricesClient) PriceEnd(ctx context.Context, in *PriceEndRequest, opts ...grpc.CallOption) (*PriceEndResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PriceEndResponse)
+	err := c.cc.Invoke(ctx, Prices_PriceEnd_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *pricesClient) ProductList(ctx context.Context, in *ProductListRequest, opts ...grpc.CallOption) (*ProductListResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ProductListResponse)
@@ -102,6 +119,16 @@ func (c *pricesClient) ProductSet(ctx context.Context, in *ProductSetRequest, op
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ProductSetResponse)
 	err := c.cc.Invoke(ctx, Prices_ProductSet_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pricesClient) ProductEnd(ctx context.Context, in *ProductEndRequest, opts ...grpc.CallOption) (*ProductEndResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProductEndResponse)
+	err := c.cc.Invoke(ctx, Prices_ProductEnd_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -136,17 +163,22 @@ func (c *pricesClient) ProductRemoveCheck(ctx context.Context, in *ProductRemove
 type PricesServer interface {
 	// PriceList lists the prices.
 	PriceList(context.Context, *PriceListRequest) (*PriceListResponse, error)
-	// PriceSet sets or removes prices, and leaves all other prices unchanged. Either all changes are made or none is.
+	// PriceSet sets or erases prices, and leaves all other prices unchanged. Either all changes are made or none is.
 	PriceSet(context.Context, *PriceSetRequest) (*PriceSetResponse, error)
 	// PriceCheck previews `PriceSet`, and changes nothing.
 	PriceCheck(context.Context, *PriceSetRequest) (*PriceSetResponse, error)
+	// PriceEnd ends a price now, and leaves the closed months unchanged. Ending a price that does not exist has no effect.
+	PriceEnd(context.Context, *PriceEndRequest) (*PriceEndResponse, error)
 	// ProductList lists the products.
 	ProductList(context.Context, *ProductListRequest) (*ProductListResponse, error)
 	// ProductSet adds or updates products, and leaves all other products unchanged. Either all changes are made or none is.
 	ProductSet(context.Context, *ProductSetRequest) (*ProductSetResponse, error)
-	// ProductRemove removes a product with its history. Removing a product that does not exist has no effect.
+	// ProductEnd ends a product now, and leaves the closed months unchanged. `ProductSet` brings it back. Ending a product that
+	// does not exist has no effect.
+	ProductEnd(context.Context, *ProductEndRequest) (*ProductEndResponse, error)
+	// ProductRemove erases a product with its history. Erasing a product that does not exist has no effect.
 	ProductRemove(context.Context, *ProductRemoveRequest) (*ProductRemoveResponse, error)
-	// ProductRemoveCheck previews the removal of a product, and changes nothing.
+	// ProductRemoveCheck previews `ProductRemove`, and changes nothing.
 	ProductRemoveCheck(context.Context, *ProductRemoveRequest) (*ProductRemoveResponse, error)
 	mustEmbedUnimplementedPricesServer()
 }
@@ -167,11 +199,17 @@ func (UnimplementedPricesServer) PriceSet(context.Context, *PriceSetRequest) (*P
 func (UnimplementedPricesServer) PriceCheck(context.Context, *PriceSetRequest) (*PriceSetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PriceCheck not implemented")
 }
+func (UnimplementedPricesServer) PriceEnd(context.Context, *PriceEndRequest) (*PriceEndResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PriceEnd not implemented")
+}
 func (UnimplementedPricesServer) ProductList(context.Context, *ProductListRequest) (*ProductListResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProductList not implemented")
 }
 func (UnimplementedPricesServer) ProductSet(context.Context, *ProductSetRequest) (*ProductSetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProductSet not implemented")
+}
+func (UnimplementedPricesServer) ProductEnd(context.Context, *ProductEndRequest) (*ProductEndResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProductEnd not implemented")
 }
 func (UnimplementedPricesServer) ProductRemove(context.Context, *ProductRemoveRequest) (*ProductRemoveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProductRemove not implemented")
@@ -254,6 +292,24 @@ func _Prices_PriceCheck_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Prices_PriceEnd_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PriceEndRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PricesServer).PriceEnd(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Prices_PriceEnd_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PricesServer).PriceEnd(ctx, req.(*PriceEndRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Prices_ProductList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ProductListRequest)
 	if err := dec(in); err != nil {
@@ -286,6 +342,24 @@ func _Prices_ProductSet_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(PricesServer).ProductSet(ctx, req.(*ProductSetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Prices_ProductEnd_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProductEndRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PricesServer).ProductEnd(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Prices_ProductEnd_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PricesServer).ProductEnd(ctx, req.(*ProductEndRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -346,12 +420,20 @@ var Prices_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Prices_PriceCheck_Handler,
 		},
 		{
+			MethodName: "PriceEnd",
+			Handler:    _Prices_PriceEnd_Handler,
+		},
+		{
 			MethodName: "ProductList",
 			Handler:    _Prices_ProductList_Handler,
 		},
 		{
 			MethodName: "ProductSet",
 			Handler:    _Prices_ProductSet_Handler,
+		},
+		{
+			MethodName: "ProductEnd",
+			Handler:    _Prices_ProductEnd_Handler,
 		},
 		{
 			MethodName: "ProductRemove",

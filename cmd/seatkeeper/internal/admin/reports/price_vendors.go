@@ -97,7 +97,7 @@ func (c *catalog) replacedBy(products []*pb.Product) (replaced []*pb.Product) {
 			}
 			samePlace := p.Vendor == old.Vendor && (p.Server == old.Server || p.Server == "" || old.Server == "")
 			if wrongVendor || samePlace && slices.Equal(slices.Sorted(slices.Values(p.Features)), old.Features) {
-				c.a.Warnf("%q may repeat the stored product %s; if so, remove that with `seatkeeper price remove-product PRODUCT --vendor VENDOR --server SERVER`",
+				c.a.Warnf("%q may repeat the stored product %s; if so, remove that with `seatkeeper price remove-product PRODUCT --vendor VENDOR --server SERVER --erase`",
 					p.Name, identify(old))
 				break
 			}
@@ -124,6 +124,7 @@ func dividedAmongServers(old *pb.Product, products []*pb.Product) (parts []*pb.P
 
 func inherit(p, old *pb.Product) {
 	p.Price = cmp.Or(p.Price, old.Price)
+	p.Named = cmp.Or(p.Named, old.Named)
 	p.Renewal = cmp.Or(p.Renewal, old.Renewal)
 }
 
@@ -131,10 +132,11 @@ func identify(p *pb.Product) string {
 	return fmt.Sprintf("%q (vendor %s, server %s)", p.Name, p.Vendor, cmp.Or(p.Server, noServer))
 }
 
-// removeReplaced runs after the successors have been stored, so that a failure loses nothing.
+// removeReplaced runs after the successors have been stored, so that a failure loses nothing. It erases the old products,
+// because their successors also apply to the closed months.
 func (c *catalog) removeReplaced(ctx context.Context, plan *cli.Plan, replaced []*pb.Product) error {
 	for _, p := range replaced {
-		preview, err := c.removeProduct(ctx, plan, p)
+		preview, err := c.eraseProduct(ctx, plan, p)
 		if err != nil {
 			return fmt.Errorf("failed to remove the replaced product %s; import the file again: %w", identify(p), err)
 		}

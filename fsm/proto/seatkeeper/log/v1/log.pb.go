@@ -244,6 +244,8 @@ type Command struct {
 	//	*Command_RecordLogImports
 	//	*Command_SetPricesV6
 	//	*Command_SetProducts
+	//	*Command_SetPricesV10
+	//	*Command_SetProductsV10
 	//	*Command_ApplyPolicyWithText
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// An encoded seatkeeper.history.v1.Change, which the history keeps if the command takes effect. The state machine
@@ -875,6 +877,24 @@ func (x *Command) GetSetProducts() *SetProducts {
 	return nil
 }
 
+func (x *Command) GetSetPricesV10() *SetPrices {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetPricesV10); ok {
+			return x.SetPricesV10
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetProductsV10() *SetProducts {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetProductsV10); ok {
+			return x.SetProductsV10
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetApplyPolicyWithText() *ApplyPolicy {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_ApplyPolicyWithText); ok {
@@ -1170,6 +1190,16 @@ type Command_SetProducts struct {
 	SetProducts *SetProducts `protobuf:"bytes,211,opt,name=set_products,json=setProducts,proto3,oneof"`
 }
 
+type Command_SetPricesV10 struct {
+	// Ends a price.
+	SetPricesV10 *SetPrices `protobuf:"bytes,265,opt,name=set_prices_v10,json=setPricesV10,proto3,oneof"`
+}
+
+type Command_SetProductsV10 struct {
+	// Ends a product, or says whether it has named seats.
+	SetProductsV10 *SetProducts `protobuf:"bytes,266,opt,name=set_products_v10,json=setProductsV10,proto3,oneof"`
+}
+
 type Command_ApplyPolicyWithText struct {
 	ApplyPolicyWithText *ApplyPolicy `protobuf:"bytes,212,opt,name=apply_policy_with_text,json=applyPolicyWithText,proto3,oneof"`
 }
@@ -1303,6 +1333,10 @@ func (*Command_RecordLogImports) isCommand_Kind() {}
 func (*Command_SetPricesV6) isCommand_Kind() {}
 
 func (*Command_SetProducts) isCommand_Kind() {}
+
+func (*Command_SetPricesV10) isCommand_Kind() {}
+
+func (*Command_SetProductsV10) isCommand_Kind() {}
 
 func (*Command_ApplyPolicyWithText) isCommand_Kind() {}
 
@@ -5412,13 +5446,15 @@ func (x *SetPrices) GetFrom() int64 {
 }
 
 type PriceChange struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Vendor        string                 `protobuf:"bytes,1,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	Feature       string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version       string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Cents         int64                  `protobuf:"varint,4,opt,name=cents,proto3" json:"cents,omitempty"`
-	Remove        bool                   `protobuf:"varint,5,opt,name=remove,proto3" json:"remove,omitempty"`
-	Variant       string                 `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Vendor  string                 `protobuf:"bytes,1,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	Version string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	Cents   int64                  `protobuf:"varint,4,opt,name=cents,proto3" json:"cents,omitempty"`
+	Remove  bool                   `protobuf:"varint,5,opt,name=remove,proto3" json:"remove,omitempty"`
+	Variant string                 `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
+	// Only in set_prices_v10.
+	End           bool `protobuf:"varint,7,opt,name=end,proto3" json:"end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5495,6 +5531,13 @@ func (x *PriceChange) GetVariant() string {
 	return ""
 }
 
+func (x *PriceChange) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
 // SetProducts adds, updates or removes products of one tenant.
 type SetProducts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5565,15 +5608,18 @@ func (x *SetProducts) GetFrom() int64 {
 }
 
 type ProductChange struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Vendor        string                 `protobuf:"bytes,1,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	Features      []string               `protobuf:"bytes,4,rep,name=features,proto3" json:"features,omitempty"`
-	Renewal       int64                  `protobuf:"varint,5,opt,name=renewal,proto3" json:"renewal,omitempty"`
-	Seats         *int64                 `protobuf:"varint,6,opt,name=seats,proto3,oneof" json:"seats,omitempty"`
-	Cents         *int64                 `protobuf:"varint,7,opt,name=cents,proto3,oneof" json:"cents,omitempty"`
-	Remove        bool                   `protobuf:"varint,8,opt,name=remove,proto3" json:"remove,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Vendor   string                 `protobuf:"bytes,1,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Server   string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`
+	Name     string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Features []string               `protobuf:"bytes,4,rep,name=features,proto3" json:"features,omitempty"`
+	Renewal  int64                  `protobuf:"varint,5,opt,name=renewal,proto3" json:"renewal,omitempty"`
+	Seats    *int64                 `protobuf:"varint,6,opt,name=seats,proto3,oneof" json:"seats,omitempty"`
+	Cents    *int64                 `protobuf:"varint,7,opt,name=cents,proto3,oneof" json:"cents,omitempty"`
+	Remove   bool                   `protobuf:"varint,8,opt,name=remove,proto3" json:"remove,omitempty"`
+	// Only in set_products_v10.
+	End           bool  `protobuf:"varint,9,opt,name=end,proto3" json:"end,omitempty"`
+	Named         *bool `protobuf:"varint,10,opt,name=named,proto3,oneof" json:"named,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5664,6 +5710,20 @@ func (x *ProductChange) GetRemove() bool {
 	return false
 }
 
+func (x *ProductChange) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
+func (x *ProductChange) GetNamed() bool {
+	if x != nil && x.Named != nil {
+		return *x.Named
+	}
+	return false
+}
+
 var File_seatkeeper_log_v1_log_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
@@ -5681,7 +5741,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xe1#\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xf5$\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -5755,7 +5815,9 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"retireNode\x12T\n" +
 	"\x12record_log_imports\x18\xdc\x01 \x01(\v2#.seatkeeper.log.v1.RecordLogImportsH\x00R\x10recordLogImports\x12C\n" +
 	"\rset_prices_v6\x18\xd2\x01 \x01(\v2\x1c.seatkeeper.log.v1.SetPricesH\x00R\vsetPricesV6\x12D\n" +
-	"\fset_products\x18\xd3\x01 \x01(\v2\x1e.seatkeeper.log.v1.SetProductsH\x00R\vsetProducts\x12V\n" +
+	"\fset_products\x18\xd3\x01 \x01(\v2\x1e.seatkeeper.log.v1.SetProductsH\x00R\vsetProducts\x12E\n" +
+	"\x0eset_prices_v10\x18\x89\x02 \x01(\v2\x1c.seatkeeper.log.v1.SetPricesH\x00R\fsetPricesV10\x12K\n" +
+	"\x10set_products_v10\x18\x8a\x02 \x01(\v2\x1e.seatkeeper.log.v1.SetProductsH\x00R\x0esetProductsV10\x12V\n" +
 	"\x16apply_policy_with_text\x18\xd4\x01 \x01(\v2\x1e.seatkeeper.log.v1.ApplyPolicyH\x00R\x13applyPolicyWithText\x12\x17\n" +
 	"\x06change\x18\x81\x02 \x01(\fR\x06changeB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
@@ -6087,19 +6149,20 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x128\n" +
 	"\achanges\x18\x02 \x03(\v2\x1e.seatkeeper.log.v1.PriceChangeR\achanges\x12\x0e\n" +
 	"\x02by\x18\x03 \x01(\tR\x02by\x12\x12\n" +
-	"\x04from\x18\x04 \x01(\x03R\x04from\"\xa1\x01\n" +
+	"\x04from\x18\x04 \x01(\x03R\x04from\"\xb3\x01\n" +
 	"\vPriceChange\x12\x16\n" +
 	"\x06vendor\x18\x01 \x01(\tR\x06vendor\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12\x14\n" +
 	"\x05cents\x18\x04 \x01(\x03R\x05cents\x12\x16\n" +
 	"\x06remove\x18\x05 \x01(\bR\x06remove\x12\x18\n" +
-	"\avariant\x18\x06 \x01(\tR\avariant\"\x85\x01\n" +
+	"\avariant\x18\x06 \x01(\tR\avariant\x12\x10\n" +
+	"\x03end\x18\a \x01(\bR\x03end\"\x85\x01\n" +
 	"\vSetProducts\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12:\n" +
 	"\achanges\x18\x02 \x03(\v2 .seatkeeper.log.v1.ProductChangeR\achanges\x12\x0e\n" +
 	"\x02by\x18\x03 \x01(\tR\x02by\x12\x12\n" +
-	"\x04from\x18\x04 \x01(\x03R\x04from\"\xeb\x01\n" +
+	"\x04from\x18\x04 \x01(\x03R\x04from\"\xa2\x02\n" +
 	"\rProductChange\x12\x16\n" +
 	"\x06vendor\x18\x01 \x01(\tR\x06vendor\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x12\n" +
@@ -6108,9 +6171,13 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\arenewal\x18\x05 \x01(\x03R\arenewal\x12\x19\n" +
 	"\x05seats\x18\x06 \x01(\x03H\x00R\x05seats\x88\x01\x01\x12\x19\n" +
 	"\x05cents\x18\a \x01(\x03H\x01R\x05cents\x88\x01\x01\x12\x16\n" +
-	"\x06remove\x18\b \x01(\bR\x06removeB\b\n" +
+	"\x06remove\x18\b \x01(\bR\x06remove\x12\x10\n" +
+	"\x03end\x18\t \x01(\bR\x03end\x12\x19\n" +
+	"\x05named\x18\n" +
+	" \x01(\bH\x02R\x05named\x88\x01\x01B\b\n" +
 	"\x06_seatsB\b\n" +
-	"\x06_centsBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
+	"\x06_centsB\b\n" +
+	"\x06_namedBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
 
 var (
 	file_seatkeeper_log_v1_log_proto_rawDescOnce sync.Once
@@ -6263,47 +6330,49 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	58,  // 64: seatkeeper.log.v1.Command.record_log_imports:type_name -> seatkeeper.log.v1.RecordLogImports
 	60,  // 65: seatkeeper.log.v1.Command.set_prices_v6:type_name -> seatkeeper.log.v1.SetPrices
 	62,  // 66: seatkeeper.log.v1.Command.set_products:type_name -> seatkeeper.log.v1.SetProducts
-	37,  // 67: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
-	3,   // 68: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,   // 69: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,   // 70: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,   // 71: seatkeeper.log.v1.Checkout.replaces:type_name -> seatkeeper.log.v1.SessionRef
-	3,   // 72: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,   // 73: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,   // 74: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,   // 75: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,   // 76: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,   // 77: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	6,   // 78: seatkeeper.log.v1.Requeue.refs:type_name -> seatkeeper.log.v1.Ref
-	32,  // 79: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,   // 80: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,   // 81: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,   // 82: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,   // 83: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,   // 84: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	33,  // 85: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	34,  // 86: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	36,  // 87: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	35,  // 88: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	38,  // 89: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	39,  // 90: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	40,  // 91: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,   // 92: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,   // 93: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,   // 94: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	44,  // 95: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
-	4,   // 96: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
-	43,  // 97: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	52,  // 98: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	54,  // 99: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	59,  // 100: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
-	61,  // 101: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
-	63,  // 102: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
-	103, // [103:103] is the sub-list for method output_type
-	103, // [103:103] is the sub-list for method input_type
-	103, // [103:103] is the sub-list for extension type_name
-	103, // [103:103] is the sub-list for extension extendee
-	0,   // [0:103] is the sub-list for field type_name
+	60,  // 67: seatkeeper.log.v1.Command.set_prices_v10:type_name -> seatkeeper.log.v1.SetPrices
+	62,  // 68: seatkeeper.log.v1.Command.set_products_v10:type_name -> seatkeeper.log.v1.SetProducts
+	37,  // 69: seatkeeper.log.v1.Command.apply_policy_with_text:type_name -> seatkeeper.log.v1.ApplyPolicy
+	3,   // 70: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,   // 71: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,   // 72: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,   // 73: seatkeeper.log.v1.Checkout.replaces:type_name -> seatkeeper.log.v1.SessionRef
+	3,   // 74: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,   // 75: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,   // 76: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,   // 77: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,   // 78: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,   // 79: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	6,   // 80: seatkeeper.log.v1.Requeue.refs:type_name -> seatkeeper.log.v1.Ref
+	32,  // 81: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,   // 82: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,   // 83: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,   // 84: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,   // 85: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,   // 86: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	33,  // 87: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	34,  // 88: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	36,  // 89: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	35,  // 90: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	38,  // 91: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	39,  // 92: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	40,  // 93: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,   // 94: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,   // 95: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,   // 96: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	44,  // 97: seatkeeper.log.v1.MakeBooking.job:type_name -> seatkeeper.log.v1.Job
+	4,   // 98: seatkeeper.log.v1.Job.identity:type_name -> seatkeeper.log.v1.Principal
+	43,  // 99: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	52,  // 100: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	54,  // 101: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	59,  // 102: seatkeeper.log.v1.RecordLogImports.imports:type_name -> seatkeeper.log.v1.LogImport
+	61,  // 103: seatkeeper.log.v1.SetPrices.changes:type_name -> seatkeeper.log.v1.PriceChange
+	63,  // 104: seatkeeper.log.v1.SetProducts.changes:type_name -> seatkeeper.log.v1.ProductChange
+	105, // [105:105] is the sub-list for method output_type
+	105, // [105:105] is the sub-list for method input_type
+	105, // [105:105] is the sub-list for extension type_name
+	105, // [105:105] is the sub-list for extension extendee
+	0,   // [0:105] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -6378,6 +6447,8 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_RecordLogImports)(nil),
 		(*Command_SetPricesV6)(nil),
 		(*Command_SetProducts)(nil),
+		(*Command_SetPricesV10)(nil),
+		(*Command_SetProductsV10)(nil),
 		(*Command_ApplyPolicyWithText)(nil),
 	}
 	file_seatkeeper_log_v1_log_proto_msgTypes[63].OneofWrappers = []any{}

@@ -3441,8 +3441,9 @@ type PriceRecord struct {
 	Feature string                 `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
 	Version string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	// A price without a date, as log version 5 stores it. It is used only if the history is empty.
-	Cents         int64         `protobuf:"varint,5,opt,name=cents,proto3" json:"cents,omitempty"`
-	Variant       string        `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
+	Cents   int64  `protobuf:"varint,5,opt,name=cents,proto3" json:"cents,omitempty"`
+	Variant string `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
+	// From log version 10 on, the value -1 ends the price.
 	History       []*DatedValue `protobuf:"bytes,7,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3588,15 +3589,18 @@ func (x *DatedValue) GetExplicit() bool {
 }
 
 type ProductRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Vendor        string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	Server        string                 `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
-	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	Features      []string               `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
-	Renewal       int64                  `protobuf:"varint,6,opt,name=renewal,proto3" json:"renewal,omitempty"`
-	Seats         []*DatedValue          `protobuf:"bytes,7,rep,name=seats,proto3" json:"seats,omitempty"`
-	Price         []*DatedValue          `protobuf:"bytes,8,rep,name=price,proto3" json:"price,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Vendor   string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Server   string                 `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	Name     string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	Features []string               `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
+	Renewal  int64                  `protobuf:"varint,6,opt,name=renewal,proto3" json:"renewal,omitempty"`
+	Seats    []*DatedValue          `protobuf:"bytes,7,rep,name=seats,proto3" json:"seats,omitempty"`
+	Price    []*DatedValue          `protobuf:"bytes,8,rep,name=price,proto3" json:"price,omitempty"`
+	// Added in log version 10.
+	Named         bool          `protobuf:"varint,9,opt,name=named,proto3" json:"named,omitempty"`
+	Ended         []*DatedValue `protobuf:"bytes,10,rep,name=ended,proto3" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3683,6 +3687,20 @@ func (x *ProductRecord) GetSeats() []*DatedValue {
 func (x *ProductRecord) GetPrice() []*DatedValue {
 	if x != nil {
 		return x.Price
+	}
+	return nil
+}
+
+func (x *ProductRecord) GetNamed() bool {
+	if x != nil {
+		return x.Named
+	}
+	return false
+}
+
+func (x *ProductRecord) GetEnded() []*DatedValue {
+	if x != nil {
+		return x.Ended
 	}
 	return nil
 }
@@ -4121,7 +4139,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"DatedValue\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value\x12\x1a\n" +
-	"\bexplicit\x18\x03 \x01(\bR\bexplicit\"\x8b\x02\n" +
+	"\bexplicit\x18\x03 \x01(\bR\bexplicit\"\xd6\x02\n" +
 	"\rProductRecord\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -4130,7 +4148,10 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\bfeatures\x18\x05 \x03(\tR\bfeatures\x12\x18\n" +
 	"\arenewal\x18\x06 \x01(\x03R\arenewal\x123\n" +
 	"\x05seats\x18\a \x03(\v2\x1d.seatkeeper.log.v1.DatedValueR\x05seats\x123\n" +
-	"\x05price\x18\b \x03(\v2\x1d.seatkeeper.log.v1.DatedValueR\x05price\"\xac\x01\n" +
+	"\x05price\x18\b \x03(\v2\x1d.seatkeeper.log.v1.DatedValueR\x05price\x12\x14\n" +
+	"\x05named\x18\t \x01(\bR\x05named\x123\n" +
+	"\x05ended\x18\n" +
+	" \x03(\v2\x1d.seatkeeper.log.v1.DatedValueR\x05ended\"\xac\x01\n" +
 	"\fCutoffRecord\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x12\n" +
@@ -4268,11 +4289,12 @@ var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	30, // 60: seatkeeper.log.v1.PriceRecord.history:type_name -> seatkeeper.log.v1.DatedValue
 	30, // 61: seatkeeper.log.v1.ProductRecord.seats:type_name -> seatkeeper.log.v1.DatedValue
 	30, // 62: seatkeeper.log.v1.ProductRecord.price:type_name -> seatkeeper.log.v1.DatedValue
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	30, // 63: seatkeeper.log.v1.ProductRecord.ended:type_name -> seatkeeper.log.v1.DatedValue
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
