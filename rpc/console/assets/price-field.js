@@ -13,8 +13,9 @@ import { savedField } from './field.js';
 const RELOADS = 5;
 
 /** changeProduct keeps the product's other fields as they are stored now. @param {Api.Product} shown @param {{price?: number, named?: boolean}} change */
-async function changeProduct({ tenant, vendor, server, name, features }, change) {
-  const product = { vendor, server, name, features };
+async function changeProduct(shown, change) {
+  const { tenant } = shown;
+  const product = { ...shown, named: undefined };
   const { changes: [{ previous }], preview } = await post('/v1/products', { tenant, products: [product], dry_run: true });
   if (!previous || previous.ended) throw new Problem(0, { message: 'someone else has removed the product' });
   return post('/v1/products', { tenant, products: [{ ...product, features: previous.features, ...change }], expected_version: preview?.version });
@@ -45,7 +46,7 @@ export function priceCell(app) {
   /** @param {Pool} p */
   function update(p) {
     const versions = p.versions.map(({ price, price_scope, price_source }) => (
-      { ...p, price, price_scope, price_source, version: price_scope?.version ?? '', variant: price_scope?.variant ?? '' }));
+      { ...p, price, price_scope: price_scope ?? undefined, price_source, version: price_scope?.version ?? '', variant: price_scope?.variant ?? '' }));
     const labels = versions.map((v) => joined(v.version, v.variant));
     const pools = versions.length ? versions : [p];
     if (!fields.length || shown !== labels.join()) {
