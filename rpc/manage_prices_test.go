@@ -44,7 +44,7 @@ func TestPurchasedProductsCanBeSetListedAndRemoved(t *testing.T) {
 	}
 	a.post(t, "/v1/products", `{"products":[`+suite+`]}`)
 	a.post(t, "/v1/products", `{"from":"2100-01-01T00:00:00Z","products":[{"vendor":"acme","name":"Design Suite","features":["cad"],"seats":9}]}`)
-	for _, want := range []string{`"renewal":"2027-03-31","seats":5,"price":12.5`, `{"from":"2100-01-01T00:00:00Z","value":9,"current":false}`} {
+	for _, want := range []string{`"renewal":"2027-03-31","seats":5,"price":12.5`, `{"from":"2100-01-01T00:00:00Z","value":9,"current":false,"ended":false}`} {
 		if !strings.Contains(listed(), want) {
 			t.Errorf("want %s in %s", want, listed())
 		}
@@ -77,4 +77,33 @@ func TestOrdersOfOneProductAreAddedUp(t *testing.T) {
 	if got := strings.ReplaceAll(a.get(t, "/v1/products").text, " ", ""); !strings.Contains(got, want) {
 		t.Errorf("want %s in %s", want, got)
 	}
+}
+
+func TestPriceOrProductThatHasEndedCanBeEnteredAgainOnTheSameDay(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	want := func(path, text string, listed bool) {
+		t.Helper()
+		if got := strings.ReplaceAll(a.get(t, path).text, " ", ""); strings.Contains(got, text) != listed {
+			t.Errorf("%s: want %s: %v, got %s", path, text, listed, got)
+		}
+	}
+	const cad = `"vendor":"acme","feature":"cad"`
+	a.post(t, "/v1/prices", `{"prices":[{`+cad+`,"price":4000}]}`)
+	a.post(t, "/v1/prices/end", `{`+cad+`,"dry_run":true}`)
+	want("/v1/prices", "cad", true)
+	a.post(t, "/v1/prices/end", `{`+cad+`}`)
+	want("/v1/prices", "cad", false)
+	want("/v1/prices?include_ended=true", `"value":4000`, true)
+	a.post(t, "/v1/prices", `{"prices":[{`+cad+`,"price":500}]}`)
+	want("/v1/prices", `"price":500`, true)
+	want("/v1/prices", `"value":4000`, false) // it was the first price, and was corrected on its first day
+
+	const suite = `"vendor":"acme","name":"Suite"`
+	a.post(t, "/v1/products", `{"products":[{`+suite+`,"features":["cad"],"seats":2},{`+suite+`,"features":["cad"],"seats":3,"named":true}]}`)
+	a.post(t, "/v1/products/end", `{`+suite+`}`)
+	want("/v1/products", "Suite", false)
+	a.post(t, "/v1/products", `{"products":[{`+suite+`,"features":["cad"]}]}`)
+	want("/v1/products", `"seats":5`, true)
+	want("/v1/products", `"named":true`, true)
+	wantRefusal(t, a.post(t, "/v1/products/end", `{"vendor":"acme"}`), http.StatusBadRequest, lease.Invalid, "product name")
 }

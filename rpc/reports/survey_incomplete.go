@@ -126,7 +126,7 @@ func (s *survey) incompleteTime(x *row, r reader, logged history.Ranges) (incomp
 		say = x.warn
 	}
 	say("%g days from %s to %s do not count, because the debug log of %s shows no seat in use although requests were denied for lack of seats. "+
-		"Check its options file for NOLOG IN, NOLOG OUT, and reservations that the policy lacks. To accept the remaining days, exclude that period.",
+		"Check its options file for NOLOG IN, NOLOG OUT, and reservations that the policy lacks. To remove this warning, exclude that period.",
 		inDays(incomplete.Length()), dayText(from), dayText(to-1), x.Vendor)
 	return incomplete, nil
 }
