@@ -2828,8 +2828,11 @@ type RenewalPool struct {
 	PriceSource *Price `protobuf:"bytes,38,opt,name=price_source,json=priceSource,proto3,oneof" json:"price_source,omitempty"`
 	// How many of the recommended seats the policy reserves.
 	RecommendedReserved int32 `protobuf:"varint,39,opt,name=recommended_reserved,json=recommendedReserved,proto3" json:"recommended_reserved,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The versions and editions of a row that adds up several, if one of them has a price of its own. The row's `price` is then
+	// their average, or absent if one has no price. `annual_cost` adds up those that have one.
+	Versions      []*RenewalVersion `protobuf:"bytes,40,rep,name=versions,proto3" json:"versions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewalPool) Reset() {
@@ -3135,6 +3138,86 @@ func (x *RenewalPool) GetRecommendedReserved() int32 {
 	return 0
 }
 
+func (x *RenewalPool) GetVersions() []*RenewalVersion {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+// RenewalVersion is one of the versions and editions that a row of the renewal report adds up.
+type RenewalVersion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The licensed seats.
+	Seats int32 `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	// The price of one seat for one year. Absent if no price is set.
+	Price *float64 `protobuf:"fixed64,2,opt,name=price,proto3,oneof" json:"price,omitempty"`
+	// The version and the edition, as the scope in which `PriceSet` changes their price. It has no price.
+	PriceScope *Price `protobuf:"bytes,3,opt,name=price_scope,json=priceScope,proto3" json:"price_scope,omitempty"`
+	// The scope of the stored price, if there is one.
+	PriceSource   *Price `protobuf:"bytes,4,opt,name=price_source,json=priceSource,proto3,oneof" json:"price_source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewalVersion) Reset() {
+	*x = RenewalVersion{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewalVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewalVersion) ProtoMessage() {}
+
+func (x *RenewalVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewalVersion.ProtoReflect.Descriptor instead.
+func (*RenewalVersion) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *RenewalVersion) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *RenewalVersion) GetPrice() float64 {
+	if x != nil && x.Price != nil {
+		return *x.Price
+	}
+	return 0
+}
+
+func (x *RenewalVersion) GetPriceScope() *Price {
+	if x != nil {
+		return x.PriceScope
+	}
+	return nil
+}
+
+func (x *RenewalVersion) GetPriceSource() *Price {
+	if x != nil {
+		return x.PriceSource
+	}
+	return nil
+}
+
 // RenewalCost is the part of one month's license cost that falls to one group, project or user. Each feature's cost is
 // divided in proportion to the seat time that was used, so the parts add up to the cost of the month.
 type RenewalCost struct {
@@ -3155,7 +3238,7 @@ type RenewalCost struct {
 
 func (x *RenewalCost) Reset() {
 	*x = RenewalCost{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +3250,7 @@ func (x *RenewalCost) String() string {
 func (*RenewalCost) ProtoMessage() {}
 
 func (x *RenewalCost) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +3263,7 @@ func (x *RenewalCost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalCost.ProtoReflect.Descriptor instead.
 func (*RenewalCost) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RenewalCost) GetMonth() string {
@@ -3245,7 +3328,7 @@ type RenewalResponse struct {
 
 func (x *RenewalResponse) Reset() {
 	*x = RenewalResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3340,7 @@ func (x *RenewalResponse) String() string {
 func (*RenewalResponse) ProtoMessage() {}
 
 func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3353,7 @@ func (x *RenewalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewalResponse.ProtoReflect.Descriptor instead.
 func (*RenewalResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RenewalResponse) GetFrom() string {
@@ -3589,7 +3672,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\rexclude_users\x18\t \x03(\tR\fexcludeUsers\x12'\n" +
 	"\x0fexclude_periods\x18\n" +
 	" \x03(\tR\x0eexcludePeriods\x12'\n" +
-	"\x0freport_progress\x18\v \x01(\bR\x0ereportProgress\"\xd9\v\n" +
+	"\x0freport_progress\x18\v \x01(\bR\x0ereportProgress\"\x94\f\n" +
 	"\vRenewalPool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3635,7 +3718,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\vprice_scope\x18% \x01(\v2\x14.seatkeeper.v1.PriceH\bR\n" +
 	"priceScope\x88\x01\x01\x12<\n" +
 	"\fprice_source\x18& \x01(\v2\x14.seatkeeper.v1.PriceH\tR\vpriceSource\x88\x01\x01\x121\n" +
-	"\x14recommended_reserved\x18' \x01(\x05R\x13recommendedReservedB\x14\n" +
+	"\x14recommended_reserved\x18' \x01(\x05R\x13recommendedReserved\x129\n" +
+	"\bversions\x18( \x03(\v2\x1d.seatkeeper.v1.RenewalVersionR\bversionsB\x14\n" +
 	"\x12_hours_at_capacityB\x0e\n" +
 	"\f_recommendedB\b\n" +
 	"\x06_priceB\x0e\n" +
@@ -3646,6 +3730,14 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\n" +
 	"\b_productB\x0e\n" +
 	"\f_price_scopeB\x0f\n" +
+	"\r_price_source\"\xd1\x01\n" +
+	"\x0eRenewalVersion\x12\x14\n" +
+	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x19\n" +
+	"\x05price\x18\x02 \x01(\x01H\x00R\x05price\x88\x01\x01\x125\n" +
+	"\vprice_scope\x18\x03 \x01(\v2\x14.seatkeeper.v1.PriceR\n" +
+	"priceScope\x12<\n" +
+	"\fprice_source\x18\x04 \x01(\v2\x14.seatkeeper.v1.PriceH\x01R\vpriceSource\x88\x01\x01B\b\n" +
+	"\x06_priceB\x0f\n" +
 	"\r_price_source\"y\n" +
 	"\vRenewalCost\x12\x14\n" +
 	"\x05month\x18\x01 \x01(\tR\x05month\x12\x16\n" +
@@ -3684,7 +3776,7 @@ func file_seatkeeper_v1_usage_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_usage_proto_rawDescData
 }
 
-var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_seatkeeper_v1_usage_proto_goTypes = []any{
 	(*ChangesResponse)(nil),     // 0: seatkeeper.v1.ChangesResponse
 	(*Coverage)(nil),            // 1: seatkeeper.v1.Coverage
@@ -3709,16 +3801,17 @@ var file_seatkeeper_v1_usage_proto_goTypes = []any{
 	(*PlanResponse)(nil),        // 20: seatkeeper.v1.PlanResponse
 	(*RenewalRequest)(nil),      // 21: seatkeeper.v1.RenewalRequest
 	(*RenewalPool)(nil),         // 22: seatkeeper.v1.RenewalPool
-	(*RenewalCost)(nil),         // 23: seatkeeper.v1.RenewalCost
-	(*RenewalResponse)(nil),     // 24: seatkeeper.v1.RenewalResponse
-	(*RecordedChange)(nil),      // 25: seatkeeper.v1.RecordedChange
-	(*Policy)(nil),              // 26: seatkeeper.v1.Policy
-	(*Product)(nil),             // 27: seatkeeper.v1.Product
-	(*Price)(nil),               // 28: seatkeeper.v1.Price
-	(*ChangesRequest)(nil),      // 29: seatkeeper.v1.ChangesRequest
+	(*RenewalVersion)(nil),      // 23: seatkeeper.v1.RenewalVersion
+	(*RenewalCost)(nil),         // 24: seatkeeper.v1.RenewalCost
+	(*RenewalResponse)(nil),     // 25: seatkeeper.v1.RenewalResponse
+	(*RecordedChange)(nil),      // 26: seatkeeper.v1.RecordedChange
+	(*Policy)(nil),              // 27: seatkeeper.v1.Policy
+	(*Product)(nil),             // 28: seatkeeper.v1.Product
+	(*Price)(nil),               // 29: seatkeeper.v1.Price
+	(*ChangesRequest)(nil),      // 30: seatkeeper.v1.ChangesRequest
 }
 var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
-	25, // 0: seatkeeper.v1.ChangesResponse.changes:type_name -> seatkeeper.v1.RecordedChange
+	26, // 0: seatkeeper.v1.ChangesResponse.changes:type_name -> seatkeeper.v1.RecordedChange
 	1,  // 1: seatkeeper.v1.ChangesResponse.coverage:type_name -> seatkeeper.v1.Coverage
 	3,  // 2: seatkeeper.v1.Coverage.gaps:type_name -> seatkeeper.v1.HistoryGap
 	2,  // 3: seatkeeper.v1.Coverage.external_gaps:type_name -> seatkeeper.v1.ExternalGap
@@ -3734,35 +3827,38 @@ var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
 	1,  // 13: seatkeeper.v1.ConcurrencyResponse.coverage:type_name -> seatkeeper.v1.Coverage
 	16, // 14: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
 	1,  // 15: seatkeeper.v1.HeatmapResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	26, // 16: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
+	27, // 16: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
 	19, // 17: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
 	19, // 18: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
 	1,  // 19: seatkeeper.v1.PlanResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	27, // 20: seatkeeper.v1.RenewalPool.product:type_name -> seatkeeper.v1.Product
-	28, // 21: seatkeeper.v1.RenewalPool.price_scope:type_name -> seatkeeper.v1.Price
-	28, // 22: seatkeeper.v1.RenewalPool.price_source:type_name -> seatkeeper.v1.Price
-	22, // 23: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
-	23, // 24: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
-	1,  // 25: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
-	4,  // 26: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
-	9,  // 27: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
-	12, // 28: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
-	15, // 29: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
-	18, // 30: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
-	21, // 31: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
-	29, // 32: seatkeeper.v1.History.Changes:input_type -> seatkeeper.v1.ChangesRequest
-	6,  // 33: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
-	11, // 34: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
-	14, // 35: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
-	17, // 36: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
-	20, // 37: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
-	24, // 38: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
-	0,  // 39: seatkeeper.v1.History.Changes:output_type -> seatkeeper.v1.ChangesResponse
-	33, // [33:40] is the sub-list for method output_type
-	26, // [26:33] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	28, // 20: seatkeeper.v1.RenewalPool.product:type_name -> seatkeeper.v1.Product
+	29, // 21: seatkeeper.v1.RenewalPool.price_scope:type_name -> seatkeeper.v1.Price
+	29, // 22: seatkeeper.v1.RenewalPool.price_source:type_name -> seatkeeper.v1.Price
+	23, // 23: seatkeeper.v1.RenewalPool.versions:type_name -> seatkeeper.v1.RenewalVersion
+	29, // 24: seatkeeper.v1.RenewalVersion.price_scope:type_name -> seatkeeper.v1.Price
+	29, // 25: seatkeeper.v1.RenewalVersion.price_source:type_name -> seatkeeper.v1.Price
+	22, // 26: seatkeeper.v1.RenewalResponse.pools:type_name -> seatkeeper.v1.RenewalPool
+	24, // 27: seatkeeper.v1.RenewalResponse.costs:type_name -> seatkeeper.v1.RenewalCost
+	1,  // 28: seatkeeper.v1.RenewalResponse.coverage:type_name -> seatkeeper.v1.Coverage
+	4,  // 29: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
+	9,  // 30: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
+	12, // 31: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
+	15, // 32: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
+	18, // 33: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
+	21, // 34: seatkeeper.v1.History.Renewal:input_type -> seatkeeper.v1.RenewalRequest
+	30, // 35: seatkeeper.v1.History.Changes:input_type -> seatkeeper.v1.ChangesRequest
+	6,  // 36: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
+	11, // 37: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
+	14, // 38: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
+	17, // 39: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
+	20, // 40: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
+	25, // 41: seatkeeper.v1.History.Renewal:output_type -> seatkeeper.v1.RenewalResponse
+	0,  // 42: seatkeeper.v1.History.Changes:output_type -> seatkeeper.v1.ChangesResponse
+	36, // [36:43] is the sub-list for method output_type
+	29, // [29:36] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_usage_proto_init() }
@@ -3779,14 +3875,15 @@ func file_seatkeeper_v1_usage_proto_init() {
 	file_seatkeeper_v1_usage_proto_msgTypes[11].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[13].OneofWrappers = []any{}
 	file_seatkeeper_v1_usage_proto_msgTypes[22].OneofWrappers = []any{}
-	file_seatkeeper_v1_usage_proto_msgTypes[24].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[23].OneofWrappers = []any{}
+	file_seatkeeper_v1_usage_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_usage_proto_rawDesc), len(file_seatkeeper_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
