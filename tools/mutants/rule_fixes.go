@@ -345,7 +345,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "restore-shrunk", what: "a restore undoes the shrinking of a booking",
-		edits: []edit{{"lease/restore.go", "line.Item = l.Item", ""}},
+		edits: []edit{{"lease/restore.go", "line.Item, line.Requeued = l.Item, l.Requeued", ""}},
 		tests: []test{invariant("jobs")},
 	},
 	{
