@@ -52,11 +52,17 @@ type seatCalendar struct {
 	inUse          map[editionKey]int
 	tokens         map[string]bool // the features that are license tokens
 	renewed        map[Date]bool   // when the seats expire that the license is meant to renew
+	takeovers      map[Date]bool   // when their grace days end
 	omitted        map[editionKey]End
 	firstLines     map[editionKey]Entitlement
-	losses         map[string][]string // by the start of their warning, which sorts like the date
-	faults         []string            // of the renewal
-	cutShort       []string            // the editions that have more dates than were counted
+	losses         map[string][]namedLoss // by the start of their warning, which sorts like the date
+	faults         []string               // of the renewal
+	cutShort       []string               // the editions that have more dates than were counted
+}
+
+type namedLoss struct {
+	text  string
+	share float64 // of the seats
 }
 
 // period holds the seats from one date until the next.
@@ -77,7 +83,8 @@ func (list periods) on(date Date) *period {
 
 func (v *View) calendarOf(whole *preview, changed map[string]bool) *seatCalendar {
 	x := whole.license
-	c := &seatCalendar{inUse: map[editionKey]int{}, tokens: map[string]bool{}, renewed: whole.renewedDates(), firstLines: x.firstLines(), losses: map[string][]string{}}
+	c := &seatCalendar{inUse: map[editionKey]int{}, tokens: map[string]bool{}, firstLines: x.firstLines(), losses: map[string][]namedLoss{}}
+	c.renewed, c.takeovers = whole.renewedDates()
 	for _, i := range v.pools.Of(x.Tenant) {
 		p := v.t.pools.At(i)
 		c.inUse[p.edition()] += int(p.Charged)
@@ -215,7 +222,11 @@ func (c *seatCalendar) addEdition(k editionKey, list periods) {
 			row.From, row.Zone = p.at, p.zone
 		}
 		news := row.addsTo(&previous)
+		replaces := i > 0 && c.takeovers[p.at] && !row.After.equal(&row.Without)
+		shrinks := replaces && lossOf(&previous.Without, &row.After).seats() > 0
+		news = news || shrinks || replaces && !maps.Equal(row.After.kinds, previous.After.kinds)
 		previous = row
+		row.Loses = row.Loses || shrinks
 		if lapse != 0 && list.on(lapse) == &list[i] && (!p.cutShort || p.at == lapse) {
 			news, row.Loses, row.Omitted = true, true, omitted && row.After.Seats == 0
 		}
@@ -255,13 +266,19 @@ func (c *seatCalendar) addLoss(k editionKey, loss seatLoss, p period, later bool
 	if later {
 		prefix = "on " + p.String() + ", "
 	}
-	c.losses[prefix] = append(c.losses[prefix], text)
+	c.losses[prefix] = append(c.losses[prefix], namedLoss{text, float64(loss.seats()) / float64(loss.was)})
 }
 
 // warnings sums up the rows that lose seats, for those who install or sign a license without looking at its calendar.
 func (c *seatCalendar) warnings() (list []string) {
 	for _, prefix := range slices.Sorted(maps.Keys(c.losses)) {
-		list = append(list, prefix+"this file reduces "+nameList(c.losses[prefix])+checkTheOrder)
+		losses := c.losses[prefix]
+		slices.SortStableFunc(losses, func(x, y namedLoss) int { return cmp.Compare(y.share, x.share) })
+		var texts []string
+		for _, loss := range losses[:min(len(losses), maxWarningsOfAKind)] {
+			texts = append(texts, loss.text)
+		}
+		list = append(list, prefix+"this file reduces "+someOf(texts, len(losses))+checkTheOrder)
 	}
 	list = slices.Concat(firstWarnings(list, "this file also reduces seats on %s", "other date"),
 		firstWarnings(c.faults, "this file also fails to renew seats of %s", "other feature"), omissionWarnings(c.omitted))

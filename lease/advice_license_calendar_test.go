@@ -45,8 +45,10 @@ func TestCalendarHasARowForEachChange(t *testing.T) {
 			"cad day 0: [1] [10] to [] [] loses\ncad day 30: [1] [10] to [1] [10]"},
 		"a smaller renewal": {lines{cad("1", 0, 20, 10)}, newOrder("next", cad("2", 20, 385, 4)), "cad day 20: [] [] to [2] [4] loses"},
 		"a renewal":         {lines{withTwoGraceWeeks(cad("1", 0, 20, 10))}, newOrder("next", cad("2", 20, 385, 10)), "cad day 20: [1] [10] to [2] [10]"},
-		"a top-up":          {lines{cad("1", 0, 200, 10)}, newOrder("next", cad("1", 0, 400, 2)), "cad day 0: [1] [10] to [1] [12]"},
-		"the same seats":    {lines{cad("1", 0, 200, 10)}, newOrder("base", cad("1", 0, 200, 10)), ""},
+		"an early renewal with a lower version": {lines{cad("2", 0, 20, 10)}, newOrder("next", cad("1", 13, 385, 10)),
+			"cad day 13: [2] [10] to [1 2] [10 10]\ncad day 20: [] [] to [1] [10] loses"},
+		"a top-up":       {lines{cad("1", 0, 200, 10)}, newOrder("next", cad("1", 0, 400, 2)), "cad day 0: [1] [10] to [1] [12]"},
+		"the same seats": {lines{cad("1", 0, 200, 10)}, newOrder("base", cad("1", 0, 200, 10)), ""},
 		"a higher version that expires first": {lines{cad("1", 0, 400, 2)}, newOrder("base", cad("2", 0, 30, 2)),
 			"cad day 0: [1] [2] to [2] [2]\ncad day 30: [1] [2] to [] [] loses"},
 	} {
@@ -74,4 +76,18 @@ func TestCalendarSaysWhereItStops(t *testing.T) {
 	w.equal("rows", len(rows), 49+1) // today is the first of the 50 dates of cad
 	w.equal("the other feature", calendarText(rows[49:]), "mesh day 500: [] [] to [2026.0] [1]")
 	w.equal("warnings", strings.Join(view.InstallWarnings(&next), "\n"), "the licenses have too many dates, so the preview does not compare cad after 2026-04-19")
+}
+
+func TestWarningNamesTheLargestLosses(t *testing.T) {
+	var was, now []lease.Entitlement
+	for i := range 8 {
+		was = append(was, feature(fmt.Sprint("f", i), 100))
+		now = append(now, feature(fmt.Sprint("f", i), 99))
+	}
+	w := newWorld(t)
+	w.replace(oldOrder("base", was...))
+	warnings := strings.Join(w.Freeze().InstallWarnings(new(newOrder("base", now[:7]...))), "\n")
+	if !strings.Contains(warnings, "reduces f7 from 100 to 0 seats") {
+		t.Error(warnings)
+	}
 }

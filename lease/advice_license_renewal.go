@@ -58,12 +58,13 @@ func (p *preview) renewedEntries() iter.Seq[licenseLine] {
 	}
 }
 
-func (p *preview) renewedDates() map[Date]bool {
-	dates := map[Date]bool{}
+// renewedDates returns when the seats expire that the license is meant to renew, and when their grace days end.
+func (p *preview) renewedDates() (expiries, ends map[Date]bool) {
+	expiries, ends = map[Date]bool{}, map[Date]bool{}
 	for old := range p.renewedEntries() {
-		dates[old.Expiry] = true
+		expiries[old.Expiry], ends[old.GraceEnd()] = true, true
 	}
-	return dates
+	return expiries, ends
 }
 
 // families returns the products for which a license has seats.

@@ -91,6 +91,8 @@ type Finding struct {
 	// Means describes the rule or group in plain English. The Now field describes the effect of the rule
 	// or group on the current licenses and leases.
 	Means, Now string
+	// DeniesJobs is true if the job of a booking would be denied.
+	DeniesJobs bool
 }
 
 // ExplainPolicy describes each group and rule of a policy, and its effect on the current licenses and leases.

@@ -180,4 +180,5 @@ func (f *Finding) warnOfDenied(clients *[deniedKinds]map[string]bool) {
 	}
 	f.Severity = FindingWarning
 	f.Now = now
+	f.DeniesJobs = len(clients[deniedJob]) > 0
 }

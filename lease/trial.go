@@ -40,7 +40,8 @@ func (ld *Ledger) TryChange(index uint64, tenant string, cmd Command, report fun
 	ld.playOut(index+1, tenant, report)
 	after := ld.capacitiesByFeature(tenant)
 	ld.eachUncovered(tenant, func(o Outcome, e *Event) {
-		if k := (vendorFeature{tenant, e.Vendor, e.Feature}); !known[fate{o, e.Lease.ID}] || !slices.Equal(after[k], before[k]) {
+		k := vendorFeature{tenant, e.Vendor, e.Feature}
+		if !known[fate{o, e.Lease.ID}] || o != BookingDenied && !slices.Equal(after[k], before[k]) {
 			report(o, e)
 		}
 	})
@@ -155,19 +156,14 @@ func (v *View) HasWaiters(tenant string) bool {
 	return false
 }
 
-// HasBookings reports whether a tenant has a booking.
-func (v *View) HasBookings(tenant string) bool {
+// HasHolders reports whether seats of a tenant are in use or booked.
+func (v *View) HasHolders(tenant string) bool {
 	for _, r := range v.t.eachBooking {
 		if r.Tenant == tenant {
 			return true
 		}
 	}
-	return false
-}
-
-// HasHolders reports whether seats of a tenant are in use or booked.
-func (v *View) HasHolders(tenant string) bool {
-	return v.HasBookings(tenant) || slices.ContainsFunc(v.pools.Of(tenant), func(pool poolSlot) bool { return v.t.pools.At(pool).Charged > 0 })
+	return slices.ContainsFunc(v.pools.Of(tenant), func(pool poolSlot) bool { return v.t.pools.At(pool).Charged > 0 })
 }
 
 // Programs yields a Granted event for each lease that heartbeats keep alive, and a Queued event for each waiting checkout.

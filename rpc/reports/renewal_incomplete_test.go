@@ -82,14 +82,27 @@ func TestDenialWithoutASeatInUseCostsOnlyTheDaysThatItPutsInDoubt(t *testing.T) 
 			l.useOutside("post", 40, 42)
 			l.denyOn("mesh", 1, 41)
 		}},
-		"one denial in a quiet month": {seats: 20, want: "45 true 45 true", fill: func(_ *site, l *debugLog) {
+		"one denial in a quiet month": {seats: 20, want: "45 false 45 false", fill: func(_ *site, l *debugLog) {
 			l.useOutside("mesh", 20, 50)
 			l.useOutside("post", 20, 50)
 			l.denyOn("mesh", 1, 30)
 		}},
-		"repeated denials in a month without checkouts": {seats: 20, want: "45 false 45 true", fill: func(_ *site, l *debugLog) {
+		"repeated denials in a month without checkouts": {seats: 20, want: "45 false 45 false", fill: func(_ *site, l *debugLog) {
 			l.useOutside("mesh", 20, 50)
 			l.useOutside("post", 20, 50)
+			l.denyOn("mesh", 1, 25, 30, 35)
+		}},
+		"a seat whose check-in the log hides": {seats: 20, want: "45 false 45 false", fill: func(_ *site, l *debugLog) {
+			l.useOutside("mesh", 20, 50)
+			l.useOutside("post", 20, 50)
+			l.use("mesh", "last", loggedDay(19)+20*hour, 31*history.Day)
+			l.denyOn("mesh", 1, 25, 30, 35)
+		}},
+		"long jobs that hold all seats": {seats: 2, want: "75 true 75 true", fill: func(_ *site, l *debugLog) {
+			l.useOutside("mesh", 20, 50)
+			l.useOutside("post", 20, 50)
+			l.use("mesh", "first", loggedDay(19)+20*hour, 30*history.Day)
+			l.use("mesh", "second", loggedDay(19)+20*hour, 30*history.Day)
 			l.denyOn("mesh", 1, 25, 30, 35)
 		}},
 		"seats that were checked out before the log begins": {seats: 20, want: "72 true 75 true", fill: func(_ *site, l *debugLog) {

@@ -9,22 +9,24 @@ import (
 )
 
 // A server denies a request for lack of seats only while seats are in use. This file finds the days on which a debug log
-// shows such a denial and no use, and the time around them for which the log is therefore no evidence.
+// shows such a denial and no checkout, and the time around them for which the log is therefore no evidence.
 
 // manyContradictions is the number of days from which such denials show a demand that the remaining days may lack.
 const manyContradictions = 3
 
 // load is what the days of a feature show about the completeness of its log.
 type load struct {
-	// busy has the days on which a seat was in use, and those on which the report leaves out some records.
+	// busy has the days with a checkout, and those on which the report leaves out some records.
 	busy    history.Ranges
 	denials []idleDenial
 }
 
-// idleDenial is a day with a denial for lack of seats, but without a seat in use.
+// idleDenial is a day with a denial for lack of seats, but without a checkout. Seats may seem to be in use, because a log that
+// hides checkouts also hides their check-ins.
 type idleDenial struct {
-	day   history.Range
-	seats int // that the smallest request needed, including those that the policy reserves
+	day      history.Range
+	seats    int  // enough for the smallest request beside the seats in use
+	reserves bool // seats includes those that the policy reserves
 }
 
 // noteLoad records a piece of the history. It must also see the pieces that the report leaves out.
@@ -42,13 +44,12 @@ func (s *survey) noteLoad(p *history.Piece) {
 	for _, u := range p.Pools {
 		switch {
 		case !u.OfServer:
-		case u.Total.GetPeak() > 0:
+		case u.Total.GetCheckouts() > 0:
 			markBusy(u.Pool)
 		case u.Total.GetShortages() > 0 && !excluded:
-			// While no seat is in use, a request needs only its own seats and the reserved ones.
 			if needs := slices.Sorted(maps.Keys(history.NeedOf(u).Likely)); len(needs) > 0 {
 				l := &s.find(u.Pool).load
-				l.denials = append(l.denials, idleDenial{day, max(needs[0], 1)})
+				l.denials = append(l.denials, idleDenial{day, int(u.Total.GetPeak()) + max(needs[0], 1), s.query.Rules != nil && !slices.Contains(p.WithoutRules, u.Pool)})
 			}
 		}
 	}
@@ -60,8 +61,12 @@ func (s *survey) contradictions(x *row) (days []history.Range) {
 	if len(f.load.denials) == 0 {
 		return nil
 	}
-	free := s.seatsOfSmallestPool(x) - max(0, s.reservedOnServer(x)-s.reservedByPolicy(x))
+	byPolicy := s.reservedByPolicy(x)
+	free := s.seatsOfSmallestPool(x) - max(byPolicy, s.reservedOnServer(x))
 	for _, d := range f.load.denials {
+		if d.reserves {
+			d.seats -= byPolicy
+		}
 		if d.seats <= free && len(f.load.busy.Within(d.day)) == 0 {
 			days = append(days, d.day)
 		}
@@ -96,13 +101,14 @@ func (s *survey) seatsOfSmallestPool(x *row) (seats int) {
 // incompleteTime returns the part of the logged time that denials contradict, and says so in the pool's row.
 func (s *survey) incompleteTime(x *row, r reader, logged history.Ranges) (incomplete history.Ranges, err error) {
 	own := s.contradictions(x)
-	count := 0
+	count, hidden := 0, false
 	for _, idle := range logged.Without(x.feature.load.busy) {
 		days := within(own, idle)
 		silent, err := s.silentTime(x, r, idle)
 		if err != nil {
 			return nil, err
 		}
+		hidden = hidden || len(silent) > 0
 		if len(days) > 0 && len(x.feature.load.busy) > 0 {
 			// The seats that the log lacks may have been taken at any time since the last use. They were free for the next one.
 			idle.Through = days[len(days)-1].Through
@@ -122,10 +128,10 @@ func (s *survey) incompleteTime(x *row, r reader, logged history.Ranges) (incomp
 	from, _ := incomplete[0].Span()
 	_, to := incomplete[len(incomplete)-1].Span()
 	say := x.remark
-	if count >= manyContradictions {
+	if hidden || count >= manyContradictions {
 		say = x.warn
 	}
-	say("%g days from %s to %s do not count, because the debug log of %s shows no seat in use although requests were denied for lack of seats. "+
+	say("%g days from %s to %s do not count, because the debug log of %s shows no checkouts although requests were denied for lack of seats. "+
 		"Check its options file for NOLOG IN, NOLOG OUT, and reservations that the policy lacks. To remove this warning, exclude that period.",
 		inDays(incomplete.Length()), dayText(from), dayText(to-1), x.Vendor)
 	return incomplete, nil
@@ -209,6 +215,7 @@ func (s *survey) ofVendor(vendor string) (*survey, error) {
 	whole, err := s.service.newSurvey(s.query.Tenant, vendorRequest{s.request, vendor})
 	if err == nil {
 		whole.query.From, whole.query.To = s.query.From, s.query.To
+		whole.query.Rules = nil // the needs under reservations can take minutes
 	}
 	return whole, err
 }

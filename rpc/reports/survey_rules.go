@@ -231,7 +231,7 @@ func (s *survey) unknownReservation(x *row, r reader) string {
 	p := s.simulated(x.Tenant)
 	for _, name := range p.reserves {
 		ofVendor := func(rule lease.Rule) bool { return rule.Kind == lease.RuleReserve && rule.Vendor == x.Vendor }
-		known := len(s.features[tenantFeature{x.Tenant, name}]) > 0 || s.productNames[tenantFeature{x.Tenant, name}]
+		known := len(s.features[tenantFeature{x.Tenant, name}]) > 0 || s.productNames[tenantFeature{x.Tenant, name}] || len(s.termsOf(x.Tenant, name).pools) > 0
 		if !known && !listed(name) && slices.ContainsFunc(p.rulesNamed(name), ofVendor) {
 			return name
 		}

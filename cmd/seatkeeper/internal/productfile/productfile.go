@@ -136,9 +136,9 @@ func (f *File) parseRow(r record, numbers *numberStyle, dates dateOrder) (row Ro
 	}
 	switch text := t.value(r, Named); strings.ToLower(text) {
 	case "":
-	case "yes", "true", "x":
+	case "yes", "y", "true", "x":
 		row.Named = new(true)
-	case "no", "false":
+	case "no", "n", "false":
 		row.Named = new(false)
 	default:
 		return row, f.Errorf(r.line, Named, `%.40q does not say whether the seats are for named users: write "yes" or "no"`, text)

@@ -10,7 +10,7 @@ import (
 
 // DrawChanges prints the calendar of what a license changes.
 func DrawChanges(t *cli.Table, changes []*pb.EditionChange) {
-	t.Secondary("IN USE", "SEATS NOW")
+	t.Secondary("IN USE")
 	t.Row("FEATURE", "FROM", "WITHOUT THE FILE", "WITH THE FILE", "SEATS NOW", "IN USE")
 	for _, c := range changes {
 		name := c.Feature

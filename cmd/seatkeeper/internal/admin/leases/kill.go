@@ -40,8 +40,9 @@ people. It names the user's granted bookings, which keep their seats.
 
 With --requeue, the programs may get their seats back: "seatkeeper run" pauses
 its command and waits in the queue, and so does an SDK with reacquire. The seats
-go to the queue, and not back to a booking. With --booking, so do the job's
-unused seats. --requeue cancels no wait, and refuses borrowed seats.
+go to the queue, and not back to a booking. So do the job's unused seats: at once
+with --booking, and otherwise when the job has to wait. --requeue cancels no
+wait, and refuses borrowed seats.
 
 On a terminal, the command asks before it revokes several leases that you did
 not select by handle, ID or booking. It exits with 1 if a handle or ID matches no lease.

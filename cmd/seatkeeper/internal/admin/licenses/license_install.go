@@ -151,11 +151,12 @@ func previewLicense(ctx context.Context, a *cli.App, c *cli.Conn, l lease.Licens
 	if answer == nil {
 		return err
 	}
-	if answer.Preview.GetUnchanged() && a.Tabular() {
+	csv := a.Cfg.Client.Format == "csv" // scripts expect a header
+	if answer.Preview.GetUnchanged() && a.Tabular() && !csv {
 		return a.Print(answer, func(t *cli.Table) { t.Text("license %s of tenant %s is already installed; unchanged", l.ID, l.Tenant) })
 	}
 	var draw func(*cli.Table)
-	if len(answer.Changes) > 0 {
+	if len(answer.Changes) > 0 || csv {
 		draw = func(t *cli.Table) { view.DrawChanges(t, answer.Changes) }
 	}
 	if err == nil {

@@ -71,12 +71,12 @@ func (c *catalog) resolveCompanies(file *productfile.File, products []*pb.Produc
 // common feature replaces such a product, together with its history. If the wrong vendor is a single lowercase word, the seats
 // must be the same too.
 func (c *catalog) replacedBy(products []*pb.Product) (replaced []*pb.Product) {
-	for _, old := range c.products {
+	for _, old := range slices.Concat(c.products, c.ended) {
 		sameName := func(p *pb.Product) bool { return p.Name == old.Name && p.Server == old.Server }
 		if slices.ContainsFunc(products, func(p *pb.Product) bool { return sameName(p) && p.Vendor == old.Vendor }) {
 			continue
 		}
-		if parts := dividedAmongServers(old, products); parts != nil {
+		if parts := dividedAmongServers(old, products); parts != nil && old.Ended == "" {
 			for _, p := range parts {
 				inherit(p, old)
 			}
@@ -89,7 +89,7 @@ func (c *catalog) replacedBy(products []*pb.Product) (replaced []*pb.Product) {
 				continue
 			}
 			wrongVendor := sameName(p) && !c.knows(old.Vendor) && c.knows(p.Vendor)
-			if wrongVendor && (c.mayBeCompany(old.Vendor) || old.Seats != nil && old.GetSeats() == p.GetSeats()) {
+			if wrongVendor && old.Ended == "" && (c.mayBeCompany(old.Vendor) || old.Seats != nil && old.GetSeats() == p.GetSeats()) {
 				p.Seats = cmp.Or(p.Seats, old.Seats)
 				inherit(p, old)
 				replaced = append(replaced, old)
