@@ -291,7 +291,7 @@ func TestLicenseRenewalReportShowsHowCertainEachRecommendationIs(t *testing.T) {
 			t.Errorf("want %s in\n%s%s", want, out, stderr)
 		}
 	}
-	if _, out, _ := h.run(t, "usage renewal -o csv"); !strings.Contains(out, ",yes,us,,30.5,6,8,40,12.5,,\n") {
+	if _, out, _ := h.run(t, "usage renewal -o csv"); !strings.Contains(out, ",yes,us,,30.5,6,8,40,12.5,,,0\n") {
 		t.Errorf("CSV:\n%s", out)
 	}
 }
