@@ -46,8 +46,8 @@ func TestManagerRenewsToNamedSeatsAndReplacesALeaverInTheBrowser(t *testing.T) {
 	}
 
 	p.dropFile(string(renewal))
-	p.waitForText("#apply", "0 floating and 2 named seats instead of 4 floating")
-	p.waitForText("#apply td", "2 named seats, version 1")
+	p.waitForText("#apply", "renews the floating seats of cad that expire on")
+	p.waitForText("#apply td", "fewer: 2 named seats, version 1")
 	p.screenshot("named-preview")
 	p.confirmDialog("apply")
 	p.open("overview")
