@@ -2,7 +2,9 @@ package rpc
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -145,6 +147,14 @@ type stall struct {
 	once   sync.Once // keeps end from running during or after stalls.remove
 }
 
+// tenant is empty for a call without an access token.
+func (s *stall) tenant() string {
+	if s.token == nil {
+		return ""
+	}
+	return cmp.Or(s.token.Tenant, "*")
+}
+
 // stalls keeps the memory of its calls within stalledMemory.
 type stalls struct {
 	mu    sync.Mutex
@@ -159,9 +169,9 @@ func (l *stalls) add(call *stall) (callers []*stall) {
 	l.calls[call] = struct{}{}
 	l.bytes += call.bytes
 	for l.bytes > stalledMemory {
-		slowest := l.slowestCaller()
+		victim := l.slowestCaller()
 		for other := range l.calls {
-			if other.caller == slowest {
+			if other.caller == victim {
 				l.forget(other)
 				ended = append(ended, other)
 			}
@@ -177,17 +187,26 @@ func (l *stalls) add(call *stall) (callers []*stall) {
 
 // slowestCaller returns the caller whose calls have waited longest in total. If each has one call, that is the caller of
 // the oldest. The age of a single call would not do, because one connection can replace all calls within milliseconds.
+// The tenant is chosen first in the same way, so that its many connections cannot displace a browser's one.
 // It needs mu to be held.
-func (l *stalls) slowestCaller() (slowest caller) {
+func (l *stalls) slowestCaller() caller {
+	calls := slowest(slices.Collect(maps.Keys(l.calls)), (*stall).tenant)
+	return slowest(calls, func(call *stall) caller { return call.caller })[0].caller
+}
+
+// slowest groups calls, and returns the group that has waited longest in total.
+func slowest[K comparable](calls []*stall, groupOf func(*stall) K) []*stall {
 	now := time.Now()
-	waited := map[caller]time.Duration{}
-	for call := range l.calls {
-		waited[call.caller] += now.Sub(call.since)
-		if waited[call.caller] >= waited[slowest] {
-			slowest = call.caller
+	waited := map[K]time.Duration{}
+	longest := groupOf(calls[0])
+	for _, call := range calls {
+		group := groupOf(call)
+		waited[group] += now.Sub(call.since)
+		if waited[group] > waited[longest] {
+			longest = group
 		}
 	}
-	return slowest
+	return slices.DeleteFunc(calls, func(call *stall) bool { return groupOf(call) != longest })
 }
 
 // remove frees the memory of a call that no longer waits.

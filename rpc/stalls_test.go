@@ -234,6 +234,28 @@ func TestFullListEndsTheCallsOfTheCallerThatHasWaitedLongest(t *testing.T) {
 	}
 }
 
+// A browser has more calls than each connection of a flood, and on a busy node they wait almost as long.
+func TestFullListEndsTheCallsOfTheTenantThatHasWaitedLongest(t *testing.T) {
+	const room = 16
+	l := stalls{calls: map[*stall]struct{}{}}
+	var ended []string
+	add := func(name string, token *access.Token, calls int, age time.Duration) {
+		from := caller{conn: &listener.Peer{}}
+		for range calls {
+			l.add(&stall{caller: from, token: token, bytes: stalledMemory / room, since: time.Now().Add(-age), end: func() { ended = append(ended, name) }})
+		}
+	}
+
+	add("browser", nil, 4, 2*time.Hour)
+	add("oldest", &access.Token{Tenant: "trial"}, 1, 4*time.Hour)
+	for range room - 4 {
+		add("flood", &access.Token{Tenant: "trial"}, 1, 3*time.Hour)
+	}
+	if got := strings.Join(ended, " "); got != "oldest" {
+		t.Errorf("ended %q", got)
+	}
+}
+
 // The calls that queue for the list count toward no limit yet, so a connection must not add to them.
 func TestConnectionIsNotReadWhileItsCallWaitsToBeCounted(t *testing.T) {
 	// A client that disables server push is served by net/http.

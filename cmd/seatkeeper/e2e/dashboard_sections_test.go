@@ -304,7 +304,7 @@ func TestEveryChangeShowsThatItIsDelayedOrHasFailedAndCanBeRepeated(t *testing.T
 		other.changeEveryList(t)
 		p.reopen(section)
 		if section == "overview" {
-			p.waitForText(".findings", other.name("feature"))
+			p.waitForText("[aria-label=Alarms] li", other.name("feature"))
 		}
 		for _, action := range eval[[]string](p, `Object.keys(`+findActions+`)`) {
 			tried = append(tried, action)
